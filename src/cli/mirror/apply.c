@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Applies a plan whose data is all there (PROTOCOL 18.7, tests/model/mirror.c). Everything that leaves its place is first detached into
- * state/held, and then everything that arrives is attached, so swaps, cycles and changes of type need no special case.
+ * Applies a plan (the list of changes in plan.h) to the copy at a mirror's destination, once all of its data has been received (PROTOCOL
+ * 18.7, tests/model/mirror.c). Everything that leaves its place is first detached into state/held, and then everything that arrives is
+ * attached, so swaps, cycles and changes of type need no special case. Hard links, the changed ranges in state/patch and attributes follow.
+ * A repair may preserve what it removes in DEST/displaced. The last phase installs settings.json, deletes the leftovers, and lets
+ * destination_setup.c take a snapshot.
  *
  * Whether an item is in state/held or state/new tells whether its rename has happened. Each phase is therefore correct from any subset of
  * its own renames, which is what a power failure may leave. What the filesystem refuses here is marked only in memory, because a repeated

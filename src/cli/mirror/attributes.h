@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads, compares and applies the attributes that `tercet mirror` copies besides a file's name and data: owner, mode, modification time,
- * link target, ACLs and extended attributes. No function here follows a symbolic link.
+ * link target, ACLs and extended attributes. It also parses --without, which names the attributes that a destination omits, and validates
+ * attributes that were received from a sender. SELinux labels are never copied. No function here follows a symbolic link.
  */
 #pragma once
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The messages between the sender and the receiver of a mirror (PROTOCOL 18.6), as checksummed frames on a stream. The receiver stores
- * the plan and the patches as the same frames.
+ * The messages between the sender and the receiver of a mirror (PROTOCOL 18.6), as checksummed frames on a stream. A channel encodes and
+ * decodes them, can limit the sending rate, and transfers a plan (the list of changes in plan.h) in batches of ITEMS, whose size and form
+ * it checks on receipt. A channel can also be a file: the receiver stores the plan and the patches (changed ranges of existing files) as
+ * the same frames. The sender's messages are on the left, and the answers on the right:
  *
  *   HELLO                        -> WELCOME, ITEMS...
  *   BEGIN, ITEMS...              -> READY or MISMATCH
@@ -9,8 +11,9 @@
  *   DATA or SKIP..., COMMIT      -> SKIP..., DONE, ITEMS...
  *   SCAN                         -> RECORDS...
  *
- * The receiver may answer anything with ERROR, after which it exits. The ITEMS after WELCOME and DONE list the skipped files. They and SKIP
- * are sent only if both sides have said "can_skip", which release 0.2.0 does not.
+ * SCAN asks for a description of the copy, for verification, and the sender sends PING as a keepalive. The receiver may answer anything
+ * with ERROR, after which it exits. The ITEMS after WELCOME and DONE list the skipped files. They and SKIP are sent only if both sides have
+ * said "can_skip", which release 0.2.0 does not.
  */
 #pragma once
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet mirror: keeps an asynchronous copy of a directory on another filesystem or host, by sending the differences between snapshots
- * (PROTOCOL 18). This file parses the command line and prints the results; sender.h and destination.h describe the two sides.
+ * (PROTOCOL 18). This file parses the command line, drives each subcommand and prints its results; sender.h and destination.h describe the
+ * sending and the receiving side.
+ *
+ * At the source, `add` and `remove` manage a mirror's definition and systemd timers, `run` updates the copy, `verify` compares or repairs
+ * it, and `status` shows its lag and last results. At the destination, `serve` receives a run, and `finish` completes an interrupted one
+ * without the source. After a restore from the copy, `settings` reapplies the quotas, snapshot schedules and trash retentions.
  */
 #include <time.h>
 #include <unistd.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Manages the state directory of a mirror's destination: its lock, its status file, the stored plan, and the syncs that make each phase
- * durable (see destination.h).
+ * Opens and locks a mirror's destination, and verifies that it belongs to the sender's source, or assigns it to a new one (destination.h).
+ * This file manages the state directory: the status file, the stored plan with its marks for skipped files, the syncs that make each phase
+ * durable, and the deletion of what a run leaves behind. It also decides whether a failure to store one file lets the run skip that file.
  */
 #include "cli/mirror/destination.h"
 

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The directory that receives a mirror (DISK_FORMAT.md). A run moves through these phases, each of which can be repeated and is recorded
+ * The receiving side of `tercet mirror`, and its directory DEST (DISK_FORMAT.md). DEST/tree is the copy, and DEST/state has a lock, the
+ * status file and the unfinished run. A run is one update: a plan (the list of changes in plan.h) and its data are first staged in
+ * DEST/state, and then applied to the tree. The functions here also create and test a destination, check that its copy is complete, and
+ * keep snapshots of earlier copies if DEST is on Tercet. A run moves through these phases, each of which can be repeated and is recorded
  * only when the one before is durable (PROTOCOL 18.7):
  *
  *   IDLE -> RECEIVING -> DETACHING -> ATTACHING -> FINISHING -> IDLE
@@ -39,7 +42,7 @@ struct destination {
     uint32_t without;
     struct frame_snapshot copied, pending;
     bool has_skipped;        /* The copy lacks what state/skipped lists. */
-    json_t *witnesses;       /* paths that the copy had; NULL if none were recorded */
+    json_t *witnesses;       /* a sample of the copy's paths, to detect a loss; NULL if none were recorded */
     bool may_skip, preserve; /* of the last run that began: its sender retries skipped files, and see frame_begin */
     enum phase phase;
     uint32_t item; /* In RECEIVING, all data before this item and offset is durable, */
@@ -48,7 +51,10 @@ struct destination {
 
 /* ---- destination.c ---- */
 
-/* Opens and locks it. @hello may be NULL, and otherwise must name its source or ask to become it. Call destination_close() in any case. */
+/*
+ * Opens and locks the destination. @hello may be NULL, and otherwise must name its source or ask to become it. Call destination_close() in
+ * any case.
+ */
 TC_MUST_CHECK int destination_open(struct destination *d, const struct receiver_options *options, const struct frame_hello *hello);
 void destination_close(struct destination *d);
 TC_MUST_CHECK int destination_save(struct destination *d, enum phase phase);
@@ -82,7 +88,7 @@ TC_MUST_CHECK int destination_record_copy(struct destination *d);
 TC_MUST_CHECK int destination_is_empty(const struct destination *d);
 /* Reads the list of skipped files. The caller ends with plan_fini() in any case. */
 TC_MUST_CHECK int destination_skipped(const struct destination *d, struct plan *ret);
-/* The same, and *@ret_loss is NULL or says what the copy has lost since it was made. The caller frees it. */
+/* Reads that list too, and sets *@ret_loss to NULL or to a text, which the caller frees, that says what the copy has lost. */
 TC_MUST_CHECK int destination_inspect(const struct destination *d, struct plan *ret_skipped, char **ret_loss);
 /* Fails unless the tree is a complete copy. All skipped files but the first, which the message names, are passed to @note. */
 TC_MUST_CHECK int destination_require_copy(const struct destination *d, void (*note)(const char *text));

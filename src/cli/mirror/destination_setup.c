@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creates a mirror's destination, tests whether its filesystem can store every attribute, and takes and expires the snapshots that preserve
- * earlier copies there.
+ * Creates a mirror's destination, and tests whether its filesystem supports the names, links and attributes that a copy needs. For an older
+ * sender that cannot skip files, it also tries a run's file sizes and extended attributes in advance.
+ *
+ * If the destination is on Tercet, this file disables the trash of the state directory, takes the snapshots that preserve earlier copies,
+ * limits their number, and deletes them after --keep. On any filesystem, it runs the --after command when a run is complete.
  */
 #include <fcntl.h>
 #include <sys/xattr.h>

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compares two snapshots. The index or a walk says where to look, and ordinary system calls on both snapshots then decide what differs.
- * Files are identified by inode number, so a rename is recognized however many steps it took.
+ * Compares two snapshots. The metadata leader's index of changes (diff_index.c), or else a walk of both trees, says where to look, and
+ * ordinary system calls on both snapshots then decide what differs. Files are identified by inode number, so a rename is recognized however
+ * many steps it took.
+ *
+ * The result is a plan (see diff.h), which also makes up for the files that an earlier run of a mirror skipped.
  */
 #include <fcntl.h>
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Computes the differences between two snapshots of a directory as a plan (plan.h), for `tercet mirror` and `tercet snapshot diff`
- * (PROTOCOL 18.1). It uses the metadata leader's index of changes if it can, and otherwise walks both trees.
+ * Computes the differences between two snapshots of a directory as a plan (the list of changes in plan.h), for `tercet mirror` and `tercet
+ * snapshot diff` (PROTOCOL 18.1). It uses the metadata leader's index of changes if it can, and otherwise walks both trees. Files are
+ * identified by inode number, so renames and hard links are recognized. The plan can also include the files that an earlier run of a mirror
+ * skipped.
+ *
+ * diff_settings() is a separate query to the leader, which lists the directories that have a quota, a snapshot schedule, a trash retention
+ * or their own keys. Errors are reported as support.h describes.
  */
 #pragma once
 
@@ -20,7 +25,10 @@ struct diff_facts {
     uint64_t hidden; /* directories with their own keys that a snapshot omits; the index does not find all of them */
 };
 
-/* @ret is compact, but not described. The caller ends with plan_fini() in any case. */
+/*
+ * plan_compact() has been applied to @ret, but plan_describe() has not, so it lacks the attributes. The caller ends with plan_fini() in any
+ * case.
+ */
 TC_MUST_CHECK int diff_compute(const struct diff_request *req, struct plan *ret, struct diff_facts *ret_facts);
 
 /* Calls @fn with the current settings of each directory in the snapshot @top that has any. */

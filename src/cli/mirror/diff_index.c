@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects the candidates for a diff from the metadata leader's index (PROTOCOL 18.1), at a cost that follows the number of changes.
- * The functions here return 1 if the leader or the mount cannot give a complete answer.
+ * Collects the files and directories that may differ between two snapshots from the metadata leader's index of changes (PROTOCOL 18.1), at
+ * a cost that follows the number of changes. The requests go through the mount. diff_by_index() returns 1 if the leader or the mount cannot
+ * give a complete answer, and diff.c then walks both trees instead.
+ *
+ * This file also implements diff_settings(), which uses the same request to list the directories that have a quota, a snapshot schedule, a
+ * trash retention or their own keys.
  */
 #include "cli/mirror/diff_int.h"
 #include "cli/mount/mount_request.h"

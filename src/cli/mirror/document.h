@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the JSON files of mirrors, which people may have edited. A value is either understood or named in an error, so after
- * document_check() json_u64() and json_text() return their fallback only for an optional key that is absent.
+ * Reads the JSON files of mirrors (definitions, status.json and settings.json), which people may have edited, and validates them against a
+ * table of fields. Validation also normalizes the document, for example by converting a quoted number. A value is either understood or
+ * named in an error, so after document_check() json_u64() and json_text() return their fallback only for an optional key that is absent.
  */
 #pragma once
 

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The outcomes of a mirror's runs and verifications. The sender keeps their messages, and the cluster learns which of them failed
- * (PROTOCOL 18.4). The sender also remembers which directory it mirrors, so that it can report a failure after a user has renamed it.
+ * Records the outcomes of a mirror's runs and verifications. The sending host saves the time and error message of the last ones in a file
+ * (mirrors.h), and tells the cluster through the mount which of them failed, so that `tercet status` shows it (PROTOCOL 18.4).
+ *
+ * The host also remembers the inode number of the mirrored directory. It can therefore report a failure after a user has renamed that
+ * directory, and refuse to mirror another one that has taken its path.
  */
 #pragma once
 

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A plan says how to turn one tree into another (PROTOCOL 18.5). Each item is a file or directory with its place in the old tree, in the
- * new tree, or in both. A place is another item and one name, so a plan has no paths: it cannot lead out of the tree or through a
- * symbolic link, its depth is unlimited, and a renamed tree is a single item.
+ * A plan is the list of changes that turns one directory tree into another, for `tercet mirror` and `tercet snapshot diff` (PROTOCOL 18.5).
+ * Each item is a file or directory with its place in the old tree, in the new tree, or in both. A place is the item of the parent directory
+ * and one name, so a plan has no paths: it cannot lead out of the tree or through a symbolic link, its depth is unlimited, and a renamed
+ * tree is a single item.
+ *
+ * The functions here build, prune and sort a plan, open its items in a real tree (struct plan_tree), read their attributes, and validate a
+ * plan that was received. A plan holds no file data. An item also records what a run had to skip.
  */
 #pragma once
 
@@ -126,7 +130,7 @@ TC_MUST_CHECK int plan_describe(struct plan *p, struct plan_tree trees[PLAN_SIDE
 
 /* ---- plan_check.c ---- */
 
-/* Verifies that a plan from the other side is well-formed. */
+/* Verifies that a plan that was received or read from a file is well-formed. */
 TC_MUST_CHECK int plan_validate(struct plan *p, uint32_t without);
 /* Returns 0 if the valid plan fits the old tree below @top, 1 with the path of a mismatch in *@ret_path, or -1. */
 TC_MUST_CHECK int plan_fits(const struct plan *p, int top, bool may_skip, char **ret_path);

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Validates a plan that was received from the other side of a mirror, which may be compromised: it must be well-formed, and must fit the
- * existing tree. The checks are complete before anything in the copy is changed.
+ * Validates a plan (the list of changes in plan.h), because the peer of a mirror that sent it may be compromised. plan_validate() checks
+ * that it is well-formed: names, attributes and links are valid, and its directories form a tree. plan_fits() checks that it fits the
+ * existing copy: old entries have the expected type, size and time, and new names are free. Neither changes the copy, and both run before a
+ * plan is applied.
  */
 #include <fcntl.h>
 #include <limits.h>

@@ -2,6 +2,10 @@
 /*
  * `tercet mirror serve`: the receiver's side of the mirror protocol (channel.h), on standard input and output. It needs no cluster, and
  * does not trust the sender.
+ *
+ * After the handshake, it opens the destination (destination.h), completes a run whose data had all arrived, and reports the state of the
+ * copy. It then handles the sender's requests: to begin or resume a run, to stage its data, to commit it, or to describe every file of the
+ * copy for a verification. If the connection ends, it records what has arrived, so that the run can resume.
  */
 #include <fcntl.h>
 #include <signal.h>

@@ -2,6 +2,10 @@
 /*
  * Carries out one run of a mirror at the sender. It takes a new snapshot, computes the plan that leads to it from the snapshot that the
  * destination has, and sends that plan and its data.
+ *
+ * A plan is the list of changes (plan.h). Only the changed ranges of existing files are sent, and a file that cannot be read is skipped and
+ * reported. An interrupted run is resumed first, or abandoned if that fails. If the copy was modified or has lost files, the run repairs
+ * it, but it refuses to overwrite files that are not a known copy of this source. send_repair() sends the plan of a repair for verify.c.
  */
 #include <fcntl.h>
 #include <unistd.h>

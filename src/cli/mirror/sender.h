@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The sending side of `tercet mirror`. A sender manages the mirror's snapshots of the source directory, starts the receiver locally or
- * through ssh, and then brings the copy up to date (send.c) or verifies it (verify.c). Errors are reported as support.h describes.
+ * through ssh, and then brings the copy up to date (send.c) or verifies and optionally repairs it (verify.c). It keeps the connection alive
+ * with pings, and deletes the snapshots that the copy no longer needs. overlap.c checks that a local destination and the source do not
+ * contain each other. Errors are reported as support.h describes.
  */
 #pragma once
 
@@ -41,9 +43,9 @@ struct sender {
     struct source source;
     struct channel channel;
     pid_t child;
-    struct frame_welcome far; /* kept up to date */
-    char *stuck;              /* see frame_welcome; NULL if it is not */
-    char *loss;               /* see frame_welcome; NULL if there is none */
+    struct frame_welcome far; /* the destination's state, kept up to date */
+    char *stuck;              /* why the destination cannot complete its last run, or NULL */
+    char *loss;               /* how the copy was found to be incomplete, or NULL */
     struct plan skipped;      /* the files that the copy lacks (skipped.h) */
     pthread_t pinger;
     pthread_mutex_t mutex;
@@ -103,5 +105,5 @@ struct verification {
 };
 /* Returns 0 if the comparison, and any repair, was carried out. The copy may still lack files after that. */
 TC_MUST_CHECK int mirror_compare(struct sender *s, struct verification *v);
-/* The same, but it fails if a repair has left any difference. */
+/* Calls mirror_compare(), and also fails if a repair has left any difference. */
 TC_MUST_CHECK int mirror_verify(struct sender *s, struct verification *v);

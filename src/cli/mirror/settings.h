@@ -2,6 +2,9 @@
 /*
  * Saves and restores the settings of mirrored directories that are not file attributes: quotas, snapshot schedules, trash retention, and
  * whether a directory has its own keys. They travel with the copy as DEST/settings.json.
+ *
+ * The sender collects them for every run. They are not applied at the destination: `tercet mirror settings` applies the file to a tree that
+ * was restored from the copy, and does not trust its paths.
  */
 #pragma once
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Files that a run could not copy (PROTOCOL 18.8). They are marked in the run's plan, and the rest of it is applied. The receiver keeps
- * them in a list, which has the form of a plan in which nothing moves, and the sender adds them to each later run.
+ * Tracks and reports the files that a run of a mirror could not copy, wholly or in part, because the source could not read them or the
+ * destination refused them (PROTOCOL 18.8). They are marked in the run's plan (the list of changes in plan.h), and the rest of it is
+ * applied. The receiver keeps them in a list, which has the form of a plan in which nothing moves, and the sender retries them in each
+ * later run. This module also decides which errors concern only one file.
  */
 #pragma once
 

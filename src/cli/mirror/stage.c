@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Receives the data of a run without touching the tree: new files and directories go to state/new, and changed ranges to state/patch.
- * After an interruption, anything beyond the last checkpoint may be missing or garbage, and is written again. A file that cannot be
- * stored is skipped, which state/patch records too.
+ * Stages the data of a mirror's run at the destination (destination.h) without changing the copy in DEST/tree: new files and directories go
+ * to state/new, and changed ranges to state/patch. After an interruption, anything beyond the last checkpoint may be missing or garbage,
+ * and is written again. A file that cannot be stored, or that the sender cannot read, is skipped, which state/patch records too. Enough
+ * free space is kept to apply the changes. The commit checks that the plan still fits the copy, makes everything durable, and hands over to
+ * apply.c.
  */
 #include <fcntl.h>
 #include <sys/statvfs.h>

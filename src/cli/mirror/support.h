@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Error reporting and small file operations for the files of `tercet mirror`. Unless a comment says otherwise, the functions of this
- * directory return 0, or -1 after recording a message. The message is printed at the end of the command, or sent to the other side.
+ * Helpers for the code of `tercet mirror`: error reporting, sorted directory listings, durable file writes, the creation of uniquely named
+ * directories, growing arrays, and clocks.
+ *
+ * Unless a comment says otherwise, the functions in src/cli/mirror return 0, or -1 after recording a message with mirror_fail(). Only the
+ * first message is kept, in one global buffer. The command prints it at its end, or the receiver sends it to the sender.
  */
 #pragma once
 
@@ -19,7 +22,10 @@ void mirror_error_clear(void);
 void close_fd(int *fd); /* accepts -1, sets it to -1 and preserves errno */
 /* A terminated copy in @pool, whose limit must be SIZE_MAX. */
 char *pool_copy(struct wire_arena *pool, const void *data, size_t n);
-/* Returns @array with room for more than @n elements of @size bytes. The capacity is implied by @n. */
+/*
+ * Returns @array, which holds @n elements of @size bytes, with room for one more. No capacity is stored: the array doubles whenever @n is 0
+ * or a power of two, so this must be called before every append.
+ */
 void *array_grow(void *array, size_t n, size_t size);
 uint64_t monotonic_ns(void);
 
@@ -43,13 +49,13 @@ TC_MUST_CHECK int write_at(int fd, const void *data, size_t n, uint64_t offset);
 TC_MUST_CHECK int sync_at(int dir, const char *name);
 /* Replaces the file @name in @dir atomically and durably. */
 TC_MUST_CHECK int file_replace(int dir, const char *name, const void *data, size_t n);
-/* The same for a document, which it releases. */
+/* Writes @doc with file_replace(), and releases it. */
 TC_MUST_CHECK int json_save(int dir, const char *name, json_t *doc);
 
 /* The current time in UTC, in the strftime(3) @format. */
 const char *utc_stamp(const char *format, char out[64]) __attribute__((format(strftime, 1, 0)));
 /*
- * Creates the directory @parent/@name in @dir, with a number appended if the name is taken. Returns the name, which the caller frees, or
- * NULL with errno set and no message.
+ * Creates the directory @parent/@name in @dir, with a number appended if the name is taken. It adds no timestamp itself; callers pass a
+ * name that has one, to take a snapshot. Returns the name, which the caller frees, or NULL with errno set and no message.
  */
 char *stamped_mkdir(int dir, const char *parent, const char *name);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Compares the destination's tree with the snapshot that it should be a copy of. Both sides scan their tree in the same order, and only
- * attributes and digests cross the connection. For a repair, the differences become a plan that replaces whole files.
+ * The sender's part of `tercet mirror verify`: compares the destination's tree with the snapshot that it should be a copy of, or with a new
+ * snapshot if the source does not have that one, and reports each difference. The sender and the receiver scan their tree in the same
+ * order, and only attributes and digests cross the connection. A quick comparison omits the content of regular files. For a repair, the
+ * differences become a plan (plan.h) that replaces whole files or corrects attributes. If the copy matches no known snapshot, what the
+ * repair removes is preserved in DEST/displaced.
  */
 #include <uthash.h>
 

@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Describes every entry of a tree, for `tercet mirror verify`. It deliberately uses nothing of the diff, the index, block versions or
- * inode numbers of snapshots, so that a mistake there cannot hide itself.
+ * Walks a tree in sorted order for `tercet mirror verify`, at the source and at the destination. It describes each entry by its attributes,
+ * its hard links, a digest of its extended attributes and, on request, a digest of its content that does not depend on holes. verify.c
+ * compares the two sequences.
+ *
+ * The scan deliberately relies on nothing that a run uses to find changes (diff.h, the leader's index, block versions, or inode numbers
+ * that match across snapshots), so that a mistake there cannot hide itself.
  */
 #pragma once
 
