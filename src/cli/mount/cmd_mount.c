@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet mount HOST DIR: asks HOST for the list of metadata servers, writes an entry with them into /etc/fstab so that the filesystem is
- * mounted at boot, and runs mount(8).
+ * tercet mount HOST[:/DIRECTORY] DIR: asks HOST for the list of metadata servers, writes an entry with them into /etc/fstab so that the
+ * filesystem is mounted at boot, and runs mount(8). If a new mount fails, the change to /etc/fstab is reverted. --dry-run only shows the
+ * new file, and --upgrade instead switches running mounts to the installed version (mount_upgrade.c).
  *
- * The command also repairs a mount whose servers are gone, so it accesses an existing mount only through mount_cluster.h.
+ * If Tercet is already mounted on DIR, the command keeps that mount if it is the requested one and works, replaces it if its daemon has
+ * died or it has never connected, and fails otherwise. Any access to such a mount may hang, so it is probed with the timeouts of
+ * mount_cluster.h.
  */
 #include <inttypes.h>
 #include <limits.h>

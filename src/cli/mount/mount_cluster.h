@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out which cluster a mount or an entry of /etc/fstab belongs to: its servers, configuration and key. Commands use this when they are
- * given a path instead of --config. No function here waits long for a mount whose servers are down.
+ * given a path instead of --config. The module also lists all mounts, tests whether a mount responds, and compares two lists of servers. No
+ * function here waits long for a mount whose servers are down.
  */
 #pragma once
 

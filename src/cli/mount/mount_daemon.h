@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the process that serves a mount, and learns how it exited. Both work through /proc, because the mount may not respond. */
+/*
+ * Finds the tercet-fuse process that serves a mount, and later learns whether it exited successfully, for `tercet umount`. The process is
+ * found through /proc, because the mount may not respond. The outcome comes from a record that the daemon keeps in a memfd or, for an older
+ * daemon without one, from the exit status of its pidfd if the kernel provides that. The caller waits for the exit itself.
+ */
 #pragma once
 
 #include "common/env/mountinfo.h"

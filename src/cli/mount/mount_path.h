@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Verifies that a path given to a command is on a Tercet mount, and finds the name of that mount's snapshot directory. */
+/*
+ * Checks for paths that are given to a command: whether one is on a Tercet mount, and whether that mount belongs to the cluster that is
+ * being queried. The module also opens such a directory, finds the name of the mount's snapshot directory, and builds the path of a
+ * snapshot.
+ */
 #pragma once
 
 #include <limits.h>

@@ -2,6 +2,9 @@
 /*
  * Looks up Tercet mounts in the kernel's mount tables, including those of other mount namespaces, for `tercet mount` and `tercet umount`.
  * The lookups use /proc and /sys, so they also work for a mount that does not respond.
+ *
+ * This header also declares proc_read(), which reads a file of a process in /proc, and mounts_upgrade(), which implements `tercet mount
+ * --upgrade` in mount_upgrade.c and, unlike the lookups, sends requests to the mount.
  */
 #pragma once
 

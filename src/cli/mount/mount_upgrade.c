@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet mount --upgrade: replaces the daemon of a mount with the installed version, while the mount stays in use (docs/internals/FUSE.md,
- * section 7). The request is made from a child process, so that a mount that does not respond cannot block the command.
+ * tercet mount --upgrade: replaces the daemon of one mount, or with --all of every mount, with the installed version, while the mount stays
+ * in use (docs/internals/FUSE.md, section 7). The request is made from a child process, so that a mount that does not respond blocks the
+ * command for at most a minute. The command then reports which version serves the mount, and fails if the replacement did not succeed.
  */
 #include <errno.h>
 #include <fcntl.h>
