@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet gateway: manages the users of tercet-gateway. It edits the users file line by line, so comments and other users' lines are
+ * tercet gateway: manages the accounts of tercet-gateway, the HTTP and S3 server. It lists and removes them, creates or changes users with
+ * passwords, API tokens and S3 keys (each with a role, a directory and an owner for new files), and prints single-use login links for the
+ * dashboard. It contacts no daemon, and rewrites the users file atomically and line by line, so comments and other users' lines are
  * preserved even if they are invalid. A running gateway reloads the file within a few seconds.
  */
 #include <errno.h>

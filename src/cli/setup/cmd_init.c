@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet init DIR: creates a new cluster with this host as its first server. It writes the cluster key and the configuration, starts a
- * metadata server, formats the filesystem, and starts a storage node on DIR. The placement groups are created later, once as many servers
- * have joined as there are replicas. An interrupted run resumes when it is repeated.
+ * tercet init DIR: creates a new cluster with this host as its first server. It writes the cluster key (unless --plaintext is given) and
+ * the configuration, starts a metadata server, formats the filesystem, and starts a storage node on DIR. The placement groups are created
+ * later, once as many servers have joined as there are replicas. Options set the replication factor, the failure domain and a fast device
+ * for the journal and index, and --dry-run only shows the configuration. An interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
 #include <limits.h>

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet join HOST DIR...: adds this host to a cluster, with a storage node for each directory. The first three hosts also run a metadata
- * server. The second joins as a learner, and all become voters once the third has joined.
+ * server. The second joins as a learner (a Raft member without a vote), and all become voters once the third has joined. With --metadata or
+ * five replicas, a fourth and a fifth host run one too. The command also adds disks to a host that has already joined, and with --replace
+ * takes the place of a lost host (join_replace.c). The plan is the new configuration (join_plan.c); --dry-run only shows it.
  *
  *   fetch the status ──► plan ──► test the ports ──► write the configuration ──► start and register the daemons ──► promote
  *          ▲                                                                                  │

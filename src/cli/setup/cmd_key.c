@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet key: creates the cluster key, manages the keys of clients, and sets where unauthenticated connections are accepted
- * (docs/guide/security.md). The subcommand rotate is in key_rotate.c.
+ * tercet key: creates or replaces the file with the cluster key, which all servers share. Through the metadata leader, it also adds, lists,
+ * renews and revokes the keys of clients, which may be read-only, administrative, or limited to some addresses or one directory, and sets
+ * where unauthenticated connections are accepted (docs/guide/security.md). The subcommand rotate is in key_rotate.c. key_write(), which
+ * writes a key file durably, is also used by the setup commands.
  *
  * When a client key is issued, standard output has only the key file, so that it can be piped. Messages go to standard error.
  */

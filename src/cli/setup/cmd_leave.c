@@ -3,7 +3,9 @@
  * tercet leave: removes this host from its cluster, undoing `tercet join`. It drains and removes each local storage node, removes the
  * metadata server, stops the daemons, renames the configuration and deletes the cluster key.
  *
- * It does so by running `tercet node drain`, `node remove` and `meta remove`, which refuse anything that would endanger data.
+ * It does so by running `tercet node drain`, `node remove` and `meta remove`, which refuse anything that would endanger data, and `meta
+ * transfer` if this host is the leader. It refuses to start if too few other hosts would remain for the replication factor. The only server
+ * of a cluster without data just stops. --dry-run shows what would be removed, and an interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet rebuild HOST,... DIR...: a cluster whose metadata servers are all lost is rebuilt from the backups on its data disks
- * (PROTOCOL 17.4). The same command line runs on every host:
+ * tercet rebuild HOST,... DIR...: a cluster whose metadata servers are all lost is rebuilt from the metadata backups and Raft log segments
+ * on its data disks (PROTOCOL 17.4). The same command line runs on every host:
  *
  *   does the cluster run? ──yes──► this host rejoins it
  *        │ no
  *   prepare this host ──► are all hosts prepared? ──► replay the log onto a backup ──► show the plan ──(--yes)──► load it
  *
- * Every step starts from what it finds, so the command can be run again at any point and on any of the hosts.
+ * To prepare a host is to write its configuration and start its storage nodes and, on the first hosts, an empty metadata server. The plan
+ * shows how recent the metadata is and what will be lost. The command refuses if a metadata server without a leader still has the metadata
+ * or, unless --without-quorum is given, if too many disks are missing to locate the data. Every step starts from what it finds, so the
+ * command can be run again at any point and on any of the hosts.
  */
 #include <inttypes.h>
 #include <string.h>

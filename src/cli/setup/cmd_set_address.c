@@ -5,6 +5,10 @@
  * The daemons are stopped, the configuration is rewritten, and they are started again, so a daemon never runs with an address that the file
  * does not have, and an interrupted run can be repeated. Storage nodes register their new address themselves. The metadata server's is
  * recorded by the leader, and the daemons of the other hosts copy it into their configurations (config_updater.h).
+ *
+ * The new address is the argument, or else the one from which this host reaches the cluster. The command first checks the address and the
+ * ports, and that restarting working daemons is safe. It ends by waiting until the cluster uses the new address. If several servers have
+ * moved, it also corrects their addresses in this host's configuration and at the leader. --dry-run only shows the new configuration.
  */
 #include <inttypes.h>
 #include <stdio.h>

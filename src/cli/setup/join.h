@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The interface between the parts of `tercet join`, which adds this host or its new disks to a cluster. join_plan.c works out the new
- * configuration and changes nothing, cmd_join.c applies it, and join_replace.c adds the steps of --replace. Functions that return an int
- * return 0, or an exit status after printing the reason.
+ * configuration without writing it, cmd_join.c applies it, and join_replace.c adds the steps of --replace, with which this host takes the
+ * place of a permanently lost one. Functions that return an int return 0, or an exit status after printing the reason.
  */
 #pragma once
 
@@ -27,7 +27,7 @@ struct join {
     const char *zone_option;  /* as given, or NULL */
     char zone[64];            /* of this host's disks */
     const char *replace;      /* the lost host, as given; NULL: none */
-    char old[HOST_MAX_BYTES]; /* the same as it appears in endpoints */
+    char old[HOST_MAX_BYTES]; /* the lost host, as it appears in endpoints */
     char *refusal;            /* why the leader refused the last request about a storage node */
     bool metadata;
     char own[64];

@@ -2,6 +2,9 @@
 /*
  * Plans `tercet join`. From the leader's status and the existing configuration, it chooses the IDs, ports and zone of this host's daemons,
  * builds the text of the new configuration, and checks the disks and ports. It does not write the configuration or start anything.
+ *
+ * It also decides whether this host runs a metadata server, and refuses a configuration of another host or cluster. join_fetch_status(),
+ * which all parts of the command use, fetches the leader's status; if the cluster key is missing, it prompts for it and saves it.
  */
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"

@@ -7,6 +7,9 @@
  *
  * The new metadata server gets an ID of its own and is added before the lost one is removed, so that an interrupted run can still see that
  * one is needed. At the same address it takes over the old ID, and the leader rebuilds it.
+ *
+ * Before any change, this file checks that the old host is really down and that its data can be rebuilt here, and lists the steps for the
+ * user. Afterwards it waits for the rebuild and shows the progress.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface between cmd_key.c, which implements most of `tercet key`, and key_rotate.c, which rotates the cluster key. Functions that
- * return an int return 0, or an exit status after printing the reason.
+ * The interface between the parts of `tercet key`. cmd_key.c creates the cluster key, which all servers share, adds, lists, renews and
+ * revokes the keys of clients, and sets where connections without a key are accepted. key_rotate.c replaces the secret of the cluster key
+ * without downtime. Functions that return an int return 0, or an exit status after printing the reason.
  */
 #pragma once
 

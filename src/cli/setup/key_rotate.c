@@ -6,6 +6,10 @@
  *
  * Each step starts from what the servers report, and changes this host's key file first. The command can therefore be run again at any
  * point, and a server that cannot write its own file can be given a copy of this host's.
+ *
+ * The command sends the new key file to every daemon itself. Client keys are derived from the secret, so each has to be renewed; with
+ * --ssh, the command installs the renewed keys on the hosts that they are named after. While a client still needs the old secret, the
+ * command lists it and fails without retiring that secret. --force locks out such clients, and servers that do not respond.
  */
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet node fast: moves the journal and index of a storage node on this host.
+ * tercet node fast: moves the journal and index of a storage node on this host to a fast device (a directory on an SSD), or back to its
+ * data disk. It refuses to stop a node that the cluster cannot do without, unless --force is given. With --rebuild, for a fast device that
+ * was lost, it quarantines the node's files instead and has the node rebuilt from the other replicas.
  *
  *   checks ──► stop the node ──► change the configuration ──► start the node ──► wait until it is up
  *

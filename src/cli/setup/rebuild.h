@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The interface between the parts of `tercet rebuild`, which recreates a cluster from the backups on its data disks after all metadata
- * servers were lost. rebuild_host.c prepares this host, rebuild_survey.c finds out what the disks of all hosts hold, and cmd_rebuild.c
- * shows the plan and carries it out. Functions return 0, or an exit status after printing the reason.
+ * The interface between the parts of `tercet rebuild`, which recreates a cluster from the metadata backups on its data disks after all
+ * metadata servers were lost. rebuild_host.c prepares this host, rebuild_survey.c finds out what the disks of all hosts hold, and
+ * cmd_rebuild.c shows the plan and carries it out. If the cluster turns out to be running, this host's disks rejoin it instead. Functions
+ * return 0, or an exit status after printing the reason.
  */
 #pragma once
 

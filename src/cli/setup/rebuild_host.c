@@ -2,6 +2,9 @@
 /*
  * Prepares this host for `tercet rebuild`: it reads the disks, chooses the address, writes the configuration and starts the daemons. If the
  * cluster turns out to be running, it lets the disks rejoin instead.
+ *
+ * The disks must hold storage nodes of one cluster. The list of hosts is resolved here, and its first three hosts (five with five replicas)
+ * get new, unformatted metadata servers. Rejoining adds the disks to the configuration under their old node numbers and runs `tercet join`.
  */
 #include <errno.h>
 #include <inttypes.h>

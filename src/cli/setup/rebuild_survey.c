@@ -2,6 +2,10 @@
 /*
  * Finds out which storage nodes and metadata backups the hosts of `tercet rebuild` have. Their addresses may have changed, so each storage
  * node is recognized by its ID. The nodes of one host listen on consecutive ports, which are tried in turn.
+ *
+ * The survey also takes the newest of the nodes' cluster maps, and determines which hosts have been prepared. rebuild_groups_in_doubt()
+ * then counts the placement groups with too many missing disks to be sure where their data is, and rebuild_fetch_head() reads the header of
+ * a backup, which has the cluster's name. Nothing here changes anything.
  */
 #include "cli/setup/rebuild.h"
 #include "common/wire/narrowed_sets.h"

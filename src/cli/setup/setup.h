@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The steps that the setup commands (tercet init, join, leave, mount, rebuild, set-address and node fast) share: checking this host's
- * addresses, ports and disks, writing its configuration, and starting and stopping its daemons.
+ * The steps that the setup commands (tercet init, join, leave, mount, rebuild, recover, set-address and node fast) share: checking this
+ * host's addresses, ports and disks, writing its configuration, prompting for a missing key, starting and stopping its daemons, and
+ * changing the membership of the metadata cluster. The header also declares node_fast(), which is the whole of `tercet node fast`. A fast
+ * device is a directory on an SSD for a storage node's journal and index.
  *
  * Every step is idempotent, so an interrupted command resumes when it is run again. Unless a comment says otherwise, a function that
  * returns an int returns 0, or an exit status after printing the reason. @kind is "meta" or "storage", and a "member" is a metadata server.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the setup commands' requests to a running cluster: it changes the membership of the metadata cluster, identifies a server, and
- * obtains the verdict on fault tolerance with which a command ends.
+ * Sends the setup commands' requests to a running cluster: it changes the membership of the metadata cluster, finds the ID of the metadata
+ * server at an address, and assesses whether the cluster tolerates the failure of a server. That assessment waits a little for daemons that
+ * have just started, and setup_print_risk() prints its warning.
  */
 #include <stdio.h>
 

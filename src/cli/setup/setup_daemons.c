@@ -3,6 +3,10 @@
  * Starts and stops this host's daemons, and writes files for the setup commands. Where systemd runs, the daemons are its units. Elsewhere,
  * as in containers and network namespaces, they are background processes whose PID files and logs are in the state directory, and running
  * the same command again restarts them.
+ *
+ * Under systemd, starting and stopping also enable and disable the unit, except in setup_halt(). This file also finds and runs other
+ * programs, replaces a file only if no other process has changed it, prints the result of --dry-run, and keeps the marker files that record
+ * a new daemon's ID as provisional (setup.h).
  */
 #include <fcntl.h>
 #include <inttypes.h>

@@ -2,6 +2,9 @@
 /*
  * Checks a previously used disk against a running cluster before a setup command accepts it: whether the disk belongs to that cluster, and
  * whether it is a copy of a storage node that runs elsewhere.
+ *
+ * A disk may rejoin only if the cluster still lists its node and that node does not run on another host. A disk of this cluster is never
+ * accepted as a new, empty node; the error says how it can rejoin. Nothing here changes anything.
  */
 #include <inttypes.h>
 #include <sodium.h>

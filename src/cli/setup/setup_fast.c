@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Checks a fast device, the directory on an SSD that holds a storage node's journal and index (--fast), and adds it to the text of the
- * configuration for the setup commands. It changes no file.
+ * configuration for the setup commands. The device must be writable, mounted and large enough, and by default not on the root filesystem.
+ * For a disk that has been used, setup_fast_find() locates the fast device that belongs to it. Nothing here changes a file.
  */
 #include <inttypes.h>
 #include <string.h>

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Examines this host for the setup commands: which address it should advertise, whether its ports are free and reachable, and whether a
- * directory can hold a storage node. It changes nothing. setup.h describes the functions.
+ * Examines this host for the setup commands: which address it should advertise, whether its ports are free and reachable from the cluster,
+ * whether its zone and key suit a server, and whether a directory can hold a daemon's data, also within the sandbox of the systemd units.
+ * It changes nothing.
+ *
+ * The file also has the common start and end of those commands (options, key and event loop) and their small helpers, which parse the HOST
+ * argument, explain why no server responds there, test whether a storage node is up, and print how to mount. setup.h describes the
+ * functions.
  */
 #include <arpa/inet.h>
 #include <dirent.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A systemd generator (systemd.generator(7)) that orders Tercet's units and this host's mounts:
+ * A systemd generator (systemd.generator(7)) that reads the configuration, /etc/fstab and the definitions of mirrors, and writes drop-ins
+ * that order Tercet's units and this host's mounts:
  *
  *   data disks ──► metadata servers and storage nodes ──► Tercet mounts ──► mirrors
  *
@@ -8,6 +9,8 @@
  * No mount is required: a daemon whose disk is missing, or a mirror whose source is, still starts and reports that.
  *
  * Generators run at boot and at every reload, and systemd waits for them. This one therefore reads only files in /etc.
+ *
+ * If Tercet is mounted on /home or /root, it also turns off ProtectHome= for the servers, which must start whatever state that mount is in.
  */
 #include <ctype.h>
 #include <errno.h>
