@@ -2,6 +2,9 @@
 /*
  * Lets commands find a cluster whose metadata servers have moved. If none of the configured servers responds, a command falls back on the
  * last known ones (common/config/known_servers.h), and it keeps that record up to date, as mounts and gateways do.
+ *
+ * A recorded server is used only if it answers with the recorded cluster ID. None of this applies on a host that runs one of the cluster's
+ * daemons, because they keep its configuration up to date.
  */
 #include <sodium.h>
 #include <string.h>

@@ -9,6 +9,9 @@
  *
  * --key always names the key. Otherwise this machine's own key is preferred to that of the mount, provided that the cluster accepts it,
  * because a server's key allows more than the key of a mount on that server.
+ *
+ * tool_cluster_open() makes this choice, and unless --servers is given, lets cluster_known_servers.c follow servers that have moved.
+ * tool_check_config() implements --check-config for commands that otherwise need no configuration.
  */
 #include <errno.h>
 #include <string.h>

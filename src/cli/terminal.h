@@ -12,7 +12,7 @@ const char *cell_bytes(double bytes, char out[CELL]);  /* "212 M", "1.5 G" */
 const char *cell_time(double seconds, char out[CELL]); /* "0.4 ms"; "-" if negative */
 /* Prints @text in exactly @width columns, truncated or padded with spaces. Control characters are printed as '?'. */
 void cell_print(const char *text, unsigned width);
-/* The same, but a name that is too long loses its middle, because its end matters as much as its beginning. */
+/* Like cell_print(), but a name that is too long loses its middle, because its end matters as much as its beginning. */
 void cell_print_name(const char *name, unsigned width);
 
 /* Turns off line buffering and echo until terminal_end() or a fatal signal. Returns false if standard input is not a terminal. */
