@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The result of tc_block_versions(): the version of each block of a file in a snapshot, as runs, without the data. A mirror compares the
- * versions in two snapshots to find the blocks that changed. TERCET_IOC_VERSIONS passes these structures to commands.
+ * The result of tc_block_versions(): the version of each block of a file in a snapshot, as runs, without the data. A version is the pair
+ * (epoch, seq) of the write that produced the block. A mirror, which replicates a tree to another place, compares the versions in two
+ * snapshots to find the blocks that changed. TERCET_IOC_VERSIONS passes these structures to commands.
  */
 #pragma once
 

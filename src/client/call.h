@@ -6,7 +6,11 @@
  * A call is a state machine that is *ticked* until it finishes. Each tick checks its preconditions from the beginning (is the lease held,
  * is there memory, are the blocks cached?) and then either proceeds or puts the call on one wait queue. Whoever changes that state wakes
  * the queue, and the call is ticked again. Every precondition is thus checked in the same iteration of the event loop in which it is used.
- * Woken calls and callbacks run from the client's own tasks, never from inside another call.
+ * Callbacks and woken calls run from the client's own tasks on the event loop, not from inside another call. Waking with waitq_tick() is
+ * the exception: it ticks the calls at once.
+ *
+ * The scheduler also enforces deadlines, counts operations and their latencies for the statistics, and recycles the memory of calls. A call
+ * that is cancelled or reaches its deadline is *given up*: its caller is answered at once, even if its requests are still in flight.
  *
  * An operation embeds struct tc_call as the first member of its state, and describes itself with a struct call_kind. By convention, a
  * helper that takes a call and returns true has queued or finished it, and the tick must then return.
@@ -55,7 +59,7 @@ struct tc_call {
     uint64_t deadline;
     bool own_deadline; /* It was set by call_deadline(), so its expiry does not mean that the servers are down. */
     uint64_t began;    /* when it started, if it is counted */
-    uint64_t behalf;   /* calls.behalf when it was created */
+    uint64_t behalf;   /* the kernel request that it serves (calls.behalf when it was created), or 0 */
     union {            /* the caller's callback, or NULL */
         tc_status_fn *status;
         tc_entry_fn *entry;

@@ -4,8 +4,11 @@
  * them its *bases*, the frozen file states with which it shares data. The layers are read from the top down, each with one quorum read of
  * the blocks that no higher layer has supplied. fetch.c starts the read and frees it afterwards.
  *
- * The result looks like that of a single quorum read. A block from a base has the version (epoch of the clone, 0), and zeros where the
- * base's own truncation records hide it. The code that masks, merges or rewrites blocks therefore needs no knowledge of clones.
+ * The result looks like that of a single quorum read. A block from a base has the version (epoch of the clone, 0), and zeros beyond the
+ * base's size or where a truncation of the base hides it (`horizons`). A block that no layer has is a hole. The code that masks, merges or
+ * rewrites blocks therefore needs no knowledge of clones. An error in any layer fails the whole read.
+ *
+ * bases_copy() duplicates the list of bases in an inode's attributes, and is also used by other files.
  */
 #include "client/inodes/fetch.h"
 

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records which directory entries the kernel may have cached, and revokes them before a recall is acknowledged. As in outside.c, *outside*
- * means the kernel's caches, and to *give* a name is to send it to the kernel with a timeout. dentry_revocation.c describes how a
- * revocation avoids a deadlock on the directory's lock.
+ * Records which directory entries the kernel may have cached, and revokes them before the client acknowledges a recall, which is the
+ * leader's request to give up a lease or a cached name. As in outside.c, *outside* means the kernel's caches, and to *give* a name is to
+ * send it to the kernel with a timeout.
+ *
+ * A revocation notifies the kernel, or waits for the timeout where that is impossible. The notification needs the directory's lock, which
+ * one of our own requests may hold while it waits for the recall. To avoid that deadlock, the revocation closes a *gate*: it invalidates
+ * the directory's attributes and holds back the GETATTR that every later path walk sends. For 5 s after a revocation, the kernel is not
+ * allowed to cache names in that directory.
  */
 #pragma once
 

@@ -25,6 +25,7 @@ struct dirpage {
     uint64_t start, last; /* the cookie from which it was read, and that of its last entry */
     bool current; /* The directory's lease still covers it. */
     bool eof;
+    /* Counts the single requests about its names, from which batch_lookup.c decides to fetch the page again with attributes. */
     struct asked_names asked;
     unsigned n;
     struct page_entry *entries;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Eviction keeps the inode table within its share of the memory limit, least recently used first (docs/internals/FUSE.md 9).
+ * Evicts inodes from the client's cache (the inode table) to keep the table within its share of the memory limit, least recently used first
+ * (docs/internals/FUSE.md 9).
  *
  * The kernel's references do not keep an inode in the table, because node IDs are inode numbers and a later request can fetch it from the
  * leader again. What the kernel caches must not outlive the lease, though. An inode with such cached state, or with a write lease, first
@@ -9,7 +10,9 @@
  *   cached ──nothing in the kernel's caches, no write lease────────────────► freed, and its lease is released
  *      └──► EVICTING ──kernel caches invalidated, write lease committed──► first in line again
  *
- * Inodes that are open or have work in progress stay. Calls that would add inodes wait while eviction lags behind.
+ * A delegated directory first returns its delegation. The root stays, as do inodes that are open or have work in progress. An inode that
+ * the kernel references also stays if it has an unreported error, or is a deleted directory that may still be in use. Calls that would add
+ * inodes wait while eviction lags behind.
  */
 #include "client/writeback/writeback.h"
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks under which parent and name the kernel has cached an inode, which can differ from its real name after another client's rename. The
- * namespace operations report local renames and deletions here. kernel_dentry.c explains the rules.
+ * Tracks under which parent and name the kernel has cached an inode, which can differ from its real name after another client's rename.
+ * Only a hash of the location is stored, and a file with several dentries is not tracked. The namespace operations report local renames and
+ * deletions here.
+ *
+ * The location has two uses. tc_dentry_given() of client.h, which this module implements, tells the FUSE layer whether a lookup finds an
+ * inode where the kernel already has it. Also, if this client deletes a file's last name and that is the kernel's only dentry for it, the
+ * file counts as open until the kernel forgets it.
  */
 #pragma once
 

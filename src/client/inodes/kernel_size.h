@@ -2,7 +2,11 @@
 /*
  * Keeps the file size that the kernel has cached in step with the real one when other clients change it. The client tracks a lower and an
  * upper bound of the kernel's size, and makes reads and attribute replies wait for an update whenever a wrong size could expose zeros or
- * hide data. kernel_size.c explains the rules, and size_poll.c follows files for which no lease is held.
+ * hide data. The FUSE layer carries out such an *update* (fuse/size_update.c), and a call stops waiting after a bounded number of attempts.
+ *
+ * A file that is open for reading and has lost its lease is *followed*: size_poll.c polls its size, because sendfile and splice stop at the
+ * kernel's size without sending a request. kernel_size.c explains the rules. It also implements tc_size_update(), tc_size_truncated(),
+ * tc_size_frozen() and tc_attr_known() of client.h.
  */
 #pragma once
 
@@ -12,15 +16,16 @@
 void kernel_size_given(struct inode *i, uint64_t size);
 /* A write succeeds, so the kernel raises its size to at least @end. */
 void kernel_size_extended(struct inode *i, uint64_t end);
+/* Discards the bounds, so that the next use of the size needs an update. */
 void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */
 /* True if the file is open for reading, and the kernel's size may differ from the true one. */
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
 /* Takes the lease in the background, and updates the size if it is doubtful. i->followed is set until then. */
 void kernel_size_refresh(struct tc_client *c, struct inode *i);
-/* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. False: there is nothing to do now. */
+/* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. Returns whether an update began. */
 bool kernel_size_raise(struct tc_client *c, struct inode *i);
-void kernel_size_raised(struct tc_client *c); /* such an update has ended (size_poll.c) */
+void kernel_size_raised(struct tc_client *c); /* An update from kernel_size_raise() has ended (size_poll.c). */
 /* If the size is doubtful, it is updated soon (size_poll.c). */
 void kernel_size_follow(struct tc_client *c, struct inode *i);
 void kernel_size_unfollow(struct tc_client *c, struct tc_file *f);
@@ -31,5 +36,8 @@ void kernel_size_unfollow(struct tc_client *c, struct tc_file *f);
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries);
 /* The same for a call that is about to send attributes. It holds the lease. */
 bool kernel_size_wait_attr(struct tc_call *call, unsigned *tries);
-/* During an update the kernel waits for locked pages, so a recall must not hold back the reads that fill them. */
+/*
+ * Returns true if reads of @i may proceed despite a recall, because an update is running. The kernel then waits for locked pages, so the
+ * reads that fill them must not be held back.
+ */
 bool kernel_size_admits(struct tc_client *c, const struct inode *i);

@@ -1,10 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles the events that affect all of a client's leases at once (PROTOCOL 3.1). The link reports them through struct link_owner.
+ * Handles the events that affect all of a client's leases at once (PROTOCOL 3.1). The connection to the metadata servers (link/link.h)
+ * reports them.
  *
- * When the session ends, every lease, delegation and lock is dropped. When a caching generation ends, for example after a leader change,
- * the read leases are dropped and the kernel's caches are invalidated. The client then sends the leader the complete list of the leases
- * that it still holds, in pages. A directory's read lease is reasserted in that list if the kernel may still cache its entries.
+ * When the session ends, every lease, delegation and lock is dropped and the kernel's caches are invalidated. Unflushed data is retained
+ * for lost_lease.c, and pending asynchronous metadata operations are reported as lost.
+ *
+ * Read leases are valid only within a *caching generation*, a period that ends with a leader change or when keepalives go unanswered for
+ * too long. The client then drops its read leases, along with its own and the kernel's cached state under them. There is one exception: a
+ * limited number of directories whose entries the kernel may still cache can keep their read leases, which is called reasserting them
+ * (inode.asserted).
+ *
+ * To begin the next generation, the client waits for the invalidations and sends the leader, in pages, the list of all that it still holds:
+ * write leases, delegations, references to open files and the reasserted read leases.
  */
 #include "client/writeback/writeback.h"
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machines of an inode's lease. Any file may read the six members of struct inode that hold their states, but only the
- * functions here assign them, which the lint enforces. A transition that is not in the tables of lease_state.c aborts the process.
+ * The state machines of an inode's lease. Any file may read the six members of struct inode that hold their states, but only the functions
+ * here assign them, which the lint enforces. A transition that is not in the tables of lease_state.c, or that contradicts another member,
+ * aborts the process.
+ *
+ * The members are `held` (the leases that the client has), `getting` (the lease that it has requested), `phase`, `own`, `claiming` and
+ * `ask`; the enums below describe the last four. LEASE_S is a read lease, LEASE_X a write lease, and LEASE_O the reference of an open file.
+ * A delegation is a write lease on a directory. A change that strengthens `held` also starts the minimum hold time (hold_time.h).
  */
 #pragma once
 

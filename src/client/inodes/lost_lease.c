@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Recovers buffered writes after their write lease was lost (PROTOCOL 3.8). The unflushed data stays in the inode (inode.saved), and the
- * lease is requested again. The data is then flushed under the new epoch, unless another client has written to the file meanwhile.
+ * lease is requested again. The data is then flushed under the new lease, unless another client has written to the file meanwhile or the
+ * servers are too old to tell. A changed size or mtime and a deferred truncation are retained along with the data.
  *
  *   write lease ──lost──► retained ──no writes in flight, lease granted──► write lease, with the data dirty as before
  *                            └───────refused: another client has written──► data discarded, an error for each open file
  *
- * Until the outcome is known, the inode has no lease and calls on it wait.
+ * Until the outcome is known, the inode has no lease and calls on it wait. Blocks whose writes missed their quorum become dirty again, the
+ * request is retried every 250 ms, and late replies to commits and truncates are applied to the retained state.
  *
  * This file also verifies write leases that *may* have been revoked while the client was suspended (2.9). Such a lease is in doubt, and is
- * not used until the leader has accepted a commit under it. inodes.h has the interface.
+ * not used until the leader has accepted a commit (an update of the size and times) under it. If it has writes in flight, all of this
+ * client's requests to storage nodes are held back until then. inodes.h has the interface.
  */
 #include "client/inodes/inodes.h"
 

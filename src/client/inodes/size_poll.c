@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Follows the size of files that are open for reading and have lost their lease (PROTOCOL 8.1, FUSE.md 3.6).
+ * Keeps the kernel's cached size up to date for files that are open for reading and have lost their lease, as in `tail -f` of a file that
+ * another client writes (PROTOCOL 8.1, FUSE.md 3.6). kernel_size.h has the interface.
  *
- * Taking the lease back would stall the writer each time, so the client polls the leader for all such files in one request:
+ * Taking the lease back would stall the writer each time, so the client lists such files and polls the leader for their sizes every 100 ms,
+ * many in one request. A poll only ever raises the kernel's size. When nobody writes any more, the reply grants a read lease and polling
+ * ends. With servers that are too old for polls, the client takes the lease back every 250 ms instead.
  *
  *                      ┌── another client writes: raise the kernel's size ──┐
  *                      ▼                                                    │

@@ -5,6 +5,9 @@
  * Data that has left the client is normally safe, so fsync has nothing to do for it. A restored cluster, however, may not know the lease
  * under which it was written. Overwritten blocks survive that, but appends, truncates and the file itself do not. Each inode therefore
  * remembers how its last write lease left it, and after a restore compares that with the first attributes that come with a lease.
+ *
+ * If the writes were undone, the loss is logged and any retained dirty data is discarded. A file that stayed open for writing gets EIO on
+ * its open descriptors. For any other file, the next fsync reports EIO once, unless the file has been written again.
  */
 #include "client/inodes/inodes.h"
 

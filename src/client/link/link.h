@@ -1,7 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The client's connection to the metadata cluster. It sends requests to the leader and resends them until they are answered, keeps the
- * session alive, tracks the caching window, and fetches the cluster map.
+ * The *link* is the client's connection to the metadata cluster. It sends requests to the leader and resends them until they are answered,
+ * opens the session and keeps it alive, estimates the leader's clock, and fetches the cluster map. It follows changes in the set of
+ * metadata servers, and asks storage nodes for them if none answers. It also records the session for a daemon that takes over
+ * (takeover/session_resume.h).
+ *
+ * The client may use its caches only within the *caching window*, which each answered keepalive extends. When the window closes or the
+ * leader changes, the client sends the list of its leases and thereby enters a new *caching generation*. A *mutation* is a request that
+ * changes metadata; its sequence number makes it take effect only once.
  *
  * The link knows nothing of inodes and leases. It reports events such as the end of the session to its owner (struct link_owner), which
  * decides what they mean. It also owns the quorum engine for block I/O, which works under this session and with this map.
@@ -58,7 +64,7 @@ struct rpc {
     struct tc_client *c; /* for done() */
     struct link *link;
     struct rpc *prev, *next; /* in flight, in order of first sending; or queued */
-    uint64_t id;             /* generation and slot; 0: not in the table */
+    uint64_t id;             /* its index in link.slots and that slot's reuse count; 0 if it has no slot */
     uint16_t type;
     const struct wire_schema *req_schema, *res_schema;
     void *req;    /* a copy of the request, whose strings are borrowed until done() is called */
@@ -73,14 +79,14 @@ struct rpc {
     bool behind_lost;   /* It had to follow an operation that was lost with its session. */
     bool refused;       /* The last reply said to try later, so it is not sent to any server before next_at. */
     bool redirected;    /* the server that it was last sent to has answered that it is not the leader */
-    uint64_t behalf;    /* as calls.behalf */
+    uint64_t behalf;    /* the kernel request that it serves, or 0 */
     const void *answer; /* session_resume.c */
     bool local;         /* It was never sent, because the client completed it locally (local_ops.c). */
     uint64_t after;     /* the operation in the write-back log that must be applied first */
     uint64_t seq;
     uint64_t session;         /* the session to which @seq belongs */
     uint32_t incarnation;     /* the session's incarnation when the request was created */
-    uint64_t gen_term, gen_n; /* generation as of the last sending */
+    uint64_t gen_term, gen_n; /* the caching generation when it was last sent */
     uint64_t next_at;         /* when it is resent */
     uint64_t sent_at;
     unsigned tries;
@@ -243,6 +249,7 @@ void session_look(struct link *l); /* Sends a keepalive now, unless one is in fl
 /* Returns false if the session is valid. Otherwise @call is queued to wait for a keepalive. */
 bool session_revalidate(struct link *l, struct tc_call *call);
 
+/* map_need() starts to fetch a map of at least @epoch, and map_ready() tells whether the client has one of at least @barrier. */
 void map_need(struct link *l, uint64_t epoch);
 bool map_ready(struct link *l, uint64_t barrier);
 /* Returns false if the complete map has at least the epoch @barrier. Otherwise @call is queued to wait for such a map. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Timeouts and functions that the files of the link to the metadata cluster (link.h) share: the session (session.c), requests and their
- * retransmission (meta_conn.c), the list of metadata servers (meta_members.c), and the search for servers when none answers (lost.c).
+ * Timeouts and functions that the files of the client's connection to the metadata cluster (the *link*, link.h) share: the session and the
+ * cluster map (session.c), requests and their retransmission (meta_conn.c), the list of metadata servers (meta_members.c), and the search
+ * for servers when none answers (lost.c).
  */
 #pragma once
 

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Clones a file, so that it shares the source's blocks and no data is copied (tc_clone(), PROTOCOL 16.3). This file also enables clones in
- * the cluster (tc_clones_ask()) and reports the layers that a file consists of (tc_layers()).
+ * the cluster (tc_clones_ask()) and reports the layers that a file consists of (tc_layers()): its own blocks, and the frozen file states
+ * that it shares.
  *
  *   check the source ──► seek, if the offset is past the target's end: is the gap a hole? ──► ask the leader ──► done
  *
- * The leader recalls both files from this client as from all others, so nothing here touches their data. cp(1) copies a sparse file one
- * data extent at a time, and a large one 4 GiB at a time; each such piece continues the same clone. Every refusal is reported as OPNOTSUPP.
- * The caller then copies the data, which reveals the real error if there is one.
+ * The leader recalls the leases on both files from this client as from all others, so nothing here touches their data. cp(1) copies a
+ * sparse file one data extent at a time, and a large one 4 GiB at a time; each such piece continues the same clone. By default, the source
+ * must have at least 1 MiB. The target must be empty, or unwritten apart from earlier pieces. Every refusal is reported as OPNOTSUPP. The
+ * caller then copies the data, which reveals the real error if there is one.
  */
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"

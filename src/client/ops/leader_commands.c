@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The operations that only pass a request to the leader and return its encoded reply: listing, restoring and purging the trash (PROTOCOL
- * 14), snapshot schedules (13.17), lists and differences, mirror reports, directory usage, and clones of trees (16.8).
+ * 14), setting snapshot schedules (13.17), listing snapshots and the differences between two, reporting the status of a mirror, reading a
+ * directory's usage, and cloning a tree (16.8). They all use struct trash_call, despite its name.
  *
- * Whatever they change, the leader recalls from this client as from any other, so nothing is validated or cached here. Requests about the
- * trash first commit the deferred truncates, so that they see the resulting versions.
+ * The leader recalls this client's leases on whatever they change, like any other client's, so nothing is validated or cached here.
+ * Requests about the trash first commit the truncates that this client has deferred (safe_replace.c), so that the trash has the files'
+ * previous versions. A request that the leader refuses with CROSSED is sent again.
  */
 #include "client/ops/ops.h"
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Implements tc_lineage(), which collects a directory's ancestors and their permissions (namespace/lineage.h) by following the parent in
- * each one's attributes.
+ * each one's attributes. The walk ends at the root, at a directory that the caller names, or at an ancestor that is gone or that the
+ * client's key may not read. Flags select whether ACLs are fetched, and whether the cache is used and filled. A walk that is too long fails
+ * with LOOP.
  *
- * Above the root of a snapshot come the ancestors that were recorded with it. A snapshot that was taken below LEVEL_RETENTION has no such
- * record, and the current ancestors of its root stand in for it.
+ * Above the root of a snapshot come the ancestors that were recorded with it. A snapshot that was taken before the cluster reached the
+ * feature level LEVEL_RETENTION has no such record, and the current ancestors of its root stand in for it.
  */
 #include "client/ops/ops.h"
 

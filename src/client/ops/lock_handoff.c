@@ -2,12 +2,13 @@
 /*
  * How a contended file lock moves from one client to the next (PROTOCOL 9.2). All of this is policy: no decision here grants a lock.
  *
- * When the leader says that another client is waiting, the holder of the lock delegation (L) keeps it while its own callers are busy
- * locking and unlocking, because a transfer costs as much as dozens of local critical sections. It then returns L at a moment when it has
- * no lock, so that the next client gets L in turn. A recall is never deferred, so requests that do not wait are not delayed.
+ * The lock delegation (L) lets one client set a file's locks without asking the leader. When the leader says that another client is
+ * waiting, the holder keeps L for up to 8 ms while its own callers are busy locking and unlocking, because a transfer costs as much as
+ * dozens of local critical sections. It then returns L at a moment when it has no lock, so that the next client gets L in turn. After 24 ms
+ * it returns L even if it has locks. A recall of L is never deferred, so other clients' non-blocking requests are not delayed.
  *
- * The write lease moves with the lock. Its holder ends it when the lock leaves, and the next client requests it as soon as it has the
- * lock. That saves two recalls and the read lease between them.
+ * If the file is written under a contended exclusive lock, the write lease moves with that lock. Its holder ends or downgrades it when the
+ * lock leaves, and the next client requests it as soon as it has the lock. That saves two recalls and the read lease between them.
  */
 #include "client/ops/locks_int.h"
 

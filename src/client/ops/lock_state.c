@@ -7,11 +7,15 @@
  *      ▲                                        │          SHARED: every lock and unlock goes to the leader
  *      └── LOCK_END: recalled, wanted or idle ──┘
  *
- * One request per inode is in flight at a time, and lock calls wait meanwhile, so the leader's table agrees with ours.
+ * One request per inode is in flight at a time, and lock calls wait meanwhile, so the leader's record of the locks agrees with ours.
+ * LOCK_END returns L and registers the remaining locks with the leader. L is idle after a second without locks.
  *
- * Data that was written under an exclusive lock is on W replicas before that lock is given up to other clients.
+ * Data that was written under an exclusive lock is flushed before that lock is given up to other clients, with a time limit of 10 s.
  *
  * When the session expires, all locks are lost, and a file through which one was set fails from then on (9.3).
+ *
+ * This file also tracks which lock owners have locked through each open file (`lockers`), for the release at close. It saves the locks for
+ * the next FUSE daemon, and restores them after a takeover (locks_resume()). locks.c has the operations, and locks_int.h the interface.
  */
 #include "client/ops/locks_int.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Internal declarations for fcntl() and flock() locks, which locks.c (the operations), lock_state.c (the state of each inode) and
- * lock_handoff.c (passing contended locks between clients) share. struct lock_state is in ops.h.
+ * lock_handoff.c (passing contended locks between clients) share. struct lock_state is in ops.h. The *lock delegation* lets one client set
+ * a file's locks without asking the leader.
  */
 #pragma once
 
@@ -22,7 +23,7 @@ struct lock_call {
 /* ---- lock_state.c ---- */
 
 struct lock_state *lock_state_get(struct inode *i); /* created if necessary */
-/* Updates the takeover record of these locks. */
+/* Saves these locks for the next FUSE daemon, which takes over after a crash or an upgrade. */
 void lock_state_note(struct lock_state *st);
 void lock_state_changed(struct lock_state *st); /* Continues with whatever is due after a change. This may free @st. */
 /* Whether the owner of @l may have a lock of that family, here or at the leader. */
@@ -43,9 +44,10 @@ void handoff_contended(struct lock_state *st); /* another client's request has m
 bool handoff_is_contended(const struct lock_state *st);
 void handoff_wanted(struct lock_state *st, const struct file_lock *l); /* another client waits for @l; may free @st */
 void handoff_locks_changed(struct lock_state *st, const struct lock_call *ask); /* @ask has been carried out */
-void handoff_granted(struct lock_state *st, const struct lock_call *ask); /* by the leader */
+/* The leader has granted @ask, so the write lease may be requested ahead. */
+void handoff_granted(struct lock_state *st, const struct lock_call *ask);
 /* Notes whether the file was written under the exclusive lock that is being released. */
 void handoff_exclusive_ends(struct lock_state *st);
 /* Whether the lock delegation must be returned now. If it must be returned later, lock_state_changed() is called then. */
 bool handoff_is_due(struct lock_state *st);
-void handoff_lease(struct lock_state *st); /* our last lock is going to the other clients */
+void handoff_lease(struct lock_state *st); /* Gives up the write lease along with our last lock, if the waiter is likely to need it. */

@@ -1,8 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The operations that read a single inode: lookup, getattr and readlink. Lookups and attributes are answered from the cache while a lease
- * covers them, and otherwise by the leader, whose reply fills the cache. This file also has the helpers for all operations that return an
- * inode (struct entry_call in ops.h).
+ * covers them, and otherwise by the leader, whose reply fills the cache. Readlink always asks the leader. tc_refer() is a getattr that also
+ * takes a reference, and a lookup that finds nothing may resolve to the hidden snapshot directory (snapshot.c).
+ *
+ * A lookup may wait for a batched lookup (batch_lookup.c) instead of asking. A getattr may wait until the kernel's size is updated
+ * (kernel_size.h) or its dentries are revoked (dentry_revocation.h). While no server answers, the root's last known attributes are
+ * returned, so that an unmount does not hang.
+ *
+ * This file also has the helpers for all operations that return an inode (struct entry_call in ops.h).
  */
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/dentry_revocation.h"

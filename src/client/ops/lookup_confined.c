@@ -5,6 +5,9 @@
  * another place than it is now. Such a snapshot could show files from outside the confinement.
  *
  *   lookup ──► the lineage in the snapshot ──► the current lineage of the confining directory ──► the entry, or NOENT
+ *
+ * A lineage is a directory with its ancestors (namespace/lineage.h). Only this lookup is checked: the caller must have reached the parent
+ * from @top.
  */
 #include "client/ops/ops.h"
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Internal declarations that the client's filesystem operations share: common kinds of call (call.h), and the steps that several operations
- * have in common. The operations are the top layer of the client, so nothing below them includes this header.
+ * have in common. Those steps include caching replies, reserving a file's size under a quota, submitting namespace changes, requesting
+ * directory delegations, truncating and syncing. The header also has the state of file locks, and the entry points of a daemon takeover.
+ * The operations are the top layer of the client, so nothing below them includes this header.
  *
- * Unless its comment says otherwise, a function that takes a call and returns true has queued or finished that call. The tick must then
- * return, and calls the function again when it is woken.
+ * Unless its comment says otherwise, a function that takes a call and returns true has queued or finished that call. The operation's step
+ * function (its *tick*) must then return, and calls the function again when it is woken.
  */
 #pragma once
 

@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Implements tc_readdir(). A directory is read in pages (inodes/dir.h), which come from the cache or from the leader. A reply from the
- * leader also fills the caches of entries and attributes, and is cached itself if the directory's lease covers it.
+ * leader also fills the caches of entries and attributes, and is cached itself if the directory's lease covers it and no change by this
+ * client overlapped the request. The client adds "." and ".." itself, and skips entries that it has deleted since. With `plus`, an entry
+ * whose attributes are cached under a lease is returned with them and with a reference.
+ *
+ * listing_take() and listing_keep() cache the listings that batched lookups and delegation requests fetch. The start of a listing is
+ * reported to delegation_request.c, as a possible sign of a recursive deletion.
  */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"

@@ -4,8 +4,9 @@
  * up with either its old or its new content, and never empty. ops.h has the interface.
  *
  * Rename (PROTOCOL 5.5). The program writes a new file and renames it over the old one. If the client cannot rule out that the target
- * exists, it flushes the source before it sends the rename. The leader knows the names better when the rename is executed, so it asks any
- * client with data of the file to flush, including this one unless the request says that it has.
+ * exists, it flushes the source before it sends the rename, and fails the rename if data of the source was lost. The leader knows the names
+ * better when the rename is executed, so it asks any client with data of the file to flush, including this one unless the request says that
+ * it has.
  *
  * Truncate (5.6). The program truncates the file to zero and writes it again. The client defers that truncation (a *held cut* in the code)
  * under its write lease, until new data must be sent or the change must become visible. It then commits the truncation, and sends the new
@@ -15,6 +16,11 @@
  *
  * While it is deferred, the servers have the old content, but the client shows none of it: size and data_end are 0. Later truncates
  * therefore change only local state. Every commit reports the deferred truncation first.
+ *
+ * This file also prepares the previous version that the trash keeps of a truncated file. It flushes the old content before a truncate to
+ * zero, or decides that no version is kept: for unsynced content that is less than a second old, after failed writes, or when space is
+ * short. A deferred truncation is committed before any request about the trash and, if the trash is enabled, before the file is renamed,
+ * linked or deleted.
  */
 #include "client/ops/ops.h"
 

@@ -2,7 +2,9 @@
 /*
  * Size reservations, which enforce quotas on buffered writes (PROTOCOL 15.2). A file may grow only up to the size that the leader has
  * reserved for it, which the code calls its *reach*. No quota is then exceeded, and every acknowledged write can be flushed. A call that
- * needs more asks for it and waits. ops.h has the interface.
+ * needs more asks for it in a commit to the leader, and waits. If the leader cannot decide yet, the call asks again after growing pauses,
+ * and fails with EDQUOT after 40 s. Only a caller that accepts short writes gets the part that fits. A file whose create is still pending
+ * has an initial reservation, and nothing is enforced below the feature level LEVEL_QUOTA. ops.h has the interface.
  *
  *   asked ──► granted, and the write continues
  *     ▲ ├───► the quota is full: the part that fits is written, or EDQUOT

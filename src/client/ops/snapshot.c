@@ -4,6 +4,9 @@
  *
  * The files in a snapshot are inodes with their own numbers and ordinary leases, so only this directory needs special handling. It appears
  * in no listing, and a lookup finds it only if no real file has that name.
+ *
+ * The mount option snapdir renames or disables the directory. Unless it is disabled, a mount also finds it under any name that begins with
+ * MIRROR_SNAPDIR_PREFIX. It does not exist inside a snapshot or a share (a tree with its own keys).
  */
 #include "client/ops/ops.h"
 

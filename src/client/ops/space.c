@@ -1,7 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reports the free space of the cluster or of a quota (tc_statfs()), and checks whether a given amount of data fits (tc_check_space()). The
- * leader's answer is cached for half a second. Before a check fails with NOSPC, it waits a while for space that is still being freed.
+ * leader's answer is cached for half a second. While no server answers, statfs returns the last known figures, so that an unmount does not
+ * hang.
+ *
+ * A check reserves nothing, and counts the trash as free space. Before it fails with NOSPC, it waits for this client's pending deletions,
+ * and for up to 15 s for space that the storage nodes are still freeing.
  */
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Publishes the client's operation counters and latencies. They are sent to the leader with a keepalive every few seconds, and a summary is
- * logged every 5 minutes. The link calls stats_report() for each keepalive, and frees the result.
+ * Publishes the client's operation counters, latencies and amount of unflushed data. They are sent to the leader with a keepalive every
+ * five seconds, or every second while someone is watching them, and a summary is logged every 5 minutes. The connection to the metadata
+ * servers (link/link.h) calls stats_report() for each keepalive, and frees the result. tc_client_counts() gives the client's owner the same
+ * counters.
  */
 #include "client/inodes/inodes.h"
 

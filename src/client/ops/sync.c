@@ -2,9 +2,15 @@
 /*
  * The operations that make buffered changes durable: fsync of a file or a directory, the flush at close, and syncfs.
  *
- * An fsync waits for the file's data and size and for its pending metadata operations, and then checks that the session is still valid. A
- * close does the same only when the cluster is nearly full; otherwise it just reports a pending error. syncfs is an fsync of the write-back
- * log and of every inode that has a write lease or retained data.
+ * An fsync waits for the file's data and size and for its pending metadata operations, and then checks that the session is still valid. It
+ * reports earlier write errors, and writes that a restore of the metadata has undone. The close of a writable file does the same only when
+ * the cluster is nearly full; otherwise it just reports a pending error.
+ *
+ * The fsync of a directory waits for its operations in the metadata write-back log (writeback.h), and fails with EIO if any were lost.
+ * syncfs is an fsync of that whole log, and of every inode that has a write lease or data that was retained when its lease was lost.
+ *
+ * Other operations, such as O_SYNC writes, use the same steps through sync_step() and inode_sync(). tc_unsaved() tells how much is not
+ * durable yet.
  */
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"

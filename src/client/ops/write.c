@@ -2,9 +2,14 @@
 /*
  * The operations that modify a file's data: write, the writeback of mapped pages, and fallocate.
  *
- * Each acquires the write lease, reserves the new size, clears setuid bits and capabilities where required, and fetches the blocks that it
- * changes only in part. The data then goes into the client's write buffer (dirty.c) and the call returns, unless the file was opened with
- * O_SYNC. Mapped pages are acknowledged even before that, and their errors are reported by a later fsync or close.
+ * Each acquires the write lease, reserves the new size against any quota, clears setuid bits and capabilities where required, and fetches
+ * the blocks that it changes only in part. The data then goes into the client's write buffer (dirty.c) and the call returns, unless the
+ * file was opened with O_SYNC. Mapped pages are acknowledged at once, even before the lease is held. They never extend the file, and their
+ * errors are reported by a later fsync or close.
+ *
+ * A write waits while the buffer is full, starts to flush each chunk that it completes, and is recorded for a daemon that takes over. An
+ * append gets its offset under the lease, and invalidates the kernel's page at the old end of the file. fallocate extends the file, punches
+ * holes or zeroes a range. It checks that the space is free, but allocates none.
  */
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"

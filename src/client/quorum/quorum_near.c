@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which storage nodes are near this client, and whether one of them is too slow or too busy to be preferred (PROTOCOL 4.4).
+ * Determines which storage nodes are near this client, and whether one of them is too slow or too busy to be preferred (PROTOCOL 4.4).
+ *
+ * A node is on the same machine, in the same zone, or far. The client's zone is the configured one, or else that of a storage node on its
+ * machine, and a warning is logged if no node is in it. A node counts as overloaded while a read is overdue, while it is suspected of
+ * having failed, and for a second after its reads have been slow on average.
  *
  * The answers only order the replicas that a read asks. They never change how many it needs, so a wrong answer costs time and
  * network traffic but not consistency.

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Relayed writes (PROTOCOL 4.11): the data of a large write goes to one replica, the relay, which passes it on to the others, the
- * recipients. Every replica still gets its own request and gives its own acknowledgement, so this file only chooses routes.
+ * recipients. Every replica still gets its own request and gives its own acknowledgement, so this file only chooses routes. The purpose is
+ * that the data crosses the client's network link once instead of three times. Small and synchronous writes go directly, as does the data
+ * for a node on this machine or one that is too old to relay.
  *
  *   NONE ──► WAITING ──► TO_RELAY ──► TO_RECIPIENTS ──► NONE
  *               ▲            │              └── a recipient without a receipt gets the data directly
@@ -10,6 +12,9 @@
  * An acknowledgement may take long on a busy disk, so failures are detected by receipts, which a node sends as soon as it has the data
  * in memory. Only a few payloads are on their way to relays at a time. That keeps the link's queue short, and with it the time after
  * which a missing receipt means a failure.
+ *
+ * The least busy of the replicas that can reach the most others becomes the relay. A path that has failed is avoided for a time that grows
+ * with each failure. quorum_relay_everything() makes small and synchronous writes use relays too.
  */
 #include "client/quorum/quorum_internal.h"
 

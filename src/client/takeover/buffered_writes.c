@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Keeps write leases and unflushed file data in the takeover state, so that acknowledged writes survive a crash of the daemon, and restores
- * them in the next process (docs/internals/FUSE.md 7.4). takeover_internal.h states the invariants.
+ * them in the next process (docs/internals/FUSE.md 7.4). That state is shared memory that outlives the FUSE daemon, and the code calls what
+ * is in it `kept` or `lasting`. takeover_internal.h states the invariants.
  *
  * The write path reports every write, truncation and finished flush to this file through the functions that inodes.h declares. Whole blocks
  * stay in the kernel request that brought them, and only the others are copied. If the takeover state is full, the write still succeeds,
  * but the lease is marked incomplete and the next process reports EIO on the file. Without takeover state, the lease record is on the heap
  * and no data is recorded.
+ *
+ * The offset of each append is recorded too, so that a repeated request writes to the same place, and so are the pending errors of open
+ * files. The next process applies the grants and truncations from replies that its predecessor did not handle, and verifies each lease with
+ * the leader before using it.
  */
 #include "client/takeover/takeover_internal.h"
 

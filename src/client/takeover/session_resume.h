@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lets a session outlive its process, and makes each request take effect only once across a takeover (docs/internals/FUSE.md 7.3). The link
- * records the session's ID and counters in the takeover state. The next process continues that session like a client that was suspended
- * (PROTOCOL 2.9).
+ * Lets a session outlive its process, and makes each request take effect only once when a new FUSE daemon takes over after a crash or an
+ * upgrade (docs/internals/FUSE.md 7.3). The connection to the metadata servers (struct link) records the session's ID, its counters and the
+ * servers' addresses in the takeover state, which is shared memory that outlives the process. The next process continues that session like
+ * a client that was suspended (PROTOCOL 2.9).
  *
- * Each mutation is recorded with its sequence number and with the kernel request that it serves (`behalf`). Its reply is saved until that
- * request has been answered. The servers may then forget the reply, so a request that waits for a long time holds up no other.
+ * Each mutation (a request that changes metadata) is recorded with its sequence number and with the kernel request that it serves
+ * (`behalf`). If repeating it would be visible (NS_KEEPS_REPLY), its reply is saved until that request has been answered. The servers may
+ * then forget the reply, so a request that waits for a long time holds up no other.
  *
  * The next process first resolves every sequence number that was in flight. It sends a request without effect under that number, and
- * receives either the original reply or the certainty that the original will never be applied. When a kernel request is then handled again,
- * the mutation that it sends is answered from the saved reply.
+ * receives either the original reply or the certainty that the original will never be applied. If the session has expired, it asks the
+ * leader for the outcome instead. When a kernel request is then handled again, the mutation that it sends is answered from the saved reply.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The takeover record of the session, and the functions with which takeover.c finds out what became of the previous process's requests. The
- * layout of the record is released. Code outside this folder uses session_resume.h.
+ * record is in shared memory that outlives the FUSE daemon. A daemon of another release may read it, so its layout must not change. Code
+ * outside this folder uses session_resume.h.
  */
 #pragma once
 

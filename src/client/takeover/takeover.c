@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Daemon takeover in the client library: a new process continues from the takeover state that a crashed or replaced one has left
- * (docs/internals/FUSE.md 7.2 to 7.4). This file records open files and locks in that state, and runs the steps of a takeover:
+ * (docs/internals/FUSE.md 7.2 to 7.4). That state is shared memory, and the code calls what is in it `kept` or `lasting`.
+ *
+ * This file records open files, open directories and locks there. The ID of such a record is the file handle that the kernel gets
+ * (tc_file_number()), so handles stay valid. tc_on_behalf() and tc_answered() tell the client which kernel request it is serving. This file
+ * also runs the steps of a takeover:
  *
  *   restore open files, write leases, ──► the session ──► resolve the requests ──► verify each write lease with a commit,
  *   the write-back log and locks          is valid        that were in flight      and report that the client is ready
  *
- * If the session has expired meanwhile, its write leases are gone, and lost_lease.c requests new ones for the unflushed data. Whatever the
- * kernel has cached from the previous process is invalidated before a recall is acknowledged. client.h and ops.h have the interface.
+ * The client is not ready before the inherited metadata write-back log has been applied or lost. If the session has expired meanwhile, its
+ * write leases are gone, and lost_lease.c requests new ones for the unflushed data. Whatever the kernel has cached from the previous
+ * process is invalidated before a recall is acknowledged. client.h and ops.h have the interface.
  */
 #include <sys/stat.h>
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The takeover records for open files, locks and buffered writes, which takeover.c and buffered_writes.c share. The records live in memory
- * that outlives the process (docs/internals/FUSE.md 7.4), so the layouts of kept_file and kept_locks are released.
+ * that outlives the process (docs/internals/FUSE.md 7.4), for the FUSE daemon that takes over after a crash or an upgrade. That may be of
+ * another release, so the layouts of kept_file and kept_locks must not change.
  *
  *  - A write lease has a record for as long as it is held, or its unflushed data is retained. That is struct lease_record, which the client
  *    updates in place.

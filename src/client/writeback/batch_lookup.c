@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Replaces a series of single requests about the entries of one directory by one READDIR with attributes. This speeds up programs that go
- * through a directory name by name. They need either the attributes that a plain listing did not bring, or the leader's word that an inode
- * is exclusive, which a local change requires (PROTOCOL 11.7).
+ * through a directory name by name. They need either the attributes that a plain listing did not bring, or the leader's word that no other
+ * client references an inode (it is *exclusive*), which the client must know to change it without asking the leader (PROTOCOL 11.7).
  *
  * Each cached page of a listing counts the names about which the leader had to be asked. After a few, the whole page is requested and the
  * call waits for it. A page costs the leader about as much as ten changes. A small directory without cached pages is requested as a whole,
- * once enough of its names have been asked for.
+ * once enough of its names have been asked for. After each batch, eight times as many single requests are needed for the next.
  *
  * This is only an optimization. The reply fills the cache, and a call that still misses sends its own request. ops.h has the interface.
  */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A Bloom filter of file names, for directories with more entries than the client can cache. It proves that a name was never added, which
- * lets the client answer the lookup before a create without asking the leader. Names cannot be removed.
+ * lets the client answer the lookup before a create without asking the leader. Names cannot be removed, and the size is fixed.
+ * delegation_turns.c also uses it, for the hashes of the names that other clients have created.
  */
 #pragma once
 

@@ -5,8 +5,12 @@
  *
  *   NONE ──created locally, or granted──► HELD ──recalled, idle──► ENDING ──END logged──► ENDED ──END applied──► NONE
  *
- * From ENDING on, changes go to the leader, ordered after the write-back log. The client normally keeps a read lease when the delegation
- * has ended, so its cached entries stay valid.
+ * The code calls a delegated directory `own`. A delegation is returned by an END operation in the write-back log, the queue of local
+ * changes that the leader has yet to apply. That happens on a recall or an eviction, after 5 s without use, when more than 4096 are held,
+ * when its allowance under a quota (`credit`) is spent, or when it may have been revoked.
+ *
+ * From ENDING on, changes go to the leader, ordered after that log. The client normally keeps a read lease when the delegation has ended,
+ * so its cached entries stay valid.
  *
  * This file also tracks which inodes are exclusive, that is, referenced by no other client (inode.sole). Exclusivity ends with the
  * delegation under which it was established; inode.own_count tells one delegation of a directory from the next.

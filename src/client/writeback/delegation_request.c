@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides when to request the delegation of an existing directory, and sends those requests (PROTOCOL 11.1). A directory that the client
- * creates is delegated without a request. All of this is policy, which affects only speed. ops.h has the interface.
+ * Decides when to request the delegation of an existing directory, and sends those requests (PROTOCOL 11.1). A delegation lets the client
+ * change a directory's entries locally, and the code calls the request a `claim`. A directory that the client creates is delegated without
+ * a request. All of this is policy, which affects only speed. ops.h has the interface.
  *
  * A delegation is requested in the background with the third change that goes to the leader for one directory within a second. A client
  * that has just been granted one asks before the first change, because it is probably deleting a tree directory by directory.
@@ -9,11 +10,14 @@
  * Changes wait for the reply, which takes about as long as one change through the leader. If it takes longer, because other clients' read
  * leases are being recalled, they go to the leader meanwhile. After a refusal, the client does not ask again for a while.
  *
- * After the grant, a small directory is listed once. The listing tells which inodes are exclusive, and brings read leases for the lookups
- * that precede their changes.
+ * After the grant, a small directory is listed once. The listing tells which inodes no other client references, and brings read leases for
+ * the lookups that precede their changes.
  *
  * A program that deletes a tree keeps each directory open and deletes its entries in listing order. The delegations of the next few
  * subdirectories are then requested ahead. Their Raft entries share one sync, and the program deletes other names meanwhile.
+ *
+ * turn_wait() sends the requests for a directory at which several clients take turns (delegation_turns.h), and makes calls wait for the
+ * turn.
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Rotating delegations (PROTOCOL 11.15). When several clients create files in one directory, each holds its delegation for a short turn and
- * completes many creates locally. These functions decide when this client asks for a turn, and track which names the others have added.
- * delegation_turns.c describes the policy, and delegation_request.c sends the requests.
+ * Rotating delegations (PROTOCOL 11.15). When several clients create files in one directory, each holds the directory's delegation, the
+ * right to change its entries locally, for a short turn and completes many creates in it. These functions decide when this client asks for
+ * a turn, and track which names the others have added. delegation_request.c sends the requests.
+ *
+ * A client starts to ask after four quick creates through the leader without an fsync, in at most four directories at a time. It stops when
+ * it stops creating, and pauses after three turns that achieved little. Each grant brings the hashes of the new names, which go into a
+ * Bloom filter that answers the lookup before each create.
  */
 #pragma once
 
@@ -10,7 +14,7 @@
 
 /* Records that an operation of @type has changed an entry of @d, locally if @here is set and otherwise through the leader. */
 void turn_changed(struct tc_client *c, struct inode *d, uint16_t type, bool here);
-void turns_synced(struct tc_client *c); /* An fsync begins. */
+void turns_synced(struct tc_client *c); /* An fsync begins, which resets the count of quick creates. */
 /* Whether this client currently takes turns at @d. */
 bool turns_taken(struct tc_client *c, const struct inode *d);
 bool turn_ends_soon(struct tc_client *c); /* Another client is waiting for the end of our turn. */

@@ -4,11 +4,16 @@
  * choice (PROTOCOL 11). The operations in client/ops enter through change_submit() and change_ask(), which ops.h declares.
  *
  * An operation builds the same request either way. If this client holds the delegations and leases involved, it gets an error or a plan
- * from the rules that the state machine uses (namespace/rules.h), and applies the plan to copies of the cached attributes. Those form the
- * reply that the leader would have sent, which reaches the cache like any other, and the request goes into the write-back log
- * (writeback.h). Whatever cannot be decided locally goes to the leader.
+ * from the rules that the state machine uses (namespace/rules.h), and applies the plan, a list of changes, to copies of the cached
+ * attributes. Those form the reply that the leader would have sent, which reaches the cache like any other, and the request goes into the
+ * write-back log (writeback.h). Whatever cannot be decided locally goes to the leader, such as a truncate, a conditional operation, a move
+ * between quotas or of a directory to another parent, and a create in a directory that may have a default ACL.
  *
  * While a request to change an inode or a directory's entries is in flight to the leader, that inode is not changed locally (inode.asked).
+ *
+ * change_waits() precedes each change. It fails one in a snapshot with EROFS, reports lost operations of the directory with EIO, and waits
+ * for space in the log or for a requested delegation. After a daemon takeover, a request that the previous daemon had completed gets its
+ * saved result. Changes through the leader are counted, to decide when to request a delegation.
  */
 #include "client/ops/ops.h"
 #include "client/takeover/session_resume.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles metadata operations that were acknowledged locally but will never be applied (PROTOCOL 11.9). That happens if a delegation was
- * revoked while the client was suspended, or if the session has ended. The only entry point is writeback_lose().
+ * revoked while the client was suspended, if the leader rejects a batch of the write-back log (writeback.h), or if the session has ended.
+ * All later operations in the log are lost along with the first. The only entry point is writeback_lose().
  *
  * The loss is never silent. It is logged, and the cached state of the affected inodes is dropped. Open files whose create was lost fail
  * permanently. Other affected open files report EIO at their next fsync, and each affected directory at its next change or fsync. The

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Asynchronous metadata (PROTOCOL 11). A client that holds a directory's delegation completes creates, links, unlinks, renames and
- * attribute changes in its own cache, and acknowledges them at once. It appends each request to a write-back log, which is sent to the
- * leader in order, in batches that take one Raft entry each. local_ops.c decides which operations go this way.
+ * Asynchronous metadata (PROTOCOL 11). A delegation is a write lease on a directory. A client that holds one completes creates, links,
+ * unlinks, renames and attribute changes in its own cache, and acknowledges them at once. It appends each request to a write-back log,
+ * which is sent to the leader in order, in batches that take one Raft entry each. local_ops.c decides which operations go this way.
  *
  * An operation is *pending* from its acknowledgement until it is *settled*, which means that the client knows it to be applied or lost.
  * Until then, each inode that it changed carries its number (inode.op) and a change number with the bit CHANGE_LOCAL. That is higher than
  * any number from the servers, so no reply can overwrite the local state with an older one.
  *
- * The rest of the client calls these functions on its event loop. c->writeback is NULL unless writeback_init() was called.
+ * This header also declares the life cycle of delegations, the tracking of inodes that no other client references, and the records from
+ * which a new FUSE daemon continues after a crash or an upgrade (the takeover state). The rest of the client calls these functions on its
+ * event loop. c->writeback is NULL unless writeback_init() was called.
  */
 #pragma once
 

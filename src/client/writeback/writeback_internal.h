@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The data structures of asynchronous metadata: the write-back log and the client's state for sending it. Only the files of this folder
- * include this header; other code uses writeback.h, which also defines the terms.
+ * The data structures of asynchronous metadata: the write-back log and the client's state for sending it and for its directory delegations
+ * (`own`). The functions that the folder's files share follow. Only the files of this folder include this header; other code uses
+ * writeback.h, which also defines the terms.
  */
 #pragma once
 
@@ -21,9 +22,10 @@ struct writeback_record {
 };
 
 /*
- * A ring buffer of the pending operations. It is part of the takeover state, so it contains no pointers and its layout is released. The
- * next daemon resends the batch in flight (the bytes [from, sent), as batch n + 1, which the servers apply only once) and then the rest.
- * Positions only grow. A record becomes valid when `to` moves past it, so `to` is written last.
+ * A ring buffer of the pending operations. It is in the takeover state, the shared memory from which the next FUSE daemon continues, so it
+ * contains no pointers and its layout must not change. The next daemon resends the batch in flight (the bytes [from, sent), as batch n + 1,
+ * which the servers apply only once) and then the rest. Positions only grow. A record becomes valid when `to` moves past it, so `to` is
+ * written last.
  */
 struct writeback_log {
     uint64_t under_way;      /* number of the batch sent last */

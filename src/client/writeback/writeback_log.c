@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The metadata write-back log (PROTOCOL 11.2). It queues the operations that the client has completed locally, sends them to the leader in
- * batches, and settles them in order when the reply arrives. It also hands out inode numbers, and tells the link which operation each other
- * request must follow (11.4). writeback.h has the interface.
+ * batches, and settles them in order when the reply arrives. Consecutive unsent SETATTRs of one inode are merged, and callers wait while
+ * the queue is full. When a create has been applied, the file's buffered data may be sent.
+ *
+ * This file also decides whether asynchronous metadata can be used at all, hands out inode numbers from ranges that the leader grants, and
+ * determines which logged operation any other request to the leader must wait for (11.4). writeback.h has the interface.
  *
  *   acknowledged ──► [ queued ] ─────────────► [ batch in flight ] ──► settled: applied, or lost (lost_ops.c)
  *                    at most                   one at a time,

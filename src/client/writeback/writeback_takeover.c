@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps asynchronous metadata in the takeover state, so that a new daemon can continue after a crash or an upgrade without losing
- * acknowledged operations (docs/internals/FUSE.md 7.6). There are three kinds of record:
+ * Keeps asynchronous metadata (writeback.h) in the takeover state, which is shared memory that outlives the FUSE daemon, so that a new
+ * daemon can continue after a crash or an upgrade without losing acknowledged operations (docs/internals/FUSE.md 7.6). There are three
+ * kinds of record:
  *
  *  - the write-back log itself;
- *  - one for each delegation, from its grant until its END operation has been applied;
- *  - the result of each local operation, until the kernel's request has been answered. If the next daemon is given that request again, it
- *    returns the saved result and does not repeat the operation.
+ *  - one for each directory delegation (kept_own), from its grant until the END operation that returns it has been applied;
+ *  - the result of each local operation other than a SETATTR (kept_change), until the kernel's request has been answered. If the next
+ *    daemon is given that request again, it returns the saved result and does not repeat the operation.
  *
  * An operation counts as done once the end of the log has moved past it. A saved result is valid only if its operation got that far.
  *
  * The next daemon resends the batch in flight unchanged, and then continues with the rest. It holds all the delegations, but has none of
- * their entries cached. It cannot know whether a quota credit was spent (PROTOCOL 15.5), so it returns the delegations below quotas.
+ * their entries cached. It cannot know whether a delegation's allowance under a quota (its credit) was spent (PROTOCOL 15.5), so it returns
+ * the delegations below quotas.
  */
 #include "client/writeback/writeback_internal.h"
 
