@@ -2,6 +2,9 @@
 /*
  * Permission checks that the daemon repeats when a request is about to act on something that the kernel has not checked, because another
  * client changed it in between (docs/internals/FUSE.md 4).
+ *
+ * access_check() is asynchronous. It fetches the inode's ACL, and evaluates that and the mode with the caller's groups and capabilities
+ * (caller.h). The verdict is SEARCH_UNKNOWN if it depends on groups or capabilities that /proc does not show.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What /proc tells about the thread that made a request. A daemon whose PID namespace does not contain that thread learns nothing beyond
- * the user and group in the request. None of these functions makes a request to a filesystem, so none can block on this mount.
+ * Reads from /proc the groups, capabilities, mounts and program name of the thread that made a FUSE request, and checks permissions with
+ * them. A daemon whose PID namespace does not contain that thread learns nothing beyond the user and group in the request. None of these
+ * functions makes a request to a filesystem, so none can block on this mount.
  */
 #pragma once
 

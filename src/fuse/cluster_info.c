@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Answers getxattr(2) for TERCET_XATTR_CLUSTER (control.h), through which commands learn the metadata servers, configuration file and key
- * file of a mount. No server is involved, so this works without a session.
+ * file of a mount. The value also says if the mount has never been connected. The servers are the client's current ones, or else those
+ * recorded at the start. No server is involved, so this works without a session.
  */
 #include <stdio.h>
 

@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Confines the requests of TERCET_IOC_TRASH to what the caller can reach by path (docs/guide/security.md).
+ * Confines the requests of TERCET_IOC_TRASH to what the caller can reach by path (docs/guide/security.md). Despite its name, that ioctl
+ * also carries requests about snapshots, usage and clones of trees (control.h).
  *
- * These requests name directories by inode number, which the kernel does not check. Such a directory must be, or must have been when it
- * was deleted, at or below the directory of the ioctl, a directory that the caller has proved with a descriptor, or a directory that is
- * mounted in the caller's namespace.
+ * These requests name directories by inode number, which the kernel does not check. Such a directory must be, or must have been when it was
+ * deleted, at or below the directory of the ioctl, a directory that the caller has proved with a descriptor, or a directory that is mounted
+ * in the caller's namespace. The caller must be able to search the directories in between, or the request is denied. A change to a
+ * directory that the caller has only through read-only mounts fails with EROFS.
+ *
+ * A proof is a MAC over a directory's inode number and the user's ID, which TERCET_IOC_PROOF issues to whoever has the directory open.
+ * Where a directory was deleted from is remembered for ten minutes from the user's own listings of the trash.
  */
 #pragma once
 

@@ -2,6 +2,9 @@
 /*
  * The control interface of a mount: the ioctls, the extended attribute and the supervisor's record through which the `tercet` command talks
  * to a running FUSE daemon. The command and the daemon may be of different releases, so the numbers and layouts must not change.
+ *
+ * control.c handles the ioctls. It also answers lsattr(1) and chattr(1), for which no flags are supported. Requests that change the trash,
+ * snapshots or clones fail with EROFS on a read-only mount, and confine.h restricts the directories that they may name.
  */
 #pragma once
 
@@ -47,7 +50,8 @@ struct tercet_about {
  *
  * For the trash (PROTOCOL 14), the directory is the target of a restore, or the one that is listed if the request names none. It is also
  * the directory whose snapshots are scheduled (snapshot_req) or listed (snapshot_list_req), and the one into which a tree is cloned
- * (clone_tree_req). Only root may send a snapshot_diff_req, for which the directory is the one in the newer snapshot.
+ * (clone_tree_req). Only root may send a snapshot_diff_req, for which the directory is the one in the newer snapshot, or report the status
+ * of a mirror in a snapshot_req. A usage_req returns the directory's usage and quota.
  */
 #define TERCET_MESSAGE_MAX 16300
 struct tercet_message {
@@ -116,5 +120,8 @@ struct tercet_versions {
 };
 #define TERCET_IOC_VERSIONS _IOWR('t', 0xd0, struct tercet_versions)
 
-/* Replaces the daemon by the installed program, without unmounting. Only root and the user who mounted the filesystem may ask for it. */
+/*
+ * Replaces the daemon by the installed program, without unmounting, after a dry run (ENOEXEC if that fails) and a sync. Only root and the
+ * user who mounted the filesystem may ask for it.
+ */
 #define TERCET_IOC_REPLACE _IO('t', 0xc2)

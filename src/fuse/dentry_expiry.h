@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Makes the kernel revalidate cached directory entries, using FUSE_EXPIRE_ONLY. Unlike an invalidation, this does not detach the mounts
- * below them. The client uses it when a directory's lease ends. dentry_expiry.c explains the race with LOOKUP replies that it avoids.
+ * below them. The client uses it when a directory's lease ends. It is available from Linux 6.5 on, except in 6.19 to 7.1.
+ *
+ * A LOOKUP reply that its thread has not processed yet would renew the entry after the notification. Such replies are therefore recorded,
+ * and the notification waits until those threads have moved on, for at most 150 ms. It is then sent from a worker thread.
  */
 #pragma once
 

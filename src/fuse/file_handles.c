@@ -2,7 +2,8 @@
 /*
  * Resolves file handles, which open_by_handle_at(2) and the kernel's NFS server use. A handle is a node ID and thus an inode number, so it
  * is valid on every mount for as long as the file exists. The kernel asks for an inode that it has forgotten by looking up "." in that
- * node, and for a directory's parent by looking up "..". No other LOOKUP has these names.
+ * node, and for a directory's parent by looking up "..". No other LOOKUP has these names, and handle_lookup() answers both. The handle of a
+ * deleted file is stale, even if the file is still open.
  *
  * The kernel treats a reply with a different node ID as an error. If a subdirectory is mounted, its root is therefore found only by a
  * handle from such a mount (FUSE_ROOT_ID), and not by its inode number. The handle of a directory outside the mounted one is stale, because

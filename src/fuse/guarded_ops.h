@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Operations whose permission depends on who owns an inode (PROTOCOL 9.7, docs/internals/FUSE.md 4).
+ * Carries out unlink, rename, setattr and changes of ACLs, whose permission depends on who owns an inode (PROTOCOL 9.7,
+ * docs/internals/FUSE.md 4). Another client may replace the name or change the owner after the kernel's permission check. Unless the caller
+ * is root, such a request therefore carries a *guard* (namespace/guard.h), and is refused if the check no longer covers it.
  *
  * The kernel does not say which inode or owner it has checked. So the first attempt is guarded only by the caller's own IDs, which suffices
  * in almost all cases. If it is refused, the daemon checks the current inodes as the kernel would, and tries again for exactly those.
  *
- * The directory or inode is op->ino. Names and values are those in the kernel's request, and are not copied.
+ * The directory or inode is op->ino. Unlink and rename answer the kernel themselves, and the others call @done. Names and values are those
+ * in the kernel's request, and are not copied.
  */
 #pragma once
 

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * LOOKUP, and the races between a path walk and other clients that it has to settle (docs/internals/FUSE.md 4).
+ * The handler for FUSE LOOKUP, which also settles the races between the kernel's path walks and other clients (docs/internals/FUSE.md 4).
+ * It passes on the special lookups: "." and ".." to file_handles.c, the overlong names of size probes to size_update.c, and the entries of
+ * a snapshot directory to snapshot_nodes.c. A reply waits until the kernel's size of a file that is being read has been updated.
  *
- * The kernel repeats a walk only once after ESTALE. A file that the second walk finds is therefore held open for a while, so that the
- * caller can still use it if another client deletes that one too.
+ * The kernel repeats a walk only once after ESTALE. A file that the second walk finds is therefore held open until its OPEN or for 5 s, so
+ * that the caller can still use it if another client deletes that one too.
  *
  * A rename between directories holds the lock that the kernel needs to move a dentry, so it cannot look up a directory that another client
  * has moved. Its second walk gets a stand-in: an uncacheable node that the kernel takes for a new directory. RENAME carries only names.
  * A rename that finds one file under both of its names gets a stand-in too, because the kernel would otherwise not send it (walk.c).
+ *
+ * For a directory that has moved, walk.c may also decide that the lookup fails with ESTALE or ENOENT, or is repeated a little later.
  */
 #include <limits.h>
 #include <sys/stat.h>

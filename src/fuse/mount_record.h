@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The takeover records that describe the mount itself: the INIT exchange with the kernel, the metadata servers and the key
- * (docs/internals/FUSE.md 7.2). The kernel sends INIT only once, so a daemon that takes over replays the recorded request to libfuse, and
- * checks that its own reply is compatible with the recorded one.
+ * The records that describe the mount itself: the INIT exchange with the kernel, the metadata servers and the client's authentication key
+ * (docs/internals/FUSE.md 7.2). They are in the takeover state, the shared memory from which the next daemon continues after a crash or an
+ * upgrade. The kernel sends INIT only once, so a daemon that takes over replays the recorded request to libfuse, and checks that its own
+ * reply is compatible with the recorded one.
  */
 #pragma once
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handlers for OPEN and CREATE.
+ * The handlers for FUSE OPEN and CREATE. They translate the open flags, clear the setuid and setgid bits before an O_TRUNC if the kernel
+ * asks for that, choose between direct I/O and the page cache, and always keep cached pages. An OPEN of a file that was deleted after its
+ * lookup fails with ESTALE, so that the kernel walks the path again.
  *
- * The kernel sends CREATE after it has found no file, and checks no permission on the file in the reply. If another client has created
- * the name in between, the daemon makes those checks itself before it opens that file (docs/internals/FUSE.md 4):
+ * The kernel sends CREATE after it has found no file, and checks no permission on the file in the reply. If another client has created the
+ * name in between, the daemon makes those checks itself before it opens that file (docs/internals/FUSE.md 4). They include the sysctl
+ * fs.protected_regular:
  *
  *   create ──exists──► look up ──► check the directory ──► check the file ──► open
  *      ▲                  │                                      │              │

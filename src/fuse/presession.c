@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Holds the FUSE requests that arrive before the first session is open, as happens when a mount at boot precedes its servers. The inode,
- * owner and mode of the mounted directory are unknown until then, and the kernel would use them to decide who may enter. So nothing is made
- * up: requests wait, and are handled in order once the session is open. A previous daemon's unanswered requests wait here too.
+ * owner and mode of the mounted directory are unknown until then, and the kernel would use them to decide who may enter. So requests wait,
+ * and are handled in order once the session is open. A previous daemon's unanswered requests wait here too.
  *
  *   waiting ──the session opens──► handled
  *      ├──────the caller is killed──► EINTR
  *      └──────the cluster has no such directory──► ENOENT, until it exists
  *
- * Only umount(8) and systemd are answered at once. They ask for attributes and statfs, and need to see a directory. The reply has no cache
- * timeout, so any other process causes a new request, which waits.
+ * INIT and the query of cluster_info.c pass through, and requests beyond 65536 fail with ENOMEM. Of the others, only those of umount(8) and
+ * systemd are answered at once. They ask for attributes and statfs, and get made-up values for a directory. The reply has no cache timeout,
+ * so any other process causes a new request, which waits.
  */
 #include "fuse/requests.h"
 #include "fuse/mount_record.h"

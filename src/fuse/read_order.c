@@ -13,7 +13,10 @@
  *    only if the writer is not scheduled. The ranges that were read since the last invalidation are therefore remembered for REMEMBER_NS,
  *    and a WRITE to such a range invalidates its pages once more before it is answered.
  *
- * No recall waits for a READ that is held, because invalidations skip its pages and it has not started a call in the client.
+ * No recall of a lease waits for a READ that is held, because invalidations skip its pages and it has not started a call in the client.
+ *
+ * After a truncate, read_order_truncated() cancels the READs beyond the new size and tells the client that size. This file also has the
+ * helpers for page ranges (pages_around(), ranges_add()).
  */
 #include "fuse/fuse_internal.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads FUSE requests from the kernel and writes their replies. Each request stays in the takeover state until it is answered, so that the
- * next daemon can finish it if this one dies (docs/internals/FUSE.md 7.2).
+ * Reads FUSE requests from the kernel and writes their replies. Each request stays in the takeover state, which is shared memory that
+ * outlives the daemon, until it is answered, so that the next daemon can finish it if this one dies (docs/internals/FUSE.md 7.2).
  *
  *   read ──► RECORD_REQUEST ──reply──► gone            If the daemon dies in between, the next one handles the request again.
  *                 └──► RECORD_ANSWER ──sent──► gone    A reply with a file handle is recorded first, and the next daemon resends it.
@@ -35,7 +35,10 @@ struct pending_request {
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
 };
 
-/* Reads one request. Returns NULL on failure, with an errno in *@ret_errno, or with 0 there when the mount has ended. */
+/*
+ * Reads one request. Returns NULL on failure, with an errno in *@ret_errno, or with 0 there when the mount has ended. ENOBUFS means that
+ * the takeover state is full for now.
+ */
 struct pending_request *request_read(struct tc_mount *m, int fd, int *ret_errno);
 /* Frees a request that needs no reply, after it has been handled. For any other request this does nothing. */
 void request_put(struct tc_mount *m, struct pending_request *t);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out why a mount cannot reach its metadata servers, for the message to a user who is waiting for it. Each server's name is resolved
- * and its port is tried once, in the background. The result is only used as text.
+ * and a TCP connection is tried once to its addresses, in the background and with time limits of 800 ms. No message is sent. The result is
+ * only used as text.
  */
 #pragma once
 

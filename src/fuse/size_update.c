@@ -1,14 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes the size that the kernel has cached for a file (docs/internals/FUSE.md 3.6).
+ * Changes the size that the kernel has cached for a file to the one that the client knows (docs/internals/FUSE.md 3.6). The client decides
+ * when that is needed (client/inodes/kernel_size.h).
  *
- * No notification sets that size without also writing to a page; only attributes in an answer do. So the daemon makes the kernel
- * ask. A probe is a job thread that opens a name in the root of our own mount, for which the LOOKUP is answered with the file, and then
- * calls statx(). The name is longer than NAME_MAX, so it collides with no real one, and it is valid only for that thread.
+ * size_update() is asynchronous and has two callbacks. `updated` reports that the kernel has the size or, with its flag set, that the size
+ * lags for now. `done` is called once at the end. The update gives up after 100 ms, or sooner if a waiting write or truncate has frozen the
+ * kernel's size.
  *
- * The probe that changes the size then waits in the kernel for the pages at and beyond it, which may be locked under a READ that waits
- * for us. So two probes run at once, and the other one reports the size. A probe whose answer the kernel ignored is repeated.
- * If the update times out first, that probe's truncation is late, and no further probe raises the size until it has ended.
+ * No FUSE notification sets the size without also writing to a page; only the attributes in a reply do. The daemon therefore makes the
+ * kernel ask, with a *probe*: a worker thread that opens a special name in the root of this very mount and calls statx() on it.
+ * size_lookup() resolves that name to the file, and size_getattr() replies with the size. The name is longer than NAME_MAX, so it collides
+ * with no real one, and it is valid only for that thread.
+ *
+ * The probe whose reply changes the size then blocks in the kernel until it can lock the pages at and beyond that size, which a READ that
+ * waits for this update may hold. Two probes therefore run at once, and the one that does not block reads the kernel's size back. If the
+ * kernel has ignored the replies, the probes are repeated.
+ *
+ * A probe that is still blocked when its update ends will zero the end of the last page later (truncation.h). Until it has done so, no
+ * further probe raises that file's size, and the size is said to lag.
  */
 #include "fuse/fuse_internal.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Logs FUSE requests that have waited for a long time, together with what they are waiting for. A request is logged after SLOW_NS, whenever
- * its wait has doubled since, and when it finishes.
+ * Logs FUSE requests that have waited for a long time, together with what they are waiting for. A request is logged after 10 s, whenever
+ * its wait has doubled since, and once more when such a request finishes. The reason comes from tc_request_waits(). Nothing is cancelled.
  */
 #include "fuse/fuse_internal.h"
 

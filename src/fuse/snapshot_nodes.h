@@ -6,6 +6,10 @@
  * A directory in a snapshot has several paths: home/.snapshots/s/u0 is also home/u0/.snapshots/s. The kernel allows a directory only one
  * place, so each path gets node IDs of its own. The node ID is the inode number plus the depth, below the root of the snapshot, of the
  * directory through which the snapshot was entered. That needs no state, so it survives a takeover and is valid in a file handle.
+ *
+ * A caller may enter a snapshot only if it could have reached the directory when the snapshot was taken (namespace/lineage.h). That is
+ * checked in GETATTR and not in LOOKUP, with ancestors that are cached for a second. A mkdir in a snapshot directory creates a snapshot, so
+ * this module also recognizes cp, rsync, tar and similar programs by name, whose mkdir is refused.
  */
 #pragma once
 

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The supervisor of a mount: a small parent process that holds the FUSE descriptor and the takeover state, and starts a new daemon when the
- * current one crashes or is upgraded (docs/internals/FUSE.md 7.1). The mount therefore stays usable. To be unlikely to fail itself, the
- * supervisor contacts no server and has no threads. The supervisor_*() functions are the daemon's messages to it.
+ * The supervisor of a mount: a small parent process that holds the FUSE descriptor and the takeover state (the shared memory with the
+ * daemon's requests, open files and unflushed data), and starts a new daemon when the current one crashes or is upgraded
+ * (docs/internals/FUSE.md 7.1). The mount therefore stays usable. To be unlikely to fail itself, the supervisor contacts no server and has
+ * no threads. The supervisor_*() functions are the daemon's messages to it.
+ *
+ * If an upgrade fails, the previous program is started again. Repeated crashes are followed by growing pauses. The supervisor aborts the
+ * mount after more than ten in a row, or if neither its own program nor the installed one can take over. It kills a daemon that has not
+ * taken over within 30 s. It passes SIGTERM, SIGINT and SIGHUP on to the daemon.
  */
 #pragma once
 
