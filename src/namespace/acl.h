@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Validates and evaluates POSIX ACLs in the binary form that Linux uses for their extended attributes. These are pure functions, which keep
- * an ACL and the file's mode bits consistent through chmod and inheritance.
+ * Validates and converts POSIX ACLs in the binary form that Linux uses for their extended attributes. These are pure functions, which keep
+ * an ACL and the file's mode bits consistent through chmod and inheritance. They check no permissions; lineage.h does that.
  */
 #pragma once
 

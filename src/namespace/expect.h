@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The condition of a conditional rename or unlink (PROTOCOL 9.6). The state machine, the leader and the gateway evaluate it alike. */
+/*
+ * The condition of a conditional rename or unlink (PROTOCOL 9.6), which makes it a compare-and-swap on a name. It can require that the name
+ * exists, that it refers to a given inode with an unchanged ctime and size, or that the file's mtime is below a limit. A missing name
+ * satisfies it unless one of the first two is required. The metadata state machine, the leader and the gateway evaluate it alike.
+ */
 #pragma once
 
 #include "common/wire/schema.h"

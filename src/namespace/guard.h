@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Permission guards (PROTOCOL 9.7). A client checks permissions before it sends an operation, and another client may replace the name or
- * change the owner in between. These functions say whether that check still covers the operation. The leader and a client with a
- * delegation evaluate them alike.
+ * change the owner in between. The request therefore carries a struct guard, with the user and group for which it is valid and the inodes
+ * that were checked. These functions say whether that check still covers the operation: the sticky bit for unlink and rename, write
+ * permission on a directory that changes its parent, and ownership for setattr and ACLs. The leader and a client that changes a delegated
+ * directory locally evaluate them alike.
  */
 #pragma once
 

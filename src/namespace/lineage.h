@@ -2,6 +2,9 @@
 /*
  * The lineage of a directory is the directory itself followed by its ancestors, each with the attributes that control who may search it.
  * Comparing the lineage in a snapshot with the current one decides who may enter that snapshot there (PROTOCOL 13.14).
+ *
+ * The module stores, encodes and compares lineages, without any I/O. It also has the general evaluation of mode bits and ACLs for a user
+ * (struct identity), which other permission checks use. A *view* is an inode as a snapshot shows it.
  */
 #pragma once
 

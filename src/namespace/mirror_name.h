@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The snapshots that mirrors take, named mirror.NAME.INTERVAL.STAMP. Their names, ages and faults are all that a cluster knows about its
- * mirrors (PROTOCOL 18.4).
+ * Builds and parses the names of the snapshots that mirrors take, mirror.NAME.INTERVAL.STAMP. A mirror replicates a directory tree to
+ * another place, snapshot by snapshot. The names and ages of these snapshots, and the faults that mirrors report, are all that a cluster
+ * knows about its mirrors (PROTOCOL 18.4). This header also defines those faults, formats a mirror's lag, and says when a mirror is late:
+ * after three intervals.
  */
 #pragma once
 

@@ -12,6 +12,9 @@
  *   concerns          the inodes in whose queues it waits at the leader, or NULL (server_conflicts.c)
  *   waits             the leases that the leader recalls first, or NULL (the same file). Cached names are always invalidated.
  *   traits            enum ns_trait
+ *
+ * A *write-back operation* is one that a client may complete locally and send later in its write-back log. NS_READS lists the reads that
+ * must wait for that log. ops.c provides the columns that are looked up at run time, by message type (ns_op_find()).
  */
 #pragma once
 

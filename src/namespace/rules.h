@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules of the namespace (PROTOCOL 11.11). Each operation is a pure function that turns a request and the attributes involved into
- * an error or a plan, which is a list of changes. The client applies the plan to its cache (client/writeback/local_ops.c) and the state
- * machine applies it to its rows (meta/fsm), so they agree on errors, link counts, sizes and times. Nothing here allocates memory.
+ * The POSIX rules for create, link, unlink, rename and setattr (PROTOCOL 11.11). Each operation is a pure function that turns a request and
+ * the attributes involved into an error or a plan, which is a list of changes. The client applies the plan to its cache
+ * (client/writeback/local_ops.c) and the metadata servers' state machine applies it to its database (meta/fsm), so they agree on errors,
+ * link counts, sizes and times. Nothing here allocates memory.
  *
  * The size of a directory is its number of entries, and its link count is 2 plus its subdirectories. The caller's kernel checks
  * permissions and the sticky bit.

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files that are not kept, or not restored with their directory (PROTOCOL 14.4, 16.9). Servers and commands must agree on them. */
+/*
+ * Recognizes two kinds of file by name, which the trash treats specially (PROTOCOL 14.4, 16.9). SQLite journals are kept, but are not
+ * restored with their directory. The temporary copies of a failed restore or clone are not kept at all. Servers and commands must agree on
+ * both.
+ */
 #pragma once
 
 #include <string.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Builds the version history of one file from what the snapshots and the trash contain. These functions sort the versions, merge identical
- * ones, and find the version at a given time. They perform no I/O; the caller collects the versions and owns the list.
+ * Builds the version history of one file from what the snapshots and the trash contain. These functions sort the versions, merge neighbours
+ * that are provably identical (the same inode, size and times, which never holds for the trash), and find the version at a given time. They
+ * perform no I/O; the caller collects the versions and owns the list.
  */
 #pragma once
 
@@ -28,7 +29,10 @@ struct file_version version_in_trash(const struct trash_item *it);
 /* True only if they are certainly identical: the same inode, with no change between the two. */
 bool versions_same(const struct file_version *a, const struct file_version *b);
 void versions_sort(struct file_version *list, size_t n); /* newest first */
-/* Sorts, and folds identical neighbours into the newer one. Returns how many remain. @merge gets `it` of both, and frees the older. */
+/*
+ * Sorts, and folds identical neighbours into the newer one. Returns how many remain. @merge gets the member `it` of both versions, and must
+ * free that of the older.
+ */
 size_t versions_fold(struct file_version *list, size_t n, void (*merge)(void *newer, void *older));
 /* Returns the version in a sorted @list that was current at @when, or else the last one before then. Returns NULL if there is none. */
 const struct file_version *versions_at(const struct file_version *list, size_t n, uint64_t when);
