@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Group commit for chunk files: many files are written, and then all of them are synced together.
+ * Group commit for a storage node's chunk files: many files are written, and then all of them are synced together. A caller submits a
+ * struct file_write to a struct file_queue. Its write() runs on a disk thread, where file_write_open() opens or creates the file, and its
+ * done() runs on the event loop. At most four writes run at once, and a batch is closed at about 16 MiB or 64 files.
  *
  *   waiting ──► WRITING ──► written ──► SYNCING ──► done() of the whole batch, in one turn of the loop
  *                  └── error ──► done() at once

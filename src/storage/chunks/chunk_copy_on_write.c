@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copy-on-write for snapshots (PROTOCOL 13.8). A superseded block that a snapshot needs initially stays where it is, in the live chunk's
- * file, and is called "lent" (chunk_history.c). Before a merge overwrites that place, this file copies the block to its history chunk:
+ * Copy-on-write for snapshots (PROTOCOL 13.8). The *live chunk* has the newest version of each block, and superseded versions that
+ * snapshots need belong to separate *history chunks* (chunk_history.c). The bytes of such a version initially stay where they are, in the
+ * live chunk's file, and the block is called *lent*.
+ *
+ * Newer data waits in the journal until the *merge*, the background task that writes it to the chunk files. Before the merge overwrites
+ * lent blocks, it calls history_copy_lent(), which asynchronously copies them to their history chunks:
  *
  *   read the old bytes ──► write them again with the same version ──► durable, so the merge may overwrite them
  *
  * The write goes through the journal, so after a crash at any point the old bytes are either in the file or in the journal.
+ *
+ * A block that turns out to be corrupt, or whose file has been deleted, is not copied. It is recorded as lost in its history chunk, and may
+ * be overwritten. Any other error is returned to the merge.
  */
 #include "storage/chunks/chunk_impl.h"
 

@@ -3,7 +3,11 @@
  * Digests that let replicas compare a placement group without listing its chunks, and a log of the chunks that changed most recently.
  *
  * A group's digest is the sum, modulo 2^64, of one hash for each chunk, called the chunk's share. A share covers the version and checksum
- * of every block, including those that snapshots retain, and the size record. It does not depend on where the bytes are stored.
+ * of every block, including those that snapshots retain, and the file size that is stored with the chunk (struct chunk_pair). It does not
+ * depend on where the bytes are stored.
+ *
+ * Digests are updated with every change of the node's index, and are stored in it. Every complete listing of a group recomputes its digest,
+ * and corrects it if necessary. A *trim* removes blocks after a truncation or deletion.
  */
 #pragma once
 
@@ -25,7 +29,7 @@ uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const
 
 /* Up to @max of the group's latest changes, newest first. A chunk may appear more than once. */
 uint32_t chunk_store_recent(const struct chunk_store *cs, uint64_t pg, struct chunk_key *keys, uint32_t max);
-/* The current position in the log, and whether a trim was applied to a chunk after such a position. */
+/* These return the current position in the change log, and whether a trim was applied to a chunk after such a position. */
 uint64_t chunk_store_changes(const struct chunk_store *cs);
 bool chunk_store_trimmed_since(const struct chunk_store *cs, const struct chunk_key *key, uint64_t position);
 

@@ -3,11 +3,14 @@
  * Writes large pieces of chunk files with direct I/O, bypassing the page cache. The client that wrote the data has it in its own cache.
  * Caching it here would cost a copy, which is most of the CPU time of such a write, and would evict data that is read again.
  *
- * Databases and builds do read such data back soon, in small pieces. Chunks that were written this way are therefore remembered, and the
- * first small read prefetches the whole file.
+ * Databases and builds do read such data back soon, in small pieces. Chunks that were written this way are therefore remembered in a table
+ * of fixed size, and the first small read prefetches the whole file into the page cache.
  *
  * Direct I/O is used only on a file that nothing else has open yet. A concurrent buffered write could share a folio with a direct write,
  * and the kernel would then fail the file's next sync.
+ *
+ * This file supplies the mechanisms, and its callers decide when to use them. Unaligned data is copied through a pool of aligned buffers.
+ * After the write, the file is switched back to buffered I/O, and a write whose alignment the device rejects is repeated that way.
  */
 #include "storage/chunks/chunk_impl.h"
 

@@ -3,12 +3,14 @@
  * Retains the superseded blocks of a chunk for snapshots, reads a chunk as of a snapshot, and deletes the blocks that no snapshot needs any
  * more (PROTOCOL 13). The declarations are in chunk_impl.h.
  *
- * The newest version of each block is in the live chunk, whose key has generation 0. When a write from a later snapshot generation replaces
- * a version from generation g, that version moves to a history chunk with key generation g + 1. A chunk without history has no struct
- * chunk_history, and costs nothing extra.
+ * Each snapshot begins a new *generation*, and a block's version tells in which one it was written. The newest version of each block is in
+ * the live chunk, whose key has generation 0. When a write from a later snapshot generation replaces a version from generation g, that
+ * version moves to a history chunk with key generation g + 1. A chunk without history has no struct chunk_history, and costs nothing extra.
+ * The code calls the history `older`. A write that arrives after one from a later generation goes directly into the history.
  *
- * A retained block whose bytes are still in the live chunk's file is LENT. Before the merge overwrites those bytes, it copies them with an
- * ordinary write of the same version, and waits until that is durable (chunk_copy_on_write.c).
+ * A retained block whose bytes are still in the live chunk's file is LENT. The *merge* is the background task that writes journaled data to
+ * the chunk files. Before it overwrites those bytes, it copies them with an ordinary write of the same version, and waits until that is
+ * durable (chunk_copy_on_write.c).
  *
  * Invariants:
  *  - the live chunk's version of a block, if it has one, is newer than any version in its history;
@@ -18,6 +20,9 @@
  *
  * If an index row is lost, the chunk's history is unknown, or "in doubt". This replica then does not count towards a quorum for it until it
  * has been compared with a quorum of the others.
+ *
+ * history_trim() applies truncations and deletions to the live chunk as well as to its history. This file also encodes the list of history
+ * chunks in the live chunk's row of the index database, and rebuilds that list if the row is lost.
  */
 #include "storage/chunks/chunk_impl.h"
 

@@ -2,7 +2,10 @@
 /*
  * Compares this node's replicas with those on other nodes, in two cheap steps that usually make a full listing of chunks unnecessary
  * (PROTOCOL 6.6): first by the digests of the placement groups, and then by the chunks that changed most recently. recovery.c schedules
- * them.
+ * them. Both steps only find differences, and repair nothing.
+ *
+ * A group is equal if a read quorum, including this node, has the same digest and no replica that answered has another. The second step is
+ * trusted only if the recently changed chunks explain the whole difference between the digests.
  *
  * The caller owns the memory of each operation. Its done() runs once, on the loop, and never from inside the call that starts it.
  */
@@ -49,7 +52,7 @@ struct recent_check {
     bool skip_silent; /* A quorum does not need the peers that have just missed a deadline. */
     /* Reports a chunk that differs, possibly more than once. @local: this node has some of it. */
     void (*differs)(struct recent_check *check, const struct chunk_key *key, bool local);
-    /* 0: no other chunk differs. AGAIN: only a listing can tell. NO_QUORUM. */
+    /* @status is 0 if no other chunk differs, AGAIN if only a listing can tell, and NO_QUORUM if too few replicas answered. */
     void (*done)(struct recent_check *check, int status);
     struct recent_peer peers[PG_VOTERS_MAX];
     uint32_t left, votes, quorum;

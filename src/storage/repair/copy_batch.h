@@ -1,5 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies many small chunks of one placement group with one read and one write (PROTOCOL 6.3). */
+/*
+ * Copies many small chunks of one placement group to this node during a rebuild, with one read from a single replica (`source`) and one
+ * local write (PROTOCOL 6.3).
+ *
+ * A chunk is written only if it matches the digest on which the listings of a read quorum agree, so no other replica needs to be asked. The
+ * batch as a whole reports no error. Each chunk that was not copied, for example because it has changed, has holes or is corrupt at the
+ * source, is left to the caller, which repairs it individually (heal.c).
+ */
 #pragma once
 
 #include "storage/server/server_int.h"

@@ -8,9 +8,14 @@
  *                 └────── next range ──────┘
  *
  * RECENT, for comparisons only, tries to find the differences among the chunks that changed last (compare_recent.c). LISTING takes a page
- * of the manifest from a quorum of the current replicas (C1) and from this node. The chunks whose digests are not equal everywhere are
- * "due" for work. CHECKING asks the leader which of their inodes are deleted. HEALING copies small chunks in batches and the others one by
- * one, and does fewer at once while clients are being served (pace.h).
+ * of the manifest, the sorted list of chunks with their digests, from a quorum of the current replicas (C1 in the map) and from this node.
+ * The chunks whose digests are not equal everywhere are "due" for work. CHECKING asks the leader which of their inodes are deleted. HEALING
+ * deletes the chunks of those inodes unless a snapshot needs them. It copies the others to this node, the small ones in batches, and does
+ * fewer at once while clients are being served (pace.h).
+ *
+ * A purge skips CHECKING. It deletes all chunks of a PG that this node has left (WORK_DROP), or those that differ in one that it rejoins
+ * (WORK_SHED). A quick comparison never lists. The work ends with an error if the PG's epoch changes, a quorum is missing or space is
+ * short.
  *
  * These steps are repeated for one range of keys after another, so the memory needed does not depend on the size of a PG. A range ends with
  * the page that ends first: up to there, every list is complete.

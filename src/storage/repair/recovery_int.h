@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state that recovery.c, which schedules the rebuilding and comparison of placement groups, shares with recovery_group.c, which works
- * on one group. To "shed" is to purge stale data of a group that this node rejoins, and to "drop" is to delete a group that it has left.
+ * on one group. To "shed" is to purge stale data of a group that this node rejoins, and to "drop" is to delete a group that it has left. A
+ * "backfill" copies a group that the node is joining. WORK_DIGEST compares only the digests of many groups, and WORK_COMPARE finds and
+ * repairs the chunks that differ in one. Comparisons are also made periodically: *quick* ones look only at recently changed chunks, and
+ * *full* ones may list all.
  */
 #pragma once
 
@@ -35,9 +38,9 @@ struct recovery {
     struct pg_state *pgs;
     uint32_t n_pgs, n_running, cursor, ready_cursor;
     uint64_t n_want, n_due; /* groups to look at, and chunks known to be due */
-    uint64_t n_digest;      /* of n_want */
-    uint64_t n_shed;        /* of n_want */
-    uint64_t n_drop;        /* of n_want */
+    uint64_t n_digest;      /* of n_want: groups that wait for WORK_DIGEST */
+    uint64_t n_shed;        /* of n_want: groups that wait for WORK_SHED */
+    uint64_t n_drop;        /* of n_want: groups that wait for WORK_DROP */
     uint64_t n_fill;        /* of n_want: groups that this node is joining */
     uint32_t n_copying;     /* groups whose transition waits for a report from this node */
     bool began_empty;       /* The data directory was new when this process started. */
@@ -54,8 +57,8 @@ struct recovery {
     struct env_timer timer;
     uint64_t full_at, quick_at; /* the next periodic comparisons */
     uint64_t full_changes;      /* chunk_store_changes() when the last full one began */
-    uint64_t done;              /* chunks and groups, ever */
-    struct {                    /* recently */
+    uint64_t done;              /* chunks and groups that have been completed since the start */
+    struct {                    /* the recent rate at which `done` grows */
         uint64_t at, done;
         double per_s;
     } speed;
@@ -70,6 +73,6 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
 void group_start(struct recovery *r, uint64_t pg, enum work_kind kind);
-void groups_resume(struct recovery *r);            /* those that wait for their turn to copy */
+void groups_resume(struct recovery *r);            /* Continues the groups that wait for their turn to copy. */
 uint64_t groups_backlog(const struct recovery *r); /* chunks that are due, except in periodic comparisons and drops */
 void groups_free(struct recovery *r);

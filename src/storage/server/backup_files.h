@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata backups in a storage node's directory `backup` (PROTOCOL 17.2). A backup is written to `partial` and gets its final name
- * only when it is durable, so a file with such a name is always complete. All functions block.
+ * Lists, reads, commits and deletes the files of the metadata backups in a storage node's directory `backup` (PROTOCOL 17.2). A backup is
+ * written to `partial` and gets its final name only when it is durable, so a file with such a name is always complete. That name has the
+ * Raft term and index of the backup's last log entry. The two newest backups, called generations, are kept. All functions block.
  */
 #pragma once
 

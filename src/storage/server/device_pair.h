@@ -5,7 +5,11 @@
  * node's store ID and holds the journal and the index.
  *
  * An outdated index would present newer chunks as holes. The halves therefore share a token that is renewed regularly, and they are used
- * together only if it matches. All functions block, and only one may run at a time.
+ * together only if it matches. A move is safe against a crash at any point. A *place* is a directory on a fast device, or the empty string
+ * for the data directory (identity.h).
+ *
+ * Several nodes may share a fast device. device_pair_survey() counts their halves, and finds or deletes those that earlier data directories
+ * of this node have left. All functions block, and only one may run at a time.
  */
 #pragma once
 
@@ -28,7 +32,7 @@ struct device_pair {
 
 /* Why the node must not start with the place @wanted in its configuration, and what to do; NULL if it may. The caller frees it. */
 char *device_pair_problem(const struct device_pair *h, const char *wanted);
-/* Takes both halves into use, and finishes an interrupted move. It requires that there is no problem. */
+/* Takes both halves into use, and deletes the copy that an interrupted move has left. It requires that there is no problem. */
 TC_MUST_CHECK int device_pair_open(struct device_pair *h, const char *wanted);
 /* Moves the journal and the index, which must be closed. If @wanted cannot take them, they stay usable, and *@ret_refusal says why. */
 TC_MUST_CHECK int device_pair_move(struct device_pair *h, const char *wanted, int *ret_refusal);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lets commands inspect a storage node's data directory without going through the node: its identity, its last cluster map, its newest
- * metadata backup and the state of its fast device. Reading changes nothing, so the node may be running. Only disk_quarantine() writes.
+ * metadata backup and the state of its fast device. Reading changes nothing, so the node may be running. Only disk_quarantine() writes: it
+ * leaves a marker that makes a stopped node set its files aside at its next start, and begin empty.
  */
 #pragma once
 

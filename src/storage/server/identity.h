@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The identity file of a storage node: which node the data directory belongs to, and where its journal and index are. */
+/*
+ * Reads and writes the identity file in a storage node's data directory. The file has the IDs of the cluster and of this directory
+ * (`store`), and the number of the last start that the leader has admitted. For a node with a fast device, it also says where the journal
+ * and the index are, and has the token that pairs the two devices (device_pair.h). A node that has never had a fast device writes the short
+ * format of earlier releases.
+ */
 #pragma once
 
 #include "storage/server/durable.h"

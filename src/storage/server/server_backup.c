@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Metadata backups at a storage node (PROTOCOL 17): it receives them from the leader, reports the newest in its heartbeats, verifies
- * them after each scrub, and hands them to `tercet rebuild`.
+ * Metadata backups at a storage node (PROTOCOL 17): it receives them from the leader, reports the newest in its heartbeats, verifies them
+ * after each scrub, and lists and serves them for `tercet rebuild`. A corrupt backup is deleted, so that the leader sends a new one. The
+ * node keeps two (backup_files.h). It refuses a backup that is older than its newest or would make the disk nearly full, and may delete the
+ * older of the two early to make space.
  *
  *   idle ──piece at offset 0──► receiving ──last piece──► committed (a repeated piece is acknowledged again)
  *     ▲                             │
  *     └── error, no space, silence ─┘  (the partial file is deleted)
  *
- * All file operations run on a serial queue of their own, so they hold up neither the loop nor the cluster map. A failure ends the
- * transfer and is reported to the leader, but never stops the node.
+ * After startup, all file operations run on a serial queue of their own, so they hold up neither the event loop nor the saving of the
+ * cluster map. A failure ends the transfer and is reported to the leader, but never stops the node.
  */
 #include "storage/server/server_int.h"
 

@@ -1,5 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answers the requests with which another replica compares placement groups without listing them (PROTOCOL 6.6). */
+/*
+ * Answers the two requests with which another replica compares placement groups without listing them (PROTOCOL 6.6, repair/compare.h).
+ *
+ * DIGESTS returns the digests of many groups, with 0 for one that is unknown, of another epoch, or not replicated here. RECENT_CHUNKS
+ * returns one group's digest, and the hash (`share`) of each chunk that this node or the sender has changed last. Both first wait until
+ * this node's cluster map is as new as the sender's.
+ */
 #include "storage/chunks/chunk_digests.h"
 #include "storage/server/server_int.h"
 

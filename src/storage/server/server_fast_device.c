@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A storage node's fast device (device_pair.h). At startup the journal and the index move to the place that the configuration names. After
- * that, `halves` belongs to the jobs of the serial queue that also saves the identity.
+ * Manages a storage node's optional fast device, which holds its journal and index (device_pair.h). At startup, the node refuses to
+ * continue if that device and the data disk do not belong together. If they match, the journal and the index move to the place that the
+ * configuration names. If that fails, a node with data continues with the old place, and a new node does not start.
  *
- * The token is renewed at every start and stop, and every RENEW_NS while the journal is being written. A renewal costs one flush of the
- * data disk, for which no request waits.
+ * The token that pairs the two devices is renewed at every start and stop (storage_server_stop()), and every 5 s while the journal is being
+ * written. A renewal costs one flush of the data disk, for which no request waits, and a failure stops the node. After startup, only the
+ * serial background queue that saves the identity file (server_save_identity()) may use the pair, `halves`.
+ *
+ * Every 5 s the device is also surveyed for other nodes that share it, and for what this node's replaced data directories have left.
+ * server_quarantined() reports the latter together with the node's other quarantined files, and server_clean() deletes both.
  */
 #include "common/base/log.h"
 #include "common/env/vfs_split.h"

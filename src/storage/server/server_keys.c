@@ -2,6 +2,10 @@
 /*
  * Access control on a storage node (PROTOCOL 12): it admits connections and checks the permission for each request with rights.h. The list
  * of client keys arrives with the cluster map, so a request with an unknown key waits for a newer map.
+ *
+ * Unauthenticated requests are refused, with a log message once a minute, unless the map's plaintext policy allows them; each new map
+ * applies that policy to the transport. This file also answers the SECRETS request (common/auth/secrets.h), and removes the lists of keys
+ * and snapshots from a map that is sent to a holder of a client key.
  */
 #include "common/auth/rights.h"
 #include "common/base/log.h"

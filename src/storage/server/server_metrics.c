@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A storage node's statistics on client requests and on copied chunks. They are reported as JSON in the reply to STORE_STATUS with `what`
- * 2, and in a periodic summary line in the log.
+ * Collects a storage node's statistics: the latencies and bytes of client reads and writes, and the number of chunks copied by repairs and
+ * the time that took. The JSON reply to STORE_STATUS with `what` 2 has these, together with the latencies of syncs and the bytes of relayed
+ * writes. The client requests are also summarized in a periodic line in the log.
  */
 #include "storage/server/server_int.h"
 

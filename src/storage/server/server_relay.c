@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A storage node's part in relayed writes (PROTOCOL 4.11).
+ * A storage node's part in relayed writes (PROTOCOL 4.11), in which a client sends the data of a large write to only one replica, the
+ * relay, and a WRITE without data to the others, the recipients.
  *
  * As the relay, it sends the payload of an admitted WRITE on to other replicas. As a recipient, it joins that payload with the client's
  * own WRITE, the claim, whichever of the two arrives first:
@@ -8,8 +9,11 @@
  *   RELAY arrives ──► parked ──┬──► the WRITE continues as if it had carried the payload
  *   WRITE arrives ──► waiting ─┘
  *
- * Nothing here is durable or promised. Parked payloads and waiting claims are limited and expire, and the client then sends the data
- * itself.
+ * In either role, the node sends the client a receipt as soon as it has the data in memory. The relay's receipt lists the recipients that
+ * it skipped because they are backlogged or unreachable, or are not replicas according to its map.
+ *
+ * Nothing here is durable or promised. Parked payloads and waiting claims are limited and expire after 2 s, and the client then sends the
+ * data itself.
  */
 #include "storage/server/server_int.h"
 

@@ -1,10 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The shipped metadata log at a storage node (PROTOCOL 17.6). The node appends the leader's batches to segment files, reports where its
- * log ends, and hands the segments to the restore commands.
+ * The shipped metadata log at a storage node (PROTOCOL 17.6): a copy of the Raft entries since the metadata backups, from which a restore
+ * replays the later changes. The node appends the leader's batches to segment files, reports where its log ends, and hands the segments to
+ * the restore commands.
  *
  * One batch is written at a time, on a serial queue, and it is reported only when it is durable. A failure is returned to the leader and
  * never stops the node. The node appends only to a segment that this process has created and has not failed to write.
+ *
+ * A new segment begins after a gap, after a new backup, or when the current one is full. The segments that the node's oldest backup covers
+ * are deleted then. A duplicate batch is only acknowledged, and a batch is refused with NOSPC if the disk is almost full.
  */
 #include "storage/server/server_int.h"
 

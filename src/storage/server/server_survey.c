@@ -1,5 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CHUNK_SURVEY: describes this node's chunks as they were when the metadata was restored (PROTOCOL 1.13). It reads only the index. */
+/*
+ * Answers CHUNK_SURVEY, with which the leader finds the data that was written after the backup from which the metadata was restored
+ * (PROTOCOL 1.13).
+ *
+ * For a range of inodes and of placement groups, the reply describes each chunk as it was at the restore, that is, below a given snapshot
+ * generation: its newest version, the file size and mtime that were stored with that version, and the number and end of its data blocks.
+ * Replies come in pages with a cursor. Groups of which this node is not a current replica are skipped, and one that still has stale data
+ * gives BUSY. Only the index is read, and nothing is changed.
+ */
 #include "storage/server/server_int.h"
 
 #define FIRST_LISTING 4u /* a group often has no chunk in the range, and whatever is listed beyond the range is wasted */

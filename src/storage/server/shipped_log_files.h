@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The segments of the shipped metadata log in a storage node's directory `backup-log` (PROTOCOL 17.6). A segment is named after the
- * position that precedes its first entry. All functions block, and @dir is that directory.
+ * Lists, reads and deletes the segment files of the shipped metadata log in a storage node's directory `backup-log`, and finds the end of
+ * that log (PROTOCOL 17.6). The log is a copy of the Raft entries since the metadata backups, and server_shipped_log.c appends to it. A
+ * segment is named after the Raft term and index that precede its first entry, which are passed as a struct backup_info. All functions
+ * block, and @dir is that directory.
  */
 #pragma once
 
