@@ -295,6 +295,11 @@ def tus(g, mount):
     url = create(g, 9, 'ended')
     assert patch(g, url, 0, b'abc')[0] == 204 and g.ask('DELETE', url, TUS)[0] == 204
     assert g.ask('HEAD', url, TUS)[0] == patch(g, url, 3, b'def')[0] == 404
+    # The excess is noticed in the middle of the body's last piece, which the gateway divides at the save point of 32 MiB.
+    url, size = create(g, 32 * MIB - 1, 'excess'), 32 * MIB + 100
+    chunked = {**PART, 'Upload-Offset': '0', 'Transfer-Encoding': 'chunked'}
+    assert g.ask('PATCH', url, chunked, b'%x\r\n%s\r\n0\r\n\r\n' % (size, b'x' * size))[0] == 413
+    assert g.ask('DELETE', url, TUS)[0] == 204
 
 
 def tus_refusals(g, mount):

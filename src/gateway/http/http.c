@@ -513,9 +513,9 @@ static enum MHD_Result take(struct exchange *x, const char *data, size_t *size)
         return x->swallowed > SWALLOW_MAX ? MHD_NO : MHD_YES;
     }
     n = x->ops->body(x->op, data, *size);
-    *size -= n;
     x->access.received += n;
-    if (*size > 0 && !x->response)
+    *size = x->response ? 0 : *size - n; /* The library would offer the rest again only after more data has arrived. */
+    if (*size > 0)
         hold(x);
     return MHD_YES;
 }
