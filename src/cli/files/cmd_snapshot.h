@@ -11,6 +11,10 @@
 
 #include "cli/tercet.h"
 
+/*
+ * The command-line options of the same names. `walk` makes diff compare every directory instead of using the leader's index of changes.
+ * `allow`, `per_user` and `reserve` are the arguments of policy, or NULL.
+ */
 struct snapshot_options {
     bool json, dry_run, all, walk;
     const char *servers, *allow, *per_user, *reserve;

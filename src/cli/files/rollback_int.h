@@ -13,10 +13,11 @@
 #include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
 
+/* The bits of walk_level.marks, which describe a directory that is being visited. */
 enum {
     HOLDS_WANTED = 1, /* Something below is waiting to be moved back. */
-    HOLDS_PROBLEM = 2,
-    ENTRIES_CHANGED = 4,
+    HOLDS_PROBLEM = 2, /* Something in it could not be restored or deleted. */
+    ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
 };
 
 enum pass_kind {
@@ -35,11 +36,11 @@ struct run {
     uint64_t steps;  /* The number of changes in this pass. */
 
     /* rollback_files.c */
-    struct match *by_saved, *by_live;
-    struct tracked *tracked;
+    struct match *by_saved, *by_live; /* pairs of a snapshot file and an equal live file, hashed by either inode number */
+    struct tracked *tracked; /* inodes that are in the way under one name, or missing under another */
 
     /* rollback_settings.c */
-    struct known_settings *settings;
+    struct known_settings *settings; /* the settings of directories, by inode number */
     struct quota_scope *quotas;
     struct cluster_query leader;
     enum { ADMIN_UNKNOWN, ADMIN_YES, ADMIN_NO } admin; /* whether the caller may change quotas */
@@ -75,9 +76,11 @@ bool caller_may_move(const struct run *x, int from, const char *name, const stru
 void file_restore(struct run *x, const char *name, const struct stat *was, const struct stat *is); /* @is may be NULL. */
 /* Returns whether the name is free now. With @name_needed, a file that has to stay gets a spare name. */
 bool file_delete(struct run *x, const char *name, const struct stat *is, bool name_needed);
-bool file_moved_away(const struct run *x, const char *name, const struct stat *is); /* earlier in a pass that changes nothing */
-void files_report_kept(struct run *x); /* at the end of a pass */
-void files_forget_plan(struct run *x); /* after a pass that changed nothing */
+/* In a pass that changes nothing: whether an earlier step would have moved the live file @name elsewhere. */
+bool file_moved_away(const struct run *x, const char *name, const struct stat *is);
+/* At the end of a pass, reports the files that were not deleted because they could not be restored under their old names. */
+void files_report_kept(struct run *x);
+void files_forget_plan(struct run *x); /* Discards what a pass that changed nothing has assumed about the files. */
 void files_free(struct run *x);
 
 /* ---- rollback_settings.c ---- */
@@ -93,7 +96,7 @@ void settings_free(struct run *x);
 /* A quota that is in force during the rollback. NULL stands for none. */
 struct quota_scope;
 unsigned scope_depth(const struct quota_scope *q);                                 /* the number of quotas at and above it */
-bool scope_within(const struct quota_scope *q, const struct quota_scope *outer);
+bool scope_within(const struct quota_scope *q, const struct quota_scope *outer); /* whether @q is @outer or lies below it */
 /* A plan notes that the current directory will hold an entry of @bytes. */
 void scope_count(struct run *x, uint64_t bytes);
 /* A plan notes that bytes or entries have to be admitted to the current directory, by all quotas but those at and above @from. */

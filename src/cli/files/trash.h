@@ -12,21 +12,27 @@
 #include "cli/mount/mount_request.h"
 #include "namespace/versions.h"
 
+/* The state and options of one command. */
 struct trash {
     const struct cli *cli;
     struct mount_request mount;
     bool json;
-    const char *to, *since_text;
-    uint64_t since; /* ns; 0: no limit */
-    uint64_t id;
+    const char *to, *since_text; /* the arguments of --to and --since, or NULL */
+    uint64_t since; /* --since, in ns since 1970; 0: no limit */
+    uint64_t id; /* --id; 0: none */
 };
 
 /* An entry of the trash, as struct trash_item describes it. */
 struct trash_entry {
+    /*
+     * `dir` and `id` identify the entry; `id` is 0 for a name inside a tree that is kept whole. `removed` and `until` are the times of
+     * deletion and expiry, and `files` and `bytes` are the totals of a directory.
+     */
     uint64_t dir, id, ino, removed, until, files, bytes;
-    uint64_t item; /* the id that an entry without one got when its tree was dismantled; 0: not known */
+    uint64_t item; /* if `id` is 0, the ID that the entry received when its tree was dismantled; 0: not known */
     uint32_t mode;
     struct file_version version;
+    /* `whole`: it is a tree that is kept whole. `replaced`: it is a previous version of the file that has its name now. */
     bool whole, replaced;
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */
     bool in_deleted;  /* the directory that holds it is deleted too */
@@ -64,7 +70,7 @@ struct trash_found {
     struct trash_entries entries; /* newest first */
     char *path;                   /* absolute */
     const char *name;             /* its last component */
-    unsigned missing;             /* its last components that lie below the deepest existing directory; at least 1 */
+    unsigned missing;             /* how many trailing components of `path` lie below its deepest existing directory; at least 1 */
     int *fds;                     /* the existing directories on the path, as far as they can be opened; the deepest is last */
     size_t n_fds;
 };
@@ -80,15 +86,15 @@ void trash_found_free(struct trash_found *found);
 /* The outcome of restoring one path. */
 struct trash_report {
     uint64_t files, bytes; /* restored */
-    uint64_t entries;      /* restored by one request each */
-    uint64_t older;        /* stay in the trash because a newer version exists, or by --since */
-    uint64_t journals;     /* stay in the trash: see namespace/trash_rule.h */
-    uint64_t missing;      /* problems that were reported */
-    uint64_t left;         /* entries and problems that remain in deleted directories */
-    bool uncounted;        /* part of what was restored is unreadable, and is missing from files and bytes */
-    bool newest;           /* the servers restore the newest entry of each name */
+    uint64_t entries;      /* trash entries that were restored; a whole tree counts as one */
+    uint64_t older;        /* entries that stay in the trash because a newer version exists, or because they precede --since */
+    uint64_t journals;     /* SQLite journals that stay in the trash because their database exists (namespace/trash_rule.h) */
+    uint64_t missing;      /* the number of problems that were reported, each about something that was not restored */
+    uint64_t left;         /* things that were left behind; a deleted directory is dropped only if merging it adds none */
+    bool uncounted;        /* Part of what was restored is unreadable, so `files` and `bytes` omit it. */
+    bool newest;           /* The servers are recent enough to restore the newest entry of each name in a tree themselves. */
     bool whole;            /* the last entry came back as it was deleted, in one piece, and its totals have been added */
-    bool dismantled;       /* it was listed in a tree that has been dismantled since (PROTOCOL 14.7) */
+    bool dismantled;       /* The last entry was listed as part of a whole tree, which is now dismantled (PROTOCOL 14.7). */
     json_t *problems;      /* borrowed array that receives the problems with --json */
 };
 /* Reports that @path was not restored, or not completely. */

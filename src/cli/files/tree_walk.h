@@ -14,6 +14,7 @@
 
 #include "common/base/base.h"
 
+/* The two trees: the one in the snapshot, and the live one. */
 enum side { SAVED, LIVE, SIDES };
 
 /* Where a live directory was last seen. */
@@ -27,6 +28,7 @@ struct place {
     UT_hash_handle hh;
 };
 
+/* One directory on the path from the top to the current one. `has` tells in which of the trees it exists. */
 struct walk_level {
     const char *name;
     bool has[SIDES];

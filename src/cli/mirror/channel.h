@@ -46,6 +46,7 @@ enum mirror_frame {
 #define FRAME_SNAPSHOT(F, S, L) F(u32, number, 1, false) F(u64, made, 2, false)
 WIRE_DECLARE(frame_snapshot, FRAME_SNAPSHOT)
 
+/* The sender uses an existing destination, sets one up, or claims one that may belong to another source. */
 enum hello_action { HELLO_USE, HELLO_ADD, HELLO_TAKE_OVER };
 #define FRAME_HELLO_FIELDS(F, S, L)                                                            \
     F(u32, protocol, 1, true)                                                                  \
@@ -100,6 +101,7 @@ WIRE_DECLARE(frame_skip, FRAME_SKIP_FIELDS)
 #define FRAME_TEXT_FIELDS(F, S, L) F(str, text, 1, false)
 WIRE_DECLARE(frame_text, FRAME_TEXT_FIELDS)
 
+/* A quick scan omits the content of regular files. */
 #define FRAME_SCAN_FIELDS(F, S, L) F(boolean, quick, 1, false)
 WIRE_DECLARE(frame_scan, FRAME_SCAN_FIELDS)
 
@@ -135,7 +137,7 @@ struct channel {
     bool lost;        /* The connection ended without an ERROR. */
     bool times_out;   /* The process is killed by SIGALRM when nothing arrives for MIRROR_SILENCE_S. */
     uint64_t rate;    /* bytes per second; 0 is unlimited */
-    uint64_t sent, due_ns;
+    uint64_t sent, due_ns; /* the bytes sent so far, and the time until which the rate limit delays further ones */
     uint8_t *frame;
     struct wire_arena arena;
 };

@@ -31,19 +31,23 @@ enum phase { PHASE_IDLE, PHASE_RECEIVING, PHASE_DETACHING, PHASE_ATTACHING, PHAS
 struct destination {
     struct receiver_options options;
     int root, state, lock, tree, held, fresh; /* DEST, state, state/lock, tree, state/held, state/new */
-    enum { SYNC_FILESYSTEM, SYNC_TERCET, SYNC_EACH_FILE } sync;
-    char snapdir[NAME_MAX + 1]; /* empty unless it is on Tercet */
+    enum { SYNC_FILESYSTEM, SYNC_TERCET, SYNC_EACH_FILE } sync; /* how changes are made durable, which depends on DEST's filesystem */
+    char snapdir[NAME_MAX + 1]; /* the name of the snapshot directory; empty unless DEST is on Tercet */
     struct plan plan;           /* without items until it is needed */
     uint64_t freeing_until_ns;  /* Until then, the space of snapshots that were just deleted may still come back. */
 
     /* state/status.json */
-    char cluster[40], mirror[MIRROR_NAME_MAX + 1];
-    uint64_t directory;
-    uint32_t without;
-    struct frame_snapshot copied, pending;
+    char cluster[40], mirror[MIRROR_NAME_MAX + 1]; /* the source's cluster ID, and the mirror's name */
+    uint64_t directory; /* the inode number of the source directory */
+    uint32_t without; /* the attributes that are omitted (enum without) */
+    struct frame_snapshot copied, pending; /* the snapshot that the tree is a copy of, and the target of the unfinished run */
     bool has_skipped;        /* The copy lacks what state/skipped lists. */
     json_t *witnesses;       /* a sample of the copy's paths, to detect a loss; NULL if none were recorded */
-    bool may_skip, preserve; /* of the last run that began: its sender retries skipped files, and see frame_begin */
+    /*
+     * Of the last run that began: whether files may be skipped, because its sender retries them, and whether removed files are moved to
+     * DEST/displaced.
+     */
+    bool may_skip, preserve;
     enum phase phase;
     uint32_t item; /* In RECEIVING, all data before this item and offset is durable, */
     uint64_t offset, patch_bytes; /* and so much of state/patch. */
@@ -57,6 +61,7 @@ struct destination {
  */
 TC_MUST_CHECK int destination_open(struct destination *d, const struct receiver_options *options, const struct frame_hello *hello);
 void destination_close(struct destination *d);
+/* Enters @phase, and writes state/status.json. */
 TC_MUST_CHECK int destination_save(struct destination *d, enum phase phase);
 /* Makes the changes to the items [from, to) durable, which @t finds. With @staged, only the items that are created count. */
 TC_MUST_CHECK int destination_sync(struct destination *d, struct plan_tree *t, uint32_t from, uint32_t to, bool staged);
@@ -120,7 +125,7 @@ struct stage {
     uint64_t item_start;  /* the size of state/patch before that item */
     uint64_t item_bytes;  /* of its data that were stored, or discarded since it was skipped */
     uint64_t room, inodes; /* what may be used before the free space is checked again */
-    uint64_t unsynced, synced_ns;
+    uint64_t unsynced, synced_ns; /* the bytes stored since the last checkpoint, and its time */
 };
 /* Continues from the position that @d has recorded. */
 TC_MUST_CHECK int stage_begin(struct stage *s, struct destination *d);
@@ -128,6 +133,7 @@ TC_MUST_CHECK int stage_begin(struct stage *s, struct destination *d);
 TC_MUST_CHECK int stage_data(struct stage *s, const struct frame_data *data);
 /* The sender cannot read the item. */
 TC_MUST_CHECK int stage_unreadable(struct stage *s, const struct frame_skip *skip);
+/* Makes the staged data durable, and records the position from which an interrupted run resumes. */
 TC_MUST_CHECK int stage_checkpoint(struct stage *s);
 /* Completes the remaining items and enters DETACHING. */
 TC_MUST_CHECK int stage_commit(struct stage *s, struct wire_str settings);

@@ -19,8 +19,8 @@ struct diff_dir {
 struct diff_file {
     uint64_t ino;
     const char *name;
-    uint32_t dir;
-    uint32_t in; /* DIFF_IN_* */
+    uint32_t dir; /* the item of its directory */
+    uint32_t in; /* which of the snapshots have this entry (DIFF_IN_*) */
 };
 
 struct diff {
@@ -42,6 +42,7 @@ void diff_add_file(struct diff *d, uint64_t ino, uint32_t dir, const char *name,
 void diff_sort_files(struct diff *d);
 /* Adds the skipped files that the index has not reported, and which are therefore in both snapshots. */
 void diff_add_retries(struct diff *d);
+/* Lists the directory with the item @dir in the tree @side, and counts the subdirectories that the snapshot omits. */
 TC_MUST_CHECK int diff_list(struct diff *d, uint32_t dir, int side, struct listing *ret);
 
 /* Returns 1 if the index is not available, and the trees have to be walked. */

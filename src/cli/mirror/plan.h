@@ -22,7 +22,7 @@ enum item_flags {
     ITEM_LINK = 4,     /* it is a new hard link to the item @link */
     ITEM_EXPECTED = 8, /* @old_size and @old_mtime say what the destination should have */
     ITEM_RETRY = 16,   /* an earlier run skipped some of it, so its size and time at the destination are unknown */
-    ITEM_WHOLE = 32,   /* so is its data, and the patch covers all of it */
+    ITEM_WHOLE = 32,   /* its data at the destination is unknown too, so the patch covers the whole file */
     ITEM_FLAGS = 63,
 };
 
@@ -41,10 +41,10 @@ enum item_skip {
 struct item {
     struct item_place {
         const char *name; /* NULL: the item is not in this tree */
-        uint32_t dir;
+        uint32_t dir; /* the item of the parent directory */
         uint32_t depth; /* set by plan_measure() */
     } at[PLAN_SIDES];
-    uint32_t flags, link;
+    uint32_t flags, link; /* enum item_flags, and the item that an ITEM_LINK refers to */
     uint16_t skip, error; /* enum item_skip, and the errno that explains it */
     bool is_linked;       /* at the receiver: it is a new file that other items are links to */
     bool stays;           /* at the receiver: it is not removed, because its replacement is absent */

@@ -22,7 +22,7 @@ struct source_snapshot {
 struct source {
     const struct mirror *mirror;
     int dir;
-    char snapdir[NAME_MAX + 1];
+    char snapdir[NAME_MAX + 1]; /* the name under which the mount shows snapshots */
     struct source_snapshot *snapshots; /* of this mirror, oldest first */
     size_t n;
     uint32_t faults; /* that the cluster has recorded: enum mirror_fault */
@@ -32,7 +32,7 @@ struct source {
 TC_MUST_CHECK int source_open(struct source *s, const struct mirror *m);
 void source_close(struct source *s);
 bool source_has(const struct source *s, struct frame_snapshot id);
-/* @stamp is NULL for the current time. */
+/* Takes a snapshot of the source, with @stamp in its name. @stamp is NULL for the current time. */
 TC_MUST_CHECK int source_take(struct source *s, const char *stamp, struct frame_snapshot *ret);
 /* Deletes all of the mirror's snapshots but these two, either of which may be none. */
 TC_MUST_CHECK int source_keep_only(struct source *s, struct frame_snapshot one, struct frame_snapshot other);
@@ -42,7 +42,7 @@ int source_enter(const struct source *s, struct frame_snapshot id);
 struct sender {
     struct source source;
     struct channel channel;
-    pid_t child;
+    pid_t child; /* the receiver, or the ssh process that leads to it */
     struct frame_welcome far; /* the destination's state, kept up to date */
     char *stuck;              /* why the destination cannot complete its last run, or NULL */
     char *loss;               /* how the copy was found to be incomplete, or NULL */
@@ -53,6 +53,7 @@ struct sender {
     bool pinging;
 
     uint64_t changes, data_bytes; /* that were sent */
+    /* For the summary: the trees were walked instead of using the index, an interrupted run was resumed, and the copy was repaired. */
     bool walked, resumed, repaired;
     char displaced[64]; /* the directory in DEST with the files that a repair has taken out of the tree, or empty */
 };
@@ -96,7 +97,7 @@ TC_MUST_CHECK int require_base(const struct sender *s);
 /* ---- verify.c ---- */
 
 struct verification {
-    bool quick, repair;
+    bool quick, repair; /* `quick` omits the content of regular files, and `repair` corrects the differences. */
     void (*report)(void *arg, const char *path, const char *difference); /* may be NULL */
     void *arg;
     uint64_t entries, differences;
