@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Releases the write leases of closed files early, in one batch, when another client starts to read such files (PROTOCOL 3.5). This saves
+ * Releases the write leases of closed files early, many at a time, when another client starts to read such files (PROTOCOL 3.5). This saves
  * that client one recall for each file. It affects only speed.
  *
  * A client normally keeps the write lease of a closed file for a second. When other clients demand two such files within 250 ms, the holder

@@ -18,10 +18,10 @@ struct kept_seq {
 /* The record of the session. A sequence number is recorded here before it is used. */
 struct kept_session {
     uint64_t session, root, ttl_ns, cluster_tag;
-    uint64_t next_seq, watermark;
-    uint32_t incarnation, level;
-    struct kept_seq seqs[MUTATION_WINDOW];
-    char members[CLIENT_MEMBERS_MAX][128];
+    uint64_t next_seq, watermark; /* the next mutation's sequence number, and the one up to which all are finished */
+    uint32_t incarnation, level; /* as in struct link; `level` is the cluster's feature level */
+    struct kept_seq seqs[MUTATION_WINDOW]; /* the mutations in flight */
+    char members[CLIENT_MEMBERS_MAX][128]; /* the endpoints of the metadata servers */
 };
 
 /* The outcome of a mutation that the previous process had sent. */

@@ -22,8 +22,8 @@ struct kept_file {
     uint64_t request; /* the kernel request that opens it; the file counts as open once that is answered */
     struct tc_file *file; /* valid only in the current process; NULL for a directory */
     uint32_t flags;
-    uint32_t dir;
-    uint32_t failed;
+    uint32_t dir; /* nonzero for a directory */
+    uint32_t failed; /* a copy of tc_file.failed */
     uint32_t error; /* an error that has yet to be reported, in its wire encoding */
 };
 
@@ -31,7 +31,7 @@ struct kept_file {
 struct kept_run {
     void *record;
     struct buf *buf; /* the kernel request that contains the blocks; NULL if the record is a copy */
-    uint64_t stamp;
+    uint64_t stamp; /* increases with each new record, so that a finished write releases no newer data */
     uint32_t live;
 };
 

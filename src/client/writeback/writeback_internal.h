@@ -15,9 +15,9 @@ struct writeback_record {
     uint32_t size;   /* in bytes, including the body; a multiple of 8 */
     uint32_t type;   /* as in struct stream_op; 0 marks padding or a record that was merged into the next one */
     uint64_t number; /* counts from 1 in each session */
-    uint64_t time, ino;
+    uint64_t time, ino; /* as in struct stream_op */
     uint64_t touched[WRITEBACK_TOUCHED]; /* the inodes that it changes, padded with zeros */
-    uint64_t len;
+    uint64_t len; /* of the body, in bytes */
     uint8_t body[]; /* encoded request */
 };
 
@@ -47,28 +47,28 @@ struct writeback {
     unsigned n_changes, cap_changes;
     bool inflight; /* A batch is in flight, and @ops holds its operations. */
     uint64_t session; /* the session under which that batch was sent */
-    uint32_t incarnation;
+    uint32_t incarnation; /* that session's incarnation at the time */
     unsigned n_behind; /* operations that have not been sent yet */
     struct stream_op ops[STREAM_OPS_MAX];
-    bool want_inos;
+    bool want_inos; /* The next batch asks for another range of inode numbers. */
     uint64_t refused_at; /* when the servers last rejected a whole batch, as older ones do; 0 if they never have */
     uint64_t losses; /* operations that were acknowledged but not applied */
     bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
-    struct env_task task;
+    struct env_task task; /* sends the next batch */
     struct env_timer timer; /* ends the batching delay */
-    uint64_t sent_at;
+    uint64_t sent_at; /* when the last batch was sent */
     uint64_t first_at; /* when the first operation of the next batch was acknowledged */
     uint64_t set_at;   /* position of the last record; if that is a SETATTR, @set is its request */
     struct setattr_req set;
     uint64_t awaited; /* A caller waits for this operation, so batches up to it are not delayed. */
     uint64_t written; /* the last file that was written while its create was pending */
     bool synced;      /* whether that file has been synced since */
-    struct waitq room_wq, settled_wq;
+    struct waitq room_wq, settled_wq; /* calls that wait for space in the log, and for an operation to be settled */
     struct inode *own; /* delegated directories, least recently used first */
     unsigned n_own;
-    struct inode *ending; /* directories whose END operation is not in the log yet */
-    struct env_timer own_timer;
-    struct turn *turns; /* delegation_turns.c */
+    struct inode *ending; /* directories whose END operation, which returns the delegation, is not in the log yet */
+    struct env_timer own_timer; /* releases idle delegations */
+    struct turn *turns; /* the state of directories at which clients take turns (delegation_turns.c) */
     uint64_t spent_index; /* Raft index of this session's last batch that used a closed quota credit */
     uint64_t claimed_at; /* when the delegation of an existing directory was last granted */
     uint64_t removed_at; /* when a program that is reading a directory last removed a subdirectory of it */

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The metadata write-back log (PROTOCOL 11.2). It queues the operations that the client has completed locally, sends them to the leader in
- * batches, and settles them in order when the reply arrives. Consecutive unsent SETATTRs of one inode are merged, and callers wait while
- * the queue is full. When a create has been applied, the file's buffered data may be sent.
+ * batches, and, when the reply arrives, *settles* them in order: each is recorded as either applied or lost. Consecutive unsent SETATTRs of
+ * one inode are merged, and callers wait while the queue is full. When a create has been applied, the file's buffered data may be sent.
  *
  * This file also decides whether asynchronous metadata can be used at all, hands out inode numbers from ranges that the leader grants, and
- * determines which logged operation any other request to the leader must wait for (11.4). writeback.h has the interface.
+ * determines which logged operation any other request to the leader must wait for (11.4). writeback.h has the interface. In the diagram, an
+ * operation is completed when the application has been told that it succeeded.
  *
- *   acknowledged ──► [ queued ] ─────────────► [ batch in flight ] ──► settled: applied, or lost (lost_ops.c)
+ *   completed    ──► [ queued ] ─────────────► [ batch in flight ] ──► settled: applied, or lost (lost_ops.c)
  *                    at most                   one at a time,
  *                    WRITEBACK_QUEUED_MAX      never modified
  *
  * A batch that a caller waits for is sent at the end of the current iteration of the event loop, or as soon as the previous batch is
  * answered. A Raft entry costs the servers about the same whether it holds one operation or a hundred. While nobody waits, a batch is
- * therefore delayed until PACE_NS after the previous one, and until GATHER_NS after its own first operation.
+ * therefore delayed until PACE_NS after the previous one, and until GATHER_NS after its own first operation (TURN_GATHER_NS while another
+ * client waits for its turn at a delegated directory). There is no delay if the batch returns a delegation, asks for inode numbers, reports
+ * a loss, is at least half full, or is being resent after a takeover.
  */
 #include "client/writeback/writeback_internal.h"
 #include "client/writeback/delegation_turns.h"
