@@ -16,6 +16,9 @@ struct log_file {
 
 /* Opens or creates @path with mode 0640; "-" is standard output. Returns 0 or a negative errno. */
 TC_MUST_CHECK int log_file_open(struct log_file *f, const char *path);
-/* Appends whole lines. If the file was renamed or deleted, a new one is created first. Returns 0 or a negative errno. */
+/*
+ * Appends whole lines. If the file was renamed or deleted, the path is opened or created again first; if that fails, the lines go to the
+ * old file. Returns 0 or a negative errno.
+ */
 TC_MUST_CHECK int log_file_append(struct log_file *f, const char *lines, size_t len);
 void log_file_close(struct log_file *f);

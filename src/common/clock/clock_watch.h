@@ -17,15 +17,19 @@
 #include "common/env/env.h"
 #include "common/wire/schema.h"
 
+/*
+ * The most metadata servers whose clocks are compared, readings that are kept of one clock, and points that are kept for estimating drift.
+ * This host's clock is reported as off only after CLOCK_RUNNING consecutive measurements have found it so.
+ */
 enum { CLOCK_MEMBERS_MAX = 16, CLOCK_READINGS = 20, CLOCK_POINTS = 30, CLOCK_RUNNING = 3 };
 #define CLOCK_APART ((int64_t)(2 * NS_PER_S)) /* Clocks that are closer than this agree. */
 #define CLOCK_FAR ((int64_t)(60 * NS_PER_S))  /* A leader that is further off hands over if it can. */
-#define CLOCK_LOOK_NS (2 * NS_PER_S)          /* the interval between calls of clock_watch_look() */
+#define CLOCK_LOOK_NS (2 * NS_PER_S)          /* the interval between comparisons with the group's clock (clock_watch_look()) */
 
 /* One measurement of another clock. */
 struct clock_reading {
-    int64_t at;     /* the other clock's time minus env_now() */
-    uint64_t error; /* the maximum error of `at`: half the round trip */
+    int64_t at;     /* the offset, in ns: the other clock's time minus env_now() */
+    uint64_t error; /* the maximum error of that offset, in ns, which is at least half the round trip */
     uint64_t taken; /* env_now() at the measurement; 0 if there was none */
 };
 
@@ -56,6 +60,7 @@ struct clock_member {
  */
 int clock_successor(const struct clock_member *m, unsigned n, unsigned self);
 
+/* The offset `at` of a reference clock, as in a reading, at the env_now() time `when`. */
 struct clock_point {
     uint64_t when;
     int64_t at;
@@ -66,6 +71,7 @@ struct clock_line { /* One reference over time; its slope gives the drift of thi
     unsigned n;
 };
 
+/* The status of a time server. DISAGREES means that it answers, but is not part of a majority that agrees. */
 enum clock_server_says { CLOCK_SERVER_SILENT, CLOCK_SERVER_GOOD, CLOCK_SERVER_DISAGREES, CLOCK_SERVER_UNSYNCED, CLOCK_SERVER_REFUSES };
 
 struct clock_server {
@@ -77,18 +83,19 @@ struct clock_server {
 
 struct clock_watch {
     uint64_t warn; /* the offset that causes a warning, in ns */
-    uint64_t kernel_at;
-    struct env_clock kernel;
+    uint64_t kernel_at; /* when the kernel was last queried */
+    struct env_clock kernel; /* its answer */
     struct clock_reading group, servers; /* the current readings of the two references */
     struct clock_line group_line, servers_line;
     unsigned group_off, servers_off; /* consecutive measurements that found this clock off */
-    struct clock_server *server;
+    struct clock_server *server; /* the configured time servers */
     unsigned n_servers;
 };
 
 /* An offset above @warn_ns causes a warning; 0 selects one second. */
 void clock_watch_init(struct clock_watch *w, uint64_t warn_ns);
 void clock_watch_fini(struct clock_watch *w);
+/* Sets the list of time servers. Call it at most once. */
 void clock_watch_name_servers(struct clock_watch *w, const struct sntp_server *list, unsigned n);
 
 /* Call this every CLOCK_LOOK_NS. It compares this host's clock with the group's, and occasionally queries the kernel. */
@@ -97,7 +104,10 @@ void clock_watch_look(struct clock_watch *w, struct env *env);
 void clock_watch_group(struct clock_watch *w, const struct clock_reading *r);
 /* Records the reading of time server @i. If there was no usable answer, @r is NULL and @says tells why. */
 void clock_watch_heard(struct clock_watch *w, unsigned i, const struct clock_reading *r, enum clock_server_says says);
-/* Ends a round of queries to the time servers. Returns true if the clock may be off, and they should be queried again soon. */
+/*
+ * Ends a round of queries to the time servers. Returns true if they should be queried again soon, because this round found the clock off
+ * and fewer than CLOCK_RUNNING consecutive rounds have done so.
+ */
 bool clock_watch_round(struct clock_watch *w, struct env *env);
 
 /* Returns the state of the clock as it is reported to others. */

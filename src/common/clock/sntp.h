@@ -13,6 +13,7 @@
 
 enum { SNTP_PACKET = 48, SNTP_SERVERS_MAX = 8, SNTP_PORT = 123, SNTP_HOST_MAX = 256 };
 
+/* Encodes a request. */
 void sntp_ask(uint8_t packet[SNTP_PACKET], uint64_t nonce);
 
 /* Whether a reply is usable, and why not. */
@@ -29,6 +30,7 @@ struct sntp_answer {
     uint64_t error;         /* the server's own maximum error, in ns */
 };
 
+/* Decodes the reply to the request with @nonce. *@ret is valid if the result is SNTP_GOOD. */
 enum sntp_refusal sntp_read(const void *packet, size_t n, uint64_t nonce, struct sntp_answer *ret);
 
 /* A time server as it is configured. */

@@ -3,7 +3,8 @@
 #pragma once
 
 /*
- * Returns the sysfs directory of the lowest device that holds all of the device in the sysfs directory @device: the whole disk
- * below a partition or a logical volume, or the array or volume that spans several disks. NULL sets errno. The caller frees it.
+ * @device is the sysfs directory of a block device. Returns that of the lowest single device that holds all of its data: the whole disk
+ * below a partition or a logical volume, or the array or volume that spans several disks. The caller frees the result. On failure, it
+ * returns NULL and sets errno.
  */
 char *block_device_base(const char *device);

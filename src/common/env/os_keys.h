@@ -25,19 +25,19 @@ struct secure_port;
 
 struct os_keys {
     struct os_env *env;
-    struct secure_context *home;
+    struct secure_context *home; /* the TLS context that all links of this env share; it has a copy of the keys */
     uint64_t version; /* of own_key() */
     bool began_plain; /* The process started without a key. */
     bool ever_keyed;  /* A handshake has succeeded since then. */
-    bool open;        /* env_open_to() */
-    bool keys_only;   /* env_keys_only() */
-    struct env_timer look;
-    struct handshake_limit handshakes;
+    bool open;        /* On a server with a key: plaintext peers are still allowed (env_open_to()). */
+    bool keys_only;   /* The cluster requires keys, so a client that has one never uses plaintext (env_keys_only()). */
+    struct env_timer look; /* for the periodic check of the key file */
+    struct handshake_limit handshakes; /* limits the rate of incoming handshakes */
     uint64_t told_at; /* when a failure to authenticate was last logged */
     struct {
         struct buf *plain, *sealed; /* the payload that was last sealed in this turn of the loop */
         uint8_t key[ENV_KEY_BYTES];
-        struct env_task forget;
+        struct env_task forget; /* clears this cache */
     } last;
     struct secure_port *ports;
 };
@@ -59,21 +59,25 @@ enum link_frame {
     FRAME_TLS = 2,     /* a later handshake message */
     FRAME_MESSAGE = 3, /* an encrypted head; the payload is the next frame */
     FRAME_RESET = 4,   /* The sender does not know this link, or no longer does. */
-    FRAME_NOT = 5,     /* The handshake is rejected; the body is one byte, an enum link_why. */
+    FRAME_NOT = 5,     /* The sender rejects the handshake. The body is one byte with the reason (enum link_why). */
     FRAME_REFUSED = 6, /* an encrypted text that tells the key's holder why it is refused */
     FRAME_PING = 7,    /* empty; sending it tests whether the connection still exists */
 };
 
+/*
+ * Why a handshake failed: the peer seems to be of a release without encryption (OLDER, which is inferred and never sent), it has no key to
+ * accept one with (NO_KEY), or the keys do not match (WRONG_KEY).
+ */
 enum link_why { WHY_OLDER = 1, WHY_NO_KEY = 2, WHY_WRONG_KEY = 3 };
 
 /* The prefix of each frame of a link: "TCS1", the kind, three zero bytes, and the link's number. */
 #define LINK_PREFIX 16
-#define HELLO_MAX 2048u
+#define HELLO_MAX 2048u /* A larger FRAME_HELLO is ignored. */
 
 struct link_head {
     enum link_frame kind;
-    uint64_t conn;
-    struct slice in;
+    uint64_t conn; /* the link's number */
+    struct slice in; /* the rest of the frame */
 };
 
 /* Parses the prefix of a frame. Returns false if there is none, which means that the message is in plaintext. */
@@ -82,11 +86,11 @@ struct buf *link_frame(enum link_frame kind, uint64_t conn, const void *data, ui
 
 struct os_link {
     struct secure *tls; /* NULL if there is no link */
-    uint64_t conn;
-    struct env_sender who;
+    uint64_t conn; /* the link's number */
+    struct env_sender who; /* the peer's identity */
     uint32_t secret;  /* the number of the cluster secret from which the link's key is derived */
     uint64_t version; /* on the connecting side, own_key_version() at the start of the handshake */
-    uint64_t since;
+    uint64_t since; /* when the handshake began */
 };
 
 /* Starts a new link in @l, and returns the HELLO frame to send. */
