@@ -5,7 +5,10 @@
  * ordinary way, into the trash. The leader can ask beforehand which quota, if any, lacks the space.
  *
  * This handles the common case: a regular file is restored over an existing one in its own directory. Anything else is refused with
- * OPNOTSUPP, and the caller restores under a temporary name and renames.
+ * OPNOTSUPP, and the caller restores under a temporary name and renames. The result is also OPNOTSUPP if the version is missing or the user
+ * lacks permission, and if a version in the trash still has a hard link. A version in a snapshot is cloned, so it is refused in the same
+ * way unless the user owns it or is root, it was cleanly closed, it is outside any share (a directory with its own keys), and clones are
+ * enabled and within their limits.
  */
 #include "meta/clone/clone_int.h"
 

@@ -11,31 +11,31 @@
 #define COMMANDS_MAX 16 /* commands that await their answer; a further one replaces the oldest */
 
 struct pending_command {
-    struct waiter asker;
-    uint32_t key;
+    struct waiter asker; /* the connection and ID of the request */
+    uint32_t key; /* the ID of the client key that sent it; 0: none */
     char *text; /* NULL: the slot is free */
 };
 
 /* It lasts as long as the process, so that an event outlives the term in which it happened. */
 struct events_server {
-    struct source *sources;
+    struct source *sources; /* the state of each source of events */
     struct queued *queue; /* oldest first */
     unsigned n_queued;
     uint64_t last_time; /* of an event of this server */
-    uint64_t send_at;
+    uint64_t send_at; /* No queued event is submitted before this time. */
     uint64_t loaded_term; /* in which the leader read the sources' states from the history; 0: they must be read again */
     struct net_port *port; /* to the leader, while a follower passes events on */
     uint64_t request;      /* the ID of that request; 0: none awaits its answer */
 
     /* server_observe.c */
-    uint64_t observe_at;
-    uint64_t elected_term;
+    uint64_t observe_at; /* when the state is next examined for changes */
+    uint64_t elected_term; /* the last term in which this process was ready as the leader; 0: none */
     bool followed; /* This process has followed a leader, or started without the cluster's state. */
     uint64_t leaderless_since; /* 0: a leader is known */
 
     /* server_commands.c */
     struct pending_command commands[COMMANDS_MAX];
-    unsigned n_commands, next_command;
+    unsigned n_commands, next_command; /* the number of slots in use, and the slot to use next */
 };
 
 /* The state that the newest event of the source reported. */

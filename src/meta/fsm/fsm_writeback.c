@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Applies a batch from a client's metadata write-back log, which the code calls its *stream*, as one log entry (PROTOCOL 11).
+ * Applies a batch of namespace operations, such as creates and renames, that a client has completed locally and queued in its write-back
+ * log (PROTOCOL 11). The code calls that log the client's *stream*. Each batch is one Raft entry.
  *
  * The client has already reported these operations as successful. Each is the request that would have been sent synchronously, and the same
  * function applies it, but with the timestamp and the inode number that the application has seen. Each operation sees the effects of those
@@ -8,9 +9,11 @@
  * the last reply is stored, so each is applied only once.
  *
  * The client recalled nobody's leases, so it may change only what no other client can depend on: the entries of directories that are
- * delegated to it, and inodes that have no other name or whose write lease it holds. The leader has told it that no other client refers to
- * them. A batch can also return delegations. This file gives each session the ranges of inode numbers for its creates, and tells the leader
- * whether a batch is new and whether a given operation has been applied or lost.
+ * delegated to it (leased to it exclusively), and the inodes in those directories, except for those that another client has leased and for
+ * files with further hard links. With the write lease of a file, it may also change one that has further links, and may set its attributes
+ * or link to it wherever it is. It relies on the leader's word that no other client refers to these inodes. A batch can also return
+ * delegations. This file gives each session the ranges of inode numbers for its creates, and tells the leader whether a batch is new and
+ * whether a given operation has been applied or lost.
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"

@@ -24,7 +24,7 @@ struct keys_server {
     /* server_key_rotation.c */
     struct env_secrets secrets; /* of this server, as of the last tick */
     struct key_seen *seen;      /* the secret with which each key has been used */
-    uint64_t recorded_at;
+    uint64_t recorded_at; /* when such uses were last submitted to the Raft log */
 };
 
 /* Returns the key list against which this server checks its peers. The result borrows from the state. */

@@ -9,7 +9,7 @@
 #include "meta/server/server_internal.h"
 
 struct quota_lead {
-    struct proposal change, usage_scan;
+    struct proposal change, usage_scan; /* the Raft entries in flight for a quota change and for the usage scan */
     bool wanted;        /* An operator has tried to set or remove a quota. */
     uint64_t peer, id;  /* the request that waits for the change; an ID of 0 means none */
     uint64_t dir;       /* The write leases below this directory are recalled ... */
@@ -17,12 +17,13 @@ struct quota_lead {
     struct meta_op *op; /* waits for those recalls */
     bool no_dirs_held;  /* Every delegation below a quota has a credit. A new leader has to find that out. */
     uint64_t told_at;   /* from when every responsive client knows that quotas may exist; 0: the feature level is too low */
-    uint64_t look_at;
+    uint64_t look_at; /* the time of the next periodic check */
     struct quota_round *rounds; /* server_quota_settle.c, as are the following */
     struct quota_writer *writers;
     unsigned releasing; /* the number of CMD_QUOTA_RELEASE entries in flight */
-    uint64_t release_at, ask_at;
-    bool search_due, knows_leases; /* server_quota_trees.c */
+    uint64_t release_at, ask_at; /* when to next release the charges of deleted files, and to ask the clients that may cache them */
+    /* server_quota_trees.c: a search for open files is due; the first one of this term has been scheduled. */
+    bool search_due, knows_leases;
     struct wire_u64s held;         /* the inodes that its search has yet to examine */
 };
 
@@ -30,5 +31,5 @@ struct quota_lead {
 bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret);
 /* Describes @q, without its path. */
 struct usage_item quota_usage(const struct fsm_quota *q);
-void quota_settle_tick(struct meta_server *s, uint64_t now);
-void quota_trees_tick(struct meta_server *s);
+void quota_settle_tick(struct meta_server *s, uint64_t now); /* the periodic task of server_quota_settle.c */
+void quota_trees_tick(struct meta_server *s); /* Continues the search for open files in deleted trees. */

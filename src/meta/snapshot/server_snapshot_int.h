@@ -14,11 +14,11 @@ struct snapshots_lead {
     bool wanted;           /* A snapshot or a clone has been requested. */
     struct meta_op *views; /* waits until no client caches the deleted snapshot ... */
     uint32_t views_of;     /* ... that has this number */
-    struct proposal sweep;
+    struct proposal sweep; /* the Raft entry in flight that cleans up after a deleted snapshot */
     struct {
         uint64_t next;  /* when to look for a due snapshot again */
         uint64_t tried; /* the directory that was tried last */
-        uint64_t room_next;
+        uint64_t room_next; /* No snapshot is deleted to free space before this time. */
         uint64_t lacks_since; /* since when a storage node has lacked space that the trash cannot free; 0: none does */
     } schedule;
     struct {

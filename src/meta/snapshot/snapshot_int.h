@@ -81,10 +81,12 @@ const struct snapshot *viewers_newest(const struct past *p, const struct viewers
 /* Returns the live snapshot of @dir itself that has @name, or NULL. */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name);
 void snapshot_save(struct fsm *f, const struct snapshot *s);
+/* Returns whether a user other than root is recorded as the owner of @s. */
 static inline bool snapshot_by_user(const struct snapshot *s)
 {
     return s->owner > 1;
 }
+/* Returns the uid of the owner of @s, or that of its directory if none is recorded. */
 uint32_t snapshot_owner(struct fsm *f, const struct snapshot *s);
 /* Returns the position in the list of the first snapshot whose number is at least @k. */
 uint32_t snapshot_from(const struct past *p, uint32_t k);
@@ -123,6 +125,7 @@ const struct schedule *schedule_of(const struct fsm *f, uint64_t dir);
 uint64_t schedule_next(const struct fsm *f, uint64_t after);
 /* Returns the most snapshots that @s retains, not counting the kinds of which it retains all. */
 uint64_t schedule_keeps(const struct schedule *s);
+/* Returns the sum of schedule_keeps() over root's schedules. */
 uint64_t schedules_of_root_keep(struct fsm *f);
 /* Returns the number of snapshots that would be deleted if the schedule of @dir took one at @now. */
 uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now);

@@ -64,6 +64,7 @@ struct inode *trash_top_of(struct fsm *f, uint64_t ino);
  * been changed. @refused is as in struct tree_mark.
  */
 TC_MUST_CHECK int trash_dismantle(struct fsm *f, struct inode *top, uint64_t refused);
+/* Continues dismantling the tree @ino if it has a mark, and no client has worked on it for some time. */
 void trash_dismantle_abandoned(struct fsm *f, uint64_t ino);
 
 /* ---- fsm_trash_rows.c ---- */
