@@ -25,9 +25,15 @@ struct pathfs_temp {
 
 /* Returns @prefix followed by 32 random hexadecimal digits. */
 const char *pathfs_random_name(struct fiber *f, const char *prefix);
-/* Creates an empty file with a random name. If @expected bytes are many and cannot fit, it fails at once with NOSPC. */
+/*
+ * Creates an empty temporary file with a random name. @expected is its final size, or 0 if that is unknown. If it is at least 64 MiB, the
+ * free space is checked first, and the call fails with NOSPC if the file cannot fit.
+ */
 int pathfs_temp_create(struct fiber *f, uint64_t expected, struct pathfs_temp **ret_temp);
-/* Opens a file that was kept, and truncates it to @size, which it must have at least. It has `keep` set. */
+/*
+ * Reopens the temporary file @name in @dir, which an earlier request left with `keep` set, for example to resume an upload. The file is
+ * truncated to @size; if it is shorter, the call fails with IO. `keep` is set in the result.
+ */
 int pathfs_temp_open(struct fiber *f, uint64_t dir, const char *name, uint64_t size, struct pathfs_temp **ret_temp);
 
 struct pathfs_publication {
@@ -42,14 +48,14 @@ struct pathfs_publication {
     void *arg;
     const char *mime_type;   /* NULL: that of a replaced file is kept; "": the file has none */
     const uint64_t *mtime;   /* NULL: the time of the last write */
-    const struct node *like; /* Optional: the file gets this owner and mode, and inherits nothing. */
+    const struct node *like; /* Optional: the file gets the owner and permission bits of this one, and inherits nothing. */
 
     bool replaced; /* the result: a file had the name before */
 };
 
 /*
- * Gives the file, whose data must be durable, its name. It inherits the owner, mode, ACL and extended attributes of a file that it
- * replaces, except for attributes that it has itself or that describe the old content. A new file gets what it would have got if it had
- * been created in the directory. After a failure, it may be called again.
+ * Gives the file, whose data must be durable, its name. It inherits the owner, permission bits (without setuid, setgid and sticky), ACL and
+ * extended attributes of a file that it replaces, except for attributes that it has itself or that describe the old content. A new file
+ * gets what it would have got if it had been created in the directory. After a failure, it may be called again.
  */
 int pathfs_publish(struct fiber *f, struct pathfs_temp *temp, struct pathfs_publication *p);

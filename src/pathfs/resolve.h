@@ -3,8 +3,8 @@
  * Path resolution below a root directory, as in path_resolution(7) and openat2(2). Nothing outside the root is ever found. By default, an
  * absolute symbolic link or a ".." that would leave the root fails with PATHFS_OUTSIDE, as with RESOLVE_BENEATH.
  *
- * The fiber owns the result, and a reference to every inode on the way. The resolver checks no permissions itself, but it calls the
- * caller's hooks in the order in which Linux makes its checks.
+ * The result, and a reference to every inode on the path, are released with the calling fiber (the coroutine @f). The resolver checks no
+ * permissions itself, but it calls the caller's hooks in the order in which Linux makes its checks.
  *
  * On request it creates missing parent directories. The module also locates the "private directory" /.tercet, which holds temporary files
  * and is hidden from the gateway's users. A share, which is a directory with its own keys, has its own, because no rename leaves a share.
@@ -15,7 +15,7 @@
 
 #define PATHFS_PRIVATE ".tercet" /* the directory for temporary files */
 
-#define PATHFS_OUTSIDE TC_E_RANGE   /* A symbolic link leads out of the root. */
+#define PATHFS_OUTSIDE TC_E_RANGE   /* A symbolic link or a ".." leads out of the root. */
 #define PATHFS_TOO_DEEP TC_E_DEADLK /* More than `create_max` directories are missing. */
 
 enum pathfs_resolve_flags {
@@ -23,7 +23,11 @@ enum pathfs_resolve_flags {
     PATHFS_OPTIONAL = 2,    /* The last component may be missing. */
     PATHFS_PARENT = 4,      /* Do not look up the last component. */
     PATHFS_NO_SYMLINKS = 8, /* Treat a symbolic link like any other file that is not a directory. */
-    PATHFS_IN_ROOT = 16,    /* Absolute links and ".." stay in the root, as after chroot(2). Snapshots are not confined. */
+    /*
+     * As after chroot(2), an absolute link starts at the root, and ".." in the root is the root itself. Lookups in .snapshots are then not
+     * restricted to the root, as they otherwise are (pathfs_probe()).
+     */
+    PATHFS_IN_ROOT = 16,
     PATHFS_NO_PRIVATE = 32, /* Fail with TC_E_ACCES at the directory for temporary files. */
 };
 
@@ -44,7 +48,7 @@ struct pathfs_how {
 
     /* Missing parent directories are created if there are at most so many. To create the last component too, append "/." to the path. */
     unsigned create_max;
-    unsigned create_depth;   /* So many leading components must exist. */
+    unsigned create_depth;   /* This many leading components are never created; if one is missing, the result is NOENT. */
     uint32_t create_mode;    /* 0: that of pathfs_mkdir() */
     struct pathfs_user user; /* the creator */
 };
@@ -88,7 +92,10 @@ unsigned pathfs_remaining(const struct pathfs_path *p);
 
 /* ---- The private directory ---- */
 
-/* Whether @name in @dir is a directory for temporary files: that of the cluster, its image in a snapshot, or any in a share. */
+/*
+ * Whether @name in @dir is reserved for a private directory. That is so for PATHFS_PRIVATE in the root of the filesystem, in a snapshot of
+ * that root, and in every directory of a share.
+ */
 bool pathfs_is_private(uint64_t dir, const char *name);
 /* Finds the subdirectory @name of this client's private directory. With @create, both are created if they are missing. */
 int pathfs_private_dir(struct fiber *f, const char *name, bool create, struct node *out);
