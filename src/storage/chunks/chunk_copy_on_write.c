@@ -11,8 +11,8 @@
  *
  * The write goes through the journal, so after a crash at any point the old bytes are either in the file or in the journal.
  *
- * A block that turns out to be corrupt, or whose file has been deleted, is not copied. It is recorded as lost in its history chunk, and may
- * be overwritten. Any other error is returned to the merge.
+ * A block is not copied if it fails its checksum, or if the user's file has been deleted and is in no snapshot. Its history chunk then
+ * records that this replica has lost that version, and the merge may overwrite the bytes. Any other error is returned to the merge.
  */
 #include "storage/chunks/chunk_impl.h"
 

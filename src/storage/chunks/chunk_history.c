@@ -6,7 +6,8 @@
  * Each snapshot begins a new *generation*, and a block's version tells in which one it was written. The newest version of each block is in
  * the live chunk, whose key has generation 0. When a write from a later snapshot generation replaces a version from generation g, that
  * version moves to a history chunk with key generation g + 1. A chunk without history has no struct chunk_history, and costs nothing extra.
- * The code calls the history `older`. A write that arrives after one from a later generation goes directly into the history.
+ * That struct is the chunk's member `older`. If a delayed write finds that its block already has a version from a later generation, it is
+ * stored in a history chunk, and the live chunk is unchanged.
  *
  * A retained block whose bytes are still in the live chunk's file is LENT. The *merge* is the background task that writes journaled data to
  * the chunk files. Before it overwrites those bytes, it copies them with an ordinary write of the same version, and waits until that is
@@ -16,7 +17,8 @@
  *  - the live chunk's version of a block, if it has one, is newer than any version in its history;
  *  - a chunk's index row is written in the same batch as the changed rows of its history, so a block that moves is never lost;
  *  - `lent` includes every block that is LENT, and may include others;
- *  - data that moves during a merge round may exist only in the journal, so that round does not advance past its record (cs->hold).
+ *  - a block that moves to a history chunk while the merge is running may have its data only in the journal, so that pass of the merge
+ *    must not release its journal record (cs->hold).
  *
  * If an index row is lost, the chunk's history is unknown, or "in doubt". This replica then does not count towards a quorum for it until it
  * has been compared with a quorum of the others.

@@ -36,6 +36,10 @@ struct pg_state {
 struct recovery {
     struct storage_server *s;
     struct pg_state *pgs;
+    /*
+     * The numbers of all groups and of those being worked on, and the positions of the round-robin scans for work to start and for complete
+     * replicas to report.
+     */
     uint32_t n_pgs, n_running, cursor, ready_cursor;
     uint64_t n_want, n_due; /* groups to look at, and chunks known to be due */
     uint64_t n_digest;      /* of n_want: groups that wait for WORK_DIGEST */
