@@ -84,8 +84,9 @@ static char *form_value(const char *form, const char *key)
 
     while (strncmp(form, key, len) != 0 || form[len] != '=') {
         form = strchr(form, '&');
-        if (!form++)
+        if (!form)
             return NULL;
+        form++;
     }
     form += len + 1;
     value = tc_malloc(strlen(form) + 1);
