@@ -13,17 +13,6 @@
 #include <ucontext.h>
 #include <utlist.h>
 
-#if defined(__has_feature)
-#define HAS_ASAN __has_feature(address_sanitizer)
-#elif defined(__SANITIZE_ADDRESS__)
-#define HAS_ASAN 1
-#else
-#define HAS_ASAN 0
-#endif
-#if HAS_ASAN
-#include <sanitizer/common_interface_defs.h>
-#endif
-
 #define STACK_SIZE ((size_t)256 << 10) /* Only the pages that are touched use memory. */
 #define GUARD_SIZE ((size_t)64 << 10)  /* inaccessible, so that an overflow faults; a multiple of every page size */
 #define SPARE_MAX 48                   /* stacks that are kept for reuse */
@@ -68,18 +57,22 @@ static struct coroutine *coroutine_of(const struct fiber *f)
 
 /* ---- Switching stacks ---- */
 
-static void announce_switch(struct context *from TC_UNUSED, const struct context *to TC_UNUSED)
+/* These are NULL unless the process has AddressSanitizer. A program that loads libtercet may have it although the library does not. */
+void asan_start_switch(void **ret_fake_stack, const void *stack, size_t size) __asm__("__sanitizer_start_switch_fiber")
+    __attribute__((weak));
+void asan_finish_switch(void *fake_stack, const void **ret_stack, size_t *ret_size) __asm__("__sanitizer_finish_switch_fiber")
+    __attribute__((weak));
+
+static void announce_switch(struct context *from, const struct context *to)
 {
-#if HAS_ASAN
-    __sanitizer_start_switch_fiber(&from->fake_stack, to->stack, to->stack_size);
-#endif
+    if (asan_start_switch)
+        asan_start_switch(&from->fake_stack, to->stack, to->stack_size);
 }
 
-static void confirm_switch(const struct context *self TC_UNUSED, struct context *from TC_UNUSED)
+static void confirm_switch(const struct context *self, struct context *from)
 {
-#if HAS_ASAN
-    __sanitizer_finish_switch_fiber(self->fake_stack, &from->stack, &from->stack_size);
-#endif
+    if (asan_finish_switch)
+        asan_finish_switch(self->fake_stack, &from->stack, &from->stack_size);
 }
 
 /* Continues at @to, or at @entry if that is given, and returns when @to switches back. */

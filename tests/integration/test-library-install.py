@@ -40,11 +40,12 @@ def test_symbols(prefix):
     assert library.load().tercet_version().decode() == sh(program('tercet') + ' --version').split()[1]
 
 
-def build_example(prefix):
+def build_programs(prefix):
     environment = dict(os.environ, PKG_CONFIG_SYSROOT_DIR=prefix, PKG_CONFIG_LIBDIR=os.path.dirname(installed(prefix, 'tercet.pc')))
     flags = sh('pkg-config --cflags --libs tercet', env=environment).strip()
     assert all(flag.startswith(('-I' + prefix, '-L' + prefix)) or flag == '-ltercet' for flag in shlex.split(flags)), flags
     sh('cc -std=c99 -pedantic -Wall -Wextra -Werror %s -o tercet-put %s' % (installed(prefix, 'tercet-put.c'), flags), cwd=prefix)
+    sh('cc -fsanitize=address -pthread %s/tests/integration/library-exit.c -o library-exit %s' % (shlex.quote(SOURCE), flags), cwd=prefix)
     if shutil.which('c++'):
         sh('echo "#include <tercet.h>\nint main() { struct tercet_stat s; return tercet_stat(0, 0, &s, 0); }" |'
            'c++ -Wall -Werror -x c++ - -o linked ' + flags, cwd=prefix)
@@ -79,6 +80,22 @@ def test_failover(c, prefix):
         assert fs.stat('reports/today').st_uid == user.get('user', os.geteuid())
 
 
+def test_sanitized_program(c, prefix):
+    """A program with AddressSanitizer gets no warning from the library, which is built without it."""
+    # With randomized addresses, some kernels leave no space for the sanitizer.
+    fixed = ['setarch', '-R'] if subprocess.run('setarch -R true', shell=True, capture_output=True).returncode == 0 else []
+    environment = {'LD_LIBRARY_PATH': os.path.dirname(installed(prefix, 'libtercet.so')), 'ASAN_OPTIONS': 'detect_leaks=0'}
+    child = subprocess.Popen([*fixed, prefix + '/library-exit', 'config=%s,wait=120s' % c.conf], env=environment,
+                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0)
+    try:
+        line = child.stdout.readline()
+        c.kill_all()
+        output = line + child.communicate(timeout=120)[0]
+    finally:
+        child.kill()
+    assert (child.returncode, output) == (0, b'ready\n'), (child.returncode, output)
+
+
 def main():
     os.umask(0o022)
     with Cluster(cluster_conf='pg_count=16') as c:
@@ -86,8 +103,9 @@ def main():
         prefix = c.dir + '/installed'
         sh(shlex.join(['meson', 'install', '-C', BUILD, '--no-rebuild', '--tags=libtercet,devel', '--destdir', prefix]))
         test_symbols(prefix)
-        build_example(prefix)
+        build_programs(prefix)
         test_failover(c.start(), prefix)
+        test_sanitized_program(c, prefix)
 
 
 if __name__ == '__main__':
