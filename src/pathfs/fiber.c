@@ -120,8 +120,17 @@ static struct coroutine *coroutine_new(void)
     return c;
 }
 
+static void free_memory(struct fiber *f TC_UNUSED, void *memory)
+{
+    free(memory);
+}
+
 static void coroutine_free(struct coroutine *c)
 {
+    for (size_t i = 0; i < c->n_cleanups; i++) { /* of a fiber that is abandoned */
+        if (c->cleanups[i].fn == free_memory)
+            free(c->cleanups[i].arg);
+    }
     (void)munmap(c->mapping, GUARD_SIZE + STACK_SIZE);
     free(c->cleanups);
     free(c);
@@ -300,11 +309,6 @@ static void push_cleanup(struct fiber *f, struct cleanup cleanup)
 void fiber_defer(struct fiber *f, fiber_cleanup_fn *fn, void *arg)
 {
     push_cleanup(f, (struct cleanup){.fn = fn, .arg = arg});
-}
-
-static void free_memory(struct fiber *f TC_UNUSED, void *memory)
-{
-    free(memory);
 }
 
 void *fiber_own(struct fiber *f, void *memory)

@@ -26,7 +26,7 @@ struct pathfs {
     unsigned n_spare;
 };
 
-/* Frees all fibers once the loop has ended. Those that are still waiting are abandoned without running their cleanup functions. */
+/* Frees all fibers once the loop has ended. Of those that are still waiting, the memory is freed, but no cleanup function runs. */
 void pathfs_fini(struct pathfs *fs);
 
 /* The results that the last callback of the client delivered. @data is valid only until the fiber waits again. */

@@ -81,10 +81,10 @@ def test_failover(c, prefix):
 
 
 def test_sanitized_program(c, prefix):
-    """A program with AddressSanitizer gets no warning from the library, which is built without it."""
+    """A program with AddressSanitizer gets no warning from the library, and no report of a leak if exit() interrupts a call."""
     # With randomized addresses, some kernels leave no space for the sanitizer.
     fixed = ['setarch', '-R'] if subprocess.run('setarch -R true', shell=True, capture_output=True).returncode == 0 else []
-    environment = {'LD_LIBRARY_PATH': os.path.dirname(installed(prefix, 'libtercet.so')), 'ASAN_OPTIONS': 'detect_leaks=0'}
+    environment = {'LD_LIBRARY_PATH': os.path.dirname(installed(prefix, 'libtercet.so'))}
     child = subprocess.Popen([*fixed, prefix + '/library-exit', 'config=%s,wait=120s' % c.conf], env=environment,
                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0)
     try:
