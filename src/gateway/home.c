@@ -17,7 +17,7 @@ static int resolve_prefix(struct fiber *f, const struct node *root, const struct
 
     how.flags = PATHFS_NO_SYMLINKS | PATHFS_NO_PRIVATE;
     r = pathfs_resolve(f, root, fiber_own(f, tc_asprintf("%s/.", prefix)), &how, &p);
-    *out = p.node;
+    *out = pathfs_remaining(&p) <= 2 ? p.node : (struct node){0};
     return r;
 }
 

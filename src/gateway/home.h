@@ -14,7 +14,10 @@
 
 /* The user as the creator or deleter of files. The name is borrowed. */
 struct pathfs_user user_identity(const struct user *user);
-/* Finds the home directory without following symbolic links. If it is missing, a user who may write creates it, and others get NXIO. */
+/*
+ * Finds the home directory without following symbolic links. If it is missing, a user who may write creates it, and others get NXIO.
+ * After NOTDIR, @out is the file that has its name, or zero if a file is in the way further up.
+ */
 int home_find(struct fiber *f, const struct user *user, struct node *out);
 /*
  * Resolves @path, whose trailing slash is ignored, below the home directory. @how is extended so that any new directories are created as

@@ -38,6 +38,7 @@ class Rig:
         self.key = make_key(c, 'writer', '--role=write', '--directory=/s3')
         self.reader = make_key(c, 'reader', '--directory=/s3')
         self.other = make_key(c, 'other', '--role=write', '--directory=/other')
+        self.blocked = [make_key(c, 'blocked%d' % i, '--role=write', '--directory=' + d) for i, d in enumerate(('/file', '/file/home'))]
         self.gateways = [S3Gateway(c).start_serving(self.key) for _ in range(2)]
         self.a, self.b = self.clients = [Client(g, self.key) for g in self.gateways]
         self.mount = c.mount().path
@@ -378,6 +379,12 @@ def access(r):
     other.request('DELETE', '/own/u', query={'uploadId': upload}).expect(404, 'NoSuchUpload')
     a.request('DELETE', '/private/u', query={'uploadId': upload}).expect(204)
     assert os.listdir(top) == ['f']
+
+    store(os.path.join(r.mount, 'file'), b'')  # It is in the way of two home directories.
+    at_file, below_file = (Client(g, key) for key in r.blocked)
+    at_file.request('GET', '/own/f').expect(404, 'NoSuchBucket')
+    at_file.request('PUT', '/own').expect(409, 'KeyConflict')
+    below_file.request('GET', '/').expect(409, 'KeyConflict')
 
     for mode, status in ((0o644, 403), (0o600, 200)):  # no key is valid while everyone can read the secrets
         os.chmod(users_file(r.cluster), mode)

@@ -74,8 +74,10 @@ static int attempt(struct s3_resolved *t, bool make)
 
     forget_last(t);
     t->n_steps = 0;
-    if (r < 0) /* A key without a home directory has no buckets. */
-        return r == -TC_E_NXIO || r == -TC_E_NOTDIR ? 0 : r;
+    if (r == -TC_E_NOTDIR && home.ino)
+        t->steps[t->n_steps++] = home;
+    if (r < 0) /* A key whose home directory is missing, or is a file, has no buckets. */
+        return r == -TC_E_NXIO || t->n_steps > 0 ? 0 : r;
     r = pathfs_resolve(t->f, &home, make && t->path.dir ? fiber_own(t->f, tc_asprintf("%s/.", text)) : text, &how, &p);
     for (; t->n_steps < p.depth; t->n_steps++)
         t->steps[t->n_steps] = p.dirs[t->n_steps];
