@@ -166,7 +166,9 @@ void s3_request_run(struct s3 *s3, struct request *http, s3_handler_fn *handler)
     status = handler(&r);
     if (!r.status)
         fail(&r, status);
-    fiber_release(r.f, 0);
+    request_finish(http);
+    s3_count(s3, r.operation, r.status, env_now(env) - r.began);
+    fiber_release(r.f, 0); /* This may wait for the cluster, so it comes after the end of the response. */
     s3_body_free(r.body);
     s3_xml_free(r.document);
     s3_signature_fini(&r.signature);
@@ -175,6 +177,4 @@ void s3_request_run(struct s3 *s3, struct request *http, s3_handler_fn *handler)
     bytes_fini(&r.out);
     free(r.bucket);
     free(r.key);
-    request_finish(http);
-    s3_count(s3, r.operation, r.status, env_now(env) - r.began);
 }
