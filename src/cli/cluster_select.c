@@ -7,8 +7,8 @@
  *   3. $TERCET_CONFIG, or else /etc/tercet/tercet.conf if it exists
  *   4. this machine's mounts, or else /etc/fstab; if they belong to several clusters, the mount of the current directory
  *
- * --key always names the key. Otherwise this machine's own key is preferred to that of the mount, provided that the cluster accepts it,
- * because a server's key allows more than the key of a mount on that server.
+ * --key always names the key. Otherwise this machine's own key is preferred to that of the mount, because a server's key allows more
+ * than the key of a mount on that server. It must be readable, and its configuration must name the mount's servers or they must accept it.
  *
  * tool_cluster_open() makes this choice, and unless --servers is given, lets cluster_known_servers.c follow servers that have moved.
  * tool_check_config() implements --check-config for commands that otherwise need no configuration.

@@ -87,7 +87,7 @@ struct calls {
     struct env *env;
     struct mount_stats *counts;
     uint64_t behalf;     /* the ID of the kernel request that is being handled (tc_on_behalf()), or 0 */
-    uint64_t wait_ns;    /* how long a call waits for unreachable servers; UINT64_MAX for no limit */
+    uint64_t wait_ns;    /* how long a call waits for unreachable servers, unless another has just timed out; UINT64_MAX for no limit */
     uint64_t gave_up_at; /* when a call last reached that limit; 0 if none has */
     struct tc_call *all, *unused[CALL_SIZES];
     struct waitq runq, run_now, doneq;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Recognizes two kinds of file by name, which the trash treats specially (PROTOCOL 14.4, 16.9). SQLite journals are kept, but are not
- * restored with their directory. The temporary copies of a failed restore or clone are not kept at all. Servers and commands must agree on
- * both.
+ * Recognizes two kinds of file by name, which the trash treats specially (PROTOCOL 14.4, 16.9). SQLite journals are kept, but the
+ * restore of a directory skips them if their database exists. The temporary copies of a failed restore or clone are not kept at all.
+ * Servers and commands must agree on both.
  */
 #pragma once
 

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Path resolution below a root directory, as in path_resolution(7) and openat2(2). Nothing outside the root is ever found. By default, an
- * absolute symbolic link or a ".." that would leave the root fails with PATHFS_OUTSIDE, as with RESOLVE_BENEATH.
+ * Path resolution below a root directory, as in path_resolution(7) and openat2(2). By default, an absolute symbolic link or a ".." that
+ * would leave the root fails with PATHFS_OUTSIDE, as with RESOLVE_BENEATH, and snapshots that could show files from outside are hidden.
+ * With PATHFS_IN_ROOT, access to snapshots is for the caller's hooks to check.
  *
  * The result, and a reference to every inode on the path, are released with the calling fiber (the coroutine @f). The resolver checks no
  * permissions itself, but it calls the caller's hooks in the order in which Linux makes its checks.
  *
  * On request it creates missing parent directories. The module also locates the "private directory" /.tercet, which holds temporary files
- * and is hidden from the gateway's users. A share, which is a directory with its own keys, has its own, because no rename leaves a share.
+ * and is hidden from the gateway's users. A client whose root is in a share, which is a directory with its own keys, keeps it in that root
+ * instead, because no rename leaves a share.
  */
 #pragma once
 

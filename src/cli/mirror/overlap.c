@@ -2,8 +2,8 @@
 /*
  * Checks that a mirror's source and its local destination do not contain each other. Paths alone do not show this across two mounts of one
  * cluster, so directories are also compared by cluster ID and inode number, which directory_identify() returns. A mount of a subdirectory
- * hides its ancestors, so the last test is whether a snapshot of the source covers the destination; if the mirror has no snapshot yet, a
- * temporary one is taken.
+ * hides its ancestors, so the last test is whether a snapshot of the source is listed at the destination; if the mirror has no snapshot
+ * yet, a temporary one is taken.
  */
 #include <fcntl.h>
 #include <libgen.h>

@@ -24,5 +24,5 @@ int mount_cluster_of_path(const char *path, struct mount_cluster *ret);
 int mount_cluster_ping(const char *dir);
 /* Whether the lists @a and @b, both HOST[:PORT],..., have a server in common. */
 bool mount_servers_overlap(const char *a, const char *b);
-/* All mounts made by root or by this user, or if there are none, all entries of /etc/fstab. The caller frees *@ret. */
+/* The mounts of root and this user whose servers are known, or if there are none, all entries of /etc/fstab. The caller frees *@ret. */
 size_t mount_clusters(struct mount_cluster **ret);

@@ -18,7 +18,7 @@
 #include "common/config/config_text.h"
 #include "common/env/resolver.h"
 
-/* At a host that somebody has just typed, silence is more likely a mistake than an outage. */
+/* The search for the leader is short, because a silent host that has just been typed is probably a mistake and not an outage. */
 #define SETUP_FIRST_CONTACT (&(const struct leader_search){.limits.outage_ms = 4000})
 
 #define SETUP_PORT_STORAGE 7201 /* the port of a host's first disk; further disks use the following ports */
@@ -104,7 +104,7 @@ void setup_pause(const struct setup *s, uint64_t ms);
  */
 bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
 
-/* ---- setup_disk.c: used disks and the running cluster whose status is @leader; nothing here changes anything ---- */
+/* ---- setup_disk.c: read-only checks of used disks against @leader, the status of the running cluster's leader ---- */
 
 /* Refuses the disk of @store in @dir if the cluster no longer has that node, or if it runs on another host. */
 int setup_disk_may_rejoin(const struct setup *s, const json_t *leader, const char *dir, uint64_t store);
@@ -148,7 +148,7 @@ void setup_print_risk(const struct tolerance *verdict);
 
 /* Starts a daemon and waits until it is ready. Under systemd, it is also enabled at boot. */
 int setup_start(const struct setup *s, const char *kind, uint32_t id);
-/* Starts this host's daemons that the configuration lists. After a power failure, the cluster may need them to elect a leader. */
+/* Starts this host's configured daemons, except those with a provisional ID. After a power failure, an election may need them. */
 int setup_start_known(const struct setup *s);
 int setup_stop(const struct setup *s, const char *kind, uint32_t id);
 int setup_halt(const struct setup *s, const char *kind, uint32_t id); /* Unlike setup_stop(), it lets the daemon start at boot. */
@@ -164,7 +164,7 @@ char *setup_program(const char *name);
  * cluster has registered it for this host, this run or a later one may give it up. An ID without a marker is never changed, because an
  * operator may have configured it.
  */
-int setup_mark(const struct setup *s, const char *kind, uint32_t id);
+int setup_mark(const struct setup *s, const char *kind, uint32_t id); /* may return SETUP_AGAIN */
 void setup_unmark(const struct setup *s, const char *kind, uint32_t id);
 bool setup_marked(const struct setup *s, const char *kind, uint32_t id);
 

@@ -2,7 +2,8 @@
 /*
  * Implements tc_lookup_below(), a lookup for a user who is confined to the directory @top, as the users of a gateway are. It differs from a
  * plain lookup only in a snapshot directory. There it hides any snapshot in which the directory was not below @top, or in which @top was in
- * another place than it is now. Such a snapshot could show files from outside the confinement.
+ * another place than it is now. Such a snapshot could show files from outside the confinement. Nothing is checked if @top is the root of
+ * the filesystem, or is itself in a snapshot.
  *
  *   lookup ──► the lineage in the snapshot ──► the current lineage of the confining directory ──► the entry, or NOENT
  *

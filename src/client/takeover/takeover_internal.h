@@ -7,7 +7,7 @@
  *  - A write lease has a record for as long as it is held, or its unflushed data is retained. That is struct lease_record, which the client
  *    updates in place.
  *  - Each block that is dirty or in flight is *live* in exactly one record. That is the kernel's WRITE request if it contains the whole
- *    block, and otherwise a copy.
+ *    block, and otherwise a copy. If the takeover memory is full, the block has no record, and the next process reports EIO.
  *
  * The next process continues under the same write leases, because it has their version counters (PROTOCOL 3.7), and treats all live blocks
  * as dirty. It verifies each lease before using it, since any of them may have been revoked meanwhile (2.9).
@@ -59,7 +59,10 @@ struct kept_locks {
 
 /* Restores the previous process's write leases and dirty data. No lease is used or returned before takeover_confirm_leases(). */
 void takeover_restore_writes(struct tc_client *c);
-/* These apply a grant or a truncation from a reply that the previous process did not handle. @truncate is false for a deferred one. */
+/*
+ * These apply a grant or a truncation from a reply that the previous process did not handle. @truncate is false for a truncation that was
+ * deferred to a COMMIT.
+ */
 void takeover_apply_grant(struct tc_client *c, const struct grant *g, const struct attr *a);
 void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool truncate);
 /* Starts to verify the inherited write leases. Call it when all such replies have been applied. */

@@ -16,7 +16,7 @@
 
 struct login;
 
-/* Loads the users file @path, and returns any error from reading it. The env must be freed before the result. */
+/* Loads the users file @path, and returns any error from reading it. Free @env before calling login_free(). */
 TC_MUST_CHECK int login_new(struct env *env, const char *path, struct login **ret);
 /* Accepts NULL. */
 void login_free(struct login *l);
@@ -38,7 +38,7 @@ struct user *login_s3_user(const struct login *l, const char *access_key);
 void login_set_cookie(struct login *l, struct exchange *x, const struct user *u);
 /* Whether the request has a valid session cookie. */
 bool login_has_session(struct login *l, const struct exchange *x);
-/* Revokes the request's session at this gateway, so that a copy of its cookie no longer works here. */
+/* Revokes the request's session at this gateway. The revocation lasts until a restart, or until 1,024 newer entries displace it. */
 void login_end_session(struct login *l, struct exchange *x);
 /* Redeems the key of a one-time login link. Returns its user, or NULL if the key is invalid, used or expired. */
 struct user *login_by_link(struct login *l, const char *key);

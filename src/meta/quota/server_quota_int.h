@@ -15,7 +15,7 @@ struct quota_lead {
     uint64_t dir;       /* The write leases below this directory are recalled ... */
     uint64_t index;     /* ... if they were granted up to this log index. */
     struct meta_op *op; /* waits for those recalls */
-    bool no_dirs_held;  /* Every delegation below a quota has a credit. A new leader has to find that out. */
+    bool no_dirs_held;  /* Every directory delegation below a quota has reserved space. A new leader has to find that out. */
     uint64_t told_at;   /* from when every responsive client knows that quotas may exist; 0: the feature level is too low */
     uint64_t look_at; /* the time of the next periodic check */
     struct quota_round *rounds; /* server_quota_settle.c, as are the following */
@@ -27,7 +27,7 @@ struct quota_lead {
     struct wire_u64s held;         /* the inodes that its search has yet to examine */
 };
 
-/* Describes the next quota above the directory number @after, with its path in s->arena. Returns false if there is none. */
+/* Describes the quota with the lowest directory inode number greater than @after, with its path in s->arena. False: there is none. */
 bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret);
 /* Describes @q, without its path. */
 struct usage_item quota_usage(const struct fsm_quota *q);

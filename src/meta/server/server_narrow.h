@@ -17,5 +17,8 @@ struct meta_server;
  */
 bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint64_t patience_ns);
 
-/* Somebody waits for the file. If it is unclean, its recovery starts now and waits for no node that is down. (server_recovery.c) */
+/*
+ * A request waits for the file. If it is unclean, its recovery waits for no node that is down, and starts now unless the limit of
+ * concurrent recoveries has been reached (server_recovery.c).
+ */
 void recovery_hurry(struct meta_server *s, uint64_t ino);

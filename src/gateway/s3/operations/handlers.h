@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The handlers of the S3 operations, which s3/route.c selects, and two helpers for the parameters of listings. When a handler starts, the
- * request is authenticated and allowed, and its key has been resolved. The bucket exists, except for ListBuckets and CreateBucket.
+ * request is authenticated and allowed, and its object key has been looked up, although the object need not exist. The bucket exists,
+ * except for ListBuckets and CreateBucket.
  */
 #pragma once
 
