@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tests fibers (pathfs/fiber.h) on a simulated machine, without a client: ownership, cancellation, groups, wakeups and stacks. The fibers
+ * write one letter for each thing that they do, and the tests compare that trace.
+ */
+#include <check.h>
+#include <string.h>
+
+#include "pathfs/fiber.h"
+#include "sim/sim.h"
+
+enum { MEMBERS = 5, MANY = 200 };
+
+static struct sim *sim;
+static struct pathfs fs;
+static char trace[64];
+static struct fiber *fibers[MANY];
+static int call; /* Its address stands for a call of the client. */
+
+static void note(int letter)
+{
+    size_t len = strlen(trace);
+
+    ck_assert_uint_lt(len + 1, sizeof trace);
+    trace[len] = (char)letter;
+}
+
+/* These two replace the client. An inode number is a letter. */
+void tc_forget(struct tc_client *c TC_UNUSED, uint64_t ino, uint64_t n)
+{
+    ck_assert_uint_eq(n, 1);
+    note((int)ino);
+}
+
+void tc_client_cancel(struct tc_client *c TC_UNUSED, struct tc_call *cancelled)
+{
+    ck_assert_ptr_eq(cancelled, &call);
+    note('!');
+}
+
+static void set_up(void)
+{
+    sim = sim_new(1);
+    fs = (struct pathfs){.env = sim_node_boot(sim_node_new(sim, "host"))};
+    memset(trace, 0, sizeof trace);
+}
+
+static void tear_down(void)
+{
+    ck_assert_uint_eq(fs.n_fibers, 0);
+    pathfs_fini(&fs);
+    sim_free(sim);
+}
+
+static void note_text(struct fiber *f TC_UNUSED, void *text)
+{
+    note(*(const char *)text);
+}
+
+static void complete(unsigned i, int status)
+{
+    fiber_complete(fibers[i], status, (struct fiber_reply){0});
+}
+
+/* ---- Ownership ---- */
+
+static int acquires(struct fiber *f, void *arg TC_UNUSED)
+{
+    char *memory;
+    size_t mark;
+
+    fiber_defer(f, note_text, "a");
+    fiber_own_inode(f, 'b');
+    mark = fiber_mark(f);
+    for (int round = 0; round < 2; round++) {
+        fiber_own_inode(f, 'x');
+        fiber_defer(f, note_text, "y");
+        fiber_release(f, mark);
+        ck_assert_uint_eq(fiber_mark(f), mark);
+    }
+    memory = fiber_alloc(f, 1, note_text);
+    ck_assert_int_eq(*memory, 0);
+    *memory = 'c';
+    for (int i = 0; i < 1000; i++) /* The list of cleanups has to grow. */
+        (void)fiber_own(f, tc_malloc(1));
+    note('.');
+    return 0;
+}
+
+START_TEST(release_is_in_reverse_order)
+{
+    fiber_start(&fs, acquires, NULL);
+    ck_assert_str_eq(trace, "yxyx.cba");
+}
+END_TEST
+
+static void waiting_cleanup(struct fiber *f, void *arg TC_UNUSED)
+{
+    ck_assert(f->cancelled && !fiber_cancelled(f));
+    fiber_own_inode(f, 'i');
+    note(fiber_await(f, (struct tc_call *)&call));
+}
+
+static int cleans_up_slowly(struct fiber *f, void *arg TC_UNUSED)
+{
+    size_t mark;
+
+    fibers[0] = f;
+    fiber_defer(f, note_text, "z");
+    fiber_defer(f, waiting_cleanup, NULL);
+    mark = fiber_mark(f);
+    fiber_defer(f, waiting_cleanup, NULL);
+    fiber_wait(f);
+    fiber_release(f, mark);
+    ck_assert(fiber_cancelled(f));
+    note('.');
+    return 0;
+}
+
+START_TEST(cleanups_are_shielded_and_may_wait_and_acquire)
+{
+    fiber_start(&fs, cleans_up_slowly, NULL);
+    fiber_cancel(fibers[0]);
+    complete(0, '1');
+    fiber_cancel(fibers[0]);
+    ck_assert_str_eq(trace, "1i.");
+    ck_assert_uint_eq(fs.n_fibers, 1);
+    complete(0, '2');
+    ck_assert_str_eq(trace, "1i.2iz");
+}
+END_TEST
+
+/* ---- Waiting and cancellation ---- */
+
+static int calls(struct fiber *f, void *arg TC_UNUSED)
+{
+    fibers[0] = f;
+    note(fiber_await(f, (struct tc_call *)&call));
+    ck_assert(f->reply.data == &call && f->reply.len == 3 && f->reply.off == 4);
+    note(fiber_await(f, NULL));
+    f->shielded = true;
+    fiber_release(f, 0); /* This must leave the shield in place. */
+    note(fiber_await(f, (struct tc_call *)&call));
+    f->shielded = false;
+    note(fiber_await(f, (struct tc_call *)&call));
+    return 0;
+}
+
+START_TEST(a_call_is_cancelled_once_and_still_awaited)
+{
+    fiber_start(&fs, calls, NULL);
+    fiber_wake(fibers[0]);
+    ck_assert_str_eq(trace, "");
+    fiber_cancel(fibers[0]);
+    fiber_cancel(fibers[0]);
+    ck_assert_str_eq(trace, "!");
+    fiber_complete(fibers[0], 'a', (struct fiber_reply){&call, 3, 4});
+    for (int status = 'b'; status <= 'd'; status++) {
+        fiber_cancel(fibers[0]);
+        complete(0, status);
+    }
+    ck_assert_str_eq(trace, "!abc!d");
+}
+END_TEST
+
+static void job(void *arg TC_UNUSED)
+{
+    note('j');
+}
+
+static int sleeps(struct fiber *f, void *queue)
+{
+    uint64_t start = env_now(fs.env);
+
+    fibers[0] = f;
+    ck_assert(fiber_wait_until(f, start + NS_PER_S));
+    ck_assert(!fiber_wait_until(f, start + 2 * NS_PER_S));
+    ck_assert_uint_ge(env_now(fs.env), start + 2 * NS_PER_S);
+    f->cancelled = true;
+    fiber_run_job(f, queue, job, NULL);
+    note('.');
+    ck_assert(fiber_wait_until(f, start + 4 * NS_PER_S));
+    fiber_wait(f);
+    note('e');
+    return 0;
+}
+
+START_TEST(timers_and_jobs)
+{
+    static struct env_queue queue;
+
+    env_queue_init(fs.env, &queue, true);
+    fiber_start(&fs, sleeps, &queue);
+    fiber_wake(fibers[0]);
+    sim_run_until(sim, sim_now(sim) + 3 * NS_PER_S);
+    fiber_wake(fibers[0]);
+    sim_run_until(sim, sim_now(sim) + 3 * NS_PER_S); /* The timer of the interrupted wait must not fire. */
+    ck_assert_str_eq(trace, "j.");
+    fiber_wake(fibers[0]);
+    ck_assert_str_eq(trace, "j.e");
+}
+END_TEST
+
+static int inner(struct fiber *f, void *arg TC_UNUSED)
+{
+    fibers[1] = f;
+    for (int round = 0; round < 3; round++) {
+        note('i');
+        fiber_wake(f);
+        fiber_wake(fibers[0]);
+        note('w');
+        fiber_wait(f);
+    }
+    return 0;
+}
+
+static int outer(struct fiber *f, void *arg TC_UNUSED)
+{
+    fibers[0] = f;
+    fiber_start(&fs, inner, NULL);
+    note('o');
+    fiber_wake(fibers[1]);
+    note('o');
+    fiber_wait(f);
+    note('e');
+    return 0;
+}
+
+/* A fiber returns to whoever woke it last. Waking one that is further up the chain does nothing. */
+START_TEST(nested_wakeups)
+{
+    fiber_start(&fs, outer, NULL);
+    ck_assert_str_eq(trace, "iwoiwo");
+    fiber_wake(fibers[1]);
+    ck_assert_str_eq(trace, "iwoiwoiew");
+    ck_assert_uint_eq(fs.n_fibers, 1);
+    fiber_wake(fibers[1]);
+}
+END_TEST
+
+/* ---- Groups. Member n is fibers[n], and their parent is fibers[MEMBERS]. ---- */
+
+static int group_result;
+
+static int member(struct fiber *f, void *arg)
+{
+    const unsigned *n = arg;
+    int status;
+
+    fibers[*n] = f;
+    note('0' + (int)*n);
+    status = fiber_await(f, NULL);
+    note((fiber_cancelled(f) ? 'A' : 'a') + (int)*n); /* The parent has changed its own number by now. */
+    return status;
+}
+
+static int parent(struct fiber *f, void *own_status)
+{
+    struct fiber_group g = {.parent = f, .max = 2};
+
+    fibers[MEMBERS] = f;
+    for (unsigned n = 0; n < MEMBERS; n++)
+        (void)fiber_group_start(&g, member, &n, sizeof n);
+    group_result = fiber_group_wait(&g, own_status ? *(const int *)own_status : 0);
+    note('.');
+    return 0;
+}
+
+START_TEST(a_group_is_bounded)
+{
+    static const unsigned order[MEMBERS] = {1, 2, 0, 4, 3};
+
+    fiber_start(&fs, parent, NULL);
+    fiber_wake(fibers[MEMBERS]);
+    ck_assert_uint_eq(fs.n_fibers, 3);
+    for (unsigned i = 0; i < MEMBERS; i++)
+        complete(order[i], 0);
+    ck_assert_str_eq(trace, "01b2c3a4ed.");
+    ck_assert_int_eq(group_result, 0);
+}
+END_TEST
+
+START_TEST(the_first_error_stops_a_group)
+{
+    fiber_start(&fs, parent, &(int){-TC_E_PERM});
+    complete(1, -TC_E_IO);
+    ck_assert(!fiber_cancelled(fibers[MEMBERS]));
+    complete(0, -TC_E_CANCELLED);
+    ck_assert_str_eq(trace, "01bA.");
+    ck_assert_int_eq(group_result, -TC_E_IO);
+}
+END_TEST
+
+START_TEST(the_error_of_the_parent_stops_a_group)
+{
+    int status = -TC_E_PERM;
+
+    fiber_start(&fs, parent, &status);
+    for (unsigned i = 0; i < MEMBERS; i++)
+        complete(i, i < 3 ? 0 : -TC_E_CANCELLED);
+    ck_assert_str_eq(trace, "01a2b3c4DE.");
+    ck_assert_int_eq(group_result, -TC_E_PERM);
+}
+END_TEST
+
+START_TEST(members_follow_the_cancellation_of_their_parent)
+{
+    fiber_start(&fs, parent, NULL);
+    fibers[MEMBERS]->shielded = true;
+    fiber_cancel(fibers[MEMBERS]);
+    complete(0, 0);
+    fibers[MEMBERS]->shielded = false;
+    fibers[1]->shielded = true;
+    complete(2, -TC_E_CANCELLED);
+    complete(1, 0);
+    ck_assert_str_eq(trace, "01a2Cb.");
+    ck_assert_int_eq(group_result, -TC_E_CANCELLED);
+}
+END_TEST
+
+/* ---- Stacks ---- */
+
+static int uses_stack(struct fiber *f, void *slot)
+{
+    volatile uintptr_t frame[4096];
+
+    ck_assert(!f->cancelled && !f->shielded && fiber_mark(f) == 0);
+    *(struct fiber **)slot = f;
+    for (size_t i = 0; i < ARRAY_SIZE(frame); i += 64)
+        frame[i] = (uintptr_t)slot + i;
+    fiber_wait(f);
+    for (size_t i = 0; i < ARRAY_SIZE(frame); i += 64)
+        ASSERT(frame[i] == (uintptr_t)slot + i);
+    f->shielded = true;
+    return 0;
+}
+
+START_TEST(stacks_are_separate_and_reused)
+{
+    unsigned kept;
+
+    for (int round = 0; round < 3; round++) {
+        for (unsigned i = 0; i < MANY; i++)
+            fiber_start(&fs, uses_stack, &fibers[i]);
+        ck_assert(fs.n_fibers == MANY && fs.n_spare == 0);
+        for (unsigned i = 0; i < MANY; i++)
+            fiber_cancel(fibers[i * 7 % MANY]);
+    }
+    kept = fs.n_spare;
+    ck_assert(kept > 0 && kept < MANY);
+    for (unsigned i = 0; i < MANY; i++) {
+        fiber_start(&fs, uses_stack, &fibers[i]);
+        fiber_cancel(fibers[i]);
+        ck_assert(fibers[i] == fibers[0] && fs.n_spare == kept);
+    }
+}
+END_TEST
+
+static int never_ends(struct fiber *f, void *arg TC_UNUSED)
+{
+    fiber_defer(f, note_text, "x");
+    fiber_own_inode(f, 'y');
+    fiber_wait(f);
+    note('z');
+    return 0;
+}
+
+START_TEST(waiting_fibers_are_abandoned_at_the_end)
+{
+    for (unsigned i = 0; i < 3; i++)
+        fiber_start(&fs, never_ends, NULL);
+    fiber_start(&fs, uses_stack, &fibers[0]);
+    fiber_wake(fibers[0]);
+    ck_assert(fs.n_fibers == 3 && fs.n_spare == 1);
+    pathfs_fini(&fs);
+    ck_assert(!fs.active && !fs.spare);
+    ck_assert_str_eq(trace, "");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *s = suite_create("fiber");
+    TCase *tc = tcase_create("fiber");
+    SRunner *sr = srunner_create(s);
+    int failed;
+
+    tcase_add_checked_fixture(tc, set_up, tear_down);
+    tcase_add_test(tc, release_is_in_reverse_order);
+    tcase_add_test(tc, cleanups_are_shielded_and_may_wait_and_acquire);
+    tcase_add_test(tc, a_call_is_cancelled_once_and_still_awaited);
+    tcase_add_test(tc, timers_and_jobs);
+    tcase_add_test(tc, nested_wakeups);
+    tcase_add_test(tc, a_group_is_bounded);
+    tcase_add_test(tc, the_first_error_stops_a_group);
+    tcase_add_test(tc, the_error_of_the_parent_stops_a_group);
+    tcase_add_test(tc, members_follow_the_cancellation_of_their_parent);
+    tcase_add_test(tc, stacks_are_separate_and_reused);
+    tcase_add_test(tc, waiting_fibers_are_abandoned_at_the_end);
+    suite_add_tcase(s, tc);
+    srunner_run_all(sr, CK_ENV);
+    failed = srunner_ntests_failed(sr);
+    srunner_free(sr);
+    return failed != 0;
+}
