@@ -259,3 +259,12 @@ void check_clients(struct cluster *c)
 {
     sim_set_after_event(c->s, after_event, c);
 }
+
+void check_client_holds_nothing(struct client *cl)
+{
+    for (const struct inode *i = cl->tc->inodes; i; i = i->hh.next) {
+        if (tc_referenced(cl->tc, i->ino) || i->opens > 0)
+            cluster_fail(cl->c, "client %u still has %llu references to inode %llu, and has it open %u times", cl->index,
+                         (unsigned long long)i->lookups, (unsigned long long)i->ino, i->opens);
+    }
+}

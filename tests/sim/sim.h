@@ -72,6 +72,7 @@ void sim_node_mount(struct sim_node *n, bool mounted, uint64_t bytes);
 bool sim_node_mounted(const struct sim_node *n);
 struct env *sim_node_env(struct sim_node *n); /* of its present life, or NULL */
 const char *sim_node_host(const struct sim_node *n);
+uint64_t sim_node_events(const struct sim_node *n); /* the number of events that it has run */
 uint32_t sim_node_index(const struct sim_node *n);
 struct sim_node *sim_node_of(struct env *e);
 /* Called with every job that finished in a simulated disk stall of @ns from now: its jobs start later. */

@@ -434,6 +434,8 @@ bool sim_step(struct sim *s)
     }
     run_event(s, ev);
     sim_event_free(ev);
+    if (n)
+        n->events++;
     if (s->after_event)
         s->after_event(s->after_event_arg, n);
     return true;
@@ -604,6 +606,11 @@ struct env *sim_node_env(struct sim_node *n)
 const char *sim_node_host(const struct sim_node *n)
 {
     return n->host;
+}
+
+uint64_t sim_node_events(const struct sim_node *n)
+{
+    return n->events;
 }
 
 uint32_t sim_node_index(const struct sim_node *n)

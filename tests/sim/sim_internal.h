@@ -44,6 +44,7 @@ struct sim_event {
 struct sim_node {
     struct sim *sim;
     uint32_t index;
+    uint64_t events; /* that it has run */
     char *host;
     struct sim_node *beside; /* see sim_node_place_beside() */
     struct sim_disk *disk;  /* one of ... */
