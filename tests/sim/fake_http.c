@@ -8,6 +8,7 @@
 
 #include "gateway/archive/archive.h"
 #include "gateway/http/http.h"
+#include "sim/check_client.h"
 
 enum { PIECE = 48 << 10, HEADERS = 16 };
 
@@ -46,6 +47,15 @@ struct sim_gateway *sim_gateway_new(struct client *cl)
 bool sim_gateway_lives(const struct sim_gateway *g)
 {
     return g->cl->kills == g->kills && g->cl->tc;
+}
+
+void sim_gateway_check_idle(const struct sim_gateway *g)
+{
+    if (!g || !sim_gateway_lives(g))
+        return;
+    if (g->g.files.fs.buffered > 0)
+        cluster_fail(g->cl->c, "gateway %u is idle, but still has buffered data", g->cl->index);
+    check_client_holds_nothing(g->cl);
 }
 
 /* ---- the connection, as http.c would drive it ---- */
@@ -230,9 +240,12 @@ const char *exchange_header(const struct exchange *x, const char *name)
     return http_fields_value(&x->request, name);
 }
 
-const char *exchange_argument(const struct exchange *x TC_UNUSED, const char *name TC_UNUSED)
+const char *exchange_argument(const struct exchange *x, const char *name)
 {
-    return NULL;
+    char key[32];
+
+    snprintf(key, sizeof key, "?%s", name);
+    return exchange_header(x, key);
 }
 
 unsigned exchange_arguments(const struct exchange *x TC_UNUSED, const char *name TC_UNUSED, const char **ret_values TC_UNUSED,
@@ -247,10 +260,7 @@ void exchange_log_target(struct exchange *x TC_UNUSED, const struct path *p TC_U
 
 bool exchange_has_argument(const struct exchange *x, const char *name)
 {
-    char key[32];
-
-    snprintf(key, sizeof key, "?%s", name);
-    return exchange_header(x, key) != NULL;
+    return exchange_argument(x, name) != NULL;
 }
 
 bool exchange_has_body(const struct exchange *x)

@@ -20,6 +20,8 @@ struct sim_gateway {
 /* @cl must be ready. The gateway is never freed, because the operations of a killed gateway still point to it. */
 struct sim_gateway *sim_gateway_new(struct client *cl);
 bool sim_gateway_lives(const struct sim_gateway *g);
+/* Fails the run if @g, which has no more fibers, still holds an inode, an open file or a buffer. It may be NULL or dead. */
+void sim_gateway_check_idle(const struct sim_gateway *g);
 
 struct sim_request {
     const char *method, *path;

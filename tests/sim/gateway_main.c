@@ -11,6 +11,7 @@
  * - Of the uploads whose If-Match names the same version, at most one succeeds, and none after that version has been replaced.
  * - The part of a resumable upload that Upload-Offset has acknowledged is present when the upload resumes, at any gateway.
  * - A running gateway deletes its aborted uploads, and a day later nothing remains of the uploads of killed gateways.
+ * - In the end, no gateway holds an inode reference, an open file or a buffer.
  */
 #include <inttypes.h>
 #include <sodium.h>
@@ -437,6 +438,8 @@ static void verifier(struct actor *a)
 
     a->doing = "waiting for gateways to be idle";
     wait_idle(w, a);
+    for (unsigned i = 0; i < GATEWAYS; i++)
+        sim_gateway_check_idle(w->gateways[i]);
     for (unsigned i = 0; i < GATEWAYS && !w->c->failed; i++) {
         struct sim_gateway *g = sim_gateway_new(&w->c->clients[i]);
 

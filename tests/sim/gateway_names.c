@@ -5,17 +5,19 @@
  *
  *   sim-gateway-names [--seed=N] [--runs=N] [--time=SECONDS] [--verbose]
  *
- * A "treasure" is a directory with three files whose content identifies it. Treasures are moved between a fixed set of paths, and such a
- * move never replaces its target. Copies of them are replaced, moved and deleted freely under other paths. The checks are:
+ * A "treasure" is a directory with a symbolic link and three files whose content identifies it. Treasures are moved between a fixed set of
+ * paths, and such a move never replaces its target. Copies of them are replaced, moved and deleted freely under other paths. The checks:
  * - In the end, each treasure has exactly one name and all of its files, whatever died in the middle of a move.
- * - A reader of a copy that nobody is changing sees either one complete treasure or nothing.
- * - A day later, the trash is empty.
+ * - A reader of a copy that nobody is changing sees either one complete treasure or nothing, in its files, its listing and its
+ *   archive alike. Some users abandon the download of an archive.
+ * - In the end, no gateway holds an inode reference, an open file or a buffer. A day later, the trash is empty.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "gateway/archive/archive.h"
 #include "gateway/files/cleanup.h"
 #include "pathfs/resolve.h"
 #include "sim/actor.h"
@@ -26,7 +28,10 @@
 enum { GATEWAYS = 3, USERS = 6, TREASURES = 3, PLACES = 6, COPIES = 3, FILES = 3, PATH_SIZE = 48 };
 #define UNSURE_NS (40 * NS_PER_S) /* after a request without an answer: it may still be done */
 
-static const char *const files[FILES] = {"a", "b", "sub/c"};
+#define LINK "link"
+#define LINK_TARGET "sub/c"
+
+static const char *const files[FILES + 1] = {"a", "b", LINK_TARGET, LINK};
 
 struct world {
     struct cluster *c;
@@ -60,8 +65,11 @@ static struct sim_gateway *pick(struct world *w, struct actor *a)
     return NULL;
 }
 
-/* The status; 0: no answer, as the gateway died. Errors are those of servers that are away, and those of names. */
-static unsigned ask(struct world *w, struct actor *a, struct sim_gateway *g, const struct sim_request *r, int64_t *ret_treasure)
+/*
+ * Returns the status, or 0 if the gateway died or the body is incomplete. Errors are those of servers that are away, and those of names.
+ * The body is appended to @body, unless that is NULL.
+ */
+static unsigned ask(struct world *w, struct actor *a, struct sim_gateway *g, const struct sim_request *r, struct bytes *body)
 {
     struct exchange *x;
     const uint8_t *data;
@@ -87,34 +95,83 @@ static unsigned ask(struct world *w, struct actor *a, struct sim_gateway *g, con
         status = 503;
     if (status >= 400 && status != 503 && status != 404 && status != 409 && status != 412)
         cluster_fail(w->c, "%s %s: %u %s (%s)", r->method, r->path, status, sim_answer_header(x, "error"), sim_answer_header(x, "message"));
-    if (ret_treasure) {
-        if (!sim_content(x, &data, &len))
-            status = 0;
-        *ret_treasure = status == 200 && len == 1 && data[0] < TREASURES ? data[0] : -1;
-    }
+    if (body && !sim_content(x, &data, &len))
+        status = 0;
+    else if (body && len > 0)
+        bytes_add(body, data, len);
     sim_exchange_free(x);
     return status;
 }
 
 /* ---- looking ---- */
 
+/* Each of these functions returns the treasure that a response shows, or -3 if it shows a part or a mixture. */
+static int64_t treasure_of_file(const char *data, size_t len)
+{
+    return len == 1 && (uint8_t)data[0] < TREASURES ? (uint8_t)data[0] : -3;
+}
+
+/* A listing does not identify the treasure, so this returns @is if it has the right entries. */
+static int64_t treasure_of_listing(const struct bytes *body, int64_t is)
+{
+    static const char *const names[] = {"a", "b", "sub", LINK};
+    json_t *doc = json_loadb(body->data, body->len, 0, NULL), *entries = json_object_get(doc, "entries");
+    unsigned found = 0;
+
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        for (unsigned k = 0; k < ARRAY_SIZE(names); k++)
+            found |= (unsigned)(strcmp(json_string_value(json_object_get(json_array_get(entries, i), "name")), names[k]) == 0) << k;
+    }
+    if (json_array_size(entries) != ARRAY_SIZE(names) || found != (1u << ARRAY_SIZE(names)) - 1)
+        is = -3;
+    json_decref(doc);
+    return is;
+}
+
+static int64_t treasure_of_tar(const struct bytes *body)
+{
+    enum { BLOCK = 512, SIZE_AT = 124, TYPE_AT = 156, TARGET_AT = 157 };
+    unsigned n_files = 0, n_links = 0, n_dirs = 0;
+    int64_t is = -3;
+
+    for (size_t at = 0, size; at + BLOCK < body->len && body->data[at]; at += BLOCK + (size + BLOCK - 1) / BLOCK * BLOCK) {
+        const char *header = body->data + at;
+
+        size = strtoul(header + SIZE_AT, NULL, 8);
+        n_dirs += header[TYPE_AT] == '5';
+        n_links += header[TYPE_AT] == '2' && strcmp(header + TARGET_AT, LINK_TARGET) == 0;
+        if (header[TYPE_AT] != '0')
+            continue;
+        if (n_files++ > 0 && is != treasure_of_file(header + BLOCK, size))
+            return -3;
+        is = treasure_of_file(header + BLOCK, size);
+    }
+    return n_files == FILES && n_links == 1 && n_dirs == 2 ? is : -3;
+}
+
 /* Which treasure it is; -1: there is nothing; -2: not known, as servers did not answer; -3: a part, or a mixture. */
 static int64_t look(struct world *w, struct actor *a, struct sim_gateway *g, const char *place)
 {
-    int64_t is = -2, treasure;
+    enum { LISTING = FILES + 1, ARCHIVE };
+    int64_t is = -2;
 
-    for (unsigned i = 0; i < FILES; i++) {
+    for (unsigned i = 0; i <= ARCHIVE; i++) {
         char path[PATH_SIZE];
-        const struct sim_request r = {.method = "GET", .path = path};
+        const struct sim_request r = {.method = "GET", .path = path, .headers = {i == ARCHIVE ? "?archive" : NULL, "tar"}};
+        struct bytes body = {0};
+        int64_t treasure = -1;
         unsigned status;
 
-        snprintf(path, sizeof path, "%s/%s", place, files[i]);
-        status = ask(w, a, g, &r, &treasure);
+        snprintf(path, sizeof path, "%s/%s", place, i < LISTING ? files[i] : "");
+        status = ask(w, a, g, &r, &body);
+        if (status == 200 && i < LISTING)
+            treasure = treasure_of_file(body.data, body.len);
+        else if (status == 200)
+            treasure = i == LISTING ? treasure_of_listing(&body, is < 0 ? -3 : is) : treasure_of_tar(&body);
+        bytes_fini(&body);
         if (status != 200 && status != 404)
             return -2;
-        if (status == 200 && treasure < 0)
-            return -3;
-        if (i > 0 && is != treasure)
+        if (treasure == -3 || (i > 0 && is != treasure))
             return -3;
         is = treasure;
     }
@@ -144,6 +201,18 @@ static void look_at_copy(struct world *w, struct actor *a, struct sim_gateway *g
     if (is == -3 && quiet && changes == w->copies[n].changes)
         cluster_fail(w->c, "%s is a part of a directory, or of several", path);
     w->looked += quiet && is != -2;
+}
+
+static void abandon_archive(struct world *w, struct actor *a, struct sim_gateway *g)
+{
+    static const struct sim_request r = {.method = "GET", .path = "/files/", .headers = {"?archive", "zip"}};
+    struct exchange *x = sim_ask(g, &r);
+
+    actor_sleep(a, sim_below(&a->rng, 2 * NS_PER_MS));
+    sim_give_up(x);
+    while (!sim_answered(x) && !w->c->failed)
+        actor_sleep(a, NS_PER_MS);
+    (void)sim_exchange_free(x);
 }
 
 /* ---- changing ---- */
@@ -223,8 +292,12 @@ static void user(struct actor *a)
     struct sim_gateway *g;
 
     while ((g = pick(w, a))) {
-        if (sim_below(&a->rng, 3) == 0)
+        uint64_t what = sim_below(&a->rng, 15);
+
+        if (what < 5)
             look_at_copy(w, a, g);
+        else if (what == 5)
+            abandon_archive(w, a, g);
         else
             change(w, a, g);
         actor_sleep(a, sim_below(&a->rng, 50) * NS_PER_MS);
@@ -247,6 +320,23 @@ static void wait_idle(struct world *w, struct actor *a)
     }
 }
 
+/* The HTTP API cannot create symbolic links. */
+static int add_links(struct fiber *f, void *arg)
+{
+    struct world *w = arg;
+    int r = 0;
+
+    for (int t = 0; t < TREASURES && r == 0; t++) {
+        struct node dir;
+
+        r = pathfs_lookup(f, 0, tc_client_root(f->fs->client), fiber_own(f, tc_asprintf("p%d", t)), &dir);
+        r = r < 0 ? r : pathfs_make(f, dir.ino, LINK, S_IFLNK | 0777, LINK_TARGET, (struct tc_cred){0}, NULL);
+    }
+    if (r < 0)
+        cluster_fail(w->c, "a symbolic link could not be created: %s", tc_error_name(r));
+    return r;
+}
+
 static void filler(struct actor *a)
 {
     struct world *w = a->arg;
@@ -262,8 +352,10 @@ static void filler(struct actor *a)
                 cluster_fail(w->c, "%s could not be made", path);
         }
     }
-    if (g)
+    if (g) {
+        fiber_start(&g->g.files.fs, add_links, w);
         cleanup_trees(&g->g.files); /* makes it */
+    }
     wait_idle(w, a);
     w->filled = true;
 }
@@ -295,6 +387,8 @@ static void verifier(struct actor *a)
 
     a->doing = "waiting for gateways to be idle";
     wait_idle(w, a);
+    for (unsigned i = 0; i < GATEWAYS; i++)
+        sim_gateway_check_idle(w->gateways[i]);
     g = w->gateways[0] = sim_gateway_new(&w->c->clients[0]);
     for (unsigned i = 0; i < PLACES && !w->c->failed; i++) {
         int64_t is;
