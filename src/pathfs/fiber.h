@@ -83,7 +83,10 @@ void fiber_release(struct fiber *f, size_t mark);
 
 /* ---- Groups of child fibers, for bounded concurrency ---- */
 
-/* Set the first two members. The parent must call fiber_group_wait() before the group goes out of scope. */
+/*
+ * Set the first two members. The parent must call fiber_group_wait() before the group goes out of scope. When the parent is cancelled or a
+ * member fails, the other members start no further calls, but those in flight are not interrupted.
+ */
 struct fiber_group {
     struct fiber *parent;
     unsigned max;
