@@ -80,7 +80,7 @@ WIRE_DECLARE(frame_begin, FRAME_BEGIN_FIELDS)
     F(str, target, 14, false) F(bin, xattrs, 15, false)                                        \
     F(u64, old_size, 16, false) F(i64, old_seconds, 17, false) F(u32, old_nanoseconds, 18, false) \
     F(u32, skip, 19, false) F(u32, error, 20, false)
-WIRE_DECLARE(frame_item, FRAME_ITEM)
+WIRE_DECLARE(frame_item, FRAME_ITEM) // NOLINT(clang-analyzer-optin.performance.Padding): its members are in wire order
 #define FRAME_ITEMS_FIELDS(F, S, L) L(frame_item, items, 1, false) F(boolean, last, 2, false)
 WIRE_DECLARE(frame_items, FRAME_ITEMS_FIELDS)
 
@@ -114,7 +114,7 @@ WIRE_DECLARE(frame_scan, FRAME_SCAN_FIELDS)
     F(bin, xattrs, 10, false) F(bin, content, 11, false) /* digests */                         \
     F(u64, link, 12, false) /* the hash of the path of the file's first entry, unless this is it */ \
     F(boolean, unreadable, 13, false)
-WIRE_DECLARE(frame_record, FRAME_RECORD)
+WIRE_DECLARE(frame_record, FRAME_RECORD) // NOLINT(clang-analyzer-optin.performance.Padding): its members are in wire order
 #define FRAME_RECORDS_FIELDS(F, S, L) L(frame_record, records, 1, false) F(boolean, last, 2, false)
 WIRE_DECLARE(frame_records, FRAME_RECORDS_FIELDS)
 

@@ -138,7 +138,7 @@ struct meta_member_port {
     bool gone;   /* A later map no longer does, so it is not asked and its slot may be reused. */
 };
 
-struct link {
+struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one per client, and its members are grouped by topic
     /* The owner sets these before session_start(). All pointers are borrowed. */
     struct env *env;
     struct tc_client *client;
