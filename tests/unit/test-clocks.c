@@ -47,7 +47,7 @@ START_TEST(packet)
 END_TEST
 
 static const struct {
-    unsigned at;
+    size_t at;
     const char *bytes;
     size_t n;
     enum sntp_refusal why;
