@@ -38,7 +38,7 @@ struct writeback_log {
     uint8_t bytes[WRITEBACK_LOG_BYTES];
 };
 
-struct writeback {
+struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is one per client, and its members are grouped by topic
     struct tc_client *c;
     struct writeback_log *log;
     bool kept;                    /* The log is in the takeover state, and not on the heap. */

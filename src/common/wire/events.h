@@ -50,7 +50,7 @@ enum event_severity { EVENT_INFO, EVENT_WARNING, EVENT_ERROR };
     F(u64, state, 5, false) /* of the source after the event; 0 is the normal state */         \
     F(str, text, 6, true)                                                                      \
     F(u32, omitted, 7, false) /* earlier events of the source that the rate limit dropped */
-WIRE_DECLARE(cluster_event, CLUSTER_EVENT)
+WIRE_DECLARE(cluster_event, CLUSTER_EVENT) // NOLINT(clang-analyzer-optin.performance.Padding): its members are in wire order
 
 /* The body of CMD_EVENTS, and the request with which a follower passes its own events to the leader. */
 #define CMD_EVENTS_BODY(F, S, L) L(cluster_event, items, 1, false)
