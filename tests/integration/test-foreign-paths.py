@@ -6,7 +6,7 @@ import json
 import os
 import sys
 from callers import tercet
-from cluster import Cluster, need_fuse, need_root, sh, write
+from cluster import Cluster, need_fuse, need_root, program, sh, write
 from powerfs import PowerFs
 
 # {d} is a foreign directory with the file f, and {m} is a directory on the Tercet mount.
@@ -52,6 +52,17 @@ def check(c, d, m):
     assert sh('find %s/ %s | sort' % (d, m)) == before
 
 
+def upgrade_all(c, count):
+    """`mount --upgrade --all` tries every mount once. Its mount table is forged, and lists plain directories, each of them twice."""
+    dirs = ['%s/plain/%d' % (c.dir, i) for i in range(count)]
+    for d in dirs:
+        os.makedirs(d)
+    write(c.dir + '/table', 2 * ''.join('1 1 0:%d / %s rw - fuse.tercet tercet rw\n' % row for row in enumerate(dirs)))
+    said = tercet('-m', 'sh', '-c', 'mount --bind "$1" /proc/$$/mountinfo && exec "$0" mount --upgrade --all', program('tercet'),
+                  c.dir + '/table', command='unshare', status=1)
+    assert said.count('cannot be upgraded') == count, said
+
+
 def main():
     need_fuse()
     need_root('mounting tmpfs')
@@ -72,6 +83,7 @@ def main():
         os.mkdir(other.path + '/d')
         for d in (c.dir + '/local', top + '/link', top + '/below', other.path + '/d'):
             check(c, d, m)
+        upgrade_all(c, 200)
         with Cluster(metas=1) as second:  # These commands send inode numbers to the cluster of the configuration.
             d = second.start().mount('m').path
             write(d + '/f', 'data')

@@ -116,32 +116,42 @@ static int upgrade_one(const struct cli *cli, const char *dir)
     return status;
 }
 
-int mounts_upgrade(const struct cli *cli, const char *dir)
+static int upgrade_all(const struct cli *cli)
 {
-    FILE *f = dir ? NULL : fopen("/proc/self/mountinfo", "re");
-    char seen[64][sizeof(((struct mountinfo *)0)->dev)];
+    FILE *f = fopen("/proc/self/mountinfo", "re");
     struct mountinfo m;
+    char(*seen)[sizeof m.dev] = NULL;
     int status = CLI_OK, one;
-    unsigned n = 0;
+    size_t n = 0;
 
-    if (dir && mounts_find(dir, &m) < 0)
-        return cli_failed(cli, "%s is not a Tercet mount point", cli_quote(dir));
-    if (dir)
-        return upgrade_one(cli, m.dir);
-    while (f && mountinfo_next(f, &m)) {
-        bool again = strcmp(m.type, "fuse.tercet") != 0;
+    if (!f)
+        return cli_failed(cli, "cannot read /proc/self/mountinfo: %s", strerror(errno));
+    while (mountinfo_next(f, &m)) {
+        bool skip = strcmp(m.type, "fuse.tercet") != 0;
 
-        for (unsigned i = 0; i < n; i++)
-            again = again || strcmp(seen[i], m.dev) == 0; /* another mount point of the same filesystem */
-        if (again || n == ARRAY_SIZE(seen))
+        for (size_t i = 0; i < n && !skip; i++)
+            skip = strcmp(seen[i], m.dev) == 0; /* another mount point of the same filesystem */
+        if (skip)
             continue;
-        memcpy(seen[n++], m.dev, sizeof(m.dev));
+        seen = tc_realloc(seen, (n + 1) * sizeof *seen);
+        memcpy(seen[n++], m.dev, sizeof m.dev);
         one = upgrade_one(cli, m.dir);
         status = MAX(status, one);
     }
-    if (f)
-        (void)fclose(f);
+    (void)fclose(f);
+    free(seen);
     if (n == 0)
         printf("No Tercet filesystem is mounted.\n");
     return status;
+}
+
+int mounts_upgrade(const struct cli *cli, const char *dir)
+{
+    struct mountinfo m;
+
+    if (!dir)
+        return upgrade_all(cli);
+    if (mounts_find(dir, &m) < 0)
+        return cli_failed(cli, "%s is not a Tercet mount point", cli_quote(dir));
+    return upgrade_one(cli, m.dir);
 }
