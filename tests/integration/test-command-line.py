@@ -187,6 +187,20 @@ def isolate():
     assert not others(), others()
 
 
+def many_disks(top, count):
+    """set-address considers every daemon of the host, so it notices that the last of many disks is not mounted."""
+    text = '[cluster]\nname = many\n[meta.1]\nendpoint = tcp://127.0.0.1:1\ndata = %s/meta\n' % top
+    os.makedirs(top + '/meta')
+    for i in range(1, count + 1):
+        text += '[storage.%d]\nendpoint = tcp://127.0.0.1:%d\ndata = %s/%d\n' % (i, i + 1, top, i)
+        if i < count:
+            os.mkdir('%s/%d' % (top, i))
+            write('%s/%d/identity.0' % (top, i), '')
+    write(top + '/conf', text)
+    said = run('set-address', '--dry-run', '--no-systemd', '--config=' + top + '/conf', '127.0.0.2', status=1)[1]
+    assert 'does not hold the data of [storage.%d]' % count in said, said
+
+
 def main():
     need_fuse()
     need_root('a mount namespace')
@@ -199,6 +213,7 @@ def main():
         top = a.mount().path
         json_always(a, top)
         hostile_names(a, top)
+        many_disks(b.dir + '/many', 1024)
 
 
 main()

@@ -22,7 +22,6 @@
 #define ELECTION_MS 20000 /* the servers first have to find each other */
 #define POLL_MS 250
 #define ASK_MS 2000
-#define DAEMONS_MAX 128
 
 struct own_daemon {
     const char *kind;
@@ -37,7 +36,7 @@ struct move {
     char old[HOST_MAX_BYTES], address[64];
     char *was, *text; /* the configuration, before and after */
     struct config *conf;
-    struct own_daemon daemons[DAEMONS_MAX];
+    struct own_daemon daemons[CONFIG_METAS_MAX + CONFIG_STORAGES_MAX];
     unsigned n_daemons;
     struct tool_members m;
     struct tool_status found; /* before anything was changed */
@@ -60,7 +59,7 @@ static void collect(struct move *v, const char *host)
 {
     const struct config *c = v->conf;
 
-    for (uint32_t i = 0; i < c->n_metas + c->n_storages && v->n_daemons < DAEMONS_MAX; i++) {
+    for (uint32_t i = 0; i < c->n_metas + c->n_storages; i++) {
         bool meta = i < c->n_metas;
         const struct config_node *node = meta ? &c->metas[i] : &c->storages[i - c->n_metas];
 
