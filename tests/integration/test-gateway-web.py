@@ -29,6 +29,13 @@ REVERSED = 'rtl\u202etxt.exe'
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"><script>localStorage.ran=1</script></svg>'
 LARGE = 12000  # more entries than the dashboard loads
 ZONE = 'GMT+9'  # The browser runs in Asia/Tokyo.
+# Pauses and resumes the first upload, and returns whether that started a new request.
+PAUSE_AND_RESUME = '''return import('/upload-queue.js').then(queue => {
+  const item = queue.uploads[0], before = item.request;
+  queue.pause(item);
+  queue.resume(item);
+  return item.request !== before;
+})'''
 
 with open(os.path.join(os.path.dirname(__file__), 'layout-faults.js')) as script_file:
     LAYOUT_FAULTS = 'return (\n%s)' % script_file.read().rstrip(';\n')
@@ -221,6 +228,7 @@ def resumes(page, c, name):
     page.see('Uploading film.mkv', 'Pause', '/s, ')
     c.daemons[name].kill()
     page.see('Retrying')
+    assert page.b.run(PAUSE_AND_RESUME) is False, 'resuming an upload that waits for its next attempt started it a second time'
     c.daemons[name].start()
     page.b.devtools('Network.emulateNetworkConditions', **{**slow, 'uploadThroughput': -1})
     page.see('Uploaded “film.mkv”')

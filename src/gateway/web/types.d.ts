@@ -138,6 +138,8 @@ interface Upload {
   /** The uploads that were selected together share the answer to whether existing files may be replaced. */
   batch: {answer?: Promise<string | null>, replace?: boolean},
   request?: XMLHttpRequest | null,
+  /** Whether it occupies a slot. An upload that is paused between two attempts keeps its slot until the delay ends. */
+  running?: boolean,
   /** The transient error that is being retried, and the final one. */
   trouble?: unknown, error?: unknown, reported?: boolean,
 }

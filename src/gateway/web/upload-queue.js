@@ -144,6 +144,7 @@ async function upload(item) {
   /** @param {UploadHeaders} only */
   const attempt = only => file ? method(item, file, only) : directory(item);
   item.state = 'going';
+  item.running = true;
   try {
     await withRetries(item, () => attempt(item.batch.replace ? {} : {'If-None-Match': '*'})).catch(async e => {
       if (e.status !== 412) throw e;
@@ -163,6 +164,7 @@ async function upload(item) {
 /** @param {Upload} item */
 function release(item) {
   item.request = null;
+  item.running = false;
   if (item.state !== 'paused') item.file = null;
   going--;
   next();
@@ -217,7 +219,7 @@ export function stop(item) {
 }
 /** @param {Upload} item */
 export function resume(item) {
-  item.state = 'waiting';
+  item.state = item.running ? 'going' : 'waiting';
   at = Math.min(at, uploads.indexOf(item));
   next();
 }
