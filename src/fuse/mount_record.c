@@ -40,21 +40,9 @@ void mount_record_init(struct tc_mount *m, const struct buf *b)
     memcpy(m->kept->init, b->data, m->kept->init_len);
 }
 
-static uint32_t gather(const struct iovec *iov, int count, uint8_t *to, size_t size)
-{
-    size_t at = 0;
-
-    for (int i = 0; i < count; i++) {
-        ASSERT(at + iov[i].iov_len <= size);
-        memcpy(to + at, iov[i].iov_base, iov[i].iov_len);
-        at += iov[i].iov_len;
-    }
-    return (uint32_t)at;
-}
-
 void mount_record_reply(struct tc_mount *m, const struct iovec *iov, int count)
 {
-    m->kept->reply_len = gather(iov, count, m->kept->reply, sizeof(m->kept->reply));
+    m->kept->reply_len = (uint32_t)iov_gather(m->kept->reply, sizeof(m->kept->reply), iov, count);
     m->kept->generation = 1;
 }
 
@@ -76,7 +64,7 @@ static struct fuse_init_out init_of(const uint8_t *reply, uint32_t len)
 bool mount_record_compatible(const struct tc_mount *m, const struct iovec *iov, int count)
 {
     uint8_t reply[sizeof(m->kept->reply)];
-    uint32_t len = gather(iov, count, reply, sizeof(reply));
+    uint32_t len = (uint32_t)iov_gather(reply, sizeof(reply), iov, count);
     struct fuse_init_out then = init_of(m->kept->reply, m->kept->reply_len), now = init_of(reply, len);
 
     if (now.major == then.major && now.flags == then.flags && now.flags2 == then.flags2 && now.max_write >= then.max_write &&

@@ -159,16 +159,9 @@ static void leave(struct tc_mount *m, struct pending_request *t)
 /* Stores the reply after the request, which must stay intact until the kind of the record has changed. */
 static void note_answer(struct pending_request *t, const struct iovec *iov, int count)
 {
-    size_t at = t->q->len;
-
     if (!opens(t->q->opcode))
         return;
-    for (int i = 0; i < count; i++) {
-        ASSERT(at + iov[i].iov_len <= t->q->len + ANSWER_MAX);
-        memcpy(t->q->raw + at, iov[i].iov_base, iov[i].iov_len);
-        at += iov[i].iov_len;
-    }
-    t->q->answer_len = (uint32_t)(at - t->q->len);
+    t->q->answer_len = (uint32_t)iov_gather(t->q->raw + t->q->len, ANSWER_MAX, iov, count);
     takeover_mem_swap_kind(t->q, RECORD_REQUEST, RECORD_ANSWER);
 }
 

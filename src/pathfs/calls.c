@@ -230,20 +230,11 @@ int pathfs_create(struct fiber *f, uint64_t dir, const char *name, uint32_t mode
     return r;
 }
 
-size_t pathfs_gather(void *buffer, const struct iovec *iov, int n_iov)
-{
-    char *end = buffer;
-
-    for (int i = 0; i < n_iov; i++)
-        end = mempcpy(end, iov[i].iov_base, iov[i].iov_len);
-    return (size_t)(end - (char *)buffer);
-}
-
 ssize_t pathfs_pread(struct fiber *f, struct tc_file *file, void *buffer, size_t len, uint64_t off)
 {
     int r = PATHFS_CALL(f, tc_read, file, off, len, on_read);
 
-    return r < 0 ? r : (ssize_t)pathfs_gather(buffer, f->reply.data, (int)f->reply.len);
+    return r < 0 ? r : (ssize_t)iov_gather(buffer, len, f->reply.data, (int)f->reply.len);
 }
 
 /* ---- Encoded replies ---- */

@@ -100,8 +100,6 @@ int pathfs_create(struct fiber *f, uint64_t dir, const char *name, uint32_t mode
                   struct node *out);
 /* Returns the number of bytes, which is less than @len only at the end of the file. */
 ssize_t pathfs_pread(struct fiber *f, struct tc_file *file, void *buffer, size_t len, uint64_t off);
-/* Copies the result of tc_read() to @buffer, and returns its length. */
-size_t pathfs_gather(void *buffer, const struct iovec *iov, int n_iov);
 
 /* ---- Calls whose reply is an encoded message ---- */
 

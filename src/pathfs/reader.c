@@ -9,7 +9,7 @@ static void on_read(void *arg, int status, const struct iovec *iov, int n_iov, s
     struct pathfs_reader *rd = arg;
 
     rd->call = NULL;
-    rd->next_len = status < 0 ? status : len == 0 ? -TC_E_NODATA : (ssize_t)pathfs_gather(rd->next, iov, n_iov);
+    rd->next_len = status < 0 ? status : len == 0 ? -TC_E_NODATA : (ssize_t)iov_gather(rd->next, rd->piece_size, iov, n_iov);
     rd->off += (uint64_t)MAX(rd->next_len, 0);
     fiber_wake(rd->f);
 }

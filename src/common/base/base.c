@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/uio.h>
 
 void tc_assert_fail(const char *expr, const char *file, int line, const char *func)
 {
@@ -64,6 +65,18 @@ char *tc_asprintf(const char *fmt, ...)
     va_end(ap);
     ASSERT(n >= 0);
     return s;
+}
+
+size_t iov_gather(void *buffer, size_t size, const struct iovec *iov, int n_iov)
+{
+    size_t at = 0;
+
+    for (int i = 0; i < n_iov; i++) {
+        ASSERT(iov[i].iov_len <= size - at);
+        memcpy((char *)buffer + at, iov[i].iov_base, iov[i].iov_len);
+        at += iov[i].iov_len;
+    }
+    return at;
 }
 
 bool all_zeros(const uint8_t *data, size_t n)

@@ -58,3 +58,7 @@ char *tc_asprintf(const char *fmt, ...) TC_PRINTF(1, 2);
 #define NS_PER_S UINT64_C(1000000000)
 
 bool all_zeros(const uint8_t *data, size_t n);
+
+struct iovec;
+/* Concatenates the pieces in @buffer and returns their total length, which must not exceed @size. */
+size_t iov_gather(void *buffer, size_t size, const struct iovec *iov, int n_iov);
