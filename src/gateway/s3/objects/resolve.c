@@ -16,7 +16,7 @@ static void forget_last(struct s3_resolved *t)
     t->last.node = (struct node){0};
 }
 
-static void trail_fini(struct fiber *f TC_UNUSED, void *arg)
+static void resolved_fini(struct fiber *f TC_UNUSED, void *arg)
 {
     struct s3_resolved *t = arg;
 
@@ -27,7 +27,7 @@ static void trail_fini(struct fiber *f TC_UNUSED, void *arg)
 
 struct s3_resolved *s3_resolved_new(struct fiber *f, struct s3 *s3, const struct user *user, struct path path)
 {
-    struct s3_resolved *t = fiber_alloc(f, sizeof *t, trail_fini);
+    struct s3_resolved *t = fiber_alloc(f, sizeof *t, resolved_fini);
 
     *t = (struct s3_resolved){.f = f, .s3 = s3, .user = user, .path = path, .steps = tc_calloc(path.n + 1, sizeof *t->steps)};
     return t;
