@@ -26,6 +26,7 @@ LAYERS = {
     'admin': {'admin', 'namespace', 'common'},
     'gateway': {'gateway', 'admin', 'pathfs', 'client', 'namespace', 'common'},
     'cli': {'cli', 'admin', 'client', 'namespace', 'common'},
+    'csi': {'csi', 'common'},
 }
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
 CLI_TOO = {'fuse/control.h', 'gateway/auth/session.h', 'meta/fsm/fsm.h', 'meta/fsm/fsm_recovery.h', 'meta/fsm/restore_plan.h',
@@ -230,7 +231,7 @@ def check_syncs():
     for path in sources('src'): # those that the switch, and so the table, does not reach
         with open(path, encoding='utf-8') as f:
             code = without_comments(f.read())
-        if os.path.basename(path) != 'vfs_posix.c' and not path.startswith('src/cli/'):
+        if os.path.basename(path) != 'vfs_posix.c' and not path.startswith(('src/cli/', 'src/csi/')):
             for m in re.finditer(r'(?<![\w.>])(fsync|fdatasync|sync_file_range|syncfs|sync)\(|\bO_D?SYNC\b(?=.*open)', code):
                 complain('syncs', f'{path}:{code.count(chr(10), 0, m.start()) + 1}', 'by-passes vfs_sync()')
 

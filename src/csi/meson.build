@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+nghttp2_dep = dependency('libnghttp2', required: get_option('csi'))
+protobuf_c_dep = dependency('libprotobuf-c', version: '>=1.4', required: get_option('csi'))
+protoc_c = find_program('protoc-c', required: get_option('csi'))
+have_csi = nghttp2_dep.found() and protobuf_c_dep.found() and protoc_c.found()
+if not have_csi
+  subdir_done()
+endif
+
+# The descriptor set is for the tests' client.
+csi_messages = custom_target('csi_messages', input: 'csi.proto', output: ['csi.pb-c.c', 'csi.pb-c.h', 'csi.descriptors'],
+  command: [protoc_c, '--proto_path=@CURRENT_SOURCE_DIR@', '--c_out=@OUTDIR@', '--descriptor_set_out=@OUTPUT2@', '@INPUT@'])
+
+csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
+  'ids.c',
+), override_options: cold_code, dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
+csi_dep = declare_dependency(link_with: csi_lib, sources: csi_messages[1], dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
