@@ -13,6 +13,10 @@ executable('tercet-fuse', '../src/fuse/main.c', link_with: fuse_lib, link_whole:
   dependencies: [client_dep, fuse_dep], install: true, install_dir: get_option('sbindir'))
 gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies: [gateway_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
+if have_csi
+  executable('tercet-csi', '../src/csi/main.c', dependencies: [csi_dep], link_whole: build_lib, install: true,
+    install_dir: get_option('sbindir'))
+endif
 executable('tercet-generator', '../src/cli/setup/systemd_generator.c', dependencies: [common_dep, jansson_dep], link_whole: build_lib,
   install: true, install_dir: 'lib/systemd/system-generators')
 

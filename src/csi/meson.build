@@ -12,6 +12,12 @@ csi_messages = custom_target('csi_messages', input: 'csi.proto', output: ['csi.p
   command: [protoc_c, '--proto_path=@CURRENT_SOURCE_DIR@', '--c_out=@OUTDIR@', '--descriptor_set_out=@OUTPUT2@', '@INPUT@'])
 
 csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
+  'call.c',
+  'dispatch.c',
+  'grpc.c',
+  'identity.c',
   'ids.c',
+  'request.c',
+  'server.c',
 ), override_options: cold_code, dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
 csi_dep = declare_dependency(link_with: csi_lib, sources: csi_messages[1], dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
