@@ -16,6 +16,7 @@ gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies
 if have_csi
   executable('tercet-csi', '../src/csi/main.c', dependencies: [csi_dep], link_whole: build_lib, install: true,
     install_dir: get_option('sbindir'))
+  install_man('../docs/man/tercet-csi.8')
 endif
 executable('tercet-generator', '../src/cli/setup/systemd_generator.c', dependencies: [common_dep, jansson_dep], link_whole: build_lib,
   install: true, install_dir: 'lib/systemd/system-generators')

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer to a call. It lives in memory that the handler's process shares with the server, which reads it once that process has ended. */
+/* The answer to a call. The handler's process shares this memory with the server, which reads it once that process has ended. */
 #pragma once
 
 #include "csi/grpc.h"

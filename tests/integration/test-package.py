@@ -22,12 +22,13 @@ exec chroot "$1/root" bash -euc "$2" bash
 
 
 def test_packages(work):
-    assert len(make_packages(work)) == 4
+    assert len(make_packages(work)) == 5
     root = work + '/machine'
     os.mkdir(root)
     said = run('unshare', '--mount', 'bash', '-c', WITHIN, 'bash', root, '''
         dpkg --no-triggers --force-depends -i %s/*.deb
         tercet --version
+        tercet-csi --version
         test -d /var/lib/tercet -a -d /etc/tercet -a -x /usr/sbin/mount.tercet
         id tercet-gateway
         test -e /usr/share/man/man3/libtercet.3.gz -a -e /usr/lib/*/pkgconfig/tercet.pc
@@ -37,9 +38,9 @@ def test_packages(work):
         tercet-meta --check-config --config=/usr/share/doc/tercet/examples/tercet.conf
         echo kept >/var/lib/tercet/data; cp /usr/share/doc/tercet/examples/tercet.conf /etc/tercet/
         dpkg --no-triggers --force-depends -i %s/*.deb
-        dpkg --no-triggers -r tercet-gateway tercet
+        dpkg --no-triggers -r tercet-csi tercet-gateway tercet
         test -e /etc/tercet/tercet.conf
-        dpkg --no-triggers -P tercet-gateway tercet
+        dpkg --no-triggers -P tercet-csi tercet-gateway tercet
         test ! -e /etc/tercet -a ! -e /usr/sbin/tercet-meta -a ! -e /var/log/tercet
         cat /var/lib/tercet/data''' % (work, work))
     assert said.endswith('/var/lib/tercet is not empty, so it was not deleted.\nkept\n'), said
@@ -56,7 +57,7 @@ def test_removal_policy(work):
         echo '#!/bin/sh
             case $1 in tercet-meta@1.service | tercet-gateway.service) exit 101;; esac' >/usr/sbin/policy-rc.d
         chmod +x /usr/bin/systemctl /usr/sbin/policy-rc.d
-        dpkg --no-triggers -r tercet-gateway tercet >&2
+        dpkg --no-triggers -r tercet-csi tercet-gateway tercet >&2
         cat /run/stopped''' % work)
     assert said.split() == ['tercet-dump.timer', 'tercet-storage@2.service'], said
 
@@ -66,7 +67,7 @@ def test_image(work):
         subprocess.run([SOURCE + '/packaging/container/make-rootfs', BUILD], stdout=f, check=True, timeout=60)
     os.mkdir(work + '/image')
     run('tar', '-C', work + '/image', '-xf', work + '/image.tar')
-    for name in ('tercet', 'tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet-gateway', 'umount'):
+    for name in ('tercet', 'tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet-gateway', 'tercet-csi', 'umount'):
         run('chroot', work + '/image', name, '--version')
 
 
