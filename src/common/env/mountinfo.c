@@ -2,8 +2,10 @@
 /* Implements mountinfo.h. Lines that cannot be parsed are skipped. */
 #include "common/env/mountinfo.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* Decodes the octal escapes, such as \040 for a space, that the kernel uses in paths. */
 static void unescape(char *s)
@@ -21,28 +23,50 @@ static void unescape(char *s)
     *to = '\0';
 }
 
+/* Decodes the next field of *@rest into @out, where it is cut off at @size. */
+static bool next_field(char **rest, char *out, size_t size)
+{
+    char *field = strsep(rest, " \n");
+
+    if (field)
+        unescape(field);
+    (void)snprintf(out, size, "%s", field ? field : "");
+    return field != NULL;
+}
+
+static bool parse(char *line, struct mountinfo *out)
+{
+    char word[32];
+    const char *owner;
+
+    out->id = (unsigned)strtoul(line, NULL, 10);
+    (void)next_field(&line, word, sizeof(word));
+    (void)next_field(&line, word, sizeof(word)); /* the parent's ID */
+    (void)next_field(&line, out->dev, sizeof(out->dev));
+    (void)next_field(&line, out->root, sizeof(out->root));
+    (void)next_field(&line, out->dir, sizeof(out->dir));
+    (void)next_field(&line, out->options, sizeof(out->options));
+    out->read_only = strncmp(out->options, "ro", 2) == 0;
+    out->shared = false;
+    while (next_field(&line, word, sizeof(word)) && strcmp(word, "-") != 0)
+        out->shared |= strncmp(word, "shared:", 7) == 0;
+    if (!next_field(&line, out->type, sizeof(out->type)))
+        return false;
+    (void)next_field(&line, out->source, sizeof(out->source));
+    owner = line ? strstr(line, ",user_id=") : NULL;
+    out->owner = owner ? (unsigned)strtoul(owner + strlen(",user_id="), NULL, 10) : 0;
+    return true;
+}
+
 bool mountinfo_next(FILE *f, struct mountinfo *ret)
 {
     char *text = NULL;
     bool found = false;
     size_t size = 0;
 
-    while (!found && getline(&text, &size, f) > 0) {
-        const char *type = strstr(text, " - "), *owner = type ? strrchr(type, ' ') : NULL;
-        char mode[3] = "";
-
-        owner = owner ? strstr(owner, ",user_id=") : NULL;
-        ret->owner = owner ? (unsigned)strtoul(owner + strlen(",user_id="), NULL, 10) : 0;
-        ret->source[0] = '\0';
-        found = type && sscanf(type, " - %63s %2047s", ret->type, ret->source) >= 1 &&
-                sscanf(text, "%*s %*s %31s %*s %4095s %2s", ret->dev, ret->dir, mode) == 3;
-        ret->read_only = strcmp(mode, "ro") == 0;
-    }
+    while (!found && getline(&text, &size, f) > 0)
+        found = parse(text, ret);
     free(text);
-    if (found) {
-        unescape(ret->dir);
-        unescape(ret->source);
-    }
     return found;
 }
 
@@ -58,6 +82,22 @@ bool mountinfo_find(const char *dir, struct mountinfo *ret)
         *ret = m;
         found = true;
     }
+    if (f)
+        (void)fclose(f);
+    return found;
+}
+
+bool mountinfo_of_fd(int fd, struct mountinfo *ret)
+{
+    struct statx st;
+    bool found = false;
+    FILE *f;
+
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &st) < 0 || !(st.stx_mask & STATX_MNT_ID))
+        return false;
+    f = fopen("/proc/self/mountinfo", "re");
+    while (f && !found && mountinfo_next(f, ret))
+        found = ret->id == st.stx_mnt_id;
     if (f)
         (void)fclose(f);
     return found;
