@@ -13,11 +13,13 @@ csi_messages = custom_target('csi_messages', input: 'csi.proto', output: ['csi.p
 
 csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'call.c',
+  'capability.c',
   'dispatch.c',
   'grpc.c',
   'identity.c',
   'ids.c',
   'request.c',
+  'root.c',
   'server.c',
 ), override_options: cold_code, dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
 csi_dep = declare_dependency(link_with: csi_lib, sources: csi_messages[1], dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])

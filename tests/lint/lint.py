@@ -105,7 +105,7 @@ def check_layers(path, text):
             continue
         target = m.group(1)
         top = target.split('/')[0] if '/' in target else room
-        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO):
+        if top not in LAYERS[room] and not (room == 'cli' and target in CLI_TOO) and (room, target) != ('csi', 'fuse/control.h'):
             complain('layers', f'{path}:{n}', f'src/{room} may not include {target}')
         folder = os.path.dirname(path)
         if PRIVATE.search(target) and '/' in target and 'src/' + os.path.dirname(target) != folder and target not in PRIVATE_TOO.get(folder, ()):

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which volume capabilities the driver supports, for the controller and the node alike, and what they mean for a bind mount. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "csi/csi.pb-c.h"
+
+/* Whether @c is not NULL and has an access type and an access mode. A request without them is invalid, rather than unsupported. */
+bool capability_is_complete(const Csi__V1__VolumeCapability *c);
+/* Returns NULL if @c is complete and supported, and otherwise a constant message. It never quotes mount flags, which may be secret. */
+const char *capability_problem(const Csi__V1__VolumeCapability *c);
+
+/* The MOUNT_ATTR_ flags that the supported capability @c asks for through its access mode and its mount flags. */
+uint64_t capability_attributes(const Csi__V1__VolumeCapability *c);
+/* Whether the supported capability @c allows only one target. */
+bool capability_is_exclusive(const Csi__V1__VolumeCapability *c);
+/* Adds the MOUNT_ATTR_ flags for a comma-separated list of options to @out. Returns false if it had to skip an unsupported option. */
+bool mount_attributes_parse(const char *options, uint64_t *out);
