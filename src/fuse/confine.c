@@ -115,6 +115,11 @@ bool confine_reaches_root(fuse_req_t req, fuse_ino_t node)
     return false;
 }
 
+bool confine_is_restricted(fuse_req_t req, fuse_ino_t node)
+{
+    return mount_of(req)->restrict_containers && !confine_reaches_root(req, node);
+}
+
 /* ---- requests ---- */
 
 struct check {

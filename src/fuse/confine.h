@@ -26,3 +26,8 @@ void confine_listed(const struct fop *op, const void *answer, size_t len);
 void confine_prove(fuse_req_t req, fuse_ino_t node);
 /* Whether the caller of an ioctl on @node can reach the root of the mount. */
 bool confine_reaches_root(fuse_req_t req, fuse_ino_t node);
+/*
+ * Whether containers=restricted forbids the caller to change snapshots, schedules or the trash, or to clone a tree, at @node. That is so
+ * unless it demonstrably reaches the root of the mount, so a caller gains nothing by hiding its mounts, as chroot(2) does.
+ */
+bool confine_is_restricted(fuse_req_t req, fuse_ino_t node);

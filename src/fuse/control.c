@@ -227,6 +227,8 @@ static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message
     changes = m->type == MSG_TRASH || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE;
     if (changes && is_read_only(mount_of(req)))
         fuse_reply_err(req, EROFS);
+    else if (changes && confine_is_restricted(req, node))
+        fuse_reply_err(req, EPERM);
     else
         confine(req, node, m, changes, trash);
 }

@@ -72,6 +72,7 @@ struct tc_mount {
     bool strict_pages; /* pages=strict */
     bool own_locks;    /* locks=mount: the kernel keeps them, for this mount alone */
     bool no_symlinks;  /* nosymfollow */
+    bool restrict_containers; /* containers=restricted */
     const char *snapdir; /* name of the snapshot directory; empty: there is none */
     char dev[32];        /* as in the mount table; empty until it is needed (caller.c) */
     struct cached_lineage *lineages; /* snapshot_nodes.c */

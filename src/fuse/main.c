@@ -682,6 +682,7 @@ int main(int argc, char **argv)
     d.mount.snapdir = d.opt.snapdir;
     d.mount.strict_pages = d.opt.strict_pages;
     d.mount.own_locks = d.opt.own_locks;
+    d.mount.restrict_containers = d.opt.restrict_containers;
     d.mount.no_symlinks = d.opt.no_symlinks;
     if (status && d.follows)
         return DAEMON_REFUSES;

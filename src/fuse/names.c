@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
@@ -201,7 +202,7 @@ static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
 {
     struct fop *op;
 
-    if (tc_is_snapshots(parent) && view_mkdir_is_copy(req, name)) {
+    if (tc_is_snapshots(parent) && (confine_is_restricted(req, parent) || view_mkdir_is_copy(req, name))) {
         fuse_reply_err(req, EPERM);
         return;
     }
@@ -225,8 +226,13 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct fop *op = fop_new(req, parent);
+    struct fop *op;
 
+    if (tc_is_snapshots(parent) && confine_is_restricted(req, parent)) {
+        fuse_reply_err(req, EPERM);
+        return;
+    }
+    op = fop_new(req, parent);
     if (tc_is_snapshots(parent))
         op->call = tc_snapshot_remove(op->m->client, op->ino, name, fuse_req_ctx(req)->uid, reply_status, op);
     else

@@ -139,6 +139,10 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
         o->own_locks = true;
         return 0;
     }
+    if (strcmp(word, "containers=restricted") == 0 || strcmp(word, "containers=trusted") == 0) {
+        o->restrict_containers = strcmp(word, "containers=restricted") == 0;
+        return 0;
+    }
     if (strncmp(word, "names=", 6) == 0)
         return parse_names(c, word + 6, &o->names);
     if (strncmp(word, "snapdir=", 8) == 0)

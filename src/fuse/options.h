@@ -15,6 +15,7 @@ struct mount_options {
     bool strict_pages;
     bool own_locks; /* locks=mount */
     bool read_anywhere;
+    bool restrict_containers; /* containers=restricted */
     enum tc_names names; /* dirsync and sync: TC_NAMES_SYNCED */
     char snapdir[NAME_MAX + 1]; /* empty: snapdir=none */
     char zone[CONFIG_ZONE_MAX + 1]; /* empty: none was given */

@@ -51,7 +51,7 @@ def accepted(path, kind, fields, proof=b''):
     try:
         fcntl.ioctl(fd, IOC_MESSAGE, message)
     except OSError as e:
-        assert e.errno in (errno.EROFS, errno.EINVAL), e
+        assert e.errno in (errno.EROFS, errno.EINVAL, errno.EPERM), e
         return False
     finally:
         os.close(fd)
@@ -142,6 +142,26 @@ def commands(top, command):
     assert json.loads(run('trash', 'list', '--json', top))['removed'] == []
 
 
+def restricted(m, box):
+    """With containers=restricted, a container can look at its snapshots and its trash, but only the host can change them."""
+    facts = fill(m + '/tenant')
+
+    def changes():
+        for args in (('trash', 'keep', box, '100d'), ('snapshot', 'schedule', box, 'hourly=24'), ('clone', box + '/a', box + '/b/a')):
+            assert 'not permitted' in tercet(*args, status=1), args
+        assert fails_with(errno.EPERM, os.mkdir, box + '/.snapshots/more') and fails_with(errno.EPERM, os.rmdir, box + '/.snapshots/s')
+        assert read(box + '/.snapshots/s/a/one') == 'a/one'
+        return attempts(box, facts)
+
+    def in_chroot():
+        os.chroot(box)
+        return attempts('/', facts)
+    assert run_as(changes, binds=[(m + '/tenant', box, 'rw')]) == ['list', 'list of a deleted directory']
+    assert run_as(in_chroot, binds=[(m + '/tenant', box, 'ro')]) == ['list', 'list of a deleted directory']
+    commands(m + '/tenant', None)
+    os.rmdir(m + '/tenant/.snapshots/s')
+
+
 def main():
     need_fuse()
     need_root('a mount namespace')
@@ -156,6 +176,7 @@ def main():
         fill(m + '/guest')
         run_as(lambda: commands(box, command), binds=[(m + '/guest', box, 'rw')])
         if not command:
+            restricted(c.mount('restricted', 'containers=restricted').path, box)
             blind = c.mount('blind').path
             theirs = fill(blind + '/third')
             fill(blind + '/unseen')
