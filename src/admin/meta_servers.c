@@ -77,8 +77,7 @@ static void stores_sort(json_t *stores)
     free(all);
 }
 
-/* Parse the document in @a's answer. Sets a->status on failure. Returns: caller drops with json_decref(). */
-static json_t *parse_status(struct rpc_answer *a)
+json_t *tool_status_parse(struct rpc_answer *a)
 {
     struct wire_arena arena = {0};
     struct status_res res;
@@ -135,7 +134,7 @@ void tool_members_replace(struct tool_members *m, const char *const *endpoints, 
 /* Returns true if the reply comes from a leader that holds its leader lease. */
 static bool leads(struct rpc_answer *a)
 {
-    json_t *doc = parse_status(a);
+    json_t *doc = tool_status_parse(a);
     bool yes = json_is_true(json_object_get(doc, "lease")) && strcmp(json_text(doc, "role", ""), "leader") == 0;
 
     json_decref(doc);
@@ -249,7 +248,7 @@ static void on_answers(void *arg)
     uint64_t term = ret->leader < 0 ? 0 : json_u64(ret->docs[ret->leader], "term", 0);
 
     for (unsigned i = a->from; i < ret->n; i++) {
-        ret->docs[i] = parse_status(&ret->answers[i]);
+        ret->docs[i] = tool_status_parse(&ret->answers[i]);
         if (ret->docs[i] && strcmp(json_text(ret->docs[i], "role", ""), "leader") == 0 &&
             json_u64(ret->docs[i], "term", 0) >= term) {
             term = json_u64(ret->docs[i], "term", 0);

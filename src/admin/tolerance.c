@@ -113,19 +113,21 @@ static const char *server_fault(const json_t *leader, const json_t *member)
     return NULL;
 }
 
+const char *tolerance_own_fault(const json_t *leader, const json_t *own)
+{
+    if (json_text(own, "trouble", NULL))
+        return "reports a failure";
+    if (json_is_true(json_object_get(own, "full")))
+        return "has a full disk";
+    return json_u64(own, "term", 0) > json_u64(leader, "term", 0) ? "is electing another leader" : NULL;
+}
+
 /* What a metadata server's own reply, or the lack of one, adds to the leader's view. */
 static const char *own_fault(const json_t *leader, const struct tool_status *answers, uint64_t id)
 {
     for (unsigned i = 0; i < answers->n; i++) {
-        const json_t *d = answers->docs[i];
-
-        if (json_u64(d, "id", 0) != id)
-            continue;
-        if (json_text(d, "trouble", NULL))
-            return "reports a failure";
-        if (json_is_true(json_object_get(d, "full")))
-            return "has a full disk";
-        return json_u64(d, "term", 0) > json_u64(leader, "term", 0) ? "is electing another leader" : NULL;
+        if (json_u64(answers->docs[i], "id", 0) == id)
+            return tolerance_own_fault(leader, answers->docs[i]);
     }
     return "does not respond to this host";
 }
@@ -153,10 +155,18 @@ static const char *node_fault(const json_t *leader, const json_t *node)
     return json_u64(node, "behind", 0) ? catching_up : NULL;
 }
 
+/* A check that insists on fresh evidence does not count on a node before the leader has reached it. The status allows some seconds. */
+static const char *stale_report(const json_t *item, uint64_t heard_within_ms)
+{
+    if (json_u64(item, "silent_ms", 0) > heard_within_ms)
+        return not_heard;
+    return heard_within_ms != UINT64_MAX && json_is_false(json_object_get(item, "reached")) ? "has not yet answered the leader" : NULL;
+}
+
 static void add_daemon(struct topology *t, const json_t *item, struct daemon d)
 {
-    if (!d.fault && json_u64(item, "silent_ms", 0) > t->heard_within_ms)
-        d.fault = not_heard;
+    if (!d.fault)
+        d.fault = stale_report(item, t->heard_within_ms);
     d.item = item;
     tolerance_machine(json_text(item, "endpoint", ""), d.machine);
     t->daemons[t->n_daemons++] = d;
@@ -761,4 +771,74 @@ json_t *tolerance_ok_to_stop(const struct tool_status *answers, const json_t *ta
     else
         *ret_early = waited_ms < HEARD_AGAIN_MS;
     return doc;
+}
+
+/* ---- relying on one daemon ---- */
+
+/* Whether a link of metadata server @d is not known to work, and that could prevent an election. */
+static bool weakens_election(struct topology *t, const struct daemon *d)
+{
+    bool weak = false, divided = false;
+
+    for (struct daemon *other = t->daemons; other < t->daemons + t->n_servers; other++) {
+        weak = weak || (d->votes && can_vote(other) && (!receives(t, d, other) || !receives(t, other, d)));
+        other->stopped = true;
+        divided = divided || outage_of(t).divided;
+        other->stopped = false;
+    }
+    return weak && divided;
+}
+
+static bool holds(const struct replicas *set, uint32_t daemon)
+{
+    for (uint32_t i = 0; i < set->n; i++) {
+        if (set->daemons[i] == daemon)
+            return true;
+    }
+    return false;
+}
+
+/* Whether a storage node is receiving replicas of groups that have none to spare, or may be chosen to receive a missing one. */
+static bool is_being_rebuilt(const struct topology *t, uint32_t daemon)
+{
+    for (const struct set *s = t->sets; s && s < t->sets + t->n_sets; s++) {
+        bool receiver = s->next.n ? holds(&s->next, daemon) : holds(&s->current, NOBODY) && !t->daemons[daemon].drained;
+        struct replicas spare = s->current;
+
+        spare.quorum++;
+        if (receiver && !holds(&s->current, daemon) && !has_quorum(t, &spare))
+            return true;
+    }
+    return false;
+}
+
+static const char *fault_of(struct topology *t, const struct daemon *d)
+{
+    if (d->storage && !d->votes && d->drained && strcmp(json_text(d->item, "state", ""), "up") == 0)
+        return NULL; /* Nothing depends on its disk. */
+    if (d->fault)
+        return d->fault;
+    if (!d->storage)
+        return weakens_election(t, d) ? "has not confirmed that it can reach the other metadata servers" : NULL;
+    if (!json_u64(json_object_get(t->leader, "pgs"), "total", 0))
+        return "is waiting for the other storage nodes";
+    return is_being_rebuilt(t, (uint32_t)(d - t->daemons)) ? "is needed to rebuild missing replicas" : NULL;
+}
+
+const char *tolerance_fault(const json_t *leader, bool storage, uint64_t id, uint64_t heard_within_ms)
+{
+    const char *fault = storage ? "is not registered with the cluster" : "is not a member of the metadata cluster";
+    struct topology t;
+
+    if (json_is_true(json_object_get(leader, "loading")) || json_object_get(leader, "history"))
+        return "is waiting for the leader to resume service; see `tercet status`";
+    topology_init(&t, leader, NULL, UINT64_MAX);
+    for (struct daemon *d = t.daemons; d < t.daemons + t.n_daemons; d++) {
+        if (d->storage != storage || d->id != id)
+            continue;
+        d->fault = d->fault ? d->fault : stale_report(d->item, heard_within_ms);
+        fault = fault_of(&t, d);
+    }
+    topology_fini(&t);
+    return fault;
 }

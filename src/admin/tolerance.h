@@ -53,3 +53,11 @@ bool tolerance_link_is_down(const json_t *from, const json_t *to);
  * answer is no merely because some have not been heard yet, in which case the caller should fetch the status again.
  */
 json_t *tolerance_ok_to_stop(const struct tool_status *answers, const json_t *targets, uint64_t since, bool *ret_early);
+
+/*
+ * Why the cluster cannot rely on one storage node or metadata server, as a static predicate such as "is catching up", or NULL if it can.
+ * The leader must have heard from it within @heard_within_ms. A daemon is not blamed for the faults of others.
+ */
+const char *tolerance_fault(const json_t *leader, bool storage, uint64_t id, uint64_t heard_within_ms);
+/* The same for what a metadata server's own status adds to the leader's view. */
+const char *tolerance_own_fault(const json_t *leader, const json_t *own);

@@ -38,6 +38,7 @@ static const struct {
 
     {"status", cmd_status, "show cluster health, with suggested actions", "Monitoring"},
     {"ok-to-stop", cmd_ok_to_stop, "check whether a server can be stopped without interrupting the filesystem", NULL},
+    {"ready", cmd_ready, "check whether the cluster can rely on a daemon, for readiness probes", NULL},
     {"events", cmd_events, "show the history of failures, elections, rebuilds and commands", NULL},
     {"top", cmd_top, "show live activity of clients and storage nodes", NULL},
     {"stats", cmd_stats, "print throughput, operations and latency at regular intervals", NULL},

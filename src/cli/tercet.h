@@ -20,6 +20,7 @@ int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
 int cmd_status(int argc, char **argv);
 int cmd_ok_to_stop(int argc, char **argv);
+int cmd_ready(int argc, char **argv);
 int cmd_locate(int argc, char **argv);
 int cmd_scrub(int argc, char **argv);
 int cmd_clean(int argc, char **argv);

@@ -197,6 +197,7 @@ full_tests = [
   'directories',
   'missing-disks',
   'unreachable',
+  'ready',
   'full-inodes',
   'full-restart',
   'powerfs',

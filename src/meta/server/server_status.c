@@ -448,6 +448,7 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
             json_object_set_new(o, "time", clock_json(&h->clock));
         set_if(o, "behind_groups", h && h->behind_groups ? num(h->behind_groups) : NULL);
         store_groups(s, &st[i], h, &counts[i], o);
+        json_object_set_new(o, "reached", json_boolean(h && h->reach.start == st[i].start && store_reached(h)));
         json_object_set_new(o, "mute_to", num(strcmp(state, "up") == 0 ? count_mute(s, st[i].store) : 0));
         json_array_append_new(list, o);
         store_problems(&st[i], h, state, problems);

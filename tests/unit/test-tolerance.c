@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests which daemons `tercet ready` blames for each fault that a leader can report. */
+#include <check.h>
+#include <string.h>
+
+#include "admin/tolerance.h"
+
+/* Three metadata servers, of which the first leads, and four storage nodes, of which the last holds nothing. */
+static const char healthy[] =
+    "{'id':1, 'last':9, 'n':3, 'w':2, 'r':2, 'pgs':{'total':8}, 'replica_sets':[[8, 1,2,3]],"
+    " 'members':[{'id':1, 'match':9}, {'id':2, 'match':9, 'links':[]}, {'id':3, 'match':9, 'links':[]}],"
+    " 'stores':[{'node':1, 'state':'up'}, {'node':2, 'state':'up'}, {'node':3, 'state':'up'}, {'node':4, 'state':'up', 'pgs':0}]}";
+
+static const struct {
+    const char *list; /* @change applies to item @id of this list, or to the whole document if this is NULL */
+    size_t id;
+    const char *change;
+    const char *blamed; /* 'x' for each metadata server and then each storage node that is not ready */
+    const char *words;
+} cases[] = {
+    {NULL, 0, "{}", ".......", NULL},
+    {NULL, 0, "{'history':'unverified'}", "xxxxxxx", "resume service"},
+    {NULL, 0, "{'loading':true}", "xxxxxxx", "resume service"},
+    {NULL, 0, "{'pgs':{'total':0}, 'replica_sets':[]}", "...xxxx", "other storage nodes"},
+    {NULL, 0, "{'unreachable':[{'node':2}]}", "....x..", "cannot be reached"},
+    {NULL, 0, "{'replica_sets':[[8, 1,2,3, 1,2,4]]}", ".......", NULL},
+    {NULL, 0, "{'replica_sets':[[8, 1,2,0, 1,2,4]]}", "......x", "rebuild"},
+    {NULL, 0, "{'replica_sets':[[8, 1,2,0]]}", ".....xx", "rebuild"},
+    {NULL, 0, "{'n':1, 'w':1, 'r':1, 'replica_sets':[[4, 1], [4, 2]]}", ".......", NULL},
+    {"members", 2, "{'silent_ms':600}", ".x.....", "has not been heard"},
+    {"members", 2, "{'silent_ms':5000}", ".x.....", "does not respond"},
+    {"members", 2, "{'behind_ms':5000}", ".x.....", "catching up"},
+    {"members", 2, "{'learner':true}", ".x.....", "catching up"},
+    {"members", 2, "{'learner':true, 'standby':true}", ".......", NULL},
+    {"members", 2, "{'full':true}", ".x.....", "full disk"},
+    {"members", 2, "{'links':[{'id':3, 'state':'down'}]}", ".xx....", "can reach the other"},
+    {"members", 2, "{'links':[{'id':3, 'state':'down'}], 'silent_ms':5000}", ".x.....", "does not respond"},
+    {"stores", 3, "{'silent_ms':600}", ".....x.", "has not been heard"},
+    {"stores", 3, "{'reached':false}", ".....x.", "has not yet answered"},
+    {"stores", 3, "{'behind':1}", ".....x.", "catching up"},
+    {"stores", 3, "{'mute_to':1}", ".....x.", "some clients"},
+    {"stores", 3, "{'flags':['full']}", ".....x.", "is full"},
+    {"stores", 3, "{'flags':['nearly_full'], 'admin':'maintenance'}", ".......", NULL},
+    {"stores", 3, "{'flags':['disk_error'], 'admin':'drain'}", ".....x.", "disk errors"},
+    {"stores", 4, "{'flags':['disk_error'], 'admin':'drain'}", ".......", NULL},
+    {"stores", 4, "{'state':'down', 'admin':'drain'}", "......x", "is down"},
+    {"stores", 4, "{'state':'replaced'}", "......x", "not registered"},
+};
+
+static json_t *parse(const char *text)
+{
+    char *copy = tc_strdup(text);
+    json_t *doc;
+
+    for (char *c = copy; (c = strchr(c, '\''));)
+        *c = '"';
+    doc = json_loads(copy, 0, NULL);
+    ck_assert_ptr_nonnull(doc);
+    free(copy);
+    return doc;
+}
+
+START_TEST(blames)
+{
+    json_t *leader = parse(healthy);
+    char blamed[8] = "";
+
+    json_object_update_new(cases[_i].list ? json_array_get(json_object_get(leader, cases[_i].list), cases[_i].id - 1) : leader,
+                           parse(cases[_i].change));
+    for (unsigned i = 0; i < 7; i++) {
+        const char *fault = tolerance_fault(leader, i >= 3, i >= 3 ? i - 2 : i + 1, 500);
+
+        blamed[i] = fault ? 'x' : '.';
+        ck_assert_msg(!fault || (cases[_i].words && strstr(fault, cases[_i].words)), "daemon %u %s", i, fault);
+    }
+    ck_assert_str_eq(blamed, cases[_i].blamed);
+    json_decref(leader);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *s = suite_create("tolerance");
+    TCase *tc = tcase_create("tolerance");
+    SRunner *sr = srunner_create(s);
+
+    tcase_add_loop_test(tc, blames, 0, (int)ARRAY_SIZE(cases));
+    suite_add_tcase(s, tc);
+    srunner_run_all(sr, CK_ENV);
+    srunner_free(sr);
+    return 0;
+}
