@@ -15,10 +15,10 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -56,6 +56,7 @@ static struct service_state services[SERVICES_MAX];
 static size_t n_services;
 static struct job *jobs; /* in the order of arrival */
 static bool draining;
+static void (*forget_connections)(void);
 
 uint64_t dispatch_now_ns(void)
 {
@@ -63,6 +64,11 @@ uint64_t dispatch_now_ns(void)
 
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+void dispatch_init(void (*forget)(void))
+{
+    forget_connections = forget;
 }
 
 void dispatch_add_service(const struct service *service)
@@ -124,6 +130,14 @@ static void answer_error(struct job *job, enum grpc_code code, const char *error
         grpc_stream_fail(TAKE(job->stream), code, escape(error, "", escaped));
 }
 
+static void job_destroy(struct job *job)
+{
+    grpc_message_free(&job->message);
+    call_free(job->call);
+    free(job->lock);
+    free(job);
+}
+
 static void job_free(struct job *job)
 {
     struct service_state *owner = job->owner;
@@ -137,10 +151,7 @@ static void job_free(struct job *job)
     if (job->call && job->call->wakes_background)
         owner->background_due_ns = 0;
     DL_DELETE(jobs, job);
-    grpc_message_free(&job->message);
-    call_free(job->call);
-    free(job->lock);
-    free(job);
+    job_destroy(job);
 }
 
 static void refuse(struct job *job, enum grpc_code code, const char *error)
@@ -249,12 +260,27 @@ void dispatch_cancel(void *holder)
 
 /* ---- children ---- */
 
+/* As the server's memory changes, a blocked child would come to own a complete copy of its old state. */
+static void forget_server(const struct job *own)
+{
+    forget_connections();
+    for (struct job *job = jobs, *following; job; job = following) {
+        following = job->next;
+        grpc_message_free(&job->message);
+        if (job != own)
+            job_destroy(job);
+    }
+    jobs = NULL;
+    (void)malloc_trim(0);
+}
+
 static TC_NORETURN void run_child(const struct job *job, const ProtobufCMessage *request)
 {
     sigset_t none;
 
     (void)setpgid(0, 0);
     closefrom(STDERR_FILENO + 1); /* A blocked child must not keep the sockets open. */
+    forget_server(job);
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     (void)(job->method ? job->method->handle(job->call, request) : job->owner->service->background(job->call));
@@ -276,7 +302,6 @@ static void start(struct job *job)
         finish(job);
     } else {
         (void)setpgid(job->pid, job->pid); /* Both processes do this, because either may run first. */
-        (void)madvise(job->call, sizeof *job->call, MADV_DONTFORK);
         job->state = RUNNING;
     }
     protobuf_c_message_free_unpacked(request, NULL);
@@ -345,6 +370,8 @@ uint64_t dispatch_run(void)
             dispatch_cancel(job);
         } else {
             next = MIN(next, job->stream ? job->deadline_ns : NEVER);
+            if (job->state == DYING) /* No signal arrives if the last process of the group has a different parent. */
+                next = MIN(next, now + NS_PER_S);
             if (job->state == WAITING && may_start(job))
                 start(job);
         }

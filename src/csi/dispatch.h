@@ -10,6 +10,8 @@
 #define WAITING_CALLS_MAX 256
 
 uint64_t dispatch_now_ns(void);
+/* Each new child calls @forget to free its copy of the server's connections. */
+void dispatch_init(void (*forget)(void));
 /* Makes the methods of @service known, and schedules its background job. */
 void dispatch_add_service(const struct service *service);
 

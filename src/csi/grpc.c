@@ -63,10 +63,10 @@ static bool message_allocate(struct grpc_message *m, size_t len)
     }
     if (buffered + len > BUFFERED_MAX)
         return false;
+    /* Unlike malloc(), this is sure to return the memory to the kernel afterwards. */
     data = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (data == MAP_FAILED)
         return false;
-    (void)madvise(data, len, MADV_DONTFORK); /* A blocked child would otherwise keep every buffer that existed when it started. */
     buffered += len;
     *m = (struct grpc_message){data, len};
     return true;
@@ -331,7 +331,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 
 static void stream_free(struct grpc_connection *c, struct grpc_stream *s)
 {
-    if (s->state == HELD)
+    if (s->state == HELD && c->hooks)
         c->hooks->cancel(s->holder);
     DL_DELETE(c->streams, s);
     n_streams--;
@@ -394,6 +394,13 @@ void grpc_connection_free(struct grpc_connection *c)
     while (c->streams)
         stream_free(c, c->streams);
     free(c);
+}
+
+void grpc_connection_forget(struct grpc_connection *c)
+{
+    c->hooks = NULL;
+    c->failed = true;
+    grpc_connection_free(c);
 }
 
 bool grpc_connection_receive(struct grpc_connection *c, const uint8_t *data, size_t len)

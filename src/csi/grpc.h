@@ -32,6 +32,8 @@ struct grpc_hooks {
 struct grpc_connection *grpc_connection_new(const struct grpc_hooks *hooks, void *arg);
 /* Tries to tell the client which calls it may safely repeat elsewhere, and cancels the held streams. */
 void grpc_connection_free(struct grpc_connection *c);
+/* Frees a child process's copy of the connection, without calling any hook. */
+void grpc_connection_forget(struct grpc_connection *c);
 /* These two return false if the connection has ended. */
 TC_MUST_CHECK bool grpc_connection_receive(struct grpc_connection *c, const uint8_t *data, size_t len);
 TC_MUST_CHECK bool grpc_connection_flush(struct grpc_connection *c);
@@ -44,6 +46,6 @@ void grpc_stream_hold(struct grpc_stream *s, void *holder);
 void grpc_stream_reply(struct grpc_stream *s, const uint8_t *data, size_t len);
 void grpc_stream_fail(struct grpc_stream *s, enum grpc_code code, const char *text);
 
-/* A large message counts toward the limit on buffered bytes until it is freed. Child processes do not inherit its data. */
+/* A large message counts toward the limit on buffered bytes until it is freed. */
 void grpc_message_free(struct grpc_message *m);
 size_t grpc_buffered_bytes(void);

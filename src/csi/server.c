@@ -137,6 +137,14 @@ static void close_client(struct client *c)
     close(c->fd);
 }
 
+static void forget_clients(void)
+{
+    for (struct client *c = clients; c < clients + CLIENTS_MAX; c++) {
+        if (c->connection)
+            grpc_connection_forget(TAKE(c->connection));
+    }
+}
+
 /* If no slot is free, this closes the connection that has been idle for the longest time. */
 static struct client *free_slot(void)
 {
@@ -263,6 +271,7 @@ int server_run(void)
 {
     uint64_t stop_ns = UINT64_MAX;
 
+    dispatch_init(forget_clients);
     if (open_signals() < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) < 0) {
         LOG_ERR("csi", "cannot supervise child processes", "error=\"%s\"", strerror(errno));
         server_stop(EXIT_FAILURE);
