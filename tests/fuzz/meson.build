@@ -29,6 +29,9 @@ fuzz_targets = {
   's3-token': [gateway_dep],
   's3-xml': [gateway_dep],
 }
+if have_csi
+  fuzz_targets += {'grpc': [csi_dep]}
+endif
 
 runner_lib = static_library('runner', 'runner.c', include_directories: tests_inc, dependencies: [common_dep])
 foreach name, deps : fuzz_targets

@@ -91,6 +91,7 @@ default_tests = [
   'boot',
   'container',
   'contend',
+  'csi-protocol',
   'handles',
   'daemon-start',
   'mount',
@@ -214,7 +215,7 @@ full_tests = [
 synced_tests = ['two-mounts', 'crash', 'takeover', 'basic', 'contend', 'replace']
 
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
-sanitized_tests = ['basic', 'busy-exit', 'gateway', 'handles', 's3', 's3-etags', 's3-forms', 's3-lifecycle', 's3-public', 's3-web']
+sanitized_tests = ['basic', 'busy-exit', 'csi-protocol', 'gateway', 'handles', 's3', 's3-etags', 's3-forms', 's3-lifecycle', 's3-public', 's3-web']
 
 # These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
@@ -235,6 +236,9 @@ executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'liar.c', dependencies: [admin_dep])
+if have_csi
+  executable('csi-driver', 'csi-driver.c', dependencies: [csi_dep])
+endif
 foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'old-kernel', 'die-after-reply']
   shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
 endforeach

@@ -105,7 +105,8 @@ def add_tests(root, source, build):
     """Copies the source tree and the build's programs to the guest's directories @source and @build."""
     copy(SOURCE, run('git', '-c', 'safe.directory=*', 'ls-files', '-co', '--exclude-standard', cwd=SOURCE).splitlines(), root + source)
     patterns = ('tools/*', 'src/lib/*.so*', 'tests/integration/*', 'tests/together/*', 'tests/tools/*', 'tests/powerfs/*',
-                'released-*/complete', 'released-*/build/tools/*', 'released-*/build/src/lib/*.so*', 'released-*/src/lib/*')
+                'released-*/complete', 'released-*/build/tools/*', 'released-*/build/src/lib/*.so*', 'released-*/src/lib/*',
+                'src/csi/*.descriptors')
     copy(BUILD, [path for pattern in patterns for path in glob.glob(pattern, root_dir=BUILD)], root + build)
     run('chroot', root, '/usr/bin/python3', '-m', 'compileall', '-q', '-x', '/test-', source + '/tests')
 
