@@ -44,6 +44,9 @@ struct driver {
     const char *root;     /* an absolute path on a Tercet mount */
     const char *node;     /* the name of this node, or NULL without the node service */
     bool controller;
+    const char *registration;     /* the path of the socket for the kubelet's plugin registration, or NULL */
+    const char *kubelet_endpoint; /* the path of the CSI socket as the kubelet sees it; set together with @registration */
+    uint64_t timeout_s;           /* how long the node service waits for the mount */
 };
 extern struct driver driver;
 
@@ -83,5 +86,5 @@ int call_fail(struct call *call, enum grpc_code code, const char *fmt, ...) TC_P
 const char *call_error(const struct call *call);
 /* Runs the service's background job once this call has ended. */
 void call_wake_background(struct call *call);
-/* Like fork(), but the new process is killed when its parent dies, even after it has executed another program. */
+/* Like fork(), but the new process is killed when its parent dies, even after it has executed another program. It may answer the call. */
 pid_t call_fork(void);

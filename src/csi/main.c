@@ -9,10 +9,13 @@
 #include "common/base/text.h"
 #include "common/config/cli.h"
 #include "csi/identity.h"
+#include "csi/node.h"
 #include "csi/server.h"
 
 #define DEFAULT_NAME "csi.tercet"
 #define NODE_NAME_MAX 256 /* CSI's limit on the ID of a node */
+#define TIMEOUT_S 30
+#define TIMEOUT_S_MAX 3600
 
 /* Accepts unix:///PATH, which is CSI's form, as well as unix:PATH and a plain path. Returns NULL for any other address. */
 static const char *socket_path(const char *endpoint)
@@ -42,6 +45,12 @@ static int check_options(const struct cli *cli, const char *endpoint)
         return cli_usage_error(cli, "no service is enabled; give --controller, --node=NAME or both");
     if (driver.node && (!*driver.node || strlen(driver.node) > NODE_NAME_MAX || !text_is_utf8(driver.node, strlen(driver.node))))
         return cli_usage_error(cli, "invalid --node %s: expected 1 to %d bytes of UTF-8", cli_quote(driver.node), NODE_NAME_MAX);
+    if (!driver.registration != !driver.kubelet_endpoint || (driver.registration && !driver.node))
+        return cli_usage_error(cli, "--registration and --kubelet-endpoint must be given together, and with --node");
+    if (driver.registration && driver.kubelet_endpoint[0] != '/')
+        return cli_usage_error(cli, "invalid --kubelet-endpoint %s: expected an absolute path", cli_quote(driver.kubelet_endpoint));
+    if (driver.timeout_s == 0 || driver.timeout_s > TIMEOUT_S_MAX)
+        return cli_usage_error(cli, "invalid --mount-timeout: expected a duration from 1s to 1h");
     if (!identity_name_is_valid(driver.name))
         return cli_usage_error(cli, "invalid --name %s: expected a domain name of at most 63 characters", cli_quote(driver.name));
     return 0;
@@ -61,11 +70,16 @@ static int listen_on(const struct cli *cli, const char *path, const struct servi
 
 static int run(const struct cli *cli)
 {
-    const struct service *services[4] = {&identity_service};
+    const struct service *services[4] = {&identity_service}, *registration[] = {&registration_service, NULL};
+    size_t n = 1;
     int status;
 
+    if (driver.node)
+        services[n++] = &node_service;
     log_setup(LOG_LEVEL_INFO, STDERR_FILENO);
     status = listen_on(cli, driver.endpoint, services);
+    if (status == CLI_OK && driver.registration) /* The kubelet calls the endpoint as soon as this socket appears. */
+        status = listen_on(cli, driver.registration, registration);
     if (status != CLI_OK)
         return status;
     LOG_INFO("csi", "serving", "name=%s endpoint=%s root=%s version=\"%s\"", driver.name, cli_quote(driver.endpoint),
@@ -81,6 +95,12 @@ int main(int argc, char **argv)
         {.name = "root", .value = "DIR", .text = "keep the volumes in this directory of a Tercet mount", .string = &driver.root},
         {.name = "controller", .text = "create, expand and delete volumes and snapshots", .flag = &driver.controller},
         {.name = "node", .value = "NAME", .text = "publish volumes to the pods of this node", .string = &driver.node},
+        {.name = "registration", .value = "SOCKET", .text = "register with the kubelet through this socket in its plugins_registry",
+         .string = &driver.registration},
+        {.name = "kubelet-endpoint", .value = "PATH", .text = "the path of the endpoint as the kubelet sees it",
+         .string = &driver.kubelet_endpoint},
+        {.name = "mount-timeout", .value = "DURATION", .text = "how long a node waits for its mount", .by_default = "30s",
+         .number = &driver.timeout_s, .unit_ns = NS_PER_S},
         {.name = "name", .value = "DRIVER", .text = "the name of the driver", .by_default = DEFAULT_NAME, .string = &driver.name},
         {0},
     };
@@ -96,6 +116,7 @@ int main(int argc, char **argv)
     int status;
 
     driver.name = DEFAULT_NAME;
+    driver.timeout_s = TIMEOUT_S;
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     status = check_options(&cli, endpoint);

@@ -18,8 +18,11 @@ csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'grpc.c',
   'identity.c',
   'ids.c',
+  'node.c',
+  'registration.c',
   'request.c',
   'root.c',
   'server.c',
+  'target.c',
 ), override_options: cold_code, dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])
 csi_dep = declare_dependency(link_with: csi_lib, sources: csi_messages[1], dependencies: [common_dep, nghttp2_dep, protobuf_c_dep])

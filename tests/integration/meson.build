@@ -51,6 +51,7 @@ default_tests = [
   'snapshot-access',
   'snapdir',
   'confinement',
+  'csi-node',
   'foreign-paths',
   'snapshot-admin',
   'schedule',
@@ -216,10 +217,12 @@ synced_tests = ['two-mounts', 'crash', 'takeover', 'basic', 'contend', 'replace'
 
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
 sanitized_tests = ['basic', 'busy-exit', 'csi-protocol', 'gateway', 'handles', 's3', 's3-etags', 's3-forms', 's3-lifecycle', 's3-public', 's3-web']
+sanitized_tests += ['csi-node']
 
 # These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
   's3-reads',
+  'csi-node',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
   'handles', 'interrupted-reads', 'kernel-caches', 'keys', 'library', 'library-errors', 'library-threads', 'linked-renames',
