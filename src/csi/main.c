@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/text.h"
 #include "common/config/cli.h"
+#include "csi/controller/controller.h"
 #include "csi/identity.h"
 #include "csi/node.h"
 #include "csi/server.h"
@@ -76,6 +77,8 @@ static int run(const struct cli *cli)
 
     if (driver.node)
         services[n++] = &node_service;
+    if (driver.controller)
+        services[n++] = &controller_service;
     log_setup(LOG_LEVEL_INFO, STDERR_FILENO);
     status = listen_on(cli, driver.endpoint, services);
     if (status == CLI_OK && driver.registration) /* The kubelet calls the endpoint as soon as this socket appears. */

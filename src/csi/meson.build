@@ -14,6 +14,13 @@ csi_messages = custom_target('csi_messages', input: 'csi.proto', output: ['csi.p
 csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'call.c',
   'capability.c',
+  'controller/arguments.c',
+  'controller/cleanup.c',
+  'controller/command.c',
+  'controller/controller.c',
+  'controller/snapshots.c',
+  'controller/tree.c',
+  'controller/volumes.c',
   'dispatch.c',
   'grpc.c',
   'identity.c',

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Interprets names, sizes, capabilities and the parameters of a StorageClass (see arguments.h). */
+#include "csi/controller/arguments.h"
+
+#include <sodium.h>
+#include <string.h>
+
+#include "common/base/units.h"
+#include "common/wire/schema.h"
+#include "csi/capability.h"
+#include "csi/ids.h"
+
+#define METADATA_PREFIX "csi.storage.k8s.io/"
+#define HASHED_PREFIX "sha256-"
+
+bool parameter_is_metadata(const char *key)
+{
+    return strncmp(key, METADATA_PREFIX, strlen(METADATA_PREFIX)) == 0;
+}
+
+static const char *accept_if(bool valid, const char *key, const char *value, const char *expected)
+{
+    return valid ? NULL : tc_asprintf("invalid parameter %s=%s: expected %s", key, value, expected);
+}
+
+static bool take(struct parsed parsed, uint64_t max, uint64_t *out)
+{
+    *out = parsed.value;
+    return !parsed.error && parsed.value <= max;
+}
+
+const char *parameter_parse(struct parameters *out, const char *key, const char *value)
+{
+    if (strcmp(key, "uid") == 0 || strcmp(key, "gid") == 0)
+        return accept_if(take(parse_number(value), UINT32_MAX - 1, *key == 'u' ? &out->uid : &out->gid), key, value, "a numeric ID");
+    if (strcmp(key, "mode") == 0) {
+        bool octal = strlen(value) >= 3 && !value[strspn(value, "01234567")];
+
+        out->mode = strtoull(value, NULL, 8);
+        return accept_if(octal && out->mode <= 07777, key, value, "an octal mode such as 0770");
+    }
+    if (strcmp(key, "trash") == 0) {
+        struct parsed duration = parse_duration(strcmp(value, "off") == 0 ? "0s" : value, NS_PER_S);
+
+        return accept_if(take(duration, TRASH_KEEP_MAX, &out->trash_s) && !duration.ambiguous, key, value,
+                         "off, or a duration of at most 366 days such as 12h");
+    }
+    return parameter_is_metadata(key) ? NULL : tc_asprintf("unknown parameter %s: expected uid, gid, mode or trash", key);
+}
+
+const char *capabilities_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n)
+{
+    const char *problem = NULL;
+
+    for (size_t i = 0; i < n && !problem; i++)
+        problem = capability_problem(capabilities[i]);
+    return problem;
+}
+
+int size_range_parse(struct call *call, const Csi__V1__CapacityRange *range, struct size_range *ret)
+{
+    struct size_range sizes = {range ? range->required_bytes : 0, range && range->limit_bytes ? range->limit_bytes : INT64_MAX};
+
+    if (sizes.min < 0 || sizes.max < 0)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "capacity_range must not be negative");
+    if (sizes.min > sizes.max)
+        return call_fail(call, GRPC_OUT_OF_RANGE, "required_bytes is greater than limit_bytes");
+    *ret = sizes;
+    return 0;
+}
+
+char *id_of_name(const char *name)
+{
+    unsigned char hash[crypto_hash_sha256_BYTES];
+    char hex[2 * sizeof hash + 1];
+
+    if (id_is_valid(name) && strlen(name) < CSI_ID_MAX && strncmp(name, HASHED_PREFIX, strlen(HASHED_PREFIX)) != 0)
+        return tc_strdup(name);
+    (void)crypto_hash_sha256(hash, (const unsigned char *)name, strlen(name));
+    return tc_asprintf(HASHED_PREFIX "%s", sodium_bin2hex(hex, sizeof hex, hash, sizeof hash));
+}

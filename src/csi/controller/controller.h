@@ -1,0 +1,7 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The CSI controller service, which creates, expands and deletes volumes and snapshots. */
+#pragma once
+
+#include "csi/call.h"
+
+extern const struct service controller_service;

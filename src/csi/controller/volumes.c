@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The controller's calls about volumes. Clones, quotas and the trash are left to the `tercet` command, which finds the mount's key. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "csi/capability.h"
+#include "csi/controller/arguments.h"
+#include "csi/controller/command.h"
+#include "csi/controller/handlers.h"
+#include "csi/controller/tree.h"
+
+#define SIZE_DEFAULT (INT64_C(1) << 30)
+/* Empty files use no bytes, so their number is limited too. This is four times as many as ext4 allows by default. */
+#define BYTES_PER_FILE 4096
+#define FILES_MIN 100000
+
+struct creation {
+    char *id, *dir; /* "volumes/ID" */
+    struct size_range range;
+    struct parameters parameters;
+    const char *from_snapshot, *from_volume; /* at most one is not NULL */
+    char *source;                            /* the directory to clone, or NULL */
+    int64_t size;
+};
+
+static int set_record(struct call *call, const char *dir, const char *attribute, const char *value)
+{
+    return setxattr(dir, attribute, value, strlen(value), 0) < 0 ? tree_failed(call, "write the record of", dir) : 0;
+}
+
+static int set_quota(struct call *call, const char *data, int64_t size)
+{
+    int64_t files = MAX(size / BYTES_PER_FILE, FILES_MIN);
+
+    return TERCET(call, "quota", "set", data, tc_asprintf("--bytes=%" PRId64, size), tc_asprintf("--files=%" PRId64, files));
+}
+
+static char *request_text(const struct creation *c)
+{
+    const struct parameters *p = &c->parameters;
+
+    return tc_asprintf("snapshot=%s volume=%s uid=%" PRIu64 " gid=%" PRIu64 " mode=%" PRIo64 " trash=%" PRId64,
+                       c->from_snapshot ? c->from_snapshot : "", c->from_volume ? c->from_volume : "", p->uid, p->gid, p->mode,
+                       (int64_t)p->trash_s);
+}
+
+static int parse_creation(struct call *call, const Csi__V1__CreateVolumeRequest *req, struct creation *c)
+{
+    const Csi__V1__VolumeContentSource *source = req->volume_content_source;
+    const char *problem;
+
+    if (!*req->name || req->n_volume_capabilities == 0)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "name and volume_capabilities are required");
+    if (req->n_mutable_parameters || req->accessibility_requirements)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "mutable parameters and topology are not supported");
+    PARAMETERS_PARSE(req, &c->parameters, problem);
+    problem = problem ? problem : capabilities_problem(req->volume_capabilities, req->n_volume_capabilities);
+    if (problem)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", problem);
+    if (source && source->type_case == CSI__V1__VOLUME_CONTENT_SOURCE__TYPE_SNAPSHOT && *source->snapshot->snapshot_id)
+        c->from_snapshot = source->snapshot->snapshot_id;
+    else if (source && source->type_case == CSI__V1__VOLUME_CONTENT_SOURCE__TYPE_VOLUME && *source->volume->volume_id)
+        c->from_volume = source->volume->volume_id;
+    else if (source)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "volume_content_source names neither a snapshot nor a volume");
+    return size_range_parse(call, req->capacity_range, &c->range);
+}
+
+static int match_existing(struct call *call, struct creation *c)
+{
+    const char *request = tree_record(c->dir, RECORD_REQUEST);
+
+    c->size = request ? tree_size(c->dir) : -1;
+    if (c->size < 0)
+        return tree_failed(call, "read the record of", c->dir);
+    if (strcmp(request, request_text(c)) != 0)
+        return call_fail(call, GRPC_ALREADY_EXISTS, "volume %s already exists with a different source or different parameters", c->id);
+    if (c->size < c->range.min || c->size > c->range.max)
+        return call_fail(call, GRPC_ALREADY_EXISTS, "volume %s already exists with a size of %" PRId64 " bytes", c->id, c->size);
+    return tree_sync(call);
+}
+
+static int need_snapshot(struct call *call, const char *id, struct snapshot *out)
+{
+    int found = snapshot_find(call, id, out);
+
+    return found == 0 ? call_fail(call, GRPC_NOT_FOUND, "snapshot %s does not exist", id) : MIN(found, 0);
+}
+
+/* A source volume stays locked, because the cleanup job could otherwise begin to empty it. A snapshot disappears atomically. */
+static int choose_source_and_size(struct call *call, struct creation *c)
+{
+    struct snapshot source = {0};
+
+    if (c->from_snapshot && need_snapshot(call, c->from_snapshot, &source) < 0)
+        return -1;
+    if (c->from_volume) {
+        if (tree_lock(call, c->from_volume, F_RDLCK) < 0 || tree_need_volume(call, c->from_volume) < 0)
+            return -1;
+        source.path = tc_asprintf("volumes/%s", c->from_volume);
+        source.size = tree_size(source.path);
+        if (source.size < 0)
+            return tree_failed(call, "read the record of", source.path);
+    }
+    if (source.size > c->range.max || (c->range.min && source.size > c->range.min))
+        return call_fail(call, GRPC_OUT_OF_RANGE, "the volume must be at least as large as its source, which has %" PRId64 " bytes",
+                         source.size);
+    c->source = source.path ? tc_asprintf("%s/data", source.path) : NULL;
+    c->size = c->range.min ? c->range.min : source.size ? source.size : MIN(SIZE_DEFAULT, c->range.max);
+    return 0;
+}
+
+/* A clone keeps the owner and the mode of its source. */
+static int create(struct call *call, const struct creation *c)
+{
+    const struct parameters *p = &c->parameters;
+    char *data = tree_unique(tc_asprintf("creating/%s", c->id)), *size = tc_asprintf("%" PRId64, c->size);
+
+    if (c->source && TERCET(call, "clone", c->source, data) < 0)
+        return -1;
+    if (!c->source && (mkdir(data, 0700) < 0 || chown(data, (uid_t)p->uid, (gid_t)p->gid) < 0 || chmod(data, (mode_t)p->mode) < 0))
+        return tree_failed(call, "create", data);
+    /* The command talks to the leader directly, so the directory must have arrived there. */
+    if (tree_sync(call) < 0 || set_quota(call, data, c->size) < 0)
+        return -1;
+    if (p->trash_s != TRASH_INHERITED && TERCET(call, "trash", "keep", data, tc_asprintf("%" PRIu64 "s", p->trash_s)) < 0)
+        return -1;
+    if (mkdir(c->dir, 0700) < 0 && errno != EEXIST)
+        return tree_failed(call, "create", c->dir);
+    if (set_record(call, c->dir, RECORD_REQUEST, request_text(c)) < 0 || set_record(call, c->dir, RECORD_SIZE, size) < 0)
+        return -1;
+    return tree_commit(call, data, tree_data(c->id));
+}
+
+int controller_create_volume(struct call *call, const void *request)
+{
+    const Csi__V1__CreateVolumeRequest *req = request;
+    Csi__V1__CreateVolumeResponse res = CSI__V1__CREATE_VOLUME_RESPONSE__INIT;
+    Csi__V1__Volume volume = CSI__V1__VOLUME__INIT;
+    struct creation c = {.id = id_of_name(req->name), .parameters = PARAMETERS_DEFAULT};
+    int exists;
+
+    c.dir = tc_asprintf("volumes/%s", c.id);
+    if (parse_creation(call, req, &c) < 0 || tree_enter(call, true) < 0 || tree_lock(call, c.id, F_WRLCK) < 0)
+        return -1;
+    exists = tree_has_volume(call, c.id);
+    if (exists < 0 || (exists ? match_existing(call, &c) : choose_source_and_size(call, &c)) < 0)
+        return -1;
+    if (!exists && create(call, &c) < 0) {
+        call_wake_background(call);
+        if (c.from_snapshot) /* If it has been deleted meanwhile, that is the better explanation. */
+            (void)need_snapshot(call, c.from_snapshot, &(struct snapshot){0});
+        return -1;
+    }
+    volume.volume_id = c.id;
+    volume.capacity_bytes = c.size;
+    volume.content_source = req->volume_content_source;
+    res.volume = &volume;
+    return call_reply(call, &res.base);
+}
+
+/* The quota goes with the directory, so it also binds a pod that is still writing on an unreachable node. */
+int controller_delete_volume(struct call *call, const void *request)
+{
+    const char *id = ((const Csi__V1__DeleteVolumeRequest *)request)->volume_id;
+    Csi__V1__DeleteVolumeResponse res = CSI__V1__DELETE_VOLUME_RESPONSE__INIT;
+    int exists;
+
+    if (!*id)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "volume_id is required");
+    if (tree_enter(call, true) < 0 || tree_lock(call, id, F_WRLCK) < 0)
+        return -1;
+    call_wake_background(call);
+    exists = tree_has_volume(call, id);
+    if (exists < 0 || (exists ? tree_commit(call, tree_data(id), tree_unique(tc_asprintf("deleted/%s", id))) : tree_sync(call)) < 0)
+        return -1;
+    return call_reply(call, &res.base);
+}
+
+/* The quota is raised before the record, so a volume never has less space than the record promises. */
+int controller_expand_volume(struct call *call, const void *request)
+{
+    const Csi__V1__ControllerExpandVolumeRequest *req = request;
+    Csi__V1__ControllerExpandVolumeResponse res = CSI__V1__CONTROLLER_EXPAND_VOLUME_RESPONSE__INIT;
+    const char *problem = req->volume_capability ? capability_problem(req->volume_capability) : NULL, *id = req->volume_id;
+    char *dir = tc_asprintf("volumes/%s", id);
+    struct size_range range = {0};
+    int64_t size;
+
+    if (!*id || !req->capacity_range || (!req->capacity_range->required_bytes && !req->capacity_range->limit_bytes))
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "volume_id and capacity_range are required");
+    if (problem)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", problem);
+    if (size_range_parse(call, req->capacity_range, &range) < 0 || tree_enter(call, true) < 0 || tree_lock(call, id, F_WRLCK) < 0 ||
+        tree_need_volume(call, id) < 0)
+        return -1;
+    size = tree_size(dir);
+    if (size < 0)
+        return tree_failed(call, "read the record of", dir);
+    if (size > range.max)
+        return call_fail(call, GRPC_OUT_OF_RANGE, "volume %s has %" PRId64 " bytes, and cannot shrink", id, size);
+    if (size < range.min &&
+        (set_quota(call, tree_data(id), range.min) < 0 || set_record(call, dir, RECORD_SIZE, tc_asprintf("%" PRId64, range.min)) < 0))
+        return -1;
+    res.capacity_bytes = MAX(size, range.min);
+    return tree_sync(call) < 0 ? -1 : call_reply(call, &res.base);
+}
+
+/* Only capabilities are confirmed. The specification tells the caller to treat whatever the response omits as unchecked. */
+int controller_validate_volume(struct call *call, const void *request)
+{
+    const Csi__V1__ValidateVolumeCapabilitiesRequest *req = request;
+    Csi__V1__ValidateVolumeCapabilitiesResponse res = CSI__V1__VALIDATE_VOLUME_CAPABILITIES_RESPONSE__INIT;
+    Csi__V1__ValidateVolumeCapabilitiesResponse__Confirmed confirmed = CSI__V1__VALIDATE_VOLUME_CAPABILITIES_RESPONSE__CONFIRMED__INIT;
+    const char *problem = capabilities_problem(req->volume_capabilities, req->n_volume_capabilities);
+
+    if (!*req->volume_id || req->n_volume_capabilities == 0)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "volume_id and volume_capabilities are required");
+    for (size_t i = 0; i < req->n_volume_capabilities; i++) {
+        if (!capability_is_complete(req->volume_capabilities[i]))
+            return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", capability_problem(req->volume_capabilities[i]));
+    }
+    if (tree_enter(call, false) < 0 || tree_need_volume(call, req->volume_id) < 0)
+        return -1;
+    confirmed.n_volume_capabilities = req->n_volume_capabilities;
+    confirmed.volume_capabilities = req->volume_capabilities;
+    res.confirmed = problem ? NULL : &confirmed;
+    res.message = tc_strdup(problem ? problem : "");
+    return call_reply(call, &res.base);
+}
+
+int controller_list_volumes(struct call *call, const void *request)
+{
+    const Csi__V1__ListVolumesRequest *req = request;
+    Csi__V1__ListVolumesResponse res = CSI__V1__LIST_VOLUMES_RESPONSE__INIT;
+    struct item {
+        Csi__V1__ListVolumesResponse__Entry entry;
+        Csi__V1__Volume volume;
+    } *items;
+    struct page page = {0};
+
+    if (tree_enter(call, false) < 0 || tree_page(call, "volumes", req->starting_token, req->max_entries, &page) < 0)
+        return -1;
+    items = tc_calloc(page.n + 1, sizeof *items);
+    res.entries = tc_calloc(page.n + 1, sizeof(void *));
+    for (size_t i = 0; i < page.n && !*res.next_token; i++) {
+        char *id = page.entries[i]->d_name, *dir = tc_asprintf("volumes/%s", id);
+        int exists = tree_has_volume(call, id);
+        int64_t size = exists > 0 ? tree_size(dir) : 0;
+
+        if (exists < 0 || (size < 0 && errno != ENOENT))
+            return exists < 0 ? -1 : tree_failed(call, "read the record of", dir);
+        if (exists && size >= 0 && res.n_entries == page.max) {
+            res.next_token = tree_token(id);
+        } else if (exists && size >= 0) {
+            items[i] = (struct item){CSI__V1__LIST_VOLUMES_RESPONSE__ENTRY__INIT, CSI__V1__VOLUME__INIT};
+            items[i].volume.volume_id = id;
+            items[i].volume.capacity_bytes = size;
+            items[i].entry.volume = &items[i].volume;
+            res.entries[res.n_entries++] = &items[i].entry;
+        }
+    }
+    return call_reply(call, &res.base);
+}
+
+/* Volumes are thinly provisioned, so this is the free space and not what the sizes of the volumes leave over. */
+int controller_get_capacity(struct call *call, const void *request)
+{
+    const Csi__V1__GetCapacityRequest *req = request;
+    Csi__V1__GetCapacityResponse res = CSI__V1__GET_CAPACITY_RESPONSE__INIT;
+    struct parameters parameters = PARAMETERS_DEFAULT;
+    const char *problem;
+    struct statvfs st;
+
+    PARAMETERS_PARSE(req, &parameters, problem);
+    if (problem)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", problem);
+    if (tree_enter(call, false) < 0)
+        return -1;
+    if (statvfs(".", &st) < 0)
+        return tree_failed(call, "measure", "");
+    if (!capabilities_problem(req->volume_capabilities, req->n_volume_capabilities))
+        res.available_capacity = (int64_t)(st.f_bavail * st.f_frsize);
+    return call_reply(call, &res.base);
+}
