@@ -1,0 +1,421 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the CSI controller service on a real cluster. A second mount, with the options of a node, stands for the pods.
+
+    test-csi-controller.py [CASE...]
+
+The case "kills" runs only if it is named. Each case ends by deleting what the controller lists, after which no directory, snapshot or
+quota may remain."""
+import errno, fcntl, itertools, json, os, shutil, subprocess, sys
+
+from csi import Driver, capability, fails, grpc
+from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
+                     sh, wait_until, write)
+
+MIB = 1 << 20
+
+
+class Rig(Cluster):
+    def prepare(self):
+        self.data_dir = self.dir + '/data'
+        os.mkdir(self.data_dir)
+        sh('mount -t tmpfs -o size=2G tmpfs ' + self.data_dir)
+
+    def __exit__(self, *exception):
+        if self.d:
+            self.d.__exit__(*exception)
+        sh('umount -l ' + self.data_dir)
+        return super().__exit__(*exception)
+
+    d = None
+
+    def begin(self):
+        self.root = self.start().mount('controller').path + '/k8s'
+        os.mkdir(self.root)
+        self.pods = self.mount('node', 'snapdir=none').path + '/k8s'
+        self.d = Driver(self.dir, self.root, '--controller').start()
+
+    def path(self, volume):
+        return '%s/volumes/%s/data' % (self.pods, volume)
+
+    def volumes(self):
+        return {e.volume.volume_id: e.volume.capacity_bytes for e in self.d.ListVolumes().entries}
+
+    def snapshots(self, **fields):
+        return [e.snapshot.snapshot_id for e in self.d.ListSnapshots(**fields).entries]
+
+    def json(self, *command):
+        return json.loads(self.tercet(*command, '--json').stdout)
+
+    def is_tidy(self):
+        """Whether the cluster holds exactly what the controller lists."""
+        volumes, snapshots = self.volumes(), [e.snapshot for e in self.d.ListSnapshots().entries]
+        return (not os.listdir(self.root + '/creating') and not os.listdir(self.root + '/deleted') and
+                set(os.listdir(self.root + '/volumes')) == {*volumes, *(s.source_volume_id for s in snapshots)} and
+                sorted(os.listdir(self.root + '/snapshots')) == [s.snapshot_id for s in snapshots] and
+                len(self.json('snapshot', 'list', '--all')) == len(snapshots) and
+                sorted(q['hard_bytes'] for q in self.json('quota', 'list')) == sorted(volumes.values()))
+
+    def settle(self):
+        """Any deletion starts the cleanup job, which would otherwise wait for its period."""
+        wait_until('the cleanup', lambda: self.d.DeleteVolume(volume_id='absent') is not None and self.is_tidy(), 120, 0.05)
+
+    def empty(self):
+        for volume in self.volumes():
+            self.d.DeleteVolume(volume_id=volume)
+        for snapshot in self.snapshots():
+            self.d.DeleteSnapshot(snapshot_id=snapshot)
+        self.settle()
+        assert not self.volumes() and not self.snapshots()
+
+
+def request(name, size=8 * MIB, snapshot=None, volume=None, **fields):
+    source = {'snapshot': {'snapshot_id': snapshot}} if snapshot else {'volume': {'volume_id': volume}} if volume else None
+    return {'name': name, 'capacity_range': {'required_bytes': size}, 'volume_capabilities': [capability()],
+            'volume_content_source': source, **fields}
+
+
+def create(r, *args, **fields):
+    return r.d.CreateVolume(**request(*args, **fields)).volume.volume_id
+
+
+def quota(path):
+    st = os.statvfs(path)
+    return st.f_blocks * st.f_frsize
+
+
+def sizes(r):
+    first = r.d.CreateVolume(**request('a', parameters={'csi.storage.k8s.io/pvc/name': 'claim'}))
+    assert (first.volume.volume_id, first.volume.capacity_bytes) == ('a', 8 * MIB) and r.d.CreateVolume(**request('a')) == first
+    assert r.d.CreateVolume(**request('a', MIB)) == first
+    for other in (request('a', 9 * MIB), request('a', capacity_range={'limit_bytes': MIB}), request('a', parameters={'uid': '1'}),
+                  request('a', volume='a')):
+        fails('ALREADY_EXISTS', r.d.CreateVolume, **other)
+
+    with open(r.path('a') + '/file', 'wb', buffering=0) as f:
+        assert f.write(bytes(8 * MIB)) == 8 * MIB and fails_with(errno.EDQUOT, f.write, b'x')
+        for size in 16 * MIB, 16 * MIB, 12 * MIB:
+            grown = r.d.ControllerExpandVolume(volume_id='a', capacity_range={'required_bytes': size})
+            assert (grown.capacity_bytes, grown.node_expansion_required) == (16 * MIB, False)
+        assert f.write(bytes(8 * MIB)) == 8 * MIB and fails_with(errno.EDQUOT, f.write, b'x')
+    fails('OUT_OF_RANGE', r.d.ControllerExpandVolume, volume_id='a', capacity_range={'limit_bytes': MIB})
+
+    create(r, 'default', capacity_range=None)
+    create(r, 'limited', capacity_range={'limit_bytes': MIB})
+    create(r, 'huge', (1 << 63) - 1)
+    assert r.volumes() == {'a': 16 * MIB, 'default': 1 << 30, 'limited': MIB, 'huge': (1 << 63) - 1}
+    write(r.path('huge') + '/file', 'text')
+    assert sorted(q['hard_files'] for q in r.json('quota', 'list'))[:3] == [100000, 100000, 262144]
+    assert 0 < r.d.GetCapacity().available_capacity < 2 << 30
+
+
+def parameters(r):
+    create(r, 'plain')
+    create(r, 'owned', parameters={'uid': '1234', 'gid': '55', 'mode': '2770', 'trash': '12h'})
+    create(r, 'scratch', parameters={'trash': 'off'})
+    found = {v: (st.st_uid, st.st_gid, st.st_mode & 0o7777, r.json('trash', 'keep', r.path(v))['keep_seconds'])
+             for v in r.volumes() for st in [os.stat(r.path(v))]}
+    assert found == {'plain': (0, 0, 0o777, 86400), 'owned': (1234, 55, 0o2770, 43200), 'scratch': (0, 0, 0o777, 0)}, found
+    assert os.stat(r.pods + '/volumes').st_mode & 0o77 == 0
+
+
+def bad_requests(r):
+    block = {'block': {}, 'access_mode': {'mode': 'SINGLE_NODE_WRITER'}}
+    wrong = [{'uid': '-1'}, {'uid': '4294967295'}, {'gid': 'staff'}, {'gid': ''}, {'mode': '888'}, {'mode': '17777'}, {'mode': ''},
+             {'trash': '2y'}, {'trash': '7'}, {'trash': '--help'}, {'replicas': '2'}]
+    for fields in [{'name': ''}, {'volume_capabilities': []}, {'volume_capabilities': [capability(), block]}, {'size': -1},
+                   {'volume_content_source': {}}, {'volume_content_source': {'snapshot': {}}}, {'mutable_parameters': {'a': 'b'}},
+                   {'accessibility_requirements': {}}, *({'parameters': p} for p in wrong)]:
+        fails('INVALID_ARGUMENT', r.d.CreateVolume, **request(**{'name': 'a', **fields}))
+    fails('OUT_OF_RANGE', r.d.CreateVolume, **request('a', capacity_range={'required_bytes': 2, 'limit_bytes': 1}))
+    for call in (r.d.DeleteVolume, r.d.ControllerExpandVolume, r.d.ValidateVolumeCapabilities, r.d.CreateSnapshot, r.d.DeleteSnapshot):
+        fails('INVALID_ARGUMENT', call)
+    for call in r.d.ListVolumes, r.d.ListSnapshots:
+        fails('INVALID_ARGUMENT', call, max_entries=-1)
+        fails('ABORTED', call, starting_token='5')
+    assert not r.volumes()
+
+    create(r, 'a')
+    os.mkdir(r.root + '/data')
+    r.d.CreateSnapshot(name='s', source_volume_id='a')
+    for unknown in 'b', '..', '.', 'a/', './a', '../volumes/a', '../snapshots/s', '/':
+        fails('NOT_FOUND', r.d.CreateVolume, **request('new', volume=unknown))
+        fails('NOT_FOUND', r.d.CreateVolume, **request('new', snapshot=unknown))
+        fails('NOT_FOUND', r.d.CreateSnapshot, name='new', source_volume_id=unknown)
+        fails('NOT_FOUND', r.d.ControllerExpandVolume, volume_id=unknown, capacity_range={'required_bytes': MIB})
+        fails('NOT_FOUND', r.d.ValidateVolumeCapabilities, volume_id=unknown, volume_capabilities=[capability()])
+        r.d.DeleteVolume(volume_id=unknown)
+        r.d.DeleteSnapshot(snapshot_id=unknown)
+    os.rmdir(r.root + '/data')
+    assert list(r.volumes()) == ['a'] and r.snapshots() == ['s']
+    fails('INVALID_ARGUMENT', r.d.CreateSnapshot, name='t', source_volume_id='a', parameters={'uid': '1'})
+    fails('INVALID_ARGUMENT', r.d.ControllerExpandVolume, volume_id='a', capacity_range={'required_bytes': MIB}, volume_capability=block)
+    assert r.d.ValidateVolumeCapabilities(volume_id='a', volume_capabilities=[capability()]).HasField('confirmed')
+    refused = r.d.ValidateVolumeCapabilities(volume_id='a', volume_capabilities=[block])
+    assert not refused.HasField('confirmed') and refused.message
+    assert r.d.GetCapacity(volume_capabilities=[block]).available_capacity == 0
+
+
+def names_and_pages(r):
+    names = ['../x', '-rf', 'two words', '\u65e5\u672c', 'x' * 127, 'x' * 128, 'a~b']
+    ids = [create(r, name) for name in names]
+    ids.append(create(r, ids[0]))
+    snapshots = [r.d.CreateSnapshot(name=name, source_volume_id=v).snapshot.snapshot_id for name, v in zip(names, ids)]
+    assert len(set(ids)) == 8 and len(set(snapshots)) == 7
+    for call, key, expected in ((r.d.ListVolumes, lambda e: e.volume.volume_id, ids),
+                                (r.d.ListSnapshots, lambda e: e.snapshot.snapshot_id, snapshots)):
+        for size in 1, 4:
+            pages = [call(max_entries=size)]
+            while pages[-1].next_token:
+                pages.append(call(max_entries=size, starting_token=pages[-1].next_token))
+            assert [key(e) for page in pages for e in page.entries] == sorted(expected) and all(0 < len(p.entries) <= size for p in pages)
+    assert r.snapshots(source_volume_id=ids[1]) == r.snapshots(snapshot_id=snapshots[1]) == [snapshots[1]]
+    assert not r.snapshots(source_volume_id=ids[1], snapshot_id=snapshots[2])
+
+
+def snapshots_and_clones(r):
+    original = make_tree(r.dir + '/original', 40)
+    os.mkdir(original + '/.snapshots')
+    create(r, 'a', 64 * MIB, parameters={'uid': '7', 'mode': '0750'})
+    sh('cp -a %s %s/tree' % (original, r.path('a')))  # Nothing is synced: the snapshot must collect it from the pod's mount.
+    taken = r.d.CreateSnapshot(name='s', source_volume_id='a').snapshot
+    assert (taken.snapshot_id, taken.source_volume_id, taken.size_bytes, taken.ready_to_use) == ('s', 'a', 64 * MIB, True)
+    write(r.path('a') + '/later', 'later')
+    r.d.ControllerExpandVolume(volume_id='a', capacity_range={'required_bytes': 80 * MIB})
+    assert taken.creation_time.seconds > 0 and r.d.CreateSnapshot(name='s', source_volume_id='a').snapshot == taken
+
+    fails('OUT_OF_RANGE', r.d.CreateVolume, **request('clone', 64 * MIB, volume='a'))
+    clone = r.d.CreateVolume(**request('clone', 96 * MIB, volume='a')).volume
+    assert clone.content_source.volume.volume_id == 'a' and quota(r.path('clone')) == 96 * MIB
+    same_tree(r.path('a'), r.path('clone'))
+    write(r.path('clone') + '/later', 'changed')
+    assert read(r.path('a') + '/later') == 'later'
+    fails('ALREADY_EXISTS', r.d.CreateSnapshot, name='s', source_volume_id='clone')
+
+    r.d.DeleteVolume(volume_id='a')
+    r.settle()
+    assert list(r.volumes()) == ['clone'] and r.d.CreateVolume(**request('clone', 96 * MIB, volume='a')).volume == clone
+    assert r.d.ListSnapshots().entries[0].snapshot == r.d.CreateSnapshot(name='s', source_volume_id='a').snapshot == taken
+    assert not os.listdir(r.path(create(r, 'a')))
+    fails('OUT_OF_RANGE', r.d.CreateVolume, **request('restored', MIB, snapshot='s'))
+    restored = r.path(create(r, 'restored', 0, snapshot='s'))
+    r.d.DeleteSnapshot(snapshot_id='s')
+    r.settle()
+    assert os.listdir(restored) == ['tree'] and quota(restored) == 64 * MIB
+    assert (os.stat(restored).st_uid, os.stat(restored).st_mode & 0o777) == (7, 0o750)
+    same_tree(original, restored + '/tree')
+    same_tree(original, r.path('clone') + '/tree')
+
+    r.d.CreateSnapshot(name='lost', source_volume_id='a')
+    os.rmdir(os.path.realpath(r.root + '/snapshots/lost'))
+    assert not r.snapshots()
+    r.d.CreateSnapshot(name='lost', source_volume_id='clone')
+
+
+def deletion(r):
+    """Whatever a pod leaves is deleted, and nothing else."""
+    write(r.path(create(r, 'other')) + '/file', 'text')
+    top = r.path(create(r, 'a'))
+    os.symlink('../../other/data', top + '/link')
+    os.symlink(r.root + '/volumes/other/data', top + '/absolute')
+    os.mkfifo(top + '/fifo')
+    os.makedirs(top + '/sub/.snapshots/stored')
+    os.mkdir(top + '/closed', 0)
+    fd = os.open(top, os.O_RDONLY)
+    for _ in range(100):
+        os.mkdir('d' * 200, dir_fd=fd)
+        parent, fd = fd, os.open('d' * 200, os.O_RDONLY, dir_fd=fd)
+        os.close(parent)
+    os.close(fd)
+    os.mkdir(r.root + '/volumes/a/data/.snapshots/outer')
+    os.mkdir(r.root + '/volumes/a/data/closed/.snapshots/inner')
+    with open(top + '/open', 'w'):
+        r.d.DeleteVolume(volume_id='a')
+        assert not os.path.exists(top)
+        wait_until('the cleanup that the deletion starts', r.is_tidy, 50, 0.05)
+    assert read_tree(r.path('other')) == {'file': 'text'}
+
+    r.d.DeleteVolume(volume_id='other')
+    r.settle()
+    path = max((e for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if 'other~' in e['path']), key=lambda e: e['removed'])
+    r.tercet('trash', 'restore', os.path.join(r.root, 'deleted', path['path']), '--to=' + r.root + '/recovered')
+    assert read_tree(r.root + '/recovered') == {'file': 'text'}
+    shutil.rmtree(r.root + '/recovered')
+
+
+def races(r):
+    """Two controllers, each with a mount of its own, get conflicting calls at once."""
+    with Driver(r.dir, r.mount('second').path + '/k8s', '--controller', name='second') as second:
+        def race(*calls):
+            pending = [getattr(d, method).future(**fields) for (method, fields), d in zip(calls, itertools.cycle((r.d, second)))]
+            return [p.exception().code().name if p.exception() else 'OK' for p in pending]
+
+        for n in range(3):
+            v, s = 'v%d' % n, 's%d' % n
+            codes = race(*[('CreateVolume', request(v, parameters={'uid': str(uid)})) for uid in range(6)])
+            assert set(codes) <= {'OK', 'ABORTED', 'ALREADY_EXISTS'}, codes
+            assert [uid for uid, code in enumerate(codes) if code == 'OK'] == [os.stat(r.path(v)).st_uid], codes
+            grow = [('ControllerExpandVolume', {'volume_id': v, 'capacity_range': {'required_bytes': size * MIB}}) for size in (10, 9)]
+            codes = race(*grow)
+            assert set(codes) <= {'OK', 'ABORTED'} and r.volumes()[v] == (10 if codes[0] == 'OK' else 9) * MIB, codes
+            write(r.path(v) + '/file', 'text')
+            codes = race(*[('CreateSnapshot', {'name': s, 'source_volume_id': v})] * 4)
+            assert 'OK' in codes and set(codes) <= {'OK', 'ABORTED'}, codes
+            calls = [('CreateVolume', request('clone%d' % n, 0, volume=v)), ('DeleteVolume', {'volume_id': v}),
+                     ('CreateVolume', request('restored%d' % n, 0, snapshot=s)), ('DeleteSnapshot', {'snapshot_id': s})]
+            codes = race(*calls[::(-1) ** n])[::(-1) ** n]
+            assert set(codes) <= {'OK', 'ABORTED', 'NOT_FOUND'}, codes
+            for name, code in zip(('clone%d' % n, 'restored%d' % n), codes[::2]):
+                assert read_tree(r.path(name)) == ({'file': 'text'} if code == 'OK' else {}), (name, codes)
+        r.settle()
+        with open(r.pods + '/locks', 'w') as locks:
+            fcntl.lockf(locks, fcntl.LOCK_EX)
+            fails('ABORTED', second.CreateVolume, **request('locked'))
+
+
+def interrupted(r, steps, attempt):
+    """Calls @attempt with a driver whose processes die, or get an error, at one system call. It does so for each of them in turn."""
+    trace, count = r.dir + '/trace', 0
+    for step, fault in steps:
+        for n in itertools.count(5 if step == 'mkdir' else 1):  # The first four calls of mkdir find the layout.
+            strace = ['strace', '-D', '-f', '-qq', '-b', 'execve', '-o', trace, '-e', 'trace=' + step, '-e',
+                      'inject=%s:error=EIO%s:when=%d' % (step, fault, n)]
+            with Driver(r.dir, r.root, '--controller', name='traced', within=strace) as d:
+                attempt(d)
+                wait_until('the end of the calls', lambda: not d.children(), 60, 0.01)
+                d.kill()
+            if not any(words in read(trace) for words in ('INJECTED', '= ?')):
+                break
+            count += 1
+            yield
+        yield
+    assert count >= len(steps), count
+
+
+def succeeds(call, **fields):
+    try:
+        return call(**fields) is not None
+    except grpc.RpcError:
+        return False
+
+
+def kills(r):
+    def kill_at(*steps):
+        return [(step, ':signal=KILL') for step in steps]
+
+    def whole(volume):
+        return read_tree(r.path(volume)) == {'sub/file': 'text'}
+
+    def source():
+        os.makedirs(r.path(create(r, 'source')) + '/sub', exist_ok=True)
+        write(r.path('source') + '/sub/file', 'text')
+
+    results = []
+    source()
+    fresh = request('a', parameters={'uid': '5', 'trash': '1h'})
+    for fields, steps in ((fresh, kill_at('mkdir', 'chown', 'chmod', 'fsync', 'setxattr', 'renameat2') + [('setxattr', ''), ('fsync', '')]),
+                          (request('a', volume='source'), kill_at('fsync', 'renameat2'))):
+        for n, _ in enumerate(interrupted(r, steps, lambda d: results.append(succeeds(d.CreateVolume, **fields)))):
+            assert 'a' in r.volumes() or not results[-1]
+            if n % 2 or 'a' in r.volumes():  # Otherwise the caller gives up, which must leave nothing behind either.
+                r.d.CreateVolume(**fields)
+                assert quota(r.path('a')) == 8 * MIB and (os.stat(r.path('a')).st_uid == 5 if fields is fresh else whole('a'))
+            r.settle()
+            r.d.DeleteVolume(volume_id='a')
+    assert results.count(False) >= 16, results
+
+    def grow(size):
+        return {'volume_id': 'source', 'capacity_range': {'required_bytes': size}}
+
+    def expand(d):
+        succeeds(d.ControllerExpandVolume, **grow(r.volumes()['source'] + MIB))
+    for _ in interrupted(r, kill_at('setxattr', 'fsync'), expand):
+        r.d.ControllerExpandVolume(**grow(max(q['hard_bytes'] for q in r.json('quota', 'list'))))
+        r.settle()
+
+    snapshot = {'name': 's', 'source_volume_id': 'source'}
+    for _ in interrupted(r, kill_at('symlink', 'fsync', 'mkdir', 'renameat2'), lambda d: succeeds(d.CreateSnapshot, **snapshot)):
+        r.d.CreateSnapshot(**snapshot)
+        r.settle()
+        assert r.snapshots() == ['s'] and read(r.root + '/snapshots/s/data/sub/file') == 'text'
+        r.d.DeleteSnapshot(snapshot_id='s')
+
+    def delete(d):
+        r.settle()
+        r.d.stop()  # Only the traced driver may clean up.
+        succeeds(d.DeleteVolume, volume_id='source')
+        wait_until('the first cleanup', lambda: not d.children(), 60, 0.01)
+        succeeds(d.DeleteSnapshot, snapshot_id='s')
+    r.d.DeleteVolume(volume_id='source')
+    source()
+    r.d.CreateSnapshot(**snapshot)
+    for _ in interrupted(r, kill_at('renameat2', 'fsync', 'unlinkat', 'rmdir'), delete):
+        r.d.start()
+        assert not r.volumes() or whole('source')
+        r.empty()
+        source()
+        r.d.CreateSnapshot(**snapshot)
+
+
+def wrong_mounts(r):
+    os.mkdir(r.dir + '/local')
+    sh('umask 077; %s --config=%s key add ordinary >%s/ordinary.key' % (program('tercet'), r.conf, r.dir))
+    ordinary = Mount(r, r.dir + '/ordinary', 'key=' + r.dir + '/ordinary.key')
+    ordinary.args[-2] = r.status()['members'][0]['endpoint'].removeprefix('tcp://') + ':/'  # The configuration has the servers' key.
+    r.mounts.append(ordinary.mount())
+    for root, code, reason in ((r.dir + '/local', 'UNAVAILABLE', 'Tercet mount'), (r.pods, 'FAILED_PRECONDITION', 'snapdir'),
+                               (ordinary.path + '/k8s', 'FAILED_PRECONDITION', 'admin key')):
+        with Driver(r.dir, root, '--controller', name='wrong') as d:
+            assert reason in fails(code, d.CreateVolume, **request('a'))
+    assert not os.listdir(r.dir + '/local') and not r.volumes()
+
+
+def life_cycle(r):
+    write(r.path(create(r, 'a')) + '/file', 'text')
+    r.d.CreateSnapshot(name='s', source_volume_id='a')
+    r.d.ControllerExpandVolume(volume_id='a', capacity_range={'required_bytes': 9 * MIB})
+    for copy in create(r, 'restored', snapshot='s'), create(r, 'clone', 0, volume='a'):
+        assert read_tree(r.path(copy)) == {'file': 'text'}
+
+
+def server_down(r):
+    victims = [r.daemons[r.leader()], r.daemons['storage-1']]
+    for daemon in victims:
+        daemon.kill()
+    life_cycle(r)
+    r.empty()
+    for daemon in victims:
+        daemon.start()
+
+
+def full_disks(r):
+    life_cycle(r)
+    filler = r.data_dir + '/filler'
+    for n in itertools.count():
+        subprocess.run(['dd', 'if=/dev/zero', 'of=' + filler, 'bs=1M', 'oflag=append', 'conv=notrunc'], stderr=subprocess.DEVNULL)
+        if not succeeds(r.d.CreateVolume, **request('more%d' % n)):
+            break
+        assert n < 1000
+    fails('RESOURCE_EXHAUSTED', r.d.CreateVolume, **request('refused'))
+    fails('RESOURCE_EXHAUSTED', r.d.CreateVolume, **request('refused', 0, volume='a'))
+    r.empty()
+    os.unlink(filler)
+    wait_until('a new volume', lambda: succeeds(r.d.CreateVolume, **request('refused')), 60, 0.2)
+
+
+def main():
+    need_fuse()
+    need_root('changing owners and mounting a tmpfs')
+    isolate_mounts()
+    with Rig(cluster_conf='pg_count=64') as r:
+        r.begin()
+        default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, races, wrong_mounts, server_down,
+                   full_disks)
+        for case in [globals()[name] for name in sys.argv[1:]] or default:
+            print(case.__name__, flush=True)
+            case(r)
+            r.empty()
+
+
+if __name__ == '__main__':
+    main()
