@@ -3,6 +3,7 @@
 #include "fuse/host_setup.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -84,13 +85,19 @@ void host_unmount(const char *path)
         (void)waitpid(pid, &status, 0);
 }
 
+/* stat() would succeed for as long as the kernel has cached the attributes of the root. */
+static bool is_dead(const char *path)
+{
+    struct statx st;
+
+    return statx(AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_MODE, &st) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
+}
+
 void host_detach_dead(const char *path)
 {
     struct mountinfo m;
-    struct stat st;
 
-    while (stat(path, &st) != 0 && (errno == ENOTCONN || errno == ECONNABORTED) && mountinfo_find(path, &m) &&
-           strcmp(m.type, "fuse.tercet") == 0) {
+    while (mountinfo_find(path, &m) && strcmp(m.type, "fuse.tercet") == 0 && is_dead(path)) {
         char before[sizeof(m.dev)];
 
         memcpy(before, m.dev, sizeof(before));
