@@ -12,6 +12,8 @@
 #include <sys/uio.h>
 #include <sys/utsname.h>
 
+#include "fuse/notify_gate.h"
+
 #define THREADS 1024u
 #define RENEWAL_NS (150 * NS_PER_MS) /* the client's margin for a thread to run again (OUTSIDE_MARGIN_NS) */
 #define LOOK_EVERY_NS NS_PER_MS
@@ -144,7 +146,7 @@ static void expiry_run(struct env_job *j)
         struct fuse_out_header h = {.len = (uint32_t)(sizeof(h) + sizeof(body)) + body.namelen + 1, .error = FUSE_NOTIFY_INVAL_ENTRY};
         const struct iovec iov[] = {{&h, sizeof(h)}, {&body, sizeof(body)}, {name, (size_t)body.namelen + 1}};
 
-        e->succeeded = writev(e->fd, iov, ARRAY_SIZE(iov)) >= 0 || errno == ENOENT;
+        e->succeeded = notify_gate_send(e->fd, iov, ARRAY_SIZE(iov)) >= 0 || errno == ENOENT;
     }
 }
 

@@ -18,6 +18,7 @@ fuse_sources = files(
   'mount.c',
   'names.c',
   'open.c',
+  'notify_gate.c',
   'options.c',
   'read_order.c',
   'requests.c',

@@ -20,6 +20,7 @@
 #include "common/env/mountinfo.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/host_setup.h"
+#include "fuse/notify_gate.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
@@ -162,7 +163,9 @@ static ssize_t io_writev(int fd, struct iovec *iov, int count, void *userdata)
     struct tc_mount *m = userdata;
     const struct fuse_out_header *out = iov[0].iov_base;
 
-    if (out->unique && out->unique == m->init_unique && !m->init_done && count >= 2 && out->error == 0) {
+    if (!out->unique)
+        return notify_gate_send(fd, iov, count);
+    if (out->unique == m->init_unique && !m->init_done && count >= 2 && out->error == 0) {
         struct fuse_init_out init = {0};
 
         memcpy(&init, iov[1].iov_base, MIN(iov[1].iov_len, sizeof(init)));
@@ -527,6 +530,7 @@ void mount_stop(struct tc_mount *m)
     }
     lookup_release(m, NULL);
     presession_refuse(m, EIO);
+    notify_gate_close(fuse_session_fd(m->se));
     supervisor_leave(m->keeper);
     fuse_session_unmount(m->se);
     if (m->kept->generation > 1 && !m->unmounted)

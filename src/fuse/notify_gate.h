@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps the daemon from exiting while one of its threads is inside a notification to the kernel. That thread may be waiting for a page or a
+ * directory that an unanswered request has locked (docs/internals/FUSE.md 3.1). It also keeps /dev/fuse open, so the connection would never
+ * be aborted, and neither the daemon nor the application could be killed.
+ */
+#pragma once
+
+#include <sys/uio.h>
+
+/* Sends a notification, from any thread. The result is that of writev(2), or ENOENT after notify_gate_close(). */
+ssize_t notify_gate_send(int fd, const struct iovec *iov, int count);
+/* Fails new requests on the nonblocking @fd until all notifications have returned. The caller has answered those that it had read. */
+void notify_gate_close(int fd);
