@@ -68,6 +68,7 @@ client_sources = files(
   'writeback/delegation_request.c',
   'writeback/local_ops.c',
   'writeback/lost_ops.c',
+  'writeback/unsaved.c',
   'writeback/delegation.c',
   'writeback/bloom_filter.c',
   'writeback/writeback_log.c',

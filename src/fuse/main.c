@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "client/server_tracker.h"
+#include "client/unsaved.h"
 #include "common/auth/own_key.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
@@ -65,6 +66,7 @@ struct daemon {
     bool mounted;
     bool told_to_leave; /* by a signal */
     bool leaving;
+    uint64_t discarded; /* unsaved_discarded() when it began to leave */
     int exit_code;
 };
 
@@ -102,6 +104,26 @@ static void fail(struct daemon *d, const char *what, int status)
     free(text);
 }
 
+static void report_losses(struct daemon *d, int status)
+{
+    struct unsaved lost = unsaved_report(d->mount.client);
+    uint64_t discarded = unsaved_discarded(d->mount.client) - d->discarded;
+
+    if (lost.files || lost.operations) {
+        LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "files=%lu bytes=%lu operations=%lu error=%s",
+                (unsigned long)lost.files, (unsigned long)lost.bytes, (unsigned long)lost.operations,
+                tc_error_name(status < 0 ? status : -TC_E_SHUTDOWN));
+        d->exit_code = CLI_FAILED;
+    }
+    if (discarded) {
+        LOG_ERR("fuse", "some buffered writes failed during the final flush; they are lost", "errors=%lu", (unsigned long)discarded);
+        d->exit_code = CLI_FAILED;
+    }
+    if (status < 0 && d->exit_code == CLI_OK)
+        LOG_WARN("fuse", "all written data is durable, but the session cannot be closed; the metadata servers will expire it", "error=%s",
+                 tc_error_name(status));
+}
+
 static void left(void *arg, int status)
 {
     struct daemon *d = arg;
@@ -112,10 +134,7 @@ static void left(void *arg, int status)
         tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
         return;
     }
-    if (status < 0) {
-        LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "error=%s", tc_error_name(status));
-        d->exit_code = CLI_FAILED;
-    }
+    report_losses(d, status);
     os_env_stop(d->mount.env, d->exit_code);
 }
 
@@ -124,10 +143,12 @@ static void leave(struct daemon *d)
     if (d->leaving)
         return;
     d->leaving = true;
-    if (d->mount.client)
-        tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
-    else
+    if (!d->mount.client) {
         os_env_stop(d->mount.env, d->exit_code);
+        return;
+    }
+    d->discarded = unsaved_discarded(d->mount.client);
+    tc_client_shutdown(d->mount.client, SHUTDOWN_MS, left, d);
 }
 
 static void on_unmounted(struct tc_mount *m)

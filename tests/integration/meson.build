@@ -97,6 +97,7 @@ default_tests = [
   'handles',
   'daemon-start',
   'mount',
+  'mount-stop',
   'mount-system',
   'replace',
   'restore',
@@ -234,7 +235,7 @@ ram_tests = [
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
   's3-dirs', 's3-pages', 'gateway-limits',
-  's3-forms', 's3-lifecycle', 's3-public',
+  's3-forms', 's3-lifecycle', 's3-public', 'mount-stop',
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])

@@ -3,7 +3,7 @@
  * The client as a whole: opening, leaving in order, freeing, counters.
  *
  * Leaving: everything dirty is flushed, X is given back, then the session is closed by an entry; each step is
- * looked at again every few milliseconds until the time allowed is up.
+ * looked at again every few milliseconds until the time allowed is up. New changes fail with ENOTCONN from the start.
  */
 #include "client/clock.h"
 #include "client/ops/ops.h"
@@ -174,6 +174,27 @@ static void close_done(struct rpc *r, int status, const void *res TC_UNUSED)
         shutdown_finish(c, 0);
 }
 
+/* Invalidating the kernel's pages makes it write back those that are dirty in shared mappings. */
+static void mappings_collect(struct tc_client *c)
+{
+    struct inode *i, *tmp;
+
+    HASH_ITER(hh, c->inodes, i, tmp)
+    {
+        if (inode_has_writer(i))
+            outside_discard(c, i, 0, UINT64_MAX);
+    }
+}
+
+static bool mappings_pending(const struct tc_client *c)
+{
+    for (const struct inode *i = c->inodes; i; i = i->hh.next) {
+        if (i->discarding)
+            return true;
+    }
+    return c->mapped > 0;
+}
+
 static void shutdown_tick(struct env_timer *t)
 {
     struct tc_client *c = container_of(t, struct tc_client, leave.timer);
@@ -200,7 +221,7 @@ static void shutdown_tick(struct env_timer *t)
             lease_end_unasked(c, i);
     }
     delegation_end_all(c);
-    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || c->mapped > 0 || !writeback_idle(c))
+    if (c->x_list || c->loss.saved || c->commits.inflight || c->commits.queue || !writeback_idle(c) || mappings_pending(c))
         return;
     c->leave.closing = true;
     RPC(c, MSG_SESSION_CLOSE, RPC_MUTATION | RPC_URGENT, session_close_req, &req, empty_msg, close_done, c);
@@ -210,6 +231,8 @@ void tc_client_shutdown(struct tc_client *c, uint64_t timeout_ms, tc_status_fn *
 {
     uint64_t now = env_now(c->env);
 
+    if (!c->leave.asked)
+        mappings_collect(c);
     c->leave.asked = true;
     c->leave.done = done;
     c->leave.arg = arg;

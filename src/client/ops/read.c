@@ -377,6 +377,11 @@ static void read_tick(struct tc_call *call)
             call_finish(call, -TC_E_IO);
             return;
         }
+        if (c->leave.asked && inode_has_writer(i)) { /* A shared mapping could otherwise dirty its pages again after every flush. */
+            parts_drop(r);
+            call_finish(call, -TC_E_NOTCONN);
+            return;
+        }
         step = r->stage == READ_FETCHING ? read_gathered(r) : read_enter(r);
         if (step == STEP_OUT)
             return;

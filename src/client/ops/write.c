@@ -85,13 +85,17 @@ static bool write_kill_priv(struct writer *w)
     return true;
 }
 
-/* Acquires the write lease and counts the call as a writer under it. Returns true if the call waits. */
+/* Acquires the write lease and counts the call as a writer under it. Returns true if the call waits or has failed. */
 static bool write_enter(struct writer *w)
 {
     struct tc_call *call = &w->call;
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
 
+    if (c->leave.asked && !w->mapped) { /* The flush would never end, or this write would miss it. */
+        call_finish(call, -TC_E_NOTCONN);
+        return true;
+    }
     if (call->entered && lease_x_held(c, i))
         return false;
     if (call->entered)

@@ -11,9 +11,9 @@
  *
  * While a request to change an inode or a directory's entries is in flight to the leader, that inode is not changed locally (inode.asked).
  *
- * change_waits() precedes each change. It fails one in a snapshot with EROFS, reports lost operations of the directory with EIO, and waits
- * for space in the log or for a requested delegation. After a daemon takeover, a request that the previous daemon had completed gets its
- * saved result. Changes through the leader are counted, to decide when to request a delegation.
+ * change_waits() precedes each change. It fails one in a snapshot with EROFS and one during shutdown with ENOTCONN, reports lost operations
+ * of the directory with EIO, and waits for space in the log or for a requested delegation. After a daemon takeover, a request that the
+ * previous daemon had completed gets its saved result. Changes through the leader are counted, to decide when to request a delegation.
  */
 #include "client/ops/ops.h"
 #include "client/takeover/session_resume.h"
@@ -439,6 +439,10 @@ bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2)
 {
     if (in_view(call->ino) || in_view(d) || in_view(d2)) {
         call_finish(call, -TC_E_ROFS);
+        return true;
+    }
+    if (call->c->leave.asked) {
+        call_finish(call, -TC_E_NOTCONN);
         return true;
     }
     return was_lost(call, d) || was_lost(call, d2) || writeback_full(call) || delegation_wait(call, d) || delegation_wait(call, d2);

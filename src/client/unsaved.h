@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Accounts for the changes that a client has acknowledged to applications but could not make durable before it exits. */
+#pragma once
+
+#include "client/client.h"
+
+struct unsaved {
+    uint64_t files;      /* that have buffered data, or a deferred truncation */
+    uint64_t bytes;      /* of that data */
+    uint64_t operations; /* asynchronous metadata operations */
+};
+
+/* Logs the files and operations that freeing @c would lose, up to 1000 of each, and returns the totals. */
+struct unsaved unsaved_report(struct tc_client *c);
+/* Counts the writes and operations that @c has already given up, each of which it logged at the time. */
+uint64_t unsaved_discarded(const struct tc_client *c);
