@@ -125,7 +125,7 @@ def bad_requests(r):
              {'trash': '2y'}, {'trash': '7'}, {'trash': '--help'}, {'replicas': '2'}]
     for fields in [{'name': ''}, {'volume_capabilities': []}, {'volume_capabilities': [capability(), block]}, {'size': -1},
                    {'volume_content_source': {}}, {'volume_content_source': {'snapshot': {}}}, {'mutable_parameters': {'a': 'b'}},
-                   {'accessibility_requirements': {}}, *({'parameters': p} for p in wrong)]:
+                   {'accessibility_requirements': {}}, {'name': 'a\x1b'}, {'name': '\x85'}, *({'parameters': p} for p in wrong)]:
         fails('INVALID_ARGUMENT', r.d.CreateVolume, **request(**{'name': 'a', **fields}))
     fails('OUT_OF_RANGE', r.d.CreateVolume, **request('a', capacity_range={'required_bytes': 2, 'limit_bytes': 1}))
     for call in (r.d.DeleteVolume, r.d.ControllerExpandVolume, r.d.ValidateVolumeCapabilities, r.d.CreateSnapshot, r.d.DeleteSnapshot):
@@ -148,6 +148,7 @@ def bad_requests(r):
         r.d.DeleteSnapshot(snapshot_id=unknown)
     os.rmdir(r.root + '/data')
     assert list(r.volumes()) == ['a'] and r.snapshots() == ['s']
+    fails('INVALID_ARGUMENT', r.d.CreateSnapshot, name='\x7f', source_volume_id='a')
     fails('INVALID_ARGUMENT', r.d.CreateSnapshot, name='t', source_volume_id='a', parameters={'uid': '1'})
     fails('INVALID_ARGUMENT', r.d.ControllerExpandVolume, volume_id='a', capacity_range={'required_bytes': MIB}, volume_capability=block)
     assert r.d.ValidateVolumeCapabilities(volume_id='a', volume_capabilities=[capability()]).HasField('confirmed')
@@ -157,7 +158,7 @@ def bad_requests(r):
 
 
 def names_and_pages(r):
-    names = ['../x', '-rf', 'two words', '\u65e5\u672c', 'x' * 127, 'x' * 128, 'a~b']
+    names = ['../x', '-rf', 'two\nlines', '\xa0\u65e5\u672c', 'x' * 127, 'x' * 128, 'a~b']
     ids = [create(r, name) for name in names]
     ids.append(create(r, ids[0]))
     snapshots = [r.d.CreateSnapshot(name=name, source_volume_id=v).snapshot.snapshot_id for name, v in zip(names, ids)]

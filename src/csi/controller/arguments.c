@@ -69,6 +69,16 @@ int size_range_parse(struct call *call, const Csi__V1__CapacityRange *range, str
     return 0;
 }
 
+/* The specification allows tabs and line breaks. In UTF-8, the control characters from U+0080 to U+009F begin with 0xc2. */
+int name_check(struct call *call, const char *name)
+{
+    for (const unsigned char *c = (const unsigned char *)name; *c; c++) {
+        if ((*c < ' ' && !strchr("\t\n\r", *c)) || *c == 0x7f || (*c == 0xc2 && c[1] <= 0x9f))
+            return call_fail(call, GRPC_INVALID_ARGUMENT, "name must not contain control characters");
+    }
+    return *name ? 0 : call_fail(call, GRPC_INVALID_ARGUMENT, "name is required");
+}
+
 char *id_of_name(const char *name)
 {
     unsigned char hash[crypto_hash_sha256_BYTES];

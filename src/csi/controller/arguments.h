@@ -35,5 +35,7 @@ struct size_range {
 /* Returns 0, or -1 after failing the call. @range may be NULL. */
 TC_MUST_CHECK int size_range_parse(struct call *call, const Csi__V1__CapacityRange *range, struct size_range *ret);
 
+/* Returns 0, or -1 after failing the call because the name of a new volume or snapshot is empty or has a control character. */
+TC_MUST_CHECK int name_check(struct call *call, const char *name);
 /* The ID of the volume or snapshot with this name: the name itself, unless it is unfit for a file name or has the maximum length. */
 char *id_of_name(const char *name);

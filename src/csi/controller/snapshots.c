@@ -103,8 +103,10 @@ int controller_create_snapshot(struct call *call, const void *request)
     struct snapshot s;
     int exists;
 
-    if (!*req->name || !*volume)
-        return call_fail(call, GRPC_INVALID_ARGUMENT, "name and source_volume_id are required");
+    if (name_check(call, req->name) < 0)
+        return -1;
+    if (!*volume)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "source_volume_id is required");
     for (size_t i = 0; i < req->n_parameters; i++) {
         if (!parameter_is_metadata(req->parameters[i]->key))
             return call_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter %s: snapshots have none", req->parameters[i]->key);

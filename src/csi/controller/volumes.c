@@ -56,8 +56,10 @@ static int parse_creation(struct call *call, const Csi__V1__CreateVolumeRequest 
     const Csi__V1__VolumeContentSource *source = req->volume_content_source;
     const char *problem;
 
-    if (!*req->name || req->n_volume_capabilities == 0)
-        return call_fail(call, GRPC_INVALID_ARGUMENT, "name and volume_capabilities are required");
+    if (name_check(call, req->name) < 0)
+        return -1;
+    if (req->n_volume_capabilities == 0)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "volume_capabilities is required");
     if (req->n_mutable_parameters || req->accessibility_requirements)
         return call_fail(call, GRPC_INVALID_ARGUMENT, "mutable parameters and topology are not supported");
     PARAMETERS_PARSE(req, &c->parameters, problem);
