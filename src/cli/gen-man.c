@@ -17,6 +17,7 @@ int main(void)
           ".PP\n"
           "The file consists of [section] headers and\n.IR key = value\n"
           "lines. Lines that start with # or ; are comments. Unknown sections and keys are errors.\n"
+          "In endpoint, listen and names, ${NAME} stands for an environment variable, which must be set.\n"
           "Run any Tercet program with\n.B \\-\\-check\\-config\nto validate the file.\n"
           ".PP\n"
           "Sizes take the suffixes K, M, G, T and P, as in 512M or 1.5T. All of them are powers of 1024, even when written as GB.\n"

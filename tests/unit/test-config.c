@@ -216,6 +216,27 @@ static void refused(const char *bytes, size_t n, const char *why)
     (void)unlink(path);
 }
 
+START_TEST(variables)
+{
+    static const char *const wrong[] = {"${TC_UNSET}", "${TC_EMPTY}", "${TC_ZONE", "${}", "${TC_ZONE}${"};
+    struct config *c = NULL;
+
+    ck_assert(setenv("TC_ZONE", "east", 1) == 0 && setenv("TC_EMPTY", "", 1) == 0 && setenv("TC_NESTED", "${TC_ZONE}", 1) == 0);
+    ck_assert_msg(config_parse("[meta.1]\nendpoint=m1.${TC_ZONE}.svc:7101\ndata=/d/${TC_ZONE}\n" STORES
+                               "[gateway]\nnames=${TC_ZONE}, $a.${TC_ZONE}${TC_NESTED}", "f", &c, err, sizeof err) == 0, "%s", err);
+    ck_assert_str_eq(c->metas[0].endpoint, "tcp://m1.east.svc:7101");
+    ck_assert_str_eq(c->metas[0].data, "/d/${TC_ZONE}");
+    ck_assert_str_eq(c->gateway.names, "east, $a.east${TC_ZONE}");
+    config_free(c);
+    for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
+        char *text = tc_asprintf("[meta.1]\nendpoint=m1.%s:7101\ndata=/d\n" STORES, wrong[i]);
+
+        refused(text, strlen(text), "must be an environment variable");
+        free(text);
+    }
+}
+END_TEST
+
 START_TEST(utf16)
 {
     refused("\xff\xfe[\0c\0", 6, "UTF-16");
@@ -286,6 +307,7 @@ int main(void)
     tcase_add_loop_test(tc, mistakes, 0, (int)ARRAY_SIZE(bad));
     tcase_add_test(tc, as_people_write);
     tcase_add_test(tc, old_directory);
+    tcase_add_test(tc, variables);
     tcase_add_test(tc, utf16);
     tcase_add_test(tc, long_lines);
     tcase_add_test(tc, files);

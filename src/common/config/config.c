@@ -237,6 +237,16 @@ static char *read_value(struct parser *p, const struct config_setting *s, const 
 {
     char *value = config_read_text(written), *endpoint;
 
+    if (s->type == CONFIG_ENDPOINT || strcmp(s->key, "names") == 0) { /* In other values, such as paths, "${" is ordinary text. */
+        char *expanded = config_expand(value);
+
+        if (!expanded) {
+            fail(p, p->line, "%s=%s: each ${NAME} must be an environment variable that is set and not empty", s->key, value);
+            return value;
+        }
+        free(value);
+        value = expanded;
+    }
     if (s->type == CONFIG_ENDPOINT && *value) {
         endpoint = config_read_endpoint(value);
         free(value);

@@ -3,6 +3,7 @@
 #include "common/config/config_value.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -78,6 +79,28 @@ char *config_read_endpoint(const char *value)
     else if (strstr(value, "://"))
         return tc_strdup(value);
     return tc_asprintf("tcp://%s", value);
+}
+
+char *config_expand(const char *value)
+{
+    char *done = tc_strdup(""), *next;
+
+    for (const char *begin; (begin = strstr(value, "${"));) {
+        size_t n = strcspn(begin + 2, "}");
+        char *name = tc_asprintf("%.*s", (int)n, begin + 2);
+        const char *text = begin[2 + n] == '}' ? getenv(name) : NULL;
+
+        next = text && text[0] ? tc_asprintf("%s%.*s%s", done, (int)(begin - value), value, text) : NULL;
+        free(name);
+        free(done);
+        done = next;
+        if (!done)
+            return NULL;
+        value = begin + n + 3;
+    }
+    next = tc_asprintf("%s%s", done, value);
+    free(done);
+    return next;
 }
 
 bool config_is_utf8(const char *s)

@@ -17,6 +17,8 @@ const char *config_format_number(uint64_t value, enum config_type type, char out
 char *config_read_text(const char *value);
 /* Adds the scheme if it is missing, so "m1:7101" becomes "tcp://m1:7101". The caller frees the result. */
 char *config_read_endpoint(const char *value);
+/* Replaces each ${NAME} with that environment variable. Returns NULL if one is unset, empty or malformed. The caller frees the result. */
+char *config_expand(const char *value);
 
 bool config_is_utf8(const char *s);
 /* Whether the cluster name @name equals the stored name @p of @n bytes, even if one of them is encoded as Latin-1. */
