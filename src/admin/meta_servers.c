@@ -77,7 +77,8 @@ static void stores_sort(json_t *stores)
     free(all);
 }
 
-json_t *tool_status_parse(struct rpc_answer *a)
+/* Parse the document in @a's answer. Sets a->status on failure. Returns: caller drops with json_decref(). */
+static json_t *parse_status(struct rpc_answer *a)
 {
     struct wire_arena arena = {0};
     struct status_res res;
@@ -98,6 +99,18 @@ json_t *tool_status_parse(struct rpc_answer *a)
         json_object_set_new(doc, "build_commit", json_string(json_object_get(doc, "time") ? SECOND_RELEASE_COMMIT : FIRST_RELEASE_COMMIT));
     stores_sort(json_object_get(doc, "stores"));
     wire_arena_fini(&arena);
+    return doc;
+}
+
+json_t *tool_status_of(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms)
+{
+    const struct rpc_request req = {.type = type, .body = &(struct status_req){0}, .timeout_ms = timeout_ms, .once = true};
+    struct rpc_answer answer;
+    json_t *doc;
+
+    rpc_ask(env, &endpoint, 1, &req, &answer);
+    doc = parse_status(&answer);
+    rpc_answers_fini(&answer, 1);
     return doc;
 }
 
@@ -134,7 +147,7 @@ void tool_members_replace(struct tool_members *m, const char *const *endpoints, 
 /* Returns true if the reply comes from a leader that holds its leader lease. */
 static bool leads(struct rpc_answer *a)
 {
-    json_t *doc = tool_status_parse(a);
+    json_t *doc = parse_status(a);
     bool yes = json_is_true(json_object_get(doc, "lease")) && strcmp(json_text(doc, "role", ""), "leader") == 0;
 
     json_decref(doc);
@@ -248,7 +261,7 @@ static void on_answers(void *arg)
     uint64_t term = ret->leader < 0 ? 0 : json_u64(ret->docs[ret->leader], "term", 0);
 
     for (unsigned i = a->from; i < ret->n; i++) {
-        ret->docs[i] = tool_status_parse(&ret->answers[i]);
+        ret->docs[i] = parse_status(&ret->answers[i]);
         if (ret->docs[i] && strcmp(json_text(ret->docs[i], "role", ""), "leader") == 0 &&
             json_u64(ret->docs[i], "term", 0) >= term) {
             term = json_u64(ret->docs[i], "term", 0);

@@ -67,8 +67,8 @@ void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_m
  */
 void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* Parses a reply to STATUS or STORE_STATUS into a new document. On failure it returns NULL, and a->status has the error. */
-json_t *tool_status_parse(struct rpc_answer *a);
+/* Asks one daemon for its status, with @type MSG_STATUS or MSG_STORE_STATUS, and blocks. Returns a new document, or NULL. */
+json_t *tool_status_of(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms);
 /* The membership according to the most up-to-date server, for use when there is no leader. Returns NULL if no server reports it. */
 const json_t *tool_last_group(const struct tool_status *s);
 /* Returns true if a server refused the request because the key is missing or insufficient. own_key_refusal() gives the details. */

@@ -842,3 +842,20 @@ const char *tolerance_fault(const json_t *leader, bool storage, uint64_t id, uin
     topology_fini(&t);
     return fault;
 }
+
+const char *tolerance_machine_fault(const json_t *leader, bool storage, uint64_t id)
+{
+    const struct daemon *own = NULL;
+    bool fault = false;
+    struct topology t;
+
+    topology_init(&t, leader, NULL, UINT64_MAX);
+    for (uint32_t i = 0; i < t.n_daemons; i++)
+        own = t.daemons[i].storage == storage && t.daemons[i].id == id ? &t.daemons[i] : own;
+    if (on_one_machine(&t, 0, t.n_daemons))
+        own = NULL;
+    for (const struct daemon *d = t.daemons; own && d < t.daemons + t.n_daemons; d++)
+        fault = fault || (strcmp(d->machine, own->machine) == 0 && fault_of(&t, d));
+    topology_fini(&t);
+    return fault ? "shares its machine with a daemon that is not ready; see `tercet status`" : NULL;
+}

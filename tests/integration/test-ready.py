@@ -28,6 +28,20 @@ def await_reason(c, name, words):
     wait_until('%s %s' % (name, words), lambda: words in ready(c, name).stdout, 60)
 
 
+def move(c):
+    """`tercet meta move` records a second name of a server, as the manifests' Job does, but not the address of another one."""
+    def listed():
+        return wait_until('the status', lambda: [server['endpoint'] for server in c.status_of(c.leader())['group']])
+
+    before = listed()
+    renamed = before[0].replace('127.0.0.1', 'localhost')
+    for arguments in (['2', renamed], ['4', renamed]):
+        assert c.tercet('meta', 'move', *arguments, check=False).returncode == 1
+    assert c.tercet('meta', 'move', '2', check=False).returncode == 0 and listed() == before
+    wait_until('the move', lambda: c.tercet('meta', 'move', '1', renamed), 60)
+    wait_until('the new name', lambda: listed() == [renamed] + before[1:])
+
+
 def main():
     # The leader takes ten minutes to notice a dead storage node, so its report stays as good as it was.
     with Cluster(cluster_conf='pg_count=64\nnode_suspect_ms=1min\nnode_down_ms=10min') as c:
@@ -67,6 +81,7 @@ def main():
         c.daemons['storage-3'].start()
         await_ready(c, 'storage-3', follower)
 
+        move(c)
         for name in metas[:2]:
             c.daemons[name].kill()
         await_reason(c, 'meta-3', 'to elect a leader')

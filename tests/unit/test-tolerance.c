@@ -78,6 +78,21 @@ START_TEST(blames)
 }
 END_TEST
 
+START_TEST(blames_the_machine)
+{
+    json_t *leader = parse(healthy), *nodes = json_object_get(leader, "stores");
+
+    json_object_update_new(json_array_get(nodes, 2), parse("{'behind':1}"));
+    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 2)); /* Without endpoints, there is only one machine. */
+    json_object_update_new(json_array_get(nodes, 2), parse("{'endpoint':'tcp://m2:7201'}"));
+    json_object_update_new(json_array_get(json_object_get(leader, "members"), 1), parse("{'endpoint':'tcp://m2:7101'}"));
+    ck_assert_ptr_nonnull(tolerance_machine_fault(leader, false, 2));
+    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 3));
+    ck_assert_ptr_null(tolerance_machine_fault(leader, true, 2));
+    json_decref(leader);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("tolerance");
@@ -85,6 +100,7 @@ int main(void)
     SRunner *sr = srunner_create(s);
 
     tcase_add_loop_test(tc, blames, 0, (int)ARRAY_SIZE(cases));
+    tcase_add_test(tc, blames_the_machine);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     srunner_free(sr);

@@ -12,6 +12,8 @@
 #include "cli/tercet.h"
 #include "common/env/os_env.h"
 
+#define MOVE_ANSWER_MS 5000
+
 static const struct verb {
     const char *name;
     uint32_t op; /* enum meta_change_op; 0: list */
@@ -20,6 +22,7 @@ static const struct verb {
 } verbs[] = {
     {"list", 0, 0, 0, ""},
     {"add", META_ADD, 1, 2, "was added as a learner; once it has caught up, make it a voter with `tercet meta promote`"},
+    {"move", META_MOVE, 1, 2, "is now listed at that address"},
     {"promote", META_PROMOTE, 1, 1, "is now a voter"},
     {"remove", META_REMOVE, 1, 1, "was removed; stop its daemon and delete its section from the configuration"},
     {"transfer", META_TRANSFER, 0, 1, "is now the leader"},
@@ -74,6 +77,37 @@ static int change(const struct cli *cli, struct env *env, const struct tool_memb
     return status;
 }
 
+/* Clients follow the recorded address, so the server must respond there first. Repeating the command changes nothing. */
+static int move(const struct cli *cli, struct env *env, struct tool_members *m, const struct verb *v, const struct meta_change_req *body,
+                bool json)
+{
+    char *endpoint = tc_asprintf("%.*s", (int)body->endpoint.n, body->endpoint.p);
+    const json_t *leader, *listed;
+    struct tool_status s;
+    json_t *own = NULL;
+    int status;
+
+    leader = leader_find(env, m, NULL, &s) ? s.docs[s.leader] : NULL;
+    listed = json_by_id(json_object_get(leader, "group"), body->member);
+    if (!leader) {
+        status = cli_failed(cli, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
+    } else if (!listed) {
+        status = say(cli, json, v, body->member, "there is no such metadata server; see `tercet meta list`");
+    } else if (strcmp(json_text(listed, "endpoint", ""), endpoint) == 0) {
+        status = say(cli, json, v, body->member, NULL);
+    } else {
+        own = tool_status_of(env, endpoint, MSG_STATUS, MOVE_ANSWER_MS);
+        if (json_u64(own, "id", 0) == body->member && json_equal(json_object_get(own, "cluster"), json_object_get(leader, "cluster")))
+            status = change(cli, env, m, v, body, json);
+        else
+            status = say(cli, json, v, body->member, "that metadata server does not respond at the new address; start it there first");
+    }
+    json_decref(own);
+    tool_status_fini(&s);
+    free(endpoint);
+    return status;
+}
+
 /* ---- list ---- */
 
 static int list(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool json)
@@ -124,7 +158,7 @@ static int parse_change(const struct cli *cli, const struct verb *v, const struc
     if (cli->n_args > 1 && !parse_id(cli->args[1], &ret->member))
         return cli_usage_error(cli, "invalid metadata server ID %s: expected a number, as shown by `tercet meta list`",
                                cli_quote(cli->args[1]));
-    if (v->op != META_ADD)
+    if (v->args_max < 2)
         return 0;
     if (cli->n_args > 2) {
         ret->endpoint = wire_str_of(cli->args[2]);
@@ -159,6 +193,7 @@ int cmd_meta(int argc, char **argv)
         .summary = "Manage the metadata servers. Changes that would endanger the quorum are refused.\n"
                    "  list               show each server's state; the exit status is 1 if there is a problem\n"
                    "  add ID [ENDPOINT]  add a server as a learner, which receives the log but does not vote\n"
+                   "  move ID [ENDPOINT] record another address at which a server already responds\n"
                    "  promote ID         make a learner a voter once it has caught up\n"
                    "  remove ID          remove a server from the metadata cluster\n"
                    "  transfer [ID]      transfer leadership to that server, or to the most up-to-date one\n"
@@ -180,7 +215,7 @@ int cmd_meta(int argc, char **argv)
                     "tercet meta dump /backup/tercet.dump",
         .takes_path = CLI_PATH_LAST,
     };
-    struct meta_change_req req;
+    struct meta_change_req req = {0};
     const struct verb *v;
     struct tool_members m;
     struct env *env = NULL;
@@ -190,20 +225,22 @@ int cmd_meta(int argc, char **argv)
         return status;
     v = cli.n_args > 0 ? verb_find(cli.args[0]) : NULL;
     if (!v)
-        return cli_usage_error(&cli, "expected a subcommand: list, add, promote, remove, transfer, upgrade, backup, dump, load, "
+        return cli_usage_error(&cli, "expected a subcommand: list, add, move, promote, remove, transfer, upgrade, backup, dump, load, "
                                "checkpoint or recover");
     if (cli.n_args - 1 < v->args_min || cli.n_args - 1 > v->args_max)
         return cli_usage_error(&cli, "%s takes %s", v->name,
-                               v->op == META_ADD ? "a server ID and an optional endpoint"
-                               : v->args_min     ? "one server ID"
-                               : v->args_max     ? "at most one server ID"
-                                                 : "no arguments");
+                               v->args_max > 1 ? "a server ID and an optional endpoint"
+                               : v->args_min   ? "one server ID"
+                               : v->args_max   ? "at most one server ID"
+                                               : "no arguments");
     if (!tool_cluster_open(&cli, servers, &m, &status))
         return status;
     status = v->op ? parse_change(&cli, v, &m, &req) : 0;
     if (status == 0 && os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
         status = cli_failed(&cli, "cannot initialize the event loop");
-    if (status == 0)
+    if (status == 0 && v->op == META_MOVE)
+        status = move(&cli, env, &m, v, &req, json);
+    else if (status == 0)
         status = v->op ? change(&cli, env, &m, v, &req, json) : list(env, &m, timeout_ms, json);
     os_env_free(env);
     tool_members_fini(&m);

@@ -26,7 +26,7 @@
 struct check {
     struct env *env;
     struct tool_members servers;
-    bool storage;
+    bool storage, whole_machine;
     uint64_t id;
     json_t *own;     /* the daemon's own status, once step 2 has succeeded */
     uint64_t own_at; /* when that arrived */
@@ -50,19 +50,6 @@ static struct verdict without_leader(const struct tool_status *s)
     if (!formatted)
         return (struct verdict){.fault = "is waiting for `tercet format`"};
     return (struct verdict){"is waiting for the metadata cluster to elect a leader", true};
-}
-
-static json_t *ask_daemon(const struct check *c, const char *endpoint)
-{
-    const struct rpc_request req = {.type = c->storage ? MSG_STORE_STATUS : MSG_STATUS, .body = &(struct status_req){0},
-                                    .timeout_ms = ANSWER_MS, .once = true};
-    struct rpc_answer answer;
-    json_t *doc;
-
-    rpc_ask(c->env, &endpoint, 1, &req, &answer);
-    doc = tool_status_parse(&answer);
-    rpc_answers_fini(&answer, 1);
-    return doc;
 }
 
 static bool same_text(const json_t *a, const json_t *b, const char *key)
@@ -91,10 +78,12 @@ static struct verdict judge(struct check *c, const json_t *leader, uint64_t aske
     const json_t *item = c->storage ? leader_node(leader, c->id) : json_by_id(json_object_get(leader, "members"), c->id);
     struct verdict v = {tolerance_fault(leader, c->storage, c->id, UINT64_MAX), c->storage && !leader_knows_stores(leader, NULL)};
 
+    if (!v.fault && c->whole_machine)
+        v = (struct verdict){tolerance_machine_fault(leader, c->storage, c->id), !leader_knows_stores(leader, NULL)};
     if (v.fault)
         return v;
     if (!c->own) {
-        c->own = ask_daemon(c, json_text(item, "endpoint", ""));
+        c->own = tool_status_of(c->env, json_text(item, "endpoint", ""), c->storage ? MSG_STORE_STATUS : MSG_STATUS, ANSWER_MS);
         c->own_at = env_now(c->env);
     }
     v = judge_own(c, leader, item);
@@ -155,7 +144,13 @@ int cmd_ready(int argc, char **argv)
 {
     bool json = false;
     const char *servers = NULL;
-    const struct cli_option options[] = {OPTION_JSON(&json), OPTION_SERVERS(&servers), {0}};
+    struct check c = {0};
+    const struct cli_option options[] = {
+        {.name = "machine", .text = "also require the other daemons on its machine to be ready", .flag = &c.whole_machine},
+        OPTION_JSON(&json),
+        OPTION_SERVERS(&servers),
+        {0},
+    };
     struct cli cli = {
         .program = "tercet ready",
         .synopsis = "meta|storage ID [OPTION...]",
@@ -168,7 +163,6 @@ int cmd_ready(int argc, char **argv)
         .examples = "tercet ready meta 1\n"
                     "tercet ready storage 4 --json",
     };
-    struct check c = {0};
     struct parsed id;
     int status = 0;
 
@@ -184,7 +178,7 @@ int cmd_ready(int argc, char **argv)
                                cli_quote(cli.args[1]));
     c.storage = strcmp(cli.args[0], "storage") == 0;
     c.id = id.value;
-    if (!tool_cluster_open(&cli, servers, &c.servers, &status))
+    if (!tool_members_open(&cli, servers, &c.servers, &status))
         return status;
     if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0) {
         tool_members_fini(&c.servers);
