@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Formats the cluster. Applying it again changes nothing.
+# Formats the cluster. An existing one keeps its data, and records the metadata servers' names from tercet.conf.
 # With the Secret tercet-key every connection needs a key; without it the cluster accepts plaintext.
 apiVersion: batch/v1
 kind: Job
@@ -10,17 +10,30 @@ spec:
   template:
     spec:
       restartPolicy: OnFailure
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65100
+        runAsGroup: 65100
+        fsGroup: 65100
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: tercet
           image: tercet
           imagePullPolicy: IfNotPresent
-          command: [bash, -c, '[ -e /etc/tercet/key ] || plaintext=--plaintext; exec tercet format --if-needed --wait=600 $plaintext']
+          command:
+            - bash
+            - -ec
+            - |
+              [ -e /etc/tercet/key ] || plaintext=--plaintext
+              tercet format --if-needed --wait=600 $plaintext
+              for id in 1 2 3; do tercet meta move $id; done
+          env: [{name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: config, mountPath: /etc/tercet}]
       volumes:
         - name: config
           projected:
-            defaultMode: 0400 # a key that other users can read is refused
+            defaultMode: 0440 # a key that is readable outside the group is refused
             sources:
               - configMap: {name: tercet}
               - secret: {name: tercet-key, optional: true}

@@ -17,6 +17,12 @@ spec:
     metadata: {labels: {app: tercet-gateway}}
     spec:
       terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65100
+        runAsGroup: 65100
+        fsGroup: 65100
+        seccompProfile: {type: RuntimeDefault}
       containers:
         - name: tercet
           image: tercet
@@ -24,6 +30,7 @@ spec:
           command: [tercet-gateway, --access-log=-]
           ports: [{name: http, containerPort: 7480}]
           readinessProbe: {httpGet: {path: /health, port: http}}
+          env: [{name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: config, mountPath: /etc/tercet}
@@ -31,8 +38,8 @@ spec:
       volumes:
         - name: config
           projected:
-            defaultMode: 0400 # a key that other users can read is refused
+            defaultMode: 0440 # a key that is readable outside the group is refused
             sources:
               - configMap: {name: tercet}
               - secret: {name: tercet-gateway-key, optional: true}
-        - {name: users, secret: {secretName: tercet-gateway, defaultMode: 0400}}
+        - {name: users, secret: {secretName: tercet-gateway, defaultMode: 0440}}

@@ -10,3 +10,4 @@ images:
   - name: tercet
     # newName: registry.example.com/tercet
     newTag: "0.3.0" # give every build its own tag: nodes keep using an image that they have pulled
+# patches: [{path: chown.yaml, target: {kind: StatefulSet}}] # only for hostPath and NFS volumes; see that file

@@ -4,12 +4,14 @@
 
     test-manifests.py compose | kubernetes | kubernetes-plaintext
 
-No container engine is involved: each container is a chroot into the image of make-rootfs, and all share one private network."""
-import http.client, os, shlex, shutil, subprocess, sys, tempfile
+No container engine is involved: each container is a chroot into the image of make-rootfs, on a private network.
+tools/test-containers uses the real tools."""
+import http.client, os, shlex, shutil, socket, subprocess, sys, tempfile
 
 from cluster import BUILD, LET_GO, SKIP, need_fuse, program, read, sh, wait_until, write
 
 PACKAGING = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../packaging'))
+NAMESPACE = 'files'
 
 
 class Engine:
@@ -27,16 +29,16 @@ class Engine:
         os.makedirs('%s/volumes/%s' % (self.work, name), exist_ok=True)
         return '%s/volumes/%s' % (self.work, name)
 
-    def define(self, name, command, mounts, capabilities=(), hostname='random'):
-        """@mounts has (source, target, 'ro' or 'rw')."""
+    def define(self, name, command, mounts, capabilities=(), hostname='random', env=(), user=None, network=()):
+        """@mounts has (source, target, 'ro' or 'rw'). @user is "UID:GID", and @network a command that enters a network namespace."""
         script = ['hostname ' + hostname]
         for source, target, mode in [('/dev', '/dev', 'rw'), ('/proc', '/proc', 'rw'), *mounts]:
             sh('%s %s%s' % ('mkdir -p' if os.path.isdir(source) else 'touch', self.root, target))
             script.append('mount --bind -o %s %s %s%s' % (mode, source, self.root, target))
-        keep = ''.join(',+' + c.lower() for c in ('SYS_CHROOT', *capabilities))
-        script.append('exec setpriv --bounding-set=-all%s --inh-caps=-all env -i PATH=/usr/sbin:/usr/bin chroot %s "$@"'
-                      % (keep, self.root))
-        self.containers[name] = (['unshare', '--mount', '--uts', 'sh', '-ec', '\n'.join(script), 'sh'], command)
+        keep = ''.join(',+' + c.lower() for c in ('SYS_CHROOT', *capabilities, *(('SETUID', 'SETGID') if user else ())))
+        script.append('exec setpriv --bounding-set=-all%s --inh-caps=-all env -i PATH=/usr/sbin:/usr/bin %s chroot %s %s "$@"'
+                      % (keep, shlex.join(env), '--userspec=' + user if user else '', self.root))
+        self.containers[name] = ([*network, 'unshare', '--mount', '--uts', 'sh', '-ec', '\n'.join(script), 'sh'], command)
 
     def start(self, name):
         enter, command = self.containers[name]
@@ -100,7 +102,7 @@ def compose(engine):
     assert engine.start('format').wait(120) == 0 and read(keys[2]).strip()
 
 
-def fill_volume(path, volume, objects):
+def fill_volume(path, volume, group, objects):
     """What the kubelet does. @objects maps the names of ConfigMaps and Secrets to their files."""
     spec = volume.get('projected') or volume.get('secret') or volume['configMap']
     for source in [next(iter(s.values())) for s in spec['sources']] if 'projected' in volume else [spec]:
@@ -109,13 +111,40 @@ def fill_volume(path, volume, objects):
         for file, text in objects.get(name, {}).items():
             write(path + '/..new', text)
             os.chmod(path + '/..new', spec.get('defaultMode', 0o644))
+            os.chown(path + '/..new', 0, group)
             os.rename(path + '/..new', '%s/%s' % (path, file))
+
+
+def pod_network(engine, name, n):
+    """Gives a server a network namespace with the address 10.203.1.@n. Returns the command that enters it."""
+    path = '%s/%s.net' % (engine.work, name)
+    sh('touch {0} && unshare --net={0} true && ip link add pod{1} up master pods type veth peer name eth0 netns {0} && '
+       'nsenter --net={0} sh -c "ip link set lo up && ip link set eth0 up && ip addr add 10.203.1.{1}/24 dev eth0"'.format(path, n))
+    return ['nsenter', '--net=' + path]
+
+
+def define_pod(engine, name, pod, hostname, network):
+    """Returns the arguments of fill_volume() for its ConfigMaps and Secrets."""
+    container, security, shared = pod['containers'][0], pod['securityContext'], {v['name']: v for v in pod['volumes']}
+    assert security['runAsNonRoot'] and security['runAsUser'] and security['seccompProfile'] == {'type': 'RuntimeDefault'}
+    assert security['fsGroup'] == security['runAsGroup']
+    mounts = [(engine.volume(name + '-' + m['name']), m['mountPath'], 'ro' if m['name'] in shared else 'rw')
+              for m in container['volumeMounts']]
+    for path, _, _ in mounts:
+        os.chown(path, 0, security['fsGroup'])
+        os.chmod(path, 0o2770)
+    fields = {'metadata.namespace': NAMESPACE, 'spec.nodeName': 'node' + hostname[-1]}
+    env = ['%s=%s' % (v['name'], fields[v['valueFrom']['fieldRef']['fieldPath']]) for v in container['env']]
+    engine.define(name, container['command'], mounts, hostname=hostname, env=env, network=network,
+                  user='%(runAsUser)d:%(runAsGroup)d' % security)
+    return [(engine.volume(name + '-' + v['name']), v, security['fsGroup']) for v in shared.values()]
 
 
 def kubernetes(engine, keys=True):
     at = PACKAGING + '/kubernetes/'
     kustomization = yaml.safe_load(read(at + 'kustomization.yaml'))
-    resources = [r for file in kustomization['resources'] for r in yaml.safe_load_all(read(at + file)) if 'template' in r['spec']]
+    everything = [r for file in kustomization['resources'] for r in yaml.safe_load_all(read(at + file))]
+    resources = [r for r in everything if 'template' in r['spec']]
     users = engine.work + '/gateway.users'
     token = sh('%s gateway token test --role=admin --users=%s 2>/dev/null' % (program('tercet'), users))
     objects = {'tercet': {'tercet.conf': read(at + 'tercet.conf')}, 'tercet-gateway': {'gateway.users': read(users)}}
@@ -123,29 +152,43 @@ def kubernetes(engine, keys=True):
         sh('%s key new --key=%s/key' % (program('tercet'), engine.work))
         objects['tercet-key'] = {'key': read(engine.work + '/key')}
 
-    hosts, volumes = [], []
+    sh('ip link add pods up type bridge && ip addr add 10.203.1.100/24 dev pods')
+    services = {r['spec']['selector'].get('statefulset.kubernetes.io/pod-name'): r for r in everything if r['kind'] == 'Service'}
+    volumes, probes, running = [], {}, {}
     for resource in resources:
-        name, spec = resource['metadata']['name'], resource['spec']
-        pod = spec['template']['spec']
-        for pod_name in ['%s-%d' % (name, i) for i in range(spec['replicas'])] if 'serviceName' in spec else [name]:
-            hosts.append('%s.%s' % (pod_name, spec.get('serviceName', 'pod')))
-            shared = {v['name']: v for v in pod['volumes']}
-            mounts = [(engine.volume(pod_name + '-' + m['name']), m['mountPath'], 'ro' if m['name'] in shared else 'rw')
-                      for m in pod['containers'][0]['volumeMounts']]
-            volumes += [(engine.volume(pod_name + '-' + v['name']), v) for v in shared.values()]
-            engine.define(pod_name, pod['containers'][0]['command'], mounts, hostname=pod_name + ('' if 'serviceName' in spec else '-x7k2'))
-    engine.add_hosts(hosts)
-    for path, volume in volumes:
-        fill_volume(path, volume, objects)
-    running = {name: engine.start(name) for name in engine.containers}
+        name, pod = resource['metadata']['name'], resource['spec']['template']['spec']
+        if resource['kind'] != 'StatefulSet':
+            volumes += define_pod(engine, name, pod, name + '-x7k2', [])
+            continue
+        for server in ('%s-%d' % (name, i) for i in range(resource['spec']['replicas'])):
+            assert services[server]['spec']['publishNotReadyAddresses']
+            probes[server] = shlex.join(pod['containers'][0]['readinessProbe']['exec']['command'])
+            volumes += define_pod(engine, server, pod, server, pod_network(engine, server, len(probes)))
+    for volume in volumes:
+        fill_volume(*volume, objects)
+
+    def publish_names(first):
+        write(engine.root + '/etc/hosts', ''.join('10.203.1.%d %s.%s.svc\n' % (n, services[server]['metadata']['name'], NAMESPACE)
+                                                  for n, server in enumerate(probes, first)))
+
+    # A Service's address is not that of its pod, so a server must listen without finding its own address under its name.
+    publish_names(201)
+    for n, server in enumerate(probes, 1):
+        running[server] = engine.start(server)
+        wait_until(server, lambda: socket.create_connection(('10.203.1.%d' % n, services[server]['spec']['ports'][0]['port'])), 60).close()
+    publish_names(1)
+    assert engine.run('tercet-meta-0', probes['tercet-meta-0']).returncode == 1
+    running.update((name, engine.start(name)) for name in engine.containers if name not in probes)
     assert running['tercet-format'].wait(120) == 0
+    for server, probe in probes.items():
+        wait_until(server + ' is ready', lambda: engine.run(server, probe).returncode == 0, 120)
     if keys:
         objects['tercet-gateway-key'] = {'gateway.key': engine.output('tercet-meta-0', 'tercet key add gateway --admin')}
-        for path, volume in volumes:
-            fill_volume(path, volume, objects)
+        for volume in volumes:
+            fill_volume(*volume, objects)
         check_keys(engine, 'tercet-meta-0', 'tercet-gateway', '/etc/tercet/gateway.key')
         assert not os.path.exists(engine.volume('tercet-gateway-config') + '/key')
-    check_gateway(['tercet-gateway', 'tercet-gateway.default.svc', 'tercet-gateway.default.svc.cluster.local'], token)
+    check_gateway(['tercet-gateway', 'tercet-gateway.%s.svc' % NAMESPACE, 'tercet-gateway.%s.svc.cluster.local' % NAMESPACE], token)
     assert engine.start('tercet-format').wait(120) == 0
 
     # Applying the manifests again must work, and restarting a pod must not upgrade it.
