@@ -266,7 +266,7 @@ static int stats_reply(struct call *call, const struct statvfs *figures, const c
         usage[0] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__BYTES, figures->f_blocks, figures->f_bavail, figures->f_frsize);
         usage[1] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__INODES, figures->f_files, figures->f_favail, 1);
         response.usage = usage;
-        response.n_usage = ARRAY_SIZE(usage);
+        response.n_usage = figures->f_favail == TERCET_FILES_UNLIMITED ? 1 : 2; /* Without a limit, all of the cluster's files count. */
     }
     return call_reply(call, &response.base);
 }

@@ -33,6 +33,9 @@ struct tercet_record {
     uint64_t succeeded;  /* set just before the supervisor exits with status 0 */
 };
 
+/* What statfs(2) reports as free inodes unless a quota limits them. It is a number that df can show. */
+#define TERCET_FILES_UNLIMITED (UINT64_C(1) << 40)
+
 /* On any directory: returns when everything that this mount has buffered, for any program, is durable. */
 #define TERCET_IOC_SYNC _IO('t', 0xc0)
 

@@ -396,7 +396,7 @@ static void reply_statfs(void *arg, int status, const struct statfs_res *res)
     if (status < 0) {
         fuse_reply_err(op->req, tc_error_to_errno(status));
     } else {
-        uint64_t files_left = res->inodes_max ? res->inodes_max - MIN(res->inodes_max, res->inodes) : 1ull << 40; /* a number df can show */
+        uint64_t files_left = res->inodes_max ? res->inodes_max - MIN(res->inodes_max, res->inodes) : TERCET_FILES_UNLIMITED;
         struct statvfs st = {.f_bsize = BLOCK_SIZE,
                              .f_frsize = BLOCK_SIZE,
                              .f_blocks = res->bytes_total / BLOCK_SIZE,

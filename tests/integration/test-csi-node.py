@@ -108,7 +108,9 @@ def publishing(n):
     n.publish(at, target_path=target.replace('/a pod/', '//a pod/./') + '/')
     write(target + '/file', bytes(MIB))
     wait_until('the usage', lambda: [(u.unit, u.total, u.used, u.available) for u in n.stats(at).usage][0] == (1, 8 * MIB, MIB, 7 * MIB))
-    assert not n.stats(at).volume_condition.abnormal and n.stats(at).usage[1].unit == 2
+    assert not n.stats(at).volume_condition.abnormal and len(n.stats(at).usage) == 1
+    n.c.tercet('quota', 'set', data, '--files=5000')
+    wait_until('the file quota', lambda: [(u.unit, u.total) for u in n.stats(at).usage] == [(1, 8 * MIB), (2, 5000)])
 
     n.volume('other')
     for fields in ({'readonly': True}, {'volume_capability': capability(mount_flags=['noexec'])}, {'volume_id': 'other'}):
