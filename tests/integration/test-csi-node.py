@@ -343,24 +343,39 @@ def survival(n):
 
 
 @contextlib.contextmanager
-def stopped(daemons):
-    for daemon in daemons:
-        daemon.signal(signal.SIGSTOP)
+def without_servers(n):
+    for daemon in n.c.daemons.values():
+        daemon.kill()
+    yield
+    for daemon in n.c.daemons.values():
+        daemon.start()
+
+
+@contextlib.contextmanager
+def without_client(n):
+    n.mount.signal(signal.SIGSTOP)
     try:
         yield
     finally:
-        for daemon in daemons:
-            daemon.signal(signal.SIGCONT)
+        n.mount.signal(signal.SIGCONT)
+
+
+def size_of(path):
+    figures = os.statvfs(path)
+    return figures.f_blocks * figures.f_frsize
 
 
 def outages(n):
-    data, at = n.volume('stalled'), n.at('stalled', 'stalled')
+    data, at = n.volume('stalled', 256 * MIB), n.at('stalled', 'stalled')
     with n.driver(name='impatient', timeout='1s') as d:
-        for name, daemons in (('servers', list(n.c.daemons.values())), ('client', [n.mount])):
+        for name, outage in (('servers', without_servers), ('client', without_client)):
             n.volume(name)
             with open('%s/%s' % (n.publish(at), name), 'w') as f:
                 f.write('not synced')
-            with stopped(daemons):
+            sizes = [size_of(path) for path in (at['target_path'], n.mount.path)]
+            with outage(n):
+                if outage is without_servers:  # Each directory keeps its own last figures.
+                    assert size_of(at['target_path']) == sizes[0] == 256 * MIB
                 blocked = d.NodePublishVolume.future(volume_capability=capability(), **n.at(name, name))
                 d.Probe()
                 wait_until('an abnormal condition', lambda: 'does not respond' in n.stats(at, d).volume_condition.message, 60)

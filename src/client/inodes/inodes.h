@@ -538,11 +538,12 @@ struct tc_client {
     struct sought *soughts; /* seek.c: running */
     struct claim *claims;   /* delegation_request.c: under way */
 
-    struct { /* of the stores, as told last */
+    struct room { /* of the stores, as told last */
         struct statfs_res res;
         uint64_t at; /* env_now(); 0: never */
         uint64_t ino; /* by its quota; 0: of the whole */
     } room;
+    struct room rooms[128]; /* statfs answers for an outage: the root's, then those of other inodes. A Kubernetes node has 110 pods. */
 
     struct client_stats stats;
     struct mount_stats counts; /* what operators see of this mount */

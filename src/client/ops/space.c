@@ -32,6 +32,22 @@ struct statfs_call {
     struct statfs_res res;
 };
 
+/* The last answer for @ino, or else the oldest entry. Quotas make the answers differ, so that one inode's cannot stand in for another's. */
+static struct room *room_of(struct tc_client *c, uint64_t ino)
+{
+    struct room *oldest = &c->rooms[1];
+
+    if (ino == 0 || ino == tc_client_root(c))
+        return &c->rooms[0];
+    for (struct room *r = oldest; r < c->rooms + ARRAY_SIZE(c->rooms); r++) {
+        if (r->ino == ino)
+            return r;
+        if (r->at < oldest->at)
+            oldest = r;
+    }
+    return oldest;
+}
+
 static void statfs_done(struct rpc *r, int status, const void *res)
 {
     struct statfs_call *s = r->arg;
@@ -41,14 +57,19 @@ static void statfs_done(struct rpc *r, int status, const void *res)
     if (status == 0) {
         s->res = *(const struct statfs_res *)res;
         remember(c, s->ino, res);
+        *room_of(c, s->ino) = c->room;
     }
     call_finish(&s->call, status);
 }
 
-/* Sets the result to the last known figures. */
+/* Sets the result to the last known figures of the inode, or else to those of the root. */
 static bool statfs_known(struct tc_call *call)
 {
-    container_of(call, struct statfs_call, call)->res = call->c->room.res;
+    struct tc_client *c = call->c;
+    struct statfs_call *s = container_of(call, struct statfs_call, call);
+    const struct room *known = c->room.ino == s->ino ? &c->room : room_of(c, s->ino);
+
+    s->res = known->ino == s->ino ? known->res : c->rooms[0].res;
     return true;
 }
 
