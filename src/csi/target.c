@@ -58,20 +58,23 @@ static bool cut_suffix(char *path, const char *suffix)
 }
 
 /*
- * Returns false unless @m is a bind of some volume. Otherwise @out receives the volume's ID, or "" if it has left the directory of volumes.
+ * Returns false unless @m is a bind of some volume. Otherwise @out receives the volume's ID, or "" if it has been moved to deleted/.
  * The suffix "//deleted" means nothing here, because the kernel also adds it when a cached name is invalidated.
  */
 static bool volume_of(const struct mountinfo *m, char out[NAME_MAX + 1])
 {
     char path[sizeof(m->root)], *id;
+    bool is_data;
 
     memcpy(path, m->root, sizeof(path));
     (void)cut_suffix(path, "//deleted");
-    if (strcmp(m->type, "fuse.tercet") != 0 || !cut_suffix(path, "/data") || !(id = strrchr(path, '/')))
+    is_data = cut_suffix(path, "/data");
+    id = strrchr(path, '/');
+    if (strcmp(m->type, "fuse.tercet") != 0 || !id)
         return false;
     *id++ = '\0';
-    (void)snprintf(out, NAME_MAX + 1, "%s", cut_suffix(path, "/volumes") ? id : "");
-    return true;
+    (void)snprintf(out, NAME_MAX + 1, "%s", is_data && cut_suffix(path, "/volumes") ? id : "");
+    return *out || cut_suffix(path, "/deleted");
 }
 
 enum target_use target_use(const struct target *t, const char *volume_id, struct mountinfo *out)

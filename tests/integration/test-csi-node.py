@@ -144,8 +144,12 @@ def publishing(n):
 
     # A volume that is deleted while it is published stays abnormal, even if its name is used again.
     n.publish(at)
+    n.publish(second)
     os.makedirs(n.admin + '/deleted')
-    os.rename(n.admin + '/volumes/new', n.admin + '/deleted/new')
+    os.rename(data, n.admin + '/deleted/new.1')
+    os.rmdir(n.admin + '/volumes/new')
+    os.stat(n.root + '/deleted/new.1')  # The mount table now shows the new path.
+    n.unpublish(second)
     assert n.stats(at).volume_condition.abnormal
     n.volume('new')
     assert n.stats(at).volume_condition.abnormal
