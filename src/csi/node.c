@@ -16,7 +16,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mount.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -101,16 +100,6 @@ static int volume_open(struct job *j, int *ret_parent)
     return data;
 }
 
-/* Whether the target shows the directory @data, and with @same_mount also through the same FUSE daemon. */
-static bool target_shows(const struct target *t, int data, bool same_mount)
-{
-    struct statx a, b;
-
-    return statx(t->parent, t->name, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &a) == 0 &&
-           statx(data, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &b) == 0 && a.stx_ino == b.stx_ino &&
-           (!same_mount || a.stx_dev_minor == b.stx_dev_minor);
-}
-
 static int target_failed(struct call *call, const char *path, int r)
 {
     if (r == -EINVAL || r == -ENAMETOOLONG || r == -ELOOP)
@@ -158,7 +147,7 @@ static int publish_job(struct job *j)
             return call_fail(j->call, GRPC_ALREADY_EXISTS, "volume %s is published at %s with other mount options", j->volume_id, path);
         return 0;
     }
-    if (capability_is_exclusive(capability) && volume_is_published(j->volume_id, source.dev))
+    if (capability_is_exclusive(capability) && volume_is_published(j->volume_id, data))
         return call_fail(j->call, GRPC_FAILED_PRECONDITION, "volume %s is published at another path, and its access mode allows only one",
                          j->volume_id);
     /* A stale bind is covered, so that the local directory below it never shows. The kernel refuses that if its directory was deleted. */

@@ -88,7 +88,22 @@ enum target_use target_use(const struct target *t, const char *volume_id, struct
     return !*id || strcmp(id, volume_id) == 0 ? TARGET_VOLUME : TARGET_OTHER_VOLUME;
 }
 
-bool volume_is_published(const char *volume_id, const char *dev)
+static bool path_shows(int dir, const char *path, int data, bool same_mount)
+{
+    struct statx a, b;
+
+    return statx(dir, path, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_INO, &a) == 0 &&
+           statx(data, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &b) == 0 && a.stx_ino == b.stx_ino &&
+           (!same_mount || a.stx_dev_minor == b.stx_dev_minor);
+}
+
+bool target_shows(const struct target *t, int data, bool same_mount)
+{
+    return path_shows(t->parent, t->name, data, same_mount);
+}
+
+/* The name alone proves nothing, because a pod can bind a directory of that name from inside its own volume. */
+bool volume_is_published(const char *volume_id, int data)
 {
     FILE *table = fopen("/proc/self/mountinfo", "re");
     char id[NAME_MAX + 1];
@@ -96,7 +111,7 @@ bool volume_is_published(const char *volume_id, const char *dev)
     bool found = false;
 
     while (table && !found && mountinfo_next(table, &m))
-        found = strcmp(m.dev, dev) == 0 && volume_of(&m, id) && strcmp(id, volume_id) == 0;
+        found = volume_of(&m, id) && strcmp(id, volume_id) == 0 && path_shows(AT_FDCWD, m.dir, data, true);
     if (table)
         (void)fclose(table);
     return found;

@@ -28,8 +28,10 @@ enum target_use {
 TC_MUST_CHECK int target_open(const char *path, struct target *out);
 /* Examines the topmost mount at @t, which @out receives unless the target is free. */
 enum target_use target_use(const struct target *t, const char *volume_id, struct mountinfo *out);
-/* Whether the volume is bound at any path from the filesystem with the device number @dev. */
-bool volume_is_published(const char *volume_id, const char *dev);
+/* Whether @t shows the open directory @data, and with @same_mount also through the same FUSE daemon. */
+bool target_shows(const struct target *t, int data, bool same_mount);
+/* Whether the volume's open directory @data is bound at any path. */
+bool volume_is_published(const char *volume_id, int data);
 
 /* Creates @t if necessary, and binds the directory @source there. The MOUNT_ATTR_ flags are set before the mount appears anywhere. */
 TC_MUST_CHECK int target_bind(const struct target *t, int source, uint64_t attributes);

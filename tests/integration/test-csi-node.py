@@ -194,6 +194,13 @@ def refusals(n):
         n.d.NodeUnpublishVolume(**at)
         os.unlink(target)
     assert len(mounts(n.pods)) == 2
+    n.volume('single')
+    single = n.at('single', 'single')
+    os.makedirs(data + '/volumes/single/data')  # A pod's subPath can look like another volume.
+    sh('mkdir {1} && mount -i --bind {0}/volumes/single/data {1}'.format(published, n.pods + '/subpath'))
+    n.publish(single, volume_capability=capability('SINGLE_NODE_SINGLE_WRITER'))
+    sh('umount -i %s/subpath && rm -r %s/volumes' % (n.pods, data))
+    n.unpublish(single)
     n.unpublish(n.at('neighbour', 'good'))
     os.mkdir(target)
     write(target + '/local', '')
