@@ -218,11 +218,11 @@ static void refused(const char *bytes, size_t n, const char *why)
 
 START_TEST(variables)
 {
-    static const char *const wrong[] = {"${TC_UNSET}", "${TC_EMPTY}", "${TC_ZONE", "${}", "${TC_ZONE}${"};
+    static const char *const wrong[] = {"${TC_UNSET}", "${TC_EMPTY}", "${TC_ZONE", "${}", "${TC_ZONE}${", "${TC_UNSET:-a"};
     struct config *c = NULL;
 
     ck_assert(setenv("TC_ZONE", "east", 1) == 0 && setenv("TC_EMPTY", "", 1) == 0 && setenv("TC_NESTED", "${TC_ZONE}", 1) == 0);
-    ck_assert_msg(config_parse("[meta.1]\nendpoint=m1.${TC_ZONE}.svc:7101\ndata=/d/${TC_ZONE}\n" STORES
+    ck_assert_msg(config_parse("[meta.1]\nendpoint=m1.${TC_ZONE:-west}.${TC_EMPTY:-svc}:7101\ndata=/d/${TC_ZONE}\n" STORES
                                "[gateway]\nnames=${TC_ZONE}, $a.${TC_ZONE}${TC_NESTED}", "f", &c, err, sizeof err) == 0, "%s", err);
     ck_assert_str_eq(c->metas[0].endpoint, "tcp://m1.east.svc:7101");
     ck_assert_str_eq(c->metas[0].data, "/d/${TC_ZONE}");

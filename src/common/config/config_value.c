@@ -87,10 +87,15 @@ char *config_expand(const char *value)
 
     for (const char *begin; (begin = strstr(value, "${"));) {
         size_t n = strcspn(begin + 2, "}");
-        char *name = tc_asprintf("%.*s", (int)n, begin + 2);
-        const char *text = begin[2 + n] == '}' ? getenv(name) : NULL;
+        char *name = tc_asprintf("%.*s", (int)n, begin + 2), *fallback = strstr(name, ":-");
+        const char *text;
 
-        next = text && text[0] ? tc_asprintf("%s%.*s%s", done, (int)(begin - value), value, text) : NULL;
+        if (fallback)
+            *fallback = '\0';
+        text = getenv(name);
+        if (!text || !text[0])
+            text = fallback ? fallback + 2 : NULL;
+        next = text && begin[2 + n] == '}' ? tc_asprintf("%s%.*s%s", done, (int)(begin - value), value, text) : NULL;
         free(name);
         free(done);
         done = next;

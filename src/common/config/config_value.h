@@ -17,7 +17,10 @@ const char *config_format_number(uint64_t value, enum config_type type, char out
 char *config_read_text(const char *value);
 /* Adds the scheme if it is missing, so "m1:7101" becomes "tcp://m1:7101". The caller frees the result. */
 char *config_read_endpoint(const char *value);
-/* Replaces each ${NAME} with that environment variable. Returns NULL if one is unset, empty or malformed. The caller frees the result. */
+/*
+ * Replaces each ${NAME} or ${NAME:-DEFAULT} with that environment variable. Returns NULL if a brace is not closed, or if a variable
+ * without a default is unset or empty. The caller frees the result.
+ */
 char *config_expand(const char *value);
 
 bool config_is_utf8(const char *s);
