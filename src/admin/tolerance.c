@@ -855,7 +855,7 @@ const char *tolerance_machine_fault(const json_t *leader, bool storage, uint64_t
     if (on_one_machine(&t, 0, t.n_daemons))
         own = NULL;
     for (const struct daemon *d = t.daemons; own && d < t.daemons + t.n_daemons; d++)
-        fault = fault || (strcmp(d->machine, own->machine) == 0 && fault_of(&t, d));
+        fault = fault || ((d->votes || !d->storage) && strcmp(d->machine, own->machine) == 0 && fault_of(&t, d));
     topology_fini(&t);
     return fault ? "shares its machine with a daemon that is not ready; see `tercet status`" : NULL;
 }

@@ -61,5 +61,5 @@ json_t *tolerance_ok_to_stop(const struct tool_status *answers, const json_t *ta
 const char *tolerance_fault(const json_t *leader, bool storage, uint64_t id, uint64_t heard_within_ms);
 /* The same for what a metadata server's own status adds to the leader's view. */
 const char *tolerance_own_fault(const json_t *leader, const json_t *own);
-/* The same for the other daemons on its machine, unless that is the cluster's only one. */
+/* The same for the other daemons on its machine, unless that is the cluster's only one. Storage nodes without replicas do not count. */
 const char *tolerance_machine_fault(const json_t *leader, bool storage, uint64_t id);

@@ -89,6 +89,8 @@ START_TEST(blames_the_machine)
     ck_assert_ptr_nonnull(tolerance_machine_fault(leader, false, 2));
     ck_assert_ptr_null(tolerance_machine_fault(leader, false, 3));
     ck_assert_ptr_null(tolerance_machine_fault(leader, true, 2));
+    json_object_update_new(json_array_get(nodes, 2), parse("{'state':'down', 'pgs':0}"));
+    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 2));
     json_decref(leader);
 }
 END_TEST
