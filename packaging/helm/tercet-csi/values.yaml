@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+# The values of the chart. Only `servers` has no default. docs/guide/kubernetes.md explains how to install it.
+
+# The metadata servers as HOST[:PORT], in a list or separated by commas: --set 'servers={m1,m2,m3}'.
+# One is enough, but list them all, so that pods can start while one is down.
+servers: ""
+
+# The directory of the Tercet filesystem that holds the volumes. It is created if it is missing.
+# Give each installation its own, and do not change it once there are volumes.
+root: /k8s
+
+# The image of packaging/container/Dockerfile. Give every build its own tag, because only a change of tag upgrades the pods.
+image:
+  repository: tercet
+  tag: "" # The default is the chart's appVersion.
+  pullPolicy: IfNotPresent # This also applies to the sidecars.
+imagePullSecrets: [] # for example, [{name: registry}]
+
+# Existing Secrets in the release's namespace, each with a key file named "key". Set both to "" for a cluster without keys.
+keys:
+  controllerSecret: tercet-csi-controller # from `tercet key add NAME --admin`
+  nodeSecret: tercet-csi-node # from `tercet key add NAME`; not used if mount.mode is host
+
+# Each node has one mount of `root`, and every volume is a bind mount of a directory in it.
+mount:
+  # With "pod", a DaemonSet runs the client. Upgrading the chart upgrades the client in place, and never restarts these pods.
+  # Drain a node before you delete its mount pod, because the volumes of running pods fail with ENOTCONN until those are replaced.
+  #
+  # With "host", you install the tercet package and a key on every node, and mount `root` yourself. Volumes then depend on no pod.
+  # The line for /etc/fstab is:
+  #   m1,m2,m3:/k8s  /var/lib/tercet-csi/root  tercet  _netdev,nofail,snapdir=none,containers=restricted  0 0
+  mode: pod
+  # The mount point on each node. The pods get its parent directory, which should hold nothing else.
+  # In pod mode, the client's program and state are kept in PATH.client, so that filesystem must not be mounted noexec.
+  path: /var/lib/tercet-csi/root
+  # Further mount options for pod mode, such as [wait=60s]. They follow snapdir=none and containers=restricted, which keep pods away
+  # from snapshots and the trash. A change takes effect on a node when its mount pod is replaced.
+  options: []
+  # New mount pods normally get the current image, and running ones keep theirs, with its libraries. Helm 4's --wait would wait until
+  # you have replaced them all, so upgrade with --wait=legacy, or set a fixed tag here and change it only when you replace the pods.
+  # The client is upgraded in place either way.
+  imageTag: ""
+  # The requests of the mount pods. They can have no limits, because a client that is killed breaks every volume on its node.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+# Whether the mount pods and the controller use their node's network, with its addresses and /etc/hosts.
+# They can resolve the names of Services either way.
+hostNetwork: true
+
+# The name under which Kubernetes knows the driver. A second installation needs its own name, root, mount.path and class names.
+driverName: csi.tercet
+
+# The kubelet's --root-dir, without symbolic links.
+kubeletDir: /var/lib/kubelet
+
+# The driver's pods on the nodes. The selector and the tolerations also apply to the mount pods, so drain a node before excluding it.
+node:
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [{operator: Exists}]
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+
+# The pod that creates, expands and deletes volumes and snapshots. Existing volumes work without it.
+controller:
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: []
+  resources: # of the container that runs the driver and its private mount
+    requests: {cpu: 10m, memory: 128Mi}
+
+# The Kubernetes project's sidecars, which turn claims and VolumeSnapshots into calls to the controller.
+sidecars:
+  provisioner:
+    enabled: true
+    image: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
+  resizer:
+    enabled: true
+    image: registry.k8s.io/sig-storage/csi-resizer:v2.2.1
+  # The snapshotter is left out unless the cluster has the VolumeSnapshot API. The chart installs neither its CRDs nor its controller.
+  snapshotter:
+    enabled: true
+    image: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
+  resources: # of each sidecar
+    requests: {cpu: 10m, memory: 32Mi}
+
+# Kubernetes does not let you change the parameters or the reclaim policy of a class. Delete the class before such an upgrade;
+# existing volumes are not affected.
+storageClass:
+  create: true
+  name: tercet
+  default: false # whether claims that name no class get this one
+  reclaimPolicy: Delete # or Retain
+  # The owner and the mode of a new volume's top directory, and how long its deleted files stay in the trash (a duration, or "off").
+  # Quote mode and trash, or use --set-string. A pod's fsGroup does not change the ownership of a volume.
+  parameters: {} # for example, {uid: 1000, gid: 1000, mode: "0770", trash: "1d"}
+
+# This class is created only together with the snapshotter.
+volumeSnapshotClass:
+  create: true
+  name: tercet
+  deletionPolicy: Delete # or Retain
