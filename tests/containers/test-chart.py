@@ -1,0 +1,390 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Installs the Helm chart on a real Kubernetes node, and uses its volumes while everything around them is replaced or killed.
+
+Run it with `tools/test-containers chart`. The Tercet servers are ordinary processes in the node's network namespace. No package provides
+the sidecars, so this test does the provisioner's work: it calls the controller, and creates the PersistentVolumes.
+"""
+import contextlib, glob, io, json, os, re, signal, tarfile, tempfile
+
+from cases import SOURCE, case
+from cluster import BUILD, Cluster, read, sh, wait_until, write
+from csi import Client, capability
+from kubernetes_node import ADDRESS, BUSYBOX, Node
+
+CHART = 'packaging/helm/tercet-csi'
+NAMESPACE = 'tercet-csi'
+VERSION = re.search(r"\bversion: '(.*)'", read(SOURCE + '/meson.build'))[1]
+ROOT = '''/a b/it's "$(SERVERS)" $$ `false`; #{{x}}'''  # This must stay text for Helm, YAML, the kubelet and the shell.
+MOUNT_POINT = '/var/lib/tercet-csi/root'
+MIB = 1 << 20
+# Appends the numbers from 1 through a single open file, and calls fsync on it after each. Any error ends the pod.
+WRITER = '''exec 3>/data/$HOSTNAME; n=0
+until [ -e /tmp/stop ]; do
+    n=$((n + 1)); echo $n | dd conv=fsync status=none >&3; echo $n >/tmp/new; mv /tmp/new /tmp/count; sleep 0.2
+done
+exec 3>&-; touch /tmp/stopped; exec sleep 9999'''
+
+
+class Servers(Cluster):
+    def __init__(self, node):
+        self.network = node.path('').removesuffix('/root') + '/ns/net'
+        super().__init__(cluster_conf='pg_count=64')
+
+    def endpoint(self, name, port):
+        return 'tcp://%s:%d' % (ADDRESS, port)
+
+    def within(self, name):
+        return ['nsenter', '--net=' + self.network]
+
+    def addresses(self):
+        return re.findall(r'\[meta\.\d\]\nendpoint=tcp://(.*)', read(self.conf))
+
+    def new_key(self, *args):
+        return re.search(r'^tercet-client .*\n', self.tercet('key', 'add', *args).stdout, re.M)[0]
+
+
+class Installation:
+    def __init__(self, node, servers, work):
+        self.node, self.servers, self.work, self.clients = node, servers, work, {}
+        self.node_key = servers.new_key('nodes')
+        node.kubectl('create', 'namespace', NAMESPACE)
+        for name, key in ('controller', servers.new_key('controller', '--admin')), ('node', self.node_key):
+            self.kubectl('create', 'secret', 'generic', 'tercet-csi-' + name, '--from-file=key=/dev/stdin', input=key)
+        self.import_images()
+
+    def import_images(self):
+        """The client of the tag "next" is another file. That of "incompatible" also needs a library that the other images lack."""
+        tar = self.work + '/image.tar'
+        sh('%s/packaging/container/make-rootfs %s >%s' % (SOURCE, BUILD, tar))
+        with tarfile.open(tar) as t:
+            program = t.getmember('./usr/bin/tercet-fuse')
+            client = t.extractfile(program).read()
+            library = next(m for m in t if 'libfuse3.so.' in m.name)
+        self.node.import_image('tercet:' + VERSION, tar)
+        self.clients[VERSION] = client
+        soname = os.path.basename(library.name)
+        link = tarfile.TarInfo(library.name.replace('libfuse3', 'libfuseX'))
+        link.type, link.linkname = tarfile.SYMTYPE, soname
+        self.clients['next'] = client + b'next'
+        self.clients['incompatible'] = client.replace(soname.encode(), os.path.basename(link.name).encode())
+        for tag in 'next', 'incompatible':
+            with tarfile.open(tar, 'a') as t:
+                program.size = len(self.clients[tag])
+                t.addfile(program, io.BytesIO(self.clients[tag]))
+                if tag == 'incompatible':
+                    t.addfile(link)
+            self.node.import_image('tercet:' + tag, tar)
+
+    def kubectl(self, *args, **options):
+        return self.node.kubectl('-n', NAMESPACE, *args, **options)
+
+    def helm(self, verb, *args, chart=CHART):
+        values = {'servers': self.servers.addresses(), 'root': ROOT,
+                  'sidecars': {name: {'enabled': False} for name in ('provisioner', 'resizer', 'snapshotter')}}
+        return self.node.helm(verb, 'tercet-csi', chart, '-n', NAMESPACE, '--timeout=280s', '-f', '-', *args, input=json.dumps(values))
+
+    def pods(self, component):
+        return self.node.get('pods', '-n', NAMESPACE, '-l', 'app.kubernetes.io/component=' + component)['items']
+
+    def pod(self, component):
+        [pod] = self.pods(component)
+        return pod
+
+    def wait_ready(self, *components):
+        for component in components:
+            self.node.wait_ready('pod', '-n', NAMESPACE, '-l', 'app.kubernetes.io/component=' + component)
+
+    def replace(self, component):
+        self.kubectl('delete', 'pod', '-l', 'app.kubernetes.io/component=' + component)
+        self.wait_ready(component)
+
+    def restarts(self, component):
+        return sum(c['restartCount'] for c in self.pod(component)['status']['containerStatuses'])
+
+    def processes(self, argument):
+        """The IDs, as this process sees them, of the node's FUSE daemon and supervisor whose command line has @argument."""
+        cgroup = read(os.path.dirname(self.servers.network) + '/../cgroup').split('0::')[1].strip()
+        found = []
+        for pid in filter(str.isdigit, os.listdir('/proc')):
+            with contextlib.suppress(OSError, UnicodeError):
+                argv = read('/proc/%s/cmdline' % pid).split('\0')
+                if argv[0].endswith('tercet-fuse') and argument in argv and '0::' + cgroup in read('/proc/%s/cgroup' % pid):
+                    found.append(int(pid))
+        return found
+
+    def kill_mount(self, mount_point):
+        pids = self.processes(mount_point)
+        assert len(pids) == 2, pids
+        for number in signal.SIGSTOP, signal.SIGKILL:
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, number)
+
+    def client_tag(self):
+        """The image whose client serves the node's mount. The supervisor is the parent of that process."""
+        pids = self.processes('/host' + MOUNT_POINT)
+        [daemon] = [pid for pid in pids if int(read('/proc/%d/stat' % pid).rpartition(')')[2].split()[1]) in pids]
+        with open('/proc/%d/exe' % daemon, 'rb') as f:
+            running = f.read()
+        return next(tag for tag, client in self.clients.items() if client == running)
+
+    def mounts(self):
+        """The mount points of Tercet on the node."""
+        return self.node.attempt('findmnt', '-rn', '-t', 'fuse.tercet', '-o', 'TARGET').stdout.split()
+
+    def controller(self):
+        link = self.work + '/socket'  # The real path is too long for a socket address.
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(link)
+        directory = '/var/lib/kubelet/pods/%s/volumes/kubernetes.io~empty-dir/socket' % self.pod('controller')['metadata']['uid']
+        os.symlink(self.node.path(directory), link)
+        return Client(link + '/csi.sock')
+
+    def claim(self, name, size, **parameters):
+        volume = self.controller().CreateVolume(name=name, capacity_range={'required_bytes': size}, volume_capabilities=[capability()],
+                                                parameters=parameters).volume
+        common = {'accessModes': ['ReadWriteMany'], 'storageClassName': 'tercet'}
+        source = {'driver': 'csi.tercet', 'volumeHandle': volume.volume_id, 'volumeAttributes': dict(volume.volume_context)}
+        self.node.apply(resource('PersistentVolume', name, capacity={'storage': size}, csi=source, **common),
+                        resource('PersistentVolumeClaim', name, volumeName=name, resources={'requests': {'storage': size}}, **common))
+        return volume.volume_id
+
+    def start(self, name, claim, script='exec sleep 9999', security=None, source=None, **mount):
+        container = {'name': 'main', 'image': BUSYBOX, 'command': ['sh', '-ec', script.replace('$', '$$')],
+                     'volumeMounts': [{'name': 'data', 'mountPath': '/data', **mount}]}
+        self.node.apply(resource('Pod', name, containers=[container], restartPolicy='Never', terminationGracePeriodSeconds=1,
+                                 securityContext=security or {},
+                                 volumes=[{'name': 'data', 'persistentVolumeClaim': {'claimName': claim, **(source or {})}}]))
+
+    def wait(self, *names):
+        self.node.wait_ready(*('pod/' + name for name in names))
+
+    def run(self, pod, script):
+        return self.node.kubectl('exec', pod, '--', 'sh', '-ec', script)
+
+    def refused(self, pod, script, message):
+        p = self.node.attempt('kubectl', 'exec', pod, '--', 'sh', '-ec', script)
+        assert p.returncode != 0 and message in p.stderr, (script, p)
+
+    def delete(self, *pods):
+        self.node.kubectl('delete', 'pod', *pods)
+
+    def wait_event(self, reason, pod, text=''):
+        selector = '--field-selector=reason=%s,involvedObject.name=%s' % (reason, pod)
+        wait_until('%s for %s' % (reason, pod), lambda: any(text in e['message'] for e in self.node.get('events', '-A', selector)['items']),
+                   180, 1)
+
+
+class Writer:
+    def __init__(self, k, name):
+        self.k, self.name = k, name
+        k.start(name, 'shared', WRITER)
+        k.wait(name)
+        wait_until('the first write', self.count, 120, 0.5)
+
+    def count(self):
+        return int(self.k.run(self.name, 'cat /tmp/count'))
+
+    def continues(self):
+        """The second write from now must have begun after whatever the test has just done."""
+        before = self.count()
+        wait_until('further writes', lambda: self.count() >= before + 2, 120, 0.5)
+
+    def finish(self):
+        """Compares the file through another mount."""
+        self.k.run(self.name, 'touch /tmp/stop; until [ -e /tmp/stopped ]; do sleep 0.1; done')
+        [path] = glob.glob('%s/volumes/*/data/%s' % (glob.escape(self.k.servers.mounts[0].path + ROOT), self.name))
+        assert read(path) == ''.join('%d\n' % n for n in range(1, self.count() + 1))
+        self.k.delete(self.name)
+
+
+def resource(kind, name, **spec):
+    return {'apiVersion': 'v1', 'kind': kind, 'metadata': {'name': name}, 'spec': spec}
+
+
+def check_values(k):
+    def render(*args):
+        return k.node.attempt('helm', 'template', 'tercet-csi', CHART, *args)
+
+    with case('invalid values are refused'):
+        assert 'name the metadata servers' in render().stderr
+        for value in ('servers=m1 m2', 'servers=-x', 'root=k8s', 'root=/', 'root=/a/../b', 'root=/a:/b', 'server=m1', 'mount.mode=fuse',
+                      'mount.path=/mnt', 'mount.path=/var/lib/tercet', 'mount.resources.limits.memory=1Gi',
+                      'storageClass.parameters.mode=999'):
+            p = render('--set', 'servers=m1', '--set', value)
+            assert p.returncode != 0 and re.split('[.=]', value)[0] in p.stderr, (value, p.stderr)
+    with case('the API server accepts the chart with its sidecars, and the examples'):
+        k.node.helm('lint', '--strict', CHART, '--set', 'servers=m1')
+        text = render('--set', 'servers=m1', '--set', 'keys.nodeSecret=', '--set-json', 'storageClass.parameters={"uid": 1000000}').stdout
+        assert 'uid: "1000000"' in text and 'csi-provisioner' in text and 'csi-resizer' in text and 'csi-snapshotter' not in text
+        assert 'csi-snapshotter' in render('--set', 'servers=m1', '--api-versions=snapshot.storage.k8s.io/v1').stdout
+        examples = ['-fpackaging/helm/examples/%s.yaml' % name for name in ('claim', 'pods', 'restore', 'clone')]
+        k.node.kubectl('apply', '--dry-run=server', '--validate=strict', '-f', '-', *examples, input=text)
+
+
+def check_volumes(k):
+    with case('two pods share a volume'):
+        k.claim('shared', 1024 * MIB)
+        small = k.claim('small', 8 * MIB)
+        k.claim('private', 64 * MIB, uid='1000', gid='1000', mode='0750')
+        k.start('one', 'shared')
+        k.start('two', 'shared')
+        k.start('small', 'small')
+        k.start('read-only-mount', 'shared', readOnly=True)
+        k.start('read-only-claim', 'shared', source={'readOnly': True})
+        k.start('sub-path', 'shared', subPath='sub/path')
+        k.start('owner', 'private', security={'runAsUser': 1000, 'runAsGroup': 1000})
+        k.start('other-user', 'private', security={'runAsUser': 1001, 'runAsGroup': 1001})
+        k.start('any-user', 'shared', security={'runAsUser': 1001, 'runAsGroup': 1001})
+        k.node.wait_ready('pod', '--all')
+        k.run('one', 'echo first >/data/file')
+        k.run('two', 'echo second >>/data/file')
+        assert k.run('one', 'cat /data/file') == 'first\nsecond\n'
+    with case('a pod cannot exceed the size of its volume until that is expanded'):
+        fill = 'dd if=/dev/urandom of=/data/big bs=1M count=12 conv=fsync'
+        assert k.run('small', 'df -k /data').split()[-5] == '8192'
+        k.refused('small', fill, 'quota exceeded')
+        k.controller().ControllerExpandVolume(volume_id=small, capacity_range={'required_bytes': 64 * MIB})
+        wait_until('the new size', lambda: k.run('small', 'df -k /data').split()[-5] == '65536', 60, 0.5)
+        k.run('small', fill)
+    with case('a pod reaches neither other volumes nor snapshots'):
+        k.controller().CreateSnapshot(name='snapshot', source_volume_id=small)
+        assert k.run('small', 'ls -A /data') == 'big\n' and k.run('small', 'ls /data/..') == k.run('small', 'ls /')
+        k.refused('small', 'ls /data/.snapshots', 'No such file')
+        k.refused('small', 'mknod /data/null c 1 3; echo >/data/null', 'Permission denied')
+    with case('read-only mounts and claims'):
+        for pod in 'read-only-mount', 'read-only-claim':
+            assert k.run(pod, 'cat /data/file') == 'first\nsecond\n'
+            k.refused(pod, 'touch /data/new', 'Read-only file system')
+    with case('subPath'):
+        assert k.run('sub-path', 'echo below >/data/file; ls -A /data') == 'file\n'
+        assert k.run('one', 'cat /data/sub/path/file') == 'below\n'
+    with case('pods that do not run as root'):
+        assert k.run('owner', 'touch /data/own; stat -c %u:%g:%a /data /data/own').split() == ['1000:1000:750', '1000:1000:644']
+        k.refused('other-user', 'ls /data', 'Permission denied')
+        k.run('any-user', 'touch /data/by-any-user')
+    with case('deleting pods removes their mounts and keeps the data'):
+        k.delete('--all')
+        assert k.mounts() == [MOUNT_POINT], k.mounts()
+        k.start('one', 'shared')
+        k.wait('one')
+        assert k.run('one', 'cat /data/file') == 'first\nsecond\n'
+        k.delete('one')
+
+
+def check_writer(k):
+    mount_pod = k.pod('mount')['metadata']['uid']
+    with case('a writer continues while the driver is replaced'):
+        writer = Writer(k, 'writer')
+        k.replace('node')
+        writer.continues()
+    with case('a writer continues while the chart and the client are upgraded'):
+        assert k.client_tag() == VERSION
+        k.node.helm('package', CHART, '--version=99.0.0', '--app-version=next', '--destination=/run')
+        k.helm('upgrade', '--wait=legacy', chart='/run/tercet-csi-99.0.0.tgz')
+        k.kubectl('rollout', 'status', 'daemonset/tercet-csi-node')
+        assert k.client_tag() == 'next'
+        writer.continues()
+    with case('a writer continues while the kubelet restarts, and the driver registers again'):
+        k.node.restart_kubelet()
+        k.start('later', 'private')
+        k.wait('later')
+        k.delete('later')
+        writer.continues()
+    with case('a writer continues while each server is killed in turn'):
+        for daemon in k.servers.daemons.values():
+            daemon.kill()
+            writer.continues()
+            daemon.start()
+            k.servers.wait_healthy()
+    with case('the controller recovers from the death of its mount'):
+        k.kill_mount('/mnt')
+        wait_until('a restart', lambda: k.restarts('controller') == 1, 120, 1)
+        k.wait_ready('controller')
+        k.claim('afterwards', MIB)
+    with case('a writer continues while the chart is uninstalled and installed again'):
+        k.node.helm('uninstall', 'tercet-csi', '-n', NAMESPACE)
+        wait_until('the end of the driver', lambda: not k.pods('node') and not k.pods('controller'), 120, 1)
+        writer.continues()
+        k.helm('install', '--wait', '--set', 'image.tag=next,mount.imageTag=' + VERSION)
+        writer.continues()
+    with case('a client that cannot take over is reported, and the old one continues'):
+        k.helm('upgrade', '--set', 'image.tag=incompatible')
+        wait_until('the new driver', lambda: k.pod('node')['spec']['containers'][0]['image'] == 'tercet:incompatible', 120, 1)
+        k.wait_event('Unhealthy', k.pod('node')['metadata']['name'], 'drain node node')
+        assert k.client_tag() == 'next'
+        writer.continues()
+    with case('every synced write is in the file, and the mount pod was never restarted'):
+        writer.finish()
+        assert k.pod('mount')['metadata']['uid'] == mount_pod and k.restarts('mount') == 0
+    with case('replacing the mount pod of the drained node completes that upgrade'):
+        k.replace('mount')
+        k.wait_ready('node')
+        assert k.client_tag() == 'incompatible' and k.mounts() == [MOUNT_POINT]
+
+
+def check_dead_mount(k):
+    with case('a restarted mount pod replaces a dead mount'):
+        k.start('before', 'shared')
+        k.wait('before')
+        k.kill_mount('/host' + MOUNT_POINT)
+        wait_until('a restart', lambda: k.restarts('mount') == 1, 120, 1)
+        k.start('after', 'shared')
+        k.wait('after')
+        assert k.run('after', 'cat /data/file') == 'first\nsecond\n'
+        k.refused('before', 'cat /data/file', 'not connected')
+        k.delete('before', 'after')
+        assert k.mounts() == [MOUNT_POINT], k.mounts()
+
+
+def check_host_mode(k):
+    """The node has no package of Tercet, so its client runs in a chroot of the image that shares the parent of the mount point."""
+    host = '/var/lib/tercet-host'
+    with case('with the root unmounted, a pod does not start and nothing is written locally'):
+        k.helm('upgrade', '--wait', '--set', 'mount.mode=host')
+        k.kubectl('delete', 'daemonset', 'tercet-csi-mount', '--cascade=foreground')
+        assert k.mounts() == []
+        k.start('early', 'shared', 'touch /data/early; exec sleep 9999')
+        k.wait_event('FailedMount', 'early', 'Tercet mount')
+        assert k.node.get('pod', 'early')['status']['phase'] == 'Pending'
+        assert os.listdir(k.node.path(MOUNT_POINT)) == []
+        assert not glob.glob(k.node.path('/var/lib/kubelet/pods/*/volumes/kubernetes.io~csi/*/mount/*'))
+    with case('in host mode, that pod starts once the node has mounted the root'):
+        sh('mkdir {0} && tar -x -C {0} -f {1}/image.tar'.format(k.node.path(host), k.work))
+        write(k.node.path(host + '/etc/tercet/key'), k.node_key)
+        os.chmod(k.node.path(host + '/etc/tercet/key'), 0o600)
+        for directory in '/dev', '/proc', os.path.dirname(MOUNT_POINT):
+            k.node.run('mount', '--mkdir', '--bind', directory, host + directory)
+        k.node.run('chroot', host, 'tercet-fuse', '%s:%s' % (','.join(k.servers.addresses()), ROOT), MOUNT_POINT, '--background',
+                   '--options=snapdir=none,containers=restricted')
+        k.wait('early')
+        assert k.run('early', 'cat /data/file') == 'first\nsecond\n'
+    with case('in host mode, a writer continues while the driver is replaced and the client is upgraded'):
+        writer = Writer(k, 'host-writer')
+        k.replace('node')
+        writer.continues()
+        before = k.processes(MOUNT_POINT)
+        k.node.run('chroot', host, 'tercet', 'mount', '--upgrade', MOUNT_POINT)
+        assert k.processes(MOUNT_POINT) != before
+        writer.continues()
+        writer.finish()
+
+
+def main():
+    with Node() as node, Servers(node) as servers, tempfile.TemporaryDirectory(prefix='tercet-chart-') as work:
+        servers.start().mount()
+        k = Installation(node, servers, work)
+        check_values(k)
+        with case('the chart installs, creates its root and starts each pod once'):
+            k.helm('install', '--wait')
+            assert [k.restarts(component) for component in ('controller', 'node', 'mount')] == [0, 0, 0]
+            assert os.stat(servers.mounts[0].path + ROOT).st_mode & 0o777 == 0o700
+        check_volumes(k)
+        check_writer(k)
+        check_dead_mount(k)
+        check_host_mode(k)
+
+
+if __name__ == '__main__':
+    main()
