@@ -78,6 +78,17 @@ def check_length() -> list[str]:
     return [f'docs/guide, docs/reference: {words} words, more than {MANUAL_WORDS_MAX}; remove repetition or move details to docs/internals']
 
 
+def check_feature_level() -> list[str]:
+    """The guide must name the level at which the source formats new clusters."""
+    levels = dict(re.findall(r'\b(LEVEL_\w+) = (\w+),', '\n'.join(read('src/common/wire/schema.h'))))
+    level = levels['LEVEL_FORMATTED']
+    while level in levels:
+        level = levels[level]
+    if re.findall(r'(\d+), at which new clusters start', ' '.join(read('docs/guide/upgrading.md'))) == [level]:
+        return []
+    return [f'docs/guide/upgrading.md: the table of feature levels must say "{level}, at which new clusters start"']
+
+
 def main() -> int:
     pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True) +
                                    glob.glob('tests/**/*.md', recursive=True))
@@ -86,7 +97,7 @@ def main() -> int:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
-        bad += check_length()
+        bad += check_length() + check_feature_level()
         for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
