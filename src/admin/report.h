@@ -52,6 +52,10 @@ json_t *report_clocks_json(const struct report *r);
 void report_print_clocks(const struct report *r);
 /* The host in an endpoint, its length. */
 const char *report_host(const char *endpoint, int *ret_len);
+/* The width of a column that fits the text under @key in every item of @list, and has at least @least characters. */
+int report_column_width(const json_t *list, const char *key, int least);
+/* The width of the column of addresses, which the tables of metadata servers and storage nodes share. */
+int report_address_width(const struct report *r);
 /* Look up the hosts of all endpoints in the background; then, the name of @i's if it could not be, and why. */
 void report_hosts_begin(const struct tool_members *m);
 const char *report_no_host(unsigned i, const char **ret_why);

@@ -12,6 +12,7 @@
 #include "common/base/text.h"
 
 #define MEMBER_BEHIND 10000 /* entries */
+#define COLUMN_MAX 256      /* No valid endpoint or zone is longer. */
 
 static const char *const severities[] = {"info", "warning", "error"};
 
@@ -531,20 +532,40 @@ static void print_replication(const json_t *d, const json_t *said)
         printf("  not replicating yet");
 }
 
+int report_column_width(const json_t *list, const char *key, int least)
+{
+    const json_t *item;
+    size_t i, width = (size_t)least;
+
+    json_array_foreach(list, i, item)
+        width = MAX(width, strlen(json_text(item, key, "")));
+    return (int)MIN(width, (size_t)COLUMN_MAX);
+}
+
+int report_address_width(const struct report *r)
+{
+    size_t width = (size_t)report_column_width(json_object_get(r->leader, "stores"), "endpoint", 28);
+
+    for (unsigned i = 0; i < r->s.n; i++)
+        width = MAX(width, strlen(r->m->endpoints[i]));
+    return (int)MIN(width, (size_t)COLUMN_MAX);
+}
+
 void report_print_members(const struct report *r)
 {
     bool refused = not_let_in(r);
+    int width = report_address_width(r);
 
-    printf("\nMetadata servers\n  %-4s %-28s %-11s %5s %10s %10s %7s  VERSION\n", "ID", "ADDRESS", "STATE", "TERM", "COMMITTED", "APPLIED",
-           "LAG");
+    printf("\nMetadata servers\n  %-4s %-*s %-11s %5s %10s %10s %7s  VERSION\n", "ID", width, "ADDRESS", "STATE", "TERM", "COMMITTED",
+           "APPLIED", "LAG");
     for (unsigned i = 0; i < r->s.n; i++) {
         const json_t *d = r->s.docs[i], *said = report_leader_says(r, i);
         bool follows = d && said && d != r->leader;
 
         if (report_member_id(r, i))
-            printf("  %-4" PRIu32 " %-28s ", report_member_id(r, i), r->m->endpoints[i]);
+            printf("  %-4" PRIu32 " %-*s ", report_member_id(r, i), width, r->m->endpoints[i]);
         else
-            printf("  -    %-28s ", r->m->endpoints[i]);
+            printf("  -    %-*s ", width, r->m->endpoints[i]);
         if (r->leader && json_object_get(r->leader, "members") && !said) {
             printf("%snot in the metadata cluster\n", d ? "" : "DOWN, ");
             continue;

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "admin/report.h"
 #include "cli/cluster/data.h"
 
 static void print_human(const struct explain *e, const char *path)
@@ -18,6 +19,8 @@ static void print_human(const struct explain *e, const char *path)
            format_bytes(e->c.file.size, bytes), e->c.file.chunks, plural(e->c.file.chunks), e->c.d.map->n);
     json_array_foreach(e->chunks, i, c)
     {
+        int width = report_column_width(json_object_get(c, "copies"), "endpoint", 26);
+
         printf("  chunk %" PRIu64 ": placement group %" PRIu64 "%s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
                json_is_true(json_object_get(c, "moving")) ? ", being moved" : "");
         tool_print_whose(c);
@@ -25,7 +28,7 @@ static void print_human(const struct explain *e, const char *path)
         {
             const json_t *v = json_object_get(r, "version");
 
-            printf("    storage node %-4" PRIu64 " %-26s ", json_u64(r, "node", 0), json_text(r, "endpoint", "?"));
+            printf("    storage node %-4" PRIu64 " %-*s ", json_u64(r, "node", 0), width, json_text(r, "endpoint", "?"));
             if (!v) {
                 printf("%s\n", tool_no_answer(json_text(r, "answers", "?"), json_text(r, "state", "?")));
                 continue;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/report.h"
 #include "cli/cluster/data.h"
 
 static void print_human(const struct locate *l, const char *path)
@@ -19,6 +20,8 @@ static void print_human(const struct locate *l, const char *path)
            l->c.file.ino, l->c.file.size, plural(l->c.file.size), json_array_size(l->chunks), plural(json_array_size(l->chunks)), l->bad);
     json_array_foreach(l->chunks, i, c)
     {
+        int width = report_column_width(json_object_get(c, "replicas"), "endpoint", 28);
+
         printf("  chunk %-6" PRIu64 " placement group %-5" PRIu64 " %s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
                json_is_true(json_object_get(c, "alike")) ? "in sync" : "OUT OF SYNC");
         tool_print_whose(c);
@@ -26,7 +29,7 @@ static void print_human(const struct locate *l, const char *path)
         {
             const json_t *v = json_object_get(r, "version");
 
-            printf("    storage node %-4" PRIu64 " %-28s ", json_u64(r, "node", 0), json_text(r, "endpoint", "?"));
+            printf("    storage node %-4" PRIu64 " %-*s ", json_u64(r, "node", 0), width, json_text(r, "endpoint", "?"));
             if (!v) {
                 printf("%s\n", tool_no_answer(json_text(r, "state", "?"), ""));
                 continue;

@@ -11,6 +11,7 @@
 
 #include "admin/status_documents.h"
 #include "admin/node_admin.h"
+#include "admin/report.h"
 #include "cli/setup/setup.h"
 #include "common/env/os_env.h"
 
@@ -35,11 +36,13 @@ struct node_cmd {
 
 static void list_human(const json_t *leader)
 {
+    int width = report_column_width(json_object_get(leader, "stores"), "endpoint", 26);
+    int zone_width = report_column_width(json_object_get(leader, "stores"), "zone", 10);
     const json_t *s;
     json_t *same;
     size_t i;
 
-    printf("%-5s %-26s %-12s %-10s %10s %10s %6s %7s  %s\n", "NODE", "ADDRESS", "STATE", "ZONE", "CAPACITY", "USED",
+    printf("%-5s %-*s %-12s %-*s %10s %10s %6s %7s  %s\n", "NODE", width, "ADDRESS", "STATE", zone_width, "ZONE", "CAPACITY", "USED",
            "PGS", "MOVING", "HEARTBEAT");
     json_array_foreach(json_object_get(leader, "stores"), i, s)
     {
@@ -50,8 +53,8 @@ static void list_human(const json_t *leader)
         snprintf(moving, sizeof moving, "+%" PRIu64 "-%" PRIu64, json_u64(s, "coming", 0), json_u64(s, "leaving", 0));
         if (silent < SILENT_MS_MAX)
             snprintf(heard, sizeof heard, "%.1f s ago", (double)silent / 1000);
-        printf("%-5" PRIu64 " %-26s %-12s %-10s %10s %10s %6" PRIu64 " %7s  %s\n", json_u64(s, "node", 0),
-               json_text(s, "endpoint", "?"), node_state(s), *zone ? cli_quote(zone) : "-",
+        printf("%-5" PRIu64 " %-*s %-12s %-*s %10s %10s %6" PRIu64 " %7s  %s\n", json_u64(s, "node", 0),
+               width, json_text(s, "endpoint", "?"), node_state(s), zone_width, *zone ? cli_quote(zone) : "-",
                format_bytes(json_u64(s, "capacity", 0), capacity), node_has_reported(s) ? format_bytes(json_u64(s, "used", 0), used) : "-",
                json_u64(s, "pgs", 0), moving, heard);
     }

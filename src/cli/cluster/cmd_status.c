@@ -17,7 +17,7 @@
 
 /* ---- for humans --------------------------------------------------------------------------------- */
 
-static void print_node(const json_t *s)
+static void print_node(const json_t *s, int width, int zone_width)
 {
     const json_t *scrub = json_object_get(s, "scrub");
     const char *zone = json_text(s, "zone", "");
@@ -28,8 +28,8 @@ static void print_node(const json_t *s)
         (void)format_bytes(json_u64(s, "free", 0), avail);
         (void)format_count(json_u64(s, "chunks", 0), chunks);
     }
-    printf("  %-4" PRIu64 " %-28s %-11s %10s %10s %9s  %-8s ", json_u64(s, "node", 0), json_text(s, "endpoint", "?"), node_state(s), used,
-           avail, chunks, *zone ? cli_quote(zone) : "-");
+    printf("  %-4" PRIu64 " %-*s %-11s %10s %10s %9s  %-*s ", json_u64(s, "node", 0), width, json_text(s, "endpoint", "?"), node_state(s),
+           used, avail, chunks, zone_width, *zone ? cli_quote(zone) : "-");
     report_print_build(s);
     putchar('\n');
     if (json_u64(scrub, "found", 0) || json_u64(scrub, "permille", 0))
@@ -38,16 +38,18 @@ static void print_node(const json_t *s)
                json_u64(scrub, "permille", 0) ? "; a scrub is running" : "");
 }
 
-static void print_nodes(const json_t *leader)
+static void print_nodes(const json_t *leader, int width)
 {
+    int zone_width = report_column_width(json_object_get(leader, "stores"), "zone", 8);
     const json_t *s;
     size_t i;
 
-    printf("\nStorage nodes\n  %-4s %-28s %-11s %10s %10s %9s  %-8s VERSION\n", "ID", "ADDRESS", "STATE", "USED", "FREE", "CHUNKS", "ZONE");
+    printf("\nStorage nodes\n  %-4s %-*s %-11s %10s %10s %9s  %-*s VERSION\n", "ID", width, "ADDRESS", "STATE", "USED", "FREE", "CHUNKS",
+           zone_width, "ZONE");
     json_array_foreach(json_object_get(leader, "stores"), i, s)
     {
         if (strcmp(json_text(s, "state", ""), "replaced") != 0) /* only --json shows those */
-            print_node(s);
+            print_node(s, width, zone_width);
     }
 }
 
@@ -176,7 +178,7 @@ static void print_human(const struct report *r)
         print_cluster(r->leader, &r->tolerance);
     report_print_members(r);
     if (r->leader)
-        print_nodes(r->leader);
+        print_nodes(r->leader, report_address_width(r));
     print_clients(r->leader);
     report_print_clocks(r);
 }
