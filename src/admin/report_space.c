@@ -28,11 +28,11 @@ static const char *disk_size(uint64_t usable, char out[16])
     return format_bytes(usable + usable / 10 + MIN(usable / 2 + (UINT64_C(32) << 20), UINT64_C(400) << 20), out);
 }
 
-static void print_disk(FILE *f, const json_t *beside, uint64_t usable)
+static void print_disk(FILE *f, const json_t *leader, const json_t *beside, uint64_t usable)
 {
     char machine[MACHINE_NAME_SIZE], size[16];
 
-    tolerance_machine(json_text(beside, "endpoint", ""), machine);
+    tolerance_machine_of(leader, beside, machine);
     fprintf(f, "%s to %s", disk_size(usable, size), machine);
 }
 
@@ -47,7 +47,7 @@ static void print_growth(FILE *f, const struct report *r, const json_t *growth)
         const json_t *disk = json_array_get(disks, i);
 
         fputs(i == 0 ? "" : i + 1 == n ? " and " : ", ", f);
-        print_disk(f, leader_node(r->leader, json_u64(disk, "beside", 0)), json_u64(disk, "bytes", 0));
+        print_disk(f, r->leader, leader_node(r->leader, json_u64(disk, "beside", 0)), json_u64(disk, "bytes", 0));
     }
     if (n > DISKS_NAMED)
         fprintf(f, " and %zu more (listed by --json)", n - DISKS_NAMED);
@@ -147,7 +147,7 @@ static void print_node_action(FILE *f, const struct report *r, const json_t *s)
     } else if (json_is_true(json_object_get(s, "crowded"))) {
         fprintf(f, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least ",
                 format_bytes(usable, size));
-        print_disk(f, s, usable + usable / 2);
+        print_disk(f, r->leader, s, usable + usable / 2);
         fprintf(f, " and run `tercet node drain %" PRIu64 "`", json_u64(s, "node", 0));
     } else if (json_object_get(capacity_of(r), "to_relieve")) {
         fputs("add disks or delete files, as suggested for the cluster", f);

@@ -15,6 +15,7 @@
 
 #include "admin/status_documents.h"
 #include "common/base/text.h"
+#include "common/env/resolver.h"
 #include "common/wire/map.h"
 
 #define SERVER_SILENT_MS 1000   /* or two election timeouts, if that is longer */
@@ -81,6 +82,33 @@ void tolerance_machine(const char *endpoint, char ret[MACHINE_NAME_SIZE])
         *c = (char)tolower((unsigned char)*c);
     if (strcmp(ret, "::1") == 0 || (strncmp(ret, "127.", 4) == 0 && ret[strspn(ret, "0123456789.")] == '\0'))
         snprintf(ret, MACHINE_NAME_SIZE, "localhost");
+}
+
+/* A daemon that has not reported its machine, because it is down or of an older release, is on that of any other with the same host. */
+static const char *reported_machine(const json_t *leader, const json_t *daemon)
+{
+    static const char *const lists[] = {"members", "stores"};
+    const char *name = json_text(daemon, "machine", NULL), *endpoint = json_text(daemon, "endpoint", "");
+    const json_t *other;
+    size_t i;
+
+    for (size_t k = 0; k < ARRAY_SIZE(lists) && !name; k++) {
+        json_array_foreach(json_object_get(leader, lists[k]), i, other)
+        {
+            if (json_text(other, "machine", NULL) && endpoint_same_host(json_text(other, "endpoint", ""), endpoint))
+                return json_text(other, "machine", NULL);
+        }
+    }
+    return name;
+}
+
+void tolerance_machine_of(const json_t *leader, const json_t *daemon, char ret[MACHINE_NAME_SIZE])
+{
+    const char *name = reported_machine(leader, daemon);
+    char *endpoint = name ? tc_asprintf("tcp://%s:0", name) : tc_strdup(json_text(daemon, "endpoint", ""));
+
+    tolerance_machine(endpoint, ret);
+    free(endpoint);
 }
 
 bool tolerance_server_heard(const json_t *leader, const json_t *member)
@@ -168,7 +196,7 @@ static void add_daemon(struct topology *t, const json_t *item, struct daemon d)
     if (!d.fault)
         d.fault = stale_report(item, t->heard_within_ms);
     d.item = item;
-    tolerance_machine(json_text(item, "endpoint", ""), d.machine);
+    tolerance_machine_of(t->leader, item, d.machine);
     t->daemons[t->n_daemons++] = d;
 }
 
@@ -678,14 +706,15 @@ static void stop_targets(struct topology *t, const json_t *targets, json_t *doc)
     json_array_foreach(targets, i, target)
     {
         const char *name = json_string_value(target);
-        char machine[MACHINE_NAME_SIZE], section[32], *endpoint = tc_asprintf("tcp://%s:0", name);
+        char machine[MACHINE_NAME_SIZE], host[MACHINE_NAME_SIZE], section[32], *endpoint = tc_asprintf("tcp://%s:0", name);
         bool known = false;
 
         tolerance_machine(endpoint, machine);
         free(endpoint);
         for (struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
             snprintf(section, sizeof section, "%s.%" PRIu64, d->storage ? "storage" : "meta", d->id);
-            if (strcmp(d->machine, machine) != 0 && strcmp(section, name) != 0)
+            tolerance_machine(json_text(d->item, "endpoint", ""), host);
+            if (strcmp(d->machine, machine) != 0 && strcmp(host, machine) != 0 && strcmp(section, name) != 0)
                 continue;
             if (!d->stopped)
                 json_array_append_new(json_object_get(doc, "daemons"), json_string(section));

@@ -15,6 +15,7 @@
 #pragma once
 
 #include "admin/meta_servers.h"
+#include "common/wire/machine.h"
 
 enum tolerance_level {
     TOLERANCE_UNAVAILABLE,   /* some data or all metadata is unavailable already */
@@ -35,10 +36,10 @@ struct tolerance tolerance_of(const json_t *leader, const struct tool_status *an
 /* The name of a level in JSON. */
 const char *tolerance_name(enum tolerance_level level);
 
-#define MACHINE_NAME_SIZE 256
-
 /* The name under which the machine of @endpoint appears in verdicts. */
 void tolerance_machine(const char *endpoint, char ret[MACHINE_NAME_SIZE]);
+/* The same for @daemon, an item of the leader's `members` or `stores`. A name that was reported (machine.h) takes precedence. */
+void tolerance_machine_of(const json_t *leader, const json_t *daemon, char ret[MACHINE_NAME_SIZE]);
 /* Whether @member, an item of the leader's `members`, has responded to the leader recently. */
 bool tolerance_server_heard(const json_t *leader, const json_t *member);
 /* Whether the messages of one metadata server fail to reach another. Both are items of `members`, or both are the servers' own replies. */

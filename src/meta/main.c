@@ -96,6 +96,10 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     mc.backup_interval_ns = config->backup.interval * NS_PER_S;
     mc.checkpoint_ms = tc_test_value("TERCET_CHECKPOINT_MS", 0);
     mc.session_ttl_ms = tc_test_value("TERCET_SESSION_TTL_MS", 0);
+    if (daemon_machine(&mc.machine, why, sizeof why) < 0) {
+        (void)cli_failed(cli, "%s", why);
+        return CLI_CONFIG;
+    }
     if (daemon_make_parents(mc.dir, why, sizeof why) < 0)
         return cli_failed(cli, "[meta.%u] %s", own->id, why);
     cli_await_room(mc.dir);

@@ -125,6 +125,10 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         (void)cli_failed(c, "%s has no section [storage.%u]", config->path, id);
         return CLI_CONFIG;
     }
+    if (daemon_machine(&cfg.machine, why, sizeof why) < 0) {
+        (void)cli_failed(c, "%s", why);
+        return CLI_CONFIG;
+    }
     if (daemon_make_parents(node->data, why, sizeof why) < 0)
         return cli_failed(c, "[storage.%u] %s", id, why);
     cli_await_room_for(node->data, FULL_RETRY_S);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/env/vfs_tree.h"
+#include "common/wire/machine.h"
 
 /* Sends one datagram to the socket that NOTIFY_SOCKET names. A leading "@" denotes an abstract socket. */
 void daemon_ready(void)
@@ -32,6 +33,20 @@ void daemon_ready(void)
         LOG_WARN("main", "cannot notify the service manager that the daemon is ready", "socket=%s error=\"%s\"", path, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
+}
+
+int daemon_machine(const char **ret, char *why, size_t why_size)
+{
+    const char *name = getenv("TERCET_MACHINE");
+    char copy[MACHINE_NAME_SIZE];
+
+    if (name && name[0] && !machine_name_take(copy, wire_str_of(name))) {
+        snprintf(why, why_size, "TERCET_MACHINE must be a host name of at most %d letters, digits, dots, hyphens and underscores",
+                 MACHINE_NAME_SIZE - 1);
+        return -TC_E_CONFIG;
+    }
+    *ret = name && name[0] ? name : NULL;
+    return 0;
 }
 
 /* ---- the data directory ----------------------------------------------------------------------- */

@@ -16,6 +16,9 @@ void daemon_ready(void);
  */
 TC_MUST_CHECK int daemon_make_parents(const char *dir, char *why, size_t why_size);
 
+/* Sets @ret to the value of TERCET_MACHINE (machine.h), or to NULL if that is unset or empty. On an error, @why has the reason. */
+TC_MUST_CHECK int daemon_machine(const char **ret, char *why, size_t why_size);
+
 /* Fails if /etc/fstab has a mount point at or above @dir on which nothing is mounted. @why then says so. */
 TC_MUST_CHECK int daemon_check_mounted(const char *dir, char *why, size_t why_size);
 

@@ -19,5 +19,6 @@ WIRE_DECLARE(peer_heard, PEER_HEARD)
 #define PEER_PROBE(F, S, L)                                                                    \
     F(u32, from, 1, true)                                                                      \
     F(u32, to, 2, true)                                                                        \
-    L(peer_heard, heard, 3, false)
+    L(peer_heard, heard, 3, false)                                                             \
+    F(str, machine, 4, false) /* see machine.h */
 WIRE_DECLARE(peer_probe, PEER_PROBE)

@@ -1370,6 +1370,7 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     S(clock_state, clock, 39, false)                                                           \
     F(str, version, 40, false) /* of the program, for status; absent before 0.2.0 */           \
     F(str, commit, 41, false)                                                                  \
+    F(str, machine, 42, false) /* see machine.h */                                             \
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \

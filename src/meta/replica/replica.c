@@ -481,6 +481,7 @@ static int config_copy(struct replica *r, const struct replica_config *cfg)
     r->id = cfg->id;
     r->dir = tc_strdup(cfg->dir);
     r->kv_mem = cfg->kv_mem;
+    (void)machine_name_take(r->machine, wire_str_of(cfg->machine ? cfg->machine : ""));
     r->level = LEVEL_RELEASED;
     r->level_known = cfg->level ? cfg->level : (uint32_t)LEVEL_NOW;
     r->keep = cfg->keep_entries ? cfg->keep_entries : (uint32_t)tc_test_value("TERCET_KEEP_ENTRIES", 10000);

@@ -62,6 +62,7 @@ struct replica_config {
     uint32_t id;
     const struct replica_peer *peers; /* all members of the config, this one may be among them; copied */
     unsigned n_peers;
+    const char *machine; /* see machine.h; may be NULL */
     const char *dir; /* created if absent; the owner holds its lock */
     bool kv_mem;     /* stores of installed snapshots are kv_mem instead of RocksDB */
     uint64_t heartbeat_ms, election_min_ms, election_max_ms; /* 0: defaults (50, 300, 600) */

@@ -24,6 +24,7 @@
 #include <pthread.h>
 
 #include "common/store/journal.h"
+#include "common/wire/machine.h"
 #include "meta/replica/raft_wire.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
@@ -63,6 +64,7 @@ struct replica_peer_link {
     struct replica_probe_series probes; /* as they arrived here */
     struct replica_probe_report reports[REPLICA_PEERS_MAX];
     unsigned n_reports;
+    char machine[MACHINE_NAME_SIZE]; /* according to its last probe */
 };
 
 struct replica_proposal {
@@ -124,6 +126,7 @@ struct replica {
     unsigned abandoned_asked;
     struct env_timer probe_timer;
     struct replica_probe_series probes; /* this server's own */
+    char machine[MACHINE_NAME_SIZE];
     uint64_t follows_since;             /* roughly since when it has been following a leader */
     bool own_heard; /* a message of the own cluster came */
     struct {

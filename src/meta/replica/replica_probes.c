@@ -29,6 +29,13 @@ bool replica_sends_probes(struct replica *r, uint32_t id)
     return (id == r->id ? r->level_known : l ? l->level : 0) >= LEVEL_SAFEGUARDS;
 }
 
+const char *replica_machine(struct replica *r, uint32_t id)
+{
+    const struct replica_peer_link *l = replica_link(r, id);
+
+    return id == r->id ? r->machine : l ? l->machine : "";
+}
+
 /* Records a probe, and returns whether it is the first one after an interruption. */
 static bool series_continue(struct replica_probe_series *s, uint64_t now)
 {
@@ -114,8 +121,10 @@ void replica_probe_recv(struct replica *r, const struct wire_header *h, struct s
         l->n_reports = 0;
         env_timer_set(r->env, &r->probe_timer, env_now(r->env)); /* The others learn at once that the link is back. */
     }
-    if (l)
+    if (l) {
         take_reports(r, l, &probe);
+        (void)machine_name_take(l->machine, probe.machine);
+    }
     wire_arena_fini(&arena);
 }
 
@@ -139,7 +148,7 @@ static void send_probes(struct replica *r)
 {
     struct wire_header h = {.kind = WIRE_NOTICE, .type = MSG_PEER_PROBE, .cluster = r->state.cluster};
     struct peer_heard heard[REPLICA_PEERS_MAX] = {0};
-    struct peer_probe probe = {.from = r->id, .heard.items = heard};
+    struct peer_probe probe = {.from = r->id, .heard.items = heard, .machine = wire_str_of(r->machine)};
 
     (void)series_continue(&r->probes, env_now(r->env));
     for (unsigned i = 0; i < r->n_peers; i++) {

@@ -24,5 +24,7 @@ struct replica_contact {
 void replica_probe_recv(struct replica *r, const struct wire_header *h, struct slice body);
 /* Whether server @id, which may be this one, is known to run a release that sends probes. */
 bool replica_sends_probes(struct replica *r, uint32_t id);
+/* The machine that server @id, which may be this one, has reported (machine.h), or an empty string. */
+const char *replica_machine(struct replica *r, uint32_t id);
 /* What this server knows of the messages from server @from to server @to. */
 struct replica_contact replica_contact(struct replica *r, uint32_t from, uint32_t to);

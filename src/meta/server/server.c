@@ -281,6 +281,7 @@ static int open_replica(struct meta_server *s, char *why, size_t why_size)
         .id = s->cfg.id,
         .peers = peers,
         .n_peers = s->n_members,
+        .machine = s->cfg.machine,
         .dir = s->dir,
         .kv_mem = s->cfg.kv_mem,
         .heartbeat_ms = s->cfg.heartbeat_ms,

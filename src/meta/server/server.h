@@ -28,6 +28,7 @@ struct meta_server_config {
     const struct meta_member *members; /* all of the configuration, this one too; copied */
     unsigned n_members;
     const char *listen; /* NULL: own endpoint of members */
+    const char *machine; /* see machine.h; may be NULL, and is not copied */
     const char *dir;    /* data directory; created if absent */
     const struct config *config; /* a directory of another cluster than its is refused; NULL: not checked. For the call only */
     bool kv_mem;        /* kv_open_mem() on the env's vfs instead of RocksDB */

@@ -38,6 +38,7 @@
 #include "common/store/aside.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
+#include "common/wire/machine.h"
 #include "common/wire/map.h"
 #include "common/base/stats.h"
 #include "meta/clone/clone.h"
@@ -260,6 +261,7 @@ struct meta_store {
     bool was_full; /* it is full, or has not caught up since */
     uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */
+    char machine[MACHINE_NAME_SIZE]; /* according to its last beat */
     bool plain; /* its last beat came without a key */
     struct seen seen;
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */

@@ -259,6 +259,11 @@ static void set_if(json_t *o, const char *key, json_t *value)
         json_object_set_new(o, key, value);
 }
 
+static json_t *text_if_any(const char *text)
+{
+    return text[0] ? json_string(text) : NULL;
+}
+
 static void status_members(struct meta_server *s, json_t *j, const struct replica_status *r, json_t *problems)
 {
     json_t *list = json_array();
@@ -277,6 +282,7 @@ static void status_members(struct meta_server *s, json_t *j, const struct replic
                             "snapshot_refusals", num(p->snapshot_refusals)));
         json_object_set_new(json_array_get(list, i), "behind_ms", num(member_lag_ms(s, p->id)));
         set_if(json_array_get(list, i), "full", p->full ? json_true() : NULL);
+        set_if(json_array_get(list, i), "machine", text_if_any(replica_machine(s->replica, p->id)));
         set_if(json_array_get(list, i), "seen", uptime_member_json(s, p->id));
         if (!p->self)
             status_links(s, json_array_get(list, i), r, p->id);
@@ -443,6 +449,7 @@ static void status_stores(struct meta_server *s, json_t *j, json_t *problems)
             json_object_set_new(o, "build_commit", json_string(h->commit));
         json_object_set_new(o, "scrub", scrub_json(h));
         json_object_set_new(o, "map_epoch", num(h ? h->map_epoch : 0));
+        set_if(o, "machine", text_if_any(h ? h->machine : ""));
         set_if(o, "seen", uptime_store_json(s, h));
         if (h && h->has_clock)
             json_object_set_new(o, "time", clock_json(&h->clock));

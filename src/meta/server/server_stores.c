@@ -331,6 +331,7 @@ void store_beat(struct meta_server *s, const struct request *q)
         h->log = req->log;
     h->level = MAX(req->level, (uint32_t)LEVEL_RELEASED);
     build_take(h->version, h->commit, h->level, req->version, req->commit);
+    (void)machine_name_take(h->machine, req->machine);
     h->gc_done = req->gc_done;
     h->down = false;
     store_served(s, h, st);
