@@ -174,11 +174,14 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
     ck_assert(!replica_recv(m->r, &h, body, payload));
 }
 
+static const struct member *stranger; /* Its configuration names other peers. */
+
 static int open_as(struct member *m, uint32_t id, char *why, size_t size)
 {
     static const struct replica_peer peers[MEMBERS] = {
         {1, "tcp://m1:1"}, {2, "tcp://m2:1"}, {3, "tcp://m3:1"}};
-    struct replica_config cfg = {.id = id, .peers = peers, .n_peers = MEMBERS, .dir = "meta",
+    static const struct replica_peer others[MEMBERS] = {{1, "tcp://m1:2"}, {2, "tcp://m2:1"}, {3, "tcp://m3:2"}};
+    struct replica_config cfg = {.id = id, .peers = m == stranger ? others : peers, .n_peers = MEMBERS, .dir = "meta",
                                  .kv_mem = true, .keep_entries = keep_entries, .ops = &ops,
                                  .arg = m};
 
@@ -745,6 +748,16 @@ START_TEST(wrong_directory)
     ck_assert_int_eq(result, 0);
     for (int i = 0; i < MEMBERS; i += 2)
         boot(&members[i]);
+    /* If it is configured for other peers, it has merely taken over the address of their third server, and keeps its files. */
+    kill_member(&members[1]);
+    stranger = &members[1];
+    boot(&members[1]);
+    stranger = NULL;
+    run_ms(15000);
+    replica_get_status(members[1].r, &s);
+    ck_assert(!members[1].failed && s.wrong_cluster > 0);
+    kill_member(&members[1]);
+    boot(&members[1]);
     run_ms(3000);
     ck_assert_ptr_nonnull(leader());
     replica_get_status(members[1].r, &s);

@@ -226,12 +226,19 @@ char *replica_aside_newest(struct vfs *vfs, const char *dir, char *why, size_t w
  * A leader of another cluster speaks to this member. Under check-quorum one that leads for seconds has a
  * majority behind it; if this member has heard nothing of its own cluster meanwhile, its files are in the wrong
  * place. They are whole, and stay so, aside.
+ *
+ * A leader that announces another endpoint than the configuration has for it proves nothing. It is looking for a server of its own, whose
+ * address this one has taken over.
  */
 void replica_foreign(struct replica *r, uint64_t from, uint64_t tag, bool leads)
 {
+    const struct replica_peer_link *l = replica_link(r, from);
+    struct wire_str announced = r->scratch.endpoint;
     uint64_t now = env_now(r->env);
 
     if (!leads || r->own_heard || r->failed || r->n_peers <= 1)
+        return;
+    if (l && l->configured && announced.n && (strlen(l->configured) != announced.n || memcmp(l->configured, announced.p, announced.n) != 0))
         return;
     if (r->foreign.tag != tag || r->foreign.from != from) {
         r->foreign.tag = tag;
