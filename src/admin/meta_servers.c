@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/build.h"
+#include "common/env/resolver.h"
 
 bool tool_members_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
 {
@@ -238,6 +239,50 @@ static void status_learn(struct tool_members *m, const struct tool_status *s)
         tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
 }
 
+/* Whether the server that sent @doc knows @endpoint as that of another server. */
+static bool answers_for_another(const json_t *doc, const char *endpoint)
+{
+    const json_t *member;
+    size_t k;
+
+    json_array_foreach(json_object_get(doc, "group"), k, member)
+    {
+        if (strcmp(json_text(member, "endpoint", ""), endpoint) == 0)
+            return json_u64(member, "id", 0) != json_u64(doc, "id", 0);
+    }
+    return false;
+}
+
+/* Whether most servers belong to one cluster, and the one that sent @doc to another. */
+static bool is_outvoted(const struct tool_status *s, const json_t *doc)
+{
+    const json_t *own = json_object_get(doc, "cluster");
+
+    for (unsigned i = 0; i < s->n && own; i++) {
+        const json_t *other = json_object_get(s->docs[i], "cluster");
+        unsigned votes = 0;
+
+        for (unsigned k = 0; k < s->n; k++)
+            votes += json_equal(other, json_object_get(s->docs[k], "cluster")) != 0;
+        if (2 * votes > s->n)
+            return !json_equal(own, other);
+    }
+    return false;
+}
+
+/* A host name may still resolve to an address that another server has taken over. Its reply says nothing about the one that was meant. */
+static void status_drop_misdirected(const struct tool_members *m, struct tool_status *s, unsigned from)
+{
+    for (unsigned i = from; i < s->n; i++) {
+        bool foreign = is_outvoted(s, s->docs[i]);
+
+        if ((!foreign && !answers_for_another(s->docs[i], m->endpoints[i])) || !endpoint_has_name(m->endpoints[i]))
+            continue;
+        s->answers[i].status = foreign ? -TC_E_WRONG_CLUSTER : -TC_E_UNREACHABLE;
+        json_decref(TAKE(s->docs[i]));
+    }
+}
+
 enum { ROUNDS = 3 }; /* rounds that may discover more servers; one further round only queries those */
 
 struct status_ask {
@@ -260,8 +305,11 @@ static void on_answers(void *arg)
     struct tool_status *ret = a->ret;
     uint64_t term = ret->leader < 0 ? 0 : json_u64(ret->docs[ret->leader], "term", 0);
 
-    for (unsigned i = a->from; i < ret->n; i++) {
+    for (unsigned i = a->from; i < ret->n; i++)
         ret->docs[i] = parse_status(&ret->answers[i]);
+    if (a->all) /* Otherwise only the leader is wanted, under whichever name. */
+        status_drop_misdirected(a->m, ret, a->from);
+    for (unsigned i = a->from; i < ret->n; i++) {
         if (ret->docs[i] && strcmp(json_text(ret->docs[i], "role", ""), "leader") == 0 &&
             json_u64(ret->docs[i], "term", 0) >= term) {
             term = json_u64(ret->docs[i], "term", 0);

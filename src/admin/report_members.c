@@ -183,10 +183,18 @@ static void check_silent(struct report *r, unsigned i)
 {
     uint32_t id = report_member_id(r, i);
     const char *endpoint = r->m->endpoints[i], *why, *no_host = report_no_host(i, &why);
+    const struct rpc_answer *a = &r->s.answers[i];
     char who[48] = "a metadata server", *cure;
 
     if (id)
         snprintf(who, sizeof who, "metadata server %" PRIu32, id);
+    if (a->frame && (a->status == -TC_E_WRONG_CLUSTER || a->status == -TC_E_UNREACHABLE)) {
+        report_problem(r, id && id == report_unreachable_leader(r) ? SEVERITY_ERROR : SEVERITY_WARNING,
+                       "if the server has just moved, wait for DNS to catch up; otherwise correct its host name or its data directory",
+                       "%s (%s): %s responds under that name", who, endpoint,
+                       a->status == -TC_E_WRONG_CLUSTER ? "a server of another cluster" : "another metadata server");
+        return;
+    }
     if (no_host) {
         report_problem(r, id && id == report_unreachable_leader(r) ? SEVERITY_ERROR : SEVERITY_WARNING,
                        "correct the host name, or add it to DNS or /etc/hosts", "%s (%s): %s: %s", who, endpoint, no_host, why);

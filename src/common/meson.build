@@ -42,6 +42,7 @@ common_sources = files(
   'env/resolver.c',
   'env/os_env.c',
   'env/os_keys.c',
+  'env/os_listener.c',
   'env/os_tls_link.c',
   'env/os_resolver.c',
   'env/os_net.c',

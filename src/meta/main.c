@@ -76,7 +76,7 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     struct meta_server_config mc = {.id = own->id, .members = members, .n_members = config->n_metas};
     struct daemon d = {0};
     uint32_t files;
-    char why[512] = "";
+    char why[1024] = "", *listen;
     int r;
 
     for (uint32_t i = 0; i < config->n_metas; i++)
@@ -106,7 +106,10 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     r = cli_daemon_env(cli, config, &d.env);
     if (r < 0)
         return cli_failed(cli, "cannot start: %s", tc_strerror(r));
-    mc.listen = reachability_listen_endpoint(config, own);
+    r = reachability_listen_endpoint(d.env, config, own, REACHABILITY_PATIENCE_MS, &listen, why, sizeof why);
+    if (r < 0)
+        return r == -TC_E_SHUTDOWN ? CLI_OK : cli_failed(cli, "[meta.%u] cannot start: %s", own->id, why);
+    mc.listen = listen;
     if (!cli_files(cli, &files, &r))
         return r;
     d.env->vfs = space_reserve_new(d.env->vfs, mc.dir);

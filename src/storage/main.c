@@ -118,7 +118,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     struct daemon d = {0};
     uint32_t files;
     const char *metas[CONFIG_METAS_MAX];
-    char why[600];
+    char why[1024], *listen;
     int r;
 
     if (!node) {
@@ -137,6 +137,9 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         return cli_failed(c, "cannot start: %s", tc_strerror(r));
     if (!cli_files(c, &files, &r))
         return r;
+    r = reachability_listen_endpoint(d.env, config, node, REACHABILITY_PATIENCE_MS, &listen, why, sizeof why);
+    if (r < 0)
+        return r == -TC_E_SHUTDOWN ? CLI_OK : cli_failed(c, "[storage.%u] %s", id, why);
     cfg.files_max = MIN((files - CLI_FILES_OWN) / 2, 2048u);
     cfg.fast = node->fast;
     cfg.fast_vfs = d.env->vfs;
@@ -147,7 +150,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     cfg.zone = node->zone;
     cfg.dir = node->data;
     look_where(&cfg);
-    cfg.listen = reachability_listen_endpoint(config, node);
+    cfg.listen = listen;
     cfg.advertise = node->endpoint;
     cfg.metas = metas;
     cfg.n_metas = config->n_metas;

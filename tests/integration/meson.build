@@ -198,6 +198,7 @@ full_tests = [
   'meta-once',
   'meta-clocks',
   'host-names',
+  'late-dns',
   'addresses',
   'directories',
   'missing-disks',

@@ -152,11 +152,11 @@ static bool of_another_cluster(const struct wire_header *h)
     return h->cluster && h->cluster != map_cluster_tag((const uint8_t *)"simulatedcluster");
 }
 
-/* Whatever is asked of a store says which one is meant (PROTOCOL 6.1). */
+/* Whatever is asked of a store, except for the map, says which one is meant (PROTOCOL 6.1). */
 static void check_named(struct checks *k, const struct wire_header *h, struct slice body)
 {
     union store_request req;
-    uint64_t *store = h->kind == WIRE_REQUEST ? request_store(h->type, &req) : NULL;
+    uint64_t *store = h->kind == WIRE_REQUEST && h->type != MSG_MAP_GET ? request_store(h->type, &req) : NULL;
 
     if (store && (wire_decode(body, schema_of(h->type, WIRE_REQUEST), &k->arena, &req) < 0 || !*store))
         cluster_fail(k->c, "a %s that names no store was sent", msg_name(h->type));

@@ -287,6 +287,64 @@ START_TEST(several_addresses)
 }
 END_TEST
 
+static void run_for(uint64_t ms)
+{
+    wanted = -1;
+    env_timer_set(env, &guard, env_now(env) + ms * NS_PER_MS);
+    ck_assert_int_eq(os_env_run(env), 1);
+    env_timer_set(env, &guard, env_now(env) + 30 * NS_PER_S);
+}
+
+/* A port whose peer replies ignores DNS. Once it is in doubt, it leaves the address although the connection works. */
+START_TEST(address_taken_over)
+{
+    struct server other = {0}, meant = {0};
+    int port = listen_at_both(&other, "127.0.0.2", &meant, "127.0.0.3");
+    struct net_port *client;
+
+    name_set("m", "127.0.0.2");
+    client = connect_to("m", port);
+    reach(client);
+    name_set("m", "127.0.0.3");
+    while (meant.n == 0) { /* New ports get the new address soon, however short their lives. */
+        struct net_port *brief = connect_to("m", port);
+
+        (void)env_send(brief, 0, buf_copy("x", 1), NULL);
+        run_for(100);
+        env_port_close(brief);
+    }
+    other.n = 0;
+    while (other.n == 0)
+        reach(client);
+    env_doubt(client);
+    for (meant.n = 0; meant.n == 0;)
+        reach(client);
+    env_port_close(client);
+    env_port_close(other.port);
+    env_port_close(meant.port);
+}
+END_TEST
+
+/* Trying the next address does not depend on the name server. */
+START_TEST(next_address_without_dns)
+{
+    struct server first = {0}, second = {0};
+    int port = listen_at_both(&first, "127.0.0.2", &second, "127.0.0.3");
+    struct net_port *client;
+
+    name_set("two", "127.0.0.2 127.0.0.3");
+    client = connect_to("two", port);
+    reach(client);
+    name_set("two", SILENT);
+    env_port_close(first.port);
+    while (second.n == 0)
+        reach(client);
+    name_set("two", "127.0.0.3");
+    env_port_close(client);
+    env_port_close(second.port);
+}
+END_TEST
+
 static bool has_ipv6(void)
 {
     struct sockaddr_in6 sa = {.sin6_family = AF_INET6, .sin6_addr = in6addr_loopback};
@@ -379,9 +437,7 @@ START_TEST(where_to_listen)
         {"own", "far", "", "tcp://*:7201"},
         {"own", "192.0.2.7", "", "tcp://*:7201"},
         {"own", "unknown", "", "tcp://*:7201"},
-        {"far", "own", "", "tcp://far:7201"},
         {"unsure", "far", "", "tcp://*:7201"},
-        {"unknown", "far", "", "tcp://unknown:7201"},
     };
 
     name_set("own", "127.0.1.1");
@@ -390,10 +446,33 @@ START_TEST(where_to_listen)
     name_set("unsure", AGAIN);
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         struct config *c = config_of("127.0.0.1", cases[i].more, cases[i].s1, cases[i].s2);
-        char *at = reachability_listen_endpoint(c, config_storage(c, 1));
+        char *at = NULL, why[1024];
 
+        ck_assert_int_eq(reachability_listen_endpoint(env, c, config_storage(c, 1), 0, &at, why, sizeof why), 0);
         ck_assert_str_eq(at, cases[i].want);
         free(at);
+        config_free(c);
+    }
+}
+END_TEST
+
+/* A name that stays wrong is an error in the end. The daemon does not listen on all addresses instead. */
+START_TEST(name_stays_wrong)
+{
+    static const struct {
+        const char *name, *want;
+    } cases[] = {
+        {"far", "far resolves to 192.0.2.1, which is not an address of this host"},
+        {"unknown", "unknown does not resolve: no such host"},
+    };
+
+    name_set("far", "192.0.2.1");
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct config *c = config_of("127.0.0.1", "", cases[i].name, "192.0.2.2");
+        char *at = NULL, why[1024];
+
+        ck_assert_int_eq(reachability_listen_endpoint(env, c, config_storage(c, 1), 0, &at, why, sizeof why), -TC_E_NXIO);
+        ck_assert_msg(strstr(why, cases[i].want) && !strstr(why, "set-address"), "%s", why);
         config_free(c);
     }
 }
@@ -529,9 +608,12 @@ int main(void)
     tcase_add_test(tc, silence_stalls_nobody);
     tcase_add_test(tc, moved_machine);
     tcase_add_test(tc, several_addresses);
+    tcase_add_test(tc, address_taken_over);
+    tcase_add_test(tc, next_address_without_dns);
     tcase_add_test(tc, both_families);
     tcase_add_test(tc, a_port_for_each_store);
     tcase_add_test(tc, where_to_listen);
+    tcase_add_test(tc, name_stays_wrong);
     tcase_add_test(tc, what_is_said);
     tcase_add_test(tc, stray_ids);
     tcase_add_test(tc, stray_connections);

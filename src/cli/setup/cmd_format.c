@@ -16,7 +16,8 @@
 #include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
-#define ASK_MS 1000       /* one try of format_await() */
+#define ASK_MS 1000       /* the first try of format_await(); later ones have time for several addresses of a name */
+#define ASK_MAX_MS 4000
 #define WAIT_MAX_S 864000 /* ten days: longer is for ever */
 
 /* Does a member serve a filesystem? Others may not have heard yet that a load has ended. */
@@ -155,17 +156,19 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
 {
     uint64_t end = env_now(env) + (wait_s ? MIN(wait_s, WAIT_MAX_S) * NS_PER_S : TOOL_TIMEOUT_MS * NS_PER_MS);
 
-    for (;;) {
+    for (uint64_t ask_ms = ASK_MS;; ask_ms = MIN(ask_ms + ASK_MS, (uint64_t)ASK_MAX_MS)) {
         const json_t *there = NULL;
         struct tool_status s;
         unsigned silent;
-        bool late;
+        bool late, all_answer, misdirected = false;
 
-        tool_status_ask(env, m, ASK_MS, &s);
+        tool_status_ask(env, m, MIN(ask_ms, MAX((end - MIN(end, env_now(env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
         silent = s.n;
         for (unsigned i = s.n; i-- > 0;) {
             if (!s.docs[i])
                 silent = i;
+            else if (json_u64(s.docs[i], "id", m->ids[i]) != m->ids[i] && endpoint_has_name(m->endpoints[i]))
+                misdirected = true; /* DNS may be late. If this lasts, format_check_members() reports it. */
             else if (json_is_true(json_object_get(s.docs[i], "formatted")) && !json_object_get(s.docs[i], "genesis") &&
                      !json_is_true(json_object_get(s.docs[i], "loading")))
                 there = s.docs[i];
@@ -180,11 +183,11 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
         } else if (silent < s.n && late) {
             *ret_status = format_member_silent(cli, m, &s, silent);
         }
-        late = late && silent < s.n;
+        all_answer = silent == s.n;
         tool_status_fini(&s);
-        if ((there && if_needed) || late)
+        if ((there && if_needed) || (late && !all_answer))
             return true;
-        if (silent == s.n)
+        if (all_answer && (late || !misdirected))
             return false;
         usleep(200000);
     }

@@ -381,16 +381,26 @@ static void on_leader_msg(struct link *l, const struct leader_msg *m)
         follow(l, (unsigned)i);
 }
 
+/* Takes the leader that a server names in its refusal. If that is the very endpoint that was asked, another server has answered there. */
+static void on_redirect(struct meta_member_port *from, struct slice body)
+{
+    struct leader_msg m;
+
+    if (body.len == 0 || wire_decode(body, &leader_msg_schema, &from->link->arena, &m) < 0)
+        return;
+    if (m.endpoint.n == strlen(from->endpoint) && memcmp(m.endpoint.p, from->endpoint, m.endpoint.n) == 0)
+        env_doubt(from->port);
+    on_leader_msg(from->link, &m);
+}
+
 static void on_not_leader(struct rpc *r, struct slice body)
 {
     struct link *l = r->link;
-    struct leader_msg m;
     unsigned was = r->tries;
 
     if (r->member == l->leader && !r->anywhere)
         l->leader_known = false;
-    if (body.len > 0 && wire_decode(body, &leader_msg_schema, &l->arena, &m) == 0)
-        on_leader_msg(l, &m);
+    on_redirect(&l->members[r->member], body);
     if (r->tries != was)
         return; /* sent on */
     if (r->anywhere) {
@@ -454,6 +464,8 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
     if (!r || r->id != h->id || r->type != h->type)
         return; /* late or doubled */
     m->no_genesis = status == -TC_E_NO_GENESIS;
+    if (m->no_genesis)
+        env_doubt(m->port); /* A new server may have taken over the address. */
     if (status == 0 && r->after > l->settled) { /* it has overtaken the answer to the stream, and would be judged on less than it says */
         r->next_at = env_now(l->env) + RPC_RESEND_NS / 4;
         r->refused = true;
@@ -536,19 +548,19 @@ void rpc_on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf
     /* Whoever leads says which cluster this is: any other may have the files of another, and not know it yet. */
     if (!l->cluster_tag && h.kind == WIRE_REPLY && h.type == MSG_SESSION_OPEN && h.status == 0)
         l->cluster_tag = h.cluster;
-    if (l->cluster_tag && h.cluster && h.cluster != l->cluster_tag && l->session)
-        return; /* somebody else's */
+    if (rpc_is_foreign(&h, l->cluster_tag) && (l->session || l->previous)) {
+        env_doubt(m->port);
+        return;
+    }
     wire_arena_reset(&l->arena);
     if (h.kind == WIRE_NOTICE) {
         on_notice(l, &h, body);
     } else if (h.kind == WIRE_REPLY && h.type == MSG_KEEPALIVE) {
         struct keepalive_res res = {0};
         int status = tc_error_from_wire(h.status);
-        struct leader_msg leader;
 
         if (status == -TC_E_NOT_LEADER) {
-            if (body.len > 0 && wire_decode(body, &leader_msg_schema, &l->arena, &leader) == 0)
-                on_leader_msg(l, &leader);
+            on_redirect(m, body);
             return;
         }
         if (status == 0 && wire_decode(body, &keepalive_res_schema, &l->arena, &res) < 0)

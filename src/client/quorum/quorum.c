@@ -9,6 +9,7 @@
 #include "client/quorum/quorum_internal.h"
 
 #include "common/base/log.h"
+#include "common/wire/rpc.h"
 
 static void send_task(struct env_task *t);
 static void sweep(struct env_timer *t);
@@ -183,7 +184,7 @@ bool qstore_suspect(const struct qstore *s, uint64_t now)
 static void ping(struct qstore *s, uint64_t now)
 {
     struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .id = s->q->next_id++, .cluster = s->q->cluster_tag};
-    struct map_get_req body = {.have = UINT64_MAX};
+    struct map_get_req body = {.have = UINT64_MAX, .store = s->id};
 
     s->pinged = now;
     (void)env_send(s->port, 0, wire_encode_frame(&h, &map_get_req_schema, &body), NULL); /* no connection: no answer either */
@@ -363,6 +364,7 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     struct qrequest *req;
     struct wire_header h;
     struct slice body;
+    bool misdirected;
     int r;
 
     r = wire_check_frame(slice_of(head->data, head->len), &h, &body);
@@ -371,7 +373,11 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
                  tc_error_name(r));
         return;
     }
-    s->mute_since = 0;
+    misdirected = rpc_is_misdirected(&h, q->cluster_tag);
+    if (misdirected)
+        env_doubt(s->port);
+    else
+        s->mute_since = 0;
     HASH_FIND(hh, q->by_id, &h.id, sizeof(h.id), req);
     req = req && req->store == s ? req : NULL;
     relay_on_heard(s, req);
@@ -381,7 +387,7 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
         relay_on_receipt(req, body);
         return;
     }
-    s->other = tc_error_from_wire(h.status) == -TC_E_WRONG_STORE;
+    s->other = misdirected;
     if (!s->other)
         learn_latency(s, env_now(q->env) - req->sent_at);
     s->silent_since = s->n_requests > 1 ? env_now(q->env) : 0;

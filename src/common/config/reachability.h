@@ -9,12 +9,21 @@
 
 #include "common/config/config.h"
 
+struct env;
+
+/* How long a daemon waits for its own name. The DNS of Kubernetes caches answers for 30 seconds, often at two levels. */
+#define REACHABILITY_PATIENCE_MS 120000
+
 /*
- * Returns the endpoint on which the daemon of @own should listen, which the caller frees. That is its `listen` setting, or else its
+ * Chooses the endpoint on which the daemon of @own should listen, which the caller frees. That is its `listen` setting, or else its
  * endpoint. But if other servers are on other hosts, and the endpoint's name resolves to loopback here (Debian's /etc/hosts has "127.0.1.1
  * NAME") or DNS is not answering, the daemon listens on all addresses.
+ *
+ * While the name is unknown or has no address of this host, this blocks for up to @patience_ms, because DNS lags behind a container or
+ * machine that has just got its address. It then fails with NXIO, which @why explains. It returns SHUTDOWN after SIGTERM or SIGINT.
  */
-char *reachability_listen_endpoint(const struct config *c, const struct config_node *own);
+TC_MUST_CHECK int reachability_listen_endpoint(struct env *env, const struct config *c, const struct config_node *own, uint32_t patience_ms,
+                                               char **ret, char *why, size_t why_size);
 
 /* Prints a warning to @f for each unusable address or name, and for settings that are valid but unwise. Returns their number. */
 uint32_t reachability_warn(const struct config *c, FILE *f);

@@ -114,6 +114,7 @@ struct env_ops {
     bool (*backlogged)(struct net_port *p, uint64_t peer, uint64_t bytes); /* NULL: never */
     bool (*has_room)(struct net_port *p); /* may be NULL: always */
     bool (*is_local)(struct env *e, const char *endpoint); /* may be NULL: never */
+    void (*doubt)(struct net_port *p);                     /* may be NULL: there are no host names */
     void (*secrets)(struct env *e, bool reload, struct env_secrets *ret); /* These two may be NULL: there is no key file. */
     int (*secrets_replace)(struct env *e, const char *text, char *why, size_t why_size);
 };
@@ -240,6 +241,16 @@ static inline bool env_backlogged(struct net_port *p, uint64_t peer, uint64_t by
 static inline bool env_has_room(struct net_port *p)
 {
     return !p->env->ops->has_room || p->env->ops->has_room(p);
+}
+
+/*
+ * Reports that a connected port may not lead to the server that is meant, because another has replied or its messages do not arrive. If
+ * the endpoint has a host name, that is resolved again, and the port moves if it has another address. Call this for every such sign.
+ */
+static inline void env_doubt(struct net_port *p)
+{
+    if (p && p->env->ops->doubt)
+        p->env->ops->doubt(p);
 }
 
 /* Who is @peer of a listening port? Good for as long as the peer's number: a message that waited asks again. */

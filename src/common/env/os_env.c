@@ -562,6 +562,7 @@ static const struct env_ops os_ops = {
     .send = os_secure_send,
     .has_room = os_secure_has_room,
     .is_local = os_host_is_local,
+    .doubt = os_secure_doubt,
     .port_close = os_secure_close,
     .sender = os_net_sender,
     .refuse = os_net_refuse,

@@ -75,5 +75,9 @@ void os_env_remove_fd(struct env *e, int fd);
 /* Call @fn(arg, signo) on the loop when the process gets @signo, which is blocked from now on. */
 void os_env_on_signal(struct env *e, int signo, void (*fn)(void *arg, int signo), void *arg);
 
+/* Stores an answer that the caller has obtained for @host, so that env_listen() does not depend on a second one. */
+struct host_addresses;
+void os_env_cache_host(struct env *e, const char *host, const struct host_addresses *f);
+
 /* Where @p really listens ("tcp://127.0.0.1:34567" for port 0), for tests. Borrowed from the port. */
 const char *os_env_endpoint(struct net_port *p);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the parts of the real env share: os_env.c (timers, tasks, jobs, turns of the loop), os_wait.c (what it waits for,
- * and how), os_inline_jobs.c (jobs that the loop does itself), os_net.c (ZeroMQ) and os_resolver.c (whom its ports connect to).
- * Nobody else includes this.
+ * and how), os_inline_jobs.c (jobs that the loop does itself), os_net.c (ZeroMQ), os_listener.c (where its ports listen)
+ * and os_resolver.c (whom they connect to). Nobody else includes this.
  */
 #pragma once
 
@@ -44,6 +44,7 @@ struct os_host {
     char host[HOST_MAX_BYTES];
 };
 
+#define OS_ADDRESS_SIZE 256 /* of "tcp://HOST:PORT" */
 #define OS_SIGNAL_MAX 65
 #define OS_EVENTS_MAX 32
 
@@ -191,6 +192,19 @@ bool os_net_is_loopback(struct net_port *p); /* connected: to an address of this
 void os_msg_address(const struct buf *head, uint8_t ret[16]);
 int os_msg_fd(const struct buf *head);
 void *os_net_socket(struct net_port *p); /* ZeroMQ's */
+/* Implements env_doubt(). The port's on_reset is called, from inside this or any sending call, when it leaves an address. */
+void os_net_doubt(struct net_port *p);
+int os_socket_error(void); /* of the last ZeroMQ call */
+/* Formats an address for ZeroMQ, and selects its family for the next bind or connect of @socket. "*" includes IPv4. */
+void os_socket_address(void *socket, const char *host, const char *port, char out[OS_ADDRESS_SIZE]);
+
+/* ---- os_listener.c ---- */
+
+struct os_listener;
+/* Binds @socket to @endpoint, and replaces that with the first address that was bound. Free the result with free(). */
+TC_MUST_CHECK int os_listener_new(struct os_env *e, void *socket, char endpoint[OS_ADDRESS_SIZE], struct os_listener **ret);
+void os_listener_follow(struct os_listener *l, const struct os_host *n); /* There is an answer for @n, which may be another name. */
+void os_listener_stop(struct os_listener *l);                            /* accepts NULL */
 
 /* ---- os_net_secure.c: the same for those who use env.h, with keys ---- */
 
@@ -199,6 +213,7 @@ int os_secure_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, 
 bool os_secure_has_room(struct net_port *p);
 int os_secure_send(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload);
 bool os_secure_backlogged(struct net_port *p, uint64_t peer, uint64_t bytes);
+void os_secure_doubt(struct net_port *p);
 void os_secure_close(struct net_port *p);
 struct net_port *os_secure_raw(struct net_port *p); /* os_net.c's own */
 bool os_secure_hold_nothing(struct net_port *p); /* true: nor is os_net.c to do it */
@@ -222,6 +237,7 @@ void os_net_found(struct os_env *e, struct os_host *n);
 /* ---- os_resolver.c ---- */
 
 bool os_host_is_local(struct env *env, const char *endpoint);
+struct os_host *os_host_find(struct os_env *e, const char *host); /* NULL if it has not been used */
 /* New ones are asked for at once. */
 struct os_host *os_host_get(struct os_env *e, const char *host);
 /* Who connects to it had no success for a while: has it another address? Calls as often as one likes ask once a second. */

@@ -13,8 +13,9 @@
  * ZeroMQ's descriptor is edge-triggered, and a send may swallow the edge of a message that came in. So
  * a port that was sent on is dirty until a read has seen EAGAIN.
  *
- * ZeroMQ gets addresses, never names (os_resolver.c). A name may have several: a listening port has them all, a connected one
- * tries them in turn, a second each, while messages are sent in vain.
+ * ZeroMQ gets addresses, never names (os_resolver.c). A connected port that works stays where it is, whatever DNS says meanwhile. While it
+ * has no connection, or its peer is in doubt (env_doubt()), it has its name resolved again, leaves an address that the name no longer has,
+ * and tries those that it has in turn. Only sending drives this, so an idle port causes no queries.
  */
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +37,8 @@
 #define HANDSHAKE_TIMEOUT_MS 5000    /* of a peer that accepts but does not speak (stopped) */
 #define SILENCE_MS_MAX 15000         /* unacknowledged bytes: give the connection up */
 #define DOWN_NS NS_PER_S             /* without a connection so long: is there another address? */
-#define NAME_WAIT_MS 5000            /* for one's own, to listen there */
+#define DOUBT_NS (5 * NS_PER_S)      /* the same with a connection, whose peer may only be slow */
+#define DOUBT_LASTS_NS (3 * NS_PER_S) /* unless it is raised again */
 #define SOCKETS_MAX 4096             /* a port each: four times the stores that a configuration may have */
 #define PEER_TAG (UINT64_C(1) << 32) /* keeps a peer from being 0 */
 #define ROUTING_ID_LEN 5
@@ -75,17 +77,20 @@ struct os_port {
     net_on_msg_fn *fn;
     void *arg;
     struct msg_buf *spare; /* the next frame to receive into */
-    char endpoint[256];
+    char endpoint[OS_ADDRESS_SIZE];
     struct window *windows; /* ROUTER: hash by peer. DEALER: its only one, not hashed */
     struct held_msg held[HELD_MAX];
     uint32_t n_held;
     uint64_t hold_until;
     bool holds_nothing;
     struct os_host *name;  /* DEALER: whom it connects to; NULL: the endpoint is an address */
-    char address[256];     /* where it does so now; "": nowhere yet */
+    char address[OS_ADDRESS_SIZE]; /* where it does so now; "": nowhere yet */
     uint64_t down_since;   /* messages are sent in vain; 0: not so */
-    bool turn;             /* for so long that the next address is to be tried */
+    uint64_t doubted_since, doubted_until;
+    struct os_listener *listener; /* ROUTER */
 };
+
+static void follow_name(struct os_port *p, bool next);
 
 static struct os_port *port_of(struct net_port *p)
 {
@@ -261,13 +266,24 @@ static void no_connection(struct os_port *p)
 
     if (!p->name)
         return;
-    if (!p->down_since) {
+    if (!p->down_since)
         p->down_since = now;
-    } else if (now >= p->down_since + DOWN_NS) {
-        p->down_since = now;
-        p->turn = true;
-        os_host_refresh(os_env_of(p->base.env), p->name);
-    }
+    os_host_refresh(os_env_of(p->base.env), p->name);
+    follow_name(p, now >= p->down_since + DOWN_NS);
+}
+
+void os_net_doubt(struct net_port *np)
+{
+    struct os_port *p = port_of(np);
+    uint64_t now = env_now(np->env);
+
+    if (!p->name || p->closed)
+        return;
+    if (now >= p->doubted_until)
+        p->doubted_since = now;
+    p->doubted_until = now + DOUBT_LASTS_NS;
+    os_host_refresh(os_env_of(np->env), p->name);
+    follow_name(p, now >= p->doubted_since + DOUBT_NS);
 }
 
 static int dealer_send(struct os_port *p, struct buf *head, struct buf *payload)
@@ -517,7 +533,7 @@ int os_port_fd(const struct os_port *p)
 
 /* ---- opening and closing ---------------------------------------------------------------------- */
 
-static int zmq_error(void)
+int os_socket_error(void)
 {
     int e = zmq_errno();
 
@@ -569,6 +585,7 @@ static void port_free(struct os_port *p)
         (void)zmq_close(p->socket);
     held_drop(p);
     spare_free(p);
+    free(p->listener);
     if (p->router) {
         HASH_ITER(hh, p->windows, w, next)
         {
@@ -603,7 +620,7 @@ static int port_new(struct os_env *e, bool router, const char *endpoint, net_on_
         srand((unsigned)env_random(&e->base));
     p->socket = zmq_socket(e->zmq, router ? ZMQ_ROUTER : ZMQ_DEALER);
     if (!p->socket) {
-        int r = zmq_error();
+        int r = os_socket_error();
 
         port_free(p);
         return r;
@@ -626,34 +643,10 @@ static void port_add(struct os_env *e, struct os_port *p)
     e->polls_stale = true;
 }
 
-/* "tcp://HOST:PORT"; the option is for what is bound or connected next. "*" is all addresses, IPv4 among them. */
-static void address_of(struct os_port *p, const char *host, const char *port, char *out, size_t cap)
+void os_socket_address(void *socket, const char *host, const char *port, char out[OS_ADDRESS_SIZE])
 {
-    set_int(p->socket, ZMQ_IPV6, host[0] == '[' || host[0] == '*');
-    snprintf(out, cap, "tcp://%s:%s", host, port);
-}
-
-/* On all that the name stands for, but for addresses that this machine does not have. */
-static int bind_all(struct os_port *p, const struct host_addresses *f, const char *port)
-{
-    int r = -TC_E_NXIO, bound = 0;
-    char address[256];
-
-    for (uint32_t i = 0; i < f->n; i++) {
-        size_t len = sizeof p->endpoint;
-
-        address_of(p, f->list[i].text, port, address, sizeof address);
-        if (zmq_bind(p->socket, address) < 0) {
-            r = zmq_error();
-            if (r == -TC_E_ADDRINUSE)
-                return r;
-            continue;
-        }
-        if (bound++ == 0)
-            (void)zmq_getsockopt(p->socket, ZMQ_LAST_ENDPOINT, p->endpoint, &len);
-        LOG_INFO("net", "listening", "address=%s", address);
-    }
-    return bound ? 0 : r;
+    set_int(socket, ZMQ_IPV6, host[0] == '[' || host[0] == '*');
+    snprintf(out, OS_ADDRESS_SIZE, "tcp://%s:%s", host, port);
 }
 
 int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void *arg,
@@ -661,20 +654,11 @@ int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void
 {
     struct os_env *e = os_env_of(env);
     struct os_port *p = NULL;
-    char host[HOST_MAX_BYTES];
-    const char *hosts[] = {host}, *port;
-    struct host_addresses f;
-    int r = endpoint_split(endpoint, host, &port);
+    int r = port_new(e, true, endpoint, fn, arg, &p);
 
-    if (r == 0)
-        r = port_new(e, true, endpoint, fn, arg, &p);
     if (r < 0)
         return r;
-    resolver_resolve_all(hosts, 1, NAME_WAIT_MS, &f);
-    r = f.n ? bind_all(p, &f, port) : -TC_E_NXIO;
-    if (r == -TC_E_NXIO)
-        LOG_ERR("net", "cannot listen on this address; use an address of this host, or set listen = tcp://*:PORT", "endpoint=%s why=\"%s\"",
-                endpoint, f.n ? "not an address of this host" : resolver_error(&f));
+    r = os_listener_new(e, p->socket, p->endpoint, &p->listener);
     if (r < 0) {
         port_free(p);
         return r;
@@ -687,34 +671,41 @@ int os_net_listen(struct env *env, const char *endpoint, net_on_msg_fn *fn, void
 /* Connect to @host from now on, and no more to where it was before. */
 static int connect_to(struct os_port *p, const char *host)
 {
-    char address[256];
+    char address[OS_ADDRESS_SIZE];
     const char *port = strrchr(p->endpoint, ':') + 1;
 
-    address_of(p, host, port, address, sizeof address);
+    os_socket_address(p->socket, host, port, address);
     if (strcmp(address, p->address) == 0)
         return 0;
     if (p->address[0])
         (void)zmq_disconnect(p->socket, p->address);
     p->address[0] = '\0';
     if (zmq_connect(p->socket, address) < 0)
-        return zmq_error();
+        return os_socket_error();
     strcpy(p->address, address);
     p->hold_until = p->holds_nothing ? 0 : env_now(p->base.env) + os_env_of(p->base.env)->hold_ns;
     os_port_mark_dirty(p);
     return 0;
 }
 
-/* The address behind the one in use, or the first. */
-static const char *next_address(const struct os_port *p, const struct host_addresses *f)
+/* Leaves an address that the name no longer has. With @next, it also goes on to the next of several. */
+static void follow_name(struct os_port *p, bool next)
 {
+    const struct host_addresses *f = &p->name->found;
     char host[HOST_MAX_BYTES];
     const char *port;
+    bool had_address = endpoint_split(p->address, host, &port) == 0;
+    uint32_t i = had_address ? 0 : f->n;
 
-    if (p->address[0] && endpoint_split(p->address, host, &port) == 0)
-        for (uint32_t i = 0; i + 1 < f->n; i++)
-            if (strcmp(host, f->list[i].text) == 0)
-                return f->list[i + 1].text;
-    return f->list[0].text;
+    while (i < f->n && strcmp(host, f->list[i].text) != 0)
+        i++;
+    if (f->n == 0 || (i < f->n && (!next || f->n == 1)))
+        return;
+    p->down_since = p->doubted_until = 0;
+    if (connect_to(p, f->list[i + 1 < f->n ? i + 1 : 0].text) < 0)
+        LOG_WARN("net", "cannot connect; retrying", "endpoint=%s", p->endpoint);
+    if (had_address && p->base.on_reset)
+        p->base.on_reset(p->arg);
 }
 
 void os_net_found(struct os_env *e, struct os_host *n)
@@ -722,11 +713,12 @@ void os_net_found(struct os_env *e, struct os_host *n)
     for (size_t i = 0; i < e->n_ports; i++) {
         struct os_port *p = e->ports[i];
 
-        if (p->name != n || p->closed || (p->address[0] && !p->turn))
+        if (p->closed)
             continue;
-        p->turn = false;
-        if (connect_to(p, next_address(p, &n->found)) < 0)
-            LOG_WARN("net", "cannot connect; retrying", "endpoint=%s", p->endpoint);
+        if (p->listener)
+            os_listener_follow(p->listener, n);
+        else if (p->name == n && (env_now(&e->base) < p->doubted_until || !can_send(p)))
+            follow_name(p, false);
     }
 }
 
@@ -749,6 +741,7 @@ int os_net_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, voi
     p->hold_until = env_now(env) + e->hold_ns;
     if (!host_is_numeric(host, &f)) {
         p->name = os_host_get(e, host);
+        os_host_refresh(e, p->name); /* A port for a single request may be closed before it has any doubt. */
         f = p->name->found;
     }
     r = f.n ? connect_to(p, f.list[0].text) : 0;
@@ -767,6 +760,7 @@ void os_net_close(struct net_port *np)
 
     ASSERT(!p->closed);
     p->closed = true;
+    os_listener_stop(p->listener);
     mark_clean(p);
     os_env_of(np->env)->polls_stale = true;
 }

@@ -28,13 +28,16 @@
 #include "common/auth/rights.h"
 #include "common/base/log.h"
 #include "common/env/os_keys.h"
+#include "common/wire/wire.h"
 
 #define HELD_MAX 64
 #define HELLO_AGAIN_NS (500 * NS_PER_MS)
+#define HELLO_AGAIN_MAX_NS (2 * NS_PER_S)
 #define SOON_NS (20 * NS_PER_MS)  /* while a connection is being made */
 #define OLDER_NS NS_PER_S         /* A connected peer that ignores HELLO for this long is an older release. */
 #define TRIAL_NS (10 * NS_PER_S)  /* the interval between trials, in plaintext or with an old key */
 #define NOT_LET_IN_NS (5 * NS_PER_S)
+#define SILENT_NS NS_PER_S        /* A peer that has not replied for this long may be gone without closing the connection. */
 #define TOLD_NS (60 * NS_PER_S)
 #define SWEEP_NS (30 * NS_PER_S)  /* Peers that have been silent for this long are probed. */
 #define SHAKE_NS (5 * NS_PER_S)   /* for the second half of a handshake */
@@ -63,7 +66,7 @@ struct secure_port {
     net_on_msg_fn *fn;
     void *arg;
     struct env_timer timer; /* connected: the next try; listening: the next sweep */
-    struct env_task end, report_reset;
+    struct env_task end, report_reset, moved;
     struct secure_port *prev, *next_port;
     /* listening */
     struct peer *peers;
@@ -78,6 +81,7 @@ struct secure_port {
     uint64_t asked_at;  /* first HELLO without an answer; 0: none */
     uint64_t not_until; /* After a refusal, no HELLO is sent before this time. */
     uint64_t hold_until;
+    uint64_t awaited_since; /* the first request since the peer was last heard; 0: none */
     struct {
         struct buf *head, *payload;
     } held[HELD_MAX];
@@ -143,7 +147,10 @@ static void hello(struct secure_port *p)
         return;
     }
     p->asked_at = p->asked_at ? p->asked_at : now;
-    try_at(p, now + HELLO_AGAIN_NS);
+    if (now >= p->asked_at + SILENT_NS)
+        os_net_doubt(p->raw);
+    /* Each HELLO abandons the previous handshake, so at a fixed interval a peer that is slower than that could never complete one. */
+    try_at(p, now + MIN(MAX(now - p->asked_at, HELLO_AGAIN_NS), HELLO_AGAIN_MAX_NS));
 }
 
 static void go_plain(struct secure_port *p)
@@ -175,6 +182,8 @@ static void not_taken(struct secure_port *p, enum link_why why)
 
     link_free(&p->next);
     p->asked_at = 0;
+    if (why == WHY_WRONG_KEY)
+        os_net_doubt(p->raw);
     if (why == WHY_OLDER)
         snprintf(text, sizeof text,
                  "the server at %s runs an older version that does not support keys; use key=none to connect in plaintext",
@@ -283,6 +292,24 @@ static void report_reset(struct env_task *t)
         p->base.on_reset(p->arg);
 }
 
+/* The port has moved to another address, so what it has learned about its peer no longer holds. */
+static void on_moved(struct env_task *t)
+{
+    struct secure_port *p = container_of(t, struct secure_port, moved);
+
+    link_free(&p->next);
+    p->plain = own_key()->n == 0;
+    p->asked_at = p->not_until = p->awaited_since = 0;
+    begin_anew(p);
+}
+
+static void on_raw_reset(void *arg)
+{
+    struct secure_port *p = arg;
+
+    env_defer(p->base.env, &p->moved); /* This is called from inside a send. */
+}
+
 /*
  * A frame's kind is not authenticated, so an attacker can relabel a reply as a refusal. Every reply has zero bytes in its header, and
  * therefore fails this test.
@@ -322,6 +349,7 @@ static void on_answer(void *arg, uint64_t peer TC_UNUSED, struct buf *head, stru
     struct link_head h;
     bool own;
 
+    p->awaited_since = 0;
     if (!link_read(head, &h)) {
         if (p->plain)
             deliver(p, 0, head, payload);
@@ -373,13 +401,24 @@ static int send_now(struct secure_port *p, struct buf *head, struct buf *payload
     return r;
 }
 
+/* TCP takes many seconds to notice that an address has vanished, and never notices that another cluster has taken it over. */
+static void watch_peer(struct secure_port *p, const struct buf *head, uint64_t now)
+{
+    struct wire_header h;
+
+    if (now < p->not_until || (p->awaited_since && now >= p->awaited_since + SILENT_NS))
+        os_net_doubt(p->raw);
+    else if (!p->awaited_since && wire_peek_header(slice_of(head->data, head->len), &h) && h.kind == WIRE_REQUEST)
+        p->awaited_since = now;
+}
+
 static int connected_send(struct secure_port *p, struct buf *head, struct buf *payload)
 {
-    uint64_t now;
+    uint64_t now = now_of(p);
 
+    watch_peer(p, head, now);
     if (p->plain || p->now.tls)
         return send_now(p, head, payload);
-    now = now_of(p);
     if (!p->next.tls) {
         if (os_net_stands(p->raw)) /* The connection exists, and only the handshake is missing. */
             p->hold_until = now + p->keys->env->hold_ns;
@@ -607,6 +646,11 @@ bool os_secure_has_room(struct net_port *np)
     return os_net_has_room(port_of(np)->raw, 0);
 }
 
+void os_secure_doubt(struct net_port *np)
+{
+    os_net_doubt(port_of(np)->raw);
+}
+
 int os_secure_send(struct net_port *np, uint64_t peer, struct buf *head, struct buf *payload)
 {
     struct secure_port *p = port_of(np);
@@ -685,6 +729,7 @@ static struct secure_port *port_new(struct env *env, bool listens, const char *e
     p->timer.fn = listens ? on_sweep : on_try;
     p->end.fn = on_end;
     p->report_reset.fn = report_reset;
+    p->moved.fn = on_moved;
     p->plain = own_key()->n == 0;
     snprintf(p->endpoint, sizeof p->endpoint, "%s", endpoint);
     DL_APPEND2(p->keys->ports, p, prev, next_port);
@@ -715,6 +760,7 @@ int os_secure_connect(struct env *env, const char *endpoint, net_on_msg_fn *fn, 
         on_end(&p->end);
         return r;
     }
+    p->raw->on_reset = on_raw_reset;
     p->hold_until = now_of(p) + p->keys->env->hold_ns;
     if (!p->plain)
         hello(p);
@@ -729,6 +775,7 @@ void os_secure_close(struct net_port *np)
     ASSERT(!p->closed);
     p->closed = true;
     env_defer_cancel(np->env, &p->report_reset);
+    env_defer_cancel(np->env, &p->moved);
     env_timer_cancel(np->env, &p->timer);
     p->unauth = os_unauth_free(p->unauth);
     os_net_close(p->raw);

@@ -4,10 +4,10 @@
  * connection attempt, on the one thread that moves all messages. It is therefore given only addresses, and names are resolved here without
  * blocking the loop.
  *
- *   queried ──► resolved, and the addresses are cached ──► queried again when a port has had no connection for 1 s
+ *   queried ──► resolved, and the addresses are cached ──► queried again, at most once a second, while a port needs it
  *
- * Cached addresses stay in use while DNS fails. A host that has moved is found by the next query. The cache also answers whether an
- * endpoint is on this machine (os_host_is_local()).
+ * A connected port needs that while it has no connection or doubts its peer (os_net.c), and a listening one every few seconds
+ * (os_listener.c). Cached addresses stay in use while DNS fails. The cache also answers whether an endpoint is on this machine.
  */
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +17,7 @@
 #include "common/base/log.h"
 #include "common/env/os_env_impl.h"
 
-#define AGAIN_NS NS_PER_S
+#define AGAIN_NS (950 * NS_PER_MS) /* just under a second, so that a caller with a timer of one second does not miss every other turn */
 #define ASKS_MAX 16 /* concurrent queries, each of which is a thread */
 
 static void ask(struct os_env *e, struct os_host *n)
@@ -34,8 +34,10 @@ static void ask(struct os_env *e, struct os_host *n)
 
 static void answered(struct os_env *e, struct os_host *n, const struct host_addresses *f)
 {
-    bool same = f->n == n->found.n && memcmp(f->list, n->found.list, sizeof f->list) == 0;
+    bool same = f->n == n->found.n;
 
+    for (uint32_t i = 0; i < f->n; i++) /* Name servers rotate the order. */
+        same = same && host_has_address(&n->found, f->list[i].text);
     if (f->err == 0 && !same)
         LOG_INFO("net", "resolved a host name", "name=%s address=%s more=%u", n->host, f->list[0].text, f->n - 1);
     if (f->err != 0 && f->err != n->err)
@@ -71,13 +73,18 @@ static void on_answers(void *arg, short revents TC_UNUSED)
     }
 }
 
-struct os_host *os_host_get(struct os_env *e, const char *host)
+struct os_host *os_host_find(struct os_env *e, const char *host)
 {
     struct os_host *n;
 
     HASH_FIND_STR(e->names, host, n);
-    if (n)
-        return n;
+    return n;
+}
+
+static struct os_host *host_add(struct os_env *e, const char *host)
+{
+    struct os_host *n;
+
     if (!e->names) {
         e->names_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
         ASSERT(e->names_fd >= 0);
@@ -86,8 +93,28 @@ struct os_host *os_host_get(struct os_env *e, const char *host)
     n = tc_calloc(1, sizeof *n);
     snprintf(n->host, sizeof n->host, "%s", host);
     HASH_ADD_STR(e->names, host, n);
-    ask(e, n);
     return n;
+}
+
+struct os_host *os_host_get(struct os_env *e, const char *host)
+{
+    struct os_host *n = os_host_find(e, host);
+
+    if (!n) {
+        n = host_add(e, host);
+        ask(e, n);
+    }
+    return n;
+}
+
+void os_env_cache_host(struct env *env, const char *host, const struct host_addresses *f)
+{
+    struct os_env *e = os_env_of(env);
+    struct os_host *n = os_host_find(e, host);
+
+    n = n ? n : host_add(e, host);
+    n->found = *f;
+    n->asked_at = env_now(env);
 }
 
 void os_host_refresh(struct os_env *e, struct os_host *n)

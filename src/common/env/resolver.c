@@ -61,9 +61,8 @@ static void add_address(struct host_addresses *f, const struct addrinfo *a)
     if (f->n == HOST_ADDRESSES_MAX || getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST))
         return;
     snprintf(to->text, sizeof to->text, a->ai_family == AF_INET6 ? "[%s]" : "%s", text);
-    for (uint32_t i = 0; i < f->n; i++)
-        if (strcmp(f->list[i].text, to->text) == 0)
-            return;
+    if (host_has_address(f, to->text))
+        return;
     to->loopback = is_loopback(a->ai_addr);
     f->n++;
 }
@@ -121,21 +120,63 @@ bool endpoint_is_loopback(const char *endpoint)
     return host_is_numeric(host, &f) ? host_is_loopback(&f) : strcmp(host, "localhost") == 0;
 }
 
+bool endpoint_has_name(const char *endpoint)
+{
+    char host[HOST_MAX_BYTES];
+    const char *port;
+    struct host_addresses f;
+
+    return endpoint_split(endpoint, host, &port) == 0 && !host_is_numeric(host, &f);
+}
+
+bool host_has_address(const struct host_addresses *f, const char *text)
+{
+    for (uint32_t i = 0; i < f->n; i++)
+        if (strcmp(f->list[i].text, text) == 0)
+            return true;
+    return false;
+}
+
+/* Converts the text of a host_address to a datagram socket address with port 0. Returns NULL if it is not an address. */
+static struct addrinfo *parse_address(const char *text)
+{
+    struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *a = NULL;
+    char bare[HOST_MAX_BYTES];
+
+    snprintf(bare, sizeof bare, "%.*s", (int)strcspn(text, "]") - (text[0] == '['), text + (text[0] == '['));
+    return getaddrinfo(bare, "0", &hints, &a) == 0 ? a : NULL;
+}
+
+bool host_can_bind(const struct host_addresses *f)
+{
+    bool can = false;
+
+    for (uint32_t i = 0; i < f->n && !can; i++) {
+        struct addrinfo *a = parse_address(f->list[i].text);
+        int fd = a ? socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+
+        can = fd >= 0 && bind(fd, a->ai_addr, a->ai_addrlen) == 0;
+        if (fd >= 0)
+            (void)close(fd);
+        if (a)
+            freeaddrinfo(a);
+    }
+    return can;
+}
+
 /*
  * Connecting a datagram socket sends nothing, and makes the kernel choose a source, which for a local address is that address. IPv4
  * would choose the interface's primary address, so the socket is bound first. Binding alone proves nothing with ip_nonlocal_bind.
  */
 static bool is_own_address(const char *text)
 {
-    struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV}, *a = NULL;
+    struct addrinfo *a = parse_address(text);
     struct sockaddr_in6 source = {0};
     socklen_t len = sizeof source;
-    char bare[HOST_MAX_BYTES];
     bool own;
     int fd;
 
-    snprintf(bare, sizeof bare, "%.*s", (int)strcspn(text, "]") - (text[0] == '['), text + (text[0] == '['));
-    if (getaddrinfo(bare, "0", &hints, &a) != 0)
+    if (!a)
         return false;
     fd = socket(a->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     own = fd >= 0 && (a->ai_family == AF_INET6 || bind(fd, a->ai_addr, a->ai_addrlen) == 0) && connect(fd, a->ai_addr, a->ai_addrlen) == 0;

@@ -37,6 +37,11 @@ bool host_is_loopback(const struct host_addresses *f);
 bool endpoint_is_loopback(const char *endpoint);
 /* Whether any of the addresses belongs to this machine, on loopback or on another interface. */
 bool host_is_this_machine(const struct host_addresses *f);
+/* Whether a socket can be bound to any of the addresses. With ip_nonlocal_bind, that includes those of other machines. */
+bool host_can_bind(const struct host_addresses *f);
+bool host_has_address(const struct host_addresses *f, const char *text);
+/* Whether the host of an endpoint is a name rather than an address. */
+bool endpoint_has_name(const char *endpoint);
 /* Describes the result of a query, for example as "no such host". The string is static. */
 const char *resolver_error(const struct host_addresses *f);
 

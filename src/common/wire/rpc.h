@@ -25,6 +25,18 @@ static inline int rpc_send_request(struct net_port *port, uint64_t cluster, uint
     return env_send(port, 0, wire_encode_frame(&h, schema, body), payload ? buf_ref(payload) : NULL);
 }
 
+/* Whether the message with the header @h comes from a cluster other than @own. A tag is 0 until its daemon knows the cluster. */
+static inline bool rpc_is_foreign(const struct wire_header *h, uint64_t own)
+{
+    return own && h->cluster && h->cluster != own;
+}
+
+/* Whether a reply comes from another daemon than the one that was meant, which has taken over its address. */
+static inline bool rpc_is_misdirected(const struct wire_header *h, uint64_t own)
+{
+    return rpc_is_foreign(h, own) || tc_error_from_wire(h->status) == -TC_E_WRONG_STORE;
+}
+
 /* Fails if the frame is malformed. The message may also be a notice, as ret->header.kind says. */
 static inline TC_MUST_CHECK int rpc_parse_reply(const struct buf *head, struct buf *payload, struct rpc_reply *ret)
 {

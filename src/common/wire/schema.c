@@ -571,6 +571,8 @@ const struct wire_schema *schema_of(uint32_t type, enum wire_frame_kind kind)
 uint64_t *request_store(uint32_t type, void *body)
 {
     switch (type) {
+    case MSG_MAP_GET:
+        return &((struct map_get_req *)body)->store;
     case MSG_WRITE:
         return &((struct write_req *)body)->store;
     case MSG_RELAY:

@@ -982,7 +982,8 @@ WIRE_DECLARE(snapshot_policy, SNAPSHOT_POLICY)
 WIRE_DECLARE(cluster_settings, CLUSTER_SETTINGS) /* MSG_SETTINGS' request and CMD_SETTINGS' body */
 
 #define MAP_GET_REQ(F, S, L)                                                                   \
-    F(u64, have, 1, false) /* epoch the asker has, 0: none */
+    F(u64, have, 1, false) /* epoch the asker has, 0: none */                                  \
+    F(u64, store, 20, false) /* only in a probe of a storage node; see request_store() */
 WIRE_DECLARE(map_get_req, MAP_GET_REQ)
 /* Reply: cluster_map; epoch == have and nothing else when nothing is newer. */
 
@@ -1431,8 +1432,8 @@ WIRE_DECLARE(ino_check_res, INO_CHECK_RES)
 /* ---- data: anyone -> store -------------------------------------------------------------------------------------- */
 
 /* Whatever is asked of a store names it: `store`, key 20, is the id of the store that is meant, and any other refuses with
- * WRONG_STORE (PROTOCOL 6.1). 0: left out, by programs older than this key. See request_store(). MAP_GET and STORE_STATUS
- * have none: any store's map is as good, and the status says whose it is. */
+ * WRONG_STORE (PROTOCOL 6.1). 0: left out, by programs older than this key. See request_store(). STORE_STATUS has none,
+ * because the status says whose it is. MAP_GET has it only when it tests whether a store can be reached, as any store's map is as good. */
 
 enum write_flags {
     WRITE_ZERO = 1 << 0,   /* zero mark: no sums, no payload */

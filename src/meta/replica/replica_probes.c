@@ -162,6 +162,18 @@ static void send_probes(struct replica *r)
     }
 }
 
+/* Raft's connections carry no replies, so only the probes show that one leads nowhere, or to another server that has the address now. */
+static void doubt_silent_links(struct replica *r)
+{
+    for (unsigned i = 0; i < r->n_peers; i++) {
+        const struct replica_peer_link *l = &r->peers[i];
+        bool would_report = !l->level || l->probes.begun || replica_sends_probes(r, l->id);
+
+        if (l->port && would_report && silent_ms_of(r, r->id, l->id) > INTERRUPTED_NS / NS_PER_MS)
+            env_doubt(l->port);
+    }
+}
+
 static void on_probe_timer(struct env_timer *t)
 {
     struct replica *r = container_of(t, struct replica, probe_timer);
@@ -169,8 +181,10 @@ static void on_probe_timer(struct env_timer *t)
     if (r->failed)
         return;
     revise_addresses(r);
-    if (r->state.cluster)
+    if (r->state.cluster) {
+        doubt_silent_links(r);
         send_probes(r);
+    }
     env_timer_set(r->env, t, env_now(r->env) + PROBE_NS);
 }
 

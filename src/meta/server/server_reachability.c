@@ -23,7 +23,7 @@
 void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
 {
     uint64_t now = env_now(s->env);
-    struct map_get_req req = {.have = fsm_map_epoch(s->fsm)};
+    struct map_get_req req = {.have = fsm_map_epoch(s->fsm), .store = h->id};
     struct wire_header hdr = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .cluster = s->cluster_tag};
     struct net_port *port;
 
@@ -48,7 +48,7 @@ void reachability_on_reply(struct meta_server *s, struct meta_store *h, const st
         return;
     if (!h->reach.answered)
         placement_soon(s);
-    h->reach.answered = env_now(s->env) + 1; /* Any reply proves that the node was reached. */
+    h->reach.answered = env_now(s->env) + 1; /* The caller has dropped the replies of other daemons. */
 }
 
 bool store_reached(const struct meta_store *h)

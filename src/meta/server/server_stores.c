@@ -8,6 +8,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/store/space_reserve.h"
+#include "common/wire/rpc.h"
 #include "meta/server/server_backup.h"
 
 /* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */
@@ -92,6 +93,10 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
     (void)payload;
     if (wire_check_frame(slice_of(head->data, head->len), &hdr, &body) < 0 || hdr.kind != WIRE_REPLY)
         return;
+    if (rpc_is_misdirected(&hdr, h->s->cluster_tag)) {
+        env_doubt(h->port);
+        return;
+    }
     wire_arena_reset(&h->s->arena);
     reachability_on_reply(h->s, h, &hdr);
     if (!h->s->lead)

@@ -50,16 +50,23 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
     struct rpc_link *l = arg;
     struct rpc_reply reply;
     struct rpc_call *c;
+    bool misdirected;
 
     if (rpc_parse_reply(head, payload, &reply) < 0) {
         LOG_WARN("storage", "dropped a malformed message from a server", "from=%s", l->endpoint);
         return;
     }
-    if (reply.header.kind == WIRE_NOTICE && l->notice)
+    l->foreign = rpc_is_foreign(&reply.header, *l->cluster);
+    misdirected = rpc_is_misdirected(&reply.header, *l->cluster);
+    if (misdirected || reply.status == -TC_E_NO_GENESIS)
+        env_doubt(l->port);
+    if (reply.header.kind == WIRE_NOTICE && l->notice && !l->foreign)
         l->notice(l->arg, &reply.header, reply.body);
     if (reply.header.kind != WIRE_REPLY)
         return;
-    l->silent = reply.status == -TC_E_WRONG_STORE ? env_now(l->env) : 0; /* the one that is meant is not there */
+    l->silent = misdirected ? env_now(l->env) : 0;
+    if (l->foreign) /* Neither its results nor its redirections apply to this cluster. */
+        reply.status = reply.status == 0 || reply.status == -TC_E_WRONG_CLUSTER ? -TC_E_WRONG_CLUSTER : -TC_E_UNREACHABLE;
     HASH_FIND(hh, l->calls, &reply.header.id, sizeof(uint64_t), c);
     if (!c)
         return; /* late */

@@ -29,6 +29,7 @@ struct rpc_link {
     struct rpc_call *calls;
     struct env_timer timer;
     uint64_t silent; /* a call's deadline passed then, or another store refused it, and nothing came since; 0: not */
+    bool foreign;    /* The last message came from another cluster. */
     /* Notices (not replies) go here; may be NULL. */
     void (*notice)(void *arg, const struct wire_header *h, struct slice body);
     void *arg;

@@ -346,6 +346,8 @@ static void leader_hint(struct storage_server *s, struct slice body)
         int i = link_at(s, msg.endpoint);
 
         found = i >= 0 && (uint32_t)i != s->leader;
+        if (i >= 0 && !found)
+            env_doubt(leader_current(s)->port); /* Another server may be answering at the leader's previous address. */
         if (i >= 0)
             s->leader = (uint32_t)i;
     }

@@ -87,12 +87,24 @@ static bool waits(struct storage_server *s, struct slice body)
     return s->wait != 0;
 }
 
+/* A single metadata server of another cluster may have taken over an address that a host name still resolves to. */
+static bool belongs_elsewhere(struct storage_server *s)
+{
+    uint32_t foreign = 0;
+
+    for (uint32_t i = 0; i < s->n_links; i++)
+        foreign += s->links[i].link->foreign;
+    return 2 * foreign >= s->cfg.n_metas || !leader_current(s)->foreign;
+}
+
 bool register_refused(struct storage_server *s, const struct rpc_reply *reply)
 {
     uint64_t again = env_now(s->env) + ASK_NS;
 
     switch (reply->status) {
     case -TC_E_WRONG_CLUSTER:
+        if (!belongs_elsewhere(s))
+            return false;
         server_fatal(s, reply->status, "the data directory belongs to another cluster");
         return true;
     case -TC_E_CONFIG:
