@@ -67,6 +67,8 @@ def main() -> int:
             measure('CreateSnapshot', d, lambda n: d.CreateSnapshot(name=f's{n}', source_volume_id=f'v{n}'), range(20, 40))
             measure('CreateVolume from a snapshot', d,
                     lambda n: create(total + n, volume_content_source={'snapshot': {'snapshot_id': f's{n}'}}), range(20, 40))
+            measure(f'The same, {BURST} at once', d,
+                    lambda n: create(2 * total + n, volume_content_source={'snapshot': {'snapshot_id': 's20'}}), range(BURST), BURST)
             measure('DeleteVolume', d, lambda n: d.DeleteVolume(volume_id=f'v{n}'), range(total))
     return 0
 

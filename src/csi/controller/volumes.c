@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
@@ -35,11 +36,17 @@ static int set_record(struct call *call, const char *dir, const char *attribute,
     return setxattr(dir, attribute, value, strlen(value), 0) < 0 ? tree_failed(call, "write the record of", dir) : 0;
 }
 
+/* The leader changes one quota at a time and makes the other commands retry. Taking turns here is faster, and needs less memory. */
 static int set_quota(struct call *call, const char *data, int64_t size)
 {
     int64_t files = MAX(size / BYTES_PER_FILE, FILES_MIN);
+    int turn = open("volumes", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
 
-    return TERCET(call, "quota", "set", data, tc_asprintf("--bytes=%" PRId64, size), tc_asprintf("--files=%" PRId64, files));
+    if (turn < 0 || flock(turn, LOCK_EX) < 0)
+        return tree_failed(call, "lock", "volumes");
+    r = TERCET(call, "quota", "set", data, tc_asprintf("--bytes=%" PRId64, size), tc_asprintf("--files=%" PRId64, files));
+    (void)close(turn);
+    return r;
 }
 
 static char *request_text(const struct creation *c)
