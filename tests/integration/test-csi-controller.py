@@ -105,7 +105,7 @@ def sizes(r):
     create(r, 'huge', (1 << 63) - 1)
     assert r.volumes() == {'a': 16 * MIB, 'default': 1 << 30, 'limited': MIB, 'huge': (1 << 63) - 1}
     write(r.path('huge') + '/file', 'text')
-    assert sorted(q['hard_files'] for q in r.json('quota', 'list'))[:3] == [100000, 100000, 262144]
+    assert sorted(q['hard_files'] for q in r.json('quota', 'list'))[:3] == [10000, 10000, 262144]
     assert 0 < r.d.GetCapacity().available_capacity < 2 << 30
 
 

@@ -20,7 +20,7 @@
 #define SIZE_DEFAULT (INT64_C(1) << 30)
 /* Empty files use no bytes, so their number is limited too. This is four times as many as ext4 allows by default. */
 #define BYTES_PER_FILE 4096
-#define FILES_MIN 100000
+#define FILES_MIN 10000
 
 struct creation {
     char *id, *dir; /* "volumes/ID" */
