@@ -17,6 +17,7 @@
 
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
+#include "common/auth/own_key.h"
 #include "common/env/os_env.h"
 
 #define ANSWER_MS 2000
@@ -45,6 +46,8 @@ static struct verdict without_leader(const struct tool_status *s)
         answers += s->docs[i] != NULL;
         formatted += json_is_true(json_object_get(s->docs[i], "formatted"));
     }
+    if (!answers && own_key_refusal())
+        return (struct verdict){.fault = "cannot be checked without a key that may read the status"};
     if (!answers)
         return (struct verdict){.fault = "cannot be checked, because no metadata server responds"};
     if (!formatted)
