@@ -121,11 +121,15 @@ class Installation:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, number)
 
-    def client_tag(self):
-        """The image whose client serves the node's mount. The supervisor is the parent of that process."""
+    def daemon(self):
+        """The process that serves the mount pod's mount, whose parent is the supervisor."""
         pids = self.processes('/host' + MOUNT_POINT)
         [daemon] = [pid for pid in pids if int(read('/proc/%d/stat' % pid).rpartition(')')[2].split()[1]) in pids]
-        with open('/proc/%d/exe' % daemon, 'rb') as f:
+        return daemon
+
+    def client_tag(self):
+        """The image whose client serves that mount."""
+        with open('/proc/%d/exe' % self.daemon(), 'rb') as f:
             running = f.read()
         return next(tag for tag, client in self.clients.items() if client == running)
 
@@ -303,6 +307,11 @@ def check_writer(k):
         wait_until('a restart', lambda: k.restarts('controller') == 1, 120, 1)
         k.wait_ready('controller')
         k.claim('afterwards', MIB)
+    with case('a writer continues while the FUSE daemon crashes, and its successor is upgraded again'):
+        os.kill(k.daemon(), signal.SIGKILL)
+        writer.continues()
+        wait_until('the upgrade', lambda: k.client_tag() == 'next', 180, 1)
+        writer.continues()
     with case('a writer continues while the chart is uninstalled and installed again'):
         k.node.helm('uninstall', 'tercet-csi', '-n', NAMESPACE)
         wait_until('the end of the driver', lambda: not k.pods('node') and not k.pods('controller'), 120, 1)

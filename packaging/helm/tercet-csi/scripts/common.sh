@@ -25,8 +25,3 @@ install_client() {
     cp "$(command -v tercet-fuse)" "$client/tercet-fuse.$1"
     mv "$client/tercet-fuse.$1" "$client/tercet-fuse"
 }
-
-# The file "serving" holds this checksum for the program that serves the mount.
-client_checksum() {
-    sha256sum <"$(command -v tercet-fuse)"
-}

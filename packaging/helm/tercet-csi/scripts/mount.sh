@@ -20,5 +20,4 @@ tercet umount /mnt
 
 mkdir -p "$MOUNT_POINT"
 install_client mount
-client_checksum >"$client/serving"
 exec "$client/tercet-fuse" "$SERVERS:$ROOT" "$MOUNT_POINT" "--options=$OPTIONS"

@@ -15,6 +15,7 @@ spec:
       annotations: {kubectl.kubernetes.io/default-container: driver}
     spec:
       {{- include "tercet.placement" (list . .Values.node) | nindent 6 }}
+      hostPID: {{ eq .Values.mount.mode "pod" }} # to see which program serves the mount
       priorityClassName: system-node-critical
       automountServiceAccountToken: false
       containers:
