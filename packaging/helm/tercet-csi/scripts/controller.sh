@@ -25,6 +25,9 @@ wait $!
 
 tercet-csi --controller --endpoint=/csi/csi.sock "--root=/mnt$ROOT" "--name=$DRIVER_NAME" &
 driver=$!
-wait -n $driver $mount || true
+while kill -0 $driver && kill -0 $mount && is_mounted /mnt; do
+    sleep 1 &
+    wait $!
+done 2>/dev/null
 echo "The controller or its mount has exited."
 stop 1
