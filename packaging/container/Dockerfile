@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# One image for all daemons and the command: docker build -t tercet -f packaging/container/Dockerfile .
+# One image for all daemons, the CSI driver and the command: docker build -t tercet -f packaging/container/Dockerfile .
 FROM debian:12 AS build
 COPY . /tercet
 RUN apt-get update && /tercet/tools/package --output=/packages
