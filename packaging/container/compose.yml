@@ -2,57 +2,81 @@
 # A cluster of seven containers on one machine: docker compose up. docs/guide/installing.md says more.
 name: tercet
 
-x-server: &server
+x-service: &service
   image: tercet
+  pull_policy: never
   restart: unless-stopped
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  stop_grace_period: 15s
-  # Each container has a volume with its key, which the format service writes at the first start.
-  entrypoint: [bash, -c, 'until [ -s /keys/key ]; do sleep 0.5; done; exec "$$@"', bash]
+  # A mount may take 30 s to flush its data, and the servers wait for it.
+  stop_grace_period: 45s
+  entrypoint: [bash, /compose-entrypoint]
+
+x-volumes:
+  - &config ./tercet.conf:/etc/tercet/tercet.conf:ro
+  - &entrypoint ./compose-entrypoint:/compose-entrypoint:ro
+  - &locks locks:/run/tercet-locks
+
+# Clients stop before the servers. Without `restart`, `up` would replace the servers first, and start them only after the old mount has
+# given up. Clients do not wait for healthy servers, so that they can start while one is down.
+x-client: &client
+  <<: *service
+  depends_on:
+    meta1: &server {condition: service_started, restart: true}
+    meta2: *server
+    meta3: *server
+    storage1: *server
+    storage2: *server
+    storage3: *server
+
+x-health: &health {interval: 10s, timeout: 20s, start_period: 60s}
 
 services:
   meta1:
-    <<: *server
+    <<: *service
     build: {context: ../.., dockerfile: packaging/container/Dockerfile}
     command: [tercet-meta, --id=1]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "meta1:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/meta1/7101"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "meta1:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, meta, "1"]}
   meta2:
-    <<: *server
+    <<: *service
     command: [tercet-meta, --id=2]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "meta2:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/meta2/7101"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "meta2:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, meta, "2"]}
   meta3:
-    <<: *server
+    <<: *service
     command: [tercet-meta, --id=3]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "meta3:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/meta3/7101"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "meta3:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, meta, "3"]}
   storage1:
-    <<: *server
+    <<: *service
     command: [tercet-storage, --id=1]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "storage1:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/storage1/7201"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "storage1:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, storage, "1"]}
   storage2:
-    <<: *server
+    <<: *service
     command: [tercet-storage, --id=2]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "storage2:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/storage2/7201"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "storage2:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, storage, "2"]}
   storage3:
-    <<: *server
+    <<: *service
     command: [tercet-storage, --id=3]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "storage3:/data", "server-key:/keys:ro"]
-    healthcheck: {test: [CMD, bash, -c, ": </dev/tcp/storage3/7201"], interval: 10s}
+    volumes: [*config, *entrypoint, *locks, "storage3:/data", "server-key:/keys:ro"]
+    healthcheck: {<<: *health, test: [CMD, tercet, ready, storage, "3"]}
 
   # Creates the keys and formats the cluster. It skips every step that has been done before.
   format:
-    <<: *server
-    restart: "no"
+    <<: *service
+    restart: on-failure
     entrypoint: [bash, -ec]
     command:
       - |
         umask 077
-        [ -e /keys/key ] || tercet key new >/dev/null
+        if [ ! -e /keys/key ]; then
+          # `down -v` keeps the volume of a container that it does not remove, with a key of the previous cluster.
+          rm -f /gateway-key/key /mount-key/key
+          tercet key new >/dev/null
+        fi
         tercet format --if-needed --wait=60
         client_key() {
           [ ! -s "/$$1-key/key" ] || return 0
@@ -61,21 +85,21 @@ services:
         }
         client_key gateway --admin
         client_key mount
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "server-key:/keys", "gateway-key:/gateway-key", "mount-key:/mount-key"]
+    volumes: [*config, "server-key:/keys", "gateway-key:/gateway-key", "mount-key:/mount-key"]
 
   # To log in, first create a user: docker compose exec gateway tercet gateway user NAME --role=admin
   gateway:
-    <<: *server
-    command: [bash, -c, "umask 027; : >>/data/gateway.users; exec tercet-gateway --access-log=-"]
-    volumes: ["./tercet.conf:/etc/tercet/tercet.conf:ro", "gateway:/data", "gateway-key:/keys:ro"]
+    <<: *client
+    command: [tercet-gateway, --access-log=-]
+    volumes: [*config, *entrypoint, *locks, "gateway:/data", "gateway-key:/keys:ro"]
     ports: ["127.0.0.1:7480:7480"]
     healthcheck:
+      <<: *health
       test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/7480; printf 'GET /health HTTP/1.0\\r\\n\\r\\n' >&3; read -r line <&3; [[ $$line == *' 200 '* ]]"]
-      interval: 10s
 
   # docker compose --profile mount up mounts the filesystem at /mnt/tercet on the host. Only this container is privileged.
   mount:
-    <<: *server
+    <<: *client
     profiles: [mount]
     command: [tercet-fuse, -o, key=/keys/key, "meta1,meta2,meta3:/", /mnt/tercet]
     devices: [/dev/fuse]
@@ -83,7 +107,10 @@ services:
     security_opt: ["apparmor:unconfined"]
     pid: host
     volumes:
+      - *entrypoint
+      - *locks
       - "mount-key:/keys:ro"
-      - {type: bind, source: /mnt/tercet, target: /mnt/tercet, bind: {propagation: rshared, create_host_path: true}}
+      # The entry point replaces a dead mount, and then gives up all of /mnt except the mount point.
+      - {type: bind, source: /mnt, target: /host, bind: {propagation: rshared, create_host_path: true}}
 
-volumes: {meta1: , meta2: , meta3: , storage1: , storage2: , storage3: , gateway: , server-key: , gateway-key: , mount-key: }
+volumes: {meta1: , meta2: , meta3: , storage1: , storage2: , storage3: , gateway: , server-key: , gateway-key: , mount-key: , locks: }

@@ -6,9 +6,9 @@
 
 No container engine is involved: each container is a chroot into the image of make-rootfs, on a private network.
 tools/test-containers uses the real tools."""
-import http.client, os, shlex, shutil, socket, subprocess, sys, tempfile
+import http.client, os, shlex, shutil, signal, socket, subprocess, sys, tempfile
 
-from cluster import BUILD, LET_GO, SKIP, need_fuse, program, read, sh, wait_until, write
+from cluster import BUILD, LET_GO, SKIP, need_fuse, program, read, read_tree, sh, wait_until, write
 
 PACKAGING = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../packaging'))
 NAMESPACE = 'files'
@@ -34,11 +34,12 @@ class Engine:
         script = ['hostname ' + hostname]
         for source, target, mode in [('/dev', '/dev', 'rw'), ('/proc', '/proc', 'rw'), *mounts]:
             sh('%s %s%s' % ('mkdir -p' if os.path.isdir(source) else 'touch', self.root, target))
-            script.append('mount --bind -o %s %s %s%s' % (mode, source, self.root, target))
+            script.append('mount --rbind -o %s %s %s%s' % (mode, source, self.root, target))
         keep = ''.join(',+' + c.lower() for c in ('SYS_CHROOT', *capabilities, *(('SETUID', 'SETGID') if user else ())))
         script.append('exec setpriv --bounding-set=-all%s --inh-caps=-all env -i PATH=/usr/sbin:/usr/bin %s chroot %s %s "$@"'
                       % (keep, shlex.join(env), '--userspec=' + user if user else '', self.root))
-        self.containers[name] = ([*network, 'unshare', '--mount', '--uts', 'sh', '-ec', '\n'.join(script), 'sh'], command)
+        self.containers[name] = ([*network, 'unshare', '--mount', '--propagation=unchanged', '--uts', 'sh', '-ec', '\n'.join(script), 'sh'],
+                                 command)
 
     def start(self, name):
         enter, command = self.containers[name]
@@ -77,8 +78,53 @@ def check_keys(engine, server, gateway, gateway_key):
     assert 'tercet-server' not in engine.output(gateway, "bash -c 'echo \"$(<%s)\"'" % gateway_key)
 
 
+def check_stop_order(services):
+    """Compose must stop the clients before it stops or replaces a server, and give each container the 30 s that a flush may take."""
+    servers = [name for name, service in services.items() if service['command'][0] in ('tercet-meta', 'tercet-storage')]
+    assert len(servers) == 6
+    for client in ('mount', 'gateway'):
+        assert services[client]['depends_on'] == {name: {'condition': 'service_started', 'restart': True} for name in servers}
+    for service in services.values():
+        assert int(service['stop_grace_period'].removesuffix('s')) > 30 and service['pull_policy'] == 'never'
+    return servers
+
+
+def check_shutdown(engine, running, servers, mount_point):
+    """An engine that shuts down ignores depends_on."""
+    files = {str(n): 'text %d' % n for n in range(50)}
+    os.mkdir(mount_point + '/closed')
+    for name, text in files.items():
+        with open('%s/closed/%s' % (mount_point, name), 'w') as f:
+            f.write(text)
+    for name in (*servers, 'gateway', 'mount'):
+        running[name].terminate()
+    assert [running[name].wait(60) for name in ('mount', *servers)] == [0] * 7 and not mounts_on(mount_point)
+    for name in (*servers, 'mount'):
+        running[name] = engine.start(name)
+    wait_until('the mount', lambda: os.listdir(mount_point + '/closed'), 60)
+    assert read_tree(mount_point + '/closed') == files
+
+
+def check_killed_mount(engine, running, mount_point):
+    def family(pid):
+        return [pid] + [p for child in read('/proc/%d/task/%d/children' % (pid, pid)).split() for p in family(int(child))]
+
+    for pid in family(running['mount'].pid):
+        os.kill(pid, signal.SIGKILL)
+    wait_until('a dead mount', lambda: subprocess.run(['ls', mount_point], capture_output=True).returncode)
+    running['mount'] = engine.start('mount')
+    wait_until('the new mount', lambda: read(mount_point + '/0') == 'text', 60)
+    assert mounts_on(mount_point) == 1 and ' /host' not in read('/proc/%d/mounts' % running['mount'].pid)
+
+
+def mounts_on(path):
+    return read('/proc/self/mounts').count(' %s ' % path)
+
+
 def compose(engine):
     services = yaml.safe_load(read(PACKAGING + '/container/compose.yml'))['services']
+    servers, mount_point = check_stop_order(services), engine.volume('host') + '/tercet'
+    sh('mount --bind --make-shared {0} {0}'.format(engine.volume('host')))
     engine.add_hosts(services)
     for name, service in services.items():
         mounts = []
@@ -93,13 +139,18 @@ def compose(engine):
     check_gateway(['gateway:7480', '127.0.0.1:7480'], engine.output('gateway', 'tercet gateway token test --role=admin'))
     check_keys(engine, 'meta1', 'gateway', '/keys/key')
     assert 'storage' in engine.run('gateway', 'tercet status').stdout
-    wait_until('the mount', lambda: read('/proc/%d/root/mnt/tercet/0' % running['mount'].pid) == 'text', 60)
+    wait_until('the mount', lambda: read(mount_point + '/0') == 'text', 60)
+    for name in servers:
+        wait_until(name + ' to be healthy', lambda: engine.output(name, shlex.join(services[name]['healthcheck']['test'][1:])), 60)
 
     keys = [engine.volume(name + '-key') + '/key' for name in ('server', 'gateway', 'mount')]
     before = [read(key) for key in keys]
     assert engine.start('format').wait(120) == 0 and [read(key) for key in keys] == before
     os.unlink(keys[2])  # as if the first run had been interrupted
     assert engine.start('format').wait(120) == 0 and read(keys[2]).strip()
+
+    check_killed_mount(engine, running, mount_point)
+    check_shutdown(engine, running, servers, mount_point)
 
 
 def fill_volume(path, volume, group, objects):
