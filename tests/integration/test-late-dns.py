@@ -7,7 +7,7 @@ view of DNS (hosts.c). The times from a correct answer to recovery are printed, 
 
     test-late-dns.py [CASE...]
 """
-import os, subprocess, sys, time
+import os, re, subprocess, sys, time
 from cluster import BUILD, Cluster, Writer, need_fuse, program, sh, skip, wait_until
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libhosts.so')
@@ -108,8 +108,12 @@ def late_start(c):
 
 def one_node(c):
     wait_until('one machine', lambda: c.status()['tolerance']['summary'] == 'all daemons run on one machine')
-    rows = [line for line in c.tercet('status', check=False).stdout.split('\n') if line.startswith('  ID ') or '.test:7' in line[:60]]
-    assert len(rows) == 8 and len({row.index(' %s ' % row.split()[2]) for row in rows}) == 1, rows
+
+    def tables():
+        found = [line for line in c.tercet('status', check=False).stdout.split('\n') if re.match(r'  (ID +ADDRESS|\d +tcp:)', line)]
+        return len(found) == 8 and found
+    rows = wait_until('both tables', tables)
+    assert len({row.index(' %s ' % row.split()[2]) for row in rows}) == 1, rows
     command = [arg.replace('=node-1', '=a b') for arg in c.daemons['meta-1'].args]
     refused = subprocess.run(command, stderr=subprocess.PIPE, check=False, timeout=60)
     assert refused.returncode == 78 and b'TERCET_MACHINE must be' in refused.stderr, refused
