@@ -11,6 +11,8 @@ x-service: &service
   # A mount may take 30 s to flush its data, and the servers wait for it.
   stop_grace_period: 45s
   entrypoint: [bash, /compose-entrypoint]
+  # This tells `tercet status` that all containers fail together.
+  environment: [TERCET_MACHINE=compose-host]
 
 x-volumes:
   - &config ./tercet.conf:/etc/tercet/tercet.conf:ro

@@ -132,13 +132,13 @@ def compose(engine):
             source, target, *mode = volume.split(':') if isinstance(volume, str) else ('host', volume['target'])
             mounts.append((PACKAGING + '/container/' + source if '/' in source else engine.volume(source), target, *(mode or ['rw'])))
         command = [word.replace('$$', '$') for word in service.get('entrypoint', []) + service['command']]
-        engine.define(name, command, mounts, service.get('cap_add', []))
+        engine.define(name, command, mounts, service.get('cap_add', []), env=service['environment'])
     running = {name: engine.start(name) for name in services}
     assert running['format'].wait(120) == 0
     wait_until('the users file', lambda: os.path.exists(engine.volume('gateway') + '/gateway.users'))
     check_gateway(['gateway:7480', '127.0.0.1:7480'], engine.output('gateway', 'tercet gateway token test --role=admin'))
     check_keys(engine, 'meta1', 'gateway', '/keys/key')
-    assert 'storage' in engine.run('gateway', 'tercet status').stdout
+    wait_until('the status', lambda: 'all daemons run on one machine' in engine.run('gateway', 'tercet status').stdout, 60)
     wait_until('the mount', lambda: read(mount_point + '/0') == 'text', 60)
     for name in servers:
         wait_until(name + ' to be healthy', lambda: engine.output(name, shlex.join(services[name]['healthcheck']['test'][1:])), 60)
