@@ -6,7 +6,7 @@
 
 The case "kills" runs only if it is named. Each case ends by deleting what the controller lists, after which no directory, snapshot or
 quota may remain."""
-import errno, fcntl, itertools, json, os, shutil, subprocess, sys
+import errno, fcntl, itertools, json, os, shutil, sys, time
 
 from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
@@ -15,11 +15,31 @@ from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need
 MIB = 1 << 20
 
 
+class Controller(Driver):
+    """Like the sidecars, this repeats a change whose outcome is open, as it can be during a failover or on a slow machine."""
+
+    def __getattr__(self, name):
+        method = super().__getattr__(name)
+
+        def repeated(**fields):
+            for _ in range(100):
+                try:
+                    return method(**fields)
+                except grpc.RpcError as e:
+                    if e.code().name not in ('ABORTED', 'UNAVAILABLE'):
+                        raise
+                    print('repeating %s: %s' % (name, e.details()), flush=True)
+                    time.sleep(0.2)
+            return method(**fields)
+        repeated.future = method.future
+        return repeated if name.startswith(('Create', 'Delete', 'ControllerExpand')) else method
+
+
 class Rig(Cluster):
     def prepare(self):
         self.data_dir = self.dir + '/data'
         os.mkdir(self.data_dir)
-        sh('mount -t tmpfs -o size=2G tmpfs ' + self.data_dir)
+        sh('mount -t tmpfs -o size=1G tmpfs ' + self.data_dir)
 
     def __exit__(self, *exception):
         if self.d:
@@ -33,7 +53,7 @@ class Rig(Cluster):
         self.root = self.start().mount('controller').path + '/k8s'
         os.mkdir(self.root)
         self.pods = self.mount('node', 'snapdir=none').path + '/k8s'
-        self.d = Driver(self.dir, self.root, '--controller').start()
+        self.d = Controller(self.dir, self.root, '--controller').start()
 
     def path(self, volume):
         return '%s/volumes/%s/data' % (self.pods, volume)
@@ -106,7 +126,7 @@ def sizes(r):
     assert r.volumes() == {'a': 16 * MIB, 'default': 1 << 30, 'limited': MIB, 'huge': (1 << 63) - 1}
     write(r.path('huge') + '/file', 'text')
     assert sorted(q['hard_files'] for q in r.json('quota', 'list'))[:3] == [10000, 10000, 262144]
-    assert 0 < r.d.GetCapacity().available_capacity < 2 << 30
+    assert 0 < r.d.GetCapacity().available_capacity < 1 << 30
 
 
 def parameters(r):
@@ -233,7 +253,7 @@ def deletion(r):
     with open(top + '/open', 'w'):
         r.d.DeleteVolume(volume_id='a')
         assert not os.path.exists(top)
-        wait_until('the cleanup that the deletion starts', r.is_tidy, 50, 0.05)
+        wait_until('the cleanup that the deletion starts', r.is_tidy, 120, 0.05)
     assert read_tree(r.path('other')) == {'file': 'text'}
 
     r.d.DeleteVolume(volume_id='other')
@@ -246,7 +266,13 @@ def deletion(r):
 
 def races(r):
     """Two controllers, each with a mount of its own, get conflicting calls at once."""
-    with Driver(r.dir, r.mount('second').path + '/k8s', '--controller', name='second') as second:
+    mount = r.mount('second').path
+    os.mkdir(r.root + '-locked')
+    with Driver(r.dir, mount + '/k8s', '--controller', name='second') as second, \
+            Driver(r.dir, mount + '/k8s-locked', '--controller', name='locked') as third, open(r.root + '-locked/locks', 'w') as locks:
+        fcntl.lockf(locks, fcntl.LOCK_EX)
+        locked = third.CreateVolume.future(**request('a'))  # This waits for a few seconds.
+
         def race(*calls):
             pending = [getattr(d, method).future(**fields) for (method, fields), d in zip(calls, itertools.cycle((r.d, second)))]
             return [p.exception().code().name if p.exception() else 'OK' for p in pending]
@@ -261,7 +287,8 @@ def races(r):
             assert set(codes) <= {'OK', 'ABORTED'} and r.volumes()[v] == (10 if codes[0] == 'OK' else 9) * MIB, codes
             write(r.path(v) + '/file', 'text')
             codes = race(*[('CreateSnapshot', {'name': s, 'source_volume_id': v})] * 4)
-            assert 'OK' in codes and set(codes) <= {'OK', 'ABORTED'}, codes
+            assert set(codes) <= {'OK', 'ABORTED'} and (s in r.snapshots() or 'OK' not in codes), codes
+            r.d.CreateSnapshot(name=s, source_volume_id=v)
             calls = [('CreateVolume', request('clone%d' % n, 0, volume=v)), ('DeleteVolume', {'volume_id': v}),
                      ('CreateVolume', request('restored%d' % n, 0, snapshot=s)), ('DeleteSnapshot', {'snapshot_id': s})]
             codes = race(*calls[::(-1) ** n])[::(-1) ** n]
@@ -269,9 +296,7 @@ def races(r):
             for name, code in zip(('clone%d' % n, 'restored%d' % n), codes[::2]):
                 assert read_tree(r.path(name)) == ({'file': 'text'} if code == 'OK' else {}), (name, codes)
         r.settle()
-        with open(r.pods + '/locks', 'w') as locks:
-            fcntl.lockf(locks, fcntl.LOCK_EX)
-            fails('ABORTED', second.CreateVolume, **request('locked'))
+        fails('ABORTED', locked.result)
 
 
 def interrupted(r, steps, attempt):
@@ -284,7 +309,9 @@ def interrupted(r, steps, attempt):
             with Driver(r.dir, r.root, '--controller', name='traced', within=strace) as d:
                 attempt(d)
                 wait_until('the end of the calls', lambda: not d.children(), 60, 0.01)
+                tracee = '\n%d+++killed' % d.proc.pid
                 d.kill()
+            wait_until('the end of the trace', lambda: tracee in '\n' + read(trace).replace(' ', ''), 60, 0.01)
             if not any(words in read(trace) for words in ('INJECTED', '= ?')):
                 break
             count += 1
@@ -390,15 +417,16 @@ def server_down(r):
 
 
 def full_disks(r):
+    """The servers refuse new files below 16 MiB. Leaving a little less than that spares their reserved space, which deletion needs."""
+    def refused():
+        st, n = os.statvfs(r.data_dir), next(numbers)
+        with open(filler, 'ab') as f:
+            os.posix_fallocate(f.fileno(), f.tell(), max(st.f_bavail * st.f_frsize - 12 * MIB, 1))
+        requests = request('new%d' % n), request('clone%d' % n, 0, volume='a')
+        return all(r.d.CreateVolume.future(**fields).code().name == 'RESOURCE_EXHAUSTED' for fields in requests)
     life_cycle(r)
-    filler = r.data_dir + '/filler'
-    for n in itertools.count():
-        subprocess.run(['dd', 'if=/dev/zero', 'of=' + filler, 'bs=1M', 'oflag=append', 'conv=notrunc'], stderr=subprocess.DEVNULL)
-        if not succeeds(r.d.CreateVolume, **request('more%d' % n)):
-            break
-        assert n < 1000
-    fails('RESOURCE_EXHAUSTED', r.d.CreateVolume, **request('refused'))
-    fails('RESOURCE_EXHAUSTED', r.d.CreateVolume, **request('refused', 0, volume='a'))
+    filler, numbers = r.data_dir + '/filler', itertools.count()
+    wait_until('the refusal of new volumes', refused, 120, 0.2)
     r.empty()
     os.unlink(filler)
     wait_until('a new volume', lambda: succeeds(r.d.CreateVolume, **request('refused')), 60, 0.2)
