@@ -61,7 +61,6 @@ def main() -> int:
             print('%-28s %6s %10s %10s %10s' % ('', 'calls', 'median ms', 'max ms', 'peak MiB'))
             measure('CreateVolume', d, create, range(args.volumes))
             measure(f'CreateVolume, {BURST} at once', d, create, range(args.volumes, total), BURST)
-            measure('ListVolumes', d, lambda _: d.ListVolumes(), range(5))
             measure('ControllerExpandVolume', d,
                     lambda n: d.ControllerExpandVolume(volume_id=f'v{n}', capacity_range={'required_bytes': 20 << 30}), range(20))
             measure('CreateSnapshot', d, lambda n: d.CreateSnapshot(name=f's{n}', source_volume_id=f'v{n}'), range(20, 40))

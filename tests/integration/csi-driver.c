@@ -88,10 +88,10 @@ static int unpublish(struct call *call, const void *request)
     return call_fail(call, GRPC_NOT_FOUND, "%s", ((const Csi__V1__NodeUnpublishVolumeRequest *)request)->target_path);
 }
 
-static int list_volumes(struct call *call, const void *request)
+static int list_snapshots(struct call *call, const void *request)
 {
-    Csi__V1__ListVolumesResponse response = CSI__V1__LIST_VOLUMES_RESPONSE__INIT;
-    size_t len = (size_t)((const Csi__V1__ListVolumesRequest *)request)->max_entries;
+    Csi__V1__ListSnapshotsResponse response = CSI__V1__LIST_SNAPSHOTS_RESPONSE__INIT;
+    size_t len = (size_t)((const Csi__V1__ListSnapshotsRequest *)request)->max_entries;
     static char token[2 * GRPC_MESSAGE_MAX];
 
     response.next_token = memset(token, 'x', len);
@@ -107,7 +107,7 @@ static int background(struct call *call TC_UNUSED)
 static const struct method methods[] = {
     {"/csi.v1.Controller/CreateVolume", &csi__v1__create_volume_request__descriptor, .handle = succeed},
     {"/csi.v1.Controller/DeleteVolume", &csi__v1__delete_volume_request__descriptor, .lock = lock_volume, .handle = delete_volume},
-    {"/csi.v1.Controller/ListVolumes", &csi__v1__list_volumes_request__descriptor, .handle = list_volumes},
+    {"/csi.v1.Controller/ListSnapshots", &csi__v1__list_snapshots_request__descriptor, .handle = list_snapshots},
     {"/csi.v1.Node/NodeGetVolumeStats", &csi__v1__node_get_volume_stats_request__descriptor, .handle = get_volume_stats},
     {"/csi.v1.Node/NodeUnpublishVolume", &csi__v1__node_unpublish_volume_request__descriptor, .handle = unpublish},
     {0},

@@ -4,9 +4,9 @@
 
     test-csi-controller.py [CASE...]
 
-The case "kills" runs only if it is named. Each case ends by deleting what the controller lists, after which no directory, snapshot or
+The case "kills" runs only if it is named. Each case ends by deleting all volumes and snapshots, after which no directory, snapshot or
 quota may remain."""
-import errno, fcntl, itertools, json, os, shutil, sys, time
+import errno, fcntl, glob, itertools, json, os, shutil, sys, time
 
 from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
@@ -59,7 +59,8 @@ class Rig(Cluster):
         return '%s/volumes/%s/data' % (self.pods, volume)
 
     def volumes(self):
-        return {e.volume.volume_id: e.volume.capacity_bytes for e in self.d.ListVolumes().entries}
+        paths = [os.path.dirname(data) for data in glob.glob(self.root + '/volumes/*/data')]
+        return {os.path.basename(path): int(os.getxattr(path, 'user.tercet.csi.size')) for path in paths}
 
     def snapshots(self, **fields):
         return [e.snapshot.snapshot_id for e in self.d.ListSnapshots(**fields).entries]
@@ -68,7 +69,7 @@ class Rig(Cluster):
         return json.loads(self.tercet(*command, '--json').stdout)
 
     def is_tidy(self):
-        """Whether the cluster holds exactly what the controller lists."""
+        """Whether the cluster holds exactly what the volumes and the listed snapshots need."""
         volumes, snapshots = self.volumes(), [e.snapshot for e in self.d.ListSnapshots().entries]
         return (not os.listdir(self.root + '/creating') and not os.listdir(self.root + '/deleted') and
                 set(os.listdir(self.root + '/volumes')) == {*volumes, *(s.source_volume_id for s in snapshots)} and
@@ -150,9 +151,8 @@ def bad_requests(r):
     fails('OUT_OF_RANGE', r.d.CreateVolume, **request('a', capacity_range={'required_bytes': 2, 'limit_bytes': 1}))
     for call in (r.d.DeleteVolume, r.d.ControllerExpandVolume, r.d.ValidateVolumeCapabilities, r.d.CreateSnapshot, r.d.DeleteSnapshot):
         fails('INVALID_ARGUMENT', call)
-    for call in r.d.ListVolumes, r.d.ListSnapshots:
-        fails('INVALID_ARGUMENT', call, max_entries=-1)
-        fails('ABORTED', call, starting_token='5')
+    fails('INVALID_ARGUMENT', r.d.ListSnapshots, max_entries=-1)
+    fails('ABORTED', r.d.ListSnapshots, starting_token='5')
     assert not r.volumes()
 
     create(r, 'a')
@@ -183,13 +183,13 @@ def names_and_pages(r):
     ids.append(create(r, ids[0]))
     snapshots = [r.d.CreateSnapshot(name=name, source_volume_id=v).snapshot.snapshot_id for name, v in zip(names, ids)]
     assert len(set(ids)) == 8 and len(set(snapshots)) == 7
-    for call, key, expected in ((r.d.ListVolumes, lambda e: e.volume.volume_id, ids),
-                                (r.d.ListSnapshots, lambda e: e.snapshot.snapshot_id, snapshots)):
-        for size in 1, 4:
-            pages = [call(max_entries=size)]
-            while pages[-1].next_token:
-                pages.append(call(max_entries=size, starting_token=pages[-1].next_token))
-            assert [key(e) for page in pages for e in page.entries] == sorted(expected) and all(0 < len(p.entries) <= size for p in pages)
+    assert set(r.volumes()) == set(ids)
+    for size in 1, 4:
+        pages = [r.d.ListSnapshots(max_entries=size)]
+        while pages[-1].next_token:
+            pages.append(r.d.ListSnapshots(max_entries=size, starting_token=pages[-1].next_token))
+        assert [e.snapshot.snapshot_id for page in pages for e in page.entries] == sorted(snapshots)
+        assert all(0 < len(page.entries) <= size for page in pages)
     assert r.snapshots(source_volume_id=ids[1]) == r.snapshots(snapshot_id=snapshots[1]) == [snapshots[1]]
     assert not r.snapshots(source_volume_id=ids[1], snapshot_id=snapshots[2])
 

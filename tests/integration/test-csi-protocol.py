@@ -17,7 +17,7 @@ CHILDREN, WAITING, CONNECTIONS = 8, 256, 384
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, CONTINUATION = 0, 1, 3, 4, 6, 9
 END_STREAM, END_HEADERS = 1, 4
 PROBE, DELETE, CREATE = '/csi.v1.Identity/Probe', '/csi.v1.Controller/DeleteVolume', '/csi.v1.Controller/CreateVolume'
-STATS, LIST = '/csi.v1.Node/NodeGetVolumeStats', '/csi.v1.Controller/ListVolumes'
+STATS, LIST = '/csi.v1.Node/NodeGetVolumeStats', '/csi.v1.Controller/ListSnapshots'
 NGHTTP2 = ctypes.CDLL('libnghttp2.so.14')
 
 
@@ -283,9 +283,9 @@ def test_size_limits(work):
         create = d.channel.unary_unary(CREATE)
         for _ in range(8):  # more than the server can buffer at once
             create(field(15, bytes(MIB - 4)))
-            assert len(d.ListVolumes(max_entries=MIB - 4).next_token) == MIB - 4
+            assert len(d.ListSnapshots(max_entries=MIB - 4).next_token) == MIB - 4
         fails('RESOURCE_EXHAUSTED', create, field(15, bytes(MIB - 3)))
-        fails('RESOURCE_EXHAUSTED', d.ListVolumes, max_entries=MIB - 3)
+        fails('RESOURCE_EXHAUSTED', d.ListSnapshots, max_entries=MIB - 3)
 
 
 def test_text(work):

@@ -6,6 +6,7 @@
  * A pod chose the content of a volume and may still be changing it. The job therefore follows neither symbolic links nor "..", and its
  * memory and descriptors do not grow with the size or the depth of the tree.
  */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

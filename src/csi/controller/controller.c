@@ -13,8 +13,8 @@
 static int get_capabilities(struct call *call, const void *request TC_UNUSED)
 {
     static const Csi__V1__ControllerServiceCapability__RPC__Type types[] = {
-        RPC(CREATE_DELETE_VOLUME), RPC(LIST_VOLUMES), RPC(GET_CAPACITY),  RPC(CREATE_DELETE_SNAPSHOT),
-        RPC(LIST_SNAPSHOTS),       RPC(CLONE_VOLUME), RPC(EXPAND_VOLUME), RPC(SINGLE_NODE_MULTI_WRITER),
+        RPC(CREATE_DELETE_VOLUME), RPC(GET_CAPACITY),  RPC(CREATE_DELETE_SNAPSHOT),   RPC(LIST_SNAPSHOTS),
+        RPC(CLONE_VOLUME),         RPC(EXPAND_VOLUME), RPC(SINGLE_NODE_MULTI_WRITER),
     };
     Csi__V1__ControllerGetCapabilitiesResponse res = CSI__V1__CONTROLLER_GET_CAPABILITIES_RESPONSE__INIT;
     Csi__V1__ControllerServiceCapability capabilities[ARRAY_SIZE(types)], *list[ARRAY_SIZE(types)];
@@ -74,7 +74,6 @@ static const struct method methods[] = {
     {METHOD("DeleteVolume", delete_volume), .lock = lock_delete_volume, .handle = controller_delete_volume},
     {METHOD("ControllerExpandVolume", controller_expand_volume), .lock = lock_expand_volume, .handle = controller_expand_volume},
     {METHOD("ValidateVolumeCapabilities", validate_volume_capabilities), .handle = controller_validate_volume},
-    {METHOD("ListVolumes", list_volumes), .handle = controller_list_volumes},
     {METHOD("GetCapacity", get_capacity), .handle = controller_get_capacity},
     {METHOD("CreateSnapshot", create_snapshot), .lock = lock_create_snapshot, .handle = controller_create_snapshot},
     {METHOD("DeleteSnapshot", delete_snapshot), .lock = lock_delete_snapshot, .handle = controller_delete_snapshot},

@@ -10,7 +10,6 @@ int controller_create_volume(struct call *call, const void *request);
 int controller_delete_volume(struct call *call, const void *request);
 int controller_expand_volume(struct call *call, const void *request);
 int controller_validate_volume(struct call *call, const void *request);
-int controller_list_volumes(struct call *call, const void *request);
 int controller_get_capacity(struct call *call, const void *request);
 int controller_create_snapshot(struct call *call, const void *request);
 int controller_delete_snapshot(struct call *call, const void *request);

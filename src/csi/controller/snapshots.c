@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The controller's calls about snapshots. A snapshot is taken of volumes/ID, so it includes the record and outlives the volume's data. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,6 +13,8 @@
 #include "csi/controller/handlers.h"
 #include "csi/controller/tree.h"
 #include "csi/ids.h"
+
+#define TOKEN_PREFIX '/' /* No ID contains it, so a token is recognizable. */
 
 struct description {
     Csi__V1__ListSnapshotsResponse__Entry entry;
@@ -144,26 +147,37 @@ int controller_delete_snapshot(struct call *call, const void *request)
     return call_reply(call, &res.base);
 }
 
+/* A token is the ID at which the page starts. The driver never sets a locale, so alphasort() agrees with strcmp(). */
 int controller_list_snapshots(struct call *call, const void *request)
 {
     const Csi__V1__ListSnapshotsRequest *req = request;
     Csi__V1__ListSnapshotsResponse res = CSI__V1__LIST_SNAPSHOTS_RESPONSE__INIT;
-    struct page page = {0};
+    const char *token = req->starting_token;
+    struct dirent **links = NULL;
+    int n;
 
-    if (tree_enter(call, false) < 0 || tree_page(call, "snapshots", req->starting_token, req->max_entries, &page) < 0)
+    if (req->max_entries < 0)
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "max_entries must not be negative");
+    if (*token && (*token != TOKEN_PREFIX || !token[1]))
+        return call_fail(call, GRPC_ABORTED, "starting_token is not valid; start again without one");
+    if (tree_enter(call, false) < 0)
         return -1;
-    res.entries = tc_calloc(page.n + 1, sizeof(void *));
-    for (size_t i = 0; i < page.n && !*res.next_token; i++) {
-        char *id = page.entries[i]->d_name;
+    n = scandir("snapshots", &links, NULL, alphasort);
+    if (n < 0 && errno != ENOENT)
+        return tree_failed(call, "list", "snapshots");
+    res.entries = tc_calloc((size_t)MAX(n, 1), sizeof(void *));
+    for (int i = 0; i < n && !*res.next_token; i++) {
+        char *id = links[i]->d_name;
+        bool wanted = (!*token || strcmp(id, token + 1) >= 0) && (!*req->snapshot_id || strcmp(id, req->snapshot_id) == 0);
         struct snapshot s;
-        int exists = *req->snapshot_id && strcmp(id, req->snapshot_id) != 0 ? 0 : snapshot_find(call, id, &s);
+        int exists = wanted ? snapshot_find(call, id, &s) : 0;
 
         if (exists < 0)
             return -1;
         if (!exists || (*req->source_volume_id && strcmp(s.volume, req->source_volume_id) != 0))
             continue;
-        if (res.n_entries == page.max)
-            res.next_token = tree_token(id);
+        if (req->max_entries && res.n_entries == (size_t)req->max_entries)
+            res.next_token = tc_asprintf("%c%s", TOKEN_PREFIX, id); /* id_of_name() leaves room for the prefix. */
         else
             res.entries[res.n_entries++] = &describe(id, &s)->entry;
     }

@@ -21,7 +21,6 @@
 #define LOCK_WAIT_MS 3000
 #define LOCK_RETRY_MS 10
 #define RECORD_MAX 1024
-#define TOKEN_PREFIX '/' /* No ID contains it, so a token is recognizable. */
 
 static int root_fd = -1, locks_fd = -1;
 
@@ -144,37 +143,4 @@ int64_t tree_size(const char *dir)
 
     free(text);
     return size;
-}
-
-static int is_id(const struct dirent *entry)
-{
-    return id_is_valid(entry->d_name);
-}
-
-static int by_name(const struct dirent **a, const struct dirent **b)
-{
-    return strcmp((*a)->d_name, (*b)->d_name);
-}
-
-int tree_page(struct call *call, const char *dir, const char *token, int32_t max_entries, struct page *ret)
-{
-    struct page page = {.max = max_entries ? (size_t)max_entries : SIZE_MAX};
-    int n;
-
-    if (max_entries < 0)
-        return call_fail(call, GRPC_INVALID_ARGUMENT, "max_entries must not be negative");
-    if (*token && (*token != TOKEN_PREFIX || !token[1]))
-        return call_fail(call, GRPC_ABORTED, "starting_token is not valid; start again without one");
-    n = scandir(dir, &page.entries, is_id, by_name);
-    if (n < 0 && errno != ENOENT)
-        return tree_failed(call, "list", dir);
-    for (page.n = (size_t)MAX(n, 0); page.n && *token && strcmp(page.entries[0]->d_name, token + 1) < 0; page.n--)
-        page.entries++;
-    *ret = page;
-    return 0;
-}
-
-char *tree_token(const char *id)
-{
-    return tc_asprintf("%c%.*s", TOKEN_PREFIX, CSI_ID_MAX - 1, id); /* id_of_name() leaves room for the prefix. */
 }

@@ -17,8 +17,6 @@
  */
 #pragma once
 
-#include <dirent.h>
-
 #include "csi/call.h"
 
 #define RECORD_SIZE "user.tercet.csi.size"       /* in bytes, as a decimal number */
@@ -51,13 +49,3 @@ TC_MUST_CHECK int tree_need_volume(struct call *call, const char *id);
 char *tree_record(const char *dir, const char *attribute);
 /* Returns the size in the record at @dir, 0 if it is unknown, or -1 with errno set. */
 int64_t tree_size(const char *dir);
-
-/* The sorted IDs in a directory that follow a starting token. */
-struct page {
-    struct dirent **entries;
-    size_t n;
-    size_t max; /* the number of results that the caller wants at most */
-};
-TC_MUST_CHECK int tree_page(struct call *call, const char *dir, const char *token, int32_t max_entries, struct page *ret);
-/* The token of a page that starts at @id. */
-char *tree_token(const char *id);

@@ -245,40 +245,6 @@ int controller_validate_volume(struct call *call, const void *request)
     return call_reply(call, &res.base);
 }
 
-int controller_list_volumes(struct call *call, const void *request)
-{
-    const Csi__V1__ListVolumesRequest *req = request;
-    Csi__V1__ListVolumesResponse res = CSI__V1__LIST_VOLUMES_RESPONSE__INIT;
-    struct item {
-        Csi__V1__ListVolumesResponse__Entry entry;
-        Csi__V1__Volume volume;
-    } *items;
-    struct page page = {0};
-
-    if (tree_enter(call, false) < 0 || tree_page(call, "volumes", req->starting_token, req->max_entries, &page) < 0)
-        return -1;
-    items = tc_calloc(page.n + 1, sizeof *items);
-    res.entries = tc_calloc(page.n + 1, sizeof(void *));
-    for (size_t i = 0; i < page.n && !*res.next_token; i++) {
-        char *id = page.entries[i]->d_name, *dir = tc_asprintf("volumes/%s", id);
-        int exists = tree_has_volume(call, id);
-        int64_t size = exists > 0 ? tree_size(dir) : 0;
-
-        if (exists < 0 || (size < 0 && errno != ENOENT))
-            return exists < 0 ? -1 : tree_failed(call, "read the record of", dir);
-        if (exists && size >= 0 && res.n_entries == page.max) {
-            res.next_token = tree_token(id);
-        } else if (exists && size >= 0) {
-            items[i] = (struct item){CSI__V1__LIST_VOLUMES_RESPONSE__ENTRY__INIT, CSI__V1__VOLUME__INIT};
-            items[i].volume.volume_id = id;
-            items[i].volume.capacity_bytes = size;
-            items[i].entry.volume = &items[i].volume;
-            res.entries[res.n_entries++] = &items[i].entry;
-        }
-    }
-    return call_reply(call, &res.base);
-}
-
 /* Volumes are thinly provisioned, so this is the free space and not what the sizes of the volumes leave over. */
 int controller_get_capacity(struct call *call, const void *request)
 {
