@@ -6,7 +6,7 @@
 
 The case "kills" runs only if it is named. Each case ends by deleting all volumes and snapshots, after which no directory, snapshot or
 quota may remain."""
-import errno, fcntl, glob, itertools, json, os, shutil, sys, time
+import errno, fcntl, glob, itertools, json, os, shutil, signal, sys, time
 
 from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
@@ -303,7 +303,7 @@ def interrupted(r, steps, attempt):
     """Calls @attempt with a driver whose processes die, or get an error, at one system call. It does so for each of them in turn."""
     trace, count = r.dir + '/trace', 0
     for step, fault in steps:
-        for n in itertools.count(5 if step == 'mkdir' else 1):  # The first four calls of mkdir find the layout.
+        for n in itertools.count({'mkdir': 5, 'ioctl': 3}.get(step, 1)):  # The earlier ones only check the mount and the layout.
             strace = ['strace', '-D', '-f', '-qq', '-b', 'execve', '-o', trace, '-e', 'trace=' + step, '-e',
                       'inject=%s:error=EIO%s:when=%d' % (step, fault, n)]
             with Driver(r.dir, r.root, '--controller', name='traced', within=strace) as d:
@@ -341,8 +341,8 @@ def kills(r):
     results = []
     source()
     fresh = request('a', parameters={'uid': '5', 'trash': '1h'})
-    for fields, steps in ((fresh, kill_at('mkdir', 'chown', 'chmod', 'fsync', 'setxattr', 'renameat2') + [('setxattr', ''), ('fsync', '')]),
-                          (request('a', volume='source'), kill_at('fsync', 'renameat2'))):
+    for fields, steps in ((fresh, kill_at('mkdir', 'chown', 'chmod', 'ioctl', 'setxattr', 'renameat2') + [('setxattr', ''), ('ioctl', '')]),
+                          (request('a', volume='source'), kill_at('ioctl', 'renameat2'))):
         for n, _ in enumerate(interrupted(r, steps, lambda d: results.append(succeeds(d.CreateVolume, **fields)))):
             assert 'a' in r.volumes() or not results[-1]
             if n % 2 or 'a' in r.volumes():  # Otherwise the caller gives up, which must leave nothing behind either.
@@ -357,12 +357,12 @@ def kills(r):
 
     def expand(d):
         succeeds(d.ControllerExpandVolume, **grow(r.volumes()['source'] + MIB))
-    for _ in interrupted(r, kill_at('setxattr', 'fsync'), expand):
+    for _ in interrupted(r, kill_at('setxattr', 'ioctl'), expand):
         r.d.ControllerExpandVolume(**grow(max(q['hard_bytes'] for q in r.json('quota', 'list'))))
         r.settle()
 
     snapshot = {'name': 's', 'source_volume_id': 'source'}
-    for _ in interrupted(r, kill_at('symlink', 'fsync', 'mkdir', 'renameat2'), lambda d: succeeds(d.CreateSnapshot, **snapshot)):
+    for _ in interrupted(r, kill_at('symlink', 'ioctl', 'mkdir', 'renameat2'), lambda d: succeeds(d.CreateSnapshot, **snapshot)):
         r.d.CreateSnapshot(**snapshot)
         r.settle()
         assert r.snapshots() == ['s'] and read(r.root + '/snapshots/s/data/sub/file') == 'text'
@@ -377,7 +377,7 @@ def kills(r):
     r.d.DeleteVolume(volume_id='source')
     source()
     r.d.CreateSnapshot(**snapshot)
-    for _ in interrupted(r, kill_at('renameat2', 'fsync', 'unlinkat', 'rmdir'), delete):
+    for _ in interrupted(r, kill_at('renameat2', 'ioctl', 'unlinkat', 'rmdir'), delete):
         r.d.start()
         assert not r.volumes() or whole('source')
         r.empty()

@@ -98,9 +98,12 @@ char *tree_data(const char *id)
     return tc_asprintf("volumes/%s/data", id);
 }
 
+/* fsync(2) would cover only one directory. Whatever the error is, the change may have been made, so the caller has to ask again. */
 int tree_sync(struct call *call)
 {
-    return fsync(root_fd) < 0 ? tree_failed(call, "sync", "") : 0;
+    if (ioctl(root_fd, TERCET_IOC_SYNC) < 0)
+        return call_fail(call, GRPC_UNAVAILABLE, "cannot sync %s: %s", driver.root, strerror(errno));
+    return 0;
 }
 
 int tree_commit(struct call *call, const char *from, const char *to)
