@@ -52,7 +52,8 @@ class Rig(Cluster):
     def begin(self):
         self.root = self.start().mount('controller').path + '/k8s'
         os.mkdir(self.root)
-        self.pods = self.mount('node', 'snapdir=none').path + '/k8s'
+        self.node = self.mount('node', 'snapdir=none')
+        self.pods = self.node.path + '/k8s'
         self.d = Controller(self.dir, self.root, '--controller').start()
 
     def path(self, volume):
@@ -264,6 +265,23 @@ def deletion(r):
     shutil.rmtree(r.root + '/recovered')
 
 
+def late_snapshot(r):
+    """The servers finish a snapshot that waits for a pod's mount, even after its call was killed and a new driver has cleaned up."""
+    write(r.path(create(r, 'a')) + '/file', 'text')
+    r.node.signal(signal.SIGSTOP)
+    try:
+        killed = r.d.CreateSnapshot.future(name='s', source_volume_id='a')
+        wait_until('the link', lambda: os.listdir(r.root + '/snapshots') or os.listdir(r.root + '/creating'), 120, 0.05)
+        r.d.kill()
+        killed.cancel()
+        r.d.start()
+        wait_until('the cleanup', lambda: not r.d.children(), 120, 0.05)
+    finally:
+        r.node.signal(signal.SIGCONT)
+    r.d.CreateSnapshot(name='s', source_volume_id='a')
+    r.settle()
+
+
 def races(r):
     """Two controllers, each with a mount of its own, get conflicting calls at once."""
     mount = r.mount('second').path
@@ -362,7 +380,7 @@ def kills(r):
         r.settle()
 
     snapshot = {'name': 's', 'source_volume_id': 'source'}
-    for _ in interrupted(r, kill_at('symlink', 'ioctl', 'mkdir', 'renameat2'), lambda d: succeeds(d.CreateSnapshot, **snapshot)):
+    for _ in interrupted(r, kill_at('symlink', 'ioctl', 'mkdir'), lambda d: succeeds(d.CreateSnapshot, **snapshot)):
         r.d.CreateSnapshot(**snapshot)
         r.settle()
         assert r.snapshots() == ['s'] and read(r.root + '/snapshots/s/data/sub/file') == 'text'
@@ -438,8 +456,8 @@ def main():
     isolate_mounts()
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
-        default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, races, wrong_mounts, server_down,
-                   full_disks)
+        default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
+                   wrong_mounts, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -39,7 +39,7 @@ bool snapshot_read_link(const char *link, struct snapshot *out)
     return true;
 }
 
-/* A link dangles if an administrator has deleted its snapshot. */
+/* A link dangles until its snapshot has been taken, and again if an administrator deletes that. */
 int snapshot_find(struct call *call, const char *id, struct snapshot *out)
 {
     char *link = tc_asprintf("snapshots/%s", id);
@@ -82,16 +82,30 @@ static int retire(struct call *call, const char *id, const struct snapshot *s)
     return tree_commit(call, tc_asprintf("snapshots/%s", id), tree_unique(tc_asprintf("deleted/%s", s->volume)));
 }
 
-static int take(struct call *call, const char *id, const char *volume)
+static int lock_snapshot(struct call *call, const char *id)
 {
-    char *link = tree_unique(tc_asprintf("creating/%s", volume)), *path = tree_unique(tc_asprintf("volumes/%s/.snapshots/%s", volume, id));
+    return tree_lock(call, tc_asprintf("snapshots/%s", id), F_WRLCK);
+}
 
-    if (symlink(tc_asprintf("../%s", path), link) < 0)
-        return tree_failed(call, "create", link);
-    if (tree_sync(call) < 0) /* A snapshot must not exist before the link that owns it. */
+/*
+ * The servers may complete the mkdir of a killed call much later. The link is therefore made first and outlives a failure, and a repeated
+ * call takes the snapshot to which the link in @old points. The time of the link is reported as that of the snapshot.
+ */
+static int take(struct call *call, const char *id, const char *volume, const struct snapshot *old)
+{
+    int has_volume = tree_has_volume(call, volume);
+    bool resumes = has_volume > 0 && old->path && strcmp(old->volume, volume) == 0;
+    char *link = tc_asprintf("snapshots/%s", id);
+    char *path = resumes ? old->path : tree_unique(tc_asprintf("volumes/%s/.snapshots/%s", volume, id));
+
+    if (has_volume < 0 || (old->path && !resumes && retire(call, id, old) < 0) || tree_need_volume(call, volume) < 0)
         return -1;
-    if (mkdir(path, 0700) == 0)
-        return tree_commit(call, link, tc_asprintf("snapshots/%s", id));
+    if ((resumes ? utimensat(AT_FDCWD, link, NULL, AT_SYMLINK_NOFOLLOW) : symlink(tc_asprintf("../%s", path), link)) < 0)
+        return tree_failed(call, "create", link);
+    if (tree_sync(call) < 0)
+        return -1;
+    if (mkdir(path, 0700) == 0 || errno == EEXIST)
+        return 0;
     if (errno == EMLINK)
         return call_fail(call, GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit on snapshots; see tercet snapshot list --all");
     return tree_failed(call, "take the snapshot", path);
@@ -114,16 +128,12 @@ int controller_create_snapshot(struct call *call, const void *request)
         if (!parameter_is_metadata(req->parameters[i]->key))
             return call_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter %s: snapshots have none", req->parameters[i]->key);
     }
-    if (tree_enter(call, true) < 0 || tree_lock(call, volume, F_RDLCK) < 0)
+    if (tree_enter(call, true) < 0 || lock_snapshot(call, id) < 0 || tree_lock(call, volume, F_RDLCK) < 0)
         return -1;
     exists = snapshot_find(call, id, &s);
     if (exists == 0) {
-        if (tree_need_volume(call, volume) < 0 || (s.path && retire(call, id, &s) < 0))
+        if (take(call, id, volume, &s) < 0)
             return -1;
-        if (take(call, id, volume) < 0) {
-            call_wake_background(call);
-            return -1;
-        }
         exists = snapshot_find(call, id, &s);
     }
     if (exists <= 0)
@@ -142,7 +152,8 @@ int controller_delete_snapshot(struct call *call, const void *request)
 
     if (!*id)
         return call_fail(call, GRPC_INVALID_ARGUMENT, "snapshot_id is required");
-    if (tree_enter(call, true) < 0 || snapshot_find(call, id, &s) < 0 || (s.path ? retire(call, id, &s) : tree_sync(call)) < 0)
+    if (tree_enter(call, true) < 0 || lock_snapshot(call, id) < 0 || snapshot_find(call, id, &s) < 0 ||
+        (s.path ? retire(call, id, &s) : tree_sync(call)) < 0)
         return -1;
     return call_reply(call, &res.base);
 }

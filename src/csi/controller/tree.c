@@ -78,7 +78,7 @@ int tree_lock(struct call *call, const char *id, short type)
         if (errno != EAGAIN)
             return tree_failed(call, "lock", "locks");
         if (waited_ms >= LOCK_WAIT_MS)
-            return call_fail(call, GRPC_ABORTED, "another operation on volume %s is in progress", id);
+            return call_fail(call, GRPC_ABORTED, "another operation on %s is in progress", id);
         (void)usleep(LOCK_RETRY_MS * 1000);
     }
     return 0;

@@ -4,14 +4,14 @@
  *
  *     volumes/ID            has the volume's record in extended attributes, and its CSI snapshots; pods cannot reach it
  *     volumes/ID/data       is published, and has the quota; the volume exists if and only if this does
- *     snapshots/NAME        a symbolic link to ../volumes/ID/.snapshots/NAME~RANDOM, which owns that snapshot
- *     creating/ID~RANDOM    a data directory or a link that is being prepared
- *     deleted/ID~RANDOM     one that awaits the cleanup job
- *     locks                 an empty file with a byte-range lock for each volume, so that controllers exclude each other
+ *     snapshots/NAME        a symbolic link to ../volumes/ID/.snapshots/NAME~RANDOM, which owns that snapshot even before it exists
+ *     creating/ID~RANDOM    a data directory that is being prepared
+ *     deleted/ID~RANDOM     a data directory or a link that awaits the cleanup job
+ *     locks                 an empty file with a byte-range lock for each volume and snapshot, so that controllers exclude each other
  *
- * One rename makes a finished volume or snapshot exist, and one rename deletes it, so a call can be killed at any step. A call holds the
- * lock of volume ID while it uses an entry in creating/. The cleanup job takes over the others, also by a rename, so that a controller that
- * has lost its locks cannot commit something that is half deleted.
+ * One rename makes a finished volume exist, one mkdir a snapshot, and one rename deletes either, so a call can be killed at any step. A
+ * call holds the lock of volume ID while it uses an entry in creating/. The cleanup job takes over the others, also by a rename, so that a
+ * controller that has lost its locks cannot commit something that is half deleted.
  *
  * The functions that take a call return 0, or -1 after failing it.
  */
@@ -27,7 +27,10 @@ TC_MUST_CHECK int tree_enter(struct call *call, bool changes);
 /* Fails the call because "cannot @action @path", with the code that fits errno. */
 int tree_failed(struct call *call, const char *action, const char *path);
 
-/* Sets the lock of a volume to F_WRLCK, F_RDLCK or F_UNLCK without waiting. Returns false with errno set, to EAGAIN if it is busy. */
+/*
+ * Sets the lock of a volume ID or of "snapshots/ID" to F_WRLCK, F_RDLCK or F_UNLCK without waiting. Returns false with errno set, to EAGAIN
+ * if it is busy.
+ */
 bool tree_try_lock(const char *id, short type);
 /* Waits a few seconds for the lock, which lasts until the process exits, and then answers ABORTED. */
 TC_MUST_CHECK int tree_lock(struct call *call, const char *id, short type);
