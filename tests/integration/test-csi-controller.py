@@ -236,7 +236,7 @@ def snapshots_and_clones(r):
 
 def deletion(r):
     """Whatever a pod leaves is deleted, and nothing else."""
-    write(r.path(create(r, 'other')) + '/file', 'text')
+    write(r.path(create(r, 'other', parameters={'trash': '7d'})) + '/file', 'text')
     top = r.path(create(r, 'a'))
     os.symlink('../../other/data', top + '/link')
     os.symlink(r.root + '/volumes/other/data', top + '/absolute')
@@ -260,8 +260,10 @@ def deletion(r):
     r.d.DeleteVolume(volume_id='other')
     r.settle()
     path = max((e for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if 'other~' in e['path']), key=lambda e: e['removed'])
+    assert path['until'] > path['removed'] + 6 * 86400
     r.tercet('trash', 'restore', os.path.join(r.root, 'deleted', path['path']), '--to=' + r.root + '/recovered')
     assert read_tree(r.root + '/recovered') == {'file': 'text'}
+    assert r.json('trash', 'keep', r.root + '/recovered')['keep_seconds'] == 86400  # It no longer counted toward the limit on retentions.
     shutil.rmtree(r.root + '/recovered')
 
 

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
 #include "csi/controller/tree.h"
 #include "csi/ids.h"
@@ -48,6 +49,7 @@ static void delete_own_snapshots(DIR *dir)
 }
 
 struct deletion {
+    struct call *call;
     int top;    /* the volume's directory */
     bool moved; /* A directory has been moved to the top since the last pass over it began. */
 };
@@ -80,6 +82,8 @@ static bool delete_tree(struct deletion *d, int parent, const char *name, unsign
         for (const char *child; (child = next_name(dir));)
             (void)delete_tree(d, dirfd(dir), child, depth + 1);
     } while (!depth && d->moved);
+    if (!depth) /* Only 1000 directories can have a retention of their own, and one in the trash would still count. */
+        (void)TERCET(d->call, "trash", "keep", name, "inherit");
     gone = unlinkat(parent, name, AT_REMOVEDIR) == 0;
     if (!gone) {
         delete_own_snapshots(dir);
@@ -113,7 +117,7 @@ static void delete_entry(struct call *call, const char *id, const char *path)
         (void)tree_failed(call, "examine", path);
     else if (link && rmdir(s.path) < 0 && errno != ENOENT)
         (void)tree_failed(call, "delete", s.path);
-    else if (delete_record(call, id) == 0 && !delete_tree(&(struct deletion){0}, AT_FDCWD, path, 0))
+    else if (delete_record(call, id) == 0 && !delete_tree(&(struct deletion){.call = call}, AT_FDCWD, path, 0))
         (void)tree_failed(call, "delete", path);
     free(s.volume);
     free(s.path);

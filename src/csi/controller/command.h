@@ -5,5 +5,5 @@
 #include "csi/call.h"
 
 /* Returns 0, or -1 after failing the call with the command's error message. */
-TC_MUST_CHECK int command_run(struct call *call, const char *const argv[]);
+int command_run(struct call *call, const char *const argv[]);
 #define TERCET(call, ...) command_run(call, (const char *const[]){"tercet", __VA_ARGS__, NULL})
