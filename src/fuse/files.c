@@ -313,7 +313,8 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t ino_in TC_UNUSED, off_
     struct tc_file *from, *to;
     struct fop *op;
 
-    if (off_in != off || flags) {
+    /* A truncated clone retains all of its source's data, which no quota counts. Containers could fill the cluster that way. */
+    if (off_in != off || flags || mount_of(req)->restrict_containers) {
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }

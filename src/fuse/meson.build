@@ -30,6 +30,7 @@ fuse_sources = files(
   'truncation.c',
   'snapshot_nodes.c',
   'walk.c',
+  'xattr_limit.c',
 )
 
 fuse_lib = static_library('tc_fuse', fuse_sources, override_options: cold_code, dependencies: [client_dep, fuse_dep])

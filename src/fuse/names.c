@@ -13,6 +13,7 @@
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/snapshot_nodes.h"
+#include "fuse/xattr_limit.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -517,17 +518,24 @@ static void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
     op->call = tc_listxattr(op->m->client, op->ino, reply_list, op);
 }
 
+static void set_xattr(struct fop *op, const char *name, const void *value, size_t size, uint32_t flags)
+{
+    if (is_acl(name))
+        guarded_acl(op, name, value, size, flags, reply_status);
+    else
+        op->call = tc_setxattr(op->m->client, op->ino, name, value, size, flags, reply_status, op);
+}
+
 static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
 {
-    struct fop *op;
+    uint32_t ours = (uint32_t)flags | (is_acl(name) && mount_of(req)->kill_sgid ? TC_XATTR_KILL_SGID : 0);
 
     if (xattr_name_refused(req, name))
         return;
-    op = fop_new(req, ino);
-    if (is_acl(name))
-        guarded_acl(op, name, value, size, (uint32_t)flags | (op->m->kill_sgid ? TC_XATTR_KILL_SGID : 0), reply_status);
+    if (mount_of(req)->restrict_containers)
+        xattr_limit_check(fop_new(req, ino), name, value, size, ours, set_xattr);
     else
-        op->call = tc_setxattr(op->m->client, op->ino, name, value, size, (uint32_t)flags, reply_status, op);
+        set_xattr(fop_new(req, ino), name, value, size, ours);
 }
 
 /* To remove an ACL that is not there is no error. */

@@ -5,7 +5,7 @@
 The test plays the kubelet, whose directory is a shared mount, and the driver runs in a mount namespace of its own. Volumes are created by
 hand through a second mount. Arguments select parts of the test."""
 from csi import Client, Driver, capability, fails
-import contextlib, errno, os, shutil, signal, subprocess, sys, time
+import contextlib, errno, json, os, shutil, signal, struct, subprocess, sys, time
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, program, read, sh, skip_part, wait_until, write
 
 NODE_OPTIONS = 'snapdir=none,containers=restricted'
@@ -282,6 +282,22 @@ assert os.stat('../..').st_dev != os.stat('.').st_dev
 '''
 
 
+def small_attributes(path):
+    def acl(users):
+        entries = [(1, 7, -1), *((2, 5, uid) for uid in range(users)), (4, 5, -1), (16, 5, -1), (32, 5, -1)]
+        return struct.pack('<I', 2) + b''.join(struct.pack('<HHi', *entry) for entry in entries)
+    assert fails_with(errno.ENOSPC, os.setxattr, path, 'user.a', bytes(4096))
+    for name in 'user.a', 'user.b', 'user.a':
+        os.setxattr(path, name, bytes(1800))
+    os.setxattr(path, 'system.posix_acl_default', acl(1))
+    assert fails_with(errno.EEXIST, os.setxattr, path, 'user.a', b'', os.XATTR_CREATE)
+    for name, value in ('user.c', bytes(400)), ('user.a', bytes(2200)), ('system.posix_acl_access', acl(50)):
+        assert fails_with(errno.ENOSPC, os.setxattr, path, name, value), name
+    os.removexattr(path, 'user.b')
+    os.setxattr(path, 'system.posix_acl_access', acl(50))
+    assert os.getxattr(path, 'system.posix_acl_access') == acl(50) and os.getxattr(path, 'user.a') == bytes(1800)
+
+
 def isolation(n):
     data, at = n.volume('tenant', 8 * MIB), n.at('tenant', 'tenant')
     os.makedirs(data + '/sub/inner')
@@ -301,6 +317,9 @@ def isolation(n):
     for command in ('head -c 9M /dev/zero > big && sync big', 'truncate -s 1G big', 'rm big; fallocate -l 1G big'):
         assert 'quota exceeded' in n.run(target, 'sh', '-c', command)[1], command
         assert os.stat(target + '/big').st_size <= 8 * MIB
+    write(target + '/big', bytes(2 * MIB))
+    assert json.loads(sh('sync big && %s clone --json big copy' % tercet, cwd=target))['shared'] == 0
+    small_attributes(target + '/sub')
     assert 'Permission denied' in n.run(target, 'sh', '-c', 'mknod zero c 1 5 && head -c 1 zero')[1]
     n.unpublish(at)
 
