@@ -7,6 +7,8 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/openat2.h>
+#include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -184,44 +186,83 @@ static int open_cached(int root, const char *path)
     return fd;
 }
 
-/* Mount points are opened as the caller would see them. The paths of the mounted directories in the table may be out of date. */
-void caller_roots(fuse_req_t req, struct caller_roots *ret)
+/* A root directory, and the mount table as it appears from there. */
+struct view {
+    int root, table;
+};
+
+/* Closes the view. Mount points are opened as the caller would see them, because the paths of the mounted directories may be outdated. */
+static void add_mounts(const struct tc_mount *m, struct view v, struct caller_roots *roots)
+{
+    FILE *table = v.table < 0 ? NULL : fdopen(v.table, "r");
+    struct mountinfo info;
+
+    while (table && mountinfo_next(table, &info)) {
+        int fd = strcmp(info.dev, m->dev) == 0 ? open_cached(v.root, info.dir) : -1;
+
+        if (fd >= 0) {
+            add_root(m, fd, info.read_only, roots);
+            (void)close(fd);
+        }
+    }
+    if (roots->n == 0)
+        add_root(m, v.root, false, roots); /* The table omits the mount that contains a chroot. */
+    if (table)
+        (void)fclose(table);
+    if (v.root >= 0)
+        (void)close(v.root);
+}
+
+static int proc_open(int tid, const char *name, int flags)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, name);
+    return open(path, flags | O_CLOEXEC);
+}
+
+struct visit {
+    int tid;
+    struct view view;
+};
+
+/* Runs in a thread of its own, because joining a mount namespace moves the thread to the root of that namespace. */
+static void *visit_namespace(void *arg)
+{
+    struct visit *v = arg;
+    int ns = proc_open(v->tid, "ns/mnt", O_RDONLY), self = open("/proc/thread-self", O_PATH | O_CLOEXEC);
+
+    if (unshare(CLONE_FS) == 0 && setns(ns, CLONE_NEWNS) == 0)
+        v->view = (struct view){openat(self, "root", O_PATH | O_CLOEXEC), openat(self, "mountinfo", O_RDONLY | O_CLOEXEC)};
+    if (ns >= 0)
+        (void)close(ns);
+    if (self >= 0)
+        (void)close(self);
+    return NULL;
+}
+
+void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots *ret_namespace)
 {
     struct tc_mount *m = mount_of(req);
+    struct visit visit = {tid_of(req), {-1, -1}};
     struct mountinfo info;
-    char path[64];
-    FILE *table;
-    int root;
+    pthread_t thread;
+    char comm[32];
 
     *ret = (struct caller_roots){0};
-    if (caller_read(tid_of(req), "comm", path, sizeof(path)) <= 0)
+    if (ret_namespace)
+        *ret_namespace = *ret;
+    if (caller_read(visit.tid, "comm", comm, sizeof(comm)) <= 0)
         return;
-    if (shares(tid_of(req), "ns/mnt") && shares(tid_of(req), "root")) {
+    if (shares(visit.tid, "ns/mnt") && shares(visit.tid, "root")) {
         *ret = (struct caller_roots){.n = 1, .ino = {m->root}};
         return;
     }
     if (!*m->dev && mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0)
         memcpy(m->dev, info.dev, sizeof(m->dev));
-    (void)snprintf(path, sizeof(path), "/proc/%d/root", tid_of(req));
-    root = *m->dev ? open(path, O_PATH | O_CLOEXEC) : -1;
-    if (root < 0)
-        return;
-    (void)snprintf(path, sizeof(path), "/proc/%d/mountinfo", tid_of(req));
-    table = fopen(path, "re");
-    while (table && mountinfo_next(table, &info)) {
-        int fd;
-
-        if (strcmp(info.dev, m->dev) != 0)
-            continue;
-        fd = open_cached(root, info.dir);
-        if (fd >= 0) {
-            add_root(m, fd, info.read_only, ret);
-            (void)close(fd);
-        }
+    add_mounts(m, (struct view){proc_open(visit.tid, "root", O_PATH), proc_open(visit.tid, "mountinfo", O_RDONLY)}, ret);
+    if (ret_namespace && pthread_create(&thread, NULL, visit_namespace, &visit) == 0) {
+        (void)pthread_join(thread, NULL);
+        add_mounts(m, visit.view, ret_namespace);
     }
-    if (ret->n == 0)
-        add_root(m, root, false, ret); /* The table omits the mount that contains a chroot. */
-    if (table)
-        (void)fclose(table);
-    (void)close(root);
 }

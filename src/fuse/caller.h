@@ -33,7 +33,11 @@ struct caller_roots {
     uint64_t ino[CALLER_ROOTS_MAX];
     bool read_only[CALLER_ROOTS_MAX];
 };
-void caller_roots(fuse_req_t req, struct caller_roots *ret);
+/*
+ * @ret receives those at or below the caller's root directory. @ret_namespace, if given, also receives those that a chroot(2) hides, but
+ * stays empty unless the daemon is privileged enough to enter the namespace.
+ */
+void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots *ret_namespace);
 
 /* The name of the caller's program, or an empty string. */
 void caller_program(fuse_req_t req, char ret[32]);

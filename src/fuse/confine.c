@@ -107,7 +107,7 @@ bool confine_reaches_root(fuse_req_t req, fuse_ino_t node)
 
     if (node == FUSE_ROOT_ID)
         return true;
-    caller_roots(req, &roots);
+    caller_roots(req, &roots, NULL);
     for (uint32_t i = 0; i < roots.n; i++) {
         if (roots.ino[i] == mount_of(req)->root)
             return true;
@@ -127,6 +127,7 @@ struct check {
     confined_fn *run;
     struct identity who;
     struct caller_roots roots;
+    struct caller_roots unhidden; /* These disregard a chroot, so they can forbid a change but make nothing reachable. */
     uint64_t proven;
     bool skip_missing; /* The servers ignore a directory that does not exist. */
     struct named {
@@ -189,22 +190,22 @@ static void collect(const struct fop *op, struct check *c)
 
 static bool has_read_only_root(const struct check *c)
 {
-    for (uint32_t i = 0; i < c->roots.n; i++) {
-        if (c->roots.read_only[i])
+    for (uint32_t i = 0; i < CALLER_ROOTS_MAX; i++) {
+        if (c->roots.read_only[i] || c->unhidden.read_only[i])
             return true;
     }
     return false;
 }
 
 /* Whether the caller has the first directory of @l only through read-only mounts. */
-static bool is_read_only(const struct check *c, const struct lineage *l)
+static bool is_read_only(const struct caller_roots *roots, const struct lineage *l)
 {
     bool covered = false;
 
-    for (uint32_t i = 0; i < c->roots.n; i++) {
-        if (lineage_find(l, &c->roots.ino[i], 1) == l->n)
+    for (uint32_t i = 0; i < roots->n; i++) {
+        if (lineage_find(l, &roots->ino[i], 1) == l->n)
             continue;
-        if (!c->roots.read_only[i])
+        if (!roots->read_only[i])
             return false;
         covered = true;
     }
@@ -245,7 +246,7 @@ static void lineage_loaded(void *arg, int status, const struct lineage *l)
 
     if (status == 0 && !is_reachable(op, c, l))
         status = -TC_E_ACCES;
-    if (status == 0 && c->dirs[c->at].changed && is_read_only(c, l)) {
+    if (status == 0 && c->dirs[c->at].changed && (is_read_only(&c->roots, l) || is_read_only(&c->unhidden, l))) {
         fuse_reply_err(op->req, EROFS);
         fop_end(op);
     } else if (status == 0 || (status == -TC_E_NOENT && c->skip_missing)) {
@@ -296,6 +297,6 @@ void confine(fuse_req_t req, fuse_ino_t node, const struct tercet_message *messa
         add_dir(c, op->ino, true);
     collect(op, c);
     if (c->n_dirs) /* Otherwise nothing is checked, and the caller's mount table need not be read. */
-        caller_roots(req, &c->roots);
+        caller_roots(req, &c->roots, changes ? &c->unhidden : NULL);
     check_next(op);
 }

@@ -111,6 +111,20 @@ def neighbours(m, box):
     assert sorted(it['path'] for it in left) == ['gone', 'one', 'two']
 
 
+def chrooted(m, box):
+    """A chroot hides the bind from the caller's mount table, whether it leads into the bind or away from it."""
+    facts = fill(m + '/jailed')
+
+    def changes(root):
+        os.chdir(box + '/a')
+        os.chroot(root)
+        return [name for name in attempts('.', facts) if name in ('restore', 'drop', 'clone')]
+    for root in box + '/a', '/usr':
+        done = run_as(lambda: changes(root), binds=[(m + '/jailed', box, 'ro')])
+        assert not done, (root, done)
+    assert run_as(lambda: changes(box + '/a'), binds=[(m + '/jailed', box, 'rw')]) == ['restore', 'drop', 'clone']
+
+
 def private_parent(m):
     """Owning a directory is not enough to name it by its number. The caller must be able to reach it."""
     facts = fill(m + '/closed/own')
@@ -170,6 +184,7 @@ def main():
         os.chmod(c.dir, 0o755)
         m, box = c.start().mount('m').path, c.dir + '/box'
         neighbours(m, box)
+        chrooted(m, box)
         private_parent(m)
         fill(m + '/host')
         commands(m + '/host', command)
