@@ -422,6 +422,8 @@ static void replica_free(struct replica *r)
     free(r->reads);
     free(r->in.kv_path);
     free(r->kv_path);
+    for (size_t i = 0; i < ARRAY_SIZE(r->configured); i++)
+        free(r->configured[i]);
     free(r->dir);
     free(r);
 }
@@ -500,7 +502,7 @@ static int config_copy(struct replica *r, const struct replica_config *cfg)
         r->peers[i].id = cfg->peers[i].id;
         r->peers[i].endpoint = tc_strdup(cfg->peers[i].endpoint);
         r->peers[i].listed = tc_strdup(cfg->peers[i].endpoint);
-        r->peers[i].configured = tc_strdup(cfg->peers[i].endpoint);
+        r->peers[i].configured = r->configured[i] = tc_strdup(cfg->peers[i].endpoint);
         r->n_peers++;
     }
     return 0;

@@ -223,22 +223,32 @@ char *replica_aside_newest(struct vfs *vfs, const char *dir, char *why, size_t w
 /* ---- files of another cluster ---- */
 
 /*
+ * Whether the message that was just decoded comes from a server that the configuration file names. Any other leader is looking for a
+ * server of its own, whose address this one has taken over. So is one that announces no endpoint, because it still hears from that server.
+ */
+static bool from_configured_server(const struct replica *r)
+{
+    struct wire_str announced = r->scratch.endpoint;
+
+    if (announced.n == 0)
+        return r->scratch.level < LEVEL_SCALE; /* Older releases never announce it. */
+    for (size_t i = 0; i < ARRAY_SIZE(r->configured) && r->configured[i]; i++) {
+        if (strlen(r->configured[i]) == announced.n && memcmp(r->configured[i], announced.p, announced.n) == 0)
+            return true;
+    }
+    return false;
+}
+
+/*
  * A leader of another cluster speaks to this member. Under check-quorum one that leads for seconds has a
  * majority behind it; if this member has heard nothing of its own cluster meanwhile, its files are in the wrong
  * place. They are whole, and stay so, aside.
- *
- * A leader that announces another endpoint than the configuration has for it proves nothing. It is looking for a server of its own, whose
- * address this one has taken over.
  */
 void replica_foreign(struct replica *r, uint64_t from, uint64_t tag, bool leads)
 {
-    const struct replica_peer_link *l = replica_link(r, from);
-    struct wire_str announced = r->scratch.endpoint;
     uint64_t now = env_now(r->env);
 
     if (!leads || r->own_heard || r->failed || r->n_peers <= 1)
-        return;
-    if (l && l->configured && announced.n && (strlen(l->configured) != announced.n || memcmp(l->configured, announced.p, announced.n) != 0))
         return;
     if (r->foreign.tag != tag || r->foreign.from != from) {
         r->foreign.tag = tag;
@@ -246,7 +256,7 @@ void replica_foreign(struct replica *r, uint64_t from, uint64_t tag, bool leads)
         r->foreign.since = now;
         r->foreign.n = 0;
     }
-    if (++r->foreign.n < FOREIGN_MESSAGES || now - r->foreign.since < FOREIGN_NS)
+    if (++r->foreign.n < FOREIGN_MESSAGES || now - r->foreign.since < FOREIGN_NS || !from_configured_server(r))
         return;
     replica_damaged(r, "its files belong to another cluster than those of the other metadata servers");
     if (replica_mark_damaged(env_vfs(r->env), r->dir, REPLICA_DAMAGE_FOREIGN, r->damage) == 0)

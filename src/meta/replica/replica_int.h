@@ -45,7 +45,7 @@ struct replica_peer_link {
     uint32_t id;
     char *endpoint;        /* where messages are sent; normally the listed one */
     char *listed;          /* according to the membership */
-    char *configured;      /* according to the configuration file at the start; NULL: it has none */
+    const char *configured; /* its item of replica.configured; NULL: it has none */
     bool announced;        /* @endpoint is what the peer said */
     bool confirmed;        /* the peer has received messages since @endpoint was chosen */
     uint64_t deaf_since;   /* it has been saying since then that it receives nothing from us; 0: it has not */
@@ -113,6 +113,7 @@ struct replica {
     struct raft_cfg raft_cfg; /* times, rules */
     struct replica_peer_link peers[REPLICA_PEERS_MAX];
     unsigned n_peers;
+    char *configured[REPLICA_PEERS_MAX]; /* the endpoints in the configuration file at the start, including those without a link */
 
     struct raft *core;
     struct journal *log;

@@ -56,7 +56,6 @@ void replica_link_close(struct replica_peer_link *l)
     env_port_close(l->port);
     free(l->endpoint);
     free(l->listed);
-    free(l->configured);
     *l = (struct replica_peer_link){0};
 }
 
