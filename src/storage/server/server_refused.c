@@ -88,13 +88,13 @@ static bool waits(struct storage_server *s, struct slice body)
 }
 
 /* A single metadata server of another cluster may have taken over an address that a host name still resolves to. */
-static bool belongs_elsewhere(struct storage_server *s)
+static bool belongs_elsewhere(const struct storage_server *s)
 {
     uint32_t foreign = 0;
 
     for (uint32_t i = 0; i < s->n_links; i++)
         foreign += s->links[i].link->foreign;
-    return 2 * foreign >= s->cfg.n_metas || !leader_current(s)->foreign;
+    return 2 * foreign >= s->cfg.n_metas;
 }
 
 bool register_refused(struct storage_server *s, const struct rpc_reply *reply)
@@ -103,7 +103,7 @@ bool register_refused(struct storage_server *s, const struct rpc_reply *reply)
 
     switch (reply->status) {
     case -TC_E_WRONG_CLUSTER:
-        if (!belongs_elsewhere(s))
+        if (rpc_is_foreign(&reply->header, s->cluster_tag) && !belongs_elsewhere(s))
             return false;
         server_fatal(s, reply->status, "the data directory belongs to another cluster");
         return true;
