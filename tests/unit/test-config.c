@@ -223,9 +223,11 @@ START_TEST(variables)
 
     ck_assert(setenv("TC_ZONE", "east", 1) == 0 && setenv("TC_EMPTY", "", 1) == 0 && setenv("TC_NESTED", "${TC_ZONE}", 1) == 0);
     ck_assert_msg(config_parse("[meta.1]\nendpoint=m1.${TC_ZONE:-west}.${TC_EMPTY:-svc}:7101\ndata=/d/${TC_ZONE}\n" STORES
-                               "[gateway]\nnames=${TC_ZONE}, $a.${TC_ZONE}${TC_NESTED}", "f", &c, err, sizeof err) == 0, "%s", err);
+                               "[gateway]\nlisten=${TC_UNSET:-127.0.0.2}:80\n"
+                               "names=${TC_ZONE}, $a.${TC_ZONE}${TC_NESTED}", "f", &c, err, sizeof err) == 0, "%s", err);
     ck_assert_str_eq(c->metas[0].endpoint, "tcp://m1.east.svc:7101");
     ck_assert_str_eq(c->metas[0].data, "/d/${TC_ZONE}");
+    ck_assert_str_eq(c->gateway.listen, "127.0.0.2:80");
     ck_assert_str_eq(c->gateway.names, "east, $a.east${TC_ZONE}");
     config_free(c);
     for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {

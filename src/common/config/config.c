@@ -237,7 +237,8 @@ static char *read_value(struct parser *p, const struct config_setting *s, const 
 {
     char *value = config_read_text(written), *endpoint;
 
-    if (s->type == CONFIG_ENDPOINT || strcmp(s->key, "names") == 0) { /* In other values, such as paths, "${" is ordinary text. */
+    /* In other values, such as paths, "${" is ordinary text. */
+    if (s->type == CONFIG_ENDPOINT || strstr(s->key, "listen") || strcmp(s->key, "names") == 0) {
         char *expanded = config_expand(value);
 
         if (!expanded) {

@@ -92,7 +92,7 @@ char *config_expand(const char *value)
 
         if (fallback)
             *fallback = '\0';
-        text = getenv(name);
+        text = secure_getenv(name); /* The caller of a set-user-ID program that uses libtercet must not choose its servers. */
         if (!text || !text[0])
             text = fallback ? fallback + 2 : NULL;
         next = text && begin[2 + n] == '}' ? tc_asprintf("%s%.*s%s", done, (int)(begin - value), value, text) : NULL;
