@@ -111,6 +111,11 @@ void sim_net_heal(struct sim *s); /* all ways */
 void sim_net_lag(struct sim *s, struct sim_node *a, struct sim_node *b, uint64_t ns);
 /* Break every connection of @n: peers die, connected ports get new ones with their next message. */
 void sim_net_reset(struct sim_node *n);
+/*
+ * The name in @endpoint resolves wrongly, so the ports that are connected to it now lead to @actual. NULL corrects the name, but a port
+ * stays where it is until env_doubt() is called for it, or until nothing listens there.
+ */
+void sim_net_misdirect(struct sim *s, const char *endpoint, const char *actual);
 /* Makes connections behave like encrypted ones: after one has ended, the server discards messages until its RESET has arrived. */
 void sim_net_encrypt(struct sim *s);
 struct sim_net_stats {

@@ -308,6 +308,7 @@ static const struct env_ops sim_env_ops = {
     .open_to = sim_open_to,
     .keys_only = sim_keys_only,
     .is_local = sim_is_local,
+    .doubt = sim_doubt,
 };
 
 /* ---- running -------------------------------------------------------------------------------------- */

@@ -75,6 +75,8 @@ struct sim_port {
     struct sim_env *env;
     bool listening, closed;
     char *endpoint;
+    char *astray; /* where the messages of a connected port go instead (sim_net_misdirect()), or NULL */
+    bool sticks;  /* The name is still wrong, so a doubt does not help. */
     net_on_msg_fn *fn;
     void *arg;
     uint64_t conn; /* of a connected port: id, or 0 */
@@ -122,6 +124,7 @@ void sim_net_free(struct sim *s);
 int sim_listen(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, struct net_port **ret_port);
 int sim_connect(struct env *e, const char *endpoint, net_on_msg_fn *fn, void *arg, struct net_port **ret_port);
 int sim_send(struct net_port *p, uint64_t peer, struct buf *head, struct buf *payload);
+void sim_doubt(struct net_port *base);
 void sim_port_close(struct net_port *p);
 void sim_refuse(struct net_port *p, uint64_t peer, const char *text);
 void sim_sender(struct net_port *p, uint64_t peer, struct env_sender *ret);

@@ -173,6 +173,29 @@ static struct sim_conn *conn_get(struct sim *s, struct sim_port *client, struct 
     return c;
 }
 
+void sim_net_misdirect(struct sim *s, const char *endpoint, const char *actual)
+{
+    for (uint64_t i = 0; i < s->next_port; i++) {
+        struct sim_port *p = s->ports[i];
+
+        if (p->listening || strcmp(p->endpoint, endpoint) != 0)
+            continue;
+        p->sticks = actual != NULL;
+        if (actual) {
+            free(p->astray);
+            p->astray = tc_strdup(actual);
+        }
+    }
+}
+
+void sim_doubt(struct net_port *base)
+{
+    struct sim_port *p = port_of(base);
+
+    if (!p->sticks)
+        free(TAKE(p->astray));
+}
+
 /* ---- messages ------------------------------------------------------------------------------------- */
 
 /* Which node listens on @endpoint, alive or not: by its host. */
@@ -219,6 +242,7 @@ static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf
 {
     struct sim_conn *c = NULL;
     struct sim_port *to_port = NULL;
+    const char *address = NULL;
     struct sim_node *to;
     uint64_t late;
 
@@ -235,8 +259,11 @@ static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf
         }
         to = to_port->env->node;
     } else {
-        to = node_of_endpoint(s, p->endpoint);
-        if (p->stale && !listener_find(s, p->endpoint)) /* A send to a server that is down also reveals the end of the connection. */
+        if (p->astray && !listener_find(s, p->astray))
+            sim_doubt(&p->base);
+        address = p->astray ? p->astray : p->endpoint;
+        to = node_of_endpoint(s, address);
+        if (p->stale && !listener_find(s, address)) /* A send to a server that is down also reveals the end of the connection. */
             reset_send(s, p);
     }
     s->stats.sent++;
@@ -256,8 +283,7 @@ static int msg_send(struct sim *s, struct sim_port *p, uint64_t peer, struct buf
             s->stats.lost++;
             continue;
         }
-        msg_schedule(s, p, to, to_port ? to_port->env : to->env, to_port ? to_port->id : 0, c ? c->id : 0,
-                     to_port ? NULL : p->endpoint, head, payload, late);
+        msg_schedule(s, p, to, to_port ? to_port->env : to->env, to_port ? to_port->id : 0, c ? c->id : 0, address, head, payload, late);
     }
     return 0;
 }
@@ -385,6 +411,7 @@ void sim_net_free(struct sim *s)
 {
     for (uint64_t i = 0; i < s->next_port; i++) {
         free(s->ports[i]->endpoint);
+        free(s->ports[i]->astray);
         free(s->ports[i]);
     }
     free(s->ports);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scripted cases in which metadata servers change their addresses while a client keeps working (PROTOCOL 1.6). */
+/* Scripted cases in which metadata servers change their addresses (PROTOCOL 1.6), or an address leads to the wrong daemon (2.10). */
 #include <stdio.h>
 #include <string.h>
 
@@ -164,10 +164,219 @@ START_TEST(newcomer_follows_a_leader_that_has_moved)
 }
 END_TEST
 
+/* ---- messages that reach the wrong daemon ---- */
+
+static const struct sim_net_options rough_network = {.latency_ns = 200000, .loss_ppm = 10000, .dup_ppm = 50000, .reorder_ppm = 50000,
+                                                     .reorder_ns = 50 * NS_PER_MS};
+static const struct meta_member others[] = {{1, "tcp://x1:7101"}, {2, "tcp://x2:7101"}, {3, "tcp://x3:7101"}};
+static unsigned others_failed, others_refused, others_accepted;
+
+static void other_failed(void *arg TC_UNUSED, int err TC_UNUSED, const char *what TC_UNUSED)
+{
+    others_failed++;
+}
+
+/* Starts server @id of the other cluster, with a configuration that does not name server @unknown. */
+static struct meta_server *boot_other(struct scene *s, uint32_t id, uint32_t unknown)
+{
+    struct meta_member members[ARRAY_SIZE(others)];
+    struct meta_server_config cfg = {.id = id, .members = members, .dir = "meta", .kv_mem = true, .failed = other_failed};
+    struct meta_server *server = NULL;
+
+    for (size_t i = 0; i < ARRAY_SIZE(others); i++) {
+        if (others[i].id != unknown)
+            members[cfg.n_members++] = others[i];
+    }
+    ck_assert_int_eq(meta_server_open(sim_node_boot(s->c->foreign[id - 1]), &cfg, NULL, 0, &server), 0);
+    return server;
+}
+
+/* Starts the other cluster, and returns the endpoint of its leader. */
+static const char *boot_others(struct scene *s)
+{
+    struct meta_server *servers[ARRAY_SIZE(others)];
+    size_t i;
+
+    for (i = 0; i < ARRAY_SIZE(others); i++)
+        servers[i] = boot_other(s, others[i].id, 0);
+    scene_run(s, 3000);
+    for (i = 0; i < ARRAY_SIZE(others) - 1 && !meta_server_leads(servers[i]);)
+        i++;
+    ck_assert(meta_server_leads(servers[i]));
+    return others[i].endpoint;
+}
+
+static bool is_reply(const struct buf *head, uint16_t type, struct wire_header *h)
+{
+    return wire_peek_header(slice_of(head->data, head->len), h) && h->kind == WIRE_REPLY && h->type == type;
+}
+
+static bool is_other(const struct sim_node *n)
+{
+    return sim_node_host(n)[0] == 'x';
+}
+
+static void count_admissions(void *arg TC_UNUSED, struct sim_node *from, struct sim_node *to TC_UNUSED, struct buf *head)
+{
+    struct wire_header h;
+
+    if (is_other(from) && (is_reply(head, MSG_SESSION_OPEN, &h) || is_reply(head, MSG_STORE_REGISTER, &h))) {
+        others_accepted += h.status == 0;
+        others_refused += tc_error_from_wire(h.status) == -TC_E_WRONG_CLUSTER;
+    }
+}
+
+static void begin_beside_others(struct scene *s, unsigned clients)
+{
+    *s = (struct scene){.faults = FAULT_DAMAGE};
+    others_failed = others_refused = others_accepted = 0;
+    ck_assert(scene_start(s, clients, NULL));
+    sim_net_set_arrived(s->c->s, count_admissions, NULL);
+}
+
+static struct member *a_follower(struct scene *s)
+{
+    return &s->c->members[cluster_leader(s->c) == s->c->members];
+}
+
+static void run_actor(struct scene *s, unsigned client, actor_fn *fn)
+{
+    s->replaced = false;
+    actor_new(&s->c->clients[client], fn, s);
+    ck_assert_msg(scene_wait(s, &s->replaced, 30000) && !s->c->failed, "%s", s->c->why);
+}
+
+static void locker(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct file_lock l = {.owner = 1, .end = LOCK_END, .type = LOCK_EXCLUSIVE};
+    int r = s->ino ? a_open(a, s->ino, TC_OPEN_WRITE, &s->f) : make_file(a, 0);
+
+    s->replaced = r == 0 && a_lock(a, s->f, &l, 20 * NS_PER_S) == 0;
+}
+
+static void finder(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->replaced = a_lookup(a, tc_client_root(a->cl->tc), "f") == 0;
+}
+
+/* While a mount tries to replace its expired session, only the leader of another cluster answers. */
+START_TEST(expired_mount_stays_with_its_cluster)
+{
+    struct scene s;
+
+    begin_beside_others(&s, 2);
+    run_actor(&s, 0, locker);
+    scene_cut(&s, 0, true, true, true);
+    run_actor(&s, 1, locker); /* Taking the lock ends the silent session. */
+    sim_net_misdirect(s.c->s, a_follower(&s)->endpoint, boot_others(&s));
+    s.holds[0] = (struct hold){MSG_SESSION_OPEN, WIRE_REQUEST, cluster_leader(s.c)->node, UINT64_MAX, 1000};
+    sim_net_set(s.c->s, &rough_network);
+    scene_cut(&s, 0, true, true, false);
+    scene_run(&s, 10000);
+    ck_assert_uint_gt(others_refused, 0);
+    ck_assert_uint_eq(others_accepted, 0);
+    s.holds[0].times = 0;
+    run_actor(&s, 0, finder);
+}
+END_TEST
+
+static uint64_t only_others_register(void *arg TC_UNUSED, struct sim_node *from, struct sim_node *to TC_UNUSED, struct buf *head)
+{
+    struct wire_header h;
+
+    return !is_reply(head, MSG_STORE_REGISTER, &h) ? 0 : is_other(from) ? 500 * NS_PER_MS : UINT64_MAX;
+}
+
+/* One server of another cluster refuses a node, which learns of new leaders of its own while the refusals are in transit. */
+START_TEST(node_outlasts_one_server_of_another_cluster)
+{
+    struct scene s;
+    const char *other;
+
+    begin_beside_others(&s, 1);
+    other = boot_others(&s);
+    store_kill(&s.c->stores[0]);
+    store_boot(&s.c->stores[0]);
+    sim_net_misdirect(s.c->s, s.c->members[0].endpoint, other);
+    sim_net_set_late(s.c->s, only_others_register, NULL);
+    sim_net_set(s.c->s, &rough_network);
+    for (uint32_t n = 0; n < 12; n++) {
+        scene_run(&s, 900 + 100 * n);
+        cluster_say_member(s.c, 2 + n % 2, META_TRANSFER, NULL);
+    }
+    ck_assert_uint_gt(others_refused, 1);
+    ck_assert_ptr_nonnull(s.c->stores[0].server);
+    /* If most of the addresses lead there, the node's directory is the one that is out of place. */
+    sim_net_misdirect(s.c->s, s.c->members[1].endpoint, other);
+    scene_run(&s, 10000);
+    ck_assert_ptr_null(s.c->stores[0].server);
+}
+END_TEST
+
+/* A server has restarted at the previous address of another cluster's follower, whose leader still hears from that follower. */
+START_TEST(stray_leader_takes_no_files)
+{
+    for (int knows_id = 0; knows_id < 2; knows_id++) {
+        struct scene s;
+        struct member *m;
+
+        begin_beside_others(&s, 1);
+        m = a_follower(&s);
+        (void)boot_other(&s, m->id, knows_id ? 0 : cluster_leader(s.c)->id);
+        sim_net_misdirect(s.c->s, m->endpoint, others[m->id - 1].endpoint);
+        scene_run(&s, 10000);
+        member_kill(m); /* From now on, the leader announces its endpoint. */
+        scene_run(&s, 10000);
+        ck_assert_uint_eq(others_failed, 0);
+    }
+}
+END_TEST
+
+static void maker(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    s->replaced = make_file(a, LEN) == 0 && a_fsync(a, s->f) == 0;
+}
+
+static void swap(struct scene *s, const char *a, const char *b, bool on)
+{
+    sim_net_misdirect(s->c->s, a, on ? b : NULL);
+    sim_net_misdirect(s->c->s, b, on ? a : NULL);
+}
+
+/* The connections to the wrong daemons keep working, so everyone has to notice from the replies, or from the lack of probes. */
+START_TEST(swapped_addresses_are_left)
+{
+    struct scene s = {.ttl_ms = 600000};
+    struct member *lead, *follower;
+
+    ck_assert(scene_start(&s, 1, NULL));
+    run_actor(&s, 0, maker);
+    lead = cluster_leader(s.c);
+    follower = a_follower(&s);
+    sim_net_set(s.c->s, &rough_network);
+    swap(&s, s.c->stores[0].endpoint, s.c->stores[1].endpoint, true);
+    swap(&s, lead->endpoint, follower->endpoint, true);
+    s.replaced = false;
+    actor_new(&s.c->clients[0], replacer, &s);
+    ck_assert(!scene_wait(&s, &s.replaced, 5000)); /* Only one replica can be reached. */
+    store_kill(&s.c->stores[2]);
+    member_kill(&s.c->members[5 - lead->id - follower->id]);
+    swap(&s, s.c->stores[0].endpoint, s.c->stores[1].endpoint, false);
+    swap(&s, lead->endpoint, follower->endpoint, false);
+    ck_assert_msg(scene_wait(&s, &s.replaced, 30000) && !s.c->failed, "%s", s.c->why);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {leader_moves_and_returns, server_moves_while_another_is_down, all_servers_move_at_once,
-                                  newcomer_follows_a_leader_that_has_moved};
+                                  newcomer_follows_a_leader_that_has_moved, expired_mount_stays_with_its_cluster,
+                                  node_outlasts_one_server_of_another_cluster, stray_leader_takes_no_files, swapped_addresses_are_left};
 
     return cases_run("cases-addresses", tests, ARRAY_SIZE(tests));
 }
