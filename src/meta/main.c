@@ -106,7 +106,7 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     r = cli_daemon_env(cli, config, &d.env);
     if (r < 0)
         return cli_failed(cli, "cannot start: %s", tc_strerror(r));
-    r = reachability_listen_endpoint(d.env, config, own, REACHABILITY_PATIENCE_MS, &listen, why, sizeof why);
+    r = reachability_listen_endpoint(d.env, config, own, daemon_dns_patience_ms(), &listen, why, sizeof why);
     if (r < 0)
         return r == -TC_E_SHUTDOWN ? CLI_OK : cli_failed(cli, "[meta.%u] cannot start: %s", own->id, why);
     mc.listen = listen;

@@ -137,7 +137,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         return cli_failed(c, "cannot start: %s", tc_strerror(r));
     if (!cli_files(c, &files, &r))
         return r;
-    r = reachability_listen_endpoint(d.env, config, node, REACHABILITY_PATIENCE_MS, &listen, why, sizeof why);
+    r = reachability_listen_endpoint(d.env, config, node, daemon_dns_patience_ms(), &listen, why, sizeof why);
     if (r < 0)
         return r == -TC_E_SHUTDOWN ? CLI_OK : cli_failed(c, "[storage.%u] %s", id, why);
     cfg.files_max = MIN((files - CLI_FILES_OWN) / 2, 2048u);

@@ -89,6 +89,9 @@ class Pods(Cluster):
 def late_start(c):
     """Daemons wait for their own names, and `format --wait` for theirs."""
     c.publish(wrong={'meta-1': '10.99.0.200', 'storage-1': '', 'storage-2': '10.99.0.201'})
+    supervised = ['env', 'NOTIFY_SOCKET=%s/notify' % c.dir, *c.daemons['storage-1'].args]  # `systemctl start` must not hang.
+    refused = subprocess.run(supervised, stderr=subprocess.PIPE, check=False, timeout=60)
+    assert refused.returncode == 1 and b'no such host' in refused.stderr, refused
     c.start(format=False)
     command = [*c.within('tercet'), program('tercet'), '--config=' + c.conf, 'format', '--wait=60']
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as formatting:

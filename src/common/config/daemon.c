@@ -13,6 +13,8 @@
 #include "common/env/vfs_tree.h"
 #include "common/wire/machine.h"
 
+#define DNS_PATIENCE_MS 120000 /* The DNS of Kubernetes caches answers for 30 seconds, often at two levels. */
+
 /* Sends one datagram to the socket that NOTIFY_SOCKET names. A leading "@" denotes an abstract socket. */
 void daemon_ready(void)
 {
@@ -33,6 +35,11 @@ void daemon_ready(void)
         LOG_WARN("main", "cannot notify the service manager that the daemon is ready", "socket=%s error=\"%s\"", path, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
+}
+
+uint32_t daemon_dns_patience_ms(void)
+{
+    return getenv("NOTIFY_SOCKET") ? 0 : DNS_PATIENCE_MS;
 }
 
 int daemon_machine(const char **ret, char *why, size_t why_size)

@@ -11,6 +11,12 @@
 void daemon_ready(void);
 
 /*
+ * How long the daemon may wait for its host name to resolve. Under systemd it does not wait, because `systemctl start` and the boot would
+ * hang on a misspelled name, and the unit restarts the daemon every second anyway.
+ */
+uint32_t daemon_dns_patience_ms(void);
+
+/*
  * Creates the missing parent directories of @dir. It refuses to do so below a mount point in /etc/fstab that is not mounted, because the
  * data would end up on the wrong disk. On an error, @why has the reason.
  */

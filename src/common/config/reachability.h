@@ -11,9 +11,6 @@
 
 struct env;
 
-/* How long a daemon waits for its own name. The DNS of Kubernetes caches answers for 30 seconds, often at two levels. */
-#define REACHABILITY_PATIENCE_MS 120000
-
 /*
  * Chooses the endpoint on which the daemon of @own should listen, which the caller frees. That is its `listen` setting, or else its
  * endpoint. But if other servers are on other hosts, and the endpoint's name resolves to loopback here (Debian's /etc/hosts has "127.0.1.1
