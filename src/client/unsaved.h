@@ -6,7 +6,6 @@
 
 struct unsaved {
     uint64_t files;      /* that have buffered data, or a deferred truncation */
-    uint64_t bytes;      /* of that data */
     uint64_t operations; /* asynchronous metadata operations */
 };
 

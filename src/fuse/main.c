@@ -110,9 +110,8 @@ static void report_losses(struct daemon *d, int status)
     uint64_t discarded = unsaved_discarded(d->mount.client) - d->discarded;
 
     if (lost.files || lost.operations) {
-        LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "files=%lu bytes=%lu operations=%lu error=%s",
-                (unsigned long)lost.files, (unsigned long)lost.bytes, (unsigned long)lost.operations,
-                tc_error_name(status < 0 ? status : -TC_E_SHUTDOWN));
+        LOG_ERR("fuse", "cannot flush buffered writes before exiting; they are lost", "files=%lu operations=%lu error=%s",
+                (unsigned long)lost.files, (unsigned long)lost.operations, tc_error_name(status < 0 ? status : -TC_E_SHUTDOWN));
         d->exit_code = CLI_FAILED;
     }
     if (discarded) {

@@ -63,7 +63,6 @@ struct unsaved unsaved_report(struct tc_client *c)
         if (has_unsaved_data(i) && total.files++ < LISTED_MAX)
             LOG_EACH("buffered writes to a file were lost", "ino=%lu", (unsigned long)i->ino);
     }
-    total.bytes = total.files ? c->dirty_bytes + c->flight_bytes : 0;
     return total;
 }
 
