@@ -101,7 +101,7 @@ def first_start():
     compose('up -d')
     wait_healthy()
     compose('exec -T gateway tercet gateway user anna --role=admin', input='a long password\n')
-    assert 'storage3' in compose('exec -T gateway tercet status')
+    wait_until('a healthy status', lambda: 'storage3' in compose('exec -T gateway tercet status'), 90, 1)
     wait_until('a login', lambda: run('curl -fsS -u "anna:a long password" http://127.0.0.1:7480/files/'), 60, 1)
 
 
