@@ -70,10 +70,10 @@ spec:
             - {name: TERCET_MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           readinessProbe:
             exec: {command: [bash, -c, 'exec tercet ready meta $((${HOSTNAME##*-} + 1)) --machine']}
+            initialDelaySeconds: 10 # clients need time to reconnect, and report an unreachable storage node only after 5 s
             periodSeconds: 3
             timeoutSeconds: 15
             failureThreshold: 1
-            successThreshold: 2 # gives the other nodes time to route the Service to a new pod
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /data}
