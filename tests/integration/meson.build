@@ -172,7 +172,7 @@ full_tests = [
   'fast previous',
   'shared-writes previous',
   'umount-paths previous',
-  'csi-controller kills',
+  'csi-controller kills model',
   'mirror-faults',
   'mirror-remote',
   'mirror-drill',

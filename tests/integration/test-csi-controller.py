@@ -4,9 +4,9 @@
 
     test-csi-controller.py [CASE...]
 
-The case "kills" runs only if it is named. Each case ends by deleting all volumes and snapshots, after which no directory, snapshot or
-quota may remain."""
-import errno, fcntl, glob, itertools, json, os, shutil, signal, sys, time
+The cases "kills" and "model" run only if they are named, and TC_SEED varies the latter. Each case ends by deleting all volumes and
+snapshots, after which no directory, snapshot or quota may remain."""
+import errno, fcntl, glob, itertools, json, os, random, shutil, signal, sys, time
 
 from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
@@ -450,6 +450,72 @@ def full_disks(r):
     r.empty()
     os.unlink(filler)
     wait_until('a new volume', lambda: succeeds(r.d.CreateVolume, **request('refused')), 60, 0.2)
+
+
+def model(r):
+    """Compares random calls and writes with a model, while the driver is killed and servers fail. Names are often reused."""
+    def call(expected, method, **fields):
+        # A clone that is killed keeps a temporary snapshot of its source for two minutes, which is too long to wait for.
+        if rnd.random() < 0.2 and 'volume' not in (fields.get('volume_content_source') or {}):
+            getattr(r.d, method).future(**fields)
+            time.sleep(rnd.random() / 20)
+            r.d.kill()
+            r.d.start()
+        if expected == 'OK':
+            getattr(r.d, method)(**fields)
+        else:
+            fails(expected, getattr(r.d, method), **fields)
+        outcomes.add((method, expected))
+        return expected == 'OK'
+
+    def create_volume(v, s):
+        origin = rnd.choice([{}, {'snapshot': s}, {'volume': rnd.choice('abcd')}])
+        source = snapshots.get(s) if 'snapshot' in origin else volumes.get(origin['volume']) if origin else {'size': MIB, 'files': {}}
+        expected = ('OK' if volumes[v]['origin'] == origin else 'ALREADY_EXISTS') if v in volumes else 'OK' if source else 'NOT_FOUND'
+        if call(expected, 'CreateVolume', **request(v, 0 if origin else MIB, **origin)) and v not in volumes:
+            volumes[v] = {**source, 'origin': origin}
+
+    def create_snapshot(v, s):
+        expected = ('OK' if snapshots[s]['of'] == v else 'ALREADY_EXISTS') if s in snapshots else 'OK' if v in volumes else 'NOT_FOUND'
+        if call(expected, 'CreateSnapshot', name=s, source_volume_id=v) and s not in snapshots:
+            snapshots[s] = {**volumes[v], 'of': v}
+
+    def delete_volume(v, s):
+        call('OK', 'DeleteVolume', volume_id=v)
+        volumes.pop(v, None)
+
+    def delete_snapshot(v, s):
+        call('OK', 'DeleteSnapshot', snapshot_id=s)
+        snapshots.pop(s, None)
+
+    def expand(v, s):
+        size = rnd.randint(1, 8) * MIB
+        if call('OK' if v in volumes else 'NOT_FOUND', 'ControllerExpandVolume', volume_id=v, capacity_range={'required_bytes': size}):
+            volumes[v]['size'] = max(volumes[v]['size'], size)
+
+    def append(v, s):
+        if v in volumes:
+            name, text = rnd.choice('xyz'), '%x' % rnd.getrandbits(40000)
+            with open('%s/%s' % (r.path(v), name), 'a') as f:
+                f.write(text)
+            volumes[v]['files'] = {**volumes[v]['files'], name: volumes[v]['files'].get(name, '') + text}
+
+    rnd, volumes, snapshots, outcomes = random.Random(int(os.environ.get('TC_SEED', 1))), {}, {}, set()
+    for victim in None, 'storage-2', r.leader():
+        if victim:
+            r.daemons[victim].kill()
+        for _ in range(50):
+            step, = rnd.choices([create_volume, create_snapshot, delete_volume, delete_snapshot, expand, append], [6, 3, 2, 1, 1, 6])
+            step(rnd.choice('abcd'), rnd.choice('stu'))
+            assert r.volumes() == {v: state['size'] for v, state in volumes.items()} and r.snapshots() == sorted(snapshots)
+        r.settle()
+        for path, state in [*((r.path(v), volumes[v]) for v in volumes),
+                            *((r.root + '/snapshots/%s/data' % s, snapshots[s]) for s in snapshots)]:
+            assert read_tree(path) == state['files'], path
+    for daemon in r.daemons.values():
+        if not daemon.alive():
+            daemon.start()
+    assert len(outcomes) >= 9, outcomes
 
 
 def main():
