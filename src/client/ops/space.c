@@ -62,14 +62,16 @@ static void statfs_done(struct rpc *r, int status, const void *res)
     call_finish(&s->call, status);
 }
 
-/* Sets the result to the last known figures of the inode, or else to those of the root. */
+/* Sets the result to the last known figures of the inode, or else to those of the root, or else to the latest. */
 static bool statfs_known(struct tc_call *call)
 {
     struct tc_client *c = call->c;
     struct statfs_call *s = container_of(call, struct statfs_call, call);
     const struct room *known = c->room.ino == s->ino ? &c->room : room_of(c, s->ino);
 
-    s->res = known->ino == s->ino ? known->res : c->rooms[0].res;
+    if (known->ino != s->ino || !known->at)
+        known = c->rooms[0].at ? &c->rooms[0] : &c->room;
+    s->res = known->res;
     return true;
 }
 
