@@ -343,6 +343,10 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
     v->done = done;
     v->done_arg = done_arg;
     DL_APPEND(v->io->invals, v);
+    if (m->unmounted) { /* The kernel would reject the notification. */
+        inval_check(v);
+        return;
+    }
     if (len == 0)
         start_piece(v, (struct range){0, 0}, false);
     else
