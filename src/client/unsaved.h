@@ -5,7 +5,7 @@
 #include "client/client.h"
 
 struct unsaved {
-    uint64_t files;      /* that have buffered data, or a deferred truncation */
+    uint64_t files;      /* that have buffered data, or a size that only this client knows */
     uint64_t operations; /* asynchronous metadata operations */
 };
 

@@ -97,6 +97,7 @@ def changes_are_refused(c, reader):
         wait_until('the signal', lambda: m.said('shutdown requested'))
         assert fails_with(errno.ENOTCONN, os.write, fd, b'late')
         assert fails_with(errno.ENOTCONN, os.open, m.path + '/old', os.O_WRONLY | os.O_TRUNC)
+        assert fails_with(errno.ENOTCONN, os.open, m.path + '/old', os.O_RDWR)  # Its cached pages could be mapped and changed.
         assert fails_with(errno.ENOTCONN, os.mkdir, m.path + '/late')
     assert m.proc.wait(60) == 0 and not m.is_mounted()
     with contextlib.suppress(OSError):
@@ -128,6 +129,16 @@ def busy_mapping(c, reader):
     assert read(reader.path + '/hot').count('A') == 256
 
 
+def lazy(c, reader):
+    """After a lazy unmount, open files work until they are closed. The kernel usually drops the last RELEASE."""
+    m = c.mount('lazy')
+    with open(m.path + '/lazy', 'wb', 0) as f:
+        subprocess.run(['umount', '-il', m.path], check=True)
+        f.write(b'late')
+    assert m.proc.wait(60) == 0 and not m.said('writing device')
+    assert read(reader.path + '/lazy') == 'late'
+
+
 def killed(c):
     """The kernel still has the attributes of the dead mount's root, so stat() alone does not reveal it."""
     m = c.mount('killed')
@@ -141,10 +152,12 @@ def killed(c):
 def outage(c):
     idle, losing = TimedMount(c, 'idle'), TimedMount(c, 'losing')
     write(idle.path + '/synced', BLOCK)
+    wait_until('the size', lambda: os.statvfs(idle.path + '/synced').f_blocks)
     with paused(c, 'storage'):
         write_unsynced(losing.path + '/unsaved', BLOCK)
         ino = os.stat(losing.path + '/unsaved').st_ino
         with paused(c, 'meta'):
+            assert os.statvfs(idle.path).f_blocks  # It has never fetched the figures of the root.
             idle.ask_to_stop()
             losing.ask_to_stop()
             assert idle.run_out_of_time() == 0 and not idle.said('lost')
@@ -157,7 +170,7 @@ def main():
     need_fuse()
     with Cluster() as c:
         reader = c.start().mount('reader')
-        for case in (busy, changes_are_refused, mapping, busy_mapping):
+        for case in (busy, changes_are_refused, mapping, busy_mapping, lazy):
             case(c, reader)
         killed(c)
         outage(c)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/unsaved.h"
 #include "client/writeback/writeback_internal.h"
 #include "common/env/takeover_memory.h"
 #include "sim/scene.h"
@@ -224,6 +225,31 @@ START_TEST(unmount_waits)
 }
 END_TEST
 
+static void extends(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_file *f = NULL;
+
+    ck_assert_int_eq(file_made(a, "b", &f), 0);
+    ck_assert_int_eq(a_sync(a), 0);
+    cut(a);
+    ck_assert_uint_eq(unsaved_report(a->cl->tc).files, 0);
+    (void)tc_fallocate(a->cl->tc, f, 0, LEN, 1, left, s);
+    while (!s->done)
+        actor_sleep(a, NS_PER_MS);
+    ck_assert_int_eq(s->status, 0);
+    ck_assert_uint_eq(unsaved_report(a->cl->tc).files, 1);
+}
+
+/* A size that only the client knows would be lost at exit, although no data is buffered. */
+START_TEST(new_size_is_unsaved)
+{
+    struct scene s;
+
+    session_ends(&s, extends);
+}
+END_TEST
+
 static void goes_on(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -362,7 +388,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {fsync_waits, sync_waits, unlink_waits, rename_waits, unmount_waits, told_by_the_next_process,
-                                  nothing_was_lost, loss_found_by_the_next_process, first_batch_waits, two_wait_for_a_directory};
+                                  nothing_was_lost, loss_found_by_the_next_process, first_batch_waits, two_wait_for_a_directory,
+                                  new_size_is_unsaved};
 
     return cases_run("a session ends", tests, ARRAY_SIZE(tests));
 }

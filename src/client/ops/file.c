@@ -130,6 +130,10 @@ static void open_tick(struct tc_call *call)
         call_finish(call, -TC_E_ROFS);
         return;
     }
+    if (call->c->leave.asked && (o->flags & TC_OPEN_WRITE)) { /* A new shared mapping would miss the final flush. */
+        call_finish(call, -TC_E_NOTCONN);
+        return;
+    }
     if (lease_need_s(call, i))
         return;
     if (ino_is_view(i->ino) && (!i->attr.below || !i->attr.file)) { /* what would be asked of the stores? */

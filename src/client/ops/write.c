@@ -14,6 +14,7 @@
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback.h"
+#include "common/base/log.h"
 
 #include <sys/stat.h>
 
@@ -328,6 +329,9 @@ static void mapped_written(void *arg, int status, size_t len TC_UNUSED, uint64_t
     struct tc_file *f;
 
     if (status != 0) { /* The error is reported by msync, fsync or close on every open file. */
+        LOG_WARN("client", "a write through a shared mapping failed and the data was discarded", "ino=%lu error=%s", (unsigned long)i->ino,
+                 tc_error_name(status));
+        i->c->stats.errors++;
         DL_FOREACH(i->files, f)
         file_fails(f, status, false);
         i->unheard = status;

@@ -15,13 +15,6 @@
 /* Unlike LOG_ERR(), this is not rate-limited. */
 #define LOG_EACH(msg, ...) log_write(&(struct log_site){0}, LOG_LEVEL_ERR, "client", msg, " " __VA_ARGS__)
 
-static bool has_unsaved_data(const struct inode *i)
-{
-    const struct xlease *x = i->saved ? &i->saved->x : i->x;
-
-    return i->dirty_blocks > 0 || i->n_flights > 0 || i->mapped > 0 || (x && x->rec->cut);
-}
-
 static void log_operation(const struct writeback_record *r)
 {
     const struct wire_schema *schema = msg_find(r->type)->request;
@@ -60,7 +53,7 @@ struct unsaved unsaved_report(struct tc_client *c)
 
     HASH_ITER(hh, c->inodes, i, tmp)
     {
-        if (has_unsaved_data(i) && total.files++ < LISTED_MAX)
+        if ((inode_unsaved(i) || i->mapped > 0) && total.files++ < LISTED_MAX)
             LOG_EACH("buffered writes to a file were lost", "ino=%lu", (unsigned long)i->ino);
     }
     return total;
