@@ -142,6 +142,15 @@ def killed_mount():
     assert mounts() == 0
 
 
+def live_mount_is_kept():
+    """Without the lock, a second mount container behaves like that of another Compose project."""
+    up()
+    compose('exec -T mount rm /run/tercet-locks/mounted')
+    second = attempt('timeout 60 docker-compose run -T --rm --no-deps mount')
+    assert 'cannot replace' in second.stderr and mounts() == 1, second
+    compose('stop mount')
+
+
 def health_needs_a_quorum():
     up()
     compose('kill meta2 meta3')
@@ -221,6 +230,7 @@ CASES = {
     'recreating keeps closed files': lambda: survives('recreate', 'docker-compose --profile mount up -d --force-recreate'),
     'a shutdown of the engine keeps closed files': lambda: survives('shutdown', 'podman stop --all'),
     'a killed mount starts again': killed_mount,
+    'a live mount is not replaced': live_mount_is_kept,
     'a server without a quorum is unhealthy': health_needs_a_quorum,
     'the mount works and restarts with one server down': one_server_down,
     'servers with new addresses start at once': new_addresses,
