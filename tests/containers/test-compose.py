@@ -210,13 +210,16 @@ def down_deletes_everything():
 
 
 def upgrade():
-    """`up` replaces the containers of the released compose.yml, and keeps its volumes."""
+    """`up` replaces the containers of the released compose.yml, and keeps its volumes.
+
+    Compose stops most servers together with the mount, and those of that release do not wait for it, so the guide stops the mount first.
+    """
     for name in ('compose.yml', 'tercet.conf'):
         text = subprocess.check_output(['git', '-C', SOURCE, 'show', '%s:packaging/container/%s' % (RELEASED, name)], text=True)
         run('mkdir -p /run/released; cat >/run/released/' + name, input=text)
     compose('-f /run/released/compose.yml --profile mount up -d')
     wait_mounted()
-    survives('upgrade', 'docker-compose --profile mount up -d')
+    survives('upgrade', 'docker-compose stop mount; docker-compose --profile mount up -d')
     down_deletes_everything()
 
 
