@@ -155,8 +155,10 @@ def chunk_unwritable(c, files, w):
     files.check()
     c.daemons['storage-3'].kill()       # and through a restart
     c.daemons['storage-3'].start()
+    wait_until('storage-3 registered', lambda: c.daemons['storage-3'].said('msg="registered"'), 60)
     for p in chunk_files(c, 3):
         c.disks.fail('-', p)
+    restart(c, 'storage-3')             # It may have failed to merge again, and reports that until it restarts.
     healthy_again(c, files, w)
 
 
