@@ -281,16 +281,18 @@ bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret)
     return true;
 }
 
-static void quota_problem(json_t *list, const char *path, const struct fsm_quota *q)
+static void quota_problem(struct meta_server *s, json_t *list, const struct fsm_quota *q)
 {
     uint64_t since = q->limits.bytes_since && q->limits.files_since ? MIN(q->limits.bytes_since, q->limits.files_since)
                                                                     : MAX(q->limits.bytes_since, q->limits.files_since);
     bool full = (q->bytes_now && q->used.bytes + q->deleted >= q->bytes_now) ||
                 (q->files_now && q->used.files + q->used.dirs >= q->files_now);
-    char *what, *quoted;
+    char path[PATH_ROOM], *what, *quoted;
 
     if (!full && !since)
         return;
+    if (fsm_path_of(s->fsm, q->dir, path, sizeof(path)) < 0)
+        snprintf(path, sizeof(path), "inode %llu", (unsigned long long)q->dir);
     quoted = text_quote(path, strlen(path));
     what = tc_asprintf(full ? "the quota of %s is full" : "%s is over its soft limit", quoted);
     free(quoted);
@@ -325,14 +327,10 @@ static void old_mounts(struct meta_server *s, json_t *list)
 json_t *quotas_json(struct meta_server *s)
 {
     json_t *list = json_array();
-    char path[PATH_ROOM];
     struct fsm_quota q;
 
-    for (uint64_t after = 0; json_array_size(list) < TOLD_MAX && fsm_quota_next(s->fsm, after, &q); after = q.dir) {
-        if (fsm_path_of(s->fsm, q.dir, path, sizeof(path)) < 0)
-            snprintf(path, sizeof(path), "inode %llu", (unsigned long long)q.dir);
-        quota_problem(list, path, &q);
-    }
+    for (uint64_t after = 0; json_array_size(list) < TOLD_MAX && fsm_quota_next(s->fsm, after, &q); after = q.dir)
+        quota_problem(s, list, &q);
     if (fsm_has_quotas(s->fsm) || s->lead->quota->wanted)
         old_mounts(s, list);
     return list;
