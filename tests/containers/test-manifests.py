@@ -77,6 +77,14 @@ class Installation:
     def tercet(self, pod, *args):
         return self.node.attempt('kubectl', '-n', self.namespace, 'exec', pod, '--', 'tercet', *args)
 
+    def replace(self, *pods):
+        """The wait of `kubectl delete` can miss the deletion of a pod whose StatefulSet reuses the name at once."""
+        def uids():
+            return {pod['metadata']['uid'] for pod in self.get('pods')['items'] if pod['metadata']['name'] in pods}
+        old = uids()
+        self.kubectl('delete', 'pod', '--wait=false', *pods)
+        wait_until('the end of the old pods', lambda: not old & uids(), TIMEOUT, 1)
+
     def evict(self, pod, dry_run=False):
         """Returns whether the budget allows it."""
         eviction = {'apiVersion': 'policy/v1', 'kind': 'Eviction', 'metadata': {'name': pod},
@@ -190,7 +198,7 @@ def installation(node):
         site.kubectl('scale', 'statefulset/tercet-meta', '--replicas=1')
         wait_until('no pod to be ready', lambda: not any(b['status']['currentHealthy'] for b in site.get('pdb')['items']), TIMEOUT, 1)
         assert not any(site.evict(pod, dry_run=True) for pod in SERVERS[:4])
-        site.kubectl('delete', 'pod', *SERVERS[:4])
+        site.replace(*SERVERS[:4])
         site.kubectl('scale', 'statefulset/tercet-meta', '--replicas=3')
         site.await_rollout('new')
         writer.check_progress()
