@@ -116,6 +116,7 @@ class Client:
                                        'securityContext': {'privileged': True}, 'volumeMounts': mounts}],
                        'volumes': [{'name': 'key', 'secret': {'secretName': name, 'defaultMode': 0o400}},
                                    {'name': 'busybox', 'hostPath': {'path': '/usr/bin/busybox'}}]}})
+        self.kubectl('wait', '--for=condition=Ready', '--timeout=%ds' % TIMEOUT, 'pod/' + name)  # `exec` works earlier than `logs`.
         wait_until('the mount', lambda: 'fuse.tercet' in self.kubectl('exec', name, '--', '/busybox', 'cat', '/proc/mounts'), TIMEOUT, 1)
         self.reported = 0
 
