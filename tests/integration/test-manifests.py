@@ -239,7 +239,7 @@ def kubernetes(engine, keys=True):
             fill_volume(*volume, objects)
         check_keys(engine, 'tercet-meta-0', 'tercet-gateway', '/etc/tercet/gateway.key')
         assert not os.path.exists(engine.volume('tercet-gateway-config') + '/key')
-    check_gateway(['tercet-gateway', 'tercet-gateway.%s.svc' % NAMESPACE, 'tercet-gateway.%s.svc.cluster.local' % NAMESPACE], token)
+    check_gateway(['tercet-gateway', *('tercet-gateway.' + NAMESPACE + end for end in ('', '.svc', '.svc.cluster.local'))], token)
     assert engine.start('tercet-format').wait(120) == 0
 
     # Applying the manifests again must work, and restarting a pod must not upgrade it.
