@@ -47,30 +47,19 @@ static uint64_t next_attempt(struct env *env, const struct leader_wait *w, uint6
     return MAX(now + PAUSE_NS, MIN(at, w->limits.until));
 }
 
-static unsigned count_formatted(const struct tool_status *s)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < s->n; i++)
-        n += json_is_true(json_object_get(s->docs[i], "formatted"));
-    return n;
-}
-
 /* The servers know their number better than the configuration, which may still name lost ones. */
 static bool has_quorum(const struct tool_status *s)
 {
     size_t group = json_array_size(tool_last_group(s));
 
-    return s->leader >= 0 || count_formatted(s) > (group ? group : s->n) / 2;
+    return s->leader >= 0 || tool_status_formatted(s) > (group ? group : s->n) / 2;
 }
 
 bool leader_wait_continues(struct leader_wait *w, struct env *env, const struct tool_status *s)
 {
-    unsigned answers = 0;
+    unsigned answers = tool_status_answers(s);
 
-    for (unsigned i = 0; i < s->n; i++)
-        answers += s->docs[i] != NULL;
-    if ((answers == s->n && count_formatted(s) == 0) || (answers == 0 && tool_status_refused(s)))
+    if ((answers == s->n && tool_status_formatted(s) == 0) || (answers == 0 && tool_status_refused(s)))
         return false;
     return wait_continues(w, env_now(env), has_quorum(s));
 }

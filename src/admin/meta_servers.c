@@ -172,6 +172,24 @@ void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoin
     tool_members_add(m, id, endpoint);
 }
 
+unsigned tool_status_answers(const struct tool_status *s)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < s->n; i++)
+        n += s->docs[i] != NULL;
+    return n;
+}
+
+unsigned tool_status_formatted(const struct tool_status *s)
+{
+    unsigned n = 0;
+
+    for (unsigned i = 0; i < s->n; i++)
+        n += json_is_true(json_object_get(s->docs[i], "formatted"));
+    return n;
+}
+
 const json_t *tool_last_group(const struct tool_status *s)
 {
     const json_t *group = NULL;

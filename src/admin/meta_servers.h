@@ -71,6 +71,9 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
 json_t *tool_status_of(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms);
 /* The membership according to the most up-to-date server, for use when there is no leader. Returns NULL if no server reports it. */
 const json_t *tool_last_group(const struct tool_status *s);
+/* The number of servers that have replied, and of those that are formatted. */
+unsigned tool_status_answers(const struct tool_status *s);
+unsigned tool_status_formatted(const struct tool_status *s);
 /* Returns true if a server refused the request because the key is missing or insufficient. own_key_refusal() gives the details. */
 bool tool_status_refused(const struct tool_status *s);
 /* A message for the user that explains why @s has no leader. */

@@ -13,12 +13,8 @@
 
 static char *without_leader(const struct report *r)
 {
-    unsigned answers = 0, formatted = 0;
+    unsigned answers = tool_status_answers(&r->s), formatted = tool_status_formatted(&r->s);
 
-    for (unsigned i = 0; i < r->s.n; i++) {
-        answers += r->s.docs[i] != NULL;
-        formatted += json_is_true(json_object_get(r->s.docs[i], "formatted"));
-    }
     if (!answers && (own_key_refusal() || tool_status_refused(&r->s)))
         return tc_strdup("Data availability is unknown: this host is not authorized to query the cluster");
     if (!answers)

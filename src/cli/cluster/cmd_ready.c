@@ -40,12 +40,8 @@ struct verdict {
 
 static struct verdict without_leader(const struct tool_status *s)
 {
-    unsigned answers = 0, formatted = 0;
+    unsigned answers = tool_status_answers(s), formatted = tool_status_formatted(s);
 
-    for (unsigned i = 0; i < s->n; i++) {
-        answers += s->docs[i] != NULL;
-        formatted += json_is_true(json_object_get(s->docs[i], "formatted"));
-    }
     if (!answers && own_key_refusal())
         return (struct verdict){.fault = "cannot be checked without a key that may read the status"};
     if (!answers)

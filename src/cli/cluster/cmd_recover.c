@@ -204,12 +204,11 @@ static void servers_ask(struct recover *r, struct tool_status *ret)
 static int assess_metadata(struct recover *r)
 {
     struct tool_status s;
-    unsigned up = 0;
+    unsigned up;
     int status = 0;
 
     servers_ask(r, &s);
-    for (unsigned i = 0; i < s.n; i++)
-        up += json_is_true(json_object_get(s.docs[i], "formatted"));
+    up = tool_status_formatted(&s);
     /* After an interrupted run, the configuration may still list the abandoned servers. */
     if (!is_outdated(&s) && (s.leader >= 0 || 2 * up > s.n || (r->resumed && up > 0)))
         (void)await_leader(r, (struct leader_limits){0});
