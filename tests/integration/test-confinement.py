@@ -17,6 +17,7 @@ from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
 TRASH_LIST, TRASH, CLONE_TREE = 24, 44, 47  # message types
 RESTORE, DROP = 1, 2
 BODY = 16300
+REFUSALS = errno.EROFS, errno.EINVAL
 IOC_MESSAGE = 3 << 30 | (12 + BODY) << 16 | ord('t') << 8 | 0xc3
 IOC_PROOF = 2 << 30 | 40 << 16 | ord('t') << 8 | 0xc7
 IOC_REPLACE = ord('t') << 8 | 0xc2
@@ -43,7 +44,7 @@ def pack(value):
     return bytes([0x80 + len(value)]) + b''.join(pack(k) + pack(v) for k, v in value.items())
 
 
-def accepted(path, kind, fields, proof=b''):
+def accepted(path, kind, fields, proof=b'', refusals=REFUSALS):
     """Whether the mount carries out the request on the directory @path."""
     body = pack({1: {1: 0, 2: 0}, **fields})
     message = bytearray(struct.pack('IIi', kind, len(body), 0) + (body + proof).ljust(BODY, b'\0'))
@@ -51,7 +52,7 @@ def accepted(path, kind, fields, proof=b''):
     try:
         fcntl.ioctl(fd, IOC_MESSAGE, message)
     except OSError as e:
-        assert e.errno in (errno.EROFS, errno.EINVAL, errno.EPERM), e
+        assert e.errno in refusals, e
         return False
     finally:
         os.close(fd)
@@ -71,7 +72,7 @@ def fill(volume):
     return facts | {it['path']: it['id'] for it in json.loads(tercet('trash', 'list', '--json', volume + '/a'))['removed']}
 
 
-def attempts(box, facts, proof=b''):
+def attempts(box, facts, proof=b'', refusals=REFUSALS):
     """The requests for the volume of @facts that the mount carries out when they are made on @box."""
     requests = {
         'list': (TRASH_LIST, {2: facts['.'], 3: 0}),
@@ -81,7 +82,7 @@ def attempts(box, facts, proof=b''):
         'clone': (CLONE_TREE, {2: facts['a/tree'], 3: 0, 4: 'copy'}),
         'clone of a snapshot': (CLONE_TREE, {2: facts['.snapshots/s/a'], 3: 0, 4: 'copy'}),
     }
-    return [name for name, request in requests.items() if accepted(box, *request, proof=proof)]
+    return [name for name, request in requests.items() if accepted(box, *request, proof=proof, refusals=refusals)]
 
 
 def neighbours(m, box):
@@ -165,11 +166,11 @@ def restricted(m, box):
             assert 'not permitted' in tercet(*args, status=1), args
         assert fails_with(errno.EPERM, os.mkdir, box + '/.snapshots/more') and fails_with(errno.EPERM, os.rmdir, box + '/.snapshots/s')
         assert read(box + '/.snapshots/s/a/one') == 'a/one'
-        return attempts(box, facts)
+        return attempts(box, facts, refusals=(*REFUSALS, errno.EPERM))
 
     def in_chroot():
         os.chroot(box + '/a')  # This hides the read-only bind from the caller's mount table.
-        return attempts('/', facts)
+        return attempts('/', facts, refusals=(*REFUSALS, errno.EPERM))
     assert run_as(changes, binds=[(m + '/tenant', box, 'rw')]) == ['list', 'list of a deleted directory']
     assert run_as(in_chroot, binds=[(m + '/tenant', box, 'ro')]) == ['list of a deleted directory']
     commands(m + '/tenant', None)
