@@ -6,7 +6,7 @@ explore_lib = static_library('explore', 'explore.c', include_directories: tests_
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'device-pair', 'replication', 'narrow',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
                 'lock-turns', 'name-log', 'replace', 'writeback', 'quota', 'credit',
-                'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage']
+                'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'evict']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),
