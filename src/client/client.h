@@ -58,6 +58,7 @@ struct tc_client_config {
     /* The entry @name of @parent, if the kernel was ever given it. */
     void (*invalidate_entry)(void *arg, uint64_t parent, const char *name, void (*done)(void *done_arg),
                              void *done_arg);
+    bool invalidate_entry_may_miss; /* It can miss an entry that is being added or moved, so the client waits for the timeout as well. */
     /* Make the kernel revalidate these entries of @parent, and leave mounts on them in place. Unless @moved_from is 0, a rename in progress
      * moves the entry from that directory. If this returns false or is NULL, the client waits for their timeouts. */
     bool (*expire_entries)(void *arg, uint64_t parent, uint64_t moved_from, const char *const *names, unsigned n,
