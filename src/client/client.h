@@ -44,6 +44,7 @@ struct tc_client_config {
     uint64_t memory_max; /* resident bytes of the whole process; 0: TC_MEMORY_DEFAULT */
     bool read_anywhere;  /* half of the name and attribute reads go to members that do not lead: less load there, but
                           * nothing of these answers is cached */
+    bool fence_on_lost_lock; /* The client becomes read-only for good if it loses a file lock (PROTOCOL 9.8). */
     uint64_t dirty_age_ms; /* flush dirty data this old; 0: 1000 */
     uint64_t clone_min;    /* a smaller file is copied, not cloned; 0: 1 MiB */
     enum tc_names names; /* when a change of a name is durable */

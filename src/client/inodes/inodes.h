@@ -109,6 +109,7 @@ struct lease_record {
     uint32_t meta_dirty;     /* size or mtime differs from what is committed */
     uint32_t wrote : 1;      /* a caller has written */
     uint32_t truncate_skips_version : 1; /* the committed size and the stored blocks are not the content that the held cut removed */
+    uint32_t lock_lost : 1;  /* The unflushed changes were made under a file lock that has been lost (PROTOCOL 9.3). */
     uint32_t gave_up;        /* writes were given up: xlease.lost has their blocks */
     uint32_t incomplete;     /* the takeover state had no space for all that was written */
     struct {
@@ -155,6 +156,7 @@ struct xlease {
     bool held_back;      /* counted in n_doubts */
     uint64_t last_use;
     uint64_t flushed_at; /* no dirty block and no flight since */
+    uint64_t lock_session; /* the session that held the lock of rec->lock_lost; 0 after a takeover */
     uint64_t drain_began, drain_blocks; /* hold_time.c: when its turn ended, and how much was unflushed then */
 };
 
@@ -332,6 +334,7 @@ struct inode {
     uint64_t polled_breaks;                /* size_poll.c: `breaks` when the last poll was sent */
     struct inode *grown_prev, *grown_next; /* c->follow.grown */
     bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
+    bool counts_as_locked;  /* lock_state.c: it is counted in link.locked_files */
     bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
     uint64_t kernel_dentry; /* kernel_dentry.c: the location of the kernel's only dentry; 0 if that is not known */
     /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */

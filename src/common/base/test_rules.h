@@ -185,6 +185,13 @@
     X(LOCKS_RECALL, "9.2: L is recalled before a lock of another session is set (off: set at once)") \
     X(LOCKS_REGISTER, "9.2: the end of L says what is locked (off: nothing)") \
     X(LOCKS_EXPIRE, "9.3: the locks of a dead session are nobody's (off: they stay)") \
+    X(LOCK_TAKEN, "9.3: data buffered under a lock that another client has taken is discarded (off: flushed)") \
+    X(FENCE_MOUNT, "9.8: a client that has fenced itself sends no more changes (off: it does)") \
+    X(EVICT_SUCCESSORS, "2.11: an eviction covers the client's later sessions (off: only the one named)") \
+    X(EVICT_REFUSES, "2.11: the leader refuses the changes of an evicted client (off: only the client does)") \
+    X(EVICT_WINDOW, "2.11: an evicted session ends after its caching window (off: at once)") \
+    X(EVICT_NODES, "2.11: an eviction waits for every replica of the unclean files (off: for none)") \
+    X(FENCED_DRAIN, "4.6: recovery and eviction wait for fenced writes that are queued for a disk (off: they do not)") \
     X(LOCKS_WAIT, "9.2: from building the end of L to its answer lock calls wait (off: go on)") \
     X(LOCKS_SAVE, "9.2: what an exclusive lock guarded is on W before another mount has the lock (off: later)") \
     X(ERROR_UNHEARD, "4.5: a loss that nobody was told is told to who opens the file later (off: if none had it open)") \

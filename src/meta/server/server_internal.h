@@ -138,6 +138,8 @@ struct meta_session {
     uint64_t mute[MUTE_MAX]; /* stores that do not answer it, as that said, too */
     unsigned n_mute;
     char *stats; /* as the mount told last (stats.h); NULL: nothing yet */
+    uint32_t locked_files; /* according to its last keepalive, like the next */
+    bool fenced;
     bool expiring; /* proposed: no keepalive is answered any more */
     bool taking;   /* the same, until the entry is applied that takes something from it (server_suspended_clients.c) */
     bool unheard;  /* it was not told of its incarnation yet */
@@ -193,6 +195,7 @@ struct lead {
         bool current; /* No heartbeat has arrived since these two were calculated. */
     } space; /* server_capacity.c */
     struct proposal node_admin;
+    struct proposal evict;         /* server_clients.c */
     struct proposal settings;      /* server_settings.c */
     struct newcomer *newcomers;    /* server_node_replacement.c; NULL: none so far */
     struct proposal take_back;     /* reinstates a replaced storage node ... */
@@ -232,6 +235,7 @@ struct meta_store {
     uint64_t came_at;  /* it registered, or the leader stalled: a heartbeat is to come */
     uint64_t start;
     uint64_t capacity, free, used, chunks, behind, behind_groups, gc_done, map_epoch;
+    uint64_t fenced_epoch;    /* No write of a session that is dead in this map can reach its disk any more. */
     uint64_t used_changed_at; /* env_now() */
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */
     uint32_t scrub_permille, aside;
