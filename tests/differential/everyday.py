@@ -144,7 +144,7 @@ def check_trash(bed):
 
 
 def main():
-    with testbed.started(testbed.argument_parser(__doc__).parse_args().local) as bed:
+    with testbed.started(testbed.argument_parser(__doc__).parse_args()) as bed:
         for top in (bed.local, bed.mounts[1]):
             trees.build(top + '/copies', [('/', 0o1777, 0, 0)])
             trees.build(top + '/home', TREE[:1])

@@ -76,7 +76,7 @@ def main():
     options = parser.parse_args()
     cases = {name: CASES[name] for name in options.cases} | {'seed %d' % seed: random_case(random.Random(seed)) for seed in options.seeds}
     failures = collections.Counter()
-    with testbed.started(options.local) as bed:
+    with testbed.started(options) as bed:
         racers = Racers([bed.local] * 2 if options.self_check else bed.mounts)
         for name, case in cases.items():
             chooser = random.Random(name)

@@ -94,13 +94,10 @@ class Comparison:
 def runs(bed, options):
     """Yields a title and the argument of Comparison.run() for each run."""
     for path in options.replay:
-        with open(path) as file:
-            steps = [json.loads(line) for line in file if line.startswith('{')]
-        yield path, lambda _: steps
+        yield path, lambda _: testbed.read_steps(path)
     for seeds in (options.seeds, options.degraded):
         if seeds and seeds is options.degraded:
-            for name in (bed.cluster.leader(), 'storage-1'):
-                bed.cluster.daemons[name].kill()
+            bed.cluster.degrade()
         for seed in seeds:
             generator = Generator(seed)
             yield 'seed %d' % seed, lambda local: (generator.step(local) for _ in range(options.steps))
@@ -111,15 +108,12 @@ def main():
     parser.add_argument('--seeds', type=testbed.seed_range, default=[], metavar='FIRST[-LAST]')
     parser.add_argument('--degraded', type=testbed.seed_range, default=[], metavar='FIRST[-LAST]',
                         help='further seeds, which run after the leader and a storage node have been killed')
-    parser.add_argument('--steps', type=int, default=300, help='steps per seed')
-    parser.add_argument('--replay', nargs='+', default=[], metavar='FILE', help='perform the steps in these files first')
-    parser.add_argument('--shrink', type=float, default=30, metavar='SECONDS', help='time limit for shortening a failure')
-    parser.add_argument('--keep-going', action='store_true', help='continue with the next seed after a failure')
+    testbed.add_step_options(parser, steps=300)
     options = parser.parse_args()
     if not (options.seeds or options.degraded or options.replay):
         parser.error('expected --seeds, --degraded or --replay')
     failures = 0
-    with testbed.started(options.local) as bed:
+    with testbed.started(options) as bed:
         comparison = Comparison(bed)
         for title, make_steps in runs(bed, options):
             if failure := comparison.run(make_steps):

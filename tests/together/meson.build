@@ -1,6 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 test('together-units', find_program('test-units.py'), suite: 'unit')
 
+# Without these libraries, the tests report asynchronous I/O as skipped.
+async_io_deps = [cc.find_library('aio', has_headers: 'libaio.h', required: false), dependency('liburing', required: false)]
+if async_io_deps[0].found() and async_io_deps[1].found()
+  shared_library('async-io', 'async-io.c', dependencies: async_io_deps, override_options: ['b_sanitize=none'])
+endif
+
 together = find_program('together.py')
 cases = []
 foreach name : ['full-disk', 'killed-while-reading', 'mapped-store', 'moved-directory', 'moved-journal', 'node-down', 'past-the-end', 'refused-attributes', 'refused-tree-restore', 'refused-write', 'replace-after-restart', 'replicas', 'stale-size', 'takeover', 'trashed-links']
