@@ -5,7 +5,7 @@ explore_lib = static_library('explore', 'explore.c', include_directories: tests_
   c_args: ['-Wno-conversion'])
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'device-pair', 'replication', 'narrow',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
-                'lock-turns', 'name-log', 'replace', 'writeback', 'quota', 'credit',
+                'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'evict']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
