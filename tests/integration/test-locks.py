@@ -245,6 +245,27 @@ def deadlock(near, far):
     print('ok: a deadlock is told, %s' % ('across mounts' if near != far else 'on one mount'))
 
 
+def alternate(near, far):
+    """Two processes that take turns at one lock wait for each other again and again, but never at the same time."""
+    pairs = []
+    for kind in ('posix', 'ofd'):
+        open(near + '/turns-' + kind, 'w').close()
+        pairs.append((kind, [Other(path + '/turns-' + kind) for path in (near, far)]))
+        assert pairs[-1][1][0].ask('lock', kind, 'w') is True
+    for _ in range(8):
+        for kind, (_, waiter) in pairs:
+            waiter.tell('lock', kind, 'w', True)
+        time.sleep(0.2)
+        for kind, pair in pairs:
+            assert pair[0].ask('lock', kind, 'u') is True
+            assert pair[1].hear() is True, 'EDEADLK without a deadlock'
+            pair.reverse()
+    for _, pair in pairs:
+        for o in pair:
+            o.kill()
+    print('ok: taking turns is no deadlock')
+
+
 def first(near, far):
     """F_GETLK names the lock that begins first, whoever has it and in whatever order they were set."""
     open(near + '/first', 'w').close()
@@ -275,6 +296,7 @@ def main():
         first(mounts[0].path, mounts[1].path)
         deadlock(mounts[0].path, mounts[0].path)
         deadlock(mounts[0].path, mounts[1].path)
+        alternate(mounts[0].path, mounts[1].path)
         both_convert(mounts[0].path, mounts[1].path)
         both_convert(mounts[0].path, mounts[0].path)
         interrupted(mounts[0].path, mounts[1].path)

@@ -214,6 +214,16 @@ START_TEST(lease_travels)
 }
 END_TEST
 
+/* Each of two clients waits for the other nearly half of the time, but never both at once. A worker fails if it gets EDEADLK. */
+START_TEST(alternating_is_no_deadlock)
+{
+    begin();
+    job_start((struct job){.workers = 2, .section_ns = 200 * MS, .pause_ns = 20 * MS});
+    ck_assert_uint_gt(measure(5000).fewest, 8);
+    job_stop();
+}
+END_TEST
+
 START_TEST(notices_are_lost)
 {
     begin();
@@ -352,7 +362,7 @@ int main(void)
 {
     const TTest *const tests[] = {short_sections, short_sections_of_many, long_sections, long_sections_of_many, lease_travels,
                                   notices_are_lost, leader_dies, oldest_first, oldest_gives_up, oldest_is_cut_off,
-                                  blocked_waiter_delays_nobody, trying_does_not_queue};
+                                  blocked_waiter_delays_nobody, trying_does_not_queue, alternating_is_no_deadlock};
 
     return cases_run("cases-lock-turns", tests, ARRAY_SIZE(tests));
 }

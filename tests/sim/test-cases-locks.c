@@ -5,7 +5,7 @@
  */
 #include <sys/stat.h>
 
-#include "client/inodes/inodes.h"
+#include "client/ops/ops.h"
 #include "meta/fsm/fsm.h"
 #include "sim/scene.h"
 
@@ -30,7 +30,7 @@ static void hand_main(struct actor *a)
         return;
     for (;;) {
         if (h->op == OP_OPEN && !h->s->ino) {
-            h->status = a_make(a, tc_client_root(a->cl->tc), "f", S_IFREG | 0644, true);
+            h->status = a_make(a, tc_client_root(a->cl->tc), h->f ? "second" : "f", S_IFREG | 0644, true);
             h->s->ino = a->ino;
         }
         if (h->op == OP_OPEN)
@@ -473,12 +473,142 @@ START_TEST(told_of_a_deadlock)
 }
 END_TEST
 
+static bool stray_deadlock;
+
+static void stray_answered(struct rpc *r TC_UNUSED, int status, const void *res)
+{
+    ck_assert_int_eq(status, 0);
+    stray_deadlock |= ((const struct lock_res *)res)->deadlock;
+}
+
+/* Sends a poll of hand 0 for byte 1 that belongs to no call. Clients of 0.2.0 and earlier leave @waited_us at 0. */
+static void stray_poll(struct scene *s, uint64_t waited_us)
+{
+    struct lock_req req = {.ino = s->ino, .lock = {.owner = 1, .start = 1, .end = 1, .type = LOCK_EXCLUSIVE}, .waited_us = waited_us};
+
+    RPC(s->c->clients[0].tc, MSG_LOCK_LOOK, RPC_READ, lock_req, &req, lock_res, stray_answered, NULL);
+    scene_run(s, 50);
+}
+
+/* Each of the first @n hands holds the byte with its number, on a client of its own. */
+static void begin_holding(struct scene *s, unsigned n)
+{
+    begin(s, n);
+    for (unsigned i = 0; i < n; i++)
+        ck_assert_int_eq(lock(&hands[i], LOCK_EXCLUSIVE, i, i), 0);
+}
+
+static void assert_one_victim(unsigned n)
+{
+    unsigned victims = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        ck_assert(hands[i].op == OP_LOCK || hands[i].status == -TC_E_DEADLK);
+        victims += hands[i].op == OP_NONE;
+    }
+    ck_assert_uint_eq(victims, 1);
+}
+
+START_TEST(interrupted_waits_alternate)
+{
+    struct scene s;
+
+    begin_holding(&s, 2);
+    for (unsigned n = 0; n < 10; n++) {
+        lock_begin(&hands[n % 2], LOCK_EXCLUSIVE, !(n % 2), !(n % 2), 400);
+        ck_assert_int_eq(end_of(&hands[n % 2]), -TC_E_CANCELLED);
+    }
+    end(&s);
+}
+END_TEST
+
+/* Hand 0 has given up, but its withdrawal is lost and its last two polls keep arriving. */
+START_TEST(repeated_polls_prove_nothing)
+{
+    struct scene s;
+
+    begin_holding(&s, 2);
+    for (unsigned n = 1; n <= 20; n++)
+        stray_poll(&s, n * 50000);
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 0, 3000);
+    for (unsigned n = 0; n < 60; n++)
+        stray_poll(&s, (19 + n % 2) * 50000);
+    ck_assert_int_eq(end_of(&hands[1]), -TC_E_CANCELLED);
+    ck_assert(!stray_deadlock);
+    end(&s);
+}
+END_TEST
+
+START_TEST(deadlock_of_three_outlives_the_leader)
+{
+    struct scene s;
+
+    begin_holding(&s, 3);
+    for (unsigned i = 0; i < 3; i++)
+        lock_begin(&hands[i], LOCK_EXCLUSIVE, (i + 1) % 3, (i + 1) % 3, 60000);
+    scene_run(&s, 200);
+    member_kill(cluster_leader(s.c));
+    scene_run(&s, 5000);
+    assert_one_victim(3);
+}
+END_TEST
+
+START_TEST(dead_waiter_is_no_deadlock)
+{
+    struct scene s;
+
+    begin_holding(&s, 2);
+    lock_begin(&hands[0], LOCK_EXCLUSIVE, 1, 1, 60000);
+    scene_run(&s, 1000);
+    scene_cut(&s, 0, true, true, true);
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 0, 30000);
+    ck_assert_int_eq(end_of(&hands[1]), 0);
+}
+END_TEST
+
+/* The cycle spans two files. A third owner keeps taking a lock that is in the way too, and with it the delegation. */
+START_TEST(deadlock_beside_a_busy_owner)
+{
+    struct scene s;
+    struct tc_file *first;
+
+    begin(&s, 2);
+    first = hands[1].f;
+    ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, 5, 5), 0);
+    s.ino = 0;
+    ck_assert_int_eq(act(&hands[1], OP_OPEN), 0);
+    ck_assert_int_eq(act(&hands[0], OP_OPEN), 0);
+    ck_assert_int_eq(lock(&hands[1], LOCK_EXCLUSIVE, 5, 5), 0);
+    hands[1].f = first;
+    for (unsigned i = 0; i < 2; i++)
+        lock_begin(&hands[i], LOCK_EXCLUSIVE, 0, 9, 60000);
+    for (unsigned n = 0; n < 40; n++) {
+        ck_assert_int_eq(lock(&hands[2], n % 2 ? LOCK_UNLOCK : LOCK_EXCLUSIVE, 0, 0), 0);
+        scene_run(&s, 70);
+    }
+    assert_one_victim(2);
+}
+END_TEST
+
+START_TEST(deadlock_with_an_older_client)
+{
+    struct scene s;
+
+    begin_holding(&s, 2);
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 0, 60000);
+    for (unsigned n = 0; n < 40 && !stray_deadlock && hands[1].op == OP_LOCK; n++)
+        stray_poll(&s, 0);
+    ck_assert(stray_deadlock != (hands[1].status == -TC_E_DEADLK));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {told_of_a_deadlock, recalled, calls_wait, leader_dies_after_recall, answer_is_lost, cancelled_under_way, two_at_once,
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
                                   saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again,
-                                  closed_and_again};
+                                  closed_and_again, interrupted_waits_alternate, repeated_polls_prove_nothing, dead_waiter_is_no_deadlock,
+                                  deadlock_of_three_outlives_the_leader, deadlock_beside_a_busy_owner, deadlock_with_an_older_client};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

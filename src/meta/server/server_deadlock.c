@@ -1,112 +1,145 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Detects deadlocks among POSIX byte-range locks of different clients (PROTOCOL 9.2).
+ * Detects deadlocks among POSIX byte-range locks of different clients (PROTOCOL 9.2, tests/model/deadlock.c).
  *
- * A caller that waits for another client's lock polls the leader at least every 64 ms, and lock_waits_look() builds a wait-for graph from
- * those polls. A wait is known to have lasted from its first poll to its last. If the waits in a cycle have all overlapped for several
- * polling intervals, they are a deadlock, and the caller whose poll reveals it gets an error.
+ * Each waiter in the lock queue points to one owner whose lock blocks it. The leader is not always told that a wait has ended, so an edge
+ * counts only for the time that the waiter's polls prove. If the edges of a cycle have all overlapped for several polling intervals, they
+ * are a deadlock, and the caller whose poll reveals it gets an error.
  *
- * The graph exists only in the leader's memory, so detection takes a moment longer after a failover. Waits for locks that a client manages
- * under a delegation are not known here; the client looks for cycles among those itself (client/ops/locks.c).
+ * The graph exists only in the leader's memory, so detection takes a moment longer after a failover. Waits for locks of the same client are
+ * not known here; the client looks for cycles among those itself (client/ops/locks.c).
  */
-#include "meta/server/server_internal.h"
-
-#include "namespace/locks.h"
+#include "meta/server/server_deadlock.h"
 
 #include <utlist.h>
 
-#define WAITS_MAX 1024u               /* Further waits are not tracked. */
-#define WAIT_OVER_NS NS_PER_S         /* A caller that has not polled for this long has stopped waiting. */
-#define RING_NS (250 * NS_PER_MS)     /* The waits of a cycle must overlap for this long, which is several polls. */
-#define RING_MAX 10u
+#define OVERLAP_NS (250 * NS_PER_MS) /* also gives an unlock that nobody waits for, as after a close, the time to arrive */
+#define SEARCH_MAX 1024u             /* the edges that one poll may examine */
 
-struct lock_owner {
-    uint64_t session, owner;
+struct waiting_owner {
+    struct lock_owner id;
+    struct lock_waiter *waits;
+    uint64_t search; /* the last one that reached it */
+    UT_hash_handle hh;
 };
 
-struct lock_wait {
-    struct lock_owner by, of;
-    uint64_t ino;
-    uint64_t since, seen; /* the first and the last poll */
-    struct lock_wait *prev, *next;
-};
-
-static bool same(const struct lock_owner *a, const struct lock_owner *b)
+static struct lock_owner owner_of(const struct file_lock *l)
 {
-    return a->session == b->session && a->owner == b->owner;
+    return (struct lock_owner){l->session, l->owner};
 }
 
-static void wait_free(struct lead *l, struct lock_wait *w)
+static bool owns(struct lock_owner id, const struct file_lock *l)
 {
-    DL_DELETE(l->lock_waits, w); // NOLINT(clang-analyzer-core.NullDereference): it does not know the list
-    l->n_lock_waits--;
-    free(w);
+    return id.session == l->session && id.owner == l->owner;
 }
 
-void lock_waits_end(struct lead *l)
-{
-    while (l->lock_waits)
-        wait_free(l, l->lock_waits);
-}
+/* ---- edges ---- */
 
-/* Finds the wait of @by for a lock of @ino, and drops the waits that have ended. */
-static struct lock_wait *wait_find(struct lead *l, const struct lock_owner *by, uint64_t ino, uint64_t now)
+/* An edge stays with its blocker for as long as possible, so that other locks that come and go cannot conceal a deadlock. */
+bool wait_edge_update(struct lock_waiter *w, const struct lock_table *table, uint64_t holder, uint64_t now)
 {
-    struct lock_wait *w, *tmp, *found = NULL;
+    const struct file_lock *other = NULL;
+    struct wait_edge *e = &w->edge;
 
-    DL_FOREACH_SAFE(l->lock_waits, w, tmp)
-    {
-        if (now > w->seen + WAIT_OVER_NS)
-            wait_free(l, w);
-        else if (w->ino == ino && same(&w->by, by))
-            found = w;
+    if (holder && holder == e->blocker.session) {
+        e->hidden_at = e->hidden_at ? e->hidden_at : now;
+        return false;
     }
-    return found;
-}
-
-/* Returns whether @from waits for @to, directly or through a chain of waits that all overlap between @since and @until. */
-static bool leads_to(const struct lead *l, const struct lock_owner *from, const struct lock_owner *to, uint64_t since, uint64_t until,
-                     unsigned depth)
-{
-    const struct lock_wait *w;
-
-    DL_FOREACH(l->lock_waits, w)
-    {
-        uint64_t a = MAX(since, w->since), b = MIN(until, w->seen);
-
-        if (!same(&w->by, from) || b < a + RING_NS)
+    /* Under a delegation, the blocker may have unlocked, waited and locked again. A shorter gap cannot contain a whole overlap. */
+    if (e->hidden_at && now >= e->hidden_at + OVERLAP_NS)
+        e->from = now;
+    e->hidden_at = 0;
+    for (uint32_t i = 0; i < table->n; i++) {
+        if (!lock_blocks(&table->locks[i], &w->lock))
             continue;
-        if (same(&w->of, to) || (depth < RING_MAX && leads_to(l, &w->of, to, a, b, depth + 1)))
+        other = &table->locks[i];
+        if (owns(e->blocker, other))
             return true;
     }
-    return false;
+    *e = (struct wait_edge){.blocker = other ? owner_of(other) : (struct lock_owner){0}};
+    return other != NULL;
 }
 
-bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const struct lock_item *other, uint64_t session)
+/*
+ * A poll may have been delayed for any time, but it was sent after the reply to the previous one. @waited_us grows with each poll of a wait,
+ * which exposes duplicates, and separates this wait from an earlier one. It is 0 for clients of 0.2.0 and earlier.
+ */
+bool wait_edge_confirm(struct lock_waiter *w, uint64_t waited_us, uint64_t now)
 {
-    struct lock_owner by = {req->ctx.session, req->lock.owner}, of = {session, other ? other->owner : 0};
-    uint64_t now = env_now(s->env);
-    struct lead *l = s->lead;
-    struct lock_wait *w;
+    struct wait_edge *e = &w->edge;
 
-    if (req->test || req->lock.family != LOCK_RANGES)
+    if (!e->polled_at || now > e->polled_at + WAIT_OVER_NS)
+        e->from = now;
+    else if (waited_us > e->waited_us)
+        e->from = MAX(e->from, now - MIN(waited_us, now / NS_PER_US) * NS_PER_US);
+    else if (waited_us)
         return false;
-    w = wait_find(l, &by, req->ino, now);
-    if (w && (!other || !same(&w->of, &of))) {
-        wait_free(l, w);
-        w = NULL;
-    }
-    if (!other || (!w && l->n_lock_waits >= WAITS_MAX))
-        return false;
-    if (!w) {
-        w = tc_calloc(1, sizeof(*w));
-        *w = (struct lock_wait){.by = by, .of = of, .ino = req->ino, .since = now};
-        DL_APPEND(l->lock_waits, w);
-        l->n_lock_waits++;
-    }
-    w->seen = now;
-    if (!leads_to(l, &of, &by, w->since, now, 0))
-        return false;
-    wait_free(l, w); /* This caller gets the error, which lets the others continue. */
+    e->until = e->polled_at;
+    e->polled_at = now;
+    e->waited_us = waited_us;
     return true;
+}
+
+/* ---- the graph ---- */
+
+static struct waiting_owner *owner_find(const struct wait_graph *g, struct lock_owner id)
+{
+    struct waiting_owner *o;
+
+    HASH_FIND(hh, g->by_owner, &id, sizeof(id), o);
+    return o;
+}
+
+void wait_graph_add(struct wait_graph *g, struct lock_waiter *w)
+{
+    struct waiting_owner *o = owner_find(g, owner_of(&w->lock));
+
+    if (!o) {
+        o = tc_calloc(1, sizeof(*o));
+        o->id = owner_of(&w->lock);
+        HASH_ADD(hh, g->by_owner, id, sizeof(o->id), o);
+    }
+    DL_APPEND2(o->waits, w, owner_prev, owner_next);
+}
+
+void wait_graph_remove(struct wait_graph *g, struct lock_waiter *w)
+{
+    struct waiting_owner *o = owner_find(g, owner_of(&w->lock));
+
+    ASSERT(o);
+    DL_DELETE2(o->waits, w, owner_prev, owner_next);
+    if (o->waits)
+        return;
+    HASH_DEL(g->by_owner, o);
+    free(o);
+}
+
+/* A chain of waits that ends at @blocker, and the time for which all of them were proven. */
+struct chain {
+    struct lock_owner blocker;
+    uint64_t from, until;
+};
+
+bool wait_graph_has_cycle(struct wait_graph *g, const struct lock_waiter *w)
+{
+    struct chain chains[SEARCH_MAX];
+    unsigned n = 0;
+
+    g->searches++;
+    chains[n++] = (struct chain){w->edge.blocker, w->edge.from, w->edge.until};
+    for (const struct chain *c = chains; c < chains + n; c++) {
+        struct waiting_owner *o;
+
+        if (c->until < c->from + OVERLAP_NS)
+            continue;
+        if (owns(c->blocker, &w->lock))
+            return true;
+        o = owner_find(g, c->blocker);
+        if (!o || o->search == g->searches)
+            continue;
+        o->search = g->searches;
+        for (const struct lock_waiter *next = o->waits; next && n < SEARCH_MAX; next = next->owner_next)
+            chains[n++] = (struct chain){next->edge.blocker, MAX(c->from, next->edge.from), MIN(c->until, next->edge.until)};
+    }
+    return false;
 }

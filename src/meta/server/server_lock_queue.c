@@ -4,7 +4,7 @@
  *
  * The leader learns from LOCK_LOOK who waits, and since when. The oldest waiter whose lock is free gets the turn and is notified. Until
  * its LOCK is applied, the waiters that conflict with it are told to keep waiting. A waiter that is itself blocked delays nobody, so the
- * queue adds no wait that could close a cycle.
+ * queue adds no wait that could close a cycle. The same records form the graph in which server_deadlock.c looks for cycles.
  *
  *   WAITING ──its lock is free, and no turn conflicts──► TURN ──granted, withdrawn or lapsed──► removed
  *      ▲                                                  │
@@ -19,21 +19,13 @@
 
 #include "common/wire/lock_notice.h"
 #include "meta/fsm/fsm_locks.h"
+#include "meta/server/server_deadlock.h"
 
-#define QUEUE_MAX 256u                /* bounds the work per log entry; further waiters only poll */
+#define QUEUE_MAX 1024u               /* bounds the work per log entry; further waiters only poll */
 #define WAITERS_MAX 16384u            /* of all inodes; bounds the memory */
-#define WAIT_OVER_NS NS_PER_S         /* a waiter that has not polled for this long is gone */
 #define TURN_NS (100 * NS_PER_MS)     /* longer than a polling interval, so that a waiter that missed its notice keeps its turn */
 #define PATIENCE_NS (100 * NS_PER_MS) /* a delegation that has been wanted for this long is recalled */
 #define REMIND_NS (30 * NS_PER_MS)    /* between two notices to the same holder */
-
-struct lock_waiter {
-    struct file_lock lock;
-    uint64_t since, seen; /* when it began to wait, and its last poll */
-    uint64_t turn_until;  /* 0: it is not its turn */
-    bool listens;         /* its client understands notices */
-    struct lock_waiter *prev, *next;
-};
 
 struct lock_queue {
     uint64_t ino;
@@ -46,6 +38,7 @@ struct lock_queue {
 
 struct lock_queues {
     struct lock_queue *by_ino;
+    struct wait_graph graph;
     unsigned n_waiters;
     uint64_t swept_at;
 };
@@ -55,6 +48,7 @@ struct lock_queues {
 static void waiter_free(struct lock_queues *all, struct lock_queue *q, struct lock_waiter *w)
 {
     DL_DELETE(q->waiters, w); // NOLINT(clang-analyzer-core.NullDereference): it does not know the list
+    wait_graph_remove(&all->graph, w);
     q->n--;
     all->n_waiters--;
     free(w);
@@ -94,10 +88,14 @@ static void sweep(struct lock_queues *all, uint64_t time)
     }
 }
 
-void lock_queues_end(struct lead *l)
+void lock_waits_end(struct lead *l)
 {
     if (l->lock_queues)
         sweep(l->lock_queues, UINT64_MAX);
+}
+
+void lock_queues_end(struct lead *l)
+{
     free(l->lock_queues);
 }
 
@@ -116,7 +114,7 @@ static struct lock_waiter *waiter_find(const struct lock_queue *q, const struct 
 }
 
 /* NULL: there are too many. */
-static struct lock_waiter *waiter_add(struct lock_queues *all, struct lock_queue *q, uint64_t since)
+static struct lock_waiter *waiter_add(struct lock_queues *all, struct lock_queue *q, const struct file_lock *l, uint64_t since)
 {
     struct lock_waiter *w, *younger = q->waiters;
 
@@ -125,7 +123,9 @@ static struct lock_waiter *waiter_add(struct lock_queues *all, struct lock_queue
     while (younger && younger->since <= since)
         younger = younger->next;
     w = tc_calloc(1, sizeof(*w));
+    w->lock = *l;
     w->since = since;
+    wait_graph_add(&all->graph, w);
     DL_PREPEND_ELEM(q->waiters, younger, w);
     q->n++;
     all->n_waiters++;
@@ -226,11 +226,11 @@ static void review(struct meta_server *s, struct lock_queue *q, const struct loc
     q->holder = holder;
     DL_FOREACH(q->waiters, w)
     {
-        if (w->turn_until && (awaited || locks_conflict(&table, &w->lock)))
+        if (wait_edge_update(w, &table, holder, env_now(s->env)) || awaited)
             w->turn_until = 0;
     }
     for (w = awaited ? NULL : q->waiters; w; w = w->next) {
-        if (w->turn_until || behind_turn(q, w) || locks_conflict(&table, &w->lock))
+        if (w->turn_until || (!holder && w->edge.blocker.session) || behind_turn(q, w))
             continue;
         w->turn_until = env_now(s->env) + TURN_NS;
         if (w->listens && w != polling)
@@ -277,6 +277,27 @@ static struct lock_queue *queue_get(struct meta_server *s, uint64_t ino)
     return q;
 }
 
+bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const struct lock_item *other, uint64_t session)
+{
+    const struct file_lock l = lock_of_item(&req->lock, req->ctx.session);
+    struct lock_queues *all = s->lead->lock_queues;
+    const struct lock_queue *q = queue_find(all, req->ino);
+    struct lock_waiter *w = q ? waiter_find(q, &l) : NULL;
+    uint64_t holder, now = env_now(s->env);
+    struct lock_table table;
+
+    if (!w || !other || req->test || l.family != LOCK_RANGES)
+        return false;
+    if (w->edge.blocker.session != session || w->edge.blocker.owner != other->owner || w->edge.hidden_at) {
+        if (fsm_locks_get(s->fsm, req->ino, &table, &holder) < 0)
+            return false;
+        w->lock = l;
+        (void)wait_edge_update(w, &table, holder, now);
+        locks_fini(&table);
+    }
+    return wait_edge_confirm(w, req->waited_us, now) && wait_graph_has_cycle(&all->graph, w);
+}
+
 bool lock_queue_look(struct meta_server *s, const struct lock_req *req, const struct lock_res *res, uint64_t blocker)
 {
     const struct file_lock l = lock_of_item(&req->lock, req->ctx.session);
@@ -287,7 +308,7 @@ bool lock_queue_look(struct meta_server *s, const struct lock_req *req, const st
 
     if (req->test)
         return false;
-    if (l.type == LOCK_UNLOCK) { /* a caller has given up */
+    if (l.type == LOCK_UNLOCK || res->deadlock) { /* The caller has given up, or is about to. */
         queue_changed(s, req->ino, &l);
         return false;
     }
@@ -295,7 +316,7 @@ bool lock_queue_look(struct meta_server *s, const struct lock_req *req, const st
     drop_gone(s, q);
     w = waiter_find(q, &l);
     if (!w)
-        w = waiter_add(s->lead->lock_queues, q, now - MIN(req->waited_us, now / NS_PER_US) * NS_PER_US);
+        w = waiter_add(s->lead->lock_queues, q, &l, now - MIN(req->waited_us, now / NS_PER_US) * NS_PER_US);
     if (w) {
         w->lock = l;
         w->seen = now;
