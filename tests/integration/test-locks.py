@@ -3,7 +3,7 @@
 """Advisory locks hold across mounts: fcntl, OFD and flock locks conflict, are waited for, and go with a close, a process, a
 signal and a mount's daemon; a counter and an SQLite database that processes on two mounts change under them lose nothing,
 also while the leader of the metadata group is killed."""
-import ctypes, errno, fcntl, multiprocessing, multiprocessing.connection, os, signal, sqlite3, struct, sys, time
+import ctypes, errno, fcntl, itertools, multiprocessing, multiprocessing.connection, os, signal, sqlite3, struct, sys, threading, time
 
 from cluster import Cluster, need_fuse, wait_until
 
@@ -114,26 +114,46 @@ def both_convert(near, far):
     print('ok: two convert a flock')
 
 
-def interrupted(near, far):
-    """A signal ends the waiting, and the lock is not had later either."""
-    fd = os.open(near + '/alarm', os.O_RDWR | os.O_CREAT)
-    o = Other(far + '/alarm')
-    assert o.ask('lock', 'posix', 'w')
-    libc = ctypes.CDLL(None, use_errno=True)
+def interrupted(near, far, kind, restart):
+    """As on a local filesystem, a signal ends a wait with EINTR and leaves no lock, unless its handler has SA_RESTART."""
+    name = '/alarm-%s-%d-%d' % (kind, restart, near == far)
+    fd = os.open(near + name, os.O_RDWR | os.O_CREAT)
+    o = Other(far + name)
+    assert o.ask('lock', kind, 'w')
+    libc = ctypes.CDLL(None, use_errno=True)  # Python's own functions repeat a call after EINTR.
     want = ctypes.create_string_buffer(struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 0, 0, 0))
+    handled, wakeup = os.pipe2(os.O_NONBLOCK)
     old = signal.signal(signal.SIGALRM, lambda *_: None)
-    signal.siginterrupt(signal.SIGALRM, True)
-    signal.setitimer(signal.ITIMER_REAL, 0.3, 0.3)  # again, should it come before the call
-    try:
-        got, code = libc.fcntl(fd, fcntl.F_SETLKW, want), ctypes.get_errno()
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, old)
-    assert (got, code) == (-1, errno.EINTR), (got, code)
-    assert o.ask('lock', 'posix', 'u') and o.ask('lock', 'posix', 'w', True)
+    signal.siginterrupt(signal.SIGALRM, not restart)
+    signal.set_wakeup_fd(wakeup)
+    result = []
+
+    def wait():
+        got = libc.flock(fd, fcntl.LOCK_EX) if kind == 'flock' else libc.fcntl(fd, OFD_SETLKW if kind == 'ofd' else fcntl.F_SETLKW, want)
+        result.append(got and ctypes.get_errno())
+
+    def interrupt():
+        waiter.join(0.05)
+        libc.tgkill(os.getpid(), waiter.native_id, signal.SIGALRM)
+        wait_until('the handler runs during the wait', lambda: result or os.read(handled, 1), every=0.01)
+        return result
+
+    waiter = threading.Thread(target=wait, daemon=True)
+    waiter.start()
+    if restart:
+        assert not any(interrupt() for _ in range(3)), result
+    else:
+        wait_until('the end of the wait', interrupt)  # The first signal may come before the call.
+    assert o.ask('lock', kind, 'u')
+    waiter.join(30)
+    assert result == [0 if restart else errno.EINTR], result
+    assert o.ask('lock', kind, 'w', not restart) is (not restart)
+    signal.set_wakeup_fd(-1)
+    signal.signal(signal.SIGALRM, old)
     o.kill()
-    os.close(fd)
-    print('ok: a signal ends the waiting')
+    for n in fd, handled, wakeup:
+        os.close(n)
+    print('ok: a signal %s a wait for a lock (%s)' % ('restarts' if restart else 'ends', kind))
 
 
 def count(path, kind, until, done):
@@ -299,7 +319,8 @@ def main():
         alternate(mounts[0].path, mounts[1].path)
         both_convert(mounts[0].path, mounts[1].path)
         both_convert(mounts[0].path, mounts[0].path)
-        interrupted(mounts[0].path, mounts[1].path)
+        for m, kind, restart in itertools.product(mounts, KINDS, (False, True)):
+            interrupted(mounts[0].path, m.path, kind, restart)
         contended(c, mounts, 9)
         dead_mount(c, mounts)
         for m in mounts:
