@@ -54,6 +54,8 @@ class Scenarios(Draw):
     def offset(self, slot):
         end = slot.file.size()
         place = self.random.choice([0, end, end, end - end % PAGE, slot.known_size, self.random.randrange(end + 1)])
+        if slot.file.limit and slot.file.limit < 2 * LARGEST and self.random.random() < 0.2:
+            place = slot.file.limit
         return max(0, place + self.random.choice([0, 0, 0, 0, -1, -100, -100, -PAGE, 1, 5000]))
 
     def open(self, number, mount):
@@ -107,7 +109,7 @@ class Scenarios(Draw):
                 yield {'do': 'check', 'mount': OBSERVER}
 
     def quota(self, count):
-        self.large = max(self.large, 0.2)
+        self.large, self.direct, self.stay = 0.25, 0.5, 0
         for index, step in enumerate(self.shared(count)):
             yield step
             if index % 40 == 0:
