@@ -109,6 +109,7 @@ class Slot:
 class Run:
     def __init__(self, bed, name, counts):
         self.bed, self.counts, self.files, self.slots, self.full = bed, counts, {}, {}, False
+        self.current_lock = None    # the kind of lock under which the current step runs
         self.tops, self.local = [os.path.join(mount, name) for mount in bed.mounts], os.path.join(bed.local, name)
         for top in (self.tops[0], self.local):
             os.mkdir(top)

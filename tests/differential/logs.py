@@ -121,14 +121,6 @@ class Round:
             result = '%s: %s' % error.args if isinstance(error, Difference) else traceback.format_exc(limit=-2)
         connection.send(result)
 
-    def check_records(self, log):
-        pending, offset = [collections.deque(records) for records in self.plan.records], 0
-        while any(pending):
-            queue = next((queue for queue in pending if queue and log.startswith(queue[0], offset)), None)
-            expect(queue, 'a record is missing or torn', 'at %d of %d bytes is %r' % (offset, len(log), log[offset:offset + 12]))
-            offset += len(queue.popleft())
-        same(len(log), offset, 'wrong size of the log')
-
     def problems(self, progress):
         os.close(os.open(os.path.join(self.tops[0], self.name), os.O_CREAT | os.O_EXCL, 0o644))
         workers, results, appended = [], [], 0
@@ -148,7 +140,7 @@ class Round:
             with ways.Descriptor(os.open(os.path.join(top, self.name), os.O_RDONLY)) as log, log.locked(self.plan.common_lock):
                 logs.append(log.read('plain', 0, self.total + PAGE))
         os.unlink(os.path.join(self.tops[0], self.name))
-        yield from complaint('the log', self.check_records, logs[0])
+        yield from complaint('the log', check_records, logs[0], self.plan.records)
         for log in logs[1:]:
             yield from complaint('the log', same, log, logs[0], 'the mounts disagree')
         for role, result in results:
@@ -156,6 +148,15 @@ class Round:
                 yield '%s: %s' % (role, result)
             elif result is not None:
                 yield from complaint(role, same, result, logs[0][:len(result)], 'it read bytes that are not in the log')
+
+
+def check_records(log, records_by_writer):
+    pending, offset = [collections.deque(records) for records in records_by_writer], 0
+    while any(pending):
+        queue = next((queue for queue in pending if queue and log.startswith(queue[0], offset)), None)
+        expect(queue, 'a record is missing or torn', 'at %d of %d bytes is %r' % (offset, len(log), log[offset:offset + 12]))
+        offset += len(queue.popleft())
+    same(len(log), offset, 'wrong size of the log')
 
 
 def complaint(subject, check, *arguments):

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 test('differential-orders', find_program('test-orders.py'), suite: 'unit', timeout: 120)
+test('differential-data-rules', find_program('test-data-rules.py'), suite: 'unit')
 
 cases = files('cases/cleared-append.steps', 'cases/fallocate-time.steps', 'cases/xattr-names.steps')
 data_cases = []
