@@ -17,6 +17,7 @@
 #include "client/client.h"
 #include "common/env/env.h"
 #include "common/env/os_env.h"
+#include "fuse/unseen_rename.h"
 
 #define FUSE_IO_MAX (1u << 20)
 /* A request's buffer: the largest WRITE, its headers, and room so that the kernel accepts the read size. */
@@ -105,6 +106,7 @@ struct tc_mount {
     int refused; /* errno that they get: the cluster has no such directory. 0: they wait */
 
     struct walk walks[WALKS_MAX]; /* by thread */
+    struct unseen_renames unseen_renames;
     uint8_t retry_lookups[WALKS_MAX]; /* walk.c: by thread */
     struct held_file *held_files;     /* lookup.c */
     uint64_t stand_ins;
@@ -275,7 +277,7 @@ void walk_name(struct fop *op, const char *name);  /* that of a lookup */
 void walk_over(struct fop *op);                    /* what the thread found counts no more */
 int walk_errno(struct fop *op, int status);        /* of an inode that the thread walked to */
 int walk_inode_errno(struct fop *op, int status);  /* the same for a request without a name, where NOENT is about the inode */
-void walk_getattr(struct fop *op);
+bool walk_getattr(struct fop *op);                 /* If it returns false, the request must fail with ESTALE. */
 /* How a lookup is answered: with its result, a stand-in, ESTALE or ENOENT, or not until it has been repeated. */
 enum walk_move { MOVE_DENTRY, MOVE_STAND_IN, MOVE_WALK_AGAIN, MOVE_HIDE, MOVE_ASK_LATER };
 enum walk_move walk_step(struct fop *op, int status, const struct tc_entry *e);

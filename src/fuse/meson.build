@@ -29,6 +29,7 @@ fuse_sources = files(
   'upgrade_check.c',
   'truncation.c',
   'snapshot_nodes.c',
+  'unseen_rename.c',
   'walk.c',
   'xattr_limit.c',
 )

@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
+#include "client/displaced_dentry.h"
+
 /* The end of a walk is not visible. This covers a few symbolic links and the file, each of which may be looked up twice. */
 #define RETRY_LOOKUPS 8
 #define WAITS_MAX 1000 /* about 10 s in total */
@@ -81,13 +83,18 @@ enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN, RUNNING };
 
 static enum in_rename in_rename(int tid)
 {
-    unsigned long call, flags;
-    char text[160];
+    unsigned long long call, flags, stack;
+    char text[192];
 
     if (caller_read(tid, "syscall", text, sizeof(text)) <= 0)
         return NOT_KNOWN;
-    if (sscanf(text, "%lu %*x %*x %*x %*x %lx", &call, &flags) != 2)
+    if (strcmp(text, "running\n") == 0)
         return RUNNING; /* It has sent the request, but is not asleep yet. */
+    if (sscanf(text, "%llu %*x %*x %*x %*x %llx %*x %llx", &call, &flags, &stack) != 3)
+        return NOT_KNOWN;
+    /* A program of another word size numbers its calls differently. A worker thread of the kernel, as for io_uring, has no stack here. */
+    if (!stack || (stack > UINT32_MAX) != (UINTPTR_MAX > UINT32_MAX))
+        return NOT_KNOWN;
 #ifdef SYS_rename
     if (call == SYS_rename)
         return IN_RENAME;
@@ -152,18 +159,21 @@ static void walk_restarted(struct walk *w)
 }
 
 /* A walk checks the permissions of each directory that it enters. That shows a new walk, and a dentry that the kernel has moved. */
-void walk_getattr(struct fop *op)
+bool walk_getattr(struct fop *op)
 {
     struct walk *w = slot_of(op);
 
+    if (!unseen_rename_getattr(op))
+        return false;
     if (w->tid != op->tid)
-        return;
+        return true;
     if (w->told && w->last.parent == op->ino)
         walk_restarted(w);
     if (w->moving.ino == op->node) {
         (void)tc_dentry_given(op->m->client, op->ino, w->moving.parent, "", true);
         w->moving.ino = 0;
     }
+    return true;
 }
 
 /*
@@ -178,6 +188,12 @@ enum walk_move walk_moved_directory(struct fop *op)
 
     if (wait_for_caller(op, in))
         return MOVE_ASK_LATER;
+    /* A wrong guess detaches the mounts below the directory, which is acceptable only if it really has moved. */
+    if (in >= NOT_KNOWN && tc_dentry_displaced(op->m->client, op->found)) {
+        expose_next_walk(op);
+        w->stood_in = unseen_rename_lookup(op);
+        return w->stood_in ? MOVE_STAND_IN : MOVE_DENTRY;
+    }
     w->moving.renames = in == IN_RENAME || in == IN_EXCHANGE;
     w->stood_in = repeated && w->moving.renames;
     if (!same)
@@ -203,6 +219,8 @@ enum walk_move walk_step(struct fop *op, int status, const struct tc_entry *e)
     }
     w->last.ino = status == 0 ? e->ino : 0;
     w->gone = w->gone && status == 0; /* A walk ends at a missing name, and the next one may be repeated again. */
+    if (status == 0 && S_ISDIR(e->attr.mode))
+        unseen_rename_refreshed(&op->m->unseen_renames, e->ino);
     if (status == 0)
         how = has_moved(op, w, e, w->other.ino == e->ino);
     if (how == MOVE_WALK_AGAIN) {

@@ -80,6 +80,7 @@ default_tests = [
   'library-install',
   'library-threads',
   'linked-renames',
+  'moved-directories',
   'setup',
   'suspend',
   'slow-operations',
@@ -235,7 +236,7 @@ ram_tests = [
   'secrets', 'metadata-mode', 'shared-names',
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
-  's3-dirs', 's3-pages', 'gateway-limits',
+  's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories',
   's3-forms', 's3-lifecycle', 's3-public', 'mount-stop',
 ]
 

@@ -2,7 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """What one client does to a name does not disturb the path walks, mounts and file offsets of another."""
 import contextlib
-import ctypes
 import errno
 import fcntl
 import itertools
@@ -15,9 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 import library
 from cluster import Cluster, fails_with, have_root, need_fuse, read, sh, wait_until, write, write_tree
 from gateway import Gateway
-
-AT_FDCWD, RENAME_EXCHANGE = -100, 2
-libc = ctypes.CDLL(None, use_errno=True)
 
 
 def lock_files(a, b):
@@ -42,44 +38,6 @@ def replaced_files(a, b):
         while not replacing.done():
             assert read(a + '/file') == 'text'
         replacing.result()
-
-
-def moved_directories(a, b):
-    """The rename is the first call that meets the directory in its new parent."""
-    for n, (target, relative, in_use) in enumerate(itertools.product(('old', 'new', 'third'), (False, True), (False, True))):
-        write_tree('%s/%d' % (a, n), {'old/d/file': 'text', 'new/file': '', 'third/file': ''})
-        fds = {name: os.open('%s/%d/%s' % (a, n, name), os.O_RDONLY) for name in ['old', 'new', 'third'] + ['old/d'] * in_use}
-        inode = os.stat('%s/%d/old/d' % (a, n)).st_ino
-        os.rename('%s/%d/old/d' % (b, n), '%s/%d/new/d' % (b, n))
-        if relative:
-            os.rename('d', 'e', src_dir_fd=fds['new'], dst_dir_fd=fds[target])
-        else:
-            os.rename('%s/%d/new/d' % (a, n), '%s/%d/%s/e' % (a, n, target))
-        os.rename('%s/%d/%s/e' % (a, n, target), '%s/%d/last' % (a, n))
-        for top in a, b:
-            assert os.stat('%s/%d/last' % (top, n)).st_ino == inode and read('%s/%d/last/file' % (top, n)) == 'text'
-        assert not in_use or os.readlink('/proc/self/fd/%d' % fds['old/d']) == '%s/%d/last' % (a, n)
-        for fd in fds.values():
-            os.close(fd)
-
-
-def both_operands_moved(a, b):
-    write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'q/file': ''})
-    os.rename(b + '/x', b + '/p/x')
-    os.rename(b + '/y', b + '/q/y')
-    assert libc.renameat2(AT_FDCWD, os.fsencode(a + '/p/x'), AT_FDCWD, os.fsencode(a + '/q/y'), RENAME_EXCHANGE) == 0, ctypes.get_errno()
-    assert [read(a + '/p/x/file'), read(a + '/q/y/file')] == ['y', 'x']
-
-
-def moved_onto_known_names(a, b):
-    """The kernel looks such a name up twice in one walk, both in the middle of a path and at its end."""
-    write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'file': 'text'})
-    for name in 'x', 'y':
-        os.mkdir('%s/p/%s' % (a, name))
-        os.rename('%s/%s' % (b, name), '%s/p/%s' % (b, name))
-    os.rename(a + '/file', a + '/p/x/new')
-    os.rename(a + '/p/y', a + '/z')
-    assert [read(b + '/p/x/new'), read(b + '/z/file')] == ['text', 'y']
 
 
 def renamed_file(a, b):
@@ -262,8 +220,8 @@ def referenced_files(a, b):
     wait_until('the files are reclaimed', lambda: inodes_used(b) == before, 120)
 
 
-TESTS = (referenced_files, lock_files, replaced_files, moved_directories, both_operands_moved, renamed_file, append_offsets, nested_mounts,
-         moved_onto_known_names, mounts_on_files, nested_mounts_after_takeover, cached_names_in_a_busy_directory, deliveries,
+TESTS = (referenced_files, lock_files, replaced_files, renamed_file, append_offsets, nested_mounts,
+         mounts_on_files, nested_mounts_after_takeover, cached_names_in_a_busy_directory, deliveries,
          creates_in_turns)
 
 need_fuse()

@@ -11,7 +11,10 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "client/displaced_dentry.h"
 #include "client/takeover/session_resume.h"
+
+#define DISPLACED UINT64_MAX /* the location of a directory that has been found in a new parent, to which its dentry may not have moved */
 
 /* Only a change of the parent matters for a directory. The result is never 0. */
 static uint64_t location(const struct inode *i, uint64_t dir, const char *name)
@@ -30,8 +33,15 @@ bool tc_dentry_given(struct tc_client *c, uint64_t ino, uint64_t dir, const char
     if (certain || (i->lookups == 1 && !c->evict.lookups_lost && !session_took_over(&c->link)))
         i->kernel_dentry = here;
     else if (i->kernel_dentry != here)
-        i->kernel_dentry = 0;
+        i->kernel_dentry = i->kernel_dentry && S_ISDIR(i->attr.mode) ? DISPLACED : 0;
     return i->kernel_dentry == here;
+}
+
+bool tc_dentry_displaced(struct tc_client *c, uint64_t ino)
+{
+    const struct inode *i = inode_find(c, ino);
+
+    return i && i->kernel_dentry == DISPLACED;
 }
 
 void kernel_dentry_moved(struct inode *i, uint64_t dir, const char *name, uint64_t new_dir, const char *new_name)
