@@ -198,11 +198,7 @@ static int lock(struct actor *a, struct lockers *t, struct locker *k, struct fil
         r = locks_set(&k->has, &l);
         ASSERT(r == 0);
         judge_beliefs(t);
-    } else if (r == -TC_E_CANCELLED) {
-        l.type = LOCK_UNLOCK; /* had and given back, or not had */
-        if (locks_set(&k->has, &l) < 0)
-            ASSERT(!"no owner has so many");
-    } else if (r && r != -TC_E_AGAIN) {
+    } else if (r && r != -TC_E_AGAIN && r != -TC_E_CANCELLED) {
         k->has.n = 0;
         if (!outcome_unknown(a, r, "lock"))
             cluster_fail(a->c, "locks%u: lock failed: %s", k->file, tc_error_name(r));

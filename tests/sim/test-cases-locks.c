@@ -314,6 +314,24 @@ START_TEST(cancelled_under_way)
 }
 END_TEST
 
+/* Taking back an interrupted request must not release what its owner held before. */
+START_TEST(cancelled_conversion)
+{
+    struct scene s;
+
+    begin(&s, 2);
+    ck_assert_int_eq(lock(&hands[0], LOCK_SHARED, 20, 29), 0);
+    ck_assert_int_eq(lock(&hands[1], LOCK_SHARED, 4, 5), 0);
+    s.holds[0] = (struct hold){MSG_LOCK, WIRE_REPLY, s.c->clients[1].node, 100 * NS_PER_MS, 1};
+    lock_begin(&hands[1], LOCK_EXCLUSIVE, 0, 9, 40);
+    ck_assert_int_eq(end_of(&hands[1]), -TC_E_CANCELLED);
+    scene_run(&s, 300);
+    for (unsigned byte = 0; byte <= 9; byte++)
+        ck_assert_int_eq(lock(&hands[0], LOCK_EXCLUSIVE, byte, byte), byte == 4 || byte == 5 ? -TC_E_AGAIN : 0);
+    end(&s);
+}
+END_TEST
+
 /* The same caller has asked again meanwhile, and L is recalled: the first lock is taken back before the second is set, not after. */
 START_TEST(cancelled_and_again)
 {
@@ -608,7 +626,8 @@ int main(void)
                                   stale_recall, idle_and_again, waits_through_a_failed_file, holder_of_l_cut_off, holder_cut_off,
                                   saved_before_unlock, saved_before_end_of_l, only_member_stands_still, cancelled_and_again,
                                   closed_and_again, interrupted_waits_alternate, repeated_polls_prove_nothing, dead_waiter_is_no_deadlock,
-                                  deadlock_of_three_outlives_the_leader, deadlock_beside_a_busy_owner, deadlock_with_an_older_client};
+                                  deadlock_of_three_outlives_the_leader, deadlock_beside_a_busy_owner, deadlock_with_an_older_client,
+                                  cancelled_conversion};
 
     return cases_run("cases-locks", tests, ARRAY_SIZE(tests));
 }

@@ -165,6 +165,25 @@ static void maybe_known(struct lock_state *st, const struct file_lock *l)
         st->maybe.n = 0;
 }
 
+/*
+ * The parts of a granted request that are released if its caller has gone. An interrupted fcntl() does not lose the ranges that its owner
+ * held before. They keep their new type, because a request to restore the old one could come after the owner's own unlock.
+ */
+static struct lock_table unwanted_parts(const struct lock_call *ask, const struct lock_state *st)
+{
+    struct lock_table parts = {0};
+
+    locks_add(&parts, &ask->lock);
+    for (uint32_t k = 0; k < st->own.n && ask->lock.family == LOCK_RANGES && !ask->call.file->failed; k++) {
+        struct file_lock held = st->own.locks[k];
+
+        held.type = LOCK_UNLOCK;
+        if (held.owner == ask->lock.owner && locks_set(&parts, &held) < 0)
+            parts.n = 0; /* There are too many to release one by one, so they stay until the file is closed. */
+    }
+    return parts;
+}
+
 static void lock_answer(struct lock_call *ask, struct lock_state *st, const struct lock_res *res)
 {
     struct tc_call *call = &ask->call;
@@ -181,6 +200,8 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
         return;
     }
     if (!ask->test) {
+        bool unwanted = (call->answered || call->file->failed) && ask->lock.type != LOCK_UNLOCK;
+        struct lock_table parts = unwanted ? unwanted_parts(ask, st) : (struct lock_table){0};
         int r = locks_set(&st->own, &ask->lock);
 
         ASSERT(r == 0); /* the leader had room for them, and for those of others */
@@ -188,8 +209,10 @@ static void lock_answer(struct lock_call *ask, struct lock_state *st, const stru
         maybe_known(st, &ask->lock);
         lock_have(ask, st);
         /* The caller has gone meanwhile, or the file has failed while this waited to be sent: nobody would unlock it (9.3). */
-        if ((call->answered || call->file->failed) && ask->lock.type != LOCK_UNLOCK) {
-            unlock_unasked(call->c, call->file, &ask->lock);
+        if (unwanted) {
+            for (uint32_t k = 0; k < parts.n; k++)
+                unlock_unasked(call->c, call->file, &parts.locks[k]);
+            locks_fini(&parts);
             call_finish(call, -TC_E_IO);
             return;
         }
