@@ -47,8 +47,7 @@ struct expiries {
     struct expiry *running;
 };
 
-/* Linux 6.19 to 7.1 may return from the notification without the directory's lock, and miss a dentry that is being added or moved. */
-static bool notification_takes_lock(void)
+bool entry_notification_takes_lock(void)
 {
     unsigned major, minor;
     struct utsname u;
@@ -60,7 +59,7 @@ static bool notification_takes_lock(void)
 
 void expire_init(struct tc_mount *m, const struct fuse_init_in *in)
 {
-    if (!m->expiries && (in->flags & FUSE_INIT_EXT) && (in->flags2 & FUSE2_HAS_EXPIRE_ONLY) && notification_takes_lock())
+    if (!m->expiries && (in->flags & FUSE_INIT_EXT) && (in->flags2 & FUSE2_HAS_EXPIRE_ONLY) && entry_notification_takes_lock())
         m->expiries = tc_calloc(1, sizeof(*m->expiries));
 }
 

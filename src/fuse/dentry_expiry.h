@@ -10,6 +10,11 @@
 
 #include "fuse/fuse_internal.h"
 
+/*
+ * Linux 6.19 to 7.1 may return from FUSE_NOTIFY_INVAL_ENTRY without the directory's lock, and miss a dentry that is being added or moved.
+ * This affects both invalidation and expiry.
+ */
+bool entry_notification_takes_lock(void);
 /* Enables expiry if the kernel that sent this INIT request supports it reliably. */
 void expire_init(struct tc_mount *m, const struct fuse_init_in *in);
 void expire_free(struct tc_mount *m);

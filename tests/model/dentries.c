@@ -9,6 +9,10 @@
  *
  * Timeouts never pass, so every recall has to complete without them. "value" counts the completed changes of the name. No walk may find a
  * value older than the one at its start.
+ *
+ * The exception is a "lockless" kernel (Linux 6.19 to 7.1). If it does not find the dentry, its notification returns without waiting for
+ * the directory's lock, so a lookup or a rename in progress adds the dentry afterwards. Timeouts do pass there, and their margin is assumed
+ * to suffice for the kernel to process a reply.
  */
 #include "common/base/base.h"
 #include "model/explore.h"
@@ -23,6 +27,7 @@ enum {
     OFF_UNCACHED = 1 << 4,
     OFF_SERIAL = 1 << 5,
     OFF_MOVED = 1 << 6,
+    OFF_LOCKLESS = 1 << 7,
 };
 
 static const struct model_rule rules[] = {
@@ -33,6 +38,7 @@ static const struct model_rule rules[] = {
     {"uncached", "the directory's attributes are not cacheable during a revocation"},
     {"serial", "a name that is given again during its revocation stays recorded"},
     {"moved", "a rename without the lease is sent only when the gate is closed"},
+    {"lockless", "the recall of a name waits for the timeout if the notification may skip the lock"},
 };
 
 struct walk {
@@ -44,17 +50,18 @@ struct walk {
 };
 
 struct revocation {
-    enum __attribute__((packed)) { NONE, NOTIFYING, CLOSING, CLOSED } state;
+    enum __attribute__((packed)) { NONE, BY_TIMEOUT, NOTIFYING, CLOSING, CLOSED } state;
     uint8_t expires, returned, reported, given_again;
 };
 
 struct state {
+    uint8_t booted, lockless;
     uint8_t value;
     uint8_t lease, recorded;
     uint8_t recall, whole; /* 1 + the index of its revocation */
     struct revocation v[REVOCATIONS];
     enum __attribute__((packed)) { UNLOCKED, CREATE, GUARDING, RENAME, APPLIED } lock;
-    uint8_t moved;
+    uint8_t moved, moved_timed_out;
     uint8_t cached, dentry, attributes; /* the kernel */
     struct walk w[WALKS];
 };
@@ -85,6 +92,10 @@ static void record(struct state *n)
 
 static void revocation_begin(struct state *n, unsigned k, bool expires, unsigned off)
 {
+    if (n->lockless && (expires || !(off & OFF_LOCKLESS))) {
+        n->v[k] = (struct revocation){.state = BY_TIMEOUT};
+        return;
+    }
     n->v[k] = (struct revocation){.state = NOTIFYING, .expires = expires};
     for (unsigned i = 0; i < WALKS; i++)
         n->w[i].renewal |= (expires && n->w[i].lasts && !(off & OFF_RENEWAL)) << k;
@@ -142,7 +153,16 @@ static void revocation_steps(const struct state *s, unsigned k, struct steps *t)
     const struct revocation *v = &s->v[k];
     struct state n = *s;
 
-    if (v->state != NONE && !v->returned && s->lock == UNLOCKED && !((s->w[0].renewal | s->w[1].renewal) >> k & 1)) {
+    if (v->state == BY_TIMEOUT && !v->returned) {
+        n.cached = n.dentry = 0;
+        n.moved_timed_out |= s->lock >= RENAME && !v->given_again;
+        n.v[k].returned = 1;
+        if (!s->w[0].lasts && !s->w[1].lasts)
+            proceed(t, &n, "the timeout passes");
+    } else if (v->state != NONE && !v->returned && s->lockless && !s->cached) {
+        n.v[k].returned = 1;
+        proceed(t, &n, "the notification finds no dentry");
+    } else if (v->state != NONE && !v->returned && s->lock == UNLOCKED && !((s->w[0].renewal | s->w[1].renewal) >> k & 1)) {
         n.cached = n.dentry = 0;
         if (!v->expires)
             unhash(&n);
@@ -211,6 +231,10 @@ static void own_change_steps(const struct state *s, struct steps *t)
             return;
         record(&n);
         n.lock = (s->lease && !s->whole) || (t->off & OFF_MOVED) ? RENAME : GUARDING;
+        if (n.lock == GUARDING && s->lockless) { /* The reply waits for the timeout instead. */
+            n.lock = RENAME;
+            n.moved_timed_out = 1;
+        }
         if (n.lock == GUARDING)
             revocation_begin(&n, OF_RENAME, true, t->off);
         model_emit(t->x, &n, "a rename begins");
@@ -226,10 +250,10 @@ static void own_change_steps(const struct state *s, struct steps *t)
         proceed(t, &n, "the rename is applied");
     } else if (s->lock == APPLIED) {
         unhash(&n);
-        n.cached = 1;
-        n.dentry = s->moved;
+        n.cached = !s->moved_timed_out;
+        n.dentry = n.cached ? s->moved : 0;
         n.lock = UNLOCKED;
-        n.moved = 0;
+        n.moved = n.moved_timed_out = 0;
         proceed(t, &n, "the kernel moves the dentry");
     }
 }
@@ -239,11 +263,16 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     const struct state *s = state;
     struct steps t = {x, off, false};
 
+    if (!s->booted) {
+        model_emit(x, &(struct state){.booted = 1}, "the kernel's notification takes the lock");
+        model_emit(x, &(struct state){.booted = 1, .lockless = 1}, "the kernel is lockless");
+        return;
+    }
     for (unsigned i = 0; i < WALKS; i++)
         walk_steps(*s, i, &t);
     for (unsigned k = 0; k < REVOCATIONS; k++)
         revocation_steps(s, k, &t);
-    if (!s->attributes && s->lease && !s->recall && (!any_revocation(s, NOTIFYING) || (off & OFF_UNCACHED))) {
+    if (!s->attributes && s->lease && !s->recall && (!any_revocation(s, BY_TIMEOUT) || (off & OFF_UNCACHED))) {
         struct state n = *s;
 
         n.attributes = 1;
@@ -251,7 +280,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     }
     other_client_steps(s, &t);
     own_change_steps(s, &t);
-    if (!t.progress && (s->recall || s->lock != UNLOCKED || any_revocation(s, NOTIFYING)))
+    if (!t.progress && (s->recall || s->lock != UNLOCKED || any_revocation(s, BY_TIMEOUT)))
         model_violation(x, "only a timeout would end this wait");
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Scripted cases which check that no operation waits for a dentry to time out, whether in the kernel of another client or in that of its
- * own (docs/internals/FUSE.md 4).
+ * own, unless the kernel leaves no other way (docs/internals/FUSE.md 4).
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +21,7 @@ static struct {
     struct scene s;
     struct env *env;
     bool old_kernel;    /* It cannot expire a dentry. */
+    bool may_miss;      /* Its notifications may miss a dentry. */
     bool locked;        /* Notifications for names block. */
     unsigned names;     /* that it was notified of */
     uint64_t tmp, dest; /* directories */
@@ -91,6 +92,7 @@ static void kernel_boot(struct client *cl, struct env *env, struct tc_client_con
     t.env = env;
     cfg->invalidate_inode = invalidate_inode;
     cfg->invalidate_entry = invalidate_entry;
+    cfg->invalidate_entry_may_miss = t.may_miss;
     cfg->expire_entries = expire_entries;
 }
 
@@ -287,11 +289,35 @@ START_TEST(rename_beside_another_change)
 }
 END_TEST
 
+START_TEST(notification_that_may_miss)
+{
+    t.old_kernel = t.may_miss = true;
+    begin();
+    ck_assert_uint_lt(perform(FAR, create), PROMPT_NS);
+    ck_assert_uint_gt(perform(FAR, delete_file), 200 * NS_PER_MS);
+    ck_assert_uint_eq(t.names, 1);
+}
+END_TEST
+
+START_TEST(no_gate_if_the_notification_may_miss)
+{
+    t.old_kernel = t.may_miss = true;
+    begin();
+    t.locked = true;
+    delay_near_replies(MSG_MAKE, 100 * NS_PER_MS);
+    start(NEAR, create);
+    start(FAR, delete_file);
+    ck_assert_uint_gt(finish(0), 250 * NS_PER_MS);
+    t.locked = false;
+    scene_run(&t.s, 20);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {name_that_was_not_given, whole_lease, whole_lease_on_an_old_kernel, contended_directory_on_an_old_kernel,
                                   name_in_a_locked_directory, whole_lease_on_a_locked_directory, rename_without_a_lease,
-                                  rename_beside_another_change};
+                                  rename_beside_another_change, notification_that_may_miss, no_gate_if_the_notification_may_miss};
 
     return cases_run("dentries", tests, ARRAY_SIZE(tests));
 }

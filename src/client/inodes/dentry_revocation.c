@@ -14,7 +14,7 @@
  *       └───────── the change has ended ──────┘
  *
  * In every state, the revocation ends when the notification returns or the timeout passes. Only the timeout is left if the kernel cannot
- * expire a dentry without detaching the mounts below it, or if not all names were recorded.
+ * expire a dentry without detaching the mounts below it, if its notification may miss a dentry, or if not all names were recorded.
  */
 #include "client/inodes/dentry_revocation.h"
 
@@ -199,7 +199,7 @@ static void names_expired(void *arg, bool succeeded)
 {
     struct revocation *v = arg;
 
-    if (v->dir && succeeded) {
+    if (v->dir && succeeded && v->state != BY_TIMEOUT) {
         given_revoked(v);
         revocation_end(v);
     }
@@ -275,7 +275,10 @@ bool outside_recall_name(struct recall *rc, void (*done)(void *rc))
     names_pause(d);
     v->rc = rc;
     rc->outside = v;
-    revocation_notifies(v);
+    if (d->c->cfg.invalidate_entry_may_miss)
+        v->notifications++; /* It proves nothing, but usually makes the kernel release the inode. */
+    else
+        revocation_notifies(v);
     d->c->cfg.invalidate_entry(d->c->cfg.arg, d->ino, rc->name, name_invalidated, v);
     return true;
 }
