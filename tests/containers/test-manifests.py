@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests packaging/kubernetes on a real kubelet: the guide's recipe, evictions, a rolling update, and upgrades from the previous release.
+"""Tests packaging/kubernetes on a real kubelet: the guide's recipe, evictions, a rolling update, and upgrades from release 0.2.0.
 
 There is only one node, so the anti-affinity is removed, and the servers are told that the pods with the same ordinal share a machine.
 """
@@ -9,7 +9,7 @@ import json, os, re, shutil, subprocess, tempfile, textwrap
 from cases import SOURCE, case
 from cluster import BUILD, read, sh, wait_until, write
 from kubernetes_node import TIMEOUT, Node
-from released import PREVIOUS, need_release
+from released import THIRD, need_release
 
 WORK = '/var/lib/tercet-manifests'
 SERVERS = ['tercet-%s-%d' % (kind, i) for kind in ('storage', 'meta') for i in range(3)]
@@ -222,7 +222,7 @@ def provide_host_paths(node, namespace):
 
 def upgrade(node, previous, host_paths):
     site = Installation(node, 'host-paths' if host_paths else 'local-volumes', 'privileged')
-    with case('an installation of the previous release on %s is upgraded under load' % site.namespace.replace('-', ' ')):
+    with case('an installation of release 0.2.0 on %s is upgraded under load' % site.namespace.replace('-', ' ')):
         if host_paths:
             provide_host_paths(node, site.namespace)
         else:
@@ -258,7 +258,7 @@ def prepare(node, previous):
 
 
 def main():
-    previous = os.path.dirname(need_release(PREVIOUS))
+    previous = os.path.dirname(need_release(THIRD))
     with Node() as node:
         prepare(node, previous)
         installation(node)

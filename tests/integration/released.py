@@ -1,17 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Support for the compatibility tests. It builds the programs of earlier releases from the git history, creates files that use each
+"""Support for the compatibility tests. It provides the programs of earlier releases, creates files that use each
 release's features, and describes trees so that they can be compared after an upgrade or a rollback.
 """
-import errno, fcntl, hashlib, json, os, shlex, shutil, stat, subprocess
+import errno, glob, hashlib, json, os, stat, subprocess
 from typing import Any
 
-from cluster import BUILD, Cluster, Daemon, fails_with, read, sh, skip, wait_until, write
+import release_cache
+from cluster import BUILD, Cluster, Daemon, fails_with, read, skip, wait_until, write
 from keys import key_file, refused
 
-FIRST, SECOND, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5'
-RELEASES = {'first': FIRST, 'second': SECOND, 'previous': PREVIOUS}  # as the arguments of tests name them
-VERSIONS = {FIRST: '0.1.0', SECOND: '0.1.0', PREVIOUS: '0.2.0'}
-LEVELS = {FIRST: 1, SECOND: 16, PREVIOUS: 20}
+FIRST, SECOND, THIRD, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5', 'd21ffa7'
+RELEASES = {'first': FIRST, 'second': SECOND, 'third': THIRD, 'previous': PREVIOUS}  # as the arguments of tests name them
+VERSIONS = {FIRST: '0.1.0', SECOND: '0.1.0', THIRD: '0.2.0', PREVIOUS: '0.3.0'}
+LEVELS = {FIRST: 1, SECOND: 16, THIRD: 20, PREVIOUS: 22}
 PROGRAMS = ('tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet')
 Files = dict[str, dict[str, Any]]
 
@@ -76,42 +77,17 @@ def with_programs_of(d: Daemon, build: str) -> None:
     d.args[at] = os.path.join(build, 'tools', os.path.basename(d.args[at]))
 
 
-def msgpack_alias(there: str) -> list[str]:
-    """The releases ask pkg-config for `msgpack`, which newer systems call `msgpack-c`. Returns options for `meson setup`."""
-    if subprocess.run(['pkg-config', '--exists', 'msgpack']).returncode == 0:
-        return []
-    write(os.path.join(there, 'msgpack.pc'), 'Name: msgpack\nDescription: alias\nVersion: 6\nRequires: msgpack-c\n')
-    return ['-Dpkg_config_path=' + there]
-
-
-def make_released(commit: str, there: str) -> bool:
-    """Builds only the programs, without optimization or debug information. An interrupted build is resumed."""
-    if not os.path.exists(os.path.join(there, 'build', 'build.ninja')):
-        source = subprocess.run(['git', 'archive', commit], cwd=os.path.dirname(os.path.abspath(__file__)) + '/../..',
-                                stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        if source.returncode:
-            return False
-        shutil.rmtree(there, ignore_errors=True)
-        os.makedirs(there)
-        subprocess.run(['tar', '-x'], cwd=there, input=source.stdout, check=True)
-        options = ['--buildtype=plain', '-Dc_args=-O0 -w -pipe', *msgpack_alias(there), *([] if commit == FIRST else ['-Dtests=false'])]
-        sh(shlex.join(['meson', 'setup', 'build', *options]), cwd=there)
-    programs = PROGRAMS + ('tercet-gateway',) * (commit != FIRST)
-    targets = ['tools/' + p for p in programs] + ['src/lib/libtercet.so.1.0.0'] * (commit == PREVIOUS)
-    sh('ninja -C build ' + ' '.join(targets), cwd=there, timeout=None)
-    return True
-
-
 def released_build(commit: str = FIRST) -> str | None:
     """Returns a build directory with the programs of a release, which is built on first use, or None if this clone lacks the commit."""
-    there = os.path.join(BUILD, 'released-' + commit)
-    with open(there + '.lock', 'w') as lock:  # one test builds it, and the others wait
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(os.path.join(there, 'complete')):
-            if not make_released(commit, there):
-                return None
-            write(os.path.join(there, 'complete'), '')
-    return os.path.join(there, 'build')
+    targets = ['tools/' + name for name in PROGRAMS]
+    if LEVELS[commit] >= LEVELS[SECOND]:
+        targets += ['tools/tercet-gateway']
+    if LEVELS[commit] >= LEVELS[THIRD]:
+        targets += ['src/lib/libtercet.so.1.0.0']
+    if LEVELS[commit] > LEVELS[THIRD] and os.path.exists(BUILD + '/tools/tercet-csi'):
+        targets += ['tools/tercet-csi']
+    entry = release_cache.get(commit, targets)
+    return entry and entry + '/build'
 
 
 def need_release(commit: str) -> str:
@@ -181,3 +157,32 @@ def features_work(c: Cluster, build: str, top: str) -> None:
     differ(snapshot, describe(top + '/files/.snapshots/first'))
     tercet(c, build, '--key=%s/%s-valid.key' % (c.dir, name), 'names')
     refused(c, 'revoked', '--key=%s/%s-revoked.key' % (c.dir, name), 'names')
+
+
+# ---- what release 0.3.0 added: fast devices and changes of the replication factor ----
+
+ONE_REPLICA = 'n=1\nw=1\nr=1\n'
+
+
+def add_fast_device(c: Cluster) -> None:
+    """Gives it to the last storage node, whose section ends the configuration."""
+    os.makedirs(c.data('fast'), exist_ok=True)
+    write(c.conf, read(c.conf) + 'fast=%s\n' % c.data('fast'))
+
+
+def grow_to_three_replicas(c: Cluster, build: str) -> None:
+    def accepted() -> bool:
+        """The change is refused until all nodes have registered."""
+        command = [build + '/tools/tercet', '--config=' + c.conf, 'replicas', '3']
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=120).returncode == 0
+    wait_until('the change of the replication factor', accepted, 120)
+    tercet(c, build, 'replicas', '--wait')
+
+
+def check_layout(c: Cluster, build: str) -> None:
+    """The configuration still says n=1. A node that could not open its fast device would not serve, or would quarantine its data."""
+    replicas = json.loads(tercet(c, build, 'replicas', '--json'))
+    assert replicas['n'] == 3 and not replicas['changing'], replicas
+    wait_until('the node with the fast device', lambda: c.daemons['storage-3'].said('registered'), 60)
+    assert glob.glob(c.data('fast/**/CURRENT'), recursive=True) and not glob.glob(c.data('storage-3/**/CURRENT'), recursive=True)
+    assert not glob.glob(c.data('*/damaged*'))

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Support for the compatibility tests of what release 0.2.0 added: S3 objects, mirrors and programs that use libtercet. One release creates
+"""Support for the compatibility tests of S3 objects, bucket settings, mirrors and programs that use libtercet. One release creates
 them, and another must be able to continue with them.
 """
+import ast
 import contextlib
 import json
 import os
@@ -9,9 +10,10 @@ import shlex
 import subprocess
 import time
 
+import s3_settings
 from cluster import BUILD, read, sh, write
 from mirrors import MIB, judge, put
-from released import make_files, tercet, with_programs_of
+from released import THIRD, make_files, tercet, with_programs_of
 from s3 import Client, Key, S3Gateway, crc32, make_key, users_file
 
 PARTS = {1: bytes(range(256)) * (5 * MIB // 256), 2: b'the last part'}
@@ -20,13 +22,13 @@ HEADERS = ('ETag', 'Last-Modified', 'Content-Type', 'Cache-Control', 'x-amz-meta
 
 
 @contextlib.contextmanager
-def s3_client(c, build, key):
+def s3_client(c, build, key, *options):
     """Runs a gateway of @build. Requests are signed with the cluster's time, which is in the past for stored data."""
     class ShiftedClient(Client):
         def prepare(self, *args, **options):
             return super().prepare(*args, when=time.time() + getattr(c, 'shift', 0), **options)
 
-    gateway = S3Gateway(c)
+    gateway = S3Gateway(c, *options)
     with_programs_of(gateway, build)
     gateway.args[:0] = c.within(gateway.name)
     gateway.start_healthy()
@@ -61,7 +63,8 @@ def continue_bucket(c, build, started):
     limited = make_key(c, 'limited', '--buckets=another')
     with s3_client(c, build, started['key']) as s3:
         # Release 0.2.0 cannot enforce the limit, so it must not know the key.
-        type(s3)(s3.gateway, limited).request('GET', top + 'plain').expect(403, 'AccessDenied' if build == BUILD else 'InvalidAccessKeyId')
+        refusal = 'InvalidAccessKeyId' if THIRD in sh('tools/tercet --version', cwd=build) else 'AccessDenied'
+        type(s3)(s3.gateway, limited).request('GET', top + 'plain').expect(403, refusal)
         headers = object_headers(s3, started['bucket'])
         assert headers == started['headers'] and all(headers['plain']), (headers, started['headers'])
         assert {name: s3.get(top + name) for name in headers} == OBJECTS
@@ -69,6 +72,20 @@ def continue_bucket(c, build, started):
         s3.complete(top + 'unfinished', upload, {1: started['etag'], 2: s3.put_part(top + 'unfinished', upload, 2, PARTS[2])}).expect()
         assert s3.get(top + 'unfinished') == OBJECTS['multipart'] and s3.head(top + 'unfinished')['x-amz-meta-color'] == 'red'
         s3.put(top + 'plain', b'replaced', if_match=headers['plain'][0])
+
+
+def start_settings(c, build, mount, bucket):
+    """Creates a bucket with every kind of setting. Returns what continue_settings() expects, in a form that JSON can store."""
+    os.makedirs(mount + '/s3', exist_ok=True)
+    key = json.loads(tercet(c, build, 'gateway', 's3key', bucket, '--json', '--role=write', '--directory=/s3', '--users=' + users_file(c)))
+    with s3_client(c, build, key, s3_settings.PUBLIC_DIR) as s3:
+        return {'bucket': bucket, 'key': key, 'seen': repr(s3_settings.configure(s3, bucket))}
+
+
+def continue_settings(c, build, started):
+    with s3_client(c, build, started['key'], s3_settings.PUBLIC_DIR) as s3:
+        s3_settings.check(s3, started['bucket'], ast.literal_eval(started['seen']))
+        s3_settings.change(s3, started['bucket'])
 
 
 def set_receiver(c, build):

@@ -8,7 +8,7 @@ from s3 import Client, S3Gateway, cors_rule, make_key, set_cors
 PUBLIC_DIR = '--s3-public-dir=/s3'
 BUCKET_SETTINGS = ('acl', 'cors', 'lifecycle', 'policy', 'publicAccessBlock', 'tagging')
 # A rollback copies small files and clones large ones.
-OBJECTS = {'by-acl': b'small', 'dir/by-acl': random.Random(1).randbytes(1100000), 'private': b'private', 'public/by-policy': b'policy'}
+OBJECTS = {'by-acl': b'small', 'dir/by-acl': random.Random(1).randbytes(1100) * 1000, 'private': b'private', 'public/by-policy': b'policy'}
 
 
 def start_client(c):

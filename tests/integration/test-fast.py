@@ -7,7 +7,7 @@ The node holds the only replica, so nothing can hide what it loses.
     test-fast.py halves       a missing or stale half is neither served nor quarantined
     test-fast.py moves [N]    N moves are interrupted by SIGKILL (default: 12)
     test-fast.py full         small files fill the fast device, and deleting them frees it
-    test-fast.py previous     the previous release refuses the node until its journal has moved back
+    test-fast.py third        release 0.2.0 refuses the node until its journal has moved back
 """
 import errno
 import glob
@@ -20,7 +20,7 @@ import sys
 import time
 
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, read, sh, skip, wait_until, write
-from released import PREVIOUS, need_release, with_programs_of
+from released import THIRD, need_release, with_programs_of
 
 MIB = 1 << 20
 
@@ -182,8 +182,8 @@ def full(c):
     wait_until('the space is free again', lambda: shutil.disk_usage(c.top).free > 500 * MIB, 120)
 
 
-def previous(c):
-    release = need_release(PREVIOUS)
+def third(c):
+    release = need_release(THIRD)
     c.boot()
     c.node.stop()
     c.configure(None)
@@ -200,7 +200,7 @@ def main():
     need_fuse()
     isolate_mounts()
     with OneNode() as c:
-        {case.__name__: case for case in (flushes, halves, moves, full, previous)}[sys.argv[1]](c, *sys.argv[2:])
+        {case.__name__: case for case in (flushes, halves, moves, full, third)}[sys.argv[1]](c, *sys.argv[2:])
         c.verify()
     return 0
 

@@ -1,28 +1,36 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that today's programs are compatible with the previous release (a142fd5), using keys, snapshots, trash, quotas, clones, S3, a
-mirror and libtercet.
+"""Tests that today's programs are compatible with the previous release (d21ffa7), using keys, snapshots, trash, quotas, clones, S3, a
+mirror, libtercet, a fast device, a changed replication factor, bucket settings and CSI volumes.
 
     test-previous.py data       the directories and the dump that it wrote open whole
     test-previous.py upgrade    a rolling upgrade under load, in which old and new clients meet old and new servers
 
-With the further argument "second", the release is ae601a4, which has no S3, mirrors or libtercet.
+With the further argument "third", the release is a142fd5, which lacks the last four. With "second" it is ae601a4, which also has no S3,
+mirrors or libtercet.
 """
-import fcntl, glob, json, os, re, shutil, subprocess, sys, time
+import contextlib, fcntl, glob, json, os, re, shutil, subprocess, sys, time
 
-from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, program, read, wait_until, write
-from released import LEVELS, PREVIOUS, RELEASES, VERSIONS, features_work, format_with, need_release, observe, use_features, with_programs_of
-from released_services import continue_bucket, continue_mirror, run_linked_programs, start_bucket, start_mirror
+from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, need_root, program, read, wait_until, write
+from released import (LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, SECOND, VERSIONS, add_fast_device, check_layout, features_work, format_with,
+                      grow_to_three_replicas, need_release, observe, use_features, with_programs_of)
+from released_services import (continue_bucket, continue_mirror, continue_settings, run_linked_programs, start_bucket, start_mirror,
+                               start_settings)
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..')
 RELEASE = RELEASES[sys.argv[2]] if sys.argv[2:] else PREVIOUS
+isolate_mounts()  # Importing gRPC may start threads.
+if RELEASE == PREVIOUS:
+    from released_volumes import continue_volume, published, start_volume
 
 
 class Stored(Cluster):
     """On the directories of the fixture, and at the time when it was made: the trash would have expired since."""
 
     def __init__(self) -> None:
-        super().__init__(metas=1, keys=False)
+        super().__init__(metas=1, keys=False, cluster_conf=ONE_REPLICA * (RELEASE == PREVIOUS))
+        if RELEASE == PREVIOUS:
+            add_fast_device(self)
         for key in glob.glob(self.data('*key')):
             shutil.move(key, self.dir)
 
@@ -55,6 +63,11 @@ def stored_services(c: Stored, mount: str) -> None:
     continue_bucket(c, BUILD, c.expected['bucket'])
     continue_mirror(c, BUILD, BUILD, mount)
     print('ok: its S3 objects, unfinished upload and mirror')
+    if RELEASE == PREVIOUS:
+        check_layout(c, BUILD)
+        continue_settings(c, BUILD, c.expected['settings'])
+        continue_volume(c, BUILD, mount, c.expected['volume'])
+        print('ok: its fast device, replication factor, bucket settings and CSI volume')
 
 
 def data() -> None:
@@ -68,9 +81,11 @@ def data() -> None:
             for d in c.daemons.values():
                 d.stop()
         c.start(format=False)
+        if RELEASE == PREVIOUS:  # The CSI driver finds the server through the mount, which reports the recorded port.
+            wait_until('the new address', lambda: c.tercet('meta', 'move', '1'), 60)
         m.mount()
         features_work(c, BUILD, m.path + '/logged')
-        if RELEASE == PREVIOUS:
+        if RELEASE != SECOND:
             stored_services(c, m.path)
         m.umount()
         print('ok: the directories of', RELEASE)
@@ -124,7 +139,7 @@ def upgrade_mount(c: Cluster, old: Mount, other: Mount) -> None:
         shutil.copy(program('tercet-fuse'), installed + '.new')
         os.rename(installed + '.new', installed)
         said = subprocess.check_output([program('tercet'), 'mount', '--upgrade', old.path], text=True, timeout=120)
-        before = VERSIONS[RELEASE] + (' (commit %s)' % RELEASE if RELEASE == PREVIOUS else '')
+        before = VERSIONS[RELEASE] + (' (commit %s)' % RELEASE if RELEASE != SECOND else '')
         assert 'version %s (commit %s) (previously %s).' % (*own_build(), before) in said, said
         unsaved.write(b', after')
         assert os.pread(rival.fileno(), 100, 0) == b'before, after'
@@ -152,9 +167,11 @@ def refused_format(build: str) -> None:
 
 def upgrade() -> None:
     build = need_release(RELEASE)
-    if RELEASE != PREVIOUS:
+    if RELEASE == SECOND:
         refused_format(build)
-    with Cluster(cluster_conf='pg_count=64\n') as c:
+    with Cluster(cluster_conf=ONE_REPLICA * (RELEASE == PREVIOUS) + 'pg_count=64\n') as c:
+        if RELEASE == PREVIOUS:
+            add_fast_device(c)
         for d in c.daemons.values():
             with_programs_of(d, build)
         c.start(format=False)
@@ -180,11 +197,15 @@ def upgrade() -> None:
             c.wait_healthy()
 
         seen = {'by-new': make('new', 'by-new')}
-        if RELEASE == PREVIOUS:
+        if RELEASE != SECOND:
             bucket = start_bucket(c, BUILD, 'bucket')
             start_mirror(c, build, old.path)
             continue_mirror(c, BUILD, build, old.path)
             run_linked_programs(c, build, BUILD, old.path, 'new-library')
+        if RELEASE == PREVIOUS:
+            grow_to_three_replicas(c, BUILD)
+            settings = start_settings(c, BUILD, old.path, 'settings')
+            volume = start_volume(c, BUILD, clients['new'][1].path, 'by-new')
         print('ok: new clients, old servers')
         writers = []
         for name, (_, m) in clients.items():
@@ -204,12 +225,18 @@ def upgrade() -> None:
         same(seen['by-new'], observe(c, build, old.path + '/by-new'))
         seen['last'] = make('old', 'last')
         features_work(c, build, old.path + '/by-new')
-        if RELEASE == PREVIOUS:
+        if RELEASE != SECOND:
             continue_bucket(c, build, bucket)
             continue_mirror(c, build, BUILD, old.path)
             run_linked_programs(c, build, build, old.path, 'old-library')
+        if RELEASE == PREVIOUS:
+            check_layout(c, build)
+            continue_settings(c, build, settings)
+            continue_volume(c, build, old.path, volume)
+            volume = start_volume(c, build, old.path, 'by-old')
         print('ok: old clients, new servers')
-        upgrade_mount(c, old, clients['new'][1])
+        with published(c, build, BUILD, old.path, volume) if RELEASE == PREVIOUS else contextlib.nullcontext():
+            upgrade_mount(c, old, clients['new'][1])
         for w in writers:
             w.goes_on()
             w.end()

@@ -3,8 +3,8 @@
 """Tests changing the replication factor of a running cluster.
 
     test-replicas.py [online [PGS MIB]]   1 -> 3 -> 5 -> 3 under a verifying writer while servers die, and a restore of a dump from N=1
-    test-replicas.py previous             with daemons, a client and a dump of the previous release
-    test-replicas.py narrowed             a snapshot without a node that was writing, with a node and a client of the previous release
+    test-replicas.py third                with daemons, a client and a dump of release 0.2.0
+    test-replicas.py narrowed             a snapshot without a node that was writing, with a node and a client of release 0.2.0
     test-replicas.py hosts                from `init --copies=1` through `join` to `rebuild` and `recover`
 
 The first form prints the longest stall of each step, but does not judge it.
@@ -17,7 +17,7 @@ import sys
 
 from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, write_tree
 from drill import MOUNT, Drill, drop_log
-from released import PREVIOUS, format_with, need_release, with_programs_of
+from released import THIRD, format_with, need_release, with_programs_of
 
 SINGLE = 'n=1\nw=1\nr=1\npg_count=%d'
 FILES = {'file%d' % i: str(i) * 3000 * i for i in range(20)}
@@ -150,8 +150,8 @@ def online(pgs=128, mib=1):
         assert read_tree(c.mount('restored').path + '/tree') == FILES
 
 
-def previous():
-    old = need_release(PREVIOUS)
+def third():
+    old = need_release(THIRD)
     with Cluster(metas=1, cluster_conf=SINGLE % 32) as c:
         def restart(name, build):
             c.daemons[name].stop()
@@ -202,7 +202,7 @@ def previous():
 
 
 def narrowed():
-    old = need_release(PREVIOUS)
+    old = need_release(THIRD)
     with Cluster(metas=1, cluster_conf='pg_count=32') as c:
         nodes = [c.daemons['storage-%d' % i] for i in (1, 2, 3)]
 
@@ -290,5 +290,5 @@ def hosts():
 
 if __name__ == '__main__':
     need_fuse()
-    {'online': online, 'previous': previous, 'narrowed': narrowed,
+    {'online': online, 'third': third, 'narrowed': narrowed,
      'hosts': hosts}[sys.argv[1] if sys.argv[1:] else 'online'](*sys.argv[2:])

@@ -4,7 +4,8 @@
 
     test-rollback.py first       from and to eb08b9e
     test-rollback.py second      from and to ae601a4
-    test-rollback.py previous    from and to a142fd5
+    test-rollback.py third       from and to a142fd5
+    test-rollback.py previous    from and to d21ffa7
 """
 import json
 import os
@@ -15,9 +16,13 @@ import time
 
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import (FIRST, LEVELS, PREVIOUS, RELEASES, VERSIONS, describe, differ, format_with, make_files, need_release, tercet,
-                      with_programs_of)
-from released_services import continue_bucket, continue_mirror, start_bucket, start_mirror
+from released import (FIRST, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, THIRD, VERSIONS, add_fast_device, check_layout, describe, differ,
+                      format_with, grow_to_three_replicas, make_files, need_release, tercet, with_programs_of)
+from released_services import continue_bucket, continue_mirror, continue_settings, start_bucket, start_mirror, start_settings
+
+PARTS = sys.argv[1:] or RELEASES
+if 'previous' in PARTS:
+    from released_volumes import continue_volume, start_volume
 
 TREE = {'top': 'one', 'below/file': 'two'}
 SERVERS = ('storage-1', 'meta-1', 'storage-2', 'meta-2', 'storage-3', 'meta-3')
@@ -113,7 +118,9 @@ def undelete(c, top):
 
 def main(commit):
     build = need_release(commit)
-    with Cluster(cluster_conf='pg_count=64\n', keys=commit != FIRST) as c:
+    with Cluster(cluster_conf=ONE_REPLICA * (commit == PREVIOUS) + 'pg_count=64\n', keys=commit != FIRST) as c:
+        if commit == PREVIOUS:
+            add_fast_device(c)
         old = Mount(c, c.dir + '/old')
         c.mounts.append(old)
         for d in (*c.daemons.values(), old):
@@ -121,6 +128,8 @@ def main(commit):
         c.start(format=False)
         format_with(c, build)
         make_files(old.mount().path + '/files')
+        if commit == PREVIOUS:
+            grow_to_three_replicas(c, build)
         writer = start_writer(old, 'writer')
         shows_old_servers(c, commit)
         released_level = level(c)
@@ -137,9 +146,12 @@ def main(commit):
         commands(c, top)
         if commit != FIRST:
             undelete(c, top)
-        if commit == PREVIOUS:
+        if commit in (THIRD, PREVIOUS):
             bucket = start_bucket(c, BUILD, 'bucket')
             start_mirror(c, BUILD, new.path)
+        if commit == PREVIOUS:
+            settings = start_settings(c, BUILD, new.path, 'settings')
+            volume = start_volume(c, BUILD, new.path, 'volume')
         assert level(c) == released_level
         print('ok: using and monitoring the cluster leaves the feature level at %d' % released_level)
 
@@ -154,9 +166,13 @@ def main(commit):
         for name in before['work']:
             if os.path.isfile(top + '/' + name):
                 tercet(c, build, 'verify', top + '/' + name)
-        if commit == PREVIOUS:
+        if commit in (THIRD, PREVIOUS):
             continue_bucket(c, build, bucket)
             continue_mirror(c, build, build, new.path)
+        if commit == PREVIOUS:
+            check_layout(c, build)
+            continue_settings(c, build, settings)
+            continue_volume(c, build, new.path, volume)
         write(top + '/after', 'rolled back')
         assert read(old.path + '/work/after') == 'rolled back'
         new.umount()
@@ -166,5 +182,5 @@ def main(commit):
 
 need_fuse()
 need_root('setting the owner of a file')
-for part in sys.argv[1:] or RELEASES:
+for part in PARTS:
     main(RELEASES[part])

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Ordinary users on three mounts write to one file as fast as they can, so that they take turns (PROTOCOL 3.11), while daemons die.
 
-With the argument "previous", one of the mounts runs the previous release.
+With the argument "third", one of the mounts runs release 0.2.0.
 """
 import errno
 import fcntl
@@ -14,7 +14,7 @@ import signal
 import sys
 
 from cluster import Cluster, Mount, need_fuse, need_root, read, wait_until
-from released import PREVIOUS, format_with, need_release, with_programs_of
+from released import THIRD, format_with, need_release, with_programs_of
 
 WRITERS = 3
 RECORD = 1000  # Neighboring records share a block.
@@ -136,7 +136,7 @@ def with_faults(c):
     share(c, Interleave(), 'degraded', [c.daemons['storage-1'].kill])
 
 
-def with_previous_release(c, build):
+def with_third_release(c, build):
     c.start(format=False)
     format_with(c, build)
     old = Mount(c, os.path.join(c.dir, 'old'))
@@ -151,11 +151,11 @@ def with_previous_release(c, build):
 def main():
     need_fuse()
     need_root('writers that are other users')
-    build = need_release(PREVIOUS) if sys.argv[1:] == ['previous'] else None
+    build = need_release(THIRD) if sys.argv[1:] == ['third'] else None
     with Cluster() as c:
         os.chmod(c.dir, 0o711)
         if build:
-            with_previous_release(c, build)
+            with_third_release(c, build)
             return
         c.start()
         for name in 'abc':

@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """`tercet umount` succeeds only if the written data is durable, however the mount point is spelled and whatever the kernel tells.
 
-    test-umount-paths.py [previous]
+    test-umount-paths.py [third]
 
-With "previous", the mounts run the daemon of the previous release.
+With "third", the mounts run the daemon of release 0.2.0.
 """
 import contextlib
 import ctypes
@@ -16,7 +16,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import BUILD, MNT_DETACH, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
-from released import PREVIOUS, need_release, with_programs_of
+from released import THIRD, need_release, with_programs_of
 
 LIBC = ctypes.CDLL(None)
 MNT_EXPIRE = 4
@@ -162,7 +162,7 @@ def dead(c, build):
 def main():
     need_fuse()
     isolate_mounts()
-    build = need_release(PREVIOUS) if sys.argv[1:] == ['previous'] else BUILD
+    build = need_release(THIRD) if sys.argv[1:] == ['third'] else BUILD
     with Cluster(metas=1, cluster_conf='pg_count=64') as c:
         os.chdir(c.dir)
         os.symlink('linked/', 'link')

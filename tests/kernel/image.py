@@ -101,13 +101,14 @@ def make_root(work, kernel, packages=()):
     return root
 
 
-def add_tests(root, source, build):
-    """Copies the source tree and the build's programs to the guest's directories @source and @build."""
+def add_tests(root, source, build, releases):
+    """Copies the source tree to the guest's directory @source, and the programs of the build and the cached @releases to @build."""
     copy(SOURCE, run('git', '-c', 'safe.directory=*', 'ls-files', '-co', '--exclude-standard', cwd=SOURCE).splitlines(), root + source)
     patterns = ('tools/*', 'src/lib/*.so*', 'tests/integration/*', 'tests/together/*', 'tests/tools/*', 'tests/powerfs/*',
-                'released-*/complete', 'released-*/build/tools/*', 'released-*/build/src/lib/*.so*', 'released-*/src/lib/*',
-                'src/csi/*.descriptors')
+                'tests/differential/*', 'src/csi/*.descriptors')
     copy(BUILD, [path for pattern in patterns for path in glob.glob(pattern, root_dir=BUILD)], root + build)
+    for entry in releases:
+        shutil.copytree(entry, '%s%s/releases/%s' % (root, build, os.path.basename(entry)), symlinks=True)
     run('chroot', root, '/usr/bin/python3', '-m', 'compileall', '-q', '-x', '/test-', source + '/tests')
 
 

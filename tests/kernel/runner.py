@@ -17,11 +17,15 @@ GUEST_SOURCE, GUEST_BUILD = '/opt/tercet', '/opt/tercet/build'
 # The tests use these, besides the packages that tools/install-deps installs only for them.
 BASE_PACKAGES = ['curl', 'gcc', 'libc6-dev', 'openssl', 'procps', 'python3']
 # A RAM disk is cheaper than an emulated one, and tmpfs has no user extended attributes before Linux 6.6.
-# It never frees the blocks of deleted files, so each test gets a new one.
-PREPARE = '''if mountpoint -q /tmp; then umount /tmp; rmmod brd; fi
-modprobe brd rd_nr=1 rd_size=67108864
-mke2fs -q -t ext4 -O ^has_journal,^metadata_csum,^resize_inode,uninit_bg -E nodiscard,lazy_itable_init /dev/ram0
-mount -o noinit_itable /dev/ram0 /tmp
+# It never frees the blocks of deleted files, so each test gets a new one. A kernel without modules uses tmpfs.
+PREPARE = '''if mountpoint -q /tmp; then umount /tmp; fi
+if [ -d /sys/module/brd ]; then rmmod brd; fi
+if modprobe -q brd rd_nr=1 rd_size=67108864; then
+    mke2fs -q -t ext4 -O ^has_journal,^metadata_csum,^resize_inode,uninit_bg -E nodiscard,lazy_itable_init /dev/ram0
+    mount -o noinit_itable /dev/ram0 /tmp
+else
+    mount -t tmpfs -o size=64G tmpfs /tmp
+fi
 chmod 1777 /tmp
 echo 1 >/proc/sys/kernel/panic_on_oops
 echo 1 >/proc/sys/kernel/hung_task_panic
@@ -107,14 +111,14 @@ def work_through(pending, kernel, disk, console, results):
 
 def run_tests(version, tests, jobs, results):
     kernel = kernels.fetch(version)
-    if any('from released import' in read(script_of(test)) for test in tests.values()):
-        for commit in released.RELEASES.values():
-            released.released_build(commit)
+    releases = []
+    if any(re.search('(?m)^(from|import) released', read(script_of(test))) for test in tests.values()):
+        releases = [os.path.dirname(path) for path in map(released.released_build, released.RELEASES.values()) if path]
     print('Running %d tests on Linux %s, %s' % (len(tests), version, 'with KVM' if kvm_works(kernel) else 'emulated'), flush=True)
     with tempfile.TemporaryDirectory(prefix='tercet-kernel-') as work:
         needed, to_build = (set(run(SOURCE + '/tools/install-deps', *option, '--list').split()) for option in ([], ['--build']))
         root = image.make_root(work, kernel, [*BASE_PACKAGES, *needed - to_build])
-        image.add_tests(root, GUEST_SOURCE, GUEST_BUILD)
+        image.add_tests(root, GUEST_SOURCE, GUEST_BUILD, releases)
         disk, pending = image.pack(root), iter(tests.items())
         workers = [threading.Thread(target=work_through, args=(pending, kernel, disk, '%s/console%d' % (work, i), results), daemon=True)
                    for i in range(jobs)]
@@ -133,7 +137,7 @@ def build():
 
 def main():
     parser = argparse.ArgumentParser(prog='tools/test-kernel', description=__doc__)
-    parser.add_argument('version', choices=kernels.RELEASES, help='the kernel of Debian 12 or of Debian 13')
+    parser.add_argument('version', choices=kernels.RELEASES, help='the kernel of Debian 12, of Debian 13 or of its backports')
     parser.add_argument('tests', nargs='*', default=[], metavar='TEST', help='default: every default test that uses a mount')
     parser.add_argument('--jobs', type=int, default=len(os.sched_getaffinity(0)), help='the number of guests (default: one per core)')
     parser.add_argument('--resume', action='store_true', help='run only the tests that have failed or have not run yet')
