@@ -250,7 +250,7 @@ executable('liar', 'liar.c', dependencies: [admin_dep])
 if have_csi
   executable('csi-driver', 'csi-driver.c', dependencies: [csi_dep])
 endif
-foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'old-kernel', 'die-after-reply']
+foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'lockless-notify', 'old-kernel', 'die-after-reply']
   shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
 endforeach
 
