@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/auth/rights.h"
+#include "common/wire/clients.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
@@ -79,6 +80,7 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
     {MSG_POLL_SIZES, 'r'},
+    {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
 };
 
 static void judge(uint32_t type, const void *msg, char least)
@@ -217,6 +219,9 @@ static const struct {
     {MSG_CHUNK_SURVEY, "-"},
     {MSG_SECRETS, "-"},
     {MSG_POLL_SIZES, "files.ino"},
+    {MSG_CLIENT_LIST, "-"},
+    {MSG_CLIENT_EVICT, "-"},
+    {MSG_EVICT_PROGRESS, "-"},
 };
 
 static int ask_as_sharer(uint32_t type, const void *msg)

@@ -6,6 +6,7 @@
 #include "common/wire/schema.h"
 
 #include "common/wire/snapshot_diff.h"
+#include "common/wire/clients.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/lock_notice.h"
@@ -49,6 +50,10 @@ WIRE_DEFINE(polled_file, POLLED_FILE)
 WIRE_DEFINE(poll_sizes_req, POLL_SIZES_REQ)
 WIRE_DEFINE(polled_size, POLLED_SIZE)
 WIRE_DEFINE(poll_sizes_res, POLL_SIZES_RES)
+WIRE_DEFINE(client_req, CLIENT_REQ)
+WIRE_DEFINE(client_info, CLIENT_INFO)
+WIRE_DEFINE(client_list_res, CLIENT_LIST_RES)
+WIRE_DEFINE(evict_progress, EVICT_PROGRESS)
 WIRE_DEFINE(getxattr_req, XATTR_REQ)
 WIRE_DEFINE(setxattr_req, XATTR_REQ)
 WIRE_DEFINE(removexattr_req, XATTR_REQ)
@@ -300,6 +305,9 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
     {MSG_POLL_SIZES, "POLL_SIZES", ANY(poll_sizes_req), ANY(poll_sizes_res), NULL, RIGHT_READ},
+    {MSG_CLIENT_LIST, "CLIENT_LIST", ANY(client_req), ANY(client_list_res), NULL, RIGHT_READ},
+    {MSG_CLIENT_EVICT, "CLIENT_EVICT", ANY(client_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
+    {MSG_EVICT_PROGRESS, "EVICT_PROGRESS", ANY(evict_progress), ANY(evict_progress), NULL, RIGHT_ADMIN},
     {CMD_GENESIS, "CMD_GENESIS", ANY(genesis), NULL, NULL, RIGHT_SERVERS},
     {CMD_SESSION_EXPIRE, "CMD_SESSION_EXPIRE", ANY(cmd_sessions), NULL, NULL, RIGHT_SERVERS},
     {CMD_REAP, "CMD_REAP", ANY(cmd_reap), NULL, NULL, RIGHT_SERVERS},
@@ -314,6 +322,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_STORE_ADMIN, "CMD_STORE_ADMIN", ANY(node_admin_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_SNAPSHOT_SWEEP, "CMD_SNAPSHOT_SWEEP", ANY(cmd_snapshot_sweep), NULL, NULL, RIGHT_SERVERS},
     {CMD_SALVAGE, "CMD_SALVAGE", ANY(cmd_salvage), NULL, NULL, RIGHT_SERVERS},
+    {CMD_CLIENT_EVICT, "CMD_CLIENT_EVICT", ANY(client_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_MEMBERS, "CMD_MEMBERS", ANY(cmd_members), NULL, NULL, RIGHT_SERVERS},
     {CMD_LOAD, "CMD_LOAD", ANY(load_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LEVEL, "CMD_LEVEL", ANY(cmd_level), NULL, NULL, RIGHT_SERVERS},
@@ -364,6 +373,10 @@ static const struct wire_schema *const schemas[] = {
     ANY(poll_sizes_req),
     ANY(polled_size),
     ANY(poll_sizes_res),
+    ANY(client_req),
+    ANY(client_info),
+    ANY(client_list_res),
+    ANY(evict_progress),
     ANY(getxattr_req),
     ANY(setxattr_req),
     ANY(removexattr_req),

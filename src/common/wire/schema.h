@@ -68,8 +68,9 @@ enum cluster_level {
     LEVEL_SCALE = 20,   /* directories below a quota are delegated (PROTOCOL 15.5) */
     LEVEL_REPLICATION = 21, /* the replication factor can change, and each replica set has its own quorums (PROTOCOL 6.9) */
     LEVEL_SAFEGUARDS = 22, /* restores keep all data until the operator agrees, and backups survive failures and users */
-    LEVEL_NOW = LEVEL_SAFEGUARDS,
-    LEVEL_FORMATTED = LEVEL_SAFEGUARDS, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_FENCING = 23, /* clients can be evicted, and retained data depends on its lost lock (PROTOCOL 2.11 and 9.3) */
+    LEVEL_NOW = LEVEL_FENCING,
+    LEVEL_FORMATTED = LEVEL_FENCING, /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)
@@ -335,7 +336,8 @@ WIRE_DECLARE(session_open_req, SESSION_OPEN_REQ)
     F(u64, time, 5, false)                                                                     \
     F(u64, map_epoch, 6, false)                                                                \
     F(u32, level, 7, false) /* in force */                                                     \
-    F(boolean, read_only, 8, false) /* its key may not write */
+    F(boolean, read_only, 8, false) /* its key may not write, or it is evicted */ \
+    F(boolean, evicted, 9, false)
 WIRE_DECLARE(session_open_res, SESSION_OPEN_RES)
 
 #define CTX_ONLY(F, S, L) S(req_ctx, ctx, 1, true)
@@ -349,6 +351,7 @@ WIRE_DECLARE(session_close_req, CTX_ONLY)
     F(u64, progress, 4, false)    /* pieces of recalled files written out so far */            \
     F(u32, level, 5, false)       /* of the program; 0: LEVEL_RELEASED */                      \
     F(u64s, mute, 6, false)       /* stores that do not answer this client, MUTE_MAX at most */ \
+    F(u32, locked_files, 7, false) F(boolean, fenced, 8, false) /* for the list of clients; LEVEL_FENCING */ \
     F(str, stats, 40, false)      /* every few seconds: what the mount has counted (stats.h); never in the log */ \
     F(str, version, 50, false) F(str, commit, 51, false) /* of the program, for status */
 WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
@@ -432,7 +435,8 @@ WIRE_DECLARE(lookup_req, LOOKUP_REQ)
     F(u64, append, 11, false) /* ... or appends so many bytes (PROTOCOL 15.2); LEVEL_RETENTION */ \
     F(boolean, takes_credit, 12, false) /* GET_X of a directory: the sender can use a delegation below a quota; LEVEL_SCALE */ \
     S(name_log, turn, 17, false) /* GET_X of a directory: the sender asks for a turn, and has the log up to here */ \
-    F(boolean, bulk, 18, false) /* GET_X: the write that waits is a large one, which can wait for longer turns (PROTOCOL 3.11) */
+    F(boolean, bulk, 18, false) /* GET_X: the write that waits is a large one, which can wait for longer turns (PROTOCOL 3.11) */ \
+    F(u64, lock_session, 19, false) /* GET_X: only if nobody has locked the file since this session ended; LEVEL_FENCING */
 WIRE_DECLARE(getattr_req, INO_REQ)
 WIRE_DECLARE(readlink_req, INO_REQ)
 WIRE_DECLARE(listxattr_req, INO_REQ)
@@ -1372,6 +1376,7 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(str, version, 40, false) /* of the program, for status; absent before 0.2.0 */           \
     F(str, commit, 41, false)                                                                  \
     F(str, machine, 42, false) /* see machine.h */                                             \
+    F(u32, fenced_writes, 43, false) /* writes of dead sessions that are still queued for its disk */ \
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \

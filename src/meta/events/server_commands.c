@@ -11,6 +11,7 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "common/wire/clients.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
@@ -119,6 +120,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_replication(q->msg);
     case MSG_SALVAGE_ACCEPT:
         return tc_strdup("accept the restored metadata");
+    case MSG_CLIENT_EVICT:
+        return tc_asprintf("evict client session %" PRIu64, ((const struct client_req *)q->msg)->session);
     case MSG_DUMP:
         return tc_strdup("dump the metadata");
     case MSG_LOAD:

@@ -3,6 +3,7 @@
  * Applying an entry: decode, exactly once, operate, one batch (fsm.h, fsm_int.h).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_evict.h"
 
 #include "common/base/test_rules.h"
 #include "meta/events/events.h"
@@ -272,6 +273,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(MSG_SESSION_OPEN,   session_open_req,   op_session_open) \
     X(CMD_SESSION_EXPIRE, cmd_sessions,       op_session_expire) \
     X(CMD_SESSION_FORGET, cmd_sessions,       op_session_forget) \
+    X(CMD_CLIENT_EVICT,   client_req,         op_client_evict) \
     X(CMD_REAP,           cmd_reap,           op_reap) \
     X(CMD_SIZE_RECOVERED, cmd_size_recovered, op_size_recovered) \
     X(CMD_RECONCILED,     cmd_reconciled,     op_reconciled) \

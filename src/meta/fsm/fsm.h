@@ -340,6 +340,9 @@ struct fsm_session {
     uint64_t n_x;       /* X rows that name it */
     uint64_t key;       /* that it belongs to; 0: none yet */
     bool sleeps;        /* its client knows what to do when something was taken from it */
+    bool evicted;       /* Its client has been evicted (PROTOCOL 2.11). */
+    bool read_only;     /* It was opened after that. */
+    uint64_t origin;    /* the first session of its client, as far as that is known */
     const char *client; /* borrowed until the next fsm_apply() */
 };
 bool fsm_session(struct fsm *f, uint64_t session, struct fsm_session *ret_session);

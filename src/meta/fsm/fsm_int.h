@@ -209,6 +209,9 @@ struct session {
     uint64_t opened, ended;
     uint32_t ttl_ms;
     bool sleeps; /* opened by a client of LEVEL_SLEEP, when that was in force */
+    bool evicted;    /* fsm_evict.c, like the next two */
+    bool read_only;  /* It was opened after its client's eviction. */
+    uint64_t origin; /* the first session of its client; 0 if it was opened below LEVEL_FENCING */
     uint64_t open_epoch; /* map epoch in the answer to its opening */
     uint64_t watermark;  /* not in the session's row: each kept reply bears it */
     uint64_t n_x;        /* counted from TAB_XHELD */
@@ -517,6 +520,7 @@ void xattr_set(struct fsm *f, struct inode *in, struct wire_str name, struct wir
 struct session *session_find(const struct fsm *f, uint64_t id);
 int session_load(struct fsm *f);
 void session_unload(struct fsm *f);
+void session_save(struct fsm *f, const struct session *s);
 void session_end(struct fsm *f, struct session *s, enum fsm_session_state state);
 int op_session_open(struct fsm *f, const struct session_open_req *req);
 void session_belongs(struct fsm *f, struct session *s); /* to who asks, if to nobody so far */

@@ -12,6 +12,7 @@
  */
 #include "meta/fsm/fsm_int.h"
 #include "common/base/test_rules.h"
+#include "meta/fsm/fsm_locks.h"
 #include "meta/fsm/fsm_salvage.h"
 
 bool lease_held(const struct fsm *f, const struct inode *in)
@@ -229,6 +230,9 @@ int op_lease_get_x(struct fsm *f, const struct lease_get_req *req)
     if (r < 0 && TC_RULE(ONE_HOLDER))
         return r;
     if (req->after && fsm_level(f) >= LEVEL_SLEEP && written_last(in) > req->after && TC_RULE(WRITTEN_SINCE))
+        return -TC_E_LEASE_LOST;
+    if (req->lock_session && fsm_level(f) >= LEVEL_FENCING && !fsm_locks_unchanged_since(f, in->ino, req->lock_session) &&
+        TC_RULE(LOCK_TAKEN))
         return -TC_E_LEASE_LOST;
     lease_grant(f, in, req->ctx.session);
     quota_offer(f, in, MAX(req->end, in->size + MIN(req->append, FSM_SIZE_MAX)));

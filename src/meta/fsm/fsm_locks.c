@@ -64,8 +64,8 @@ static void drop_dead(const struct fsm *f, struct lock_row *row)
     }
 }
 
-/* The locks of @ino as of now; row_free() afterwards. */
-static int row_load(struct fsm *f, uint64_t ino, struct lock_row *ret)
+/* The row of @ino as it is stored, with the locks of sessions that have ended since. */
+static int row_read(struct fsm *f, uint64_t ino, struct lock_row *ret)
 {
     struct kv_value v = {0};
     int r;
@@ -82,6 +82,14 @@ static int row_load(struct fsm *f, uint64_t ino, struct lock_row *ret)
     }
     kv_value_free(&v);
     ret->was = true;
+    return r;
+}
+
+/* The locks of @ino as of now; row_free() afterwards. */
+static int row_load(struct fsm *f, uint64_t ino, struct lock_row *ret)
+{
+    int r = row_read(f, ino, ret);
+
     drop_dead(f, ret);
     return r;
 }
@@ -275,6 +283,18 @@ int fsm_locks_get(struct fsm *f, uint64_t ino, struct lock_table *ret_table, uin
     *ret_table = row.table;
     *ret_holder = row.holder;
     return 0;
+}
+
+/* Every change of the row drops the sessions that have ended, so it names one only if there has been no change. */
+bool fsm_locks_unchanged_since(struct fsm *f, uint64_t ino, uint64_t session)
+{
+    struct lock_row row;
+    bool named = row_read(f, ino, &row) == 0 && row.holder == session;
+
+    for (uint32_t i = 0; i < row.table.n; i++)
+        named = named || row.table.locks[i].session == session;
+    row_free(&row);
+    return named;
 }
 
 int fsm_lock_look(struct fsm *f, const struct lock_req *req, struct lock_res *ret, uint64_t *ret_session)

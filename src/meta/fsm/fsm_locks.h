@@ -11,3 +11,5 @@
 
 /* The locks of @ino, which the caller frees with locks_fini(), and the session that holds its lock delegation, or 0. */
 TC_MUST_CHECK int fsm_locks_get(struct fsm *f, uint64_t ino, struct lock_table *ret_table, uint64_t *ret_holder);
+/* Whether @session ended with a lock on @ino, and nobody has locked or unlocked the file since. */
+bool fsm_locks_unchanged_since(struct fsm *f, uint64_t ino, uint64_t session);

@@ -410,6 +410,9 @@ static void session_fill(const struct session *s, struct fsm_session *ret)
                                 .n_x = s->n_x,
                                 .key = s->key,
                                 .sleeps = s->sleeps,
+                                .evicted = s->evicted,
+                                .read_only = s->read_only,
+                                .origin = s->origin ? s->origin : s->id,
                                 .client = s->shown};
 }
 

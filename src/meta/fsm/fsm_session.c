@@ -11,6 +11,7 @@
  */
 #include "common/base/test_rules.h"
 #include "common/base/text.h"
+#include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/fsm_int.h"
 
 struct session *session_find(const struct fsm *f, uint64_t id)
@@ -29,14 +30,17 @@ bool fsm_session_live(const struct fsm *f, uint64_t session)
 }
 
 #define ROW_SLEEPS 0x80u /* beside the state */
+#define ROW_EVICTED 0x40u
+#define ROW_READ_ONLY 0x20u
 
-static void session_save(struct fsm *f, const struct session *s)
+void session_save(struct fsm *f, const struct session *s)
 {
     uint8_t row[512];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, FSM_FORMAT_VERSION);
-    put_u8(&b, (uint8_t)(s->state | (s->sleeps ? ROW_SLEEPS : 0)));
+    put_u8(&b, (uint8_t)(s->state | (s->sleeps ? ROW_SLEEPS : 0) | (s->evicted ? ROW_EVICTED : 0) |
+                         (s->read_only ? ROW_READ_ONLY : 0)));
     put_u32(&b, s->incarnation);
     put_u64(&b, s->root);
     put_u64(&b, s->nonce);
@@ -45,10 +49,12 @@ static void session_save(struct fsm *f, const struct session *s)
     put_u64(&b, s->open_epoch);
     put_u32(&b, s->ttl_ms);
     put_bytes(&b, s->client, strlen(s->client));
-    if (s->key) { /* from LEVEL_KEYS on */
+    if (s->key || s->origin) { /* from LEVEL_KEYS on */
         put_u8(&b, 0);
         put_u64(&b, s->key);
     }
+    if (s->origin)
+        put_u64(&b, s->origin);
     row_put(f, key_u64(TAB_SESSION, s->id), row, (size_t)(b.p - row));
 }
 
@@ -85,7 +91,9 @@ static bool session_decode(struct session *s, struct slice row)
 
     s->state = get_u8(&g);
     s->sleeps = s->state & ROW_SLEEPS;
-    s->state &= ~ROW_SLEEPS;
+    s->evicted = s->state & ROW_EVICTED;
+    s->read_only = s->state & ROW_READ_ONLY;
+    s->state &= ~(ROW_SLEEPS | ROW_EVICTED | ROW_READ_ONLY);
     s->incarnation = get_u32(&g);
     s->root = get_u64(&g);
     s->nonce = get_u64(&g);
@@ -103,6 +111,8 @@ static bool session_decode(struct session *s, struct slice row)
         (void)get_u8(&g);
         s->key = get_u64(&g);
     }
+    if (g.p < g.end)
+        s->origin = get_u64(&g);
     return !g.bad;
 }
 
@@ -342,7 +352,8 @@ static void answer_open(struct fsm *f, const struct session *s)
                                    .time = s->opened,
                                    .map_epoch = s->open_epoch,
                                    .level = f->level ? fsm_level(f) : 0,
-                                   .read_only = session_reads_only(f, s)};
+                                   .read_only = session_reads_only(f, s) || s->evicted,
+                                   .evicted = s->evicted};
 
     f->res->session = s->id;
     fsm_reply(f, &session_open_res_schema, &res);
@@ -397,6 +408,7 @@ int op_session_open(struct fsm *f, const struct session_open_req *req)
     if (req->client.n)
         memcpy(s->client, req->client.p, req->client.n);
     client_shown(s);
+    evict_session_opened(f, s, req->previous);
     session_save(f, s);
     be = htobe64(s->id);
     row_put(f, key_u64(TAB_NONCE, s->nonce), &be, 8);
@@ -433,10 +445,12 @@ void session_fence(struct fsm *f, struct session *s)
 
 int op_session_forget(struct fsm *f, const struct cmd_sessions *cmd)
 {
+    uint64_t horizon = fsm_evict_horizon(f);
+
     for (uint32_t i = 0; i < cmd->sessions.n; i++) {
         struct session *s = session_find(f, cmd->sessions.items[i].session);
 
-        if (!s || s->state == FSM_SESSION_LIVE)
+        if (!s || s->state == FSM_SESSION_LIVE || (s->evicted && s->id >= horizon))
             continue;
         for (uint64_t seq = s->watermark + 1; seq <= s->watermark + FSM_SEQ_WINDOW; seq++) {
             if (reply_kept(s, seq))

@@ -14,6 +14,7 @@
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_clients.h"
 #include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
 #include "meta/server/server_salvage.h"
@@ -217,6 +218,15 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_POLL_SIZES:
         sizes_request(s, q);
         break;
+    case MSG_CLIENT_LIST:
+        client_list_request(s, q);
+        break;
+    case MSG_CLIENT_EVICT:
+        client_evict_request(s, q);
+        break;
+    case MSG_EVICT_PROGRESS:
+        evict_progress_request(s, q);
+        break;
     case MSG_TRASH_LIST:
         trash_list(s, q);
         break;
@@ -303,7 +313,7 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     }
     if ((q->ctx || q->type == MSG_SESSION_OPEN) && abandon_quiesces(s))
         return; /* the client asks again */
-    if (!stream_holds(s, q, head, payload))
+    if (!evict_refuses(s, q) && !stream_holds(s, q, head, payload))
         dispatch_leader(s, q);
 }
 
@@ -318,7 +328,8 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS && type != MSG_POLL_SIZES;
+           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
+           type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 
 void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, struct buf *payload)

@@ -11,6 +11,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_clients.h"
 #include "meta/server/server_history.h"
 
 /* A session that does not know an X gives it back when it learns of it; after so long we take it. */
@@ -115,7 +116,8 @@ void session_expire(struct meta_server *s, struct meta_session *x, const char *w
         return;
     x->expiring = true;
     s->n.expired++;
-    event_client(s, x->lease.id, "was expired; any writes that it had not flushed may be lost");
+    event_client(s, x->lease.id, session_is_evicting(s, x) ? "was evicted; any writes that it had not flushed are discarded"
+                                                           : "was expired; any writes that it had not flushed may be lost");
     LOG_WARN("meta", "expiring a client session; any writes that it has not flushed may be lost",
              "session=%llu why=\"%s\" silent_ms=%llu", (unsigned long long)x->lease.id, why,
              (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
@@ -125,7 +127,7 @@ struct meta_session *session_of(struct meta_server *s, const struct request *q)
 {
     struct meta_session *x = lead_session(s, q->ctx->session);
 
-    if (!x || (x->expiring && TC_RULE(EXPIRING_SILENCE)) || (x->taking && TC_RULE(TAKING_SILENCE))) {
+    if (!x || (x->expiring && TC_RULE(EXPIRING_SILENCE)) || (x->taking && TC_RULE(TAKING_SILENCE)) || session_is_evicting(s, x)) {
         struct fsm_session f;
         bool known = fsm_session(s->fsm, q->ctx->session, &f);
 
@@ -307,6 +309,8 @@ void keepalive(struct meta_server *s, const struct request *q)
     x->n_mute = MIN(req->mute.n, (uint32_t)MUTE_MAX);
     for (unsigned i = 0; i < x->n_mute; i++)
         x->mute[i] = req->mute.items[i];
+    x->locked_files = req->locked_files;
+    x->fenced = req->fenced;
     stats_mount(s, x, req->stats);
     current = q->ctx->gen_term == s->lead->term && q->ctx->gen_n == x->lease.gen_n;
     res = (struct keepalive_res){
@@ -483,6 +487,12 @@ static void reclaim_tick(struct meta_server *s, uint64_t now)
 
 /* ---- expiry ---- */
 
+/* Whether the client has stopped using its leases, by its own clock. */
+static bool leases_lapsed(struct meta_server *s, const struct meta_session *x, uint64_t now)
+{
+    return now > x->lease.caching_until && now - x->heard_at > session_right_ns(s) && (session_may_suspend(s, x) || session_silent(s, x));
+}
+
 static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
 {
     struct lease_recall *c;
@@ -490,6 +500,10 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
     if (x->expiring)
         return;
     lease_expire_caching(s->lead->leases, &x->lease, now);
+    if ((leases_lapsed(s, x, now) || !TC_RULE(EVICT_WINDOW)) && session_is_evicting(s, x)) {
+        session_expire(s, x, "evicted by an administrator");
+        return;
+    }
     if (now - x->heard_at >= s->cfg.session_idle_ms * NS_PER_MS && TC_RULE(IDLE_EXPIRY)) {
         session_expire(s, x, "unresponsive for too long");
         return;

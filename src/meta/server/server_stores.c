@@ -323,6 +323,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->clock = req->clock;
     h->has_clock = req->has_clock;
     h->map_epoch = req->map_epoch;
+    if (!req->fenced_writes)
+        h->fenced_epoch = req->map_epoch;
     h->found = req->found;
     h->repaired = req->repaired;
     h->unrepaired = req->unrepaired;

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Records which clients have been evicted (PROTOCOL 2.11). A client carries its buffered changes from one session into the next, so an
+ * eviction applies to all its sessions. They share an origin, which is the ID of the first. Those that it opens later are read-only.
+ */
+#include "meta/fsm/fsm_evict.h"
+
+#include "common/base/test_rules.h"
+#include "meta/fsm/fsm_int.h"
+
+static uint64_t origin_of(const struct session *s)
+{
+    return s->origin ? s->origin : s->id;
+}
+
+/* A client names its previous session itself, so that claim does not tie it to the sessions of another key. */
+static bool same_client(const struct session *a, const struct session *b)
+{
+    if (!TC_RULE(EVICT_SUCCESSORS))
+        return a == b;
+    return origin_of(a) == origin_of(b) && (a->key == b->key || !a->key || !b->key);
+}
+
+/* Below LEVEL_FENCING no origin was recorded, so a later session with the same name is either a successor or a new mount. */
+static bool may_continue(const struct session *later, const struct session *s)
+{
+    return s->state == FSM_SESSION_EXPIRED && !later->origin && later->id > s->id && later->opened >= s->ended &&
+           strcmp(later->client, s->client) == 0;
+}
+
+int op_client_evict(struct fsm *f, const struct client_req *req)
+{
+    const struct session *named = session_find(f, req->session);
+
+    if (fsm_level(f) < LEVEL_FENCING)
+        return -TC_E_VERSION;
+    if (!named)
+        return -TC_E_NOENT;
+    for (const struct session *s = f->sessions; s; s = s->hh.next) {
+        if (!s->evicted && s->state != FSM_SESSION_CLOSED && may_continue(s, named))
+            return -TC_E_BUSY;
+    }
+    for (struct session *s = f->sessions; s; s = s->hh.next) {
+        if (s->evicted || !same_client(s, named))
+            continue;
+        s->evicted = true;
+        session_save(f, s);
+    }
+    return 0;
+}
+
+uint64_t fsm_evict_horizon(const struct fsm *f)
+{
+    uint64_t n = 0;
+
+    for (const struct session *s = f->sessions; s; s = s->hh.next)
+        n += s->evicted;
+    for (const struct session *s = f->sessions; s && n >= EVICTED_KEPT; s = s->hh.next) {
+        if (s->evicted && n-- == EVICTED_KEPT)
+            return s->id;
+    }
+    return 0;
+}
+
+void evict_session_opened(const struct fsm *f, struct session *s, uint64_t previous)
+{
+    const struct session *old = session_find(f, previous);
+
+    if (fsm_level(f) < LEVEL_FENCING)
+        return;
+    s->origin = old ? origin_of(old) : s->id;
+    /* A session below the horizon may have been evicted before it was forgotten. */
+    s->evicted = s->read_only = old ? old->evicted : previous && previous < fsm_evict_horizon(f);
+}
+
+int fsm_evict_ended(const struct fsm *f, uint64_t session)
+{
+    const struct session *named = session_find(f, session);
+
+    if (!named || !named->evicted)
+        return -TC_E_NOENT;
+    for (const struct session *s = f->sessions; s; s = s->hh.next) {
+        if (s->state == FSM_SESSION_LIVE && s->evicted && !s->read_only && same_client(s, named))
+            return -TC_E_AGAIN;
+    }
+    return 0;
+}
