@@ -89,6 +89,7 @@ void request_free(struct request *q)
         chunk_read_op_fini(&q->op.read);
     DL_DELETE(s->requests, q);
     s->n_requests--;
+    s->fenced_writes -= q->fenced;
     s->read_blocks -= q->read_blocks;
     turn_over(q);
     buf_unref(q->head);
@@ -172,6 +173,12 @@ void requests_map_changed(struct storage_server *s)
 {
     struct request *q, *tmp;
 
+    DL_FOREACH(s->requests, q) {
+        if (q->writing && !q->fenced && map_session_dead(s->map, q->u.write.session, q->u.write.incarnation)) {
+            q->fenced = true;
+            s->fenced_writes++;
+        }
+    }
     DL_FOREACH_SAFE(s->requests, q, tmp) {
         if (q->waiting && s->map->epoch >= q->need) {
             q->waiting = false;

@@ -35,6 +35,10 @@ int request_admit(struct request *q, uint64_t session, uint32_t incarnation, uin
         request_reply(q, -TC_E_FENCED, NULL, NULL, NULL);
         return 1;
     }
+    if (!session && s->fenced_writes && q->type != MSG_WRITE) { /* Recovery would miss what those writes are about to store. */
+        request_wait_map(q, have);
+        return 1;
+    }
     if (session) {
         q->begun = q->begun ? q->begun : env_now(s->env);
         pace_client(&s->pace, env_now(s->env));
@@ -98,6 +102,8 @@ static void write_done(struct chunk_write_op *op)
 
     if (q->u.write.session && TC_RULE(FENCING) && map_session_dead(s->map, q->u.write.session, q->u.write.incarnation)) {
         request_reply(q, -TC_E_FENCED, NULL, NULL, NULL);
+        if (!s->fenced_writes)
+            requests_map_changed(s); /* The map is now fully in effect. */
         return;
     }
     served(q, PACE_WRITE, q->payload);
@@ -217,6 +223,7 @@ static void handle_write(struct request *q)
     if (req->recipients.n && k)
         relay_forward(q);
     q->results = results;
+    q->writing = req->session && TC_RULE(FENCED_DRAIN);
     q->op.write = (struct chunk_write_op){.items = q->items, .n = k, .payload = q->payload, .done = write_done};
     chunk_store_write(s->cs, &q->op.write);
 }

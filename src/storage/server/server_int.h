@@ -82,6 +82,7 @@ struct request {
     uint64_t deadline; /* of waiting for the map */
     uint64_t need;     /* map epoch waited for */
     bool waiting;
+    bool writing, fenced; /* a client's WRITE that is queued for the disk; it counts in fenced_writes */
     union {
         union store_request u;
         struct secrets_req secrets;
@@ -211,6 +212,7 @@ struct storage_server {
     struct gc_run *gc; /* under way */
 
     struct request *requests; /* all */
+    uint32_t fenced_writes;   /* those that were queued for the disk before their session died (PROTOCOL 4.6) */
     uint32_t n_requests;
     struct stranger strangers[STRANGERS_MAX]; /* by peer; one is forgotten for another */
     uint64_t plain_told; /* when somebody without a key was logged last */

@@ -572,6 +572,7 @@ static void send_beat(struct storage_server *s)
     struct chunk_store_stats st;
     struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
+                                 .fenced_writes = s->fenced_writes,
                                  .level = LEVEL_NOW, .version = wire_str_of(tc_version), .commit = wire_str_of(tc_commit),
                                  .gc_done = chunk_store_gc_cursor(s->cs), .behind = backlog.groups + backlog.chunks,
                                  .behind_groups = backlog.groups, .machine = wire_str_of(s->cfg.machine ? s->cfg.machine : "")};
