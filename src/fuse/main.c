@@ -538,6 +538,7 @@ static int run(struct daemon *d)
         .memory_max = d->memory_max,
         .read_anywhere = d->opt.read_anywhere,
         .names = d->opt.names,
+        .fence_on_lost_lock = d->opt.fence_mount,
         .invalidate_inode = invalidate_inode,
         .invalidate_entry = invalidate_entry,
         .expire_entries = expire_entries,

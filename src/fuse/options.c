@@ -112,6 +112,14 @@ static int parse_zone(const struct cli *c, const char *value, char ret[CONFIG_ZO
     return 0;
 }
 
+static int parse_fence(const struct cli *c, const char *value, bool *ret_mount)
+{
+    if (strcmp(value, "file") != 0 && strcmp(value, "mount") != 0)
+        return cli_usage_error(c, "invalid option fence=%s: expected file or mount", value);
+    *ret_mount = strcmp(value, "mount") == 0;
+    return 0;
+}
+
 static int parse_word(const struct cli *c, const char *word, struct mount_options *o)
 {
     if (strncmp(word, "wait=", 5) == 0)
@@ -143,6 +151,8 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
         o->restrict_containers = strcmp(word, "containers=restricted") == 0;
         return 0;
     }
+    if (strncmp(word, "fence=", 6) == 0)
+        return parse_fence(c, word + 6, &o->fence_mount);
     if (strncmp(word, "names=", 6) == 0)
         return parse_names(c, word + 6, &o->names);
     if (strncmp(word, "snapdir=", 8) == 0)
@@ -203,6 +213,8 @@ int mount_options_parse(const struct cli *c, const char *text, struct mount_opti
         status = *word ? parse_word(c, word, &o) : 0;
     }
     free(copy);
+    if (status == 0 && o.fence_mount && o.own_locks)
+        status = cli_usage_error(c, "option fence=mount needs locks that other clients can see; remove locks=mount");
     if (says(o.kernel, "dirsync") || says(o.kernel, "sync"))
         o.names = TC_NAMES_SYNCED;
     if (status) {

@@ -14,6 +14,7 @@ struct mount_options {
     char *key; /* file; NULL: where it is looked for */
     bool strict_pages;
     bool own_locks; /* locks=mount */
+    bool fence_mount; /* fence=mount */
     bool read_anywhere;
     bool restrict_containers; /* containers=restricted */
     enum tc_names names; /* dirsync and sync: TC_NAMES_SYNCED */

@@ -142,6 +142,8 @@ static void quiet_check(struct tc_client *c, struct inode *i)
         return;
     if (i->x)
         i->x->flushed_at = env_now(c->env);
+    if (i->x && !i->x->rec->cut)
+        i->x->rec->lock_lost = false;
     DL_FOREACH(i->files, f)
     f->dirtied = false;
 }

@@ -249,6 +249,7 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
         req.end = i->write_end;
         req.append = i->write_append;
         req.bulk = i->write_bulk;
+        req.lock_session = i->saved && i->saved->x.rec->lock_lost ? i->saved->x.lock_session : 0;
     }
     lease_set_getting(i, kind);
     i->get_stamp = i->recall_count;

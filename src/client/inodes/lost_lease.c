@@ -94,6 +94,8 @@ void lost_lease_reacquire(struct tc_client *c, struct inode *i)
         return;
     if (c->link.level < LEVEL_SLEEP) /* Older servers cannot tell whether another client has written. */
         lost_lease_discard(c, i, -TC_E_SESSION_EXPIRED);
+    else if (i->saved->x.rec->lock_lost && (c->link.level < LEVEL_FENCING || !i->saved->x.lock_session))
+        lost_lease_discard(c, i, -TC_E_LEASE_LOST); /* Nobody can tell whether another client has taken the lock. */
     else
         lease_get(c, i, LEASE_X);
 }
@@ -235,6 +237,8 @@ void lost_lease_regained(struct tc_client *c, struct inode *i)
         x->rec->mtime = old->rec->mtime;
     x->rec->meta_dirty = x_differs(x->rec);
     x->rec->wrote = true;
+    x->rec->lock_lost = old->rec->lock_lost; /* This lease may be lost too before the data is flushed. */
+    x->lock_session = old->lock_session;
     lost_lease_free(c, i);
     if (!i->dirty_blocks && x->rec->meta_dirty)
         lease_commit(c, i); /* Only the size or the time has changed. */

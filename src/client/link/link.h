@@ -36,6 +36,7 @@ struct link_owner {
     void (*restored)(struct tc_client *c); /* The metadata was restored since the previous session; session_open follows. */
     void (*session_open)(struct tc_client *c);
     void (*session_ended)(struct tc_client *c); /* All leases and locks of the session are gone. */
+    void (*fenced)(struct tc_client *c);        /* session_fence_client() has taken effect. */
     bool (*leaving)(struct tc_client *c);       /* whether the client is shutting down and needs no new session */
     void (*taken)(struct tc_client *c);         /* Unspecified leases were revoked while the session was suspended. */
     /*
@@ -160,6 +161,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint32_t incarnation;
     uint32_t level; /* the cluster's feature level (enum cluster_level) */
     uint32_t limits; /* of its key: enum key_limits */
+    bool fenced;     /* The client was evicted or has fenced itself, and may never change anything again. */
     uint64_t root;
     uint64_t gen_term, gen_n; /* the caching generation we are in; 0: none */
     uint64_t want_gen_term, want_gen_n; /* the generation that is being entered */
@@ -178,6 +180,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
 
     /* The upper layers set these. */
     unsigned n_doubts;      /* Unverified write leases with writes in flight. While there are any, storage nodes get no requests. */
+    uint32_t locked_files;  /* for the list of clients */
     uint64_t recall_landed; /* writes that completed during a recall, which keepalives report as progress */
     uint64_t told_at;       /* when statistics were last sent to the leader; 0 if never */
     uint64_t last_time;     /* session_time() returns a later time than this. */
@@ -238,7 +241,9 @@ void meta_conn_close(struct link *l); /* Pending requests are dropped without th
 
 void session_start(struct link *l);
 void session_stop(struct link *l);
-bool session_reads_only(const struct link *l); /* whether the client's key is read-only */
+bool session_reads_only(const struct link *l); /* whether the client's key is read-only, or the client is fenced */
+/* From now on every change fails with ROFS, even if it is already queued. @why is logged. */
+void session_fence_client(struct link *l, const char *why);
 bool session_valid(struct link *l); /* whether the session is valid now, by the client's own clock */
 bool session_caching(struct link *l); /* whether the caching window of the current generation is open */
 bool session_right(const struct link *l); /* the same, even if that generation is being left */

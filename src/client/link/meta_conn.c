@@ -21,6 +21,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/wire/clients.h"
 #include "common/wire/lock_notice.h"
 #include "common/wire/rpc.h"
 
@@ -126,11 +127,21 @@ static bool rpc_is_plain_read(const struct rpc *r)
     }
 }
 
+/* Such a request is never sent, and rpc_tick() fails it. */
+static bool rpc_is_fenced(const struct rpc *r)
+{
+    return r->link->fenced && r->mutation && !fenced_client_may_send(r->type) && TC_RULE(FENCE_MOUNT);
+}
+
 static void rpc_transmit(struct rpc *r, unsigned member)
 {
     struct link *l = r->link;
     uint64_t now = env_now(l->env);
 
+    if (rpc_is_fenced(r)) {
+        env_timer_set(l->env, &l->rpc_timer, now);
+        return;
+    }
     if (r->anywhere && r->tries > 0) {
         /* Each grant that the leader gives replaces the one before, so an answer of its must not be taken for a double
          * of another's: under another id. */
@@ -425,6 +436,10 @@ static void rpc_tick(struct env_timer *t)
 
     DL_FOREACH_SAFE(l->inflight, r, tmp)
     {
+        if (rpc_is_fenced(r)) {
+            rpc_finish(r, -TC_E_ROFS, NULL);
+            continue;
+        }
         if (now < r->next_at || (!r->no_session && l->state != SESSION_VALID))
             continue;
         /* Silence: the leader may be gone, so the next member is asked too. */
@@ -598,6 +613,8 @@ void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
         .caching = l->gen_term != 0 && !l->listing,
         .progress = l->recall_landed,
         .level = LEVEL_NOW,
+        .locked_files = l->locked_files,
+        .fenced = l->fenced,
         .version = wire_str_of(tc_version),
         .commit = wire_str_of(tc_commit),
     };
@@ -634,6 +651,12 @@ void rpc_session_valid(struct link *l)
 }
 
 static void fate_done(struct rpc *f, int status, const void *res);
+
+/* Its caller has to start again in the next session, because the lease or the lock that it relied on is gone. */
+static bool changes_data(const struct rpc *r)
+{
+    return r->type == MSG_CLONE || (r->type == MSG_SETATTR && (((const struct setattr_req *)r->req)->mask & SET_SIZE));
+}
 
 /* Ask what became of @r, which was in flight when its session ended. */
 static void fate_ask(struct rpc *r)
@@ -676,7 +699,7 @@ static void fate_done(struct rpc *f, int status, const void *res)
         rpc_tell(r, -TC_E_IO, NULL);
         return;
     }
-    if (r->type == MSG_SETATTR && (((struct setattr_req *)r->req)->mask & SET_SIZE)) {
+    if (changes_data(r)) {
         r->done(r, -TC_E_CROSSED, NULL); /* meant for the X of then, and what is saved of it comes first */
         rpc_free(r);
         return;
@@ -727,14 +750,14 @@ void rpc_session_expired(struct link *l, uint64_t old_session)
     DL_FOREACH_SAFE(l->rpc_queue, r, tmp)
     {
         stream_over(r);
-        if (!r->behind_lost && !ends_with_its_session(r))
+        if (!r->behind_lost && !ends_with_its_session(r) && !changes_data(r) && r->type != MSG_LEASE_GET_X)
             continue;
         DL_DELETE(l->rpc_queue, r);
         DL_APPEND(unsent, r);
     }
     DL_FOREACH_SAFE(unsent, r, tmp)
     {
-        rpc_tell(r, r->behind_lost ? -TC_E_IO : -TC_E_FENCED, NULL);
+        rpc_tell(r, r->behind_lost ? -TC_E_IO : changes_data(r) ? -TC_E_CROSSED : -TC_E_FENCED, NULL);
     }
     DL_FOREACH_SAFE(lost, r, tmp)
     {

@@ -19,6 +19,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/env/takeover_memory.h"
 
 #define STORES_HEARD_NS (2 * NS_PER_S) /* by a new leader */
 
@@ -120,9 +121,22 @@ static void session_open(struct link *l)
 
 static void limits_set(struct link *l, uint32_t limits)
 {
-    l->limits = limits;
+    l->limits = limits | (l->fenced ? KEY_NO_WRITE : 0);
     if (l->quorum)
         quorum_reads_only(l->quorum, session_reads_only(l));
+}
+
+void session_fence_client(struct link *l, const char *why)
+{
+    if (l->fenced)
+        return;
+    l->fenced = true;
+    if (l->kept)
+        takeover_mem_add_kind(l->kept, RECORD_FENCED);
+    LOG_ERR("client", "this client is fenced: open files fail, unflushed changes are discarded, and it is read-only until it is mounted "
+            "or started again", "why=\"%s\"", why);
+    limits_set(l, l->limits);
+    l->owner->fenced(l->client);
 }
 
 static void session_open_done(struct rpc *r, int status, const void *res)
@@ -148,6 +162,8 @@ static void session_open_done(struct rpc *r, int status, const void *res)
         return;
     }
     l->refused = 0;
+    if (s->evicted)
+        session_fence_client(l, "an administrator has evicted it");
     l->session = s->session;
     l->incarnation = s->incarnation;
     l->ttl_ns = MIN((uint64_t)s->ttl_ms * NS_PER_MS, TC_RULE(RIGHT_TO_X) ? CACHING_NS : UINT64_MAX);
@@ -195,6 +211,8 @@ void session_start(struct link *l)
         env_timer_set(l->env, &l->session_timer, MAX(env_now(l->env), l->resume_at));
     else
         session_open(l);
+    if (l->kept && takeover_mem_has_kind(l->kept, RECORD_FENCED))
+        session_fence_client(l, "it was fenced before this daemon took over");
 }
 
 void session_stop(struct link *l)

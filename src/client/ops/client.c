@@ -29,11 +29,21 @@ static void taken(struct tc_client *c)
     lease_verify_all(c);
 }
 
+/* Retained data needs no step here: it is discarded when the link refuses to ask for its write lease. */
+static void fenced(struct tc_client *c)
+{
+    for (struct inode *i = c->inodes; i; i = i->hh.next) {
+        for (struct tc_file *f = i->files; f; f = f->next)
+            file_fails(f, -TC_E_IO, true);
+    }
+}
+
 static const struct link_owner link_owner = {
     .after = writeback_after,
     .restored = rollback_suspect_all,
     .session_open = lost_leases_retry,
     .session_ended = leases_session_ended,
+    .fenced = fenced,
     .leaving = leaving,
     .taken = taken,
     .caching_over = lease_drop_all_s,

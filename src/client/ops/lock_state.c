@@ -12,7 +12,7 @@
  *
  * Data that was written under an exclusive lock is flushed before that lock is given up to other clients, with a time limit of 10 s.
  *
- * When the session expires, all locks are lost, and a file through which one was set fails from then on (9.3).
+ * When the session expires, all locks are lost, and the files through which one was set or that can write fail from then on (9.3).
  *
  * This file also tracks which lock owners have locked through each open file (`lockers`), for the release at close. It saves the locks for
  * the next FUSE daemon, and restores them after a takeover (locks_resume()). locks.c has the operations, and locks_int.h the interface.
@@ -24,6 +24,7 @@
 
 static void on_timer(struct env_timer *t);
 static void end_send(struct lock_state *st);
+static bool has_locker(const struct inode *i, const struct file_lock *l);
 
 /* ---- the state of an inode ------------------------------------------------------------------------------------- */
 
@@ -59,6 +60,9 @@ void lock_state_note(struct lock_state *st)
     struct tc_file *f = st->asking ? st->asking->call.file : NULL;
     unsigned n_lockers = f ? f->n_lockers : 0;
 
+    st->ino->c->link.locked_files -= st->ino->counts_as_locked;
+    st->ino->counts_as_locked = st->own.n > 0;
+    st->ino->c->link.locked_files += st->ino->counts_as_locked;
     if (f) {
         locks_add(&st->maybe, &st->asking->lock);
         locker_add(f, &st->asking->lock);
@@ -195,16 +199,29 @@ static void locks_recalled(struct tc_client *c, uint64_t ino)
         end_send(st);
 }
 
-static void locks_lost(struct tc_client *c TC_UNUSED, struct inode *i)
+static void locks_lost(struct tc_client *c, struct inode *i)
 {
     struct lock_state *st = i->locks;
     struct tc_file *f;
+    bool locked = false;
 
     if (!st)
         return;
+    for (uint32_t k = 0; k < st->own.n; k++)
+        locked = locked || has_locker(i, &st->own.locks[k]);
+    /* This includes locks that the application released while the servers were unreachable. */
+    if (st->own.n > 0 || st->maybe.n > 0 || st->local) {
+        if (c->cfg.fence_on_lost_lock)
+            session_fence_client(&c->link, "it has lost a file lock, and was mounted with fence=mount");
+        if (i->saved) {
+            i->saved->x.rec->lock_lost = true;
+            i->saved->x.lock_session = c->link.previous;
+        }
+    }
     DL_FOREACH(i->files, f)
     {
-        if (!f->n_lockers)
+        /* The lock's owner may write through any descriptor, and the kernel picks any for the pages of a mapping. */
+        if (!f->n_lockers && !(locked && (f->flags & TC_OPEN_WRITE)))
             continue;
         file_fails(f, -TC_E_IO, true);
         f->n_lockers = 0;

@@ -41,6 +41,7 @@ enum takeover_mem_kind {
     RECORD_REPLY = 1u << 12,      /* the leader's reply to a metadata operation */
     RECORD_KEY = 1u << 13,        /* the mount's key */
     RECORD_TRUNCATION = 1u << 14, /* a truncation that is in progress (fuse/truncation.h) */
+    RECORD_FENCED = 1u << 15,     /* added to the record of the session once the client may change nothing any more */
 };
 
 /*
