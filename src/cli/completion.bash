@@ -22,7 +22,7 @@ _tercet()
     fi
     case $verb in
     '') words=$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z-]*\)  *.*/\1/p') ;;
-    node | meta | gateway | mirror) [ "$prev" = "$verb" ] && words=$(tercet "$verb" --help 2>/dev/null | sed -n '/^Options:/q; s/^  \([a-z][a-z]*\)  *.*/\1/p') ;;
+    node | meta | client | gateway | mirror) [ "$prev" = "$verb" ] && words=$(tercet "$verb" --help 2>/dev/null | sed -n '/^Options:/q; s/^  \([a-z][a-z]*\)  *.*/\1/p') ;;
     key) [ "$prev" = key ] && words='new add list revoke renew rotate plaintext' ;;
     names) [ "$prev" = names ] && words='behind synced' ;;
     trash) [ "$prev" = trash ] && words='list restore empty keep' ;;

@@ -16,7 +16,7 @@ elif [[ $PREFIX == -* ]]; then
 elif [[ -z $verb ]]; then
     found=(${(f)"$(tercet --help 2>/dev/null | sed -n 's/^  \([a-z-]*\)  *\(.*\)/\1:\2/p')"})
     _describe command found
-elif [[ $verb == (node|meta|gateway|mirror) && $words[CURRENT-1] == $verb ]]; then
+elif [[ $verb == (node|meta|client|gateway|mirror) && $words[CURRENT-1] == $verb ]]; then
     found=(${(f)"$(tercet $verb --help 2>/dev/null | sed -n '/^Options:/q; s/^  \([a-z][a-z]*\)  *\(.*\)/\1:\2/p')"})
     _describe command found
 else

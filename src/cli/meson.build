@@ -4,6 +4,7 @@ cli_sources = files(
   'cluster_select.c',
   'cluster_known_servers.c',
   'cluster/cmd_clean.c',
+  'cluster/cmd_client.c',
   'cluster/cmd_events.c',
   'cluster/cmd_explain.c',
   'cluster/cmd_locate.c',

@@ -47,6 +47,7 @@ static const struct {
 
     {"node", cmd_node, "list, add, drain, replace and remove storage nodes", "Cluster administration"},
     {"meta", cmd_meta, "manage the metadata servers; back up and restore the metadata", NULL},
+    {"client", cmd_client, "list the clients, and evict one so that it can no longer write", NULL},
     {"recover", cmd_recover, "continue from the surviving servers after a majority is permanently lost", NULL},
     {"salvage", cmd_salvage, "list the files that may differ after a restore, and accept the restore", NULL},
     {"replicas", cmd_replicas, "show or change the replication factor", NULL},

@@ -44,6 +44,7 @@ int cmd_versions(int argc, char **argv);
 int cmd_clone(int argc, char **argv);
 int cmd_trash(int argc, char **argv);
 int cmd_meta(int argc, char **argv);
+int cmd_client(int argc, char **argv);
 int cmd_key(int argc, char **argv);
 int cmd_replicas(int argc, char **argv);
 int cmd_names(int argc, char **argv);
