@@ -133,6 +133,11 @@ static int call_begin(struct actor *a, const char *what)
 static int call_wait(struct actor *a)
 {
     actor_suspend(a);
+    if (a->cl->doomed && (a->status == -TC_E_ROFS || a->status == -TC_E_IO)) { /* The workloads see the call end with its client. */
+        a->calling = true;
+        a->cancel = NULL;
+        actor_suspend(a);
+    }
     a->c->n_ops++;
     if (a->status < 0)
         a->c->n_errors++;

@@ -347,6 +347,7 @@ void client_boot(struct client *cl)
         cluster_fail(c, "client %u has no memory that outlives it", cl->index);
     cfg.keep = cl->keep;
     cfg.clone_min = 1;
+    cfg.fence_on_lost_lock = cl->fence_mount;
     cfg.read_anywhere = (c->opt.seed + cl->index) % 4 == 0;
     cfg.names = c->opt.behind ? TC_NAMES_BEHIND : TC_NAMES_SYNCED;
     snprintf(name, sizeof name, "sim:/c%u", cl->index);

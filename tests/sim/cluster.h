@@ -90,6 +90,8 @@ struct client {
     uint32_t index;
     bool ready;
     int open_status;
+    bool fence_mount; /* the mount option, from its next start */
+    bool doomed;      /* The nemesis is evicting it, and will kill it. Its actors stop once it is fenced. */
     /*
      * A life of the client as its writes see it: ends with a kill, or when an operation fails for good. What was
      * not synced in an ended life may be lost.
@@ -176,6 +178,8 @@ void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const c
 void cluster_say_abandon(struct cluster *c, struct wire_u64s stores);
 void cluster_say_replication(struct cluster *c, struct replication to);
 void cluster_say_quota(struct cluster *c, const struct quota_req *req);
+/* One step of `tercet client evict`. Returns AGAIN until that has succeeded or has been refused. */
+int cluster_evict(struct cluster *c, uint64_t session);
 void operator_follow(struct member *m); /* its endpoint has changed */
 void operator_free(struct cluster *c);
 void client_boot(struct client *cl);

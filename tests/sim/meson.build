@@ -8,6 +8,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 # The whole cluster: needs every library.
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
+  'nemesis_evict.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
   'rules.c', 'workload_snapshots.c', 'workload_trash.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
@@ -35,7 +36,7 @@ foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 
   'test-cases-caching', 'test-cases-clocks', 'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-session-end',
   'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
   'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
-  'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-trash']
+  'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-fencing', 'test-cases-trash']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,
       dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep]),
@@ -93,6 +94,8 @@ test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive'
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
+test('sim evictions', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--runs=2', '--time=12', '--faults=evict,kill-meta,kill-store'] + fewer)
 test('sim snapshots without a host', sim_exe, suite: 'sim', timeout: 300,
   args: ['--snapshots', '--clones', '--runs=3', '--time=12', '--stores=3', '--faults=host,kill-meta'] + fewer)
 test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300)

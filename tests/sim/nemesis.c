@@ -25,6 +25,7 @@ struct nemesis *nemesis_new(struct cluster *c)
     n->sync.rng = sim_stream(c->opt.seed, 0xfa09, 0);
     n->mounts.rng = sim_stream(c->opt.seed, 0xfa0a, 0);
     n->replicas_rng = sim_stream(c->opt.seed, 0xfa0b, 0);
+    n->evict.rng = sim_stream(c->opt.seed, 0xfa17, 0);
     n->host.rng = sim_stream(c->opt.seed, 0xfa10, 0);
     n->hurt.data = (c->opt.faults & FAULT_ROT) || sim_below(&n->hurt.rng, 2);
     n->n_nodes = c->opt.n_meta + c->opt.n_store + c->opt.n_client + (c->n_members - c->opt.n_meta);
@@ -455,6 +456,7 @@ static void nemesis_tick(void *arg)
     cut_tick(n);
     full_tick(n);
     host_tick(n);
+    evict_tick(n);
     move_tick(n);
     replicas_tick(n);
     rot_tick(n);

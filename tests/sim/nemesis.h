@@ -31,6 +31,7 @@ enum fault {
     FAULT_MOUNTS = 1 << 21,     /* stores start before their disks are mounted, several at once */
     FAULT_REPLICAS = 1 << 22,   /* the replication factor and the quorums change */
     FAULT_HOST = 1 << 23,       /* a client dies together with the only storage node that has its last writes */
+    FAULT_EVICT = 1 << 24,      /* a working client is evicted, and later mounted again */
     FAULTS_DRAWN = 12,
     FAULT_ALL = (1 << FAULTS_DRAWN) - 1,
 };

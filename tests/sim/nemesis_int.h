@@ -68,6 +68,13 @@ struct host { /* nemesis_host.c */
     uint64_t next_at; /* no other is chosen before */
 };
 
+struct evict { /* nemesis_evict.c */
+    struct sim_rng rng;
+    struct client *client; /* that is being evicted, or NULL */
+    uint64_t session, deaths; /* of that client when it was chosen */
+    uint64_t remount_at;      /* 0: the command has not returned yet */
+};
+
 struct nemesis {
     struct cluster *c;
     struct sim_rng rng, move_rng, rot_rng, replicas_rng;
@@ -79,6 +86,7 @@ struct nemesis {
     struct syncs sync;
     struct mounts mounts;
     struct host host;
+    struct evict evict;
     struct replication replicas; /* what the operator asks for */
     uint64_t take_back_until; /* all stores are told to take part */
     uint64_t until;
@@ -101,6 +109,7 @@ void nemesis_disturbed_no_more(struct nemesis *n, struct client *cl);
 void full_tick(struct nemesis *n);
 void cut_tick(struct nemesis *n);
 bool cut_has(const struct nemesis *n, const struct client *cl);
+void evict_tick(struct nemesis *n);
 void host_tick(struct nemesis *n);
 void hurt_tick(struct nemesis *n);
 void hurt_on_log(void *n, const char *line);

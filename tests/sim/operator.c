@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/wire/clients.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "sim/keyring.h"
@@ -14,14 +15,34 @@ struct operator {
     struct env *env;
     struct net_port *ports[MEMBERS_MAX];
     uint64_t id;
+    struct eviction {
+        uint64_t first_id; /* Replies to earlier requests belong to another eviction. */
+        bool recorded;
+        int refusal;
+        struct evict_progress progress;
+    } eviction;
 };
 
 static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
 {
-    (void)arg;
+    struct eviction *e = &((struct operator *)arg)->eviction;
+    struct wire_arena arena = {0};
+    struct wire_header h;
+    struct slice body;
+    int status;
+
     (void)peer;
-    (void)head;
     (void)payload;
+    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.id < e->first_id)
+        return;
+    status = tc_error_from_wire(h.status);
+    if (h.type == MSG_CLIENT_EVICT && status == 0)
+        e->recorded = true;
+    else if (h.type == MSG_CLIENT_EVICT && (status == -TC_E_NOENT || status == -TC_E_BUSY))
+        e->refusal = status;
+    else if (h.type == MSG_EVICT_PROGRESS && status == 0 && e->progress.stage != EVICT_DONE)
+        ASSERT(wire_decode(body, &evict_progress_schema, &arena, &e->progress) == 0);
+    wire_arena_fini(&arena);
 }
 
 static struct operator *operator_new(struct cluster *c)
@@ -90,6 +111,24 @@ void cluster_say_replication(struct cluster *c, struct replication to)
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)
 {
     say(c, MSG_QUOTA, req);
+}
+
+int cluster_evict(struct cluster *c, uint64_t session)
+{
+    struct eviction *e;
+
+    if (!c->operator)
+        c->operator = operator_new(c);
+    e = &c->operator->eviction;
+    if (e->progress.session != session)
+        *e = (struct eviction){.first_id = c->operator->id + 1, .progress.session = session};
+    if (e->refusal || e->progress.stage == EVICT_DONE)
+        return e->refusal;
+    if (e->recorded)
+        say(c, MSG_EVICT_PROGRESS, &e->progress);
+    else
+        say(c, MSG_CLIENT_EVICT, &(struct client_req){.session = session});
+    return -TC_E_AGAIN;
 }
 
 void operator_free(struct cluster *c)
