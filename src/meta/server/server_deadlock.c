@@ -61,7 +61,7 @@ bool wait_edge_update(struct lock_waiter *w, const struct lock_table *table, uin
 }
 
 /*
- * A poll may have been delayed for any time, but it was sent after the reply to the previous one. @waited_us grows with each poll of a wait,
+ * A poll may have been delayed arbitrarily, but it was sent after the reply to the previous one. @waited_us grows with each poll of a wait,
  * which exposes duplicates, and separates this wait from an earlier one. It is 0 for clients of 0.2.0 and earlier.
  */
 bool wait_edge_confirm(struct lock_waiter *w, uint64_t waited_us, uint64_t now)

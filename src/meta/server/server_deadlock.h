@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The leader's record of a caller that waits for a file lock (PROTOCOL 9.2). server_lock_queue.c owns these records. Each is both a place
- * in its file's queue and an edge of the wait-for graph, which server_deadlock.c searches, so a wait cannot leave one and stay in the other.
+ * in its file's queue and an edge of the wait-for graph, which server_deadlock.c searches, so a wait always leaves both at once.
  */
 #pragma once
 
