@@ -541,6 +541,7 @@ static int run(struct daemon *d)
         .fence_on_lost_lock = d->opt.fence_mount,
         .invalidate_inode = invalidate_inode,
         .invalidate_entry = invalidate_entry,
+        .invalidate_entry_may_miss = !entry_notification_takes_lock(),
         .expire_entries = expire_entries,
         .update_size = size_update,
         .arg = &d->mount,
