@@ -167,8 +167,6 @@ struct lead {
     bool behind_again;
     uint64_t reap_after;
     bool reap_more; /* there were more orphans than go at once */
-    struct lock_wait *lock_waits; /* server_deadlock.c */
-    unsigned n_lock_waits;
     struct lock_queues *lock_queues; /* server_lock_queue.c */
     struct proposal reap;
     struct recovery *recoveries; /* server_recovery.c */
@@ -503,7 +501,6 @@ void session_asserted(struct meta_server *s, struct meta_session *x);
 struct meta_session *session_of(struct meta_server *s, const struct request *q);
 /* @req, a look, found @other, of @session, in its way (NULL: nothing). True: whoever has that waits for the one who asks. */
 bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const struct lock_item *other, uint64_t session);
-void lock_waits_end(struct lead *l);
 /* Silent for so long that it may be expired by whoever is held up by it. */
 uint64_t session_right_ns(const struct meta_server *s); /* silent for so long it uses nothing any more (PROTOCOL 2.7) */
 bool session_silent(const struct meta_server *s, const struct meta_session *x);

@@ -199,7 +199,6 @@ void lead_end(struct meta_server *s)
     salvage_end(l);
     delegations_end(l);
     free(l->contention);
-    lock_waits_end(l);
     lock_queues_end(l);
     quota_lead_end(l);
     snapshots_lead_end(l);

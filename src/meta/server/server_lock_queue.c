@@ -88,14 +88,10 @@ static void sweep(struct lock_queues *all, uint64_t time)
     }
 }
 
-void lock_waits_end(struct lead *l)
+void lock_queues_end(struct lead *l)
 {
     if (l->lock_queues)
         sweep(l->lock_queues, UINT64_MAX);
-}
-
-void lock_queues_end(struct lead *l)
-{
     free(l->lock_queues);
 }
 
