@@ -179,6 +179,8 @@ struct tc_call *tc_refer(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, voi
 struct tc_call *tc_getattr_for_kernel(struct tc_client *c, uint64_t ino, tc_entry_fn *fn, void *arg);
 /* @set: ino, mask and values; ctx ignored. @cred for ownership checks is the kernel's matter. */
 struct tc_call *tc_setattr(struct tc_client *c, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
+/* The same through the open file @f, which may be NULL. It fails with IO once that file has lost its lock or its data. */
+struct tc_call *tc_file_setattr(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
 /* mode with S_IFMT; target for symlinks; rdev for devices. */
 struct tc_call *tc_make(struct tc_client *c, uint64_t parent, const char *name, uint32_t mode, uint64_t rdev,
                         const char *target, const struct tc_cred *cred, bool excl, tc_entry_fn *fn, void *arg);

@@ -292,7 +292,7 @@ static void send_setattr(struct fop *op, const struct guard *guard)
 
     g->set.has_guard = guard && setattr_needs_owner(&g->set);
     g->set.guard = g->guard;
-    op->call = tc_setattr(op->m->client, &g->set, inode_attempted, op);
+    op->call = tc_file_setattr(op->m->client, op->file, &g->set, inode_attempted, op);
 }
 
 void guarded_setattr(struct fop *op, const struct setattr_req *set, tc_entry_fn *done)

@@ -128,8 +128,7 @@ static uint64_t to_ns(struct timespec ts)
     return (uint64_t)ts.tv_sec * NS_PER_S + (uint64_t)ts.tv_nsec;
 }
 
-static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
-                       struct fuse_file_info *fi TC_UNUSED)
+static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set, struct fuse_file_info *fi)
 {
     static const struct {
         int fuse;
@@ -157,6 +156,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
         set.mask &= ~(uint32_t)SET_MTIME;
     if (RAW_FIELD(op->m, struct fuse_setattr_in, valid) & FATTR_KILL_SUIDGID)
         set.mask |= SET_KILL_PRIV;
+    op->file = fi && (set.mask & SET_SIZE) ? tc_file_of(op->m->client, fi->fh) : NULL;
     op->truncates = set.mask & SET_SIZE;
     set.has_deleter = op->truncates && set.size == 0;
     set.deleter.uid = fuse_req_ctx(req)->uid;

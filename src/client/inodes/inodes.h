@@ -571,6 +571,8 @@ void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e
 /* Data of @call leaves, and may be cached outside unless its file passes that by. */
 void outside_data(const struct tc_call *call);
 bool outside_caches(const struct tc_file *f);
+/* An open file of @i through which the kernel would allow a writable shared mapping, or NULL. One that has failed is preferred. */
+struct tc_file *outside_mappable(const struct inode *i);
 /* Data that was accepted for this range will never be stored, so the kernel must drop its copy. */
 void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_t len);
 /* May a size be given out only under the lease; note that it is; is one still on its way. */

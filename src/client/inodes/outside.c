@@ -90,6 +90,18 @@ bool outside_caches(const struct tc_file *f)
     return !f || f->mapped || !(f->flags & TC_OPEN_UNCACHED);
 }
 
+struct tc_file *outside_mappable(const struct inode *i)
+{
+    struct tc_file *f, *found = NULL;
+
+    DL_FOREACH(i->files, f)
+    {
+        if ((f->flags & TC_OPEN_READ) && (f->flags & TC_OPEN_WRITE) && (!found || f->failed))
+            found = f;
+    }
+    return found;
+}
+
 void outside_data(const struct tc_call *call)
 {
     if (outside_caches(call->file))

@@ -47,6 +47,14 @@ int file_error(struct tc_file *f)
     return error;
 }
 
+bool file_refuses(struct tc_call *call)
+{
+    if (!call->file || !call->file->failed)
+        return false;
+    call_finish(call, -TC_E_IO);
+    return true;
+}
+
 struct tc_file *file_ref(struct tc_file *f)
 {
     f->refs++;
@@ -126,7 +134,7 @@ static void open_tick(struct tc_call *call)
     struct open_call *o = container_of(call, struct open_call, e.call);
     struct inode *i = call->ino;
 
-    if (ino_is_view(i->ino) && (o->flags & TC_OPEN_WRITE)) {
+    if ((ino_is_view(i->ino) || session_reads_only(&call->c->link)) && (o->flags & TC_OPEN_WRITE)) {
         call_finish(call, -TC_E_ROFS);
         return;
     }

@@ -189,6 +189,8 @@ struct tc_file *file_ref(struct tc_file *f);
 void file_unref(struct tc_client *c, struct tc_file *f);
 /* Returns the pending error of @f and clears it. */
 int file_error(struct tc_file *f);
+/* Fails @call and returns true if its open file has lost a lock or buffered data. That can happen during any wait (PROTOCOL 9.3). */
+bool file_refuses(struct tc_call *call);
 
 /* ---- snapshot.c ---- */
 

@@ -232,7 +232,7 @@ static void setattr_tick(struct tc_call *call)
     struct inode *i = call->ino;
     struct setattr_req req;
 
-    if (s->sent || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
+    if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))
         return;
@@ -291,9 +291,17 @@ void truncate_to_open(struct tc_client *c, uint64_t ino, const uint32_t *uid, tc
     (void)setattr_start(call_new(&c->calls, &setattr_kind, arg), &set, true, fn);
 }
 
+struct tc_call *tc_file_setattr(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+{
+    struct tc_call *call = call_op(&c->calls, &setattr_kind, arg);
+
+    call->file = f ? file_ref(f) : NULL;
+    return setattr_start(call, set, false, fn);
+}
+
 struct tc_call *tc_setattr(struct tc_client *c, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
 {
-    return setattr_start(call_op(&c->calls, &setattr_kind, arg), set, false, fn);
+    return tc_file_setattr(c, NULL, set, fn, arg);
 }
 
 /* ---- extended attributes ------------------------------------------------------------------------------------------ */

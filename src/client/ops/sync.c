@@ -83,6 +83,8 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     *ret_status = rollback_take_error(i);
     if (call->file && call->file->error)
         *ret_status = file_error(call->file);
+    else if (call->file && call->file->failed && call->kind->op != MOUNT_OP_FLUSH) /* A retry must not declare lost data durable. */
+        *ret_status = -TC_E_IO;
     return false;
 }
 

@@ -35,6 +35,7 @@ struct write_call {
     uint64_t off; /* the requested offset, and the actual one once the write is done */
     bool append;
     bool partial; /* the caller accepts a short write */
+    struct tc_file *mapper; /* Mapped pages keep a file open, through which they learn of a lost lock even after its close. */
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
 };
@@ -214,11 +215,11 @@ static void write_tick(struct tc_call *call)
         write_synced(w);
         return;
     }
-    if (call->file && call->file->failed) {
+    if (w->mapper && outside_mappable(i)->failed) { /* All mappings share their pages, so any of them may have changed these. */
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (write_enter_for(w))
+    if (file_refuses(call) || write_enter_for(w))
         return;
     off = w->append ? takeover_append_offset(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */
@@ -286,6 +287,8 @@ static void write_fini(struct tc_call *call)
     if (w->data && w->w.mapped)
         takeover_set_replay(call->c, w->data, false);
     buf_unref(w->data);
+    if (w->mapper)
+        file_unref(call->c, w->mapper);
     call_unpin(call);
 }
 
@@ -364,6 +367,9 @@ static void mapped_take(struct tc_client *c, struct inode *i, struct buf *data, 
     inode_pin(i);
     call_pin(call, i);
     w->w.mapped = true;
+    w->mapper = outside_mappable(i);
+    if (w->mapper)
+        (void)file_ref(w->mapper);
     w->data = buf_ref(data);
     w->data_off = data_off;
     w->len = len;
@@ -436,10 +442,8 @@ static void fallocate_tick(struct tc_call *call)
     bool keep = f->mode & (TC_FALLOC_KEEP_SIZE | TC_FALLOC_PUNCH);
     uint64_t end = f->off + f->len, block, n;
 
-    if (call->file->failed) {
-        call_finish(call, -TC_E_IO);
+    if (file_refuses(call))
         return;
-    }
     if (no_room(f) || write_enter(&f->w) || (!keep && reservation_waits(call, &f->reach, end)) || write_kill_priv(&f->w))
         return;
     /* A range that reaches the end of the file covers the whole last block, which becomes a hole too. */
