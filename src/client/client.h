@@ -299,10 +299,16 @@ struct tc_call *tc_read(struct tc_client *c, struct tc_file *f, uint64_t off, si
 struct tc_call *tc_write(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len,
                          uint64_t off, bool append, bool kill_priv, tc_write_fn *fn, void *arg);
 /* The same with flags. PARTIAL: if a quota has room for only a part of the data, that part is written, and the callback gets its length.
- * NO_APPEND: the data goes to @off despite TC_OPEN_APPEND, because fcntl() has cleared O_APPEND. */
-enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PARTIAL = 4, TC_WRITE_NO_APPEND = 8 };
+ * NO_APPEND: the data goes to @off despite TC_OPEN_APPEND, because fcntl() has cleared O_APPEND.
+ * A request of the kernel has either PAGED or DIRECT, depending on whether the data has passed through the page cache. */
+enum tc_write_flags { TC_WRITE_APPEND = 1, TC_WRITE_KILL_PRIV = 2, TC_WRITE_PARTIAL = 4, TC_WRITE_NO_APPEND = 8, TC_WRITE_PAGED = 16,
+                      TC_WRITE_DIRECT = 32 };
 struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf *data, size_t data_off, size_t len, uint64_t off,
                               uint32_t flags, tc_write_fn *fn, void *arg);
+/* Whether a truncation of @f to @size may be the kernel's attempt to undo a direct write that this client has refused. */
+bool tc_may_undo_write(const struct tc_file *f, uint64_t size);
+/* Carries out such a truncation as far as it removes only the last writes through @f (PROTOCOL 5.8). IO: the file has another size. */
+struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
 /* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */
 struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *data, size_t data_off, size_t len,
                                 uint64_t off, tc_write_fn *fn, void *arg);

@@ -26,6 +26,7 @@ client_sources = files(
   'inodes/lost_lease.c',
   'inodes/size_poll.c',
   'inodes/write_rollback.c',
+  'inodes/write_series.c',
   'link/lost.c',
   'link/meta_conn.c',
   'link/meta_members.c',

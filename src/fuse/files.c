@@ -189,7 +189,7 @@ static void reply_write(void *arg, int status, size_t len, uint64_t off)
 static uint32_t write_flags(const struct fop *op, const struct fuse_file_info *fi, uint32_t raw)
 {
     return (op->append ? TC_WRITE_APPEND : TC_WRITE_NO_APPEND) | (raw & FUSE_WRITE_KILL_SUIDGID ? TC_WRITE_KILL_PRIV : 0u) |
-           (fi->flags & O_DIRECT ? 0u : TC_WRITE_PARTIAL);
+           (fi->flags & O_DIRECT ? 0u : TC_WRITE_PARTIAL) | (op->paged ? TC_WRITE_PAGED : TC_WRITE_DIRECT);
 }
 
 static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t off,

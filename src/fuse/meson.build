@@ -25,12 +25,14 @@ fuse_sources = files(
   'size_update.c',
   'slow_requests.c',
   'supervise.c',
+  'system_call.c',
   'mount_record.c',
   'upgrade_check.c',
   'truncation.c',
   'snapshot_nodes.c',
   'unseen_rename.c',
   'walk.c',
+  'write_origin.c',
   'xattr_limit.c',
 )
 

@@ -13,6 +13,7 @@
 #include "fuse/dentry_expiry.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/snapshot_nodes.h"
+#include "fuse/write_origin.h"
 #include "fuse/xattr_limit.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
@@ -162,6 +163,8 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
     set.deleter.uid = fuse_req_ctx(req)->uid;
     if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
         op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
+    else if (op->file && (set.mask & ~(uint32_t)SET_KILL_PRIV) == SET_SIZE)
+        truncate_or_undo(op, &set, reply_setattr);
     else
         guarded_setattr(op, &set, reply_setattr);
 }

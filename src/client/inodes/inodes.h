@@ -22,9 +22,10 @@
 
 #include "client/call.h"
 #include "client/client.h"
-#include "client/inodes/memory_budget.h"
 #include "client/inodes/hold_time.h"
 #include "client/inodes/lease_state.h"
+#include "client/inodes/memory_budget.h"
+#include "client/inodes/write_series.h"
 #include "client/link/link.h"
 #include "client/quorum/quorum.h"
 #include "common/wire/map.h"
@@ -330,6 +331,7 @@ struct inode {
     bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
+    uint64_t writer_size_min, writer_size_max; /* the same over the time since the last write (kernel_size_for_writer()) */
     struct size_update *size_update;
     uint64_t polled_breaks;                /* size_poll.c: `breaks` when the last poll was sent */
     struct inode *grown_prev, *grown_next; /* c->follow.grown */
@@ -406,6 +408,7 @@ struct tc_file {
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
     struct read_stream stream;
+    struct write_series series;
     struct kept_file *kept; /* takeover.c */
     struct tc_file *follow_prev, *follow_next; /* c->follow.files; follow_prev is NULL if it is not listed */
     struct file_locker *lockers; /* who may have a lock that was set through it */

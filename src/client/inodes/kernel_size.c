@@ -56,6 +56,11 @@ static uint64_t size_now(const struct inode *i)
     return a.size;
 }
 
+static bool update_pending(const struct inode *i)
+{
+    return i->size_update && !i->size_update->succeeded;
+}
+
 /* ---- bounds ----------------------------------------------------------------------------------------------------------------- */
 
 void kernel_size_given(struct inode *i, uint64_t size)
@@ -63,12 +68,27 @@ void kernel_size_given(struct inode *i, uint64_t size)
     /* Without an open file there is no I/O that could make the kernel ignore the answer. */
     i->kernel_size_min = i->opens ? MIN(i->kernel_size_min, size) : size;
     i->kernel_size_max = MAX(i->kernel_size_max, size);
+    if (!i->opens)
+        kernel_size_write_ended(i);
 }
 
 void kernel_size_extended(struct inode *i, uint64_t end)
 {
     i->kernel_size_min = MAX(i->kernel_size_min, end);
     i->kernel_size_max = MAX(i->kernel_size_max, end);
+}
+
+struct size_bounds kernel_size_for_writer(const struct inode *i)
+{
+    return (struct size_bounds){MIN(i->writer_size_min, i->kernel_size_min), MAX(i->writer_size_max, i->kernel_size_max)};
+}
+
+void kernel_size_write_ended(struct inode *i)
+{
+    if (update_pending(i))
+        return;
+    i->writer_size_min = UINT64_MAX;
+    i->writer_size_max = 0;
 }
 
 void kernel_size_unknown(struct tc_client *c, struct inode *i)
@@ -162,14 +182,13 @@ bool tc_size_frozen(struct tc_client *c, uint64_t ino)
     return false;
 }
 
-static bool update_pending(const struct inode *i)
-{
-    return i->size_update && !i->size_update->succeeded;
-}
-
 /* The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
 static void update_start(struct tc_client *c, struct inode *i, bool leased)
 {
+    struct size_bounds writer = kernel_size_for_writer(i);
+
+    i->writer_size_min = writer.min;
+    i->writer_size_max = writer.max;
     i->size_update = tc_calloc(1, sizeof(*i->size_update));
     *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased};
     i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);

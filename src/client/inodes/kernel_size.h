@@ -16,6 +16,15 @@
 void kernel_size_given(struct inode *i, uint64_t size);
 /* A write succeeds, so the kernel raises its size to at least @end. */
 void kernel_size_extended(struct inode *i, uint64_t end);
+/*
+ * The bounds of the size that the kernel's next write has started from. It may have read that size at any time since the previous write,
+ * whose end is reported with kernel_size_write_ended().
+ */
+struct size_bounds {
+    uint64_t min, max;
+};
+struct size_bounds kernel_size_for_writer(const struct inode *i);
+void kernel_size_write_ended(struct inode *i);
 /* Discards the bounds, so that the next use of the size needs an update. */
 void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */

@@ -156,6 +156,8 @@ struct setattr_call {
     struct setattr_req set;
     bool sent;
     bool to_open;       /* a truncate that is part of an open */
+    bool undoes;        /* tc_undo_write() */
+    uint64_t undo_to;   /* the size that it was asked for */
     bool crowded;       /* The truncation history was full, so the call must first get the write lease and make space in it. */
     uint64_t epoch;     /* of the write lease under which a truncate was sent; 0 if none was held */
     uint64_t own_mtime; /* an mtime that was set locally since the request was sent, or 0 */

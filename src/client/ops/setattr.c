@@ -226,6 +226,22 @@ bool caps_drop(struct tc_call *call, struct caps_check *caps)
 
 /* ---- setattr ------------------------------------------------------------------------------------------------------ */
 
+/* Limits the truncation to what a failed write has added (PROTOCOL 5.8). Returns true if the call waits, or has nothing to remove. */
+static bool undo_waits(struct setattr_call *s)
+{
+    struct tc_call *call = &s->e.call;
+    struct inode *i = call->ino;
+
+    if (lease_need_x(call, i))
+        return true;
+    s->set.size = series_undo_size(call->file, s->undo_to);
+    s->set.if_epoch = i->x->rec->epoch;
+    if (s->set.size < i->x->rec->size)
+        return false;
+    entry_finish(&s->e, i);
+    return true;
+}
+
 static void setattr_tick(struct tc_call *call)
 {
     struct setattr_call *s = container_of(call, struct setattr_call, e.call);
@@ -233,6 +249,8 @@ static void setattr_tick(struct tc_call *call)
     struct setattr_req req;
 
     if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
+        return;
+    if (s->undoes && undo_waits(s))
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))
         return;
@@ -263,6 +281,16 @@ static void setattr_tick(struct tc_call *call)
     CHANGE(call->c, MSG_SETATTR, setattr_req, &req, setattr_done, s);
 }
 
+static void setattr_answer(struct tc_call *call, int status)
+{
+    const struct setattr_call *s = container_of(call, struct setattr_call, e.call);
+    bool incomplete = s->undoes && (status == -TC_E_CHANGED || (status == 0 && s->set.size != s->undo_to));
+
+    entry_answer(call, incomplete ? -TC_E_IO : status);
+    if (call->file) /* This follows the reply, because a daemon that takes over must decide an unanswered request the same way. */
+        series_set_error(call->file, 0);
+}
+
 static void setattr_fini(struct tc_call *call)
 {
     reservation_wait_end(call->c, &container_of(call, struct setattr_call, e.call)->reach);
@@ -270,7 +298,7 @@ static void setattr_fini(struct tc_call *call)
 }
 
 static const struct call_kind setattr_kind = {
-    .size = sizeof(struct setattr_call), .op = MOUNT_OP_SETATTR, .tick = setattr_tick, .answer = entry_answer,
+    .size = sizeof(struct setattr_call), .op = MOUNT_OP_SETATTR, .tick = setattr_tick, .answer = setattr_answer,
     .leave = writer_leave, .fini = setattr_fini};
 
 static struct tc_call *setattr_start(struct tc_call *call, const struct setattr_req *set, bool to_open, tc_entry_fn *fn)
@@ -296,6 +324,17 @@ struct tc_call *tc_file_setattr(struct tc_client *c, struct tc_file *f, const st
     struct tc_call *call = call_op(&c->calls, &setattr_kind, arg);
 
     call->file = f ? file_ref(f) : NULL;
+    return setattr_start(call, set, false, fn);
+}
+
+struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg)
+{
+    struct tc_call *call = call_op(&c->calls, &setattr_kind, arg);
+    struct setattr_call *s = container_of(call, struct setattr_call, e.call);
+
+    call->file = file_ref(f);
+    s->undoes = true;
+    s->undo_to = set->size;
     return setattr_start(call, set, false, fn);
 }
 

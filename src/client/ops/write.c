@@ -35,6 +35,8 @@ struct write_call {
     uint64_t off; /* the requested offset, and the actual one once the write is done */
     bool append;
     bool partial; /* the caller accepts a short write */
+    bool from_kernel, direct; /* see TC_WRITE_DIRECT */
+    bool continues;           /* It may belong to the same system call as the previous request. */
     struct tc_file *mapper; /* Mapped pages keep a file open, through which they learn of a lost lock even after its close. */
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
@@ -204,6 +206,35 @@ static bool append_purge(struct write_call *w, uint64_t old_size)
     return true;
 }
 
+/* Limits the write to the part that fits, if a quota has refused the whole. */
+static void write_shorten(struct write_call *w, uint64_t off)
+{
+    size_t len = reservation_partial_len(w->w.call.ino, &w->reach, off, w->len);
+
+    if (len < w->len && w->direct)
+        series_set_error(w->w.call.file, -TC_E_DQUOT);
+    w->len = len;
+}
+
+/* Buffers the data at @off, and updates the file's size and mtime. */
+static void write_apply(struct write_call *w, uint64_t off)
+{
+    struct tc_client *c = w->w.call.c;
+    struct inode *i = w->w.call.ino;
+
+    if (w->append)
+        takeover_save_append(c, w->data, off);
+    if (w->direct)
+        series_writing(w->w.call.file);
+    dirty_write(c, i, w->data, w->data_off, w->len, off);
+    takeover_save_write(c, i, w->data, w->data_off, w->len, off);
+    if (w->w.mapped)
+        takeover_set_replay(c, w->data, false);
+    write_changed(c, i, off + w->len);
+    if (w->direct)
+        series_written(w->w.call.file, off != w->off);
+}
+
 static void write_tick(struct tc_call *call)
 {
     struct write_call *w = container_of(call, struct write_call, w.call);
@@ -234,7 +265,7 @@ static void write_tick(struct tc_call *call)
         return;
     }
     if (w->partial)
-        w->len = reservation_partial_len(i, &w->reach, off, w->len);
+        write_shorten(w, off);
     if (reservation_waits(call, &w->reach, off + w->len) || write_kill_priv(&w->w) || write_room(w))
         return;
     if (dirty_needs(i, off, w->len, &block)) {
@@ -244,13 +275,7 @@ static void write_tick(struct tc_call *call)
     }
     end = off + w->len;
     old_size = w->append ? off : i->x->rec->size;
-    if (w->append)
-        takeover_save_append(c, w->data, off);
-    dirty_write(c, i, w->data, w->data_off, w->len, off);
-    takeover_save_write(c, i, w->data, w->data_off, w->len, off);
-    if (w->w.mapped)
-        takeover_set_replay(c, w->data, false);
-    write_changed(c, i, end);
+    write_apply(w, off);
     writeback_file_written(c, i);
     if (call->file)
         call->file->dirtied = true;
@@ -275,6 +300,10 @@ static void write_answer(struct tc_call *call, int status)
 {
     const struct write_call *w = container_of(call, struct write_call, w.call);
 
+    if (w->from_kernel)
+        kernel_size_write_ended(call->ino);
+    if (w->direct && (status < 0 || call->file->series.error))
+        series_set_error(call->file, status < 0 ? status : call->file->series.error);
     if (call->fn.write)
         call->fn.write(call->arg, status, status == 0 ? w->len : 0, w->off);
 }
@@ -311,6 +340,9 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->append = (flags & TC_WRITE_APPEND) || ((f->flags & TC_OPEN_APPEND) && !(flags & TC_WRITE_NO_APPEND));
     w->partial = flags & TC_WRITE_PARTIAL;
     w->w.kill_priv = flags & TC_WRITE_KILL_PRIV;
+    w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
+    w->direct = flags & TC_WRITE_DIRECT;
+    w->continues = w->from_kernel && series_request(f, off, len, w->append);
     if (len == 0) {
         call_finish(call, 0);
         return call;

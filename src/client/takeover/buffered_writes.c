@@ -22,6 +22,7 @@ void takeover_save_errors(const struct tc_file *f)
 {
     if (!f->kept || !f->ino->c->link.keep)
         return;
+    f->kept->flags = f->flags;
     f->kept->failed = f->failed;
     f->kept->error = tc_error_to_wire(f->error);
 }

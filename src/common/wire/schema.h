@@ -649,7 +649,8 @@ enum setattr_mask {
     F(u64, size_max, 10, false) /* largest size of the holder since its last horizon entry (5.1) */ \
     F(u64, vseq, 11, false)     /* explicit times of an X holder: ordered after this version (9.1) */ \
     S(deleter, deleter, 20, false) /* who truncates the file to zero; LEVEL_SAFEGUARDS */      \
-    S(guard, guard, 21, false)
+    S(guard, guard, 21, false)                                                                 \
+    F(u64, if_epoch, 22, false) /* unless it is 0, the leader refuses the request for a file with another epoch (5.8) */
 WIRE_DECLARE(setattr_req, SETATTR_REQ)
 
 enum commit_action { COMMIT_KEEP = 0, COMMIT_DOWNGRADE = 1 /* to S */, COMMIT_RELEASE = 2, COMMIT_RELEASE_KEEP_O = 3 };

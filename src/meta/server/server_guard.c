@@ -51,6 +51,16 @@ static bool operand_load(struct meta_op *op, uint64_t ino, struct ns_inode *ret)
     return true;
 }
 
+/* A truncation that undoes a failed write is valid only under the write lease that it was checked under (PROTOCOL 5.8). */
+static bool epoch_differs(struct meta_op *op)
+{
+    const struct setattr_req *m = op->msg;
+    struct attr a;
+
+    return op->type == MSG_SETATTR && m->if_epoch && fsm_getattr(op->s->fsm, op->session, m->ino, &op->s->arena, &a) == 0 &&
+           a.epoch != m->if_epoch;
+}
+
 bool guard_refuses(struct meta_op *op)
 {
     const struct guard *g = guard_of(op);
@@ -58,6 +68,8 @@ bool guard_refuses(struct meta_op *op)
     struct ns_operands o;
     uint32_t flags;
 
+    if (epoch_differs(op))
+        return true;
     if (!g || !TC_RULE(GUARD))
         return false;
     o = ns_op_find(op->type)->operands(op->msg);

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements write_series.h, and tc_may_undo_write() of client.h. */
+#include "client/inodes/kernel_size.h"
+
+bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
+{
+    struct write_series *s = &f->series;
+    const struct inode *i = f->ino;
+    bool failed = f->flags & FILE_WRITE_FAILED;
+    /* A call that appends begins at the kernel's size, which another client may have moved to the end of a failed call. */
+    bool continues = s->next && off == s->next && !(failed && append && (off == i->kernel_size_min || off == i->kernel_size_max));
+
+    if (!continues && (s->next || !failed)) { /* After a takeover, this may be any part of the call that failed. */
+        s->size_min = append ? off : kernel_size_for_writer(i).min;
+        s->size = 0;
+        series_set_error(f, 0);
+    }
+    s->next = off + len;
+    return continues;
+}
+
+static bool owns_end(const struct tc_file *f)
+{
+    const struct lease_record *now = f->ino->x->rec;
+
+    return f->series.size && f->series.size == now->size && f->series.mtime == now->mtime;
+}
+
+void series_writing(struct tc_file *f)
+{
+    if (!owns_end(f))
+        f->series.own_from = f->ino->x->rec->size;
+}
+
+void series_written(struct tc_file *f, bool displaced)
+{
+    /* The kernel's size does not cover a displaced write, so it does not tell whether that belonged to an earlier, successful call. */
+    f->series.size = displaced ? 0 : f->ino->x->rec->size;
+    f->series.mtime = f->ino->x->rec->mtime;
+}
+
+void series_set_error(struct tc_file *f, int error)
+{
+    f->series.error = error;
+    f->flags = error ? f->flags | FILE_WRITE_FAILED : f->flags & ~FILE_WRITE_FAILED;
+    takeover_save_errors(f);
+    if (error) /* The kernel may not count the parts that succeeded. */
+        f->ino->kernel_size_min = MIN(f->ino->kernel_size_min, f->series.size_min);
+}
+
+uint64_t series_undo_size(const struct tc_file *f, uint64_t size)
+{
+    uint64_t now = f->ino->x->rec->size;
+
+    return owns_end(f) && size < now ? MAX(size, f->series.own_from) : now;
+}
+
+bool tc_may_undo_write(const struct tc_file *f, uint64_t size)
+{
+    struct size_bounds kernel = kernel_size_for_writer(f->ino);
+
+    return (f->flags & FILE_WRITE_FAILED) && size >= MIN(f->series.size_min, kernel.min) && size <= MAX(f->series.next, kernel.max);
+}

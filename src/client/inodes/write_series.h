@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Reconstructs system calls from the kernel's WRITE requests (docs/internals/FUSE.md 3.7). The kernel splits a large call into parts, may
+ * send them at once, and does not mark them. A *series* is a sequence of requests through one open file, each of which begins where the
+ * previous one ended. It therefore contains whole calls, and possibly several.
+ *
+ * When a direct write fails, the kernel tries to undo it by truncating the file to its own cached size. That request looks exactly like
+ * ftruncate(), and the size may be long outdated. The series tells which truncations are suspect, and what they may remove.
+ */
+#pragma once
+
+#include "client/call.h"
+
+/* In tc_file.flags, so that it survives a takeover: a direct write of the current series has failed or was short. */
+#define FILE_WRITE_FAILED (1u << 16)
+
+struct write_series {
+    uint64_t next;     /* where the last request ended, by the kernel's offsets; 0 if that is not known */
+    uint64_t size_min; /* The kernel's size was at least this when the series began. */
+    int error;         /* why FILE_WRITE_FAILED is set; 0 after a takeover */
+    /* While the file has this size and mtime, only this series has written at or beyond own_from. */
+    uint64_t own_from, size, mtime;
+};
+
+/* Records the arrival of a request. Returns whether it continues the series. */
+bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append);
+/* Call these before and after a request changes the size and mtime. A @displaced request did not go to the kernel's offset. */
+void series_writing(struct tc_file *f);
+void series_written(struct tc_file *f, bool displaced);
+/* Records that a direct request has failed with @error. With 0, records that the kernel will no longer try to undo one. */
+void series_set_error(struct tc_file *f, int error);
+/* The size nearest to @size that removes only what the series has written. The write lease must be held. */
+uint64_t series_undo_size(const struct tc_file *f, uint64_t size);

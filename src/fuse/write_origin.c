@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements write_origin.h. */
+#include "fuse/write_origin.h"
+
+#include <sys/syscall.h>
+
+#include "fuse/system_call.h"
+
+#define ASK_LATER_NS (NS_PER_MS / 50) /* for a caller that is about to sleep; it grows with each attempt */
+#define WAITS_MAX 1000u               /* about 10 s in total */
+
+struct truncate {
+    struct setattr_req set;
+    tc_entry_fn *done;
+};
+
+/* io_uring leaves truncations to its workers, so the thread that submits can only be writing. */
+static bool is_write(long number)
+{
+    static const long writes[] = {SYS_write,    SYS_writev, SYS_pwrite64,        SYS_pwritev,   SYS_pwritev2,
+                                  SYS_sendfile, SYS_splice, SYS_copy_file_range, SYS_io_submit, SYS_io_uring_enter};
+
+    for (size_t n = 0; n < ARRAY_SIZE(writes); n++) {
+        if (number == writes[n])
+            return true;
+    }
+    return false;
+}
+
+/* Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. */
+static void truncate_decide(struct env_timer *timer)
+{
+    struct fop *op = container_of(timer, struct fop, timer);
+    const struct truncate *t = op->state;
+    struct system_call call;
+    enum system_call_state state = system_call_of(op->tid, &call);
+    bool known = state == SYSCALL_KNOWN && (call.number == SYS_ftruncate || is_write(call.number));
+
+    if (state == SYSCALL_RUNNING && ++op->waits < WAITS_MAX)
+        env_timer_set(op->m->env, timer, env_now(op->m->env) + op->waits * ASK_LATER_NS);
+    else if (known ? call.number != SYS_ftruncate : tc_may_undo_write(op->file, t->set.size))
+        op->call = tc_undo_write(op->m->client, op->file, &t->set, t->done, op);
+    else
+        op->call = tc_file_setattr(op->m->client, op->file, &t->set, t->done, op);
+}
+
+static void truncate_ask_again(struct env_timer *timer)
+{
+    struct fop *op = container_of(timer, struct fop, timer);
+
+    tc_on_behalf(op->m->client, op->request);
+    truncate_decide(timer);
+    tc_on_behalf(op->m->client, 0);
+}
+
+void truncate_or_undo(struct fop *op, const struct setattr_req *set, tc_entry_fn *done)
+{
+    struct truncate *t = op->state = tc_malloc(sizeof(*t));
+
+    *t = (struct truncate){.set = *set, .done = done};
+    op->free_state = free;
+    op->timer.fn = truncate_ask_again;
+    truncate_decide(&op->timer);
+}
