@@ -20,6 +20,7 @@ struct write_series {
     int error;         /* why FILE_WRITE_FAILED is set; 0 after a takeover */
     /* While the file has this size and mtime, only this series has written at or beyond own_from. */
     uint64_t own_from, size, mtime;
+    struct write_call *appends; /* the appends that have no offset yet, in order of arrival (write.c) */
 };
 
 /* Records the arrival of a request. Returns whether it continues the series. */

@@ -38,6 +38,8 @@ struct write_call {
     bool from_kernel, direct; /* see TC_WRITE_DIRECT */
     bool continues;           /* It may belong to the same system call as the previous request. */
     struct tc_file *mapper; /* Mapped pages keep a file open, through which they learn of a lost lock even after its close. */
+    struct write_call *prev, *next; /* in write_series.appends; prev is NULL if it is not listed */
+    struct waitq turn;              /* It waits here until it is the first of those. */
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
 };
@@ -206,13 +208,48 @@ static bool append_purge(struct write_call *w, uint64_t old_size)
     return true;
 }
 
+/*
+ * Appends through one open file take their offsets in order of arrival, whatever each has to wait for, because they may be the parts of one
+ * call. For the same reason, none follows a part that has failed. Returns true if the call waits or has failed.
+ */
+static bool append_waits(struct write_call *w)
+{
+    struct tc_call *call = &w->w.call;
+
+    if (!w->prev)
+        return false;
+    if (call->file->series.appends != w) {
+        call_wait(call, &w->turn);
+        return true;
+    }
+    if (!w->append || !w->continues || !call->file->series.error)
+        return false;
+    call_finish(call, call->file->series.error);
+    return true;
+}
+
+static void append_unlist(struct write_call *w)
+{
+    struct write_series *s;
+
+    if (!w->prev)
+        return;
+    s = &w->w.call.file->series;
+    DL_DELETE(s->appends, w);
+    w->prev = NULL;
+    if (s->appends)
+        waitq_wake(&s->appends->turn);
+}
+
 /* Limits the write to the part that fits, if a quota has refused the whole. */
 static void write_shorten(struct write_call *w, uint64_t off)
 {
     size_t len = reservation_partial_len(w->w.call.ino, &w->reach, off, w->len);
 
-    if (len < w->len && w->direct)
+    if (len < w->len && w->direct) {
         series_set_error(w->w.call.file, -TC_E_DQUOT);
+        w->continues = false; /* The error is for the parts that follow. */
+    }
     w->len = len;
 }
 
@@ -233,6 +270,7 @@ static void write_apply(struct write_call *w, uint64_t off)
     write_changed(c, i, off + w->len);
     if (w->direct)
         series_written(w->w.call.file, off != w->off);
+    append_unlist(w);
 }
 
 static void write_tick(struct tc_call *call)
@@ -250,7 +288,7 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (file_refuses(call) || write_enter_for(w))
+    if (file_refuses(call) || append_waits(w) || write_enter_for(w))
         return;
     off = w->append ? takeover_append_offset(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */
@@ -312,6 +350,7 @@ static void write_fini(struct tc_call *call)
 {
     struct write_call *w = container_of(call, struct write_call, w.call);
 
+    append_unlist(w);
     reservation_wait_end(call->c, &w->reach);
     if (w->data && w->w.mapped)
         takeover_set_replay(call->c, w->data, false);
@@ -343,6 +382,8 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
     w->direct = flags & TC_WRITE_DIRECT;
     w->continues = w->from_kernel && series_request(f, off, len, w->append);
+    if (w->append)
+        DL_APPEND(f->series.appends, w);
     if (len == 0) {
         call_finish(call, 0);
         return call;
