@@ -29,6 +29,11 @@ enum tc_names { TC_NAMES_SYNCED, TC_NAMES_BEHIND, TC_NAMES_CLUSTER /* as the clu
 
 /* The kernel has the new size of a file. With @lags, it has a smaller one that cannot be raised yet, and further calls may follow. */
 typedef void tc_size_fn(void *arg, bool lags);
+enum tc_size_change {
+    TC_SIZE_GROWS,   /* The kernel's size is not too large, and it has the current mode, owner and group. */
+    TC_SIZE_SHRINKS, /* It is not too small. */
+    TC_SIZE_ANY,
+};
 
 struct tc_client_config {
     const char *const *members; /* endpoints of the metadata group, "tcp://host:port" */
@@ -66,7 +71,8 @@ struct tc_client_config {
                            void (*done)(void *done_arg, bool succeeded), void *done_arg);
     /* Make the kernel take the size that tc_attr_known() gives. From the loop, @updated follows if that succeeds, and @done in any
      * case: when the kernel has finished, or with @timed_out if another attempt may succeed. NULL: no size is cached outside. */
-    void (*update_size)(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg);
+    void (*update_size)(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated,
+                        void (*done)(void *done_arg, bool timed_out), void *done_arg);
     void *arg;
 };
 

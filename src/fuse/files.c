@@ -65,7 +65,7 @@ static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov
         struct cut_read *cut = tc_malloc(sizeof(*cut));
 
         cut->op = op;
-        size_update(op->m, op->ino, cut_read_answer, cut_read_done, cut);
+        size_update(op->m, op->ino, TC_SIZE_SHRINKS, cut_read_answer, cut_read_done, cut);
         return;
     }
     if (status < 0)

@@ -118,6 +118,7 @@ struct tc_mount {
     struct env_timer io_timer; /* frees those that were kept to remember */
     struct size_probe *probes; /* size_update.c: lookups of our own that are in flight */
     uint64_t probes_started;
+    struct size_raise *raises;
     struct truncation *truncations;
     struct update *updates; /* size_update.c */
     struct inval_piece *pieces; /* invalidate.c: every notification that has not ended */
@@ -310,7 +311,8 @@ struct fuse_inode_io {
 };
 
 /* size_update.c */
-void size_update(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg);
+void size_update(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out),
+                 void *done_arg);
 void size_free(struct tc_mount *m);
 /* True: the request was our own, and has been answered. */
 bool size_lookup(fuse_req_t req, const char *name);

@@ -10,6 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -105,4 +106,15 @@ void host_detach_dead(const char *path)
         if (mountinfo_find(path, &m) && strcmp(m.dev, before) == 0)
             return; /* This user may not unmount it. */
     }
+}
+
+unsigned host_kernel_version(void)
+{
+    struct utsname u = {0};
+    unsigned long major;
+    char *rest;
+
+    (void)uname(&u);
+    major = strtoul(u.release, &rest, 10);
+    return (unsigned)(major * 100 + (*rest ? strtoul(rest + 1, NULL, 10) : 0));
 }

@@ -15,3 +15,5 @@ void host_unmount(const char *path);
 void host_detach_dead(const char *path);
 /* Reports what this process's resource limits prevent. Returns an exit status if a mount cannot work under them, and otherwise 0. */
 int host_check_limits(const struct cli *c, uint64_t memory_max);
+/* The version of the running kernel, such as 612 for Linux 6.12. */
+unsigned host_kernel_version(void);

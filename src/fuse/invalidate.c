@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/notify_gate.h"
 
 #define PIECES_RUNNING_MAX 16 /* each has a thread, and a takeover or a leader change invalidates every cached file at once */
 #define INVAL_PASSES_MAX 3
@@ -207,16 +208,8 @@ static void piece_again(struct env_timer *t)
 static bool piece_sleeps(const struct inval_piece *p)
 {
     int fd = atomic_load(&p->stat);
-    const char *state;
-    char text[256];
-    ssize_t n;
 
-    if (fd <= 0)
-        return fd < 0 && p->looks > LOOKS_BLIND;
-    n = pread(fd, text, sizeof(text) - 1, 0);
-    text[n > 0 ? n : 0] = '\0';
-    state = strrchr(text, ')');
-    return state && state[1] && state[2] == 'D';
+    return fd > 0 ? notify_thread_sleeps(fd) : fd < 0 && p->looks > LOOKS_BLIND;
 }
 
 /* A page that is locked under a WRITE is not up to date: once its thread is seen to wait, nothing else is to be waited for. */

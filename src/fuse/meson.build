@@ -22,6 +22,7 @@ fuse_sources = files(
   'options.c',
   'read_order.c',
   'requests.c',
+  'size_raise.c',
   'size_update.c',
   'slow_requests.c',
   'supervise.c',

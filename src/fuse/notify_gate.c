@@ -41,3 +41,14 @@ void notify_gate_close(int fd)
     }
     free(in);
 }
+
+bool notify_thread_sleeps(int stat_fd)
+{
+    char text[256];
+    ssize_t n = pread(stat_fd, text, sizeof(text) - 1, 0);
+    const char *state;
+
+    text[n > 0 ? n : 0] = '\0';
+    state = strrchr(text, ')');
+    return state && state[1] && state[2] == 'D';
+}

@@ -4,11 +4,12 @@
  * when that is needed (client/inodes/kernel_size.h).
  *
  * size_update() is asynchronous and has two callbacks. `updated` reports that the kernel has the size or, with its flag set, that the size
- * lags for now. `done` is called once at the end. The update gives up after 100 ms, or sooner if a waiting write or truncate has frozen the
+ * lags for now. `done` is called once at the end. Probing ends after 100 ms, or sooner if a waiting write or truncate has frozen the
  * kernel's size.
  *
- * No FUSE notification sets the size without also writing to a page; only the attributes in a reply do. The daemon therefore makes the
- * kernel ask, with a *probe*: a worker thread that opens a special name in the root of this very mount and calls statx() on it.
+ * A notification raises the size (size_raise.h), which is all that a growing file needs. Only the attributes in a reply can lower it, or
+ * refresh the permissions, which the update keeps a concurrent GETATTR from doing. For these, the daemon makes the kernel ask, with a
+ * *probe*: a worker thread that opens a special name in the root of this very mount and calls statx() on it.
  * size_lookup() resolves that name to the file, and size_getattr() replies with the size. The name is longer than NAME_MAX, so it collides
  * with no real one, and it is valid only for that thread.
  *
@@ -29,10 +30,12 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/size_raise.h"
 #include "fuse/truncation.h"
 
 #define PROBES_AT_ONCE 2
 #define PROBE_NAME_LEN (NAME_MAX + 1)
+#define OVERFLOW_ID 65534u
 #define RETRY_NS NS_PER_MS
 #define RETRY_LAGGING_NS (20 * NS_PER_MS)
 /* Dropping a probe's entry queues for the root's lock, which a LOOKUP that waits for the update may hold. Later probes would be stuck. */
@@ -47,6 +50,7 @@ struct update {
     tc_size_fn *updated; /* NULL once it has succeeded, or cannot succeed */
     void (*done)(void *arg, bool timed_out);
     void *arg;
+    bool only_grows;
     unsigned probes;
     struct env_timer timeout, retry;
     struct update *prev, *next;
@@ -62,28 +66,23 @@ struct size_probe {
     struct truncation *truncation;
     struct env_timer release;
     int error;
-    uint64_t size;
+    struct statx st;
     char *path;
     const char *name; /* the last component of @path */
     struct size_probe *prev, *next;
 };
 
-static bool get_size(int fd, int sync, uint64_t *ret_size)
+static bool get_size(int fd, int sync, struct statx *out)
 {
-    struct statx st;
-
-    if (statx(fd, "", AT_EMPTY_PATH | sync, STATX_SIZE, &st) < 0)
-        return false;
-    *ret_size = st.stx_size;
-    return true;
+    return statx(fd, "", AT_EMPTY_PATH | sync, STATX_BASIC_STATS, out) == 0;
 }
 
 static bool refresh_size(struct size_probe *p, int fd)
 {
-    if (p->keep_below && get_size(fd, AT_STATX_DONT_SYNC, &p->size) && p->size < p->keep_below)
+    if (p->keep_below && get_size(fd, AT_STATX_DONT_SYNC, &p->st) && p->st.stx_size < p->keep_below)
         return true;
     /* The first call returns what we answered, and the second what the kernel has cached. */
-    return get_size(fd, AT_STATX_FORCE_SYNC, &p->size) && get_size(fd, AT_STATX_DONT_SYNC, &p->size);
+    return get_size(fd, AT_STATX_FORCE_SYNC, &p->st) && get_size(fd, AT_STATX_DONT_SYNC, &p->st);
 }
 
 static void probe_run(struct env_job *j)
@@ -119,6 +118,13 @@ static void update_end(struct update *u, bool timed_out)
     free(u);
 }
 
+/* Local writes may have continued since the update began. An owner that our user namespace does not map cannot be compared. */
+static bool kernel_agrees(const struct update *u, const struct statx *st, const struct attr *now)
+{
+    return st->stx_size >= MIN(u->size, now->size) && st->stx_size <= MAX(u->size, now->size) && st->stx_mode == now->mode &&
+           (st->stx_uid == now->uid || st->stx_uid == OVERFLOW_ID) && (st->stx_gid == now->gid || st->stx_gid == OVERFLOW_ID);
+}
+
 static void probe_result(struct update *u, const struct size_probe *p)
 {
     tc_size_fn *updated = u->updated;
@@ -127,13 +133,13 @@ static void probe_result(struct update *u, const struct size_probe *p)
     if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) { /* for example, the mount point has been moved or covered */
         LOG_WARN("fuse", "cannot update the file size cached by the kernel", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
         u->updated = NULL;
-    } else if (p->size >= MIN(u->size, now.size) && p->size <= MAX(u->size, now.size)) { /* local writes may continue */
+    } else if (kernel_agrees(u, &p->st, &now)) {
         u->updated = NULL;
         updated(u->arg, false);
     } else {
         if (!env_timer_armed(&u->retry))
             env_timer_set(u->m->env, &u->retry, env_now(u->m->env) + (p->keep_below ? RETRY_LAGGING_NS : RETRY_NS));
-        if (p->size < p->keep_below)
+        if (p->st.stx_size < p->keep_below)
             updated(u->arg, true);
     }
 }
@@ -198,7 +204,21 @@ static void update_timeout(struct env_timer *t)
     update_end(container_of(t, struct update, timeout), true);
 }
 
-void size_update(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out), void *done_arg)
+static void update_raised(void *arg, bool certain)
+{
+    struct update *u = arg;
+
+    if (certain && u->only_grows) {
+        u->updated(u->arg, false);
+        update_end(u, false);
+        return;
+    }
+    env_timer_set(u->m->env, &u->timeout, env_now(u->m->env) + UPDATE_TIMEOUT_NS);
+    probes_start(u);
+}
+
+void size_update(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated, void (*done)(void *done_arg, bool timed_out),
+                 void *done_arg)
 {
     struct update *u = tc_calloc(1, sizeof(*u));
     struct attr now;
@@ -207,9 +227,12 @@ void size_update(void *arg, uint64_t ino, tc_size_fn *updated, void (*done)(void
     u->size = tc_attr_known(u->m->client, ino, &now) ? now.size : 0;
     u->retry.fn = update_retry;
     u->timeout.fn = update_timeout;
-    env_timer_set(u->m->env, &u->timeout, env_now(u->m->env) + UPDATE_TIMEOUT_NS);
     DL_APPEND(u->m->updates, u);
-    probes_start(u);
+    u->only_grows = change == TC_SIZE_GROWS;
+    if (change != TC_SIZE_SHRINKS && u->size > 0 && !truncation_is_late(u->m, ino))
+        size_raise(u->m, ino, u->size, update_raised, u);
+    else
+        update_raised(u, false);
 }
 
 void size_free(struct tc_mount *m)
@@ -217,6 +240,7 @@ void size_free(struct tc_mount *m)
     struct size_probe *p, *next_probe;
     struct update *u, *next_update;
 
+    size_raises_free(m);
     DL_FOREACH_SAFE(m->probes, p, next_probe)
     {
         free(p->path);

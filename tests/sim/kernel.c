@@ -103,7 +103,8 @@ static bool expire_entries(void *arg, uint64_t parent TC_UNUSED, uint64_t moved_
     return true;
 }
 
-static void update_size(void *arg, uint64_t ino TC_UNUSED, tc_size_fn *updated, void (*done)(void *arg, bool timed_out), void *done_arg)
+static void update_size(void *arg, uint64_t ino TC_UNUSED, enum tc_size_change change TC_UNUSED, tc_size_fn *updated,
+                        void (*done)(void *arg, bool timed_out), void *done_arg)
 {
     struct notification *n = notify(arg, NULL, done_arg);
 

@@ -63,13 +63,29 @@ static bool update_pending(const struct inode *i)
 
 /* ---- bounds ----------------------------------------------------------------------------------------------------------------- */
 
+static bool permissions_current(const struct inode *i)
+{
+    return i->kernel_mode == i->attr.mode && i->kernel_uid == i->attr.uid && i->kernel_gid == i->attr.gid;
+}
+
+static void permissions_taken(struct inode *i)
+{
+    i->kernel_mode = i->attr.mode;
+    i->kernel_uid = i->attr.uid;
+    i->kernel_gid = i->attr.gid;
+}
+
 void kernel_size_given(struct inode *i, uint64_t size)
 {
     /* Without an open file there is no I/O that could make the kernel ignore the answer. */
     i->kernel_size_min = i->opens ? MIN(i->kernel_size_min, size) : size;
     i->kernel_size_max = MAX(i->kernel_size_max, size);
-    if (!i->opens)
+    if (!i->opens) {
         kernel_size_write_ended(i);
+        permissions_taken(i);
+    } else if (!permissions_current(i)) {
+        i->kernel_mode = 0;
+    }
 }
 
 void kernel_size_extended(struct inode *i, uint64_t end)
@@ -111,9 +127,9 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
     if (!i)
         return;
     i->kernel_size_min = size;
-    i->truncated_here = true;
+    i->truncated_here = !i->size_update; /* An update that is under way may yet raise the kernel's size to the old one. */
     /* With a reader, a READ may be answered before the kernel has processed the answer to the truncate. */
-    i->kernel_size_max = open_with(i, TC_OPEN_READ) ? MAX(i->kernel_size_max, size) : size;
+    i->kernel_size_max = open_with(i, TC_OPEN_READ) || i->size_update ? MAX(i->kernel_size_max, size) : size;
 }
 
 bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
@@ -149,6 +165,8 @@ static void update_ended(void *arg, bool timed_out)
     struct inode *i = u->ino;
     bool leased = u->leased;
 
+    if (!u->succeeded)
+        i->kernel_mode = 0;
     i->size_lags = i->size_lags && u->lags;
     if (timed_out && i->size_lags) {
         i->kernel_size_min = 0;
@@ -182,11 +200,18 @@ bool tc_size_frozen(struct tc_client *c, uint64_t ino)
     return false;
 }
 
+static bool only_grows(const struct inode *i)
+{
+    return i->kernel_size_max <= size_now(i) && permissions_current(i);
+}
+
 /* The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
 static void update_start(struct tc_client *c, struct inode *i, bool leased)
 {
     struct size_bounds writer = kernel_size_for_writer(i);
+    enum tc_size_change change = only_grows(i) ? TC_SIZE_GROWS : i->kernel_size_min >= size_now(i) ? TC_SIZE_SHRINKS : TC_SIZE_ANY;
 
+    permissions_taken(i);
     i->writer_size_min = writer.min;
     i->writer_size_max = writer.max;
     i->size_update = tc_calloc(1, sizeof(*i->size_update));
@@ -196,7 +221,7 @@ static void update_start(struct tc_client *c, struct inode *i, bool leased)
     i->readers++;
     inode_pin(i);
     waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
-    c->cfg.update_size(c->cfg.arg, i->ino, update_progressed, update_ended, i->size_update);
+    c->cfg.update_size(c->cfg.arg, i->ino, change, update_progressed, update_ended, i->size_update);
 }
 
 /* The lease is held. */
