@@ -12,6 +12,7 @@
 
 #include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
+#include "fuse/truncation.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
 static struct tc_file *file_of(fuse_req_t req, const struct fuse_file_info *fi)
@@ -124,8 +125,24 @@ static void write_answer(struct fop *op)
     fop_end(op);
 }
 
+static void write_settled(struct fop *op);
+
+static void write_settled_later(struct env_timer *t)
+{
+    write_settled(container_of(t, struct fop, timer));
+}
+
 static void write_settled(struct fop *op)
 {
+    /* The reply may raise the kernel's size above bytes that a late truncation has yet to zero. That waits for READs, so they go first. */
+    if (!op->paged && truncation_is_late(op->m, op->ino)) {
+        if (op->kind == FOP_WRITE)
+            io_end(op);
+        op->kind = FOP_PLAIN;
+        op->timer.fn = write_settled_later;
+        env_timer_set(op->m->env, &op->timer, env_now(op->m->env) + NS_PER_MS);
+        return;
+    }
     if (!op->direct || !attr_wait(op, write_answer))
         write_answer(op);
 }
@@ -215,8 +232,10 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     /* The kernel has it synced afterwards, but not where its cache is passed by. One write may ask for it: RWF_DSYNC. */
     op->sync = file_direct(op->file) && !fi->writepage && (fi->flags & (O_DSYNC | O_SYNC)) &&
                !(tc_file_flags(op->file) & TC_OPEN_SYNC);
-    if (op->paged)
+    if (op->paged) {
         note_pages(m, op->ino);
+        truncations_overtaken(m, op->ino, op->off + op->len);
+    }
     if (op->direct)
         op->kind = FOP_PLAIN; /* no page is locked under it; the client drops what others have cached there */
     else

@@ -52,6 +52,16 @@ void truncation_set_late(struct truncation *t)
     t->late = true;
 }
 
+void truncations_overtaken(struct tc_mount *m, uint64_t ino, uint64_t end)
+{
+    struct truncation *t;
+
+    DL_FOREACH(m->truncations, t)
+    {
+        t->late = t->late || (t->record.ino == ino && end > t->record.size);
+    }
+}
+
 static void truncation_forget(void *arg)
 {
     struct truncation *t = arg;

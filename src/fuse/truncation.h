@@ -16,6 +16,8 @@
 /* The thread @tid is about to receive @size. */
 struct truncation *truncation_begin(struct tc_mount *m, uint64_t ino, uint64_t size, int tid);
 void truncation_set_late(struct truncation *t);
+/* A write has filled pages of @ino up to @end. Any truncation below that becomes late, because it may zero those bytes. */
+void truncations_overtaken(struct tc_mount *m, uint64_t ino, uint64_t end);
 /* The thread has returned from the kernel. This frees @t, after invalidating the pages from its size on if it was late. */
 void truncation_end(struct truncation *t);
 bool truncation_is_late(const struct tc_mount *m, uint64_t ino);

@@ -94,6 +94,20 @@ void kernel_size_extended(struct inode *i, uint64_t end)
     i->kernel_size_max = MAX(i->kernel_size_max, end);
 }
 
+/* The writer's thread raises the size when it next runs. Attributes that got there first would zero the end of a reader's page. */
+void kernel_size_extending(struct inode *i, uint64_t end)
+{
+    const struct tc_file *f;
+
+    i->kernel_size_max = MAX(i->kernel_size_max, end);
+    DL_FOREACH(i->files, f)
+    {
+        if ((f->flags & TC_OPEN_READ) && outside_caches(f))
+            return;
+    }
+    kernel_size_extended(i, end);
+}
+
 struct size_bounds kernel_size_for_writer(const struct inode *i)
 {
     return (struct size_bounds){MIN(i->writer_size_min, i->kernel_size_min), MAX(i->writer_size_max, i->kernel_size_max)};
@@ -239,6 +253,14 @@ static bool update_await(struct tc_call *call, unsigned *tries)
     return true;
 }
 
+bool kernel_size_wait_write(struct tc_call *call)
+{
+    if (!call->ino->size_update)
+        return false;
+    call_wait(call, &call->ino->size_update->calls);
+    return true;
+}
+
 bool kernel_size_raise(struct tc_client *c, struct inode *i)
 {
     if (i->size_update || i->kernel_size_min >= size_now(i))
@@ -255,7 +277,8 @@ bool kernel_size_admits(struct tc_client *c, const struct inode *i)
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries)
 {
     const struct inode *i = call->ino;
-    bool too_large = off + len > size && i->kernel_size_max > MAX(size, off), too_small = i->kernel_size_min < MIN(size, off + len);
+    bool too_large = off + len > size && i->kernel_size_max > MAX(size, off);
+    bool too_small = i->kernel_size_min < MIN(size_now(i), off + len);
 
     return call->c->cfg.update_size && outside_caches(call->file) && (too_large || ((too_small || update_pending(i)) && !i->size_lags)) &&
            update_await(call, tries);

@@ -16,6 +16,10 @@
 void kernel_size_given(struct inode *i, uint64_t size);
 /* A write succeeds, so the kernel raises its size to at least @end. */
 void kernel_size_extended(struct inode *i, uint64_t end);
+/* The same for a direct write, during which the kernel also accepts sizes from attributes. */
+void kernel_size_extending(struct inode *i, uint64_t end);
+/* Such a write waits, and keeps the lease, until a running update has ended. Returns true if @call has to. */
+bool kernel_size_wait_write(struct tc_call *call);
 /*
  * The bounds of the size that the kernel's next write has started from. It may have read that size at any time since the previous write,
  * whose end is reported with kernel_size_write_ended().

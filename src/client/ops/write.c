@@ -33,6 +33,7 @@ struct write_call {
     struct buf *data; /* referenced until it is in the extents */
     size_t data_off, len;
     uint64_t off; /* the requested offset, and the actual one once the write is done */
+    uint64_t kernel_end; /* The kernel counts an append from its own end of the file. */
     bool append;
     bool partial; /* the caller accepts a short write */
     bool from_kernel, direct; /* see TC_WRITE_DIRECT */
@@ -169,6 +170,10 @@ static void write_finish(struct write_call *w)
 {
     struct tc_call *call = &w->w.call;
 
+    if (w->direct)
+        kernel_size_extending(call->ino, w->kernel_end);
+    else
+        kernel_size_extended(call->ino, w->kernel_end);
     call_leave(call);
     if (!call->file || !(call->file->flags & TC_OPEN_SYNC)) {
         call_finish(call, 0);
@@ -199,7 +204,7 @@ static bool append_purge(struct write_call *w, uint64_t old_size)
     struct tc_client *c = call->c;
     struct inode *i = call->ino;
 
-    if (!call->file || !(call->file->flags & TC_OPEN_APPEND) || !i->kernel_pages || !c->cfg.invalidate_inode)
+    if (!call->file || !((call->file->flags & TC_OPEN_APPEND) || (w->direct && w->append)) || !i->kernel_pages || !c->cfg.invalidate_inode)
         return false;
     if (i->hidden++ == 0)
         i->shown_size = old_size;
@@ -312,6 +317,8 @@ static void write_tick(struct tc_call *call)
         return;
     }
     end = off + w->len;
+    if (w->direct && end > i->x->rec->size && kernel_size_wait_write(call))
+        return;
     old_size = w->append ? off : i->x->rec->size;
     write_apply(w, off);
     writeback_file_written(c, i);
@@ -322,7 +329,7 @@ static void write_tick(struct tc_call *call)
     c->stats.writes++;
     c->stats.write_bytes += w->len;
     c->counts.counters[MOUNT_WRITTEN_BYTES] += w->len;
-    kernel_size_extended(i, w->off + w->len); /* the kernel counts an append from its own end of file */
+    w->kernel_end = w->off + w->len;
     w->off = off;
     w->data = buf_unref(w->data);
     /* A chunk that a sequential writer has finished is flushed early. */
