@@ -286,6 +286,10 @@ void tc_file_mapped(struct tc_file *f);
 /* Updates the kernel's size of the file if it may be wrong and the file is open with any of the flags @users.
  * Otherwise returns NULL and calls nothing. */
 struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users, tc_status_fn *fn, void *arg);
+/* Where the kernel may have begun to zero its pages for a write at @off, because it took the bytes from there on for a new hole. */
+uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off);
+/* Whether an update would be of the kind TC_SIZE_GROWS, which succeeds even during a write. */
+bool tc_size_only_grows(const struct tc_file *f);
 /* True if a recall waits for the update of the size, and a call that keeps the kernel from accepting a size waits for that recall. */
 bool tc_size_frozen(struct tc_client *c, uint64_t ino);
 /* The kernel is about to take @size from the answer to a truncate. */

@@ -193,7 +193,7 @@ static void reply_write(void *arg, int status, size_t len, uint64_t off)
     op->went = status < 0 ? op->off : off;
     /* It goes elsewhere if O_APPEND was set by fcntl(). */
     wrong_pages = op->kind == FOP_WRITE && (status < 0 || len < op->len || op->went != op->off);
-    start = MIN(op->off, op->went);
+    start = MIN(op->zeroed, op->went);
     end = MAX(op->off, op->went) + op->len;
     op->written = len;
     if (wrong_pages || op->refilled)
@@ -232,6 +232,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t si
     /* The kernel has it synced afterwards, but not where its cache is passed by. One write may ask for it: RWF_DSYNC. */
     op->sync = file_direct(op->file) && !fi->writepage && (fi->flags & (O_DSYNC | O_SYNC)) &&
                !(tc_file_flags(op->file) & TC_OPEN_SYNC);
+    op->zeroed = op->paged && !fi->writepage ? tc_size_before_write(f, op->off) : op->off;
     if (op->paged) {
         note_pages(m, op->ino);
         truncations_overtaken(m, op->ino, op->off + op->len);
@@ -291,6 +292,27 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync TC_UNUSED, str
         op->call = tc_fsync(op->m->client, f, reply_status, op);
 }
 
+static void size_updated(void *arg, int status TC_UNUSED)
+{
+    reply_status(arg, 0); /* The operation has taken effect, even if the wait for the size was interrupted. */
+}
+
+/* @users: as for tc_size_update(). */
+static void reply_with_size(struct fop *op, int status, uint32_t users)
+{
+    op->call = status == 0 ? tc_size_update(op->m->client, op->ino, users, size_updated, op) : NULL;
+    if (!op->call)
+        reply_status(op, status);
+}
+
+/* The kernel will zero its pages from its old size on, where another client may have written. It accepts no smaller size meanwhile. */
+static void reply_allocated(void *arg, int status)
+{
+    struct fop *op = arg;
+
+    reply_with_size(op, status, tc_size_only_grows(op->file) ? TC_OPEN_READ : 0);
+}
+
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, off_t len, struct fuse_file_info *fi)
 {
     struct tc_file *f;
@@ -311,7 +333,8 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, of
     if ((ours & TC_FALLOC_KILL_PRIV) && tc_file_setgid(f, &gid) && caller_outside_group(req, gid))
         ours |= TC_FALLOC_KILL_SGID;
     op = fop_new(req, ino);
-    op->call = tc_fallocate(op->m->client, f, ours, (uint64_t)off, (uint64_t)len, reply_status, op);
+    op->file = f;
+    op->call = tc_fallocate(op->m->client, f, ours, (uint64_t)off, (uint64_t)len, reply_allocated, op);
 }
 
 static void reply_cloned(void *arg, int status, size_t len, uint64_t off TC_UNUSED)
@@ -413,19 +436,10 @@ static void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, 
         op->call = tc_lock_test(op->m->client, f, &l, reply_getlk, op);
 }
 
-static void lock_size_updated(void *arg, int status TC_UNUSED)
-{
-    reply_status(arg, 0); /* the lock is held, even if the wait for the size was interrupted */
-}
-
 /* Whoever has taken a lock sees what its previous holder appended, also through calls that rely on the kernel's size. */
 static void reply_locked(void *arg, int status)
 {
-    struct fop *op = arg;
-
-    op->call = status == 0 ? tc_size_update(op->m->client, op->ino, TC_OPEN_READ | TC_OPEN_WRITE, lock_size_updated, op) : NULL;
-    if (!op->call)
-        reply_status(op, status);
+    reply_with_size(arg, status, TC_OPEN_READ | TC_OPEN_WRITE);
 }
 
 static void lock_start(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, const struct file_lock *l, bool wait)

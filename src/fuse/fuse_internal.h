@@ -182,6 +182,7 @@ struct fop {
     bool refilled;                 /* WRITE: its pages may have been read anew before it came */
     uint64_t seq;                  /* of GETATTRs; a waiting write: of the last it waits for */
     void (*answer)(struct fop *op);
+    uint64_t zeroed; /* a WRITE: the kernel may have zeroed its pages from here to @off */
     uint64_t went; /* a WRITE: its true place */
     int status;     /* a WRITE: its result, ... */
     size_t written; /* ... and how much of it was accepted */

@@ -113,6 +113,11 @@ struct size_bounds kernel_size_for_writer(const struct inode *i)
     return (struct size_bounds){MIN(i->writer_size_min, i->kernel_size_min), MAX(i->writer_size_max, i->kernel_size_max)};
 }
 
+uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
+{
+    return MIN(kernel_size_for_writer(f->ino).min, off);
+}
+
 void kernel_size_write_ended(struct inode *i)
 {
     if (update_pending(i))
@@ -217,6 +222,11 @@ bool tc_size_frozen(struct tc_client *c, uint64_t ino)
 static bool only_grows(const struct inode *i)
 {
     return i->kernel_size_max <= size_now(i) && permissions_current(i);
+}
+
+bool tc_size_only_grows(const struct tc_file *f)
+{
+    return only_grows(f->ino);
 }
 
 /* The bounds are set at the start, so that they cover whatever the kernel is given meanwhile. */
