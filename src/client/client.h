@@ -267,9 +267,7 @@ struct tc_call *tc_trash_list(struct tc_client *c, const struct trash_list_req *
 
 /* ---- open files ---- */
 enum tc_open_flags { TC_OPEN_READ = 1, TC_OPEN_WRITE = 2, TC_OPEN_APPEND = 4, TC_OPEN_TRUNC = 8, TC_OPEN_SYNC = 16,
-                     /* To tc_open(): the caller can do without its cache. In tc_file_flags(): it has to, as the file is
-                      * fought over; only of files opened for reading alone. */
-                     TC_OPEN_MAY_DIRECT = 32, TC_OPEN_DIRECT = 64,
+                     TC_OPEN_DIRECT = 64, /* Only a file that was taken over from a daemon older than 0.4.0 has this. */
                      TC_OPEN_UNCACHED = TC_OPEN_APPEND | TC_OPEN_DIRECT /* any: data passes outside caches by */ };
 
 /* On success *ret_file is set when the callback runs. */

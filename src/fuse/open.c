@@ -33,7 +33,8 @@ static uint32_t open_flags(int flags)
         f = TC_OPEN_READ | TC_OPEN_WRITE;
         break;
     }
-    f |= (flags & O_APPEND) ? TC_OPEN_APPEND : 0;
+    /* O_DIRECT bypasses the pages without direct_io, with which asynchronous reads would stop at the kernel's size (FUSE.md 3.4). */
+    f |= (flags & O_APPEND) && !((flags & O_DIRECT) && (f & TC_OPEN_READ)) ? TC_OPEN_APPEND : 0;
     f |= (flags & O_TRUNC) ? TC_OPEN_TRUNC : 0;
     f |= (flags & (O_SYNC | O_DSYNC)) ? TC_OPEN_SYNC : 0;
     return f;
@@ -51,13 +52,11 @@ static void fill_open(struct fuse_file_info *fi, const struct fop *op)
 static void privileges_cleared(void *arg, int status, const struct tc_entry *e TC_UNUSED)
 {
     struct fop *op = arg;
-    uint32_t may = op->m->direct_reads ? TC_OPEN_MAY_DIRECT : 0;
 
     if (status < 0)
         op->opened(op, status, NULL);
     else
-        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags) | may, fuse_req_ctx(op->req)->uid, &op->file,
-                              op->opened, op);
+        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags), fuse_req_ctx(op->req)->uid, &op->file, op->opened, op);
 }
 
 /* Opens op->ino. With @clear_privileges, the file first loses its setuid and setgid bits, because it is being truncated. */

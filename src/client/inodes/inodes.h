@@ -307,8 +307,6 @@ struct inode {
     uint64_t purge_read_gen;
     struct recall *recalls;
     uint64_t recall_count; /* that have come */
-    uint64_t contended_until; /* env_now(): others wrote what we read, or read what we wrote, not long ago */
-    unsigned cloning;         /* requests of ours under way that have it recalled from us: nobody else is meant */
     bool alone; /* it has no name, and nobody else has it */
     bool removed_elsewhere; /* its last name: we were told when we did not know */
     uint64_t get_stamp;    /* of them when X was asked for: none may be crossed */

@@ -287,11 +287,10 @@ bool kernel_size_admits(struct tc_client *c, const struct inode *i)
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries)
 {
     const struct inode *i = call->ino;
-    bool too_large = off + len > size && i->kernel_size_max > MAX(size, off);
+    bool too_large = outside_caches(call->file) && off + len > size && i->kernel_size_max > MAX(size, off);
     bool too_small = i->kernel_size_min < MIN(size_now(i), off + len);
 
-    return call->c->cfg.update_size && outside_caches(call->file) && (too_large || ((too_small || update_pending(i)) && !i->size_lags)) &&
-           update_await(call, tries);
+    return call->c->cfg.update_size && (too_large || ((too_small || update_pending(i)) && !i->size_lags)) && update_await(call, tries);
 }
 
 /* ---- updates under the lease ------------------------------------------------------------------------------------------------- */

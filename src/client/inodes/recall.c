@@ -116,8 +116,6 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
     simple_done(rc);
 }
 
-/* How long a file that was recalled is read past caches outside by whoever opens it. */
-#define CONTENDED_NS (10 * NS_PER_S)
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
 
 /* ---- the machine ---------------------------------------------------------------------------------------------------- */
@@ -428,8 +426,6 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
     }
     c->stats.recalls++;
     i->recall_count++;
-    if ((kind == RECALL_ALL || kind == RECALL_DOWNGRADE) && !i->cloning)
-        i->contended_until = env_now(c->env) + CONTENDED_NS;
     if (term > i->recall_term) {
         i->recall_term = term;
         i->recall_seen = 0;

@@ -37,8 +37,6 @@ static void clone_done(struct rpc *r, int status, const void *res)
     const struct entry_res *e = res;
 
     call->busy = false;
-    call->ino->cloning--;
-    k->from->ino->cloning--;
     if (status == 0 && e->has_attr && e->attr.size > k->req.off) {
         inode_take_attr(call->c, call->ino, &e->attr, false, true);
         k->end = e->attr.size;
@@ -108,8 +106,6 @@ static void clone_tick(struct tc_call *call)
         (void)tc_seek(call->c, k->from, a.size, false, gap_sought, k);
         return;
     }
-    to->cloning++;
-    from->cloning++;
     CHANGE_ASK(call->c, MSG_CLONE, clone_req, &k->req, clone_done, k);
 }
 

@@ -152,8 +152,6 @@ static void open_tick(struct tc_call *call)
         call_finish(call, 0);
         return;
     }
-    if ((o->flags & TC_OPEN_MAY_DIRECT) && !(o->flags & TC_OPEN_WRITE) && env_now(call->c->env) < i->contended_until)
-        o->flags |= TC_OPEN_DIRECT;
     *o->ret_file = file_new(call->c, i, o->flags);
     inode_entry(i, &o->e.entry);
     call_finish(call, 0);
