@@ -35,6 +35,14 @@ enum tc_size_change {
     TC_SIZE_ANY,
 };
 
+/* What the system call behind a write of the kernel says beyond the request. */
+enum tc_write_origin {
+    TC_ORIGIN_PENDING, /* It cannot be seen yet, so ask again shortly. */
+    TC_ORIGIN_PLAIN,   /* nothing, or it is not known */
+    TC_ORIGIN_APPEND,  /* RWF_APPEND */
+    TC_ORIGIN_ASYNC,   /* AIO or io_uring */
+};
+
 struct tc_client_config {
     const char *const *members; /* endpoints of the metadata group, "tcp://host:port" */
     unsigned n_members;
@@ -73,6 +81,8 @@ struct tc_client_config {
      * case: when the kernel has finished, or with @timed_out if another attempt may succeed. NULL: no size is cached outside. */
     void (*update_size)(void *arg, uint64_t ino, enum tc_size_change change, tc_size_fn *updated,
                         void (*done)(void *done_arg, bool timed_out), void *done_arg);
+    /* @write_arg is the callback's argument of a write with TC_WRITE_PAGED or TC_WRITE_DIRECT. NULL means TC_ORIGIN_PLAIN. */
+    enum tc_write_origin (*write_origin)(void *write_arg);
     void *arg;
 };
 

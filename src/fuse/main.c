@@ -32,6 +32,7 @@
 #include "fuse/options.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
+#include "fuse/write_origin.h"
 
 /* Flushing and giving back leases at the end; then the process goes. One that was unmounted stays while there is data to write. */
 #define SHUTDOWN_MS 30000
@@ -544,6 +545,7 @@ static int run(struct daemon *d)
         .invalidate_entry_may_miss = !entry_notification_takes_lock(),
         .expire_entries = expire_entries,
         .update_size = size_update,
+        .write_origin = write_origin,
         .arg = &d->mount,
     };
     os_env_set_window(d->mount.env, tc_send_window(&d->client));

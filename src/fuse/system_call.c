@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements system_call.h with /proc/TID/syscall. */
+/* Implements system_call.h with the files in /proc/TID. */
 #include "fuse/system_call.h"
+
+#include <stdio.h>
 
 #include "fuse/fuse_internal.h"
 
@@ -23,4 +25,14 @@ enum system_call_state system_call_of(int tid, struct system_call *out)
         return SYSCALL_WORKER;
     /* A program of another word size numbers its calls differently. */
     return (stack > UINT32_MAX) == (UINTPTR_MAX > UINT32_MAX) ? SYSCALL_KNOWN : SYSCALL_UNKNOWN;
+}
+
+uint64_t descriptor_inode(int tid, int fd)
+{
+    char file[32], text[192];
+    const char *line;
+
+    (void)snprintf(file, sizeof(file), "fdinfo/%d", fd);
+    line = caller_read(tid, file, text, sizeof(text)) > 0 ? strstr(text, "\nino:") : NULL;
+    return line ? strtoull(line + strlen("\nino:"), NULL, 10) : 0;
 }

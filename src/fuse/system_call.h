@@ -20,3 +20,5 @@ struct system_call {
 };
 
 enum system_call_state system_call_of(int tid, struct system_call *out);
+/* The inode number of the thread's descriptor @fd, or 0 if it is not known. This does not access the file. */
+uint64_t descriptor_inode(int tid, int fd);

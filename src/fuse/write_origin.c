@@ -3,6 +3,7 @@
 #include "fuse/write_origin.h"
 
 #include <sys/syscall.h>
+#include <sys/uio.h>
 
 #include "fuse/system_call.h"
 
@@ -61,4 +62,27 @@ void truncate_or_undo(struct fop *op, const struct setattr_req *set, tc_entry_fn
     op->free_state = free;
     op->timer.fn = truncate_ask_again;
     truncate_decide(&op->timer);
+}
+
+enum tc_write_origin write_origin(void *fop)
+{
+    const struct fop *op = fop;
+    struct system_call call;
+
+    switch (system_call_of(op->tid, &call)) {
+    case SYSCALL_UNKNOWN:
+        return TC_ORIGIN_PLAIN;
+    case SYSCALL_RUNNING:
+        return TC_ORIGIN_PENDING;
+    case SYSCALL_WORKER:
+        return TC_ORIGIN_ASYNC;
+    case SYSCALL_KNOWN:
+        break;
+    }
+    if (call.number == SYS_io_submit || call.number == SYS_io_uring_enter)
+        return TC_ORIGIN_ASYNC;
+    if (call.number != SYS_pwritev2 || !(call.args[5] & RWF_APPEND))
+        return TC_ORIGIN_PLAIN;
+    /* A direct write may be asynchronous, and its thread may be appending to another file by now. */
+    return op->paged || descriptor_inode(op->tid, (int)call.args[0]) == op->ino ? TC_ORIGIN_APPEND : TC_ORIGIN_PLAIN;
 }

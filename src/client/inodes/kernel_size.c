@@ -279,6 +279,12 @@ bool kernel_size_raise(struct tc_client *c, struct inode *i)
     return true;
 }
 
+void kernel_size_catch_up(struct tc_client *c, struct inode *i)
+{
+    if (c->cfg.update_size && !i->size_update && i->kernel_size_min < size_now(i) && only_grows(i))
+        update_start(c, i, true);
+}
+
 bool kernel_size_admits(struct tc_client *c, const struct inode *i)
 {
     return i->size_update && lease_unbroken(c, i, i->size_update->breaks);

@@ -38,6 +38,8 @@ bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
 void kernel_size_refresh(struct tc_client *c, struct inode *i);
 /* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. Returns whether an update began. */
 bool kernel_size_raise(struct tc_client *c, struct inode *i);
+/* Raises the kernel's size in the background if it is only too small. The lease is held. */
+void kernel_size_catch_up(struct tc_client *c, struct inode *i);
 void kernel_size_raised(struct tc_client *c); /* An update from kernel_size_raise() has ended (size_poll.c). */
 /* If the size is doubtful, it is updated soon (size_poll.c). */
 void kernel_size_follow(struct tc_client *c, struct inode *i);

@@ -17,10 +17,11 @@
 struct write_series {
     uint64_t next;     /* where the last request ended, by the kernel's offsets; 0 if that is not known */
     uint64_t size_min; /* The kernel's size was at least this when the series began. */
+    bool may_append;   /* The last request may have come from a call with RWF_APPEND. */
     int error;         /* why FILE_WRITE_FAILED is set; 0 after a takeover */
     /* While the file has this size and mtime, only this series has written at or beyond own_from. */
     uint64_t own_from, size, mtime;
-    struct write_call *appends; /* the appends that have no offset yet, in order of arrival (write.c) */
+    struct write_call *appends; /* the possible appends that have no offset yet, in order of arrival (write.c) */
 };
 
 /* Records the arrival of a request. Returns whether it continues the series. */

@@ -18,6 +18,10 @@
 
 #include <sys/stat.h>
 
+#define ORIGIN_WAIT_NS (NS_PER_MS / 50) /* It grows with each attempt. */
+#define ORIGIN_WAITS_PAGED 300u         /* about 1 s in total */
+#define ORIGIN_WAITS_DIRECT 100u        /* about 0.1 s, because a thread that has submitted an asynchronous write may never sleep */
+
 /* An operation that changes data. */
 struct writer {
     struct tc_call call;
@@ -41,6 +45,9 @@ struct write_call {
     struct tc_file *mapper; /* Mapped pages keep a file open, through which they learn of a lost lock even after its close. */
     struct write_call *prev, *next; /* in write_series.appends; prev is NULL if it is not listed */
     struct waitq turn;              /* It waits here until it is the first of those. */
+    enum tc_write_origin origin;
+    unsigned origin_waits;
+    struct env_timer origin_timer;
     struct syncing sync; /* with TC_OPEN_SYNC */
     struct reservation_wait reach;
 };
@@ -246,6 +253,50 @@ static void append_unlist(struct write_call *w)
         waitq_wake(&s->appends->turn);
 }
 
+static void origin_ask_again(struct env_timer *t)
+{
+    call_wake(&container_of(t, struct write_call, origin_timer)->w.call);
+}
+
+/* Sets w->origin, which is too slow to do for every write. Returns true if the call waits for it, and keeps the lease meanwhile. */
+static bool origin_waits(struct write_call *w)
+{
+    struct tc_client *c = w->w.call.c;
+
+    if (w->origin != TC_ORIGIN_PENDING)
+        return false;
+    if (c->cfg.write_origin && ++w->origin_waits < (w->direct ? ORIGIN_WAITS_DIRECT : ORIGIN_WAITS_PAGED))
+        w->origin = c->cfg.write_origin(w->w.call.arg);
+    else
+        w->origin = TC_ORIGIN_PLAIN;
+    if (w->origin != TC_ORIGIN_PENDING)
+        return false;
+    w->origin_timer.fn = origin_ask_again;
+    env_timer_set(c->env, &w->origin_timer, env_now(c->env) + w->origin_waits * ORIGIN_WAIT_NS);
+    return true;
+}
+
+/*
+ * RWF_APPEND arrives as an ordinary write at the kernel's size. The difference matters only if the file ends elsewhere. Returns true if the
+ * call waits.
+ */
+static bool append_decide(struct write_call *w)
+{
+    struct tc_call *call = &w->w.call;
+
+    if (w->append || !w->prev || w->off == takeover_append_offset(call->c, w->data, call->ino->x->rec->size))
+        return false;
+    if (origin_waits(w))
+        return true;
+    w->append = w->origin == TC_ORIGIN_APPEND;
+    if (w->append)
+        return append_waits(w);
+    call->file->series.may_append = false;
+    append_unlist(w);
+    kernel_size_catch_up(call->c, call->ino); /* Otherwise every later write of a sequential writer would need this check. */
+    return false;
+}
+
 /* Limits the write to the part that fits, if a quota has refused the whole. */
 static void write_shorten(struct write_call *w, uint64_t off)
 {
@@ -264,7 +315,7 @@ static void write_apply(struct write_call *w, uint64_t off)
     struct tc_client *c = w->w.call.c;
     struct inode *i = w->w.call.ino;
 
-    if (w->append)
+    if (w->prev)
         takeover_save_append(c, w->data, off);
     if (w->direct)
         series_writing(w->w.call.file);
@@ -293,7 +344,7 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_IO);
         return;
     }
-    if (file_refuses(call) || append_waits(w) || write_enter_for(w))
+    if (file_refuses(call) || append_waits(w) || write_enter_for(w) || append_decide(w))
         return;
     off = w->append ? takeover_append_offset(c, w->data, i->x->rec->size) : w->off;
     if (w->w.mapped) { /* a mapping never extends the file */
@@ -307,7 +358,10 @@ static void write_tick(struct tc_call *call)
         call_finish(call, -TC_E_FBIG);
         return;
     }
-    if (w->partial)
+    /* The kernel would turn a short asynchronous write into EIO. */
+    if (w->partial && w->direct && w->reach.asked && i->x->full && origin_waits(w))
+        return;
+    if (w->partial && !(w->direct && w->origin == TC_ORIGIN_ASYNC))
         write_shorten(w, off);
     if (reservation_waits(call, &w->reach, off + w->len) || write_kill_priv(&w->w) || write_room(w))
         return;
@@ -358,6 +412,7 @@ static void write_fini(struct tc_call *call)
     struct write_call *w = container_of(call, struct write_call, w.call);
 
     append_unlist(w);
+    env_timer_cancel(call->c->env, &w->origin_timer);
     reservation_wait_end(call->c, &w->reach);
     if (w->data && w->w.mapped)
         takeover_set_replay(call->c, w->data, false);
@@ -389,7 +444,7 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
     w->from_kernel = flags & (TC_WRITE_PAGED | TC_WRITE_DIRECT);
     w->direct = flags & TC_WRITE_DIRECT;
     w->continues = w->from_kernel && series_request(f, off, len, w->append);
-    if (w->append)
+    if (w->append || (w->from_kernel && f->series.may_append))
         DL_APPEND(f->series.appends, w);
     if (len == 0) {
         call_finish(call, 0);
