@@ -245,7 +245,6 @@ void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots 
 {
     struct tc_mount *m = mount_of(req);
     struct visit visit = {tid_of(req), {-1, -1}};
-    struct mountinfo info;
     pthread_t thread;
     char comm[32];
 
@@ -258,8 +257,6 @@ void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots 
         *ret = (struct caller_roots){.n = 1, .ino = {m->root}};
         return;
     }
-    if (!*m->dev && mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0)
-        memcpy(m->dev, info.dev, sizeof(m->dev));
     add_mounts(m, (struct view){proc_open(visit.tid, "root", O_PATH), proc_open(visit.tid, "mountinfo", O_RDONLY)}, ret);
     if (ret_namespace && pthread_create(&thread, NULL, visit_namespace, &visit) == 0) {
         (void)pthread_join(thread, NULL);

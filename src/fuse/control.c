@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "common/base/build.h"
-#include "common/env/mountinfo.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"
+#include "fuse/location.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
 #include "fuse/upgrade_check.h"
@@ -132,7 +132,7 @@ static bool is_read_only(const struct tc_mount *m)
 {
     struct mountinfo info;
 
-    return mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0 && info.read_only;
+    return location_find(m, &info) && info.read_only;
 }
 
 static bool is_asked(uint32_t type)

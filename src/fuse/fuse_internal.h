@@ -75,7 +75,8 @@ struct tc_mount {
     bool no_symlinks;  /* nosymfollow */
     bool restrict_containers; /* containers=restricted */
     const char *snapdir; /* name of the snapshot directory; empty: there is none */
-    char dev[32];        /* as in the mount table; empty until it is needed (caller.c) */
+    char dev[32];        /* as in the mount table; empty if that cannot be read (location.h) */
+    unsigned mount_id;
     struct cached_lineage *lineages; /* snapshot_nodes.c */
     struct confinement *confinement; /* confine.c */
 

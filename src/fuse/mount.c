@@ -17,9 +17,8 @@
 
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
-#include "common/env/mountinfo.h"
 #include "fuse/guarded_ops.h"
-#include "fuse/host_setup.h"
+#include "fuse/location.h"
 #include "fuse/notify_gate.h"
 #include "fuse/requests.h"
 #include "fuse/supervise.h"
@@ -367,14 +366,11 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 static void ready_run(struct env_job *j)
 {
     struct tc_mount *m = container_of(j, struct tc_mount, ready_job);
-    struct mountinfo info;
     char path[128];
     int fd;
 
     /* INIT cannot raise read-ahead above the kernel's 128 KiB; root can, before the first open. */
-    if (!mountinfo_find(m->mountpoint, &info)) /* stat() of the mount point would ask ourselves */
-        return;
-    (void)snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", info.dev);
+    (void)snprintf(path, sizeof(path), "/sys/class/bdi/%s/read_ahead_kb", m->dev);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return; /* not root: read-ahead stays at 128 KiB */
@@ -461,6 +457,7 @@ int mount_start(struct tc_mount *m, const char *source, const char *options)
         return r;
     if (fuse_session_mount(m->se, m->mountpoint) != 0)
         return -TC_E_PERM;
+    location_init(m);
     if (m->no_symlinks && !forbid_symlinks(m->mountpoint))
         return -TC_E_OPNOTSUPP;
     fd = fuse_session_fd(m->se);
@@ -490,6 +487,7 @@ int mount_take_over(struct tc_mount *m, const char *source, const char *options)
     if (r < 0)
         return r;
     m->kept->generation++;
+    location_init(m);
     supervisor_mounted(m->keeper, -1);
     truncations_adopt(m);
     requests_restore(m, m->keeper->fuse, presession_add);
@@ -532,9 +530,7 @@ void mount_stop(struct tc_mount *m)
     presession_refuse(m, EIO);
     notify_gate_close(fuse_session_fd(m->se));
     supervisor_leave(m->keeper);
-    fuse_session_unmount(m->se);
-    if (m->kept->generation > 1 && !m->unmounted)
-        host_unmount(m->mountpoint);
+    location_unmount(m);
     views_free(m);
     free(TAKE(m->confinement));
     requests_free(m);

@@ -23,14 +23,19 @@ int mount_key_open(struct tc_mount *m)
 
 int mount_record_open(struct tc_mount *m)
 {
-    m->kept = takeover_mem_first(m->keep, RECORD_MOUNT);
-    if (m->kept)
+    void *previous = m->kept = takeover_mem_first(m->keep, RECORD_MOUNT);
+
+    if (previous && takeover_mem_size(previous) >= sizeof(*m->kept))
         return 0;
     m->kept = takeover_mem_alloc(m->keep, sizeof(*m->kept));
     if (!m->kept)
         return -TC_E_NOMEM;
     *m->kept = (struct mount_record){0};
+    if (previous)
+        memcpy(m->kept, previous, takeover_mem_size(previous));
     takeover_mem_add_kind(m->kept, RECORD_MOUNT);
+    if (previous)
+        takeover_mem_drop(m->keep, previous);
     return 0;
 }
 

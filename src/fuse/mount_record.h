@@ -16,6 +16,8 @@ struct mount_record {
     uint32_t init_len, reply_len;
     uint8_t init[256], reply[256];
     char members[1024]; /* the metadata servers, separated by commas, in case the configuration is gone */
+    char dev[32];       /* These two identify the mount in the mount table (location.h). Releases before 0.4.0 lack them. */
+    uint32_t mount_id;
 };
 
 /* Finds or creates the record, and sets m->kept. Errors: NOMEM. */

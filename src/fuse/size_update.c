@@ -11,7 +11,7 @@
  * refresh the permissions, which the update keeps a concurrent GETATTR from doing. For these, the daemon makes the kernel ask, with a
  * *probe*: a worker thread that opens a special name in the root of this very mount and calls statx() on it.
  * size_lookup() resolves that name to the file, and size_getattr() replies with the size. The name is longer than NAME_MAX, so it collides
- * with no real one, and it is valid only for that thread.
+ * with no real one, and it is valid only for that thread. If no path leads to the mount, the probe borrows a caller's descriptor.
  *
  * The probe whose reply changes the size then blocks in the kernel until it can lock the pages at and beyond that size, which a READ that
  * waits for this update may hold. Two probes therefore run at once, and the one that does not block reads the kernel's size back. If the
@@ -30,11 +30,13 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/location.h"
 #include "fuse/size_raise.h"
 #include "fuse/truncation.h"
 
 #define PROBES_AT_ONCE 2
 #define PROBE_NAME_LEN (NAME_MAX + 1)
+#define USERS_MAX 8u
 #define OVERFLOW_ID 65534u
 #define RETRY_NS NS_PER_MS
 #define RETRY_LAGGING_NS (20 * NS_PER_MS)
@@ -67,8 +69,10 @@ struct size_probe {
     struct env_timer release;
     int error;
     struct statx st;
-    char *path;
-    const char *name; /* the last component of @path */
+    char name[PROBE_NAME_LEN + 1];
+    uint64_t ino;
+    int users[USERS_MAX]; /* threads that wait for a request on this file, and so probably have it open */
+    unsigned n_users;
     struct size_probe *prev, *next;
 };
 
@@ -91,9 +95,10 @@ static void probe_run(struct env_job *j)
     int fd;
 
     atomic_store(&p->tid, gettid());
-    fd = open(p->path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    if (fd < 0 || !refresh_size(p, fd))
-        p->error = errno;
+    fd = location_open_name(p->m, p->name);
+    for (unsigned n = 0; fd < 0 && n < p->n_users; n++)
+        fd = location_open_through(p->m, p->users[n], p->ino);
+    p->error = fd < 0 ? ENOENT : refresh_size(p, fd) ? 0 : errno;
     atomic_store(&p->tid, 0);
     if (fd >= 0)
         (void)close(fd);
@@ -130,7 +135,7 @@ static void probe_result(struct update *u, const struct size_probe *p)
     tc_size_fn *updated = u->updated;
     struct attr now;
 
-    if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) { /* for example, the mount point has been moved or covered */
+    if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) {
         LOG_WARN("fuse", "cannot update the file size cached by the kernel", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
         u->updated = NULL;
     } else if (kernel_agrees(u, &p->st, &now)) {
@@ -155,7 +160,6 @@ static void probe_release(struct env_timer *t)
     DL_DELETE(p->m->probes, p);
     if (p->answered) /* the entry would keep the inode in the kernel */
         invalidate_entry(p->m, p->m->root, p->name, entry_dropped, NULL);
-    free(p->path);
     free(p);
 }
 
@@ -177,6 +181,17 @@ static void probe_done(struct env_job *j)
         probe_release(&p->release);
 }
 
+static void find_users(struct size_probe *p)
+{
+    const struct fop *op;
+
+    DL_FOREACH(p->m->ops, op)
+    {
+        if ((op->ino == p->ino || op->found == p->ino) && op->tid && p->n_users < USERS_MAX)
+            p->users[p->n_users++] = op->tid;
+    }
+}
+
 static void probes_start(struct update *u)
 {
     for (; u->updated && u->probes < PROBES_AT_ONCE; u->probes++) {
@@ -185,8 +200,9 @@ static void probes_start(struct update *u)
         p->m = u->m;
         p->update = u;
         p->keep_below = truncation_is_late(u->m, u->ino) ? u->size : 0;
-        p->path = tc_asprintf("%s/%0*lu", u->m->mountpoint, PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
-        p->name = p->path + strlen(p->path) - PROBE_NAME_LEN;
+        p->ino = u->ino;
+        find_users(p);
+        (void)snprintf(p->name, sizeof(p->name), "%0*lu", PROBE_NAME_LEN, (unsigned long)++u->m->probes_started);
         p->job.run = probe_run;
         p->job.done = probe_done;
         DL_APPEND(u->m->probes, p);
@@ -243,7 +259,6 @@ void size_free(struct tc_mount *m)
     size_raises_free(m);
     DL_FOREACH_SAFE(m->probes, p, next_probe)
     {
-        free(p->path);
         free(p);
     }
     DL_FOREACH_SAFE(m->updates, u, next_update)

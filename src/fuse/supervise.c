@@ -172,13 +172,15 @@ static void start(struct supervisor *s, const char *program, char why)
 /* Aborts the FUSE connection, so that all system calls on the mount fail, including those that would otherwise hang. */
 TC_NORETURN static void give_up(const struct supervisor *s, const char *why)
 {
-    struct mountinfo m;
+    struct pollfd gone = {.fd = s->fuse};
+    struct tercet_record r = {0};
     char path[96];
     int fd = -1;
 
     LOG_ERR("fuse", "aborting the mount; mount it again to restore access", "mount=%s why=\"%s\"", s->s->mountpoint, why);
-    if (mountinfo_find(s->s->mountpoint, &m) && strcmp(m.type, "fuse.tercet") == 0) {
-        (void)snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%s/abort", strchr(m.dev, ':') + 1);
+    /* Another mount may have taken the path, and also the device number once this connection has ended. */
+    if (poll(&gone, 1, 0) == 0 && pread(s->record, &r, sizeof(r), 0) > 0 && strchr(r.dev, ':')) {
+        (void)snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%s/abort", strchr(r.dev, ':') + 1);
         fd = open(path, O_WRONLY | O_CLOEXEC);
     }
     if (fd >= 0 && write(fd, "1", 1) != 1)

@@ -32,6 +32,7 @@
 struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
+    uint64_t max_before;
     bool leased, succeeded, lags;
     struct waitq calls;
 };
@@ -192,6 +193,8 @@ static void update_ended(void *arg, bool timed_out)
         kernel_size_follow(i->c, i);
     } else if (timed_out && !u->succeeded) {
         kernel_size_unknown(i->c, i);
+    } else if (!u->succeeded) { /* The file could not be reached. A later caller may provide a way. */
+        i->kernel_size_max = MAX(i->kernel_size_max, u->max_before);
     }
     i->size_lags = i->size_lags && leased; /* The end of a lease resets it, so it must not be carried into the next one. */
     i->size_update = NULL;
@@ -239,7 +242,7 @@ static void update_start(struct tc_client *c, struct inode *i, bool leased)
     i->writer_size_min = writer.min;
     i->writer_size_max = writer.max;
     i->size_update = tc_calloc(1, sizeof(*i->size_update));
-    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .leased = leased};
+    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel_size_max, .leased = leased};
     i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
     i->kernel_size_min = i->kernel_size_max = size_now(i);
     i->readers++;

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements location.h. */
+#include "fuse/location.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fuse/host_setup.h"
+#include "fuse/mount_record.h"
+#include "fuse/system_call.h"
+
+void location_init(struct tc_mount *m)
+{
+    struct mountinfo info;
+
+    if (!m->kept->mount_id && mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0) {
+        memcpy(m->kept->dev, info.dev, sizeof(m->kept->dev));
+        m->kept->mount_id = info.id;
+    }
+    memcpy(m->dev, m->kept->dev, sizeof(m->dev));
+    m->mount_id = m->kept->mount_id;
+}
+
+bool location_find(const struct tc_mount *m, struct mountinfo *out)
+{
+    FILE *f = fopen("/proc/self/mountinfo", "re");
+    bool found = false;
+
+    while (f && !found && mountinfo_next(f, out))
+        found = out->id == m->mount_id && strcmp(out->dev, m->dev) == 0;
+    if (f)
+        (void)fclose(f);
+    return found;
+}
+
+void location_unmount(struct tc_mount *m)
+{
+    struct mountinfo ours, top;
+    const char *dir = m->mountpoint;
+
+    if (m->mount_id && !m->unmounted) {
+        if (!location_find(m, &ours) || !mountinfo_find(ours.dir, &top) || strcmp(top.dev, m->dev) != 0)
+            return;
+        dir = ours.dir;
+    }
+    if (m->unmounted || (m->kept->generation <= 1 && strcmp(dir, m->mountpoint) == 0))
+        fuse_session_unmount(m->se); /* libfuse knows the original path, and only in the first daemon. */
+    else
+        host_unmount(dir);
+}
+
+static int open_in(const char *dir, const char *name)
+{
+    char *path = tc_asprintf("%s/%s", dir, name);
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    free(path);
+    return fd;
+}
+
+int location_open_name(const struct tc_mount *m, const char *name)
+{
+    int fd = open_in(m->mountpoint, name);
+    struct mountinfo info;
+
+    return fd < 0 && location_find(m, &info) && strcmp(info.dir, m->mountpoint) != 0 ? open_in(info.dir, name) : fd;
+}
+
+static bool is_our_inode(const struct tc_mount *m, int fd, uint64_t ino)
+{
+    char dev[sizeof(m->dev)];
+    struct statx st;
+
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
+        return false;
+    (void)snprintf(dev, sizeof(dev), "%u:%u", st.stx_dev_major, st.stx_dev_minor);
+    return st.stx_ino == ino && strcmp(dev, m->dev) == 0;
+}
+
+int location_open_through(const struct tc_mount *m, int tid, uint64_t ino)
+{
+    const struct dirent *entry;
+    char path[32];
+    int fd = -1;
+    DIR *dir;
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/fd", tid);
+    dir = opendir(path);
+    while (dir && fd < 0 && (entry = readdir(dir))) {
+        if (entry->d_name[0] == '.' || descriptor_inode(tid, (int)strtol(entry->d_name, NULL, 10)) != ino)
+            continue;
+        fd = openat(dirfd(dir), entry->d_name, O_PATH | O_CLOEXEC);
+        if (fd >= 0 && !is_our_inode(m, fd, ino)) {
+            (void)close(fd);
+            fd = -1;
+        }
+    }
+    if (dir)
+        (void)closedir(dir);
+    return fd;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds this daemon's own mount. Its original path proves nothing: a directory above it may have been renamed, and the mount may have been
+ * moved, covered, or detached and replaced by another one. The daemon cannot hold the mount open, because it could then not be unmounted.
+ */
+#pragma once
+
+#include "common/env/mountinfo.h"
+#include "fuse/fuse_internal.h"
+
+/* Sets m->dev and m->mount_id, from the takeover state or else from the mount at m->mountpoint. */
+void location_init(struct tc_mount *m);
+/* The mount's current entry in the mount table. Returns false if it has been detached. */
+bool location_find(const struct tc_mount *m, struct mountinfo *out);
+/* Detaches the mount wherever it is, and never another one. */
+void location_unmount(struct tc_mount *m);
+
+/* The following return an O_PATH descriptor or -1. They may send requests to this mount, so they must not run on the event loop. */
+
+int location_open_name(const struct tc_mount *m, const char *name); /* in the root directory */
+/* Opens @ino through a descriptor that the thread @tid has for it, which works even if no path leads to the mount. */
+int location_open_through(const struct tc_mount *m, int tid, uint64_t ino);
