@@ -352,6 +352,8 @@ struct tc_call *tc_fallocate(struct tc_client *c, struct tc_file *f, uint32_t mo
  */
 struct tc_call *tc_lock(struct tc_client *c, struct tc_file *f, const struct file_lock *l, bool wait, tc_status_fn *fn,
                         void *arg);
+/* Call this after a lock was granted, before a mapping may store under it. Returns NULL and calls nothing if there is no need to wait. */
+struct tc_call *tc_lock_pages(struct tc_client *c, struct tc_file *f, tc_status_fn *fn, void *arg);
 /* @other: one that is in the way, NULL if none is. */
 typedef void tc_lock_fn(void *arg, int status, const struct file_lock *other);
 struct tc_call *tc_lock_test(struct tc_client *c, struct tc_file *f, const struct file_lock *l, tc_lock_fn *fn, void *arg);

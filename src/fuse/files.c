@@ -437,9 +437,23 @@ static void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, 
 }
 
 /* Whoever has taken a lock sees what its previous holder appended, also through calls that rely on the kernel's size. */
+static void pages_locked(void *arg, int status TC_UNUSED)
+{
+    reply_with_size(arg, 0, TC_OPEN_READ | TC_OPEN_WRITE);
+}
+
 static void reply_locked(void *arg, int status)
 {
-    reply_with_size(arg, status, TC_OPEN_READ | TC_OPEN_WRITE);
+    struct fop *op = arg;
+
+    if (status < 0) {
+        reply_status(op, status);
+        return;
+    }
+    op->any_signal = false; /* The lock is held, and its holder relies on the remaining steps. */
+    op->call = tc_lock_pages(op->m->client, op->file, pages_locked, op);
+    if (!op->call)
+        pages_locked(op, 0);
 }
 
 static void lock_start(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi, const struct file_lock *l, bool wait)
@@ -449,6 +463,7 @@ static void lock_start(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 
     if (!op)
         return;
+    op->file = f;
     op->any_signal = wait && l->type != LOCK_UNLOCK; /* few programs try an unlock again */
     op->call = tc_lock(op->m->client, f, l, wait, l->type == LOCK_UNLOCK ? reply_status : reply_locked, op);
 }

@@ -324,6 +324,7 @@ struct inode {
     enum rollback rollback;
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
+    bool range_locked;   /* A part of the file is locked exclusively here, while other clients may lock other parts. */
     bool followed;       /* size_poll.c: a poll or a background call is updating the kernel's size */
     bool truncated_here; /* under this lease: the kernel has that size, or is about to */
     bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
@@ -575,7 +576,14 @@ void outside_data(const struct tc_call *call);
 bool outside_caches(const struct tc_file *f);
 /* An open file of @i through which the kernel would allow a writable shared mapping, or NULL. One that has failed is preferred. */
 struct tc_file *outside_mappable(const struct inode *i);
-/* Data that was accepted for this range will never be stored, so the kernel must drop its copy. */
+/* Whether the kernel may have dirty pages of a mapping. It reports neither mmap() nor stores, so this is all that can be known. */
+bool outside_may_be_dirty(const struct inode *i);
+/*
+ * Whether the kernel may cache pages only under the write lease. Otherwise two clients that have locked different bytes of a page could
+ * both store to it, and each would write all of it back (PROTOCOL 9.2).
+ */
+bool outside_needs_write_lease(const struct inode *i);
+/* Makes the kernel write back and drop its pages in this range, for example if their data will never be stored. An fsync waits for it. */
 void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_t len);
 /* May a size be given out only under the lease; note that it is; is one still on its way. */
 bool outside_told(const struct tc_client *c, const struct inode *i);

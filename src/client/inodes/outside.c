@@ -102,6 +102,16 @@ struct tc_file *outside_mappable(const struct inode *i)
     return found;
 }
 
+bool outside_may_be_dirty(const struct inode *i)
+{
+    return i->c->cfg.invalidate_inode && i->kernel_pages && outside_mappable(i);
+}
+
+bool outside_needs_write_lease(const struct inode *i)
+{
+    return i->range_locked && i->c->cfg.invalidate_inode && outside_mappable(i);
+}
+
 void outside_data(const struct tc_call *call)
 {
     if (outside_caches(call->file))

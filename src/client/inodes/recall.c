@@ -205,6 +205,7 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
     }
     if (!any && i->unasked)
         all = i->evicting || i->yields || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
+    all = all || outside_needs_write_lease(i);
     *ret_downgrade = (any || i->unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->rec->gave_up;
     return any || i->unasked;
 }

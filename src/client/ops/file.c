@@ -74,6 +74,8 @@ void file_unref(struct tc_client *c, struct tc_file *f)
     DL_DELETE(i->files, f);
     free(f->lockers);
     free(f);
+    if (i->locks && i->locks->owes)
+        locks_file_closed(i);
     inode_closed(c, i);
 }
 

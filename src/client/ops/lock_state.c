@@ -11,6 +11,7 @@
  * LOCK_END returns L and registers the remaining locks with the leader. L is idle after a second without locks.
  *
  * Data that was written under an exclusive lock is flushed before that lock is given up to other clients, with a time limit of 10 s.
+ * That includes stores to a mapping, which only an invalidation of the kernel's pages brings here.
  *
  * When the session expires, all locks are lost, and the files through which one was set or that can write fail from then on (9.3).
  *
@@ -21,6 +22,7 @@
 
 #define SAVE_NS (10 * NS_PER_S) /* the longest wait of an unlock for its flush, which is well within a recall's deadline */
 #define IDLE_NS (1 * NS_PER_S) /* A lock delegation without locks is returned after this time. */
+#define IDLE_CACHED_NS (30 * NS_PER_S) /* the same if returning it costs the kernel's cached pages */
 
 static void on_timer(struct env_timer *t);
 static void end_send(struct lock_state *st);
@@ -52,6 +54,17 @@ static void state_free(struct tc_client *c, struct lock_state *st)
     locks_fini(&st->maybe);
     free(st->sent);
     free(st);
+}
+
+static bool locks_part_exclusively(const struct lock_state *st)
+{
+    for (uint32_t k = 0; k < st->own.n; k++) {
+        const struct file_lock *l = &st->own.locks[k];
+
+        if (l->type == LOCK_EXCLUSIVE && (l->start > 0 || l->end != LOCK_END))
+            return true;
+    }
+    return false;
 }
 
 /* A lock that is being requested is recorded too, because the next process must release it with its file if it was granted. */
@@ -86,6 +99,7 @@ void lock_state_changed(struct lock_state *st)
     struct tc_client *c = i->c;
 
     lock_state_note(st);
+    i->range_locked = (!st->local || st->busy) && locks_part_exclusively(st); /* Under the delegation, only its return is a request. */
     if (st->busy)
         return;
     if (st->recalled || handoff_is_due(st)) {
@@ -97,7 +111,7 @@ void lock_state_changed(struct lock_state *st)
         if (!env_timer_armed(&st->timer)) /* They may finish without another step, if they are cancelled or their file has failed. */
             env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
     } else if (st->local && st->own.n == 0) {
-        env_timer_set(c->env, &st->timer, env_now(c->env) + IDLE_NS);
+        env_timer_set(c->env, &st->timer, env_now(c->env) + (st->owes && outside_may_be_dirty(i) ? IDLE_CACHED_NS : IDLE_NS));
     } else if (!st->local && st->own.n == 0 && st->maybe.n == 0 && !st->blocked.head) {
         if (handoff_is_contended(st)) { /* The next caller needs to know that. */
             env_timer_set(c->env, &st->timer, st->handoff.contended_until);
@@ -106,6 +120,12 @@ void lock_state_changed(struct lock_state *st)
         state_free(c, st);
         inode_unpin(c, i);
     }
+}
+
+void locks_file_closed(struct inode *i)
+{
+    if (env_timer_armed(&i->locks->timer) && !outside_may_be_dirty(i))
+        env_timer_set(i->c->env, &i->locks->timer, MIN(i->locks->timer.at, env_now(i->c->env) + IDLE_NS));
 }
 
 static void on_timer(struct env_timer *t)
@@ -133,7 +153,7 @@ bool lock_gives_up(const struct lock_state *st, const struct file_lock *l)
 
 bool lock_unsaved(const struct inode *i)
 {
-    return inode_unsaved(i) || i->mapped > 0;
+    return inode_unsaved(i) || i->mapped > 0 || outside_may_be_dirty(i);
 }
 
 /* A failed write is reported to the open files as usual. */
@@ -142,6 +162,8 @@ void lock_save_first(struct lock_state *st, tc_status_fn *then, void *arg)
     struct tc_client *c = st->ino->c;
 
     st->busy = st->saves = true;
+    if (outside_may_be_dirty(st->ino))
+        outside_discard(c, st->ino, 0, UINT64_MAX);
     call_deadline(inode_sync(c, st->ino, then, arg), env_now(c->env) + SAVE_NS);
 }
 
@@ -171,6 +193,10 @@ static void end_send(struct lock_state *st)
     struct lock_item *items;
     bool save = st->owes && lock_unsaved(st->ino);
 
+    if (!st->busy && locks_part_exclusively(st)) { /* The pages so far may have been cached under a read lease. */
+        st->ino->range_locked = true;
+        save = save || outside_may_be_dirty(st->ino);
+    }
     st->owes = false;
     if (st->own.n == 0)
         handoff_lease(st);

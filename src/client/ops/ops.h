@@ -259,6 +259,8 @@ struct lock_state { /* The locks of one inode, which it pins. It is freed when i
 extern const struct lock_hooks lock_hooks;
 void locks_noticed(struct tc_client *c, const struct lock_notice *m);
 void locks_release(struct tc_client *c, struct tc_file *f); /* Releases the locks that were set through @f, at its last close. */
+/* An idle lock delegation that was kept for the sake of cached pages may no longer be needed. */
+void locks_file_closed(struct inode *i);
 void locks_decided(struct tc_client *c); /* the requests of the previous process can no longer take effect */
 /* Restores the previous process's locks. It held @own, under the lock delegation if @local is set, and had requested @maybe. */
 void locks_resume(struct tc_client *c, struct inode *i, const struct lock_table *own, const struct lock_table *maybe, bool local);

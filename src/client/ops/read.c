@@ -360,6 +360,19 @@ static void read_nothing(struct read_call *r)
     call_finish(&r->call, is_of_version(r, 0) ? 0 : -TC_E_CHANGED);
 }
 
+/* Returns true if the read waits for the write lease, because a mapping may store to the pages that it fills. */
+static bool pages_wait(struct read_call *r)
+{
+    struct tc_call *call = &r->call;
+    struct inode *i = call->ino;
+
+    if (!outside_needs_write_lease(i) || !outside_caches(call->file) || (i->x && i->phase != RECALL_COMMIT))
+        return false;
+    read_anew(r);
+    call_leave(call);
+    return lease_need_x(call, i);
+}
+
 static void read_tick(struct tc_call *call)
 {
     struct read_call *r = container_of(call, struct read_call, call);
@@ -382,6 +395,8 @@ static void read_tick(struct tc_call *call)
             call_finish(call, -TC_E_NOTCONN);
             return;
         }
+        if (pages_wait(r))
+            return;
         step = r->stage == READ_FETCHING ? read_gathered(r) : read_enter(r);
         if (step == STEP_OUT)
             return;

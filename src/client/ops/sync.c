@@ -37,7 +37,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     s->losses = i->losses;
     if (lost_lease_wait(call, i) || (i->making && writeback_wait(call, i->op)))
         return true;
-    if (s->stage == SYNC_START && i->mapped > 0) {
+    if (s->stage == SYNC_START && (i->mapped > 0 || i->discarding)) { /* An invalidation writes back mapped pages. */
         call_wait(call, &i->io_wq);
         return true;
     }

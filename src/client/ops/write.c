@@ -528,6 +528,31 @@ struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *d
     return call_start(call);
 }
 
+static bool pages_need_lease(const struct inode *i)
+{
+    return outside_needs_write_lease(i) && i->kernel_pages;
+}
+
+static void lock_pages_tick(struct tc_call *call)
+{
+    if (!pages_need_lease(call->ino) || !lease_need_x(call, call->ino))
+        call_finish(call, 0);
+}
+
+struct tc_call *tc_lock_pages(struct tc_client *c, struct tc_file *f, tc_status_fn *fn, void *arg)
+{
+    static const struct call_kind kind = {
+        .size = sizeof(struct tc_call), .tick = lock_pages_tick, .answer = status_answer, .fini = call_unpin};
+    struct tc_call *call;
+
+    if (!pages_need_lease(f->ino))
+        return NULL;
+    call = call_new(&c->calls, &kind, arg);
+    call->fn.status = fn;
+    call_file(call, f);
+    return call_start(call);
+}
+
 /* ---- fallocate -------------------------------------------------------------------------------------------------------- */
 
 struct fallocate_call {
