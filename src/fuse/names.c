@@ -113,7 +113,11 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     if (size_getattr(req, ino_of(mount_of(req), ino)))
         return;
     op = fop_new(req, ino);
-    walk_getattr(op);
+    if (!walk_getattr(op)) {
+        fuse_reply_err(req, ESTALE);
+        fop_end(op);
+        return;
+    }
     op->kind = FOP_GETATTR;
     attr_begin(op);
     op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);
@@ -371,6 +375,10 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 {
     struct tc_mount *m = mount_of(req);
 
+    if (is_stand_in(ino)) { /* Invalidations would not reach the entries of its listing. */
+        fuse_reply_err(req, ESTALE);
+        return;
+    }
     tc_dir_open(m->client, ino_of(m, ino));
     fi->fh = tc_dir_number(m->client, ino_of(m, ino), m->handling);
     if (fuse_reply_open(req, fi) != 0 && tc_dir_end(m->client, fi->fh)) /* interrupted: there will be no releasedir */
