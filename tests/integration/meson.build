@@ -9,6 +9,7 @@ default_tests = [
   'kernel-caches',
   'gateway-cluster',
   'size-races',
+  'io-paths',
   'interrupted-reads',
   'full-reads',
   'quota',
