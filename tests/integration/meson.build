@@ -126,6 +126,9 @@ full_tests = [
   'memory bursts',
   'auto-backup',
   'recipes',
+  'db-failover postgresql',
+  'db-failover mariadb',
+  'dovecot',
   'auto-backup second',
   'drill-clients replaced',
   'drill-clients repair',
@@ -240,7 +243,7 @@ ram_tests = [
   'secrets', 'metadata-mode', 'shared-names',
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
-  's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories',
+  's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot',
   's3-forms', 's3-lifecycle', 's3-public', 'mount-stop',
 ]
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows the recipes of the guide with the real programs, on a server and a workstation (machines.py).
 
-    test-recipes.py [homes | postgresql | sqlite | images | samba]...
+    test-recipes.py [homes | postgresql | failover | sqlite | images | samba]...
 
 The commands and the configuration come from the page. Samba listens on the server's own loopback, and PostgreSQL on a Unix socket.
 """
@@ -125,6 +125,22 @@ def postgresql(server, client):
         run(client, 'pg_ctl stop -D {0}; pg_checksums {0}'.format(directory), 'postgres')
 
 
+def failover(server, client):
+    """The recipe's mount can be evicted and mounted again. test-db-failover.py runs the database servers."""
+    def sessions():
+        return [s['id'] for s in json.loads(run(server, 'tercet --json client list'))['clients'] if s['mount'] == '/mnt/db']
+
+    mount = COMMANDS['Database failover'][0]
+    run(server, 'install -d -o anna /mnt/tercet/db')
+    run(client, mount)
+    run(client, 'flock /mnt/db/lock sync /mnt/db', 'anna')
+    session, = wait_until('the session is listed', sessions)
+    run(server, inline('tercet client evict').replace('ID', str(session)))
+    run(client, 'touch /mnt/db/late && sync /mnt/db/late', 'anna', 1)
+    run(client, inline('umount ') + '\n' + mount)
+    assert run(client, 'cd /mnt/db; flock lock touch again; ls', 'anna').split() == ['again', 'lock']
+
+
 def sqlite(server, client):
     """No update is lost: with a rollback journal on two clients, and in WAL mode on one."""
     run(server, 'install -d -o anna /mnt/tercet/sqlite')
@@ -207,9 +223,9 @@ def samba(server, client):
 
 def main():
     need_fuse()
-    assert list(COMMANDS) == ['Home directories', 'Databases', 'VM images', 'Samba'], 'a recipe has no test'
+    assert list(COMMANDS) == ['Home directories', 'Databases', 'Database failover', 'VM images', 'Samba'], 'a recipe has no test'
     programs = {postgresql: [POSTGRESQL + 'initdb'], sqlite: ['sqlite3'], images: ['qemu-io', 'qemu-system-x86_64'],
-                samba: ['smbd', 'smbclient'], homes: []}
+                samba: ['smbd', 'smbclient'], homes: [], failover: []}
     assert set(sys.argv[1:]) <= {recipe.__name__ for recipe in programs}, __doc__
     with Lan(2) as lan:
         prepare(*lan.machines)
