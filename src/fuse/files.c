@@ -12,6 +12,7 @@
 
 #include "common/env/takeover_memory.h"
 #include "fuse/caller.h"
+#include "fuse/last_page.h"
 #include "fuse/truncation.h"
 
 /* NULL: it is closed, as another process has done before it could say so; @req is answered. */
@@ -53,7 +54,7 @@ static void cut_read_done(void *arg, bool timed_out TC_UNUSED)
     free(arg);
 }
 
-static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len TC_UNUSED)
+static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov, size_t len)
 {
     struct fop *op = arg;
 
@@ -73,6 +74,7 @@ static void reply_read(void *arg, int status, const struct iovec *iov, int n_iov
         fuse_reply_err(op->req, tc_error_to_errno(status));
     else
         fuse_reply_iov(op->req, iov, n_iov);
+    last_page_read(op, len);
     fop_end(op);
 }
 

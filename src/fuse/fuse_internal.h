@@ -64,6 +64,14 @@ struct told {
 };
 #define TOLD_MAX 4096
 
+/* A thread that has read the last page of a file (last_page.h). */
+struct page_reader {
+    int tid;
+    uint64_t ino; /* 0 if the entry is unused */
+    uint64_t read_at, cpu_ns;
+};
+#define PAGE_READERS_MAX 256u
+
 struct tc_mount {
     struct env *env;
     struct tc_client *client;
@@ -120,6 +128,7 @@ struct tc_mount {
     struct size_probe *probes; /* size_update.c: lookups of our own that are in flight */
     uint64_t probes_started;
     struct size_raise *raises;
+    struct page_reader page_readers[PAGE_READERS_MAX];
     struct truncation *truncations;
     struct update *updates; /* size_update.c */
     struct inval_piece *pieces; /* invalidate.c: every notification that has not ended */

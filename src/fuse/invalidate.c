@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "fuse/last_page.h"
 #include "fuse/notify_gate.h"
 
 #define PIECES_RUNNING_MAX 16 /* each has a thread, and a takeover or a leader change invalidates every cached file at once */
@@ -33,6 +34,7 @@
 #define LOOK_EVERY_NS NS_PER_MS
 #define LOOKS_ASLEEP 3
 #define LOOKS_BLIND 20
+#define READER_LOOK_NS (NS_PER_MS / 10)
 
 struct inval {
     struct fuse_inode_io *io;
@@ -42,6 +44,9 @@ struct inval {
     unsigned passes;
     struct ranges again;
     struct env_task end_task;
+    bool pages;
+    uint64_t removed_at; /* when its last piece ended */
+    struct env_timer end_timer;
     struct inval *prev, *next;
 };
 
@@ -134,13 +139,30 @@ static void piece_run(struct env_job *j)
 
 static void start_pass(struct inval *v, struct range r);
 
+static void inval_finish(struct env_timer *t)
+{
+    struct inval *v = container_of(t, struct inval, end_timer);
+    struct fuse_inode_io *io = v->io;
+
+    if (v->pages && last_page_in_use(io->m, io->ino, v->removed_at)) {
+        env_timer_set(io->m->env, t, env_now(io->m->env) + READER_LOOK_NS);
+        return;
+    }
+    env_defer_cancel(io->m->env, &v->end_task);
+    DL_DELETE(io->invals, v);
+    io->busy = true; /* it may end a request of this inode */
+    v->done(v->done_arg);
+    io->busy = false;
+    free(v);
+    io_put(io);
+}
+
 static void inval_end(struct env_task *t)
 {
     struct inval *v = container_of(t, struct inval, end_task);
-    struct fuse_inode_io *io = v->io;
     struct ranges again = v->again;
 
-    if (v->pieces)
+    if (v->pieces || v->end_timer.fn)
         return;
     if (again.n > 0 && ++v->passes < INVAL_PASSES_MAX) {
         v->again.n = 0;
@@ -149,12 +171,9 @@ static void inval_end(struct env_task *t)
         if (v->pieces)
             return;
     }
-    DL_DELETE(io->invals, v);
-    io->busy = true; /* it may end a request of this inode */
-    v->done(v->done_arg);
-    io->busy = false;
-    free(v);
-    io_put(io);
+    v->removed_at = env_now(v->io->m->env);
+    v->end_timer.fn = inval_finish;
+    inval_finish(&v->end_timer);
 }
 
 /* In a turn of its own: READs that the client had finished before have been answered then, and are among
@@ -333,6 +352,7 @@ void invalidate_inode(void *arg, uint64_t ino, uint64_t off, uint64_t len, void 
 
     v->io = io_get(m, ino);
     v->end_task.fn = inval_end;
+    v->pages = len > 0;
     v->done = done;
     v->done_arg = done_arg;
     DL_APPEND(v->io->invals, v);

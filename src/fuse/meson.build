@@ -13,6 +13,7 @@ fuse_sources = files(
   'file_handles.c',
   'interrupt.c',
   'invalidate.c',
+  'last_page.c',
   'location.c',
   'lookup.c',
   'host_setup.c',

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
 #include "fuse/guarded_ops.h"
+#include "fuse/last_page.h"
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
 #include "fuse/requests.h"
@@ -40,6 +41,7 @@ struct fop *fop_new(fuse_req_t req, uint64_t nodeid)
     op->ino = ino_of(m, nodeid);
     DL_APPEND(m->ops, op);
     op->tid = (int)fuse_req_ctx(req)->pid;
+    last_page_passed(m, op->tid);
     walk_begin(op);
     slow_begin(op);
     fuse_req_interrupt_func(req, fop_on_interrupt, op);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Implements size_raise.h with FUSE_NOTIFY_STORE for the last byte of the file. The kernel raises its size, locks the page, and copies the
- * byte into it. That byte could be outdated by then, so we pass an address that cannot be read, and the page stays as it is.
+ * Implements size_raise.h with FUSE_NOTIFY_STORE for a range that ends at the new size. The kernel raises its size, locks the first page of
+ * the range, and copies the data into it. We pass an address that cannot be read, so it stops there and the page stays as it is. A page
+ * that was missing is left behind empty. The range is long so that this is rarely the last page, which readers wait for (last_page.h).
  *
  * The page may be locked under a request that waits for this very size. The notification therefore has its own thread, and has done its
  * work once that thread has returned or keeps sleeping.
@@ -15,6 +16,7 @@
 #include "fuse/host_setup.h"
 #include "fuse/notify_gate.h"
 
+#define RANGE_MAX (UINT64_C(1) << 30)
 #define LOOK_EVERY_NS (NS_PER_MS / 5)
 #define LOOKS_ASLEEP 3u
 #define LOOKS_BLIND 100u       /* without /proc */
@@ -36,8 +38,8 @@ struct size_raise {
 static void raise_run(struct env_job *j)
 {
     struct size_raise *r = container_of(j, struct size_raise, job);
-    struct fuse_out_header header = {.len = sizeof(header) + sizeof(r->store) + 1, .error = FUSE_NOTIFY_STORE};
-    struct iovec iov[] = {{&header, sizeof(header)}, {&r->store, sizeof(r->store)}, {NULL, 1}};
+    struct fuse_out_header header = {.len = (uint32_t)(sizeof(header) + sizeof(r->store)) + r->store.size, .error = FUSE_NOTIFY_STORE};
+    struct iovec iov[] = {{&header, sizeof(header)}, {&r->store, sizeof(r->store)}, {NULL, r->store.size}};
 
     atomic_store(&r->stat, open("/proc/thread-self/stat", O_RDONLY | O_CLOEXEC));
     r->error = notify_gate_send(fuse_session_fd(r->m->se), iov, ARRAY_SIZE(iov)) < 0 ? errno : 0;
@@ -76,10 +78,11 @@ static void raise_done(struct env_job *j)
 void size_raise(struct tc_mount *m, uint64_t ino, uint64_t size, void (*done)(void *arg, bool certain), void *arg)
 {
     struct size_raise *r = tc_malloc(sizeof(*r));
+    uint32_t len = (uint32_t)MIN(size, RANGE_MAX);
 
     ASSERT(size > 0);
     *r = (struct size_raise){.job = {.run = raise_run, .done = raise_done}, .m = m, .look.fn = raise_look, .done = done, .arg = arg,
-                             .store = {.nodeid = nodeid_of(m, ino), .offset = size - 1, .size = 1}};
+                             .store = {.nodeid = nodeid_of(m, ino), .offset = size - len, .size = len}};
     DL_APPEND(m->raises, r);
     env_timer_set(m->env, &r->look, env_now(m->env) + LOOK_EVERY_NS);
     env_job_submit(m->env, &m->pages_queue, &r->job);

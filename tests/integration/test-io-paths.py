@@ -15,6 +15,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 
 from callers import run_as
 from cluster import Cluster, Mount, fails_with, isolate_mounts, need_fuse, need_root, sh, wait_until, write
@@ -156,6 +157,42 @@ def detached_mount(c, near, far):
     assert successor.is_mounted()
 
 
+def run_together(*jobs):
+    """Each job is a function and its arguments, to which a barrier is added."""
+    context = multiprocessing.get_context('fork')
+    ready = context.Barrier(len(jobs))
+    workers = [context.Process(target=job[0], args=(*job[1:], ready), daemon=True) for job in jobs]
+    for worker in workers:
+        worker.start()
+    wait_until('the workers', lambda: not any(worker.is_alive() for worker in workers), 500)
+    assert [worker.exitcode for worker in workers] == [0] * len(jobs)
+
+
+def slow_followers(c, near, far):
+    """Readers of low priority are delayed inside the kernel while they hold the last page of a log."""
+    line, lines, writers = b'x' * 100 + b'\n', 500, (near, near, far)
+
+    def append(mount, ready):
+        with opened(mount.path + '/log', os.O_WRONLY | os.O_APPEND) as fd:
+            ready.wait()
+            for _ in range(lines):
+                os.write(fd, line)
+                time.sleep(0.0001)
+
+    def follow(ready):
+        seen = b''
+        os.nice(19)
+        with opened(near.path + '/log', os.O_RDONLY) as fd:
+            ready.wait()
+            while len(seen) < len(line) * lines * len(writers):
+                seen += os.read(fd, 65536)
+                time.sleep(0.0001)
+        assert seen == line * lines * len(writers), '%d zeros' % seen.count(0)
+
+    write(near.path + '/log', b'')
+    run_together(*[(append, mount) for mount in writers], *[(follow,)] * 4)
+
+
 def count_under_locks(path, slot, rounds, ready):
     """Increments a counter of its own and a common one, which share a page but not a lock."""
     with opened(path, os.O_RDWR) as fd:
@@ -173,13 +210,9 @@ def count_under_locks(path, slot, rounds, ready):
 
 
 def stores_to_one_page(c, near, far):
-    rounds, mounts, context = 60, (near, near, far, far), multiprocessing.get_context('fork')
+    rounds, mounts = 60, (near, near, far, far)
     write(near.path + '/counters', bytes(4096))
-    ready = context.Barrier(len(mounts))
-    workers = [context.Process(target=count_under_locks, args=(m.path + '/counters', n, rounds, ready)) for n, m in enumerate(mounts, 1)]
-    for worker in workers:
-        worker.start()
-    wait_until('the workers', lambda: not any(worker.is_alive() for worker in workers), 300)
+    run_together(*[(count_under_locks, m.path + '/counters', n, rounds) for n, m in enumerate(mounts, 1)])
     counters = list(memoryview(content(far.path + '/counters')).cast('Q')[:5])
     assert counters == [4 * rounds] + [2 * rounds] * 4, counters
 
@@ -203,7 +236,7 @@ def stores_under_concurrent_locks(c, near, far):
                 assert mapping[:] == b'abcd', mapping[:]
 
 
-CASES = [failed_writes, bad_buffer, permissions_of_growing_file, moved_mount, detached_mount, stores_to_one_page,
+CASES = [failed_writes, bad_buffer, permissions_of_growing_file, moved_mount, detached_mount, slow_followers, stores_to_one_page,
          stores_under_concurrent_locks]
 
 
