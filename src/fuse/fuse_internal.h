@@ -127,6 +127,7 @@ struct tc_mount {
     struct env_timer io_timer; /* frees those that were kept to remember */
     struct size_probe *probes; /* size_update.c: lookups of our own that are in flight */
     uint64_t probes_started;
+    uint64_t unreachable; /* the last inode for which a failed probe was logged */
     struct size_raise *raises;
     struct page_reader page_readers[PAGE_READERS_MAX];
     struct truncation *truncations;

@@ -136,7 +136,9 @@ static void probe_result(struct update *u, const struct size_probe *p)
     struct attr now;
 
     if (p->error || !tc_attr_known(u->m->client, u->ino, &now)) {
-        LOG_WARN("fuse", "cannot update the file size cached by the kernel", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
+        if (u->m->unreachable != u->ino)
+            LOG_WARN("fuse", "cannot update the file size cached by the kernel", "ino=%lu errno=%d", (unsigned long)u->ino, p->error);
+        u->m->unreachable = u->ino;
         u->updated = NULL;
     } else if (kernel_agrees(u, &p->st, &now)) {
         u->updated = NULL;
