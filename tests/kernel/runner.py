@@ -140,6 +140,7 @@ def main():
     parser.add_argument('version', choices=kernels.RELEASES, help='the kernel of Debian 12, of Debian 13 or of its backports')
     parser.add_argument('tests', nargs='*', default=[], metavar='TEST', help='default: every default test that uses a mount')
     parser.add_argument('--jobs', type=int, default=len(os.sched_getaffinity(0)), help='the number of guests (default: one per core)')
+    parser.add_argument('--arguments', type=shlex.split, help="replace the tests' arguments, for example to select one case")
     parser.add_argument('--resume', action='store_true', help='run only the tests that have failed or have not run yet')
     parser.add_argument('--list', action='store_true', help='list the tests with their latest results, and run none')
     args = parser.parse_intermixed_args()
@@ -153,8 +154,10 @@ def main():
         return 0
     need_qemu()
     pending = {name: test for name, test in tests.items() if not (args.resume and results.of(name) in ('passed', 'skipped'))}
-    for name in pending:
+    for name, test in pending.items():
         results.forget(name)
+        if args.arguments is not None:
+            test['cmd'][test['cmd'].index(script_of(test)) + 1:] = args.arguments
     if pending:
         run_tests(args.version, pending, args.jobs, results)
     passed, skipped = (sum(results.of(name) == result for name in tests) for result in ('passed', 'skipped'))
