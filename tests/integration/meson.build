@@ -105,6 +105,7 @@ default_tests = [
   'replace',
   'restore',
   'metadata-mode',
+  'missed-dentries',
   'sparse',
   'stale-reads',
   'wiretap',
@@ -244,7 +245,7 @@ ram_tests = [
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
   's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot',
-  's3-forms', 's3-lifecycle', 's3-public', 'mount-stop',
+  's3-forms', 's3-lifecycle', 's3-public', 'mount-stop', 'missed-dentries',
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
