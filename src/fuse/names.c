@@ -22,10 +22,7 @@ void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cac
     struct tc_mount *m = op->m;
     struct fuse_entry_param ep = {0};
 
-    if (status == -TC_E_NOENT && e && e->ino == 0 && e->entry_until > env_now(m->env)) {
-        ep.entry_timeout = mount_timeout(m, e->entry_until); /* a negative entry that may be cached */
-        fuse_reply_entry(op->req, &ep);
-    } else if (status < 0) {
+    if (status < 0) {
         fuse_reply_err(op->req, walk_errno(op, status));
     } else {
         mount_entry(m, e, &ep);
