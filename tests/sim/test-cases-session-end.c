@@ -261,7 +261,7 @@ static void goes_on(struct actor *a)
     s->ended = true;
 }
 
-/* The lock is lost, and then the daemon is another. The file stays failed, and its fsync is told once. */
+/* The lock is lost, and then the daemon is another. The file stays failed, and no fsync succeeds. */
 START_TEST(told_by_the_next_process)
 {
     struct scene s;
@@ -274,7 +274,7 @@ START_TEST(told_by_the_next_process)
         s.ended = false;
         actor_new(&s.c->clients[0], goes_on, &s);
         ck_assert(scene_wait(&s, &s.ended, 10000));
-        ck_assert_int_eq(s.status, n ? 0 : -TC_E_IO);
+        ck_assert_int_eq(s.status, -TC_E_IO);
     }
 }
 END_TEST
