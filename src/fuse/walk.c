@@ -13,6 +13,7 @@
 #include <sys/syscall.h>
 
 #include "client/displaced_dentry.h"
+#include "fuse/system_call.h"
 
 /* The end of a walk is not visible. This covers a few symbolic links and the file, each of which may be looked up twice. */
 #define RETRY_LOOKUPS 8
@@ -83,29 +84,22 @@ enum in_rename { NOT_IN_RENAME, IN_RENAME, IN_EXCHANGE, NOT_KNOWN, RUNNING };
 
 static enum in_rename in_rename(int tid)
 {
-    unsigned long long call, flags, stack;
-    char text[192];
+    struct system_call call;
+    enum system_call_state state = system_call_of(tid, &call);
 
-    if (caller_read(tid, "syscall", text, sizeof(text)) <= 0)
-        return NOT_KNOWN;
-    if (strcmp(text, "running\n") == 0)
-        return RUNNING; /* It has sent the request, but is not asleep yet. */
-    if (sscanf(text, "%llu %*x %*x %*x %*x %llx %*x %llx", &call, &flags, &stack) != 3)
-        return NOT_KNOWN;
-    /* A program of another word size numbers its calls differently. A worker thread of the kernel, as for io_uring, has no stack here. */
-    if (!stack || (stack > UINT32_MAX) != (UINTPTR_MAX > UINT32_MAX))
-        return NOT_KNOWN;
+    if (state != SYSCALL_KNOWN)
+        return state == SYSCALL_RUNNING ? RUNNING : NOT_KNOWN;
 #ifdef SYS_rename
-    if (call == SYS_rename)
+    if (call.number == SYS_rename)
         return IN_RENAME;
 #endif
 #ifdef SYS_renameat
-    if (call == SYS_renameat)
+    if (call.number == SYS_renameat)
         return IN_RENAME;
 #endif
-    if (call != SYS_renameat2)
+    if (call.number != SYS_renameat2)
         return NOT_IN_RENAME;
-    return flags & RENAME_EXCHANGE ? IN_EXCHANGE : IN_RENAME;
+    return call.args[4] & RENAME_EXCHANGE ? IN_EXCHANGE : IN_RENAME;
 }
 
 /* The caller's system call is visible only once it sleeps. */
