@@ -130,6 +130,7 @@ full_tests = [
   'db-failover postgresql',
   'db-failover mariadb',
   'dovecot',
+  'tdb',
   'auto-backup second',
   'drill-clients replaced',
   'drill-clients repair',
@@ -244,7 +245,7 @@ ram_tests = [
   'secrets', 'metadata-mode', 'shared-names',
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
-  's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot',
+  's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot', 'tdb',
   's3-forms', 's3-lifecycle', 's3-public', 'mount-stop', 'missed-dentries',
 ]
 
