@@ -35,6 +35,7 @@ client_sources = files(
   'ops/server_tracker.c',
   'ops/clone.c',
   'ops/stats_report.c',
+  'ops/fallocate.c',
   'ops/file.c',
   'ops/lineage.c',
   'ops/lock_handoff.c',
