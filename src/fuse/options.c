@@ -18,8 +18,7 @@ static const char *const ignored_values[] = {"x-", "X-", "comment=", "user=", "h
 /* Security labels. */
 static const char *const labels[] = {"context=", "fscontext=", "defcontext=", "rootcontext="};
 static const char *const passed_on[] = {"ro",       "nosuid", "suid",    "nodev",     "dev",        "noexec",
-                                        "exec",     "noatime", "atime",  "dirsync",   "sync",       "allow_other",
-                                        "allow_root"};
+                                        "exec",     "dirsync", "sync",   "allow_other", "allow_root"};
 
 static bool in_list(const char *const *list, size_t n, const char *word)
 {
@@ -161,6 +160,10 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
         return parse_zone(c, word + 5, o->zone);
     if (strcmp(word, "remount") == 0)
         return cli_usage_error(c, "option remount is not supported here; use mount -o remount,..., or unmount and mount again");
+    if (strcmp(word, "atime") == 0 || strcmp(word, "noatime") == 0) { /* From 3.15, libfuse rejects atime. */
+        o->no_atime = strcmp(word, "noatime") == 0;
+        return 0;
+    }
     if (strcmp(word, "nosymfollow") == 0) {
         o->no_symlinks = true;
         return 0;
@@ -213,6 +216,8 @@ int mount_options_parse(const struct cli *c, const char *text, struct mount_opti
         status = *word ? parse_word(c, word, &o) : 0;
     }
     free(copy);
+    if (o.no_atime)
+        pass_on(&o, "noatime");
     if (status == 0 && o.fence_mount && o.own_locks)
         status = cli_usage_error(c, "option fence=mount needs locks that other clients can see; remove locks=mount");
     if (says(o.kernel, "dirsync") || says(o.kernel, "sync"))

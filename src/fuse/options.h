@@ -21,6 +21,7 @@ struct mount_options {
     char snapdir[NAME_MAX + 1]; /* empty: snapdir=none */
     char zone[CONFIG_ZONE_MAX + 1]; /* empty: none was given */
     bool no_symlinks; /* nosymfollow */
+    bool no_atime;    /* noatime came after any atime */
     bool sloppy;      /* unknown options are no errors */
     uint32_t busy_poll_us; /* 0: never */
 };

@@ -108,6 +108,11 @@ def main():
         umount(x)
         assert not os.path.ismount(x)
 
+        for options, flag in (('noatime,atime', 0), ('atime,noatime', os.ST_NOATIME)):
+            helper(c, all_of + ':/', x, options)
+            assert os.statvfs(x).f_flag & os.ST_NOATIME == flag, options
+            umount(x)
+
         # What mount(8) and fstab add, which a filesystem need not know; and a mount point with a blank.
         helper(c, all_of + ':/', blank, 'user=alice,iversion,mand,nodiratime,nosymfollow,x-systemd.requires=a,comment=b')
         os.symlink('dir', blank + '/link')
