@@ -147,6 +147,10 @@ def machine_fails(c, other, build=None):
 def bad_arguments(c):
     for args in (['evict'], ['evict', '0'], ['evict', 'x'], ['evict', '1', '2'], ['lists'], ['evict', '1', '--timeout=0']):
         assert c.tercet('client', *args, check=False).returncode == 2, args
+    for options in ('fence=', 'fence=all', 'fence=mount,locks=mount'):
+        refused = subprocess.run([program('tercet-fuse'), '--config=' + c.conf, '-o', options, c.conf + '.missing'], capture_output=True,
+                                 text=True, timeout=60)
+        assert refused.returncode == 2 and 'fence=' in refused.stderr, refused
     unknown = c.tercet('client', 'evict', '999999', check=False)
     assert unknown.returncode == 1 and 'no such session' in unknown.stdout, unknown
 

@@ -13,6 +13,7 @@
 
 #include "common/store/kv_impl.h"
 #include "common/wire/map.h"
+#include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/placement.h"
 #include "namespace/locks.h"
 #include "unit/fsm-world.h"
@@ -783,6 +784,50 @@ START_TEST(test_session_end)
     ck_assert(w_attr(&w, ino).data_state ==
               DATA_UNSIZED); /* still its X, of a session nobody knows */
     map_free(m);
+}
+END_TEST
+
+static bool successor_is_read_only(uint64_t previous)
+{
+    struct session_open_req req = {.nonce = w.index + 1000, .previous = previous};
+    struct fsm_session s;
+
+    ck_assert_int_eq(world_apply(&w, MSG_SESSION_OPEN, &session_open_req_schema, &req), 0);
+    ck_assert(fsm_session(w.f, w.res.session, &s));
+    return s.read_only;
+}
+
+static bool can_be_forgotten(uint64_t session)
+{
+    struct cmd_sessions forget = {{&(struct dead_session){.session = session}, 1}};
+    struct fsm_session s;
+
+    ck_assert_int_eq(w_expire(&w, session), 0);
+    ck_assert_int_eq(world_apply(&w, CMD_SESSION_FORGET, &cmd_sessions_schema, &forget), 0);
+    return !fsm_session(w.f, session, &s);
+}
+
+static int evict(uint64_t session)
+{
+    return world_apply(&w, CMD_CLIENT_EVICT, &client_req_schema, &(struct client_req){.session = session});
+}
+
+START_TEST(test_evictions_are_remembered)
+{
+    uint64_t evicted = world_session(&w), expired = world_session(&w);
+
+    ck_assert_int_eq(evict(evicted), -TC_E_VERSION);
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_FENCING}), 0);
+    ck_assert_int_eq(evict(evicted), 0);
+    world_reopen(&w);
+    ck_assert(!can_be_forgotten(evicted) && successor_is_read_only(evicted));
+    ck_assert(can_be_forgotten(expired) && !successor_is_read_only(expired));
+    ck_assert_int_eq(evict(expired), -TC_E_NOENT);
+    for (unsigned n = 0; n < EVICTED_KEPT; n++)
+        ck_assert_int_eq(evict(world_session(&w)), 0);
+    world_reopen(&w);
+    ck_assert(can_be_forgotten(evicted) && successor_is_read_only(evicted));
+    ck_assert(!successor_is_read_only(0));
 }
 END_TEST
 
@@ -1567,6 +1612,7 @@ int main(void)
     tcase_add_test(tc, test_malformed);
     tcase_add_test(tc, test_session_open);
     tcase_add_test(tc, test_session_end);
+    tcase_add_test(tc, test_evictions_are_remembered);
     tcase_add_test(tc, test_get_x);
     tcase_add_test(tc, test_commit);
     tcase_add_test(tc, test_disowned);
