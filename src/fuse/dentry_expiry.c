@@ -8,10 +8,9 @@
  */
 #include "fuse/dentry_expiry.h"
 
-#include <stdio.h>
 #include <sys/uio.h>
-#include <sys/utsname.h>
 
+#include "fuse/host_setup.h"
 #include "fuse/notify_gate.h"
 
 #define THREADS 1024u
@@ -49,12 +48,9 @@ struct expiries {
 
 bool entry_notification_takes_lock(void)
 {
-    unsigned major, minor;
-    struct utsname u;
+    unsigned version = host_kernel_version();
 
-    if (uname(&u) < 0 || sscanf(u.release, "%u.%u", &major, &minor) != 2)
-        return false;
-    return major * 100 + minor < 619 || major * 100 + minor > 701;
+    return version < 619 || version > 701;
 }
 
 void expire_init(struct tc_mount *m, const struct fuse_init_in *in)
