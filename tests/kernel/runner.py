@@ -156,6 +156,7 @@ def main():
     pending = {name: test for name, test in tests.items() if not (args.resume and results.of(name) in ('passed', 'skipped'))}
     for name, test in pending.items():
         results.forget(name)
+        test['cmd'] += ['--keep-going'] * name.startswith('differential-data')
         if args.arguments is not None:
             test['cmd'][test['cmd'].index(script_of(test)) + 1:] = args.arguments
     if pending:
