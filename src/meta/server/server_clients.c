@@ -10,6 +10,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"
+#include "meta/server/server_narrow.h"
 
 #define LISTED_FOR_NS (3600 * NS_PER_S) /* after the end of a session */
 #define FILES_PER_REQUEST 64u           /* Each may span every placement group. */
