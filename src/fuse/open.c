@@ -34,7 +34,7 @@ static uint32_t open_flags(int flags)
         break;
     }
     /* O_DIRECT bypasses the pages without direct_io, with which asynchronous reads would stop at the kernel's size (FUSE.md 3.4). */
-    f |= (flags & O_APPEND) && !((flags & O_DIRECT) && (f & TC_OPEN_READ)) ? TC_OPEN_APPEND : 0;
+    f |= (flags & O_APPEND) && (f & TC_OPEN_WRITE) && !((flags & O_DIRECT) && (f & TC_OPEN_READ)) ? TC_OPEN_APPEND : 0;
     f |= (flags & O_TRUNC) ? TC_OPEN_TRUNC : 0;
     f |= (flags & (O_SYNC | O_DSYNC)) ? TC_OPEN_SYNC : 0;
     return f;
