@@ -19,7 +19,6 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
-#include "common/env/takeover_memory.h"
 
 #define STORES_HEARD_NS (2 * NS_PER_S) /* by a new leader */
 
@@ -131,8 +130,7 @@ void session_fence_client(struct link *l, const char *why)
     if (l->fenced)
         return;
     l->fenced = true;
-    if (l->kept)
-        takeover_mem_add_kind(l->kept, RECORD_FENCED);
+    resume_save_fenced(l);
     LOG_ERR("client", "this client is fenced: open files fail, unflushed changes are discarded, and it is read-only until it is mounted "
             "or started again", "why=\"%s\"", why);
     limits_set(l, l->limits);
@@ -211,7 +209,7 @@ void session_start(struct link *l)
         env_timer_set(l->env, &l->session_timer, MAX(env_now(l->env), l->resume_at));
     else
         session_open(l);
-    if (l->kept && takeover_mem_has_kind(l->kept, RECORD_FENCED))
+    if (resume_was_fenced(l))
         session_fence_client(l, "it was fenced before this daemon took over");
 }
 

@@ -81,6 +81,17 @@ void resume_save_servers(struct link *l)
     }
 }
 
+void resume_save_fenced(struct link *l)
+{
+    if (l->kept)
+        takeover_mem_add_kind(l->kept, RECORD_FENCED);
+}
+
+bool resume_was_fenced(const struct link *l)
+{
+    return l->kept && takeover_mem_has_kind(l->kept, RECORD_FENCED);
+}
+
 void resume_save_request(struct link *l, const struct rpc *r)
 {
     struct kept_seq *s;

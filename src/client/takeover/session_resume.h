@@ -21,6 +21,7 @@
 
 void resume_save_session(struct link *l);                      /* A new session has been opened. */
 void resume_save_servers(struct link *l);                      /* The incarnation or the set of metadata servers has changed. */
+void resume_save_fenced(struct link *l);                       /* The client has been fenced (PROTOCOL 9.8). */
 void resume_save_request(struct link *l, const struct rpc *r); /* Call it after assigning r->seq, and before sending @r. */
 /* Saves the reply to @r. Call it before resume_request_finished(). */
 void resume_save_reply(struct link *l, const struct rpc *r, int status, struct slice body);
@@ -32,6 +33,7 @@ void resume_caller_answered(struct link *l, uint64_t behalf); /* Drops the repli
 /* Adopts the previous process's session, which is suspended until a keepalive is answered. Returns false if there is none. */
 bool session_resume(struct link *l);
 bool session_took_over(const struct link *l); /* whether this process started by adopting a session */
+bool resume_was_fenced(const struct link *l);
 /* Whether the previous process has completed a mutation of @type for the kernel request that is being handled. */
 bool resume_has_reply(const struct link *l, uint16_t type);
 /* Returns true if @r has a saved reply. It must then not be sent, and r->done() is called later from the event loop. */
