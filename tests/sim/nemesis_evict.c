@@ -51,7 +51,7 @@ void evict_tick(struct nemesis *n)
     c->lives[cl->life].disturbed = true;
     if (!e->remount_at && cluster_evict(c, e->session) == 0)
         e->remount_at = sim_now(c->s) + sim_below(&e->rng, 1500) * NS_PER_MS;
-    if (e->remount_at && cl->tc && cl->deaths == e->deaths && cl->tc->x_list && lease_x_held(cl->tc, cl->tc->x_list))
+    if (e->remount_at && cl->tc && cl->deaths == e->deaths && cl->tc->x_list && !cl->tc->x_list->x->doubt && session_valid(&cl->tc->link))
         cluster_fail(c, "client %u can use a write lease after its eviction", cl->index);
     if (!n->until || (e->remount_at && sim_now(c->s) >= e->remount_at))
         mount_again(n);
