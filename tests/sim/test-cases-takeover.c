@@ -85,6 +85,15 @@ static void looker(struct actor *a)
     s->stale = true;
 }
 
+/* What the writer had not flushed is discarded once another client has taken its lock (PROTOCOL 9.3). */
+static void finds_synced_data(struct actor *a)
+{
+    ck_assert_int_eq(read_file(a, it.len), 0);
+    ck_assert_uint_eq(a->len, it.len / 2);
+    for (size_t i = 0; i < a->len; i++)
+        ck_assert_int_eq(a->data[i], 'o');
+}
+
 static int looks(struct scene *s, unsigned client)
 {
     s->stale = false;
@@ -314,7 +323,7 @@ START_TEST(made_once_in_another_session)
     ck_assert(scene_wait(&s, &s.ended, 10000));
     ck_assert_int_eq(it.status, 0);
     ck_assert_uint_eq(s.holds[1].times, 0);
-    ck_assert_int_eq(looks(&s, 1), 0);
+    ck_assert(scene_wait(&s, &actor_new(&s.c->clients[1], finds_synced_data, &s)->done, 30000));
 }
 END_TEST
 
