@@ -104,6 +104,26 @@ def lock_is_taken(c, other):
     assert read_tree(service.elsewhere) == before
 
 
+def store_precedes_unlock(c, other):
+    """Under the lock delegation, an unlock leaves the page dirty in the kernel. It must not replace what the next holder writes."""
+    mount = c.mount('mapper')
+    write(other.path + '/page', 'old')
+    with open(mount.path + '/page', 'r+b', buffering=0) as f, mmap.mmap(f.fileno(), 3) as mapping:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        mapping[:] = b'AAA'
+        fcntl.flock(f, fcntl.LOCK_UN)
+        with frozen(mount), open(other.path + '/page', 'r+b', buffering=0) as successor:
+            fcntl.flock(successor, fcntl.LOCK_EX)
+            successor.write(b'BBB')
+            os.fsync(successor.fileno())
+        fcntl.flock(f, fcntl.LOCK_EX)
+        assert mapping[:] == b'BBB', mapping[:]
+        fails_with(errno.EIO, os.fsync, f.fileno())     # It fails unless the kernel had already written the page back.
+        mapping[:1] = b'C'
+        mapping.flush()
+    assert read(other.path + '/page') == 'CBB'
+
+
 def running_client_is_evicted(c, other):
     mount = c.mount('running')
     service = Service(mount, other)
@@ -165,6 +185,7 @@ def main():
             bad_arguments(c)
             running_client_is_evicted(c, other)
             lock_is_taken(c, other)
+            store_precedes_unlock(c, other)
         machine_fails(c, other, build)
 
 

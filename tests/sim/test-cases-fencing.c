@@ -82,6 +82,23 @@ static void unlock_all(struct actor *a)
         ck_assert_int_eq(a_lock(a, file(k), &(struct file_lock){.owner = 1, .end = LOCK_END, .type = LOCK_UNLOCK}, 0), 0);
 }
 
+static void written_back(void *arg TC_UNUSED, int status, size_t len TC_UNUSED, uint64_t off TC_UNUSED)
+{
+    ck_assert_int_eq(status, 0);
+}
+
+/* The kernel writes a mapped page back and closes the files, as it does when the process is killed. */
+static void store_and_exit(struct actor *a)
+{
+    char data[LEN];
+    struct buf *page = buf_copy(memset(data, 'b', sizeof data), sizeof data);
+
+    (void)tc_write_mapped(a->cl->tc, it.inos[WANTED], page, 0, LEN, 0, written_back, NULL);
+    buf_unref(page);
+    tc_release(a->cl->tc, it.second);
+    tc_release(a->cl->tc, file(WANTED));
+}
+
 static void unlink_plain(struct actor *a)
 {
     s.status = a_unlink(a, INO_ROOT, names[PLAIN], false);
@@ -206,6 +223,17 @@ START_TEST(taken_lock_discards_truncation)
 {
     lose_lock(false, 0, truncate_all);
     ck_assert_str_eq(contents(), "a--");
+}
+END_TEST
+
+START_TEST(taken_lock_discards_stores_of_an_ended_process)
+{
+    start(false, 0);
+    ck_assert_str_eq(contents(), "aaa"); /* This recalls the write lease, so the page has to wait for it. */
+    disconnect_and(store_and_exit);
+    run(NEW, take_lock);
+    reconnect();
+    ck_assert_str_eq(contents(), "aaa");
 }
 END_TEST
 
@@ -410,7 +438,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {taken_lock_discards_data, taken_lock_discards_truncation, older_servers_cannot_tell,
+    const TTest *const tests[] = {taken_lock_discards_data, taken_lock_discards_truncation,
+                                  taken_lock_discards_stores_of_an_ended_process, older_servers_cannot_tell,
                                   takeover_after_the_loss, mount_is_fenced, unlock_that_nobody_heard, outage_alone_does_not_fence,
                                   buffered_changes_are_discarded, leases_lapse_first, servers_enforce_it, expired_session, replaced_session,
                                   replaced_before_the_upgrade, late_write_to_a_partitioned_node, write_waits_for_a_disk, disks_are_full};

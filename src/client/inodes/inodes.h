@@ -329,6 +329,8 @@ struct inode {
     bool truncated_here; /* under this lease: the kernel has that size, or is about to */
     bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
     unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
+    unsigned voiding;    /* invalidations of pages that may have been changed under a lost lock */
+    unsigned page_era;   /* It changes at the start and end of each of those. */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     uint64_t writer_size_min, writer_size_max; /* the same over the time since the last write (kernel_size_for_writer()) */
     uint32_t kernel_mode, kernel_uid, kernel_gid; /* as the kernel has cached them; the mode is 0 if that is not certain */
@@ -585,6 +587,8 @@ bool outside_may_be_dirty(const struct inode *i);
 bool outside_needs_write_lease(const struct inode *i);
 /* Makes the kernel write back and drop its pages in this range, for example if their data will never be stored. An fsync waits for it. */
 void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_t len);
+/* Discards all stores to mappings so far, whether they are still in the kernel's pages or waiting here for the lease (PROTOCOL 9.3). */
+void outside_void_stores(struct tc_client *c, struct inode *i);
 /* May a size be given out only under the lease; note that it is; is one still on its way. */
 bool outside_told(const struct tc_client *c, const struct inode *i);
 void outside_tell(struct tc_client *c, struct inode *i, uint64_t size);

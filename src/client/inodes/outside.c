@@ -136,6 +136,26 @@ void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_
     c->cfg.invalidate_inode(c->cfg.arg, i->ino, off, len, discarded, i);
 }
 
+static void stores_voided(void *arg)
+{
+    struct inode *i = arg;
+
+    i->voiding--;
+    i->page_era++;
+    discarded(i);
+}
+
+void outside_void_stores(struct tc_client *c, struct inode *i)
+{
+    i->page_era++;
+    if (!c->cfg.invalidate_inode || !outside_mappable(i))
+        return;
+    i->voiding++;
+    i->discarding++;
+    inode_pin(i);
+    c->cfg.invalidate_inode(c->cfg.arg, i->ino, 0, UINT64_MAX, stores_voided, i);
+}
+
 /* The lookup count is not consulted: after a takeover it lacks the references that the previous daemon handed out. */
 bool outside_attr(struct tc_client *c, const struct inode *i)
 {

@@ -239,6 +239,7 @@ static void locks_lost(struct tc_client *c, struct inode *i)
     if (st->own.n > 0 || st->maybe.n > 0 || st->local) {
         if (c->cfg.fence_on_lost_lock)
             session_fence_client(&c->link, "it has lost a file lock, and was mounted with fence=mount");
+        outside_void_stores(c, i);
         if (i->saved) {
             i->saved->x.rec->lock_lost = true;
             i->saved->x.lock_session = c->link.previous;

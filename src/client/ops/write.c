@@ -32,6 +32,7 @@ struct write_call {
     bool from_kernel, direct; /* see TC_WRITE_DIRECT */
     bool continues;           /* It may belong to the same system call as the previous request. */
     struct tc_file *mapper; /* Mapped pages keep a file open, through which they learn of a lost lock even after its close. */
+    unsigned page_era;      /* the inode's, when those pages arrived */
     struct write_call *prev, *next; /* in write_series.appends; prev is NULL if it is not listed */
     struct waitq turn;              /* It waits here until it is the first of those. */
     enum tc_write_origin origin;
@@ -313,6 +314,14 @@ static void write_apply(struct write_call *w, uint64_t off)
     append_unlist(w);
 }
 
+/* All mappings share their pages, so any descriptor that has lost its lock may have changed these. */
+static bool stores_are_void(const struct write_call *w)
+{
+    const struct inode *i = w->w.call.ino;
+
+    return i->voiding || w->page_era != i->page_era || (w->mapper && outside_mappable(i)->failed);
+}
+
 static void write_tick(struct tc_call *call)
 {
     struct write_call *w = container_of(call, struct write_call, w.call);
@@ -324,7 +333,7 @@ static void write_tick(struct tc_call *call)
         write_synced(w);
         return;
     }
-    if (w->mapper && outside_mappable(i)->failed) { /* All mappings share their pages, so any of them may have changed these. */
+    if (w->w.mapped && stores_are_void(w)) {
         call_finish(call, -TC_E_IO);
         return;
     }
@@ -486,6 +495,7 @@ static void mapped_take(struct tc_client *c, struct inode *i, struct buf *data, 
     inode_pin(i);
     call_pin(call, i);
     w->w.mapped = true;
+    w->page_era = i->page_era;
     w->mapper = outside_mappable(i);
     if (w->mapper)
         (void)file_ref(w->mapper);
@@ -519,7 +529,9 @@ static bool pages_need_lease(const struct inode *i)
 
 static void lock_pages_tick(struct tc_call *call)
 {
-    if (!pages_need_lease(call->ino) || !lease_need_x(call, call->ino))
+    if (call->ino->voiding)
+        call_wait(call, &call->ino->io_wq);
+    else if (!pages_need_lease(call->ino) || !lease_need_x(call, call->ino))
         call_finish(call, 0);
 }
 
@@ -529,7 +541,7 @@ struct tc_call *tc_lock_pages(struct tc_client *c, struct tc_file *f, tc_status_
         .size = sizeof(struct tc_call), .tick = lock_pages_tick, .answer = status_answer, .fini = call_unpin};
     struct tc_call *call;
 
-    if (!pages_need_lease(f->ino))
+    if (!f->ino->voiding && !pages_need_lease(f->ino))
         return NULL;
     call = call_new(&c->calls, &kind, arg);
     call->fn.status = fn;
