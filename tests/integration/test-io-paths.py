@@ -13,6 +13,7 @@ import mmap
 import multiprocessing
 import os
 import signal
+import struct
 import subprocess
 import sys
 import time
@@ -236,8 +237,46 @@ def stores_under_concurrent_locks(c, near, far):
                 assert mapping[:] == b'abcd', mapping[:]
 
 
+def mapped_after_locking(c, near, far):
+    """The locks are taken through descriptors that cannot be mapped, while both clients have the page cached."""
+    paths = [mount.path + '/late' for mount in (near, far)]
+    write(paths[0], b'..')
+    with contextlib.ExitStack() as stack:
+        lockers = [stack.enter_context(opened(path, os.O_WRONLY)) for path in paths]
+        assert [content(path) for path in paths] == [b'..'] * 2
+        for n, fd in enumerate(lockers):
+            fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, struct.pack('hhqqi4x', fcntl.F_WRLCK, os.SEEK_SET, n, 1, 0))
+        mappings = [stack.enter_context(mmap.mmap(stack.enter_context(opened(path, os.O_RDWR)), 2)) for path in paths]
+        mappings[0][0:1], mappings[1][1:2] = b'a', b'b'
+        for mapping in mappings:
+            mapping.flush()
+    assert [content(path) for path in paths] == [b'ab'] * 2
+
+
+def locks_beyond_the_end(c, near, far):
+    """SQLite reserves a database this way, and other clients keep reading. Neither may lose its cached pages to the other."""
+    def both_have_the_page():
+        assert [os.pread(fd, 4, 0) for fd in (a, b)] == [b'data'] * 2
+        return is_cached(a) and is_cached(b)
+
+    write(near.path + '/reserved', b'data')
+    with opened(near.path + '/reserved', os.O_RDWR) as a, opened(far.path + '/reserved', os.O_RDWR) as b:
+        fcntl.lockf(a, fcntl.LOCK_EX, 1, (1 << 30) + 1)
+        fcntl.lockf(b, fcntl.LOCK_SH, 510, (1 << 30) + 2)
+        wait_until('both clients cache the page', both_have_the_page, 60)
+
+
+def is_cached(fd):
+    """Python's mmap module would close a duplicate of the descriptor, which releases the process's locks."""
+    libc.mmap.restype = ctypes.c_void_p
+    resident, one = ctypes.c_ubyte(), ctypes.c_size_t(1)
+    address = ctypes.c_void_p(libc.mmap(None, one, mmap.PROT_READ, mmap.MAP_SHARED, fd, ctypes.c_long(0)))
+    assert libc.mincore(address, one, ctypes.byref(resident)) == 0 and libc.munmap(address, one) == 0
+    return bool(resident.value & 1)
+
+
 CASES = [failed_writes, bad_buffer, permissions_of_growing_file, moved_mount, detached_mount, slow_followers, stores_to_one_page,
-         stores_under_concurrent_locks]
+         stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
 
 
 def main():

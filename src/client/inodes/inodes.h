@@ -325,6 +325,7 @@ struct inode {
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     bool kernel_pages; /* data was given out that may be cached outside */
     bool range_locked;   /* A part of the file is locked exclusively here, while other clients may lock other parts. */
+    uint64_t range_start; /* of the first such part */
     bool followed;       /* size_poll.c: a poll or a background call is updating the kernel's size */
     bool truncated_here; /* under this lease: the kernel has that size, or is about to */
     bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
@@ -582,9 +583,10 @@ struct tc_file *outside_mappable(const struct inode *i);
 bool outside_may_be_dirty(const struct inode *i);
 /*
  * Whether the kernel may cache pages only under the write lease. Otherwise two clients that have locked different bytes of a page could
- * both store to it, and each would write all of it back (PROTOCOL 9.2).
+ * both store to it, and each would write all of it back (PROTOCOL 9.2). A lock beyond the end of the file, like SQLite's, covers no page.
  */
 bool outside_needs_write_lease(const struct inode *i);
+bool outside_holds_locked_pages(const struct inode *i); /* That rule applies, and the kernel may have pages. */
 /* Makes the kernel write back and drop its pages in this range, for example if their data will never be stored. An fsync waits for it. */
 void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_t len);
 /* Discards all stores to mappings so far, whether they are still in the kernel's pages or waiting here for the lease (PROTOCOL 9.3). */

@@ -109,7 +109,17 @@ bool outside_may_be_dirty(const struct inode *i)
 
 bool outside_needs_write_lease(const struct inode *i)
 {
-    return i->range_locked && i->c->cfg.invalidate_inode && outside_mappable(i);
+    struct attr attr;
+
+    if (!i->range_locked || !i->c->cfg.invalidate_inode)
+        return false;
+    inode_attr(i, &attr);
+    return i->range_start < attr.size;
+}
+
+bool outside_holds_locked_pages(const struct inode *i)
+{
+    return i->kernel_pages && outside_needs_write_lease(i);
 }
 
 void outside_data(const struct tc_call *call)

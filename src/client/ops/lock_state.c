@@ -56,15 +56,19 @@ static void state_free(struct tc_client *c, struct lock_state *st)
     free(st);
 }
 
-static bool locks_part_exclusively(const struct lock_state *st)
+/* Records in the inode which part of the file is locked exclusively, unless no other client can lock the rest. */
+static void note_range(const struct lock_state *st, bool others_may_lock)
 {
-    for (uint32_t k = 0; k < st->own.n; k++) {
+    struct inode *i = st->ino;
+
+    i->range_start = UINT64_MAX;
+    for (uint32_t k = 0; k < st->own.n && others_may_lock; k++) {
         const struct file_lock *l = &st->own.locks[k];
 
         if (l->type == LOCK_EXCLUSIVE && (l->start > 0 || l->end != LOCK_END))
-            return true;
+            i->range_start = MIN(i->range_start, l->start);
     }
-    return false;
+    i->range_locked = i->range_start != UINT64_MAX;
 }
 
 /* A lock that is being requested is recorded too, because the next process must release it with its file if it was granted. */
@@ -99,7 +103,7 @@ void lock_state_changed(struct lock_state *st)
     struct tc_client *c = i->c;
 
     lock_state_note(st);
-    i->range_locked = (!st->local || st->busy) && locks_part_exclusively(st); /* Under the delegation, only its return is a request. */
+    note_range(st, !st->local || st->busy); /* Under the delegation, only its return is a request. */
     if (st->busy)
         return;
     if (st->recalled || handoff_is_due(st)) {
@@ -162,7 +166,7 @@ void lock_save_first(struct lock_state *st, tc_status_fn *then, void *arg)
     struct tc_client *c = st->ino->c;
 
     st->busy = st->saves = true;
-    if (outside_may_be_dirty(st->ino))
+    if (outside_may_be_dirty(st->ino) || outside_holds_locked_pages(st->ino))
         outside_discard(c, st->ino, 0, UINT64_MAX);
     call_deadline(inode_sync(c, st->ino, then, arg), env_now(c->env) + SAVE_NS);
 }
@@ -193,10 +197,9 @@ static void end_send(struct lock_state *st)
     struct lock_item *items;
     bool save = st->owes && lock_unsaved(st->ino);
 
-    if (!st->busy && locks_part_exclusively(st)) { /* The pages so far may have been cached under a read lease. */
-        st->ino->range_locked = true;
-        save = save || outside_may_be_dirty(st->ino);
-    }
+    note_range(st, true);
+    if (!st->busy && outside_holds_locked_pages(st->ino)) /* They may have been cached under a read lease. */
+        save = true;
     st->owes = false;
     if (st->own.n == 0)
         handoff_lease(st);

@@ -522,16 +522,11 @@ struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *d
     return call_start(call);
 }
 
-static bool pages_need_lease(const struct inode *i)
-{
-    return outside_needs_write_lease(i) && i->kernel_pages;
-}
-
 static void lock_pages_tick(struct tc_call *call)
 {
     if (call->ino->voiding)
         call_wait(call, &call->ino->io_wq);
-    else if (!pages_need_lease(call->ino) || !lease_need_x(call, call->ino))
+    else if (!outside_holds_locked_pages(call->ino) || !lease_need_x(call, call->ino))
         call_finish(call, 0);
 }
 
@@ -541,7 +536,7 @@ struct tc_call *tc_lock_pages(struct tc_client *c, struct tc_file *f, tc_status_
         .size = sizeof(struct tc_call), .tick = lock_pages_tick, .answer = status_answer, .fini = call_unpin};
     struct tc_call *call;
 
-    if (!f->ino->voiding && !pages_need_lease(f->ino))
+    if (!f->ino->voiding && !outside_holds_locked_pages(f->ino))
         return NULL;
     call = call_new(&c->calls, &kind, arg);
     call->fn.status = fn;
