@@ -21,6 +21,9 @@ import time
 from callers import run_as
 from cluster import Cluster, Mount, fails_with, isolate_mounts, need_fuse, need_root, sh, wait_until, write
 
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'together'))
+import ways  # noqa: E402
+
 MIB = 1 << 20
 USER = 2001
 libc = ctypes.CDLL(None, use_errno=True)
@@ -96,6 +99,22 @@ def bad_buffer(c, near, far):
         write(far.path + '/fault', b'theirs')
         assert libc.write(fd, None, ctypes.c_size_t(4096)) == -1 and ctypes.get_errno() == errno.EFAULT
     assert content(far.path + '/fault') == b'theirs'
+
+
+def iovec(data):
+    """Returns a struct iovec, and the aligned buffer that it points to."""
+    buffer = ways.aligned_copy(data, 0)
+    return struct.pack('PN', ctypes.addressof(ctypes.c_char.from_buffer(buffer)), len(data)), buffer
+
+
+def overwrite_beside_append(c, near, far):
+    """By the time that the daemon looks at the thread which submitted an asynchronous overwrite, that thread is appending."""
+    first, last = iovec(b'H' * 4096), iovec(b'b' * 4096)
+    for n in range(0 if 'aio' in ways.unavailable() else 20):
+        with opened('%s/header-%d' % (near.path, n), os.O_RDWR | os.O_CREAT | os.O_DIRECT) as fd:
+            os.write(fd, ways.aligned_copy(b'a' * 4096, 0))
+            assert ways.async_library().overwrite_and_append(fd, first[0], last[0]) == 8192
+        assert content('%s/header-%d' % (far.path, n))[::4096] == b'Hb'
 
 
 def permissions_of_growing_file(c, near, far):
@@ -275,8 +294,8 @@ def is_cached(fd):
     return bool(resident.value & 1)
 
 
-CASES = [failed_writes, bad_buffer, permissions_of_growing_file, moved_mount, detached_mount, slow_followers, stores_to_one_page,
-         stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
+CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount,
+         slow_followers, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
 
 
 def main():

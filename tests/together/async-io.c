@@ -2,19 +2,21 @@
 /*
  * Submits one read or write through Linux AIO or io_uring and waits for it. ways.py loads this library.
  *
- * Both functions return a byte count or a negative errno value. With @segments of 0, they use the operation for a single buffer on the
+ * The functions return a byte count or a negative errno value. With @segments of 0, they use the operation for a single buffer on the
  * first element of @iov. Each thread keeps its queues, because destroying one takes several milliseconds, and a child process makes its own.
  */
 #include <errno.h>
 #include <libaio.h>
 #include <liburing.h>
 #include <stdbool.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #define EXPORTED __attribute__((visibility("default")))
 
 EXPORTED long transfer_aio(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags);
 EXPORTED long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags, bool in_worker);
+EXPORTED long overwrite_and_append(int fd, const struct iovec *first, const struct iovec *last);
 
 long transfer_aio(bool writes, int fd, const struct iovec *iov, int segments, int64_t offset, int flags)
 {
@@ -78,4 +80,24 @@ long transfer_uring(bool writes, int fd, const struct iovec *iov, int segments, 
     r = completion->res;
     io_uring_cqe_seen(&ring, completion);
     return r;
+}
+
+/* Submits a write of @first at offset 0, and appends @last while that is in flight. Returns the total count. */
+long overwrite_and_append(int fd, const struct iovec *first, const struct iovec *last)
+{
+    struct iocb request, *requests = &request;
+    struct io_event event = {0};
+    io_context_t context = NULL;
+    long appended;
+    int r = io_setup(1, &context);
+
+    if (r < 0)
+        return r;
+    io_prep_pwritev(&request, fd, first, 1, 0);
+    r = io_submit(context, 1, &requests);
+    appended = pwritev2(fd, last, 1, 0, RWF_APPEND);
+    if (r > 0)
+        r = io_getevents(context, 1, 1, &event, NULL);
+    (void)io_destroy(context);
+    return r < 0 ? r : (long)event.res + appended;
 }

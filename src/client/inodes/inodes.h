@@ -334,6 +334,7 @@ struct inode {
     unsigned page_era;   /* It changes at the start and end of each of those. */
     uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
     uint64_t writer_size_min, writer_size_max; /* the same over the time since the last write (kernel_size_for_writer()) */
+    uint64_t written_size;                     /* The kernel's size reaches this before its next write begins. */
     uint32_t kernel_mode, kernel_uid, kernel_gid; /* as the kernel has cached them; the mode is 0 if that is not certain */
     struct size_update *size_update;
     uint64_t polled_breaks;                /* size_poll.c: `breaks` when the last poll was sent */

@@ -76,12 +76,18 @@ static void permissions_taken(struct inode *i)
     i->kernel_gid = i->attr.gid;
 }
 
+void kernel_size_may_fall(struct inode *i, uint64_t size)
+{
+    i->kernel_size_min = MIN(i->kernel_size_min, size);
+    i->written_size = MIN(i->written_size, size);
+}
+
 void kernel_size_given(struct inode *i, uint64_t size)
 {
-    /* Without an open file there is no I/O that could make the kernel ignore the answer. */
-    i->kernel_size_min = i->opens ? MIN(i->kernel_size_min, size) : size;
+    kernel_size_may_fall(i, size);
     i->kernel_size_max = MAX(i->kernel_size_max, size);
-    if (!i->opens) {
+    if (!i->opens) { /* There is no I/O that could make the kernel ignore the answer. */
+        i->kernel_size_min = size;
         kernel_size_write_ended(i);
         permissions_taken(i);
     } else if (!permissions_current(i)) {
@@ -101,6 +107,7 @@ void kernel_size_extending(struct inode *i, uint64_t end)
     const struct tc_file *f;
 
     i->kernel_size_max = MAX(i->kernel_size_max, end);
+    i->written_size = MAX(i->written_size, end);
     DL_FOREACH(i->files, f)
     {
         if ((f->flags & TC_OPEN_READ) && outside_caches(f))
@@ -111,7 +118,9 @@ void kernel_size_extending(struct inode *i, uint64_t end)
 
 struct size_bounds kernel_size_for_writer(const struct inode *i)
 {
-    return (struct size_bounds){MIN(i->writer_size_min, i->kernel_size_min), MAX(i->writer_size_max, i->kernel_size_max)};
+    uint64_t min = MIN(i->writer_size_min, i->kernel_size_min);
+
+    return (struct size_bounds){MAX(min, i->written_size), MAX(i->writer_size_max, i->kernel_size_max)};
 }
 
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
@@ -129,7 +138,7 @@ void kernel_size_write_ended(struct inode *i)
 
 void kernel_size_unknown(struct tc_client *c, struct inode *i)
 {
-    i->kernel_size_min = 0;
+    kernel_size_may_fall(i, 0);
     i->kernel_size_max = UINT64_MAX;
     kernel_size_expired(c, i);
 }
@@ -146,7 +155,7 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
 
     if (!i)
         return;
-    i->kernel_size_min = size;
+    i->kernel_size_min = i->written_size = size;
     i->truncated_here = !i->size_update; /* An update that is under way may yet raise the kernel's size to the old one. */
     /* With a reader, a READ may be answered before the kernel has processed the answer to the truncate. */
     i->kernel_size_max = open_with(i, TC_OPEN_READ) || i->size_update ? MAX(i->kernel_size_max, size) : size;
@@ -189,7 +198,7 @@ static void update_ended(void *arg, bool timed_out)
         i->kernel_mode = 0;
     i->size_lags = i->size_lags && u->lags;
     if (timed_out && i->size_lags) {
-        i->kernel_size_min = 0;
+        kernel_size_may_fall(i, 0);
         kernel_size_follow(i->c, i);
     } else if (timed_out && !u->succeeded) {
         kernel_size_unknown(i->c, i);
@@ -244,6 +253,7 @@ static void update_start(struct tc_client *c, struct inode *i, bool leased)
     i->size_update = tc_calloc(1, sizeof(*i->size_update));
     *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel_size_max, .leased = leased};
     i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
+    kernel_size_may_fall(i, size_now(i));
     i->kernel_size_min = i->kernel_size_max = size_now(i);
     i->readers++;
     inode_pin(i);
@@ -282,9 +292,9 @@ bool kernel_size_raise(struct tc_client *c, struct inode *i)
     return true;
 }
 
-void kernel_size_catch_up(struct tc_client *c, struct inode *i)
+void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct)
 {
-    if (c->cfg.update_size && !i->size_update && i->kernel_size_min < size_now(i) && only_grows(i))
+    if (c->cfg.update_size && !i->size_update && i->kernel_size_min < size_now(i) && (direct || only_grows(i)))
         update_start(c, i, true);
 }
 

@@ -14,6 +14,8 @@
 
 /* The kernel may take @size from attributes that are being sent. */
 void kernel_size_given(struct inode *i, uint64_t size);
+/* The kernel's size may become as small as @size. */
+void kernel_size_may_fall(struct inode *i, uint64_t size);
 /* A write succeeds, so the kernel raises its size to at least @end. */
 void kernel_size_extended(struct inode *i, uint64_t end);
 /* The same for a direct write, during which the kernel also accepts sizes from attributes. */
@@ -38,8 +40,8 @@ bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
 void kernel_size_refresh(struct tc_client *c, struct inode *i);
 /* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. Returns whether an update began. */
 bool kernel_size_raise(struct tc_client *c, struct inode *i);
-/* Raises the kernel's size in the background if it is only too small. The lease is held. */
-void kernel_size_catch_up(struct tc_client *c, struct inode *i);
+/* Starts an update if the kernel's size may be too small, during a write. It can only be raised unless that write is @direct. */
+void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct);
 void kernel_size_raised(struct tc_client *c); /* An update from kernel_size_raise() has ended (size_poll.c). */
 /* If the size is doubtful, it is updated soon (size_poll.c). */
 void kernel_size_follow(struct tc_client *c, struct inode *i);

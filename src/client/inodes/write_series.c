@@ -47,7 +47,7 @@ void series_set_error(struct tc_file *f, int error)
     f->flags = error ? f->flags | FILE_WRITE_FAILED : f->flags & ~FILE_WRITE_FAILED;
     takeover_save_errors(f);
     if (error) /* The kernel may not count the parts that succeeded. */
-        f->ino->kernel_size_min = MIN(f->ino->kernel_size_min, f->series.size_min);
+        kernel_size_may_fall(f->ino, f->series.size_min);
 }
 
 uint64_t series_undo_size(const struct tc_file *f, uint64_t size)

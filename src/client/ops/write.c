@@ -278,7 +278,7 @@ static bool append_decide(struct write_call *w)
         return append_waits(w);
     call->file->series.may_append = false;
     append_unlist(w);
-    kernel_size_catch_up(call->c, call->ino); /* Otherwise every later write of a sequential writer would need this check. */
+    kernel_size_catch_up(call->c, call->ino, w->direct); /* Otherwise later writes would need this check too. */
     return false;
 }
 
