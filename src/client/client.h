@@ -325,6 +325,8 @@ struct tc_call *tc_write_with(struct tc_client *c, struct tc_file *f, struct buf
                               uint32_t flags, tc_write_fn *fn, void *arg);
 /* Whether a truncation of @f to @size may be the kernel's attempt to undo a direct write that this client has refused. */
 bool tc_may_undo_write(const struct tc_file *f, uint64_t size);
+/* Whether it may be the attempt to undo a write that failed before it was sent. */
+bool tc_may_be_kernel_size(const struct tc_file *f, uint64_t size);
 /* Carries out such a truncation as far as it removes only the last writes through @f (PROTOCOL 5.8). IO: the file has another size. */
 struct tc_call *tc_undo_write(struct tc_client *c, struct tc_file *f, const struct setattr_req *set, tc_entry_fn *fn, void *arg);
 /* A page written back by the kernel for a shared mapping: never waits (docs/internals/FUSE.md 3.2). */

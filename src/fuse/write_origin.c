@@ -28,18 +28,27 @@ static bool is_write(long number)
     return false;
 }
 
-/* Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. */
+/*
+ * Only the system call reveals a write that failed before the kernel sent it, for example with EFAULT. A worker of io_uring has none, but
+ * it writes far more often than it truncates.
+ */
+static bool is_undo(const struct fop *op, uint64_t size, enum system_call_state state, const struct system_call *call)
+{
+    if (state == SYSCALL_KNOWN && (call->number == SYS_ftruncate || is_write(call->number)))
+        return call->number != SYS_ftruncate;
+    return tc_may_undo_write(op->file, size) || (state == SYSCALL_WORKER && tc_may_be_kernel_size(op->file, size));
+}
+
 static void truncate_decide(struct env_timer *timer)
 {
     struct fop *op = container_of(timer, struct fop, timer);
     const struct truncate *t = op->state;
     struct system_call call;
     enum system_call_state state = system_call_of(op->tid, &call);
-    bool known = state == SYSCALL_KNOWN && (call.number == SYS_ftruncate || is_write(call.number));
 
     if (state == SYSCALL_RUNNING && ++op->waits < WAITS_MAX)
         env_timer_set(op->m->env, timer, env_now(op->m->env) + op->waits * ASK_LATER_NS);
-    else if (known ? call.number != SYS_ftruncate : tc_may_undo_write(op->file, t->set.size))
+    else if (is_undo(op, t->set.size, state, &call))
         op->call = tc_undo_write(op->m->client, op->file, &t->set, t->done, op);
     else
         op->call = tc_file_setattr(op->m->client, op->file, &t->set, t->done, op);

@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import errno
 import fcntl
+import itertools
 import mmap
 import multiprocessing
 import os
@@ -99,6 +100,13 @@ def bad_buffer(c, near, far):
         write(far.path + '/fault', b'theirs')
         assert libc.write(fd, None, ctypes.c_size_t(4096)) == -1 and ctypes.get_errno() == errno.EFAULT
     assert content(far.path + '/fault') == b'theirs'
+    for way, flag in itertools.product(sorted(set(ways.ASYNCHRONOUS) - ways.unavailable()), (os.O_DIRECT, os.O_APPEND)):
+        name, library = '/fault-%s-%d' % (way, flag), ways.async_library()
+        with opened(near.path + name, os.O_WRONLY | os.O_CREAT | flag) as fd:
+            write(far.path + name, b'theirs')
+            arguments = True, fd, struct.pack('PN', 4096, 4096), 0, ctypes.c_int64(0), 0
+            result = library.transfer_aio(*arguments) if way == 'aio' else library.transfer_uring(*arguments, way == 'uring-worker')
+        assert (result, content(far.path + name)) == (-errno.EFAULT, b'theirs'), (name, result)
 
 
 def iovec(data):

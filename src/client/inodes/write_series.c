@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements write_series.h, and tc_may_undo_write() of client.h. */
+/* Implements write_series.h, and the questions about truncations in client.h. */
 #include "client/inodes/kernel_size.h"
 
 bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
@@ -62,4 +62,11 @@ bool tc_may_undo_write(const struct tc_file *f, uint64_t size)
     struct size_bounds kernel = kernel_size_for_writer(f->ino);
 
     return (f->flags & FILE_WRITE_FAILED) && size >= MIN(f->series.size_min, kernel.min) && size <= MAX(f->series.next, kernel.max);
+}
+
+bool tc_may_be_kernel_size(const struct tc_file *f, uint64_t size)
+{
+    struct size_bounds kernel = kernel_size_for_writer(f->ino);
+
+    return size >= kernel.min && size <= kernel.max;
 }
