@@ -221,6 +221,28 @@ def slow_followers(c, near, far):
     run_together(*[(append, mount) for mount in writers], *[(follow,)] * 4)
 
 
+def mapping_follows_fstat(c, near, far):
+    """The kernel raises its size only at the end of a write, but fstat reports each part that the daemon has accepted."""
+    path, total = near.path + '/growing', 32 * MIB
+
+    def extend(ready):
+        with opened(path, os.O_WRONLY) as fd:
+            ready.wait()
+            for _ in range(8):
+                os.write(fd, b'x' * (total // 8))
+
+    def touch_the_end(ready):
+        with ways.Descriptor(os.open(path, os.O_RDONLY)) as reader:
+            ready.wait()
+            size = 0
+            while size < total:
+                size = os.fstat(reader.fd).st_size
+                assert not size or reader.read('mapping', size - 1, 1) == b'x', size
+
+    write(path, b'')
+    run_together((extend,), (touch_the_end,))
+
+
 def count_under_locks(path, slot, rounds, ready):
     """Increments a counter of its own and a common one, which share a page but not a lock."""
     with opened(path, os.O_RDWR) as fd:
@@ -303,7 +325,7 @@ def is_cached(fd):
 
 
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount,
-         slow_followers, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
+         slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
 
 
 def main():

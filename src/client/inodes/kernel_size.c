@@ -33,7 +33,7 @@ struct size_update {
     struct inode *ino; /* pinned */
     uint64_t breaks;   /* of the lease under which it began */
     uint64_t max_before;
-    bool leased, succeeded, lags;
+    bool leased, grows, succeeded, lags;
     struct waitq calls;
 };
 
@@ -251,7 +251,8 @@ static void update_start(struct tc_client *c, struct inode *i, bool leased)
     i->writer_size_min = writer.min;
     i->writer_size_max = writer.max;
     i->size_update = tc_calloc(1, sizeof(*i->size_update));
-    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel_size_max, .leased = leased};
+    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel_size_max, .leased = leased,
+                                           .grows = change == TC_SIZE_GROWS};
     i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
     kernel_size_may_fall(i, size_now(i));
     i->kernel_size_min = i->kernel_size_max = size_now(i);
@@ -276,11 +277,14 @@ static bool update_await(struct tc_call *call, unsigned *tries)
     return true;
 }
 
-bool kernel_size_wait_write(struct tc_call *call)
+/* A buffered write waits only so that a GETATTR is not overtaken again and again. It would keep a probe from succeeding. */
+bool kernel_size_wait_write(struct tc_call *call, bool direct)
 {
-    if (!call->ino->size_update)
+    struct size_update *u = call->ino->size_update;
+
+    if (!u || !(direct || (u->grows && !u->succeeded && !call->ino->size_lags)))
         return false;
-    call_wait(call, &call->ino->size_update->calls);
+    call_wait(call, &u->calls);
     return true;
 }
 

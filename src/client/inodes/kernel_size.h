@@ -18,10 +18,10 @@ void kernel_size_given(struct inode *i, uint64_t size);
 void kernel_size_may_fall(struct inode *i, uint64_t size);
 /* A write succeeds, so the kernel raises its size to at least @end. */
 void kernel_size_extended(struct inode *i, uint64_t end);
-/* The same for a direct write, during which the kernel also accepts sizes from attributes. */
+/* The same if the kernel raises it only when the writer's call ends, so that a reader may need an update before that. */
 void kernel_size_extending(struct inode *i, uint64_t end);
-/* Such a write waits, and keeps the lease, until a running update has ended. Returns true if @call has to. */
-bool kernel_size_wait_write(struct tc_call *call);
+/* A write that extends the file may wait for a running update, and keeps the lease meanwhile. Returns true if @call does. */
+bool kernel_size_wait_write(struct tc_call *call, bool direct);
 /*
  * The bounds of the size that the kernel's next write has started from. It may have read that size at any time since the previous write,
  * whose end is reported with kernel_size_write_ended().

@@ -162,7 +162,7 @@ static void write_finish(struct write_call *w)
 {
     struct tc_call *call = &w->w.call;
 
-    if (w->direct)
+    if (w->from_kernel)
         kernel_size_extending(call->ino, w->kernel_end);
     else
         kernel_size_extended(call->ino, w->kernel_end);
@@ -364,7 +364,7 @@ static void write_tick(struct tc_call *call)
         return;
     }
     end = off + w->len;
-    if (w->direct && end > i->x->rec->size && kernel_size_wait_write(call))
+    if (w->from_kernel && end > i->x->rec->size && kernel_size_wait_write(call, w->direct))
         return;
     old_size = w->append ? off : i->x->rec->size;
     write_apply(w, off);
