@@ -137,6 +137,9 @@ uint64_t tc_client_root(const struct tc_client *c);
 unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned max);
 const uint8_t *tc_client_cluster(const struct tc_client *c); /* its ID of 16 bytes; NULL: not known yet */
 uint32_t tc_client_limits(const struct tc_client *c); /* of its key: enum key_limits */
+/* ARMED: it fences itself if it loses a lock. CLOSED: it has done so or was evicted, and stays read-only (PROTOCOL 9.8). */
+enum tc_fence { TC_FENCE_NONE, TC_FENCE_ARMED, TC_FENCE_CLOSED };
+enum tc_fence tc_client_fence(const struct tc_client *c);
 uint32_t tc_client_level(const struct tc_client *c);  /* the feature level in effect: enum cluster_level */
 bool tc_client_is_heard(struct tc_client *c);         /* its session is valid now */
 void tc_client_cancel(struct tc_client *c, struct tc_call *call);

@@ -84,6 +84,10 @@ static bool key_allows(const struct gateway *g, struct exchange *x, const struct
     bool of_cluster = r->role > ROLE_NONE && (is_in(cluster_routes, r) || is_in(metrics_routes, r));
     const char *why = NULL;
 
+    if (r->role == ROLE_WRITE && files_evicted(&g->files)) {
+        exchange_error(x, 403, "forbidden", "restart the gateway", "the gateway is read-only because an administrator has evicted it");
+        return false;
+    }
     if (of_cluster && (limits & KEY_ONE_DIR))
         why = "is restricted to one directory";
     else if (r->role == ROLE_ADMIN && strcmp(r->method, "GET") != 0 && (limits & KEY_NO_ADMIN))

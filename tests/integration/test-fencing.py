@@ -16,6 +16,7 @@ import sys
 
 import released
 from cluster import Cluster, fails_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
+from gateway import Gateway
 
 
 class Service:
@@ -139,6 +140,20 @@ def running_client_is_evicted(c, other):
     wait_until('the event', lambda: f'evict client session {listed["id"]}' in c.tercet('events').stdout)
 
 
+def gateway_is_evicted(c):
+    gateway = Gateway(c)
+    gateway.start_healthy()
+    assert gateway.ask('PUT', '/files/upload', b'early') < 300
+    evict(c, max(s['id'] for s in json.loads(c.tercet('client', 'list', '--json').stdout)['clients']))
+    wait_until('the health check to fail', lambda: gateway.ask('GET', '/health') == 503)
+    status, _, body = gateway.request('PUT', '/files/upload', b'late')
+    assert status == 403 and b'restart the gateway' in body, (status, body)
+    gateway.stop()
+    gateway.start_healthy()
+    assert gateway.request('GET', '/files/upload')[2] == b'early'
+    gateway.stop()
+
+
 def machine_fails(c, other, build=None):
     mount = c.mount('failed')
     if build:
@@ -184,6 +199,7 @@ def main():
         if not build:
             bad_arguments(c)
             running_client_is_evicted(c, other)
+            gateway_is_evicted(c)
             lock_is_taken(c, other)
             store_precedes_unlock(c, other)
         machine_fails(c, other, build)

@@ -119,6 +119,11 @@ void tc_client_free(struct tc_client *c)
     free(c);
 }
 
+enum tc_fence tc_client_fence(const struct tc_client *c)
+{
+    return c->link.fenced ? TC_FENCE_CLOSED : c->cfg.fence_on_lost_lock ? TC_FENCE_ARMED : TC_FENCE_NONE;
+}
+
 uint32_t tc_client_limits(const struct tc_client *c)
 {
     return c->link.limits;

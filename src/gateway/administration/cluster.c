@@ -159,8 +159,8 @@ static void answer_health(struct status_waiter *w, bool has_leader, bool s3_only
     const struct gateway *g = q->g;
 
     if (still_wanted(q))
-        say_serves(q->x, has_leader && g->files.fs.client, status_cache_leader(g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE,
-                   full_port(g, s3_only));
+        say_serves(q->x, has_leader && g->files.fs.client && !files_evicted(&g->files),
+                   status_cache_leader(g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE, full_port(g, s3_only));
 }
 
 static void on_serves(struct status_waiter *w, const char *json)

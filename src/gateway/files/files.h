@@ -27,6 +27,12 @@ static inline uint32_t files_limits(const struct files *files)
     return files->fs.client ? tc_client_limits(files->fs.client) : 0;
 }
 
+/* Whether the gateway can no longer write until it is restarted. */
+static inline bool files_evicted(const struct files *files)
+{
+    return files->fs.client && tc_client_fence(files->fs.client) == TC_FENCE_CLOSED;
+}
+
 /* ---- errors.c ---- */
 
 #define GATEWAY_KEY_HINT "create its key on a server: tercet key add gateway --admin >/etc/tercet/gateway.key; see tercet-gateway(8)"
