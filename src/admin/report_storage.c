@@ -265,6 +265,14 @@ static void check_sessions(struct report *r)
                 json_u64(s, "silent_ms", 0) / 1000, json_u64(s, "writing", 0));
         free(client);
     }
+    json_array_foreach(json_object_get(r->leader, "fenced_clients"), i, s)
+    {
+        char *client = text_quote(json_is_string(s) ? json_string_value(s) : "", json_string_length(s));
+
+        report_problem(r, SEVERITY_INFO, "stop its applications, and then unmount it and mount it again, or restart it",
+                       "client %s is read-only because it was evicted or has lost a lock", client);
+        free(client);
+    }
 }
 
 /* Such a leader takes no heartbeats, so what it says about the storage nodes means nothing. */

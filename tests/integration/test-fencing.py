@@ -79,6 +79,7 @@ def stays_fenced_until_mounted_again(c, mount, service):
     service.is_fenced()
     assert mount.said('this client is fenced')
     wait_until('the list to show the fence', lambda: session(c, mount)['state'] == 'fenced')
+    wait_until('status to name the mount', lambda: mount.path + ' is read-only' in c.tercet('status', check=False).stdout)
     daemon = mount.served_by()
     os.kill(daemon, signal.SIGKILL)
     wait_until('the next daemon', lambda: mount.served_by() not in (0, daemon))

@@ -8,6 +8,7 @@
  */
 #include "meta/server/server_clients.h"
 
+#include "common/base/json_any.h"
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"
 #include "meta/server/server_narrow.h"
@@ -61,6 +62,18 @@ void client_list_request(struct meta_server *s, const struct request *q)
             clients[res.clients.n++] = describe(s, &f);
     }
     server_reply(s, q->peer, q->id, q->type, 0, &client_list_res_schema, &res);
+}
+
+json_t *fenced_clients(struct meta_server *s)
+{
+    json_t *names = json_array();
+    struct fsm_session f;
+
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (fsm_session(s->fsm, x->lease.id, &f) && state_of(s, &f, x) == CLIENT_FENCED && !session_silent(s, x))
+            json_array_append_new(names, json_name(f.client ? f.client : ""));
+    }
+    return names;
 }
 
 /* ---- the sessions of an evicted client ---- */

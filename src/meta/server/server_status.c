@@ -2,6 +2,7 @@
 /*
  * What any member answers: STATUS (docs/reference/status.md has the document), WHO_LEADS, FORMAT.
  */
+#include "meta/server/server_clients.h"
 #include "meta/server/server_internal.h"
 
 #include <stdio.h>
@@ -569,6 +570,7 @@ static uint64_t status_silent(struct meta_server *s, json_t *j, json_t *problems
     }
     json_decref(by_client);
     json_object_set_new(j, "silent_sessions", list);
+    json_object_set_new(j, "fenced_clients", fenced_clients(s));
     return files;
 }
 
