@@ -44,6 +44,8 @@ void cluster_info_reply(fuse_req_t req, size_t size)
     fprintf(out, "%s%c%s%c%s", n ? "" : m->kept->members, '\0', config_path(m), '\0', own_key_watched() ? own_key_path() : KEYFILE_NONE);
     if (!m->root && m->kept->generation <= 1 && m->client && !tc_client_root(m->client))
         fprintf(out, "%c%s", '\0', TERCET_NEVER_CONNECTED);
+    else if (m->client && tc_client_fence(m->client) != TC_FENCE_NONE)
+        fprintf(out, "%c%s", '\0', tc_client_fence(m->client) == TC_FENCE_CLOSED ? TERCET_FENCED : TERCET_FENCE_MOUNT);
     (void)fclose(out);
     if (size == 0)
         fuse_reply_xattr(req, len);

@@ -15,12 +15,14 @@
 
 /*
  * A read-only attribute of every file, which listxattr(2) omits: the metadata servers (with commas), the path of the configuration (may be
- * empty), the path of the key file and TERCET_NEVER_CONNECTED if that applies, separated by NULs. Unlike an ioctl it needs no open file
+ * empty), the path of the key file and the first of the states below that applies, separated by NULs. Unlike an ioctl it needs no open file
  * and no permission check, so the mount answers even while its servers are down.
  */
 #define TERCET_XATTR_CLUSTER "system.tercet.cluster"
 /* The mount has never had a session, so it holds no open files and no unwritten data. */
 #define TERCET_NEVER_CONNECTED "never-connected"
+#define TERCET_FENCED "fenced"           /* It is read-only after an eviction or a lost lock. */
+#define TERCET_FENCE_MOUNT "fence=mount" /* It has that option. */
 
 /*
  * The content of a memfd with this name, which the supervisor of a mount holds and commands open through /proc. Older kernels tell

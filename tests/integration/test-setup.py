@@ -4,6 +4,7 @@
 
 A mistake must be reported before anything is changed, and an interrupted command must succeed when it is repeated.
 """
+import json
 import os
 import pty
 import subprocess
@@ -191,6 +192,20 @@ def type_key(m, command, key, wrong, why):
     return said
 
 
+def fenced_mount(server, client):
+    """The command succeeds only if the mount is writable and has the requested protection."""
+    command = 'tercet mount m1 /mnt/office -o fence=mount 2>&1'
+    assert 'without the option fence=mount; nothing was changed' in client.sh(command, 1)
+    client.sh("sed -i 's/nofail/nofail,fence=mount/' /etc/fstab")
+    assert 'lacks the option fence=mount' in client.sh(command, 1)
+    client.sh('tercet umount /mnt/office; %s; %s' % (command, command))
+    sessions = json.loads(server.sh('tercet client list --json'))['clients']
+    server.sh('tercet client evict %d' % max(session['id'] for session in sessions if session['mount'] == '/mnt/office'))
+    client.sh('! touch /mnt/office/late')
+    assert 'is read-only because it was evicted' in client.sh(command, 1)
+    client.sh('tercet umount /mnt/office; %s; touch /mnt/office/again' % command)
+
+
 def with_keys(lan):
     """Without --plaintext there are keys: the servers' is copied or typed, and a client gets its own."""
     m1, m2, m3, c1 = lan.machines
@@ -213,6 +228,7 @@ def with_keys(lan):
     c1.sh('echo text >/mnt/office/file')
     said = c1.sh('exec 3</mnt/office/file; tercet mount --upgrade --all; cat <&3')
     assert said.count('/mnt/office is now served by version') == 1 and said.endswith('text\n'), said
+    fenced_mount(m1, c1)
     c1.sh('tercet umount /mnt/office')
     c1.take_key(m1.sh('tercet key add lab --dir=/lab 2>/dev/null'))
     c1.sh('mv /etc/tercet/key /etc/tercet/lab.key')

@@ -22,6 +22,7 @@
 #include "common/auth/own_key.h"
 #include "common/config/daemon.h"
 #include "common/env/mountinfo.h"
+#include "fuse/control.h"
 
 #define FSTAB "/etc/fstab"
 #define PING_RETRIES 2 /* A working mount may stall for a few seconds, as during an election. */
@@ -126,22 +127,43 @@ static char *escaped(const char *text)
     return out;
 }
 
-/* Returns the filesystem type of the entry for @dir in fstab, or NULL if there is none. The caller frees it. */
-static char *type_in_fstab(const char *dir)
+/* Whether the comma-separated @list has the option that @word begins with. */
+static bool has_option(const char *list, const char *word)
+{
+    size_t n = strcspn(word, ",");
+
+    for (const char *at = list; at; at = strchr(at, ',')) {
+        at += *at == ',';
+        if (strcspn(at, ",") == n && strncmp(at, word, n) == 0)
+            return true;
+    }
+    return n == 0;
+}
+
+/* An existing entry keeps its type and options, so they must be the requested ones. Returns 0 or an exit status. */
+static int check_entry(const struct mount *m)
 {
     FILE *f = setmntent(FSTAB, "re");
+    char line[4096];
     struct mntent e;
-    char line[4096], *type = NULL;
+    int status = 0;
 
-    while (f && getmntent_r(f, &e, line, sizeof line)) {
-        if (strcmp(e.mnt_dir, dir) != 0)
+    while (f && status == 0 && getmntent_r(f, &e, line, sizeof line)) {
+        if (strcmp(e.mnt_dir, m->dir) != 0)
             continue;
-        free(type);
-        type = tc_strdup(e.mnt_type);
+        if (strcmp(e.mnt_type, "tercet") != 0 && strcmp(e.mnt_type, "fuse.tercet") != 0)
+            status = cli_failed(m->s.cli, FSTAB " already has an entry of type %s for %s; nothing was changed", e.mnt_type,
+                                cli_quote(m->dir));
+        for (const char *word = m->options; word && status == 0; word = strchr(word, ',')) {
+            word += *word == ',';
+            if (!has_option(e.mnt_opts, word))
+                status = cli_failed(m->s.cli, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. Add the "
+                                    "option there, unmount, and run this command again", cli_quote(m->dir), (int)strcspn(word, ","), word);
+        }
     }
     if (f)
         (void)endmntent(f);
-    return type;
+    return status;
 }
 
 /* Returns @text with the source of the mount point's entry replaced, or with a new entry appended. Frees @text. */
@@ -248,6 +270,10 @@ static int examine_mount(struct mount *m, const struct mountinfo *now)
     if (!same_path(below ? below + 1 : "/", m->below) || (old.servers[0] && !mount_servers_overlap(old.servers, m->servers)))
         return cli_failed(m->s.cli, FSTAB " is up to date, but another directory or cluster (%s) is still mounted on %s. Run "
                           "`tercet umount %s` and then this command again", now->source, cli_quote(m->dir), cli_quote(m->dir));
+    if (old.fenced || (has_option(m->options, TERCET_FENCE_MOUNT) && !old.fence_mount))
+        return cli_failed(m->s.cli, FSTAB " is up to date, but the existing mount on %s %s. Run `tercet umount %s` and then this command "
+                          "again", cli_quote(m->dir), old.fenced ? "is read-only because it was evicted or has lost a lock" :
+                          "lacks the option " TERCET_FENCE_MOUNT, cli_quote(m->dir));
     return 0;
 }
 
@@ -274,16 +300,13 @@ static int install(struct mount *m, const struct mountinfo *now, const char *was
 
 static int run(struct mount *m)
 {
-    char *type = type_in_fstab(m->dir), *was, *text, *then;
+    char *was, *text, *then;
     struct mountinfo now;
-    int status = 0;
+    int status = check_entry(m);
 
     m->mounted = mountinfo_find(m->dir, &now);
-    if (type && strcmp(type, "tercet") != 0 && strcmp(type, "fuse.tercet") != 0)
-        status = cli_failed(m->s.cli, FSTAB " already has an entry of type %s for %s; nothing was changed", type, cli_quote(m->dir));
-    else if (m->mounted && strcmp(now.type, "fuse.tercet") != 0)
+    if (status == 0 && m->mounted && strcmp(now.type, "fuse.tercet") != 0)
         status = cli_failed(m->s.cli, "another filesystem (%s) is mounted on %s; nothing was changed", now.type, cli_quote(m->dir));
-    free(type);
     if (status == 0)
         status = find_members(m);
     if (status != 0)

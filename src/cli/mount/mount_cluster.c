@@ -104,7 +104,7 @@ static void from_mount(const struct mountinfo *m, const char *path, struct mount
 
     set_source(ret, m->dir, m->source);
     if (p && p->len > 0) {
-        const char *config = p->value + strlen(p->value) + 1, *key = config + strlen(config) + 1;
+        const char *config = p->value + strlen(p->value) + 1, *key = config + strlen(config) + 1, *state = key + strlen(key) + 1;
         size_t n = 0;
 
         for (const char *s = p->value; *s && n < sizeof ret->servers - 1;) {
@@ -116,7 +116,9 @@ static void from_mount(const struct mountinfo *m, const char *path, struct mount
         ret->servers[n] = '\0';
         snprintf(ret->config, sizeof ret->config, "%.*s", PATH_MAX - 1, is_trusted(m) ? config : "");
         snprintf(ret->key, sizeof ret->key, "%.*s", PATH_MAX - 1, is_trusted(m) ? key : "");
-        ret->never_connected = strcmp(key + strlen(key) + 1, TERCET_NEVER_CONNECTED) == 0;
+        ret->never_connected = strcmp(state, TERCET_NEVER_CONNECTED) == 0;
+        ret->fenced = strcmp(state, TERCET_FENCED) == 0;
+        ret->fence_mount = strcmp(state, TERCET_FENCE_MOUNT) == 0;
     }
     free(p);
 }

@@ -16,6 +16,8 @@ struct mount_cluster {
     char config[PATH_MAX]; /* the configuration that it was mounted with; may be empty */
     char key[PATH_MAX];    /* its key file, or "none"; empty if unknown */
     bool never_connected;  /* it has been waiting for its servers ever since it was mounted */
+    bool fenced;           /* It is read-only after an eviction or a lost lock. */
+    bool fence_mount;      /* It has the option fence=mount, and is not fenced yet. */
 };
 
 /* The mount that @path is on, or else the entry of /etc/fstab that would mount it. Returns 0, ENODEV if there is none, or an errno. */
