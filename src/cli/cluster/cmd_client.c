@@ -151,7 +151,8 @@ static int wait_for_fence(struct client_cmd *c, uint64_t session)
             (void)nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     if (r == 0 && progress.node)
-        return cli_failed(c->cli, INCOMPLETE "storage node %" PRIu32 " has not confirmed it" REPEAT, session, progress.node);
+        return cli_failed(c->cli, INCOMPLETE "storage node %" PRIu32 " has not confirmed it; start any node that is down" REPEAT, session,
+                          progress.node);
     return cli_failed(c->cli, INCOMPLETE "%s" REPEAT, session, r < 0 ? reason(r) : "the timeout has passed");
 }
 
@@ -166,8 +167,8 @@ static int evict(struct client_cmd *c, uint64_t session)
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:I}", "ok", true, "evicted", (json_int_t)session));
     else if (r == 0)
-        printf("Evicted session %" PRIu64 ". Its locks and leases are free, and its client is read-only until it is mounted or started "
-               "again.\n", session);
+        printf("Evicted session %" PRIu64 ". Its locks and leases are free, and its client is read-only until it is unmounted or "
+               "restarted.\n", session);
     return r;
 }
 
@@ -205,7 +206,8 @@ int cmd_client(int argc, char **argv)
         .summary = "Manage the sessions of mounts, gateways and programs that use libtercet.\n"
                    "  list      show the sessions, including those that expired in the last hour\n"
                    "  evict ID  free a client's locks and leases, discard its unflushed changes, and make it read-only\n"
-                   "Once evict has succeeded, no write of that client can take effect. PATH is any path on a Tercet mount.",
+                   "Once evict has succeeded, no write of that client can take effect. It needs an admin key, and raises the\n"
+                   "feature level to 23, which ends the rollback to 0.3.0. PATH is any path on a Tercet mount.",
         .options = options,
         .config = true,
         .examples = "tercet client list      # find the session of a host that has failed\n"

@@ -131,8 +131,8 @@ void session_fence_client(struct link *l, const char *why)
         return;
     l->fenced = true;
     resume_save_fenced(l);
-    LOG_ERR("client", "this client is fenced: open files fail, unflushed changes are discarded, and it is read-only until it is mounted "
-            "or started again", "why=\"%s\"", why);
+    LOG_ERR("client", "this client is fenced: open files fail, unflushed changes are discarded, and it is read-only until it is "
+            "unmounted or restarted", "why=\"%s\"", why);
     limits_set(l, l->limits);
     l->owner->fenced(l->client);
 }
