@@ -23,16 +23,21 @@ void location_init(struct tc_mount *m)
     m->mount_id = m->kept->mount_id;
 }
 
-bool location_find(const struct tc_mount *m, struct mountinfo *out)
+static bool find_entry(const struct tc_mount *m, bool or_bind, struct mountinfo *out)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
     bool found = false;
 
     while (f && !found && mountinfo_next(f, out))
-        found = out->id == m->mount_id && strcmp(out->dev, m->dev) == 0;
+        found = (out->id == m->mount_id || (or_bind && strcmp(out->root, "/") == 0)) && strcmp(out->dev, m->dev) == 0;
     if (f)
         (void)fclose(f);
     return found;
+}
+
+bool location_find(const struct tc_mount *m, struct mountinfo *out)
+{
+    return find_entry(m, false, out);
 }
 
 void location_unmount(struct tc_mount *m)
@@ -65,7 +70,7 @@ int location_open_name(const struct tc_mount *m, const char *name)
     int fd = open_in(m->mountpoint, name);
     struct mountinfo info;
 
-    return fd < 0 && location_find(m, &info) && strcmp(info.dir, m->mountpoint) != 0 ? open_in(info.dir, name) : fd;
+    return fd < 0 && find_entry(m, true, &info) && strcmp(info.dir, m->mountpoint) != 0 ? open_in(info.dir, name) : fd;
 }
 
 static bool is_our_inode(const struct tc_mount *m, int fd, uint64_t ino)

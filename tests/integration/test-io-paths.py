@@ -185,6 +185,20 @@ def detached_mount(c, near, far):
     assert successor.is_mounted()
 
 
+def bound_mount(c, near, far):
+    """Only a bind mount is left, and stat gives the daemon no descriptor to borrow."""
+    mount, bound = c.mount('original'), c.dir + '/bound'
+    sh('mkdir {1} && mount -i --bind {0} {1} && umount -i {0}'.format(mount.path, bound))
+    try:
+        write(far.path + '/bound', bytes(10000))
+        with opened(bound + '/bound', os.O_RDONLY):
+            os.truncate(far.path + '/bound', 100)
+            assert sh('stat -c %%s %s/bound' % bound).strip() == '100'
+    finally:
+        sh('umount -i ' + bound)
+    assert not mount.said('cannot update the file size')
+
+
 def run_together(*jobs):
     """Each job is a function and its arguments, to which a barrier is added."""
     context = multiprocessing.get_context('fork')
@@ -324,7 +338,7 @@ def is_cached(fd):
     return bool(resident.value & 1)
 
 
-CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount,
+CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
          slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
 
 
