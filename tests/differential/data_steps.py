@@ -73,6 +73,16 @@ def may_be_split(way, size, segments=0, skew=0, **_):
     return way not in ways.CALLS or -(-(skew + size) // mmap.PAGESIZE) + segments >= REQUEST_PAGES
 
 
+def stops_at_cached_size(way, flags):
+    """Whether the kernel ends this read at its own size of the file without asking. @flags are those of the open."""
+    return way not in ways.CALLS or way in ways.ASYNCHRONOUS and 'APPEND' in flags and 'RDWR' in flags and 'DIRECT' not in flags
+
+
+def appends_at_cached_size(way, flags='', **_):
+    """The kernel does not pass RWF_APPEND on, and only a synchronous caller can be asked. posix.md demands a lock or fstat here."""
+    return way in ways.ASYNCHRONOUS and 'APPEND' in flags
+
+
 @dataclasses.dataclass(eq=False)
 class File:
     name: str
@@ -173,7 +183,7 @@ class Run:
             return stream.read()
 
     def until_size_is_known(self, slot, offset, size, call):
-        """Copies and page faults may stop at an end of the file that another client has moved, but must pass it without further help."""
+        """A call may stop at an end of the file that another client has moved, but must pass it without further help."""
         deadline = time.monotonic() + testbed.SIZE_POLL_SECONDS
         while True:
             result = attempt(call)
@@ -231,12 +241,12 @@ class Run:
         if way in ways.MAPPINGS:
             size = self.mappable(slot, way, offset, size)
         wanted = attempt(slot.twin.read, way, offset, size, **how)
-        if way in ways.CALLS or isinstance(wanted, str):
-            got = attempt(slot.real.read, way, offset, size, **how)
+        if stops_at_cached_size(way, slot.flags) and not isinstance(wanted, str):
+            got = self.until_size_is_known(slot, offset, len(wanted), lambda: slot.real.read(way, offset, size, **how))
         else:
-            got = self.until_size_is_known(slot, offset, len(wanted), lambda: slot.real.read(way, offset, size))
+            got = attempt(slot.real.read, way, offset, size, **how)
         same(got, wanted, 'wrong result of a read', offset)
-        if way in ways.CALLS and isinstance(got, bytes) and len(got) < size:
+        if not stops_at_cached_size(way, slot.flags) and isinstance(got, bytes) and len(got) < size:
             self.size_is_known(slot)
         return got
 
@@ -245,6 +255,8 @@ class Run:
         if mapped:
             size = self.mappable(slot, way, offset, size)
             require(msync or self.current_lock and not self.full)
+        if appends_at_cached_size(way, **how) and not (slot.appends() or slot.lost or self.current_lock):
+            self.stat(slot)
         data = payload(seed, size)
         start = file.size() if way in ways.CALLS and (slot.appends() or 'APPEND' in how.get('flags', '')) else offset
         error = 'EIO' if slot.lost else 'EDQUOT' if file.exceeds_quota(start + size) else 'ENOSPC' if self.full else None
@@ -277,6 +289,8 @@ class Run:
         self.settle_write(file, old, start, data, 0 if late_error or got == error else got, partial)
         if error == 'EDQUOT':
             expect(file.size() <= max(file.limit, len(old)), 'the quota was exceeded', file.size())
+            if way in ways.ASYNCHRONOUS and 'APPEND' in slot.flags and got == error:
+                return got      # The kernel would turn a short count into EIO.
             if not fcntl.fcntl(slot.real.fd, fcntl.F_GETFL) & os.O_DIRECT and way != 'copy_file_range':
                 same(got, max(0, max(file.limit, len(old)) - start) or error, 'a write did not stop exactly at the quota')
         return late_error or got

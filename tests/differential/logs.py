@@ -17,7 +17,7 @@ import testbed
 import ways
 from cluster import repeats
 from data_draws import FEATURES, MIB, PAGE, Draw
-from data_steps import Difference, expect, payload, same
+from data_steps import Difference, appends_at_cached_size, expect, payload, same, stops_at_cached_size
 
 # @how holds the arguments of Descriptor.read() or write(). A process that is @late opens the log when it is already shared.
 Role = collections.namedtuple('Role', 'mount flags how lock late pause')
@@ -51,7 +51,10 @@ class Plan(Draw):
                 flags.append('APPEND')
             if not self.common_lock:
                 how['segments'] = min(how['segments'], 100)
-        return Role(mount, self.flags('O_', *flags, DIRECT=0.25), how, self.common_lock, False, self.pause)
+        flags = self.flags('O_', *flags, DIRECT=0.25)
+        if not self.common_lock and 'APPEND' not in flags and ('DIRECT' not in flags or appends_at_cached_size(**how)):
+            flags += '|APPEND'      # RWF_APPEND alone is split at pages, or not passed on.
+        return Role(mount, flags, how, self.common_lock, False, self.pause)
 
     def follower(self, mount):
         """A writer that uses a mapping extends the log before it stores, so the followers then need the lock too."""
@@ -92,7 +95,7 @@ class Round:
             time.sleep(random.random() * role.pause)
 
     def follow(self, log, role, _):
-        """posix.md lets a copy without a lock stop at an old end of the file for a moment. A mapping has no end, so fstat finds it."""
+        """posix.md lets some reads without a lock stop at an old end of the file for a moment. A mapping has no end, so fstat finds it."""
         seen, way, progress = bytearray(), role.how['way'], time.monotonic()
         while len(seen) < self.total and not self.failed.value:
             size = random.choice([PAGE, 65536, 65536])
@@ -105,7 +108,8 @@ class Round:
                 data = log.read(offset=len(seen), size=size, **role.how)
             if data or promised <= 0:
                 progress = time.monotonic()
-            may_lag = way in ways.COPIES and not role.lock and time.monotonic() < progress + testbed.SIZE_POLL_SECONDS
+            may_lag = stops_at_cached_size(way, role.flags) and way not in ways.MAPPINGS and not role.lock
+            may_lag = may_lag and time.monotonic() < progress + testbed.SIZE_POLL_SECONDS
             expect(len(data) >= promised or may_lag, 'a read ended early', '%d of %d bytes at %d' % (len(data), promised, len(seen)))
             seen += data
             time.sleep(random.random() * role.pause + 0.02 * (way == 'copy_file_range'))    # Each copy creates a file.
