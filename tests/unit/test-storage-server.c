@@ -783,7 +783,9 @@ static void real_life(struct real *r, const char *dir, const char *meta, const c
     r->tick.fn = real_tick;
     env_timer_set(r->env, &r->guard, env_now(r->env) + 20 * NS_PER_S);
     env_timer_set(r->env, &r->tick, env_now(r->env));
-    ck_assert_int_eq(os_env_run(r->env), 0);
+    do { /* The rest of the loop's last turn may have started another disk job. */
+        ck_assert_int_eq(os_env_run(r->env), 0);
+    } while (storage_server_busy(r->server));
     env_timer_cancel(r->env, &r->guard);
     env_timer_cancel(r->env, &r->tick);
     rpc_link_close(r->link);
