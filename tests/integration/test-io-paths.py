@@ -339,7 +339,8 @@ def is_cached(fd):
 
 
 CASES = [failed_writes, bad_buffer, overwrite_beside_append, permissions_of_growing_file, moved_mount, detached_mount, bound_mount,
-         slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking, locks_beyond_the_end]
+         slow_followers, mapping_follows_fstat, stores_to_one_page, stores_under_concurrent_locks, mapped_after_locking,
+         locks_beyond_the_end]
 
 
 def main():
