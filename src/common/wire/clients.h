@@ -20,15 +20,15 @@ WIRE_DECLARE(client_req, CLIENT_REQ)
 
 #define CLIENT_INFO(F, S, L) \
     F(u64, session, 1, true) \
-    F(u32, state, 2, false) /* enum client_state */ \
-    F(str, name, 3, false) \
-    F(u64, first_session, 4, false) /* of the same client */ \
-    F(u64, opened, 5, false) \
+    F(str, name, 2, false) \
+    F(u64, first_session, 3, false) /* of the same client */ \
+    F(u64, opened, 4, false) \
+    F(u32, state, 5, false)    /* enum client_state */ \
     F(boolean, live, 6, false) /* Otherwise the remaining fields are absent. */ \
-    F(u64, silent_ms, 7, false) \
-    F(u64, write_leases, 8, false) \
-    F(boolean, locks_known, 9, false) \
-    F(u32, locked_files, 10, false) \
+    F(boolean, locks_known, 7, false) \
+    F(u32, locked_files, 8, false) \
+    F(u64, silent_ms, 9, false) \
+    F(u64, write_leases, 10, false) \
     F(str, version, 11, false)
 WIRE_DECLARE(client_info, CLIENT_INFO)
 
