@@ -299,6 +299,8 @@ void tc_file_mapped(struct tc_file *f);
 struct tc_call *tc_size_update(struct tc_client *c, uint64_t ino, uint32_t users, tc_status_fn *fn, void *arg);
 /* Where the kernel may have begun to zero its pages for a write at @off, because it took the bytes from there on for a new hole. */
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off);
+/* The system call that wrote @ino up to @end has returned, so the kernel has raised its size. */
+void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end);
 /* Whether an update would be of the kind TC_SIZE_GROWS, which succeeds even during a write. */
 bool tc_size_only_grows(const struct tc_file *f);
 /* True if a recall waits for the update of the size, and a call that keeps the kernel from accepting a size waits for that recall. */

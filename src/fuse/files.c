@@ -198,6 +198,8 @@ static void reply_write(void *arg, int status, size_t len, uint64_t off)
     start = MIN(op->zeroed, op->went);
     end = MAX(op->off, op->went) + op->len;
     op->written = len;
+    if (op->paged && !wrong_pages)
+        op->m->last_write = (struct buffered_write){op->tid, op->ino, op->off + len};
     if (wrong_pages || op->refilled)
         invalidate_inode(op->m, op->ino, start, end - start, write_pages_dropped, op);
     else

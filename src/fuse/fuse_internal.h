@@ -129,6 +129,10 @@ struct tc_mount {
     uint64_t probes_started;
     uint64_t unreachable; /* the last inode for which a failed probe was logged */
     struct size_raise *raises;
+    struct buffered_write {
+        int tid;
+        uint64_t ino, end;
+    } last_write; /* An fstat by the same thread needs no update of the size. */
     struct page_reader page_readers[PAGE_READERS_MAX];
     struct truncation *truncations;
     struct update *updates; /* size_update.c */

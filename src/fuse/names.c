@@ -115,6 +115,8 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
         fop_end(op);
         return;
     }
+    if (op->tid && op->tid == op->m->last_write.tid && op->ino == op->m->last_write.ino)
+        tc_size_written(op->m->client, op->ino, op->m->last_write.end);
     op->kind = FOP_GETATTR;
     attr_begin(op);
     op->call = tc_getattr_for_kernel(op->m->client, op->ino, reply_attr, op);

@@ -116,6 +116,14 @@ void kernel_size_extending(struct inode *i, uint64_t end)
     kernel_size_extended(i, end);
 }
 
+void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end)
+{
+    struct inode *i = inode_find(c, ino);
+
+    if (i)
+        i->kernel_size_min = MAX(i->kernel_size_min, MIN(end, i->written_size));
+}
+
 struct size_bounds kernel_size_for_writer(const struct inode *i)
 {
     uint64_t min = MIN(i->writer_size_min, i->kernel_size_min);
