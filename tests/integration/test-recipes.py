@@ -135,7 +135,7 @@ def failover(server, client):
     run(client, mount)
     run(client, 'flock /mnt/db/lock sync /mnt/db', 'anna')
     session, = wait_until('the session is listed', sessions)
-    run(server, inline('tercet client evict').replace('ID', str(session)))
+    run(server, sections('docs/guide/mounting.md')['Evict a client'][0].replace('17', str(session)))
     run(client, 'touch /mnt/db/late && sync /mnt/db/late', 'anna', 1)
     run(client, inline('umount ') + '\n' + mount)
     assert run(client, 'cd /mnt/db; flock lock touch again; ls', 'anna').split() == ['again', 'lock']
