@@ -164,6 +164,9 @@ def expiry(r):
     def only_kept():
         return a.keys('aging') == sorted(kept)
 
+    def unfinished():
+        return [e.text for e in a.request('GET', '/aging', query={'uploads': ''}).expect().xml.iter('UploadId')]
+
     top, a, everything = r.bucket('aging'), r.a, document(rule('', days(1)))
     doomed = ['tmp/', 'tmp/a', 'tmp/d/e/f', 'log-1', 'log-old/x', 'sized/3', 'tags/both', 'dated/past']
     kept = ['tmpfile', 'lo', 'sized/1', 'sized/5', 'tags/one', 'tags/none', 'dated/future', 'off/x', 'slow/copied']
@@ -194,7 +197,7 @@ def expiry(r):
     sweepers = [S3Gateway(r.cluster, '--s3-lifecycle-day=1').start_serving(r.key) for _ in range(2)]
     wait_until('the objects have expired', lambda: only_kept() and not os.path.exists(top + '/tmp'), 120)
     assert os.listdir(top + '/log-many') == ['link']
-    assert [e.text for e in a.request('GET', '/aging', query={'uploads': ''}).expect().xml.iter('UploadId')] == uploads[1:]
+    wait_until('only the old upload is aborted', lambda: unfinished() == uploads[1:], 120)
     assert 's3:lifecycle' in r.cluster.tercet('trash', 'list', top).stdout
 
     # A restored file is as old as it was, but stays for at least a day.
