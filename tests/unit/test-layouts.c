@@ -323,6 +323,27 @@ START_TEST(shared_disk_counts_once)
 }
 END_TEST
 
+/* With fewer nodes than replicas, the space of the missing replica is not free for more files. */
+START_TEST(lost_nodes_add_no_capacity)
+{
+    for (uint32_t count = 3; count <= 5; count++) {
+        for (uint32_t lost = 1; lost < count; lost++) {
+            struct space_node nodes[5];
+            struct space s = space_of(nodes, (uint64_t[]){900, 900, 900, 900, 900}, count);
+
+            for (uint32_t i = 0; i < count; i++)
+                nodes[i].disk = 7;
+            for (uint32_t i = 0; i < lost; i++) {
+                s.stores[i].role = PLACEMENT_OUT;
+                s.stores[i].alive = false;
+            }
+            space_measure(&s);
+            ck_assert_uint_eq(space_outlook(&s, false).usable, 300 * GIB);
+        }
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("layouts");
@@ -335,6 +356,7 @@ int main(void)
     tcase_add_test(tc, replication_factor_changes);
     tcase_add_test(tc, stranded_space);
     tcase_add_test(tc, shared_disk_counts_once);
+    tcase_add_test(tc, lost_nodes_add_no_capacity);
     suite_add_tcase(suite, tc);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -14,7 +14,7 @@ struct disk {
     double free, used, chunks;
     double fraction; /* of new data that it receives */
     double size;
-    uint32_t nodes; /* that are not PLACEMENT_OUT */
+    uint32_t nodes; /* among which it is divided */
 };
 
 static uint64_t to_bytes(double bytes)
@@ -39,6 +39,30 @@ static void count_groups(struct space *s)
         s->nodes[i].coming = (double)s->n / s->n_stores;
 }
 
+/*
+ * A node that is PLACEMENT_OUT leaves its part of a shared disk to the others, which take over its replicas. With fewer nodes than replicas
+ * they cannot, so one part stays reserved for each missing replica. Otherwise, losing a node would seem to add capacity.
+ */
+static void divide_disks(const struct space *s, struct disk *disks)
+{
+    uint32_t counted = 0;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        if (s->stores[i].role != PLACEMENT_OUT) {
+            disks[s->nodes[i].first].nodes++;
+            counted++;
+        }
+    }
+    for (uint32_t i = 0; i < s->n_stores && counted < s->n; i++) {
+        struct disk *d = &disks[s->nodes[i].first];
+
+        if (s->stores[i].role == PLACEMENT_OUT && s->nodes[i].held > 0 && d->nodes > 0) {
+            d->nodes++;
+            counted++;
+        }
+    }
+}
+
 static void add_up_disks(struct space *s, struct disk *disks)
 {
     for (uint32_t i = 0; i < s->n_stores; i++) {
@@ -55,7 +79,6 @@ static void add_up_disks(struct space *s, struct disk *disks)
         d->used += (double)node->used;
         d->chunks += (double)node->chunks;
         d->fraction += node->held + node->coming;
-        d->nodes += s->stores[i].role != PLACEMENT_OUT;
     }
     for (uint32_t i = 0; i < s->n_stores; i++) { /* A disk whose nodes are all down counts as it was last reported. */
         if (s->nodes[i].total && isinf(disks[i].free))
@@ -135,6 +158,7 @@ void space_measure(struct space *s)
 
     count_groups(s);
     add_up_disks(s, disks);
+    divide_disks(s, disks);
     s->cost = cost_of_a_byte(s, disks);
     set_sizes(s, disks);
     for (uint32_t i = 0; i < s->n_stores; i++)
