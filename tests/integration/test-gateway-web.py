@@ -102,6 +102,18 @@ form.querySelector('.main').click();''', values)
     def texts(self, selector):
         return self.b.run('return [...document.querySelectorAll(arguments[0])].map(e => e.innerText)', selector)
 
+    def wrapped(self, selector):
+        """The texts in the elements that match @selector which take more than one line."""
+        return self.b.run('''
+const found = [], range = document.createRange();
+for (const e of document.querySelectorAll(arguments[0])) {
+  for (const walker = document.createTreeWalker(e, NodeFilter.SHOW_TEXT); walker.nextNode();) {
+    range.selectNode(walker.currentNode);
+    if (range.getClientRects().length > 1) found.push(walker.currentNode.data);
+  }
+}
+return found;''', selector)
+
     def go(self, address, *what):
         self.b.run('''
 if (location.hash !== '#' + arguments[0])
@@ -511,7 +523,7 @@ def outage(page, c):
         document.querySelector('.badge').textContent = 'Unavailable';
         document.querySelector('.tools').insertAdjacentHTML('afterbegin',
             '<button class="quiet"><span class="wide">firstname.lastname@example.org · </span>Log out</button>');
-        return Math.abs(top('.tools') - top('nav')) < 20"""), 'the header wraps'
+        return Math.abs(top('.tools') - top('nav')) < 20 && document.querySelector('.mark b').offsetHeight < 30"""), 'the header wraps'
     page.go('/servers', 'Down')  # A redraw undoes those changes.
     page.go('/', 'systemctl status')
     assert page.b.run("return [...document.querySelectorAll('.command code')].every(e => e.clientHeight >= 18)"), 'underscores are clipped'
@@ -565,6 +577,32 @@ def free_space(page, c):
     assert 0 < float(value.replace(',', '')) * 1024 ** 'BKMGT'.index(unit[0]) < disk.f_bavail * disk.f_frsize / 2, (value, unit)
 
 
+def trash_columns(page, c):
+    """A long description of the client wraps before a size or a short path does."""
+    mount = c.mount('a-mount-point-with-a-long-name')
+    path = os.path.join(mount.path, 'projects/alpha/reports/report-2026.txt')
+    os.makedirs(os.path.dirname(path))
+    with open(path, 'wb') as f:
+        f.write(bytes(5468))
+    os.unlink(path)
+    mount.umount()
+    page.go('/trash/projects/', 'report-2026.txt', '5.34 KiB')
+    assert page.wrapped('tbody th, [data-name=Size]') == [], page.wrapped('tbody th, [data-name=Size]')
+    for width in 1100, 800, 1280:
+        page.b.look(width)
+        faults = page.b.run(LAYOUT_FAULTS)
+        assert set(faults) <= {'cut: test'} and not page.wrapped('.mark b'), (width, faults)  # The cluster's name may be abbreviated.
+
+
+def clocks(page):
+    """The Servers page calls a clock synchronized only if the overview does not report the opposite."""
+    page.go('/', ALL_WELL)
+    unsynchronized = 'No time synchronization' in page.text()
+    page.go('/servers/2', 'Clock')
+    for text in page.texts('[data-name=Clock]'):
+        assert ('No time synchronization' in text) == unsynchronized and not (unsynchronized and 'In sync' in text), text
+
+
 def public_buckets(page, c):
     key = make_key(c, 'app', '--role=write', '--directory=/s3')
     gateway = S3Gateway(c, '--s3-public-dir=/s3').start_serving(key)
@@ -608,7 +646,7 @@ def main():
             page = Page(b, url)
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
             for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()), (replicas, ()),
-                               (backup, (c,)), (free_space, (c,)),
+                               (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
                                (quiet, ()), (several, ()), (errors, ()), (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
                                (events, ()), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (public_buckets, (c,)),
                                (outage, (c,)),

@@ -94,10 +94,10 @@ function withLeader(status, leader) {
   return {kind: 'ok', title: 'Healthy', detail: 'All files are available, and any one machine can fail.'};
 }
 
-// Returns {kind, title, detail, badge, noMetadata, noData}. A healthy cluster has no badge.
+// Returns {kind, title, detail, badge, noMetadata, noData, noGateway}. A healthy cluster has no badge.
 /** @param {{status?: Status, error?: ApiError | null, at?: number}} options @returns {Health} */
 export function health({status, error, at}) {
-  if (error) return {kind: 'error', badge: 'Unknown', title: 'Status unknown: the gateway is not responding',
+  if (error) return {kind: 'error', badge: 'Unknown', title: 'Status unknown: the gateway is not responding', noGateway: true,
     detail: `${at ? `The information shown is from ${timestamp(at, {seconds: true})}. ` : ''}The dashboard reconnects automatically.`};
   if (!status) return {kind: 'wait', title: 'Loading the cluster status…', loading: true};
   const leader = leaderOf(status);

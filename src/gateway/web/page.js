@@ -62,12 +62,12 @@ function menu(page, user, {leader, health: {kind, badge, title}}) {
 
 // Every page says when files are unavailable. The overview does so in its headline.
 /** @param {Health} health @param {DashboardPage} page */
-function outage({kind, title, detail, noData, noMetadata}, page) {
+function outage({kind, title, detail, noData, noMetadata, noGateway}, page) {
   if (kind !== 'error' || page === OVERVIEW || page === LOGIN) return null;
   if (!isOperator() && (noData || noMetadata))
     return notice('error', h('b', null, 'Your files are temporarily unavailable'),
       h('p', null, 'Some of the servers that store them are down. This page updates when they are back.'));
-  return (isOperator() || title?.startsWith('Status unknown')) && notice('error', h('b', null, title), h('p', null, detail));
+  return (isOperator() || noGateway) && notice('error', h('b', null, title), h('p', null, detail));
 }
 
 function show() {

@@ -32,9 +32,10 @@ const reports = s => s.state === 'up' && s.capacity > 0 && s.silent_ms < 2 ** 40
 function clock(status, kind, id) {
   const c = status.clocks?.find(o => o.kind === kind && o.id === id);
   if (typeof c?.offset !== 'number') return null;
-  const text = Math.abs(c.offset) < Math.max(c.error, 0.001) ? 'In sync'
-    : `${latency(Math.abs(c.offset))} ${c.offset > 0 ? 'ahead' : 'behind'}`;
-  return c.off ? state('warning', text) : text;
+  const synchronized = c.synchronized || c.source === 'servers'; // Otherwise, the clocks may agree and still all be wrong.
+  const text = Math.abs(c.offset) >= Math.max(c.error, 0.001) ? `${latency(Math.abs(c.offset))} ${c.offset > 0 ? 'ahead' : 'behind'}`
+    : synchronized ? 'In sync' : 'Matches the other servers';
+  return [c.off ? state('warning', text) : text, !synchronized && h('small', null, 'No time synchronization (NTP)')];
 }
 
 /** @param {StorageNode} s @param {Status} status @param {Leader} leader */

@@ -49,7 +49,7 @@ interface User {
 
 interface Status {
   leader: number | null, verdict: string, members: MetaServer[], problems: Problem[], tolerance: {level: string, summary: string},
-  clocks?: {kind: string, id: number, offset: number | null, error: number, off: boolean}[],
+  clocks?: {kind: string, id: number, offset: number | null, error: number, off: boolean, synchronized: boolean, source: string}[],
 }
 interface Problem {severity: 'error' | 'warning' | 'info', what: string, cure: string}
 type MetaServer = {id: number, endpoint: string} & ({answers: true, status: Leader} | {answers: false, status?: undefined, error: string});
@@ -75,7 +75,10 @@ interface StorageNode {
 }
 
 /** What the cluster's status means for the data. It is empty for a user who may not see the status, as long as files are available. */
-interface Health {kind?: string, title?: string, detail?: string, badge?: string, loading?: boolean, noMetadata?: boolean, noData?: boolean}
+interface Health {
+  kind?: string, title?: string, detail?: string, badge?: string, loading?: boolean,
+  noMetadata?: boolean, noData?: boolean, noGateway?: boolean,
+}
 /** The first argument of every page. */
 interface Cluster {health: Health, status?: Status, leader?: Leader, error?: ApiError | null}
 interface DashboardPage {path: string, title: string, key?: string, show(cluster: Cluster, rest: string, name: string): Content}
