@@ -305,6 +305,23 @@ def errors(page):
     page.see('page.html')
 
 
+def error_codes(page):
+    """What the dashboard shows of an error depends on its code alone, whatever the words of its message are."""
+    def explain(status, code, message, cure, name=None):
+        return page.b.run('''
+const [status, body, name] = arguments;
+return Promise.all([import('/api.js'), import('/errors.js')]).then(([{ApiError}, {explain}]) =>
+  explain(new ApiError(status, body), {name: name ?? undefined}).filter(text => text));''',
+                          status, {'error': code, 'message': message, 'cure': cure}, name)
+
+    page.go('/', ALL_WELL)
+    assert explain(409, 'beside', 'restored as COPY (1)', 'rename it', 'COPY') == ['“COPY”: restored as COPY (1).', 'Rename it']
+    assert explain(500, 'failed', 'a disk failed', 'look', 'a') == ['“a”: a disk failed.', 'Look']
+    assert explain(400, 'bad_depth', 'any words', 'any advice') == ['The gateway refused the request (bad_depth).']
+    assert explain(409, 'refused', 'no quorum', 'any advice') == ['No quorum.', 'The Servers page shows the current state.']
+    assert explain(409, 'a_future_code', 'any words', 'any advice') == ['Any words.']
+
+
 def large(page, c):
     """A directory that is too large to load says so, and the search still finds its last entry."""
     mount = c.mount()
@@ -647,7 +664,8 @@ def main():
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
             for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()), (replicas, ()),
                                (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
-                               (quiet, ()), (several, ()), (errors, ()), (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
+                               (quiet, ()), (several, ()), (errors, ()), (error_codes, ()),
+                               (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
                                (events, ()), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (public_buckets, (c,)),
                                (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key

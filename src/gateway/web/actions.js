@@ -25,7 +25,7 @@ export async function awaitJob(job, progress) {
 async function perform({name, title, text, shell, address, kind, started}) {
   if (!await question({title, text, shell, buttons: [['yes', name, `main ${kind || ''}`]]})) return;
   const job = await fetchJson(address, {method: 'POST'}), {message} = started ? {message: started} : await awaitJob(job);
-  showSuccess(message && message !== 'done' ? message : `${name} complete.`);
+  showSuccess(message || `${name} complete.`);
   refetch(STATUS);
 }
 /** @param {Action} action */

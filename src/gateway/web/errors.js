@@ -1,4 +1,5 @@
-// Turns the gateway's errors, which are written for API clients, into sentences for people.
+// Turns the gateway's errors, which are written for API clients, into sentences for people. Every decision depends on an
+// error's code, and none on the words of its message.
 import {toApiError} from './api.js';
 import {quoted, sentence} from './format.js';
 import {isOperator} from './login.js';
@@ -47,8 +48,26 @@ const TEXTS = {
 };
 TEXTS.bad_destination = TEXTS.bad_name;
 
-const API_TERMS = /\b(GET|HEAD|PUT|POST|PATCH|DELETE|MKCOL|MOVE|COPY|Destination|[Hh]eaders?|If-[A-Z]\w+)\b|\/api\/|(^|\s)\?[a-z]/;
-const COMMANDS = /\b(tercet|systemctl|journalctl)\b/;
+// The remaining errors are shown in the gateway's words, except those that describe a malformed HTTP request.
+const MALFORMED = new Set(['bad_after', 'bad_archive', 'bad_argument', 'bad_depth', 'bad_destination', 'bad_digest', 'bad_form', 'bad_from',
+  'bad_metadata', 'bad_method', 'bad_overwrite', 'bad_parameter', 'bad_time', 'bad_type', 'bad_version', 'body', 'content_encoding',
+  'digest', 'no_form', 'no_header', 'no_length', 'part', 'repeated_header', 'too_long', 'transfer_encoding', 'version']);
+// The gateway's suggested action is shown for these codes. The empty code is that of the dashboard's own errors.
+const ADVICE_FOR_ALL = new Set(['', 'beside', 'busy', 'changed', 'device', 'foreign_host', 'full', 'in_use', 'link_loop', 'link_outside',
+  'no_file', 'no_parent', 'no_quota', 'no_snapshot', 'no_snapshots', 'no_users', 'other_tree', 'overloaded', 'overwritten', 'quota',
+  'quota_limit', 'snapshot_limit', 'snapshot_policy', 'stopped', 'too_deep', 'too_few', 'too_large', 'too_many']);
+// For these, it needs access to the servers.
+const ADVICE_FOR_OPERATORS = new Set(['failed', 'forbidden', 'has_snapshots', 'is_down', 'nobody_waits', 'old_link', 'too_old']);
+// For these, it names a route of the API, which the Servers page replaces.
+const SEE_SERVERS = new Set(['called_off', 'gone', 'is_drained', 'is_empty', 'no_answer', 'no_node', 'refused']);
+
+/** @param {{code: string, cure?: string}} e */
+function adviceFor({code, cure}) {
+  if (SEE_SERVERS.has(code)) return 'The Servers page shows the current state.';
+  if (ADVICE_FOR_OPERATORS.has(code) && !isOperator()) return ADMIN;
+  return cure && (ADVICE_FOR_ALL.has(code) || ADVICE_FOR_OPERATORS.has(code)) && sentence(cure);
+}
+
 /** @param {string} text */
 const period = text => /[.?!]$/.test(text) ? text : `${text}.`;
 
@@ -59,9 +78,8 @@ export function explain(error, {name, to = {}, texts} = {}) {
   const it = name === undefined ? 'The file' : quoted(name), known = texts?.[e.code] || TEXTS[e.code];
   const own = name === undefined && known?.length > 0 && !texts?.[e.code]; // Without a file, the server's message says more.
   if (known && !own) return known(it, {name: to.name && quoted(to.name), parent: to.parent && quoted(to.parent)});
-  const what = API_TERMS.test(e.message) ? `the gateway refused the request (${e.code})` : e.message;
-  const advice = e.cure && !API_TERMS.test(e.cure) && (isOperator() || !COMMANDS.test(e.cure)) && sentence(e.cure);
-  return [period(name === undefined || what.includes(name) ? sentence(what) : `${it}: ${what}`), advice];
+  const what = MALFORMED.has(e.code) ? `the gateway refused the request (${e.code})` : e.message;
+  return [period(name === undefined ? sentence(what) : `${it}: ${what}`), adviceFor(e)];
 }
 
 // A panel that takes the place of what could not be loaded.
