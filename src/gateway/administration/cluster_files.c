@@ -132,7 +132,7 @@ static void on_layers(void *f, int status, const struct base *layers, unsigned n
 
 static void report_failure(struct look *l, int status)
 {
-    const struct failure *f = failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
+    const struct http_failure *f = http_failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
 
     if (status == 0)
         job_failed(l->job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", l->name);

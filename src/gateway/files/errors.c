@@ -34,9 +34,9 @@ int files_overwritten(struct exchange *x)
                           "another client overwrote the file while it was being read");
 }
 
-const struct failure *failure_of(int status)
+const struct http_failure *http_failure_of(int status)
 {
-    static const struct failure known[] = {
+    static const struct http_failure known[] = {
         {TC_E_NOENT, 404, "not_found", "no such file or directory", "check the path, or list the parent directory"},
         {TC_E_NXIO, 404, "no_directory", "your home directory does not exist", "ask the gateway's administrator to create it"},
         {TC_E_STALE, 404, "not_found", "the file or directory was deleted during the request", "list the parent directory again"},
@@ -89,7 +89,7 @@ bool failure_is_temporary(int status)
 
 void exchange_failed(struct exchange *x, int status)
 {
-    const struct failure *f = failure_of(status);
+    const struct http_failure *f = http_failure_of(status);
 
     if (f) {
         exchange_error(x, f->status, f->name, f->cure, "%s", f->message);

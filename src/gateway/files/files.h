@@ -45,14 +45,14 @@ TC_MUST_CHECK bool files_path(struct exchange *x, const char *raw, struct path *
 int files_overwritten(struct exchange *x);
 
 /* How an HTTP client is told about an error of the filesystem. */
-struct failure {
+struct http_failure {
     int error;
     unsigned status;
     const char *name, *message, *cure;
 };
 
 /* Returns NULL unless @status is caused by the request itself. */
-const struct failure *failure_of(int status);
+const struct http_failure *http_failure_of(int status);
 /* Whether the error means that the cluster is unavailable for the moment. */
 bool failure_is_temporary(int status);
 /* Responds with the error @status. */
