@@ -97,13 +97,13 @@ static int choose_mount(const struct cli *cli, struct mount_cluster *ret)
     while (other < n && mount_servers_overlap(all[0].servers, all[other].servers))
         other++;
     if (n == 0)
-        status = cli_failed(cli, "cannot find a cluster: %s does not exist, and no Tercet filesystem is mounted or listed in /etc/fstab; "
-                                 "use --config=FILE or --servers=HOST,...", cli->config_path);
+        status = cli_fail(cli, FAIL_NO_CLUSTER, "cannot find a cluster: %s does not exist, and no Tercet filesystem is mounted or listed "
+                          "in /etc/fstab; use --config=FILE or --servers=HOST,...", cli->config_path);
     else if (other == n)
         *ret = all[0];
     else if (mount_cluster_of_path(".", ret) != 0 || !ret->servers[0])
-        status = cli_failed(cli, "%s and %s belong to different clusters; give one of them as the last argument, or use --config=FILE",
-                            cli_quote(all[0].dir), cli_quote(all[other].dir));
+        status = cli_fail(cli, FAIL_NO_CLUSTER, "%s and %s belong to different clusters; give one of them as the last argument, or use "
+                          "--config=FILE", cli_quote(all[0].dir), cli_quote(all[other].dir));
     free(all);
     return status;
 }
@@ -119,7 +119,7 @@ bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members
     if (err == ENODEV && access("/proc/self/mountinfo", R_OK) == 0)
         *ret_status = mount_not_tercet(cli, cli->cluster_path);
     else if (err && err != ENODEV && !(named && err == ETIMEDOUT))
-        *ret_status = cli_failed(cli, "%s: %s", cli_quote(cli->cluster_path), strerror(err));
+        *ret_status = cli_fail_on(cli, cli->cluster_path, err);
     else if (!named && !cli->cluster_path && !cli->config_from_env && access(cli->config_path, F_OK) < 0)
         *ret_status = choose_mount(cli, &mount);
     if (*ret_status)

@@ -14,6 +14,8 @@ static struct {
     bool passing;
     char *text; /* plain text that the command has printed */
     size_t n_text;
+    json_t *result; /* held back until the outcome is known */
+    size_t format;
 } out;
 
 /* A section header of a configuration file starts with a bracket too. */
@@ -55,32 +57,66 @@ void json_output_disable(void)
     out.passing = true;
 }
 
-void json_output_end(int status)
+static void emit(json_t *doc, size_t format)
 {
-    json_t *doc;
+    char *text = json_dumps(doc, format); /* json_dumpf() would cause a write for each token */
+    FILE *to = out.real ? out.real : stdout;
 
-    if (!out.real)
-        return;
-    (void)fclose(stdout);
-    stdout = TAKE(out.real);
-    if (out.passing)
-        return;
-    doc = json_pack("{s:b}", "ok", status == CLI_OK);
+    (void)fprintf(to, "%s\n", text ? text : "");
+    (void)fflush(to);
+    free(text);
+    json_decref(doc);
+}
+
+/* The document of a command that has none of its own. */
+static json_t *outcome(int status)
+{
+    json_t *doc = json_pack("{s:b}", "ok", status == CLI_OK);
+
     if (status != CLI_OK) {
         json_object_set_new(doc, "error", json_string(status == CLI_USAGE ? "usage" : "failed"));
         json_object_set_new(doc, "message", json_name(*cli_errors() ? cli_errors() : "the command failed"));
     }
     if (out.text)
         json_object_set_new(doc, "output", json_any(out.text, out.n_text));
+    return doc;
+}
+
+void json_output_end(int status)
+{
+    const char *code = failure_name(status == CLI_USAGE ? FAIL_USAGE : cli_failure());
+    bool own = out.result != NULL;
+
+    if (out.real) {
+        (void)fclose(stdout);
+        stdout = TAKE(out.real);
+        if (!own && !out.passing)
+            json_print(outcome(status));
+    }
+    /* A check that has merely found a problem reports no error, and its document stays as it is. */
+    if (status != CLI_OK && json_is_object(out.result) && (!own || *cli_errors()))
+        json_object_update_missing_new(out.result, json_pack("{s:s, s:o}", "code", code, "message", json_name(cli_errors())));
+    if (out.result)
+        emit(TAKE(out.result), out.format);
     free(TAKE(out.text));
-    json_print(doc);
 }
 
 void json_print(json_t *doc)
 {
-    char *text = json_dumps(doc, JSON_INDENT(2)); /* json_dumpf() would cause a write for each line */
+    if (out.result)
+        emit(out.result, out.format);
+    out.result = doc;
+    out.format = JSON_INDENT(2);
+}
 
-    (void)puts(text ? text : "");
-    free(text);
-    json_decref(doc);
+void json_print_line(json_t *doc)
+{
+    json_print(doc);
+    out.format = 0;
+}
+
+void json_print_progress(json_t *doc, size_t format)
+{
+    out.passing = true;
+    emit(doc, format);
 }

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * With --json, standard output is always JSON. A command that prints a document of its own is left alone. For every other outcome the
- * framework prints one:
+ * With --json, standard output is always JSON. If a command has no document of its own, the framework prints one:
  *
  *   {"ok": true}                                           with "output" if the command printed plain text
  *   {"ok": false, "error": "usage", "message": "..."}      "error" is "usage" for exit status 2, and otherwise "failed"
+ *
+ * If the command has reported an error, either kind of document also gets its "code" (common/config/failure.h) and "message".
  */
 #pragma once
 
@@ -17,5 +18,9 @@ void json_output_disable(void);
 /* Completes the output of a command that ended with @status. */
 void json_output_end(int status);
 
-/* Prints @doc as the command's result, and releases it. */
+/* Makes @doc the command's result, which is printed when the command ends. These functions release @doc. */
 void json_print(json_t *doc);
+/* The same, but the document is printed on one line. */
+void json_print_line(json_t *doc);
+/* Prints @doc at once as one line of a stream. @format is 0 or JSON_COMPACT. */
+void json_print_progress(json_t *doc, size_t format);

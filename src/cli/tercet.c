@@ -119,7 +119,7 @@ static int verb_first(int argc, char **argv)
 static int with_why(const struct cli *self, int status)
 {
     if (status && own_key_refusal())
-        (void)cli_failed(self, "%s", own_key_refusal());
+        (void)cli_fail(self, FAIL_KEY, "%s", own_key_refusal());
     return status;
 }
 

@@ -35,6 +35,7 @@ common_sources = files(
   'config/config_text.c',
   'config/config_value.c',
   'config/daemon.c',
+  'config/failure.c',
   'config/reachability.c',
   'env/block_device.c',
   'env/takeover_memory.c',

@@ -309,7 +309,7 @@ bool cli_key(struct cli *c, const struct config *config, int *ret_status)
     free(beside);
     if (r == 0)
         return true;
-    *ret_status = cli_failed(c, "%s", err);
+    *ret_status = cli_fail(c, FAIL_KEY, "%s", err);
     if (c->server && !c->check_config)
         *ret_status = CLI_CONFIG;
     return false;
@@ -321,7 +321,7 @@ bool cli_config(struct cli *c, struct config **ret_config, int *ret_status)
     int r = config_load(c->config_path, ret_config, err, sizeof err);
 
     if (r < 0) {
-        *ret_status = cli_failed(c, "%s%s", c->config_from_env ? CONFIG_PATH_VARIABLE ": " : "", err);
+        *ret_status = cli_fail(c, FAIL_CONFIG, "%s%s", c->config_from_env ? CONFIG_PATH_VARIABLE ": " : "", err);
         if (c->server && !c->check_config)
             *ret_status = CLI_CONFIG;
         return false;

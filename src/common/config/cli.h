@@ -8,6 +8,7 @@
 #include "common/base/timestamp.h"
 #include "common/base/units.h"
 #include "common/config/config.h"
+#include "common/config/failure.h"
 
 /* CLI_CONFIG (EX_CONFIG of sysexits.h): of a daemon that only a person can help; its unit does not start it again. */
 enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFIG = 78 };
@@ -70,6 +71,12 @@ TC_MUST_CHECK bool cli_key(struct cli *c, const struct config *config, int *ret_
 /* Print "PROGRAM: text" on stderr, with any control characters quoted. They return CLI_USAGE and CLI_FAILED. */
 int cli_usage_error(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
 int cli_failed(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
+/* Like cli_failed(), for a failure that has a more specific code than FAIL_OTHER. */
+int cli_fail(const struct cli *c, enum failure code, const char *fmt, ...) TC_PRINTF(3, 4);
+/* Reports "NAME: reason" with the code of @err, which is an errno of either sign or -TC_E_x. It quotes @name. */
+int cli_fail_on(const struct cli *c, const char *name, int err);
+/* The code of the first specific failure that has been reported. A refused key takes precedence, because it causes the others. */
+enum failure cli_failure(void);
 /* The same for a warning or a remark, which does not make the command fail. */
 void cli_note(const struct cli *c, const char *fmt, ...) TC_PRINTF(2, 3);
 /* @fn is called before each such message, to erase a progress line. */

@@ -9,12 +9,14 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/config/cli.h"
 
 #define QUOTED_KEPT 16
 
 static char errors[4096]; /* for cli_errors() */
+static enum failure failure;
 static void (*before_report)(void);
 
 const char *cli_quote_n(const char *name, size_t n)
@@ -138,6 +140,28 @@ int cli_failed(const struct cli *c, const char *fmt, ...)
     report(c, true, fmt, ap);
     va_end(ap);
     return CLI_FAILED;
+}
+
+int cli_fail(const struct cli *c, enum failure code, const char *fmt, ...)
+{
+    va_list ap;
+
+    if (failure == FAIL_OTHER || code == FAIL_KEY)
+        failure = code;
+    va_start(ap, fmt);
+    report(c, true, fmt, ap);
+    va_end(ap);
+    return CLI_FAILED;
+}
+
+int cli_fail_on(const struct cli *c, const char *name, int err)
+{
+    return cli_fail(c, failure_of(err), "%s: %s", cli_quote(name), abs(err) < TC_E_BASE ? strerror(abs(err)) : tc_strerror(err));
+}
+
+enum failure cli_failure(void)
+{
+    return failure;
 }
 
 void cli_note(const struct cli *c, const char *fmt, ...)
