@@ -108,7 +108,7 @@ static int choose_mount(const struct cli *cli, struct mount_cluster *ret)
     return status;
 }
 
-bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
+bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
 {
     bool named = servers || cli->config_given || cli->check_config;
     struct mount_cluster mount = {0};
@@ -124,7 +124,12 @@ bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members
         *ret_status = choose_mount(cli, &mount);
     if (*ret_status)
         return false;
-    if (named || err || !mount.servers[0] ? !tool_members_open(cli, servers, m, ret_status) : !open_mount(cli, &mount, m, ret_status))
+    return named || err || !mount.servers[0] ? tool_members_open(cli, servers, m, ret_status) : open_mount(cli, &mount, m, ret_status);
+}
+
+bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
+{
+    if (!tool_cluster_select(cli, servers, m, ret_status))
         return false;
     if (!servers)
         tool_cluster_follow(m);

@@ -1,165 +1,113 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The command `tercet`: looks for the verb, and holds what the verbs share.
- */
+/* The command `tercet`: the list of its families of subcommands (dispatch/command.h), in the order of the help. */
 #include "cli/tercet.h"
 
-#include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "common/auth/own_key.h"
-#include "common/base/build.h"
 
-static const struct {
-    const char *name;
-    int (*run)(int argc, char **argv);
-    const char *text;
-    const char *heading; /* starts a new group in --help */
-} verbs[] = {
-    {"init", cmd_init, "create a new cluster, with this host as its first server", "Setting up"},
-    {"join", cmd_join, "add this host, or another of its disks, to a cluster", NULL},
-    {"leave", cmd_leave, "move this host's data to the other servers and remove it from the cluster", NULL},
-    {"rebuild", cmd_rebuild, "rebuild a cluster from its data disks after all system disks were lost", NULL},
-    {"set-address", cmd_set_address, "move this server's daemons to another IP address", NULL},
-    {"format", cmd_format, "create an empty filesystem on servers that were configured by hand", NULL},
-    {"mount", cmd_mount, "mount a cluster and add it to /etc/fstab", NULL},
-    {"umount", cmd_umount, "flush all pending writes and unmount", NULL},
+static const struct family init_command = {.name = "init", .brief = "create a new cluster, with this host as its first server", .legacy = cmd_init};
 
-    {"snapshot", cmd_snapshot, "create, list, compare, restore, delete and schedule snapshots", "Files and directories"},
-    {"mirror", cmd_mirror, "keep an off-site copy of a directory up to date, and verify it", NULL},
-    {"trash", cmd_trash, "list and restore deleted files, and set their retention", NULL},
-    {"versions", cmd_versions, "list and restore previous versions of a file", NULL},
-    {"clone", cmd_clone, "make a copy-on-write copy of a file or directory", NULL},
-    {"usage", cmd_usage, "show the size and file count of a directory tree", NULL},
-    {"quota", cmd_quota, "set, list and remove directory quotas", NULL},
+static const struct family join_command = {.name = "join", .brief = "add this host, or another of its disks, to a cluster", .legacy = cmd_join};
 
-    {"status", cmd_status, "show cluster health, with suggested actions", "Monitoring"},
-    {"ok-to-stop", cmd_ok_to_stop, "check whether a server can be stopped without interrupting the filesystem", NULL},
-    {"ready", cmd_ready, "check whether the cluster can rely on a daemon, for readiness probes", NULL},
-    {"events", cmd_events, "show the history of failures, elections, rebuilds and commands", NULL},
-    {"top", cmd_top, "show live activity of clients and storage nodes", NULL},
-    {"stats", cmd_stats, "print throughput, operations and latency at regular intervals", NULL},
-    {"metrics", cmd_metrics, "print metrics in the Prometheus text format", NULL},
-    {"tradeoffs", cmd_tradeoffs, "estimate from measurements what other settings would cost or save", NULL},
+static const struct family leave_command = {.name = "leave", .brief = "move this host's data to the other servers and remove it from the cluster", .legacy = cmd_leave};
 
-    {"node", cmd_node, "list, add, drain, replace and remove storage nodes", "Cluster administration"},
-    {"meta", cmd_meta, "manage the metadata servers; back up and restore the metadata", NULL},
-    {"client", cmd_client, "list the clients, and evict one so that it can no longer write", NULL},
-    {"recover", cmd_recover, "continue from the surviving servers after a majority is permanently lost", NULL},
-    {"salvage", cmd_salvage, "list the files that may differ after a restore, and accept the restore", NULL},
-    {"replicas", cmd_replicas, "show or change the replication factor", NULL},
-    {"names", cmd_names, "choose between asynchronous and synchronous metadata", NULL},
-    {"key", cmd_key, "create, list, renew and revoke authentication keys", NULL},
-    {"gateway", cmd_gateway, "manage the users, tokens and S3 keys of the gateway and dashboard", NULL},
+static const struct family rebuild_command = {.name = "rebuild", .brief = "rebuild a cluster from its data disks after all system disks were lost", .legacy = cmd_rebuild};
 
-    {"scrub", cmd_scrub, "check stored data against its checksums and repair corruption", "Data integrity"},
-    {"verify", cmd_verify, "read all replicas of a file and compare their contents", NULL},
-    {"locate", cmd_locate, "show which storage nodes hold each chunk of a file", NULL},
-    {"explain", cmd_explain, "show how the failure of each storage node would affect a file", NULL},
-    {"clean", cmd_clean, "list and delete quarantined corrupt files", NULL},
+static const struct family set_address_command = {.name = "set-address", .brief = "move this server's daemons to another IP address", .legacy = cmd_set_address};
+
+static const struct family format_command = {.name = "format", .brief = "create an empty filesystem on servers that were configured by hand", .legacy = cmd_format};
+
+static const struct family mount_command = {.name = "mount", .brief = "mount a cluster and add it to /etc/fstab", .legacy = cmd_mount};
+
+static const struct family umount_command = {.name = "umount", .brief = "flush all pending writes and unmount", .legacy = cmd_umount};
+
+static const struct family snapshot_command = {.name = "snapshot", .brief = "create, list, compare, restore, delete and schedule snapshots", .legacy = cmd_snapshot};
+
+static const struct family mirror_command = {.name = "mirror", .brief = "keep an off-site copy of a directory up to date, and verify it", .legacy = cmd_mirror};
+
+static const struct family trash_command = {.name = "trash", .brief = "list and restore deleted files, and set their retention", .legacy = cmd_trash};
+
+static const struct family versions_command = {.name = "versions", .brief = "list and restore previous versions of a file", .legacy = cmd_versions};
+
+static const struct family clone_command = {.name = "clone", .brief = "make a copy-on-write copy of a file or directory", .legacy = cmd_clone};
+
+static const struct family usage_command = {.name = "usage", .brief = "show the size and file count of a directory tree", .legacy = cmd_usage};
+
+static const struct family quota_command = {.name = "quota", .brief = "set, list and remove directory quotas", .legacy = cmd_quota};
+
+static const struct family status_command = {.name = "status", .brief = "show cluster health, with suggested actions", .legacy = cmd_status};
+
+static const struct family ok_to_stop_command = {.name = "ok-to-stop", .brief = "check whether a server can be stopped without interrupting the filesystem", .legacy = cmd_ok_to_stop};
+
+static const struct family ready_command = {.name = "ready", .brief = "check whether the cluster can rely on a daemon, for readiness probes", .legacy = cmd_ready};
+
+static const struct family events_command = {.name = "events", .brief = "show the history of failures, elections, rebuilds and commands", .legacy = cmd_events};
+
+static const struct family top_command = {.name = "top", .brief = "show live activity of clients and storage nodes", .legacy = cmd_top};
+
+static const struct family stats_command = {.name = "stats", .brief = "print throughput, operations and latency at regular intervals", .legacy = cmd_stats};
+
+static const struct family metrics_command = {.name = "metrics", .brief = "print metrics in the Prometheus text format", .legacy = cmd_metrics};
+
+static const struct family tradeoffs_command = {.name = "tradeoffs", .brief = "estimate from measurements what other settings would cost or save", .legacy = cmd_tradeoffs};
+
+static const struct family node_command = {.name = "node", .brief = "list, add, drain, replace and remove storage nodes", .legacy = cmd_node};
+
+static int cmd_meta_either(int argc, char **argv)
+{
+    return cmd_meta_keeps(argc, argv) ? cmd_meta_keep(argc, argv) : cmd_meta(argc, argv);
+}
+static const struct family meta_command = {.name = "meta", .brief = "manage the metadata servers; back up and restore the metadata", .legacy = cmd_meta_either};
+
+static const struct family client_command = {.name = "client", .brief = "list the clients, and evict one so that it can no longer write", .legacy = cmd_client};
+
+static const struct family recover_command = {.name = "recover", .brief = "continue from the surviving servers after a majority is permanently lost", .legacy = cmd_recover};
+
+static const struct family salvage_command = {.name = "salvage", .brief = "list the files that may differ after a restore, and accept the restore", .legacy = cmd_salvage};
+
+static const struct family replicas_command = {.name = "replicas", .brief = "show or change the replication factor", .legacy = cmd_replicas};
+
+static const struct family names_command = {.name = "names", .brief = "choose between asynchronous and synchronous metadata", .legacy = cmd_names};
+
+static const struct family key_command = {.name = "key", .brief = "create, list, renew and revoke authentication keys", .legacy = cmd_key};
+
+static const struct family gateway_command = {.name = "gateway", .brief = "manage the users, tokens and S3 keys of the gateway and dashboard", .legacy = cmd_gateway};
+
+static const struct family scrub_command = {.name = "scrub", .brief = "check stored data against its checksums and repair corruption", .legacy = cmd_scrub};
+
+static const struct family verify_command = {.name = "verify", .brief = "read all replicas of a file and compare their contents", .legacy = cmd_verify};
+
+static const struct family locate_command = {.name = "locate", .brief = "show which storage nodes hold each chunk of a file", .legacy = cmd_locate};
+
+static const struct family explain_command = {.name = "explain", .brief = "show how the failure of each storage node would affect a file", .legacy = cmd_explain};
+
+static const struct family clean_command = {.name = "clean", .brief = "list and delete quarantined corrupt files", .legacy = cmd_clean};
+
+#define FAMILIES(...) ((const struct family *const[]){__VA_ARGS__, NULL})
+
+const struct chapter chapters[] = {
+    {"Setting up", FAMILIES(&init_command, &join_command, &leave_command, &rebuild_command, &set_address_command, &format_command, &mount_command,
+                            &umount_command)},
+    {"Files and directories", FAMILIES(&snapshot_command, &mirror_command, &trash_command, &versions_command, &clone_command, &usage_command,
+                                       &quota_command)},
+    {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &top_command, &stats_command, &metrics_command,
+                            &tradeoffs_command)},
+    {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command, &replicas_command,
+                                        &names_command, &key_command, &gateway_command)},
+    {"Data integrity", FAMILIES(&scrub_command, &verify_command, &locate_command, &explain_command, &clean_command)},
+    {0},
 };
-
-static void print_help(void)
-{
-    printf("usage: tercet COMMAND [OPTION...] [ARGUMENT...]\n");
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        if (verbs[i].heading)
-            printf("\n%s:\n", verbs[i].heading);
-        printf("  %-11s %s\n", verbs[i].name, verbs[i].text);
-    }
-    printf("\nRun 'tercet COMMAND --help' for options and examples. Every command accepts --json.\n"
-           "The cluster is taken from the first of: --servers, --config, the mount that a given path is on,\n"
-           "$" CONFIG_PATH_VARIABLE ", " CONFIG_PATH_DEFAULT ", this host's mounts, /etc/fstab.\n");
-}
-
-/* The verb that was meant by @word; NULL: none is like it. */
-static const char *meant(const char *word)
-{
-    const char *names[ARRAY_SIZE(verbs)];
-
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
-        names[i] = verbs[i].name;
-    return cli_meant(word, names, ARRAY_SIZE(verbs));
-}
-
-/* Options may stand before the verb: put the verb first. Returns its place, or argc. */
-static int verb_first(int argc, char **argv)
-{
-    static const char *const with_value[] = {"--config", "--servers", "--timeout-ms", "--timeout", "--rate",
-                                             "--interval", "--count", "--mount", "--wait",
-                                             "--users",  "--role",    "--directory",  "--url",     "--buckets", "--secret-file",
-                                             "--name",   "--copies",  "--address",    "--state",   "--options", "--key", "--from",
-                                             "--until",  "--type",    "--severity",   "--node",    "--limit",
-                                             "--since",  "--to",      "--id",         "--trash",   "--restore",
-                                             "--bytes",  "--soft",    "--files",      "--soft-files", "--lost",  "--zone",
-                                             "--every",  "--keep",    "--after",      "--ssh",     "--without", "--write",
-                                             "--read",   "--fast"};
-    int i = 1;
-    char *verb;
-
-    while (i < argc && argv[i][0] == '-') {
-        bool skip = false;
-
-        for (size_t k = 0; k < ARRAY_SIZE(with_value); k++)
-            skip = skip || strcmp(argv[i], with_value[k]) == 0;
-        i += skip ? 2 : 1;
-    }
-    if (i >= argc)
-        return argc;
-    verb = argv[i];
-    memmove(&argv[2], &argv[1], (size_t)(i - 1) * sizeof(char *));
-    argv[1] = verb;
-    return 1;
-}
-
-/* A verb that failed for want of a key, or of another one, ends with that. */
-static int with_why(const struct cli *self, int status)
-{
-    if (status && own_key_refusal())
-        (void)cli_fail(self, FAIL_KEY, "%s", own_key_refusal());
-    return status;
-}
-
-static int run(int argc, char **argv)
-{
-    static char help[] = "--help";
-    struct cli self = {.program = "tercet", .argv = argv};
-
-    if (argc >= 2 && (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0 || strcmp(argv[1], "help") == 0)) {
-        if (argc == 2 || argv[2][0] == '-') {
-            print_help();
-            return CLI_OK;
-        }
-        argv[1] = argv[2]; /* tercet help VERB */
-        argv[2] = help;
-    }
-    if (argc >= 2 && (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0)) {
-        printf("tercet %s\n", tc_build);
-        return CLI_OK;
-    }
-    if (verb_first(argc, argv) >= argc)
-        return cli_usage_error(&self, "missing command; see tercet --help, or create a cluster with tercet init");
-    log_setup(LOG_LEVEL_ERR, STDERR_FILENO);
-    if (strcmp(argv[1], "meta") == 0 && cmd_meta_keeps(argc - 1, argv + 1))
-        return with_why(&self, cmd_meta_keep(argc - 1, argv + 1));
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(argv[1], verbs[i].name) == 0)
-            return with_why(&self, verbs[i].run(argc - 1, argv + 1));
-    }
-    if (meant(argv[1]))
-        return cli_usage_error(&self, "unknown command '%s'; did you mean %s?", argv[1], meant(argv[1]));
-    return cli_usage_error(&self, "unknown command '%s'; see tercet --help", argv[1]);
-}
 
 int main(int argc, char **argv)
 {
     int status;
 
+    log_setup(LOG_LEVEL_ERR, STDERR_FILENO);
     json_output_begin(argc, argv);
-    status = run(argc, argv);
+    status = command_dispatch(argc, argv);
+    if (status && own_key_refusal())
+        (void)cli_fail(&(struct cli){.program = "tercet", .argv = argv}, FAIL_KEY, "%s", own_key_refusal());
     json_output_end(status);
     return status;
 }

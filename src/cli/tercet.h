@@ -5,8 +5,7 @@
  */
 #pragma once
 
-#include "admin/leader.h"
-#include "cli/json_output.h"
+#include "cli/dispatch/command.h"
 #include "meta/fsm/restore_plan.h"
 
 #define TOOL_TIMEOUT_MS 15000
@@ -60,6 +59,7 @@ int cmd_gateway(int argc, char **argv);
  * cluster_select.c: finds the cluster and the key from the options, cli->cluster_path, the configuration or this machine's mounts.
  * Returns false after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
  */
+TC_MUST_CHECK bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 TC_MUST_CHECK bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 /* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
 void tool_cluster_follow(struct tool_members *m);

@@ -540,7 +540,7 @@ static int do_settings(struct mirror_cmd *c)
 
 /* ---- the command ---- */
 
-static const struct subcommand {
+static const struct mirror_verb {
     const char *name, *arguments, *options; /* each option is surrounded by spaces */
     int least, most;
     bool names_mirror, needs_root;
@@ -556,7 +556,7 @@ static const struct subcommand {
     {"settings", "FILE DIR", " own-keys servers ", 2, 2, false, false, do_settings},
 };
 
-static int check_options(struct mirror_cmd *c, const struct subcommand *sub)
+static int check_options(struct mirror_cmd *c, const struct mirror_verb *sub)
 {
     for (const struct cli_option *o = c->cli.options; o->name; o++) {
         char word[32];
@@ -570,7 +570,7 @@ static int check_options(struct mirror_cmd *c, const struct subcommand *sub)
 
 static int dispatch(struct mirror_cmd *c)
 {
-    const struct subcommand *sub = subcommands;
+    const struct mirror_verb *sub = subcommands;
     int n = c->cli.n_args - 1, status;
 
     if (c->cli.check_config)

@@ -12,7 +12,7 @@
 #include "common/config/daemon.h"
 #include "common/config/reachability.h"
 
-#define OPTIONS_MAX 24
+#define OPTIONS_MAX (CLI_OPTIONS_MAX + 10) /* with aliases and the common options */
 
 enum { OPT_HELP = 256, OPT_VERSION, OPT_CONFIG, OPT_CHECK, OPT_KEY, OPT_OWN };
 
@@ -52,7 +52,7 @@ const char *cli_meant(const char *word, const char *const *names, size_t n)
     return best;
 }
 
-static void print_option(const struct cli_option *o)
+void cli_print_option(const struct cli_option *o)
 {
     char left[64];
 
@@ -73,20 +73,28 @@ static bool own_letter(const struct cli *c, char letter)
     return false;
 }
 
-static void print_help(const struct cli *c)
+void cli_print_common_options(const struct cli *c)
 {
+    if (c->config && !c->hides_config)
+        cli_print_option(&(struct cli_option){.name = "config", .value = "FILE", .text = "the configuration file",
+                                              .by_default = "$" CONFIG_PATH_VARIABLE " or " CONFIG_PATH_DEFAULT});
+    if (c->config && !c->hides_config && !c->writes_config) {
+        cli_print_option(&(struct cli_option){.name = "key", .value = "FILE", .text = "the key to authenticate with, or none"});
+        cli_print_option(&(struct cli_option){.name = "check-config", .text = "check the configuration and exit"});
+    }
+    cli_print_option(&(struct cli_option){.name = "help", .letter = own_letter(c, 'h') ? 0 : 'h', .text = "show this help"});
+    cli_print_option(&(struct cli_option){.name = "version", .text = "show the version and commit"});
+}
+
+static void print_help(struct cli *c)
+{
+    c->help = true;
+    if (c->own_help)
+        return;
     printf("usage: %s %s\n\n%s\n\nOptions:\n", c->program, c->synopsis, c->summary);
     for (const struct cli_option *o = c->options; o && o->name; o++)
-        print_option(o);
-    if (c->config && !c->hides_config)
-        print_option(&(struct cli_option){.name = "config", .value = "FILE", .text = "the configuration file",
-                                          .by_default = "$" CONFIG_PATH_VARIABLE " or " CONFIG_PATH_DEFAULT});
-    if (c->config && !c->hides_config && !c->writes_config) {
-        print_option(&(struct cli_option){.name = "key", .value = "FILE", .text = "the key to authenticate with, or none"});
-        print_option(&(struct cli_option){.name = "check-config", .text = "check the configuration and exit"});
-    }
-    print_option(&(struct cli_option){.name = "help", .letter = own_letter(c, 'h') ? 0 : 'h', .text = "show this help"});
-    print_option(&(struct cli_option){.name = "version", .text = "show the version and commit"});
+        cli_print_option(o);
+    cli_print_common_options(c);
     if (c->examples)
         printf("\nExamples:\n");
     for (const char *line = c->examples; line && *line;) {
@@ -100,11 +108,12 @@ static void print_help(const struct cli *c)
 }
 
 /* Take the value of own option @o. Returns 0 or a status. */
-static int take_own(const struct cli *c, const struct cli_option *o)
+static int take_own(struct cli *c, const struct cli_option *o)
 {
     struct parsed p;
     char text[DURATION_TEXT];
 
+    c->given |= 1u << (o - c->options);
     if (o->flag) {
         *o->flag = true;
         return 0;
@@ -118,8 +127,21 @@ static int take_own(const struct cli *c, const struct cli_option *o)
         return cli_usage_error(c, "invalid --%s %s: %s", o->name, cli_quote(optarg), p.error);
     if (p.ambiguous && parse_number(optarg).error) /* the option's help gives the unit of a bare number */
         cli_note(c, "interpreting %s as %s", cli_quote(optarg), format_duration(p.value, o->unit_ns, text));
+    if (o->max && (p.value < o->min || p.value > o->max))
+        return cli_usage_error(c, "invalid --%s %s: expected %" PRIu64 " to %" PRIu64 "%s", o->name, cli_quote(optarg), o->min, o->max,
+                               o->unit_ns == NS_PER_S ? " seconds" : "");
     *o->number = p.value;
     return 0;
+}
+
+bool cli_given(const struct cli *c, const char *name)
+{
+    const struct cli_option *o = c->options;
+
+    while (o->name && strcmp(o->name, name) != 0)
+        o++;
+    ASSERT(o->name);
+    return c->given & (1u << (o - c->options));
 }
 
 static size_t fill_options(const struct cli *c, struct option *longs, char *letters)
@@ -128,10 +150,10 @@ static size_t fill_options(const struct cli *c, struct option *longs, char *lett
 
     letters[k++] = ':';
     for (const struct cli_option *o = c->options; o && o->name; o++) {
-        ASSERT(n + 6 < OPTIONS_MAX);
-        longs[n] = (struct option){o->name, o->value ? required_argument : no_argument, NULL,
-                                   OPT_OWN + (int)n};
-        n++;
+        ASSERT(n + 7 < OPTIONS_MAX && o - c->options < CLI_OPTIONS_MAX);
+        longs[n++] = (struct option){o->name, o->value ? required_argument : no_argument, NULL, OPT_OWN + (int)(o - c->options)};
+        if (o->alias)
+            longs[n++] = (struct option){o->alias, o->value ? required_argument : no_argument, NULL, OPT_OWN + (int)(o - c->options)};
         if (o->letter) {
             letters[k++] = o->letter;
             if (o->value)
@@ -151,6 +173,26 @@ static size_t fill_options(const struct cli *c, struct option *longs, char *lett
     }
     longs[n] = (struct option){0};
     return n;
+}
+
+bool cli_value_follows(const struct cli_option *options, const char *word)
+{
+    struct option longs[OPTIONS_MAX + 1];
+    char letters[2 * OPTIONS_MAX + 3];
+    size_t n = fill_options(&(struct cli){.options = options, .config = true}, longs, letters);
+    bool follows = false;
+
+    if (word[1] != '-') {
+        const char *letter = strchr(letters + 1, word[1]);
+
+        return letter && !word[2] && letter[1] == ':';
+    }
+    for (size_t i = 0; word[2] && i < n; i++) {
+        if (strcmp(longs[i].name, word + 2) == 0)
+            return longs[i].has_arg;
+        follows = follows || (longs[i].has_arg && strncmp(longs[i].name, word + 2, strlen(word + 2)) == 0); /* an abbreviation */
+    }
+    return follows;
 }
 
 /* getopt_long() has refused the long option @given. */

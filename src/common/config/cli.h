@@ -16,6 +16,7 @@ enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFIG = 78 };
 /* An option beside the common ones: exactly one of @flag, @text, @number is set. */
 struct cli_option {
     const char *name; /* long name, without -- */
+    const char *alias; /* another long name, or NULL */
     char letter;      /* or 0 */
     const char *value; /* what --help calls its value; NULL: a flag */
     const char *text;
@@ -24,7 +25,10 @@ struct cli_option {
     const char **string;
     uint64_t *number; /* value >= 0 */
     uint64_t unit_ns; /* if set, @number is a duration in this unit, and values such as 2min are accepted */
+    uint64_t min, max; /* the range of @number, if @max is not 0 */
+    const char *requires, *excludes; /* for the tercet command: another option that must, or must not, be given with it */
 };
+enum { CLI_OPTIONS_MAX = 24 };
 
 /* Whether the last argument may be a path that selects the cluster. cli_parse() moves it from cli.args to cli.cluster_path. */
 enum cli_path {
@@ -43,6 +47,7 @@ struct cli {
     bool config;          /* takes --config=FILE and --check-config ... */
     bool writes_config;   /* ... or, as it makes that file, --config alone */
     bool hides_config;    /* the command works through a mount and only tolerates these options, so --help omits them */
+    bool own_help;        /* cli_parse() leaves --help to the caller */
     bool settings;        /* --help says where the settings of the configuration are */
     const char *key_name; /* its own key file beside the configuration, if there is one; NULL: "key", like all */
     const char *server;   /* "meta", "storage": --check-config with --id looks at its directory, too; NULL: no server */
@@ -53,7 +58,8 @@ struct cli {
     bool config_given, config_from_env;
     const char *cluster_path; /* a path on a mount of the cluster that is meant, or NULL; commands may set it themselves */
     const char *mount_key;    /* the key file of that mount, to be used in place of the configuration's; NULL otherwise */
-    bool check_config;
+    bool check_config, help;
+    uint32_t given; /* a bit for each of the options that was given */
     int n_args; /* what follows the options; borrowed from argv */
     char **args;
     char **argv; /* all of it, borrowed */
@@ -61,6 +67,12 @@ struct cli {
 
 /* Parse. True: go on. False: all is said, exit with *ret_status. */
 TC_MUST_CHECK bool cli_parse(struct cli *c, int argc, char **argv, int *ret_status);
+/* Whether the program's own option @name was given. */
+bool cli_given(const struct cli *c, const char *name);
+/* Whether @word is one of @options or of the common options, and takes the next word as its value. */
+bool cli_value_follows(const struct cli_option *options, const char *word);
+void cli_print_option(const struct cli_option *o);
+void cli_print_common_options(const struct cli *c);
 /* Load the configuration named by cli_parse(); with --check-config report and end there, as does an error. */
 TC_MUST_CHECK bool cli_config(struct cli *c, struct config **ret_config, int *ret_status);
 

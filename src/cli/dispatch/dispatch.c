@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Runs a command line by the table of commands (see command.h):
+ *
+ *   find the family ──► parse its options ──► select the subcommand ──► check options and arguments ──► connect ──► run
+ *                              └── --help, --version and --check-config end here, so they can never change anything
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/tercet.h"
+#include "common/base/build.h"
+
+#define WORDS_MAX 64
+
+static int unknown_family(const struct cli *cli, const char *word)
+{
+    const char *names[WORDS_MAX], *meant;
+    size_t n;
+
+    for (n = 0; family_at(n); n++) {
+        ASSERT(n < WORDS_MAX);
+        names[n] = family_at(n)->name;
+    }
+    meant = cli_meant(word, names, n);
+    if (meant)
+        return cli_usage_error(cli, "unknown command '%s'; did you mean %s?", word, meant);
+    return cli_usage_error(cli, "unknown command '%s'; see tercet --help", word);
+}
+
+/* A row that is selected by an option takes precedence over the plain row with the same word. */
+static const struct subcommand *select_command(const struct family *f, const struct cli *cli)
+{
+    const char *word = cli->n_args ? family_word(f, cli->args[0]) : "";
+    const struct subcommand *plain = NULL;
+
+    if (f->by_default && (!*word || word[0] == '.' || strchr(word, '/')))
+        word = f->by_default;
+    for (const struct subcommand *k = f->commands; k->words; k++) {
+        const char *selector = strstr(k->words, "--");
+
+        if (command_has_word(k) && !command_is(k, word))
+            continue;
+        if (selector && cli_given(cli, selector + 2))
+            return k;
+        plain = selector ? plain : k;
+    }
+    return plain;
+}
+
+/* Refuses every option that the subcommand would ignore. */
+static int check_options(const struct context *c, const struct family *f)
+{
+    const struct subcommand *k = c->command;
+    const struct cli *cli = c->cli;
+
+    for (const struct cli_option *o = cli->options; o->name; o++) {
+        char *users;
+
+        if (!cli_given(cli, o->name))
+            continue;
+        if (command_obeys(k, o->name)) {
+            if (o->excludes && cli_given(cli, o->excludes))
+                return cli_usage_error(cli, "--%s and --%s cannot be combined", o->name, o->excludes);
+            if (o->requires && !cli_given(cli, o->requires))
+                return cli_usage_error(cli, "--%s requires --%s", o->name, o->requires);
+        } else if (word_listed(k->tolerates, o->name)) {
+            cli_note(cli, "--%s has no effect on %s", o->name, *k->words ? k->words : f->name);
+        } else {
+            users = family_obeying(f, o->name);
+            (void)cli_usage_error(cli, "--%s applies only to %s", o->name, users);
+            free(users);
+            return CLI_USAGE;
+        }
+    }
+    return 0;
+}
+
+static int run_command(struct context *c, const struct family *f)
+{
+    struct cli *cli = c->cli;
+    int status;
+
+    c->command = select_command(f, cli);
+    if (!c->command) {
+        char *all = family_obeying(f, "json");
+
+        (void)cli_usage_error(cli, "expected a subcommand: %s", all);
+        free(all);
+        return CLI_USAGE;
+    }
+    if (cli->n_args && command_is(c->command, family_word(f, cli->args[0]))) {
+        cli->args++;
+        cli->n_args--;
+    }
+    status = check_options(c, f);
+    if (status == 0)
+        status = arguments_read(c, f);
+    if (status == 0 && c->command->check)
+        status = c->command->check(c);
+    if (status == 0)
+        status = context_connect(c, c->command->needs);
+    if (status == 0)
+        status = c->command->run(c);
+    context_close(c);
+    return status;
+}
+
+/* argv[0] is the family's name. */
+static int run_family(const struct family *f, int argc, char **argv)
+{
+    struct cli_option options[CLI_OPTIONS_MAX];
+    char program[32];
+    struct cli cli = {.program = program, .options = options, .config = family_needs(f) >= NEEDS_HOST,
+                      .writes_config = family_needs(f) == NEEDS_HOST, .own_help = true};
+    struct context c = {.cli = &cli};
+    int status, word = family_next_word(f, argc, argv, 1);
+    const char *topic = word < argc ? argv[word] : ""; /* Parsing reorders argv. */
+
+    (void)snprintf(program, sizeof program, "tercet %s", f->name);
+    family_options(f, &c, options);
+    if (cli_parse(&cli, argc, argv, &status))
+        return cli.check_config ? tool_check_config(&cli) : run_command(&c, f);
+    if (cli.help)
+        help_family(f, topic);
+    return status;
+}
+
+int command_dispatch(int argc, char **argv)
+{
+    struct cli self = {.program = "tercet", .argv = argv};
+    const char *first = argc > 1 ? argv[1] : "";
+    const struct family *f;
+    char *name;
+    int at;
+
+    if (strcmp(first, "--complete") == 0) {
+        help_complete(argv + 2, argc - 2);
+        return CLI_OK;
+    }
+    if (strcmp(first, "--version") == 0 || strcmp(first, "version") == 0) {
+        printf("tercet %s\n", tc_build);
+        return CLI_OK;
+    }
+    if (word_listed("--help -h help", first)) {
+        const char *topic = argc > 2 ? argv[2] : "-";
+
+        f = family_named(topic);
+        if (f && f->legacy)
+            return f->legacy(2, (char *[]){argv[2], cli_keep(tc_strdup("--help")), NULL});
+        if (f)
+            help_family(f, argc > 3 ? argv[3] : "");
+        else if (strcmp(topic, "--table") == 0)
+            help_table();
+        else if (*topic == '-')
+            help_overview();
+        else
+            return unknown_family(&self, topic);
+        return CLI_OK;
+    }
+    at = family_find(argc, argv, 1, &f);
+    if (at >= argc)
+        return cli_usage_error(&self, "missing command; see tercet --help, or create a cluster with tercet init");
+    if (!f)
+        return unknown_family(&self, argv[at]);
+    name = argv[at];
+    memmove(&argv[2], &argv[1], (size_t)(at - 1) * sizeof *argv);
+    argv[1] = name;
+    return f->legacy ? f->legacy(argc - 1, argv + 1) : run_family(f, argc - 1, argv + 1);
+}
