@@ -36,19 +36,19 @@ static const struct family usage_command = {.name = "usage", .brief = "show the 
 
 static const struct family quota_command = {.name = "quota", .brief = "set, list and remove directory quotas", .legacy = cmd_quota};
 
-static const struct family status_command = {.name = "status", .brief = "show cluster health, with suggested actions", .legacy = cmd_status};
+extern const struct family status_command;
 
-static const struct family ok_to_stop_command = {.name = "ok-to-stop", .brief = "check whether a server can be stopped without interrupting the filesystem", .legacy = cmd_ok_to_stop};
+extern const struct family ok_to_stop_command;
 
-static const struct family ready_command = {.name = "ready", .brief = "check whether the cluster can rely on a daemon, for readiness probes", .legacy = cmd_ready};
+extern const struct family ready_command;
 
-static const struct family events_command = {.name = "events", .brief = "show the history of failures, elections, rebuilds and commands", .legacy = cmd_events};
+extern const struct family events_command;
 
-static const struct family top_command = {.name = "top", .brief = "show live activity of clients and storage nodes", .legacy = cmd_top};
+extern const struct family top_command;
 
-static const struct family stats_command = {.name = "stats", .brief = "print throughput, operations and latency at regular intervals", .legacy = cmd_stats};
+extern const struct family stats_command;
 
-static const struct family metrics_command = {.name = "metrics", .brief = "print metrics in the Prometheus text format", .legacy = cmd_metrics};
+extern const struct family metrics_command;
 
 static const struct family tradeoffs_command = {.name = "tradeoffs", .brief = "estimate from measurements what other settings would cost or save", .legacy = cmd_tradeoffs};
 

@@ -17,9 +17,6 @@ int cmd_rebuild(int argc, char **argv);
 int cmd_set_address(int argc, char **argv);
 int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
-int cmd_status(int argc, char **argv);
-int cmd_ok_to_stop(int argc, char **argv);
-int cmd_ready(int argc, char **argv);
 int cmd_locate(int argc, char **argv);
 int cmd_scrub(int argc, char **argv);
 int cmd_clean(int argc, char **argv);
@@ -30,10 +27,6 @@ int cmd_explain(int argc, char **argv);
 int cmd_node(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
 int cmd_salvage(int argc, char **argv);
-int cmd_metrics(int argc, char **argv);
-int cmd_stats(int argc, char **argv);
-int cmd_events(int argc, char **argv);
-int cmd_top(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_mirror(int argc, char **argv);
 int cmd_tradeoffs(int argc, char **argv);
@@ -48,6 +41,11 @@ int cmd_key(int argc, char **argv);
 int cmd_replicas(int argc, char **argv);
 int cmd_names(int argc, char **argv);
 int cmd_gateway(int argc, char **argv);
+
+#define STATUS_TIMEOUT_MS 2000
+#define OPTION_TIMEOUT_MS(number_)                                                                                                     \
+    {.name = "timeout-ms", .value = "N", .text = "how long to wait for the metadata servers", .by_default = "2000", .number = (number_), \
+     .unit_ns = NS_PER_MS}
 
 /* Options that most verbs have. */
 #define OPTION_JSON(flag_) {.name = "json", .text = "print the result as JSON", .flag = (flag_)}

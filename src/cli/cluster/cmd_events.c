@@ -9,7 +9,6 @@
 
 #include "admin/events.h"
 #include "cli/tercet.h"
-#include "common/env/os_env.h"
 
 static void print_event(const json_t *e)
 {
@@ -38,77 +37,56 @@ static void print_events(const json_t *doc, bool filtered)
         printf("Note: %s.\n", note);
 }
 
-static int show(const struct cli *cli, struct tool_members *m, const struct events_query *q, bool json)
+static struct events_query query;
+
+static int check(struct context *c)
+{
+    char *wrong = events_query_check(&query, (uint64_t)time(NULL) * NS_PER_S);
+    int status = wrong ? cli_usage_error(c->cli, "%s", wrong) : 0;
+
+    free(wrong);
+    return status;
+}
+
+static int run(struct context *c)
 {
     struct tool_status s;
-    struct env *env = NULL;
     json_t *doc;
     int status = 0;
 
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        return cli_failed(cli, "cannot initialize the event loop");
-    m->what = STATUS_EVENTS;
-    tool_status_ask(env, m, EVENTS_TIMEOUT_MS, &s);
-    doc = events_document(&s, q, env_realtime(env));
+    c->members.what = STATUS_EVENTS;
+    tool_status_ask(c->env, &c->members, EVENTS_TIMEOUT_MS, &s);
+    doc = events_document(&s, &query, env_realtime(c->env));
     if (!doc)
-        status = cli_failed(cli, "cannot read the event history: %s", events_why_none(&s));
-    else if (json)
+        status = cli_fail(c->cli, FAIL_UNREACHABLE, "cannot read the event history: %s", events_why_none(&s));
+    else if (c->json)
         json_print(TAKE(doc));
     else
-        print_events(doc, q->since || q->until || q->types || q->severity || q->node);
+        print_events(doc, query.since || query.until || query.types || query.severity || query.node);
     json_decref(doc);
     tool_status_fini(&s);
-    os_env_free(env);
     return status;
 }
 
-int cmd_events(int argc, char **argv)
-{
-    struct events_query q = {0};
-    bool json = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        {.name = "since", .value = "TIME", .text = "only events from this time on, such as 12h or \"yesterday 18:00\"", .string = &q.since},
-        {.name = "until", .value = "TIME", .text = "only events up to this time", .string = &q.until},
-        {.name = "type", .value = "LIST", .text = "only these types, separated by commas", .string = &q.types},
-        {.name = "severity", .value = "LEVEL", .text = "only events of at least this severity: info, warning or error",
-         .string = &q.severity},
-        {.name = "node", .value = "N", .text = "only events about this storage node and its disk", .number = &q.node},
-        {.name = "limit", .value = "N", .text = "only the N newest of the matching events", .number = &q.limit},
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet events",
-        .synopsis = "[OPTION...] [PATH]",
-        .summary = "Show what has happened in the cluster, oldest first. This also works without a quorum.\n"
-                   "The types are node, meta, election, rebuild, disk, corruption, backup, client and command.\n"
-                   "PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet events --since=12h               # what happened last night\n"
-                    "tercet events --severity=warning --node=2\n"
-                    "tercet events --type=command --limit=20 --json",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct tool_members m;
-    char *wrong;
-    int status = 0;
+static const struct cli_option options[] = {
+    {.name = "since", .value = "TIME", .text = "only events from this time on, such as 12h or \"yesterday 18:00\"", .string = &query.since},
+    {.name = "until", .value = "TIME", .text = "only events up to this time", .string = &query.until},
+    {.name = "type", .value = "LIST", .text = "only these types, separated by commas", .string = &query.types},
+    {.name = "severity", .value = "LEVEL", .text = "only events of at least this severity: info, warning or error",
+     .string = &query.severity},
+    {.name = "node", .value = "N", .text = "only events about this storage node and its disk", .number = &query.node},
+    {.name = "limit", .value = "N", .text = "only the N newest of the matching events", .number = &query.limit},
+    {0},
+};
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    wrong = events_query_check(&q, (uint64_t)time(NULL) * NS_PER_S);
-    if (wrong) {
-        status = cli_usage_error(&cli, "%s", wrong);
-        free(wrong);
-        return status;
-    }
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    status = show(&cli, &m, &q, json);
-    tool_members_fini(&m);
-    return status;
-}
+const struct family events_command = {
+    .name = "events",
+    .brief = "show the history of failures, elections, rebuilds and commands",
+    .summary = "Show what has happened in the cluster, oldest first. This also works without a quorum.\n"
+               "The types are node, meta, election, rebuild, disk, corruption, backup, client and command.",
+    .examples = "tercet events --since=12h               # what happened last night\n"
+                "tercet events --severity=warning --node=2\n"
+                "tercet events --type=command --limit=20 --json",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .check = check, .run = run}, {0}},
+};

@@ -8,7 +8,6 @@
 
 #include "admin/metrics.h"
 #include "cli/tercet.h"
-#include "common/env/os_env.h"
 
 static bool any_answers(const json_t *facts)
 {
@@ -23,47 +22,27 @@ static bool any_answers(const json_t *facts)
     return false;
 }
 
-int cmd_metrics(int argc, char **argv)
+static int run(struct context *c)
 {
-    bool json = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {OPTION_JSON(&json), OPTION_SERVERS(&servers), {0}};
-    struct cli cli = {
-        .program = "tercet metrics",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [PATH]",
-        .summary = "Print the cluster's metrics in the Prometheus text format. The gateway serves the same data at /metrics.\n"
-                   "The exit status is 1 if no metadata server responds. PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet metrics > /var/lib/prometheus/node-exporter/tercet.prom",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct tool_members m;
-    struct env *env = NULL;
-    struct metrics *out;
-    json_t *facts;
-    int status = 0;
+    json_t *facts = facts_ask(c->env, &c->members, FACTS_ALL);
+    struct metrics *out = metrics_new(c->json);
+    int status = any_answers(facts) ? CLI_OK : CLI_FAILED;
     char *text;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0) {
-        tool_members_fini(&m);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    facts = facts_ask(env, &m, FACTS_ALL);
-    out = metrics_new(json);
     metrics_cluster(out, facts);
     text = metrics_end(out);
-    printf("%s%s", text, json ? "\n" : "");
+    json_output_disable();
+    printf("%s%s", text, c->json ? "\n" : "");
     free(text);
-    status = any_answers(facts) ? CLI_OK : CLI_FAILED;
     json_decref(facts);
-    os_env_free(env);
-    tool_members_fini(&m);
     return status;
 }
+
+const struct family metrics_command = {
+    .name = "metrics",
+    .brief = "print metrics in the Prometheus text format",
+    .summary = "Print the cluster's metrics in the Prometheus text format. The gateway serves the same data at /metrics.\n"
+               "The exit status is 1 if no metadata server responds.",
+    .examples = "tercet metrics > /var/lib/prometheus/node-exporter/tercet.prom",
+    .commands = (const struct subcommand[]){{.words = "", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+};

@@ -13,9 +13,7 @@
 
 #include "admin/tolerance.h"
 #include "cli/tercet.h"
-#include "common/env/os_env.h"
 
-#define STATUS_TIMEOUT_MS 2000
 #define EARLY_RETRY_MS 150
 #define WAIT_RETRY_MS 500
 
@@ -75,22 +73,20 @@ static json_t *addresses_of(json_t *cache, const char *host)
     return addresses;
 }
 
-static bool names_daemon(const char *name)
-{
-    const char *id = strncmp(name, "meta.", 5) == 0 ? name + 5 : strncmp(name, "storage.", 8) == 0 ? name + 8 : "";
-
-    return id[0] && id[strspn(id, "0123456789")] == '\0';
-}
-
 /* Appends every machine of the cluster that shares an address with @name to @targets, or else @name itself. */
 static void add_target(json_t *targets, json_t *cache, const json_t *leader, const char *name)
 {
     static const char *const lists[] = {"members", "stores"};
     size_t before = json_array_size(targets), i;
     char machine[MACHINE_NAME_SIZE];
+    struct daemon_name named;
     const json_t *daemon;
 
-    for (size_t k = 0; k < ARRAY_SIZE(lists) && !names_daemon(name); k++) {
+    if (daemon_name_parse(name, DAEMON_ANY, &named)) {
+        json_array_append_new(targets, json_sprintf("%s.%u", named.storage ? "storage" : "meta", named.id));
+        return;
+    }
+    for (size_t k = 0; k < ARRAY_SIZE(lists); k++) {
         json_array_foreach(json_object_get(leader, lists[k]), i, daemon)
         {
             tolerance_machine(json_text(daemon, "endpoint", ""), machine);
@@ -140,8 +136,8 @@ static int report(const struct cli *cli, json_t *answer, bool json)
     if (json)
         json_print(json_incref(answer));
     if (unknown)
-        return cli_failed(cli, "%s matches no server or daemon of this cluster; `tercet status` lists their addresses",
-                          cli->n_args ? cli_quote(unknown) : "this host");
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s matches no server or daemon of this cluster; `tercet status` lists their addresses",
+                        cli->n_args ? cli_quote(unknown) : "this host");
     if (!json) {
         printf("It is %ssafe to stop", ok ? "" : "not ");
         print_list(json_object_get(answer, "daemons"), " ", ", ");
@@ -173,48 +169,36 @@ static json_t *ask(struct env *env, struct tool_members *m, const struct cli *cl
     return answer;
 }
 
-int cmd_ok_to_stop(int argc, char **argv)
-{
-    bool json = false, wait = false;
-    const char *servers = NULL;
-    uint64_t timeout_s = 0;
-    const struct cli_option options[] = {
-        {.name = "wait", .text = "keep checking until it is safe", .flag = &wait},
-        {.name = "timeout", .value = "TIME", .text = "like --wait, but give up after this long, such as 10min", .number = &timeout_s,
-         .unit_ns = NS_PER_S},
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet ok-to-stop",
-        .synopsis = "[HOST | meta.ID | storage.ID]... [OPTION...]",
-        .summary = "Check whether the filesystem stays available if the given servers or daemons are stopped together.\n"
-                   "Without arguments, check this host. Daemons that are down, unreachable or still catching up do\n"
-                   "not count towards a quorum. The command stops nothing and reserves nothing.\n"
-                   "\n"
-                   "The exit status is 0 if it is safe, and 1 if it is not or if that cannot be determined.",
-        .options = options,
-        .config = true,
-        .examples = "tercet ok-to-stop --wait && reboot\n"
-                    "tercet ok-to-stop m2 m3                 # both at the same time\n"
-                    "tercet ok-to-stop storage.4 --json",
-    };
-    struct tool_members m;
-    struct env *env = NULL;
-    json_t *answer;
-    int status = 0;
+static bool waits;
+static uint64_t timeout_s;
 
-    if (!cli_parse(&cli, argc, argv, &status) || !tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0) {
-        tool_members_fini(&m);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    answer = ask(env, &m, &cli, wait && !timeout_s ? UINT64_MAX : timeout_s);
-    status = report(&cli, answer, json);
+static int run(struct context *c)
+{
+    json_t *answer = ask(c->env, &c->members, c->cli, waits && !timeout_s ? UINT64_MAX : timeout_s);
+    int status = report(c->cli, answer, c->json);
+
     json_decref(answer);
-    os_env_free(env);
-    tool_members_fini(&m);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "wait", .text = "keep checking until it is safe", .flag = &waits},
+    {.name = "timeout", .value = "TIME", .text = "like --wait, but give up after this long, such as 10min", .number = &timeout_s,
+     .unit_ns = NS_PER_S},
+    {0},
+};
+
+const struct family ok_to_stop_command = {
+    .name = "ok-to-stop",
+    .brief = "check whether a server can be stopped without interrupting the filesystem",
+    .summary = "Check whether the filesystem stays available if the given servers or daemons are stopped together.\n"
+               "Without arguments, check this host. Daemons that are down, unreachable or still catching up do\n"
+               "not count towards a quorum. The command stops nothing and reserves nothing.\n"
+               "\n"
+               "The exit status is 0 if it is safe, and 1 if it is not or if that cannot be determined.",
+    .examples = "tercet ok-to-stop --wait && reboot\n"
+                "tercet ok-to-stop m2 m3                 # both at the same time\n"
+                "tercet ok-to-stop storage.4 --json",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .args = "[HOST|DAEMON...]", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+};

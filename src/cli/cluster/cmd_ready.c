@@ -18,16 +18,17 @@
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
-#include "common/env/os_env.h"
 
 #define ANSWER_MS 2000
 #define PATIENCE_MS 3000 /* for an election or a heartbeat */
 #define PAUSE_MS 250     /* a little more than the default interval between heartbeats */
 
+static bool whole_machine;
+
 struct check {
     struct env *env;
-    struct tool_members servers;
-    bool storage, whole_machine;
+    struct tool_members *servers;
+    bool storage;
     uint64_t id;
     json_t *own;     /* the daemon's own status, once step 2 has succeeded */
     uint64_t own_at; /* when that arrived */
@@ -77,7 +78,7 @@ static struct verdict judge(struct check *c, const json_t *leader, uint64_t aske
     const json_t *item = c->storage ? leader_node(leader, c->id) : json_by_id(json_object_get(leader, "members"), c->id);
     struct verdict v = {tolerance_fault(leader, c->storage, c->id, UINT64_MAX), c->storage && !leader_knows_stores(leader, NULL)};
 
-    if (!v.fault && c->whole_machine)
+    if (!v.fault && whole_machine)
         v = (struct verdict){tolerance_machine_fault(leader, c->storage, c->id), !leader_knows_stores(leader, NULL)};
     if (v.fault)
         return v;
@@ -104,7 +105,7 @@ static struct verdict ask_once(struct check *c)
     struct verdict v;
 
     rpc_wait_begin(&w, c->env);
-    tool_status_start(c->env, &c->servers, ANSWER_MS, false, &s, rpc_wait_done, &w);
+    tool_status_start(c->env, c->servers, ANSWER_MS, false, &s, rpc_wait_done, &w);
     rpc_wait(&w);
     leader = s.leader < 0 ? NULL : s.docs[s.leader];
     v = json_is_true(json_object_get(leader, "lease")) ? judge(c, leader, asked_at) : without_leader(&s);
@@ -126,65 +127,34 @@ static const char *ask(struct check *c)
     return v.fault;
 }
 
-static int report(const struct check *c, const char *fault, bool json)
+static int run(struct context *c)
 {
-    const char *kind = c->storage ? "Storage node" : "Metadata server";
+    const char *kind = c->daemon.storage ? "Storage node" : "Metadata server";
+    const char *fault = ask(&(struct check){.env = c->env, .servers = &c->members, .storage = c->daemon.storage, .id = c->daemon.id});
 
-    if (json)
+    if (c->json)
         json_print(json_pack("{s:b, s:s?}", "ready", !fault, "reason", fault));
     else if (fault)
-        printf("%s %" PRIu64 " is not ready: it %s.\n", kind, c->id, fault);
+        printf("%s %" PRIu32 " is not ready: it %s.\n", kind, c->daemon.id, fault);
     else
-        printf("%s %" PRIu64 " is ready.\n", kind, c->id);
+        printf("%s %" PRIu32 " is ready.\n", kind, c->daemon.id);
     return fault ? CLI_FAILED : CLI_OK;
 }
 
-int cmd_ready(int argc, char **argv)
-{
-    bool json = false;
-    const char *servers = NULL;
-    struct check c = {0};
-    const struct cli_option options[] = {
-        {.name = "machine", .text = "also require the other daemons on its machine to be ready", .flag = &c.whole_machine},
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet ready",
-        .synopsis = "meta|storage ID [OPTION...]",
-        .summary = "Check whether the cluster can rely on a metadata server or storage node: the leader reaches it at\n"
-                   "its current address, it has caught up, and it reports no fault. Use this as a readiness probe.\n"
-                   "\n"
-                   "The exit status is 0 if it is ready, and 1 if it is not or if that cannot be determined.",
-        .options = options,
-        .config = true,
-        .examples = "tercet ready meta 1\n"
-                    "tercet ready storage 4 --json",
-    };
-    struct parsed id;
-    int status = 0;
+static const struct cli_option options[] = {
+    {.name = "machine", .text = "also require the other daemons on its machine to be ready", .flag = &whole_machine},
+    {0},
+};
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.check_config)
-        return tool_check_config(&cli);
-    if (cli.n_args != 2 || (strcmp(cli.args[0], "meta") != 0 && strcmp(cli.args[0], "storage") != 0))
-        return cli_usage_error(&cli, "expected meta or storage and an ID, as in `tercet ready meta 1`");
-    id = parse_number(cli.args[1]);
-    if (id.error || id.value == 0 || id.value > UINT32_MAX)
-        return cli_usage_error(&cli, "invalid ID %s: expected the number in the daemon's section of the configuration",
-                               cli_quote(cli.args[1]));
-    c.storage = strcmp(cli.args[0], "storage") == 0;
-    c.id = id.value;
-    if (!tool_members_open(&cli, servers, &c.servers, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0) {
-        tool_members_fini(&c.servers);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    status = report(&c, ask(&c), json);
-    os_env_free(c.env);
-    tool_members_fini(&c.servers);
-    return status;
-}
+const struct family ready_command = {
+    .name = "ready",
+    .brief = "check whether the cluster can rely on a daemon, for readiness probes",
+    .summary = "Check whether the cluster can rely on a metadata server or storage node: the leader reaches it at\n"
+               "its current address, it has caught up, and it reports no fault. Use this as a readiness probe.\n"
+               "\n"
+               "The exit status is 0 if it is ready, and 1 if it is not or if that cannot be determined.",
+    .examples = "tercet ready meta 1\n"
+                "tercet ready storage 4 --json",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .args = "DAEMON", .options = "*", .needs = NEEDS_CLUSTER, .probes = true, .run = run}, {0}},
+};

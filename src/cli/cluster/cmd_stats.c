@@ -21,11 +21,10 @@
 #define EARLY_MAX 3   /* seconds to wait for a first rate; mounts report every second while they are being watched */
 
 struct stats {
-    struct env *env;
-    const struct tool_members *m;
+    struct context *c;
     const char *mount; /* NULL: all */
-    bool json, asking;
-    uint64_t interval_ns, count, n; /* a `count` of 0 means no limit */
+    bool asking;
+    uint64_t interval_s, count, n; /* a `count` of 0 means no limit */
     unsigned failures;              /* consecutive queries that found no leader */
     unsigned early;                 /* queries that completed before any rate was available */
     struct env_timer timer;
@@ -47,7 +46,7 @@ static uint64_t behind(const json_t *leader)
 
 static void print_json(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
 {
-    json_t *o = json_pack("{s:f,s:b}", "time", (double)env_realtime(s->env) / (double)NS_PER_S, "leader", leader != NULL);
+    json_t *o = json_pack("{s:f,s:b}", "time", (double)env_realtime(s->c->env) / (double)NS_PER_S, "leader", leader != NULL);
     json_t *latency = json_object();
 
     for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
@@ -64,9 +63,7 @@ static void print_json(const struct stats *s, const struct rate_sum *sum, const 
         json_decref(more);
     }
     json_decref(latency);
-    json_dumpf(o, stdout, JSON_COMPACT);
-    putchar('\n');
-    json_decref(o);
+    json_print_progress(o, JSON_COMPACT);
 }
 
 static void print_line(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
@@ -76,7 +73,7 @@ static void print_line(const struct stats *s, const struct rate_sum *sum, const 
     if (s->n == 0 || (s->n % HEAD_EVERY == 0 && isatty(STDOUT_FILENO)))
         printf("%-14s %8s %8s %8s %9s %9s %9s %9s %8s %8s\n", "time", "read/s", "write/s", "ops/s", "lookup", "read", "write", "sync",
                "errors", "backlog");
-    (void)format_time_of_day(env_realtime(s->env), at);
+    (void)format_time_of_day(env_realtime(s->c->env), at);
     if (!leader) {
         printf("%-14s no metadata leader responds; see `tercet status`\n", at);
         return;
@@ -97,7 +94,7 @@ static bool is_early(struct stats *s)
             return false;
     }
     s->early++;
-    env_timer_set(s->env, &s->timer, env_now(s->env) + NS_PER_S);
+    env_timer_set(s->c->env, &s->timer, env_now(s->c->env) + NS_PER_S);
     return true;
 }
 
@@ -109,21 +106,21 @@ static void on_facts(void *arg, json_t *facts)
 
     s->asking = false;
     if (leader)
-        mount_rates_update(&s->flow, facts, env_now(s->env));
+        mount_rates_update(&s->flow, facts, env_now(s->c->env));
     for (unsigned i = 0; i < s->flow.n; i++) {
         if (!s->mount || strcmp(s->flow.mounts[i].name, s->mount) == 0)
             rate_sum_add(&sum, &s->flow.mounts[i]);
     }
     s->failures = leader ? 0 : s->failures + 1;
     if (leader && s->mount && sum.mounts == 0 && s->n == 0) {
-        fprintf(stderr, "tercet stats: there is no mount named %s; `tercet top` lists the mounts\n", cli_quote(s->mount));
-        os_env_stop(s->env, CLI_FAILED);
+        (void)cli_fail(s->c->cli, FAIL_NOT_FOUND, "there is no mount named %s; `tercet top` lists the mounts", cli_quote(s->mount));
+        os_env_stop(s->c->env, CLI_FAILED);
     } else if (!leader || !is_early(s)) {
-        (s->json ? print_json : print_line)(s, &sum, leader);
+        (s->c->json ? print_json : print_line)(s, &sum, leader);
         fflush(stdout);
         s->n++;
         if (ferror(stdout) || s->n == s->count)
-            os_env_stop(s->env, s->failures ? CLI_FAILED : CLI_OK);
+            os_env_stop(s->c->env, s->failures ? CLI_FAILED : CLI_OK);
     }
     json_decref(facts);
 }
@@ -132,61 +129,43 @@ static void on_timer(struct env_timer *t)
 {
     struct stats *s = container_of(t, struct stats, timer);
 
-    env_timer_set(s->env, t, env_now(s->env) + s->interval_ns);
+    env_timer_set(s->c->env, t, env_now(s->c->env) + s->interval_s * NS_PER_S);
     if (s->asking)
         return;
     s->asking = true;
-    facts_start(s->env, s->m, FACTS_LEADER, on_facts, s);
+    facts_start(s->c->env, &s->c->members, FACTS_LEADER, on_facts, s);
 }
 
-int cmd_stats(int argc, char **argv)
-{
-    struct stats s = {.timer.fn = on_timer};
-    const char *servers = NULL;
-    uint64_t interval = 1;
-    const struct cli_option options[] = {
-        OPTION_JSON(&s.json),
-        OPTION_SERVERS(&servers),
-        {.name = "interval", .value = "SECONDS", .text = "the time between lines", .by_default = "1", .number = &interval,
-         .unit_ns = NS_PER_S},
-        {.name = "count", .value = "N", .text = "exit after N lines", .number = &s.count},
-        {.name = "mount", .value = "NAME", .text = "show only this mount, given as HOST:DIRECTORY as in `tercet top`", .string = &s.mount},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet stats",
-        .synopsis = "[--config=FILE | --servers=LIST] [--interval=SECONDS] [--count=N] [--mount=NAME] [--json] [PATH]",
-        .summary = "Print one line per interval with the totals of all mounts: throughput, operations per second, the mean\n"
-                   "latency of lookups, reads, writes and syncs, errors per second, and the estimated number of chunks that\n"
-                   "are waiting to be synchronized (backlog). PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet stats\n"
-                    "tercet stats --interval=10 --count=6\n"
-                    "tercet stats --mount=web1:/mnt/tercet --json",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct tool_members m;
-    int status = 0;
+static struct stats stats = {.timer.fn = on_timer, .interval_s = 1};
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    if (interval < 1 || interval > 86400)
-        return cli_usage_error(&cli, "invalid --interval=%" PRIu64 ": expected 1 to 86400 seconds", interval);
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &s.env) < 0) {
-        tool_members_fini(&m);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    s.m = &m;
-    s.interval_ns = interval * NS_PER_S;
-    on_timer(&s.timer);
-    status = os_env_run(s.env);
-    mount_rates_fini(&s.flow);
-    os_env_free(s.env);
-    tool_members_fini(&m);
+static int run(struct context *c)
+{
+    int status;
+
+    stats.c = c;
+    on_timer(&stats.timer);
+    status = os_env_run(c->env);
+    mount_rates_fini(&stats.flow);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "interval", .value = "SECONDS", .text = "the time between lines", .by_default = "1", .number = &stats.interval_s,
+     .unit_ns = NS_PER_S, .min = 1, .max = 86400},
+    {.name = "count", .value = "N", .text = "exit after N lines", .number = &stats.count},
+    {.name = "mount", .value = "NAME", .text = "show only this mount, given as HOST:DIRECTORY as in `tercet top`", .string = &stats.mount},
+    {0},
+};
+
+const struct family stats_command = {
+    .name = "stats",
+    .brief = "print throughput, operations and latency at regular intervals",
+    .summary = "Print one line per interval with the totals of all mounts: throughput, operations per second, the mean\n"
+               "latency of lookups, reads, writes and syncs, errors per second, and the estimated number of chunks that\n"
+               "are waiting to be synchronized (backlog).",
+    .examples = "tercet stats\n"
+                "tercet stats --interval=10 --count=6\n"
+                "tercet stats --mount=web1:/mnt/tercet --json",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+};

@@ -13,7 +13,6 @@
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
 #include "namespace/mirror_name.h"
-#include "common/env/os_env.h"
 
 /* ---- for humans --------------------------------------------------------------------------------- */
 
@@ -183,66 +182,41 @@ static void print_human(const struct report *r)
     report_print_clocks(r);
 }
 
-int cmd_status(int argc, char **argv)
-{
-    bool json = false;
-    const char *servers = NULL;
-    uint64_t timeout_ms = 2000;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {.name = "timeout-ms", .value = "N", .text = "how long to wait for the metadata servers",
-         .by_default = "2000", .number = &timeout_ms,
-         .unit_ns = NS_PER_MS},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet status",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [PATH]",
-        .summary = "Show whether the data is available, list any problems with a suggested action for each, and\n"
-                   "summarize the metadata servers, storage nodes and clocks. PATH is any path on a Tercet mount.\n"
-                   "\n"
-                   "The first line ends with HEALTHY if any one machine can fail right now and nothing needs attention,\n"
-                   "with NOT REDUNDANT if nothing needs attention but the cluster was set up without redundancy, and\n"
-                   "otherwise with 1 PROBLEM or PROBLEMS. An error means that operations fail or are blocked, a warning\n"
-                   "that they could be after another failure. Notices do not affect health.\n"
-                   "\n"
-                   "The exit status is 0 for HEALTHY and NOT REDUNDANT, and 1 if there are problems or no server responds.",
-        .options = options,
-        .config = true,
-        .examples = "tercet status\n"
-                    "tercet status /mnt/tercet               # the cluster that is mounted there\n"
-                    "tercet status --servers=m1,m2,m3 --json",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct report r = {0};
-    struct tool_members m;
-    struct env *env = NULL;
-    int status = 0;
+static uint64_t timeout_ms = STATUS_TIMEOUT_MS;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument '%s'; see --help", cli.args[0]);
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0) {
-        tool_members_fini(&m);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    r.m = &m;
-    r.problems = json_array();
-    report_hosts_begin(&m);
-    tool_status_ask(env, &m, timeout_ms, &r.s);
+static int run(struct context *c)
+{
+    struct report r = {.m = &c->members, .problems = json_array()};
+
+    report_hosts_begin(&c->members);
+    tool_status_ask(c->env, &c->members, timeout_ms, &r.s);
     report_conclude(&r);
-    if (json)
+    if (c->json)
         json_print(report_json(&r));
     else
         print_human(&r);
-    status = r.unhealthy ? 1 : 0;
     json_decref(r.problems);
     tool_status_fini(&r.s);
-    os_env_free(env);
-    tool_members_fini(&m);
-    return status;
+    return r.unhealthy ? CLI_FAILED : CLI_OK;
 }
+
+static const struct cli_option options[] = {OPTION_TIMEOUT_MS(&timeout_ms), {0}};
+
+const struct family status_command = {
+    .name = "status",
+    .brief = "show cluster health, with suggested actions",
+    .summary = "Show whether the data is available, list any problems with a suggested action for each, and\n"
+               "summarize the metadata servers, storage nodes and clocks.\n"
+               "\n"
+               "The first line ends with HEALTHY if any one machine can fail right now and nothing needs attention,\n"
+               "with NOT REDUNDANT if nothing needs attention but the cluster was set up without redundancy, and\n"
+               "otherwise with 1 PROBLEM or PROBLEMS. An error means that operations fail or are blocked, a warning\n"
+               "that they could be after another failure. Notices do not affect health.\n"
+               "\n"
+               "The exit status is 0 for HEALTHY and NOT REDUNDANT, and 1 if there are problems or no server responds.",
+    .examples = "tercet status\n"
+                "tercet status /mnt/tercet               # the cluster that is mounted there\n"
+                "tercet status --servers=m1,m2,m3 --json",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+};

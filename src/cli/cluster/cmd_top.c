@@ -297,10 +297,7 @@ static void print_sample(const struct top *t)
     }
     sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->env) / (double)NS_PER_S, "leader", leader != NULL, "mounts",
                        mounts, "nodes", nodes ? json_incref(nodes) : json_array());
-    (void)json_dumpf(sample, stdout, JSON_COMPACT);
-    putchar('\n');
-    (void)fflush(stdout);
-    json_decref(sample);
+    json_print_progress(sample, JSON_COMPACT);
 }
 
 /* ---- the loop ---- */
@@ -375,46 +372,15 @@ static void on_key(void *arg, short revents TC_UNUSED)
         draw(t);
 }
 
-int cmd_top(int argc, char **argv)
-{
-    struct top t = {.timer.fn = on_timer, .sort = 'o'};
-    const char *servers = NULL, *mount = NULL;
-    const struct cli_option options[] = {
-        {.name = "json", .text = "print each update as one line of JSON", .flag = &t.json},
-        OPTION_SERVERS(&servers),
-        {.name = "count", .value = "N", .text = "exit after N updates", .number = &t.count},
-        {.name = "mount", .value = "NAME", .text = "show only mounts whose name contains NAME", .string = &mount},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet top",
-        .synopsis = "[--config=FILE | --servers=LIST] [--count=N] [--mount=NAME] [--json] [PATH]",
-        .summary = "Show each mount's throughput and mean latency, and the state of the storage nodes, updated every second.\n"
-                   "Press o, r, w, t, d or n to sort by operations, bytes read, bytes written, latency, dirty bytes or name.\n"
-                   "Press f to filter mounts by name (a single match is shown per operation), and q to quit.\n"
-                   "PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet top\n"
-                    "tercet top --mount=web1                 # only mounts with web1 in their name\n"
-                    "tercet top --json --count=10            # one JSON object per line",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct tool_members m;
-    int status = 0;
+static uint64_t count;
+static const char *mount = "";
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &t.env) < 0) {
-        tool_members_fini(&m);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    t.m = &m;
-    snprintf(t.filter, sizeof t.filter, "%s", mount ? mount : "");
+static int run(struct context *c)
+{
+    struct top t = {.env = c->env, .m = &c->members, .json = c->json, .count = count, .timer.fn = on_timer, .sort = 'o'};
+    int status;
+
+    snprintf(t.filter, sizeof t.filter, "%s", mount);
     terminal_size(&t.rows, &t.columns);
     t.screen = !t.json && t.rows && terminal_begin();
     if (t.screen) {
@@ -426,7 +392,24 @@ int cmd_top(int argc, char **argv)
     terminal_end();
     json_decref(t.facts);
     mount_rates_fini(&t.flow);
-    os_env_free(t.env);
-    tool_members_fini(&m);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "count", .value = "N", .text = "exit after N updates", .number = &count},
+    {.name = "mount", .value = "NAME", .text = "show only mounts whose name contains NAME", .string = &mount},
+    {0},
+};
+
+const struct family top_command = {
+    .name = "top",
+    .brief = "show live activity of clients and storage nodes",
+    .summary = "Show each mount's throughput and mean latency, and the state of the storage nodes, updated every second.\n"
+               "Press o, r, w, t, d or n to sort by operations, bytes read, bytes written, latency, dirty bytes or name.\n"
+               "Press f to filter mounts by name (a single match is shown per operation), and q to quit.",
+    .examples = "tercet top\n"
+                "tercet top --mount=web1                 # only mounts with web1 in their name\n"
+                "tercet top --json --count=10            # one JSON object per line",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+};
