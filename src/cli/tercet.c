@@ -50,7 +50,7 @@ extern const struct family stats_command;
 
 extern const struct family metrics_command;
 
-static const struct family tradeoffs_command = {.name = "tradeoffs", .brief = "estimate from measurements what other settings would cost or save", .legacy = cmd_tradeoffs};
+extern const struct family tradeoffs_command;
 
 static const struct family node_command = {.name = "node", .brief = "list, add, drain, replace and remove storage nodes", .legacy = cmd_node};
 
@@ -74,15 +74,15 @@ static const struct family key_command = {.name = "key", .brief = "create, list,
 
 static const struct family gateway_command = {.name = "gateway", .brief = "manage the users, tokens and S3 keys of the gateway and dashboard", .legacy = cmd_gateway};
 
-static const struct family scrub_command = {.name = "scrub", .brief = "check stored data against its checksums and repair corruption", .legacy = cmd_scrub};
+extern const struct family scrub_command;
 
-static const struct family verify_command = {.name = "verify", .brief = "read all replicas of a file and compare their contents", .legacy = cmd_verify};
+extern const struct family verify_command;
 
-static const struct family locate_command = {.name = "locate", .brief = "show which storage nodes hold each chunk of a file", .legacy = cmd_locate};
+extern const struct family locate_command;
 
-static const struct family explain_command = {.name = "explain", .brief = "show how the failure of each storage node would affect a file", .legacy = cmd_explain};
+extern const struct family explain_command;
 
-static const struct family clean_command = {.name = "clean", .brief = "list and delete quarantined corrupt files", .legacy = cmd_clean};
+extern const struct family clean_command;
 
 #define FAMILIES(...) ((const struct family *const[]){__VA_ARGS__, NULL})
 

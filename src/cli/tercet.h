@@ -17,20 +17,13 @@ int cmd_rebuild(int argc, char **argv);
 int cmd_set_address(int argc, char **argv);
 int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
-int cmd_locate(int argc, char **argv);
-int cmd_scrub(int argc, char **argv);
-int cmd_clean(int argc, char **argv);
-int cmd_verify(int argc, char **argv);
 int cmd_usage(int argc, char **argv);
 int cmd_quota(int argc, char **argv);
-int cmd_explain(int argc, char **argv);
 int cmd_node(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
 int cmd_salvage(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_mirror(int argc, char **argv);
-int cmd_tradeoffs(int argc, char **argv);
-bool tradeoffs_take_option(int *argc, char **argv); /* by tercet explain --tradeoffs: then that option is taken out */
 int cmd_umount(int argc, char **argv);
 int cmd_versions(int argc, char **argv);
 int cmd_clone(int argc, char **argv);
@@ -71,6 +64,9 @@ int cmd_meta_keep(int argc, char **argv);
 int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
 /* cmd_meta_checkpoint.c. Returns an exit status. */
 int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
+/* cmd_tradeoffs.c, which `tercet explain --tradeoffs` runs too */
+extern bool tradeoffs_measure;
+int tradeoffs_run(struct context *c);
 /* newest_map.c */
 /* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
 int stores_map_for_restore(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o,

@@ -14,13 +14,12 @@
 #define POLLS_MAX 2400 /* ten minutes */
 
 struct clean {
-    struct tool_data d;
+    struct context *d;
     struct {
         const char *kind, *endpoint;
         uint64_t id, store;
     } who[DAEMONS_MAX];
     unsigned n;
-    bool json;
 };
 
 static void add(struct clean *c, const char *kind, uint64_t id, uint64_t store, const char *endpoint)
@@ -38,13 +37,13 @@ static void add_all(struct clean *c)
     const json_t *s;
     size_t i;
 
-    for (unsigned m = 0; m < c->d.d.members.n; m++) {
-        if (!storage_query_meta_silent(&c->d.d, c->d.d.members.ids[m]))
-            add(c, "member", c->d.d.members.ids[m], 0, c->d.d.members.endpoints[m]);
+    for (unsigned m = 0; m < c->d->query.members.n; m++) {
+        if (!storage_query_meta_silent(&c->d->query, c->d->query.members.ids[m]))
+            add(c, "member", c->d->query.members.ids[m], 0, c->d->query.members.endpoints[m]);
     }
-    json_array_foreach(json_object_get(storage_query_leader(&c->d.d), "stores"), i, s)
+    json_array_foreach(json_object_get(storage_query_leader(&c->d->query), "stores"), i, s)
     {
-        const struct map_store *store = map_store(c->d.d.map, node_store_id(s)); /* the status is replaced when it is asked for again */
+        const struct map_store *store = map_store(c->d->query.map, node_store_id(s)); /* the status is replaced when it is asked for again */
 
         if (store && strcmp(json_text(s, "state", ""), "up") == 0)
             add(c, "node", json_u64(s, "node", 0), store->store, store->endpoint);
@@ -58,7 +57,7 @@ static json_t *ask(struct clean *c, unsigned at, uint32_t action)
     json_t *doc = NULL;
     int status;
 
-    tool_scrub_ask(&c->d, &c->who[at].endpoint, &c->who[at].store, 1, &req, DATA_TIMEOUT_MS, &doc, &status);
+    tool_scrub_ask(c->d, &c->who[at].endpoint, &c->who[at].store, 1, &req, DATA_TIMEOUT_MS, &doc, &status);
     return doc;
 }
 
@@ -80,7 +79,7 @@ static int show(struct clean *c)
 
         status = doc ? status : 1;
         none = none && doc && n == 0;
-        if (c->json)
+        if (c->d->json)
             json_array_append_new(list, json_pack("{s:s, s:I, s:b, s:I, s:I}", "kind", c->who[i].kind, "id",
                                                   (json_int_t)c->who[i].id, "answers", doc != NULL, "aside", (json_int_t)n,
                                                   "bytes", (json_int_t)bytes));
@@ -92,7 +91,7 @@ static int show(struct clean *c)
                    label(c, i), c->who[i].id, format_bytes(bytes, text), n, c->who[i].kind, c->who[i].id);
         json_decref(doc);
     }
-    if (c->json)
+    if (c->d->json)
         json_print(json_incref(list));
     else if (none)
         printf("There are no quarantined files.\n");
@@ -112,9 +111,9 @@ static int clean(struct clean *c, unsigned at)
         doc = ask(c, at, SCRUB_REPORT);
     }
     if (!doc)
-        (void)cli_failed(c->d.cli, "%s %" PRIu64 " does not respond", label(c, at), c->who[at].id);
+        (void)cli_fail(c->d->cli, FAIL_UNREACHABLE, "%s %" PRIu64 " does not respond", label(c, at), c->who[at].id);
     else if (json_u64(doc, "aside", 0))
-        (void)cli_failed(c->d.cli, "%s %" PRIu64 " could not delete all of its quarantined files; see its log",
+        (void)cli_failed(c->d->cli, "%s %" PRIu64 " could not delete all of its quarantined files; see its log",
                          label(c, at), c->who[at].id);
     else
         status = 0;
@@ -122,44 +121,28 @@ static int clean(struct clean *c, unsigned at)
     return status;
 }
 
-int cmd_clean(int argc, char **argv)
+static int run(struct context *context)
 {
-    struct clean c = {0};
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet clean",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [node N | member N] [PATH]",
-        .summary = "List the corrupt files that daemons have quarantined, or delete those of storage node N (`node N`) or\n"
-                   "metadata server N (`member N`). Delete them only when the cluster is healthy: until then, they may\n"
-                   "hold the last replica of some data. PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet clean                            # list quarantined files\n"
-                    "tercet clean node 2                     # delete those of storage node 2",
-        .takes_path = CLI_PATH_LAST,
-    };
-    unsigned at = 0;
-    int status = 0;
+    struct clean c = {.d = context};
+    const char *kind = context->daemon.storage ? "node" : "member";
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args != 0 && (cli.n_args != 2 || (strcmp(cli.args[0], "node") && strcmp(cli.args[0], "member"))))
-        return cli_usage_error(&cli, "expected no arguments, `node N` or `member N`");
-    if (tool_data_open(&cli, servers, &c.d, &status)) {
-        tool_stores_probe(&c.d, false);
-        add_all(&c);
-        while (cli.n_args && at < c.n && (strcmp(c.who[at].kind, cli.args[0]) || c.who[at].id != strtoull(cli.args[1], NULL, 10)))
-            at++;
-        if (!cli.n_args)
-            status = show(&c);
-        else
-            status = at < c.n ? clean(&c, at) : cli_failed(&cli, "%s %s is not running or does not exist", cli.args[0], cli.args[1]);
+    tool_stores_probe(context, false);
+    add_all(&c);
+    if (!context->daemon.id)
+        return show(&c);
+    for (unsigned at = 0; at < c.n; at++) {
+        if (strcmp(c.who[at].kind, kind) == 0 && c.who[at].id == context->daemon.id)
+            return clean(&c, at);
     }
-    tool_data_close(&c.d);
-    return status;
+    return cli_fail(context->cli, FAIL_NOT_FOUND, "%s %" PRIu32 " is not running or does not exist", kind, context->daemon.id);
 }
+
+const struct family clean_command = {
+    .name = "clean",
+    .brief = "list and delete quarantined corrupt files",
+    .summary = "List the corrupt files that daemons have quarantined, or delete those of one storage node or metadata server.\n"
+               "Delete them only when the cluster is healthy: until then, they may hold the last replica of some data.",
+    .examples = "tercet clean                            # list quarantined files\n"
+                "tercet clean node 2                     # delete those of storage node 2",
+    .commands = (const struct subcommand[]){{.words = "", .args = "[DAEMON]", .needs = NEEDS_MAP, .changes = true, .run = run}, {0}},
+};

@@ -48,47 +48,45 @@ static void print_human(const struct explain *e, const char *path)
                plural(e->nodes[k].chunks), explain_fate(&e->nodes[k]));
 }
 
-int cmd_explain(int argc, char **argv)
+static int run(struct context *c)
 {
-    struct tool_data d;
     struct data_file f;
-    bool json = false, tradeoffs = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {.name = "tradeoffs", .text = "run tercet tradeoffs instead; takes no FILE", .flag = &tradeoffs},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet explain",
-        .synopsis = "[OPTION...] FILE",
-        .summary = "Show the replicas of each chunk of a file, when they were last scrubbed, and what would happen to the file if\n"
-                   "one of its storage nodes failed now. The exit status is 1 if part of the file is already unavailable.",
-        .options = options,
-        .config = true,
-        .examples = "tercet explain /mnt/tercet/vm/disk.img",
-    };
-    int status = 0;
+    struct explain *e;
+    int status = tool_argument_open(c, &f);
 
-    if (tradeoffs_take_option(&argc, argv))
-        return cmd_tradeoffs(argc, argv);
-    if (!cli_parse(&cli, argc, argv, &status))
+    if (status != 0)
         return status;
-    if (cli.n_args != 1)
-        return cli_usage_error(&cli, "expected exactly one file; see --help");
-    cli.cluster_path = cli.args[0];
-    if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
-        struct explain *e = explain_new(&f);
-
-        tool_replica_walk(&d, &e->c);
-        if (json)
-            json_print(explain_json(e, cli.args[0]));
-        else
-            print_human(e, cli.args[0]);
-        status = e->waiting ? 1 : 0;
-        explain_free(e);
-    }
-    tool_data_close(&d);
+    e = explain_new(&f);
+    tool_replica_walk(c, &e->c);
+    if (c->json)
+        json_print(explain_json(e, c->cli->args[0]));
+    else
+        print_human(e, c->cli->args[0]);
+    status = e->waiting ? CLI_FAILED : CLI_OK;
+    explain_free(e);
     return status;
 }
+
+static bool tradeoffs;
+
+static const struct cli_option options[] = {
+    {.name = "tradeoffs", .text = "run tercet tradeoffs instead", .flag = &tradeoffs},
+    {.name = "measure", .text = "with --tradeoffs: first run a benchmark", .flag = &tradeoffs_measure},
+    {0},
+};
+
+static const struct subcommand subcommands[] = {
+    {.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run},
+    {.words = "--tradeoffs", .options = "measure", .needs = NEEDS_CLUSTER, .run = tradeoffs_run},
+    {0},
+};
+
+const struct family explain_command = {
+    .name = "explain",
+    .brief = "show how the failure of each storage node would affect a file",
+    .summary = "Show the replicas of each chunk of a file, when they were last scrubbed, and what would happen to the file if\n"
+               "one of its storage nodes failed now. The exit status is 1 if part of the file is already unavailable.",
+    .examples = "tercet explain /mnt/tercet/vm/disk.img",
+    .options = options,
+    .commands = subcommands,
+};

@@ -42,44 +42,30 @@ static void print_human(const struct locate *l, const char *path)
     tool_print_mute(&l->c.d);
 }
 
-int cmd_locate(int argc, char **argv)
+static int run(struct context *c)
 {
-    bool json = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet locate",
-        .synopsis = "[OPTION...] FILE",
-        .summary = "Show which storage nodes hold each chunk of a file, and whether the replicas have the same version. It does not\n"
-                   "read the data; tercet verify does. The exit status is 1 if any replica differs or is unavailable.",
-        .options = options,
-        .config = true,
-        .examples = "tercet locate /mnt/tercet/vm/disk.img",
-    };
-    struct tool_data d;
     struct data_file f;
-    int status = 0;
+    struct locate *l;
+    int status = tool_argument_open(c, &f);
 
-    if (!cli_parse(&cli, argc, argv, &status))
+    if (status != 0)
         return status;
-    if (cli.n_args != 1)
-        return cli_usage_error(&cli, "expected exactly one file; see --help");
-    cli.cluster_path = cli.args[0];
-    if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
-        struct locate *l = locate_new(&f);
-
-        tool_replica_walk(&d, &l->c);
-        if (json)
-            json_print(locate_json(l, cli.args[0]));
-        else
-            print_human(l, cli.args[0]);
-        status = l->bad > 0 ? 1 : 0;
-        locate_free(l);
-    }
-    tool_data_close(&d);
+    l = locate_new(&f);
+    tool_replica_walk(c, &l->c);
+    if (c->json)
+        json_print(locate_json(l, c->cli->args[0]));
+    else
+        print_human(l, c->cli->args[0]);
+    status = l->bad > 0 ? CLI_FAILED : CLI_OK;
+    locate_free(l);
     return status;
 }
+
+const struct family locate_command = {
+    .name = "locate",
+    .brief = "show which storage nodes hold each chunk of a file",
+    .summary = "Show which storage nodes hold each chunk of a file, and whether the replicas have the same version. It does not\n"
+               "read the data; tercet verify does. The exit status is 1 if any replica differs or is unavailable.",
+    .examples = "tercet locate /mnt/tercet/vm/disk.img",
+    .commands = (const struct subcommand[]){{.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run}, {0}},
+};

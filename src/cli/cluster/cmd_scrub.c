@@ -22,14 +22,15 @@
 #define CHUNKS_TIMEOUT_MS 60000
 
 struct scrub {
-    struct tool_data d;
+    struct context *d;
     struct scrub_servers s;
-    bool json, wait, stop;
     uint64_t rate;
     /* of a path */
     uint64_t files, chunks, blocks, found, left, failed;
 };
 
+static bool no_wait, stop;
+static const char *rate;
 static struct scrub *walking; /* nftw() hands nothing on */
 
 /* ---- stores ---- */
@@ -47,7 +48,7 @@ static bool any_silent(const struct scrub *c)
     bool any = false;
 
     for (unsigned i = 0; i < c->s.n_stores; i++)
-        any = any || (c->s.statuses[i] < 0 && !storage_query_is_unreachable(&c->d.d, c->s.stores[i]));
+        any = any || (c->s.statuses[i] < 0 && !storage_query_is_unreachable(&c->d->query, c->s.stores[i]));
     return any;
 }
 
@@ -71,7 +72,7 @@ static void print_store(const struct scrub *c, unsigned i, const json_t *doc, in
 
     if (!doc) {
         printf("storage node %" PRIu64 " is not responding%s: %s\n", c->s.nodes[i],
-               storage_query_is_unreachable(&c->d.d, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
+               storage_query_is_unreachable(&c->d->query, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
         return;
     }
     printf("storage node %" PRIu64 ": %s; read %s in %" PRIu64 " chunk%s; last complete scrub: %s\n", c->s.nodes[i],
@@ -92,7 +93,7 @@ static int print_all(const struct scrub *c)
         if ((i < s->n_stores && s->statuses[i] < 0) || json_u64(s->docs[i], "unrepaired", 0))
             status = 1;
     }
-    if (c->json) {
+    if (c->d->json) {
         json_print(scrub_servers_json(s));
         return status;
     }
@@ -107,7 +108,7 @@ static void ask(struct scrub *c, const struct scrub_req *req)
 {
     struct rpc_wait w;
 
-    rpc_wait_begin(&w, c->d.env);
+    rpc_wait_begin(&w, c->d->env);
     scrub_servers_ask(&c->s, req, rpc_wait_done, &w);
     rpc_wait(&w);
 }
@@ -116,8 +117,8 @@ static int scrub_stores(struct scrub *c)
 {
     unsigned silent = 0;
 
-    ask(c, &(struct scrub_req){.action = c->stop ? SCRUB_STOP : SCRUB_START, .rate = c->rate});
-    while (c->wait && !c->stop && (scrub_servers_busy(&c->s) || (any_silent(c) && silent++ < SILENT_MAX))) {
+    ask(c, &(struct scrub_req){.action = stop ? SCRUB_STOP : SCRUB_START, .rate = c->rate});
+    while (!no_wait && !stop && (scrub_servers_busy(&c->s) || (any_silent(c) && silent++ < SILENT_MAX))) {
         show_progress(c);
         usleep(250000);
         ask(c, &(struct scrub_req){.action = SCRUB_REPORT});
@@ -135,7 +136,7 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     struct scrub_servers *s = &c->s;
     uint64_t unknown = 0;
 
-    tool_scrub_ask(&c->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->docs, s->statuses);
+    tool_scrub_ask(c->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->docs, s->statuses);
     for (unsigned i = 0; i < s->n; i++) {
         unknown += json_u64(s->docs[i], "unknown", 0);
         if (first) {
@@ -153,17 +154,17 @@ static void scrub_layer(struct scrub *c, const char *path, const struct data_lay
     struct data_file f = data_file_of(layer->ino, layer->size);
     uint64_t indexes[AT_ONCE], unknown;
 
-    for (uint32_t at = 0; (at = tool_chunk_from(&c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
+    for (uint32_t at = 0; (at = tool_chunk_from(c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
         uint32_t n = MIN(f.chunks - at, (uint32_t)AT_ONCE);
 
         for (uint32_t i = 0; i < n; i++)
             indexes[i] = at + i;
         unknown = scrub_chunks(c, f.ino, indexes, n, true);
-        for (int i = 0; i < REPAIR_TRIES && unknown && c->wait; i++) {
+        for (int i = 0; i < REPAIR_TRIES && unknown && !no_wait; i++) {
             usleep(250000);
             unknown = scrub_chunks(c, f.ino, indexes, n, false);
         }
-        if (unknown && !c->json) {
+        if (unknown && !c->d->json) {
             progress_end();
             printf("%s: chunks %" PRIu32 " to %" PRIu32 ": %" PRIu64 " corrupt block%s not repaired\n", cli_quote(path), at, at + n - 1,
                    unknown, plural(unknown));
@@ -181,7 +182,8 @@ static int scrub_file(struct scrub *c, const char *path)
 
     if (access(path, F_OK) < 0 && errno == ENOENT)
         return 0; /* removed meanwhile */
-    if (!tool_file_open(&c->d, path, &f, &status))
+    status = tool_file_open(c->d, path, &f);
+    if (status != 0)
         return access(path, F_OK) < 0 && errno == ENOENT ? 0 : status;
     c->files++;
     for (unsigned k = 0; k < f.n_layers; k++)
@@ -199,18 +201,19 @@ static int scrub_path(struct scrub *c, const char *path)
     int status;
 
     if (!tool_on_mount(path))
-        return mount_not_tercet(c->d.cli, path);
+        return mount_not_tercet(c->d->cli, path);
     walking = c;
     status = nftw(path, visit, 16, FTW_PHYS | FTW_MOUNT);
     if (status < 0)
-        return cli_failed(c->d.cli, "%s: %s", cli_quote(path), strerror(errno));
+        return cli_fail_on(c->d->cli, path, errno);
     progress_end();
     if (status > 0)
         return status;
-    if (c->json)
-        printf("{\"files\": %" PRIu64 ", \"chunks\": %" PRIu64 ", \"blocks_read\": %" PRIu64 ", \"found\": %" PRIu64
-               ", \"repaired\": %" PRIu64 ", \"left\": %" PRIu64 ", \"unanswered\": %" PRIu64 "}\n",
-               c->files, c->chunks, c->blocks, c->found, c->found - MIN(c->left, c->found), c->left, c->failed);
+    if (c->d->json)
+        json_print_line(json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "files", (json_int_t)c->files, "chunks", (json_int_t)c->chunks,
+                                  "blocks_read", (json_int_t)c->blocks, "found", (json_int_t)c->found, "repaired",
+                                  (json_int_t)(c->found - MIN(c->left, c->found)), "left", (json_int_t)c->left, "unanswered",
+                                  (json_int_t)c->failed));
     else
         printf("Scrubbed %" PRIu64 " file%s (%" PRIu64 " block replica%s on %u storage node%s): %" PRIu64 " corrupt, %" PRIu64
                " repaired, %" PRIu64 " not repaired%s\n",
@@ -229,56 +232,48 @@ static int read_rate(const struct cli *cli, const char *text, uint64_t *ret)
     return status;
 }
 
-int cmd_scrub(int argc, char **argv)
+static int run(struct context *context)
 {
-    struct scrub c = {0};
-    bool no_wait = false;
-    const char *servers = NULL, *rate = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&c.json),
-        {.name = "no-wait", .text = "start the scrub and return without waiting", .flag = &no_wait},
-        {.name = "stop", .text = "stop a running scrub", .flag = &c.stop},
-        {.name = "rate", .value = "RATE", .text = "MiB/s per storage node for this scrub, or a size such as 1G", .string = &rate,
-         .by_default = "as configured"},
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet scrub",
-        .synopsis = "[OPTION...] [PATH | node N]",
-        .summary = "Read stored data from disk and check it against its checksums. Storage nodes repair corrupt blocks from other\n"
-                   "replicas. Without an argument, all storage nodes and metadata servers are scrubbed.\n"
-                   "The exit status is 1 if corruption remains or a storage node does not respond.",
-        .options = options,
-        .config = true,
-        .examples = "tercet scrub                            # the whole cluster\n"
-                    "tercet scrub --rate=200 node 2          # one storage node, at 200 MiB/s\n"
-                    "tercet scrub /mnt/tercet/projects       # one directory tree",
-    };
-    uint64_t node = 0;
-    int status = 0;
+    struct scrub c = {.d = context};
+    struct cli *cli = context->cli;
+    struct daemon_name node = {0};
+    int status;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args == 2 && !strcmp(cli.args[0], "node"))
-        node = parse_number(cli.args[1]).value;
-    else if (cli.n_args > 1)
-        return cli_usage_error(&cli, "expected a path, 'node N' or no argument; see --help");
-    if (cli.n_args == 2 && !node)
-        return cli_usage_error(&cli, "invalid storage node number %s", cli_quote(cli.args[1]));
-    if (rate && read_rate(&cli, rate, &c.rate) != 0)
+    if (rate && read_rate(cli, rate, &c.rate) != 0)
         return CLI_USAGE;
-    cli.cluster_path = cli.n_args == 1 ? cli.args[0] : NULL;
-    c.wait = !no_wait;
-    if (tool_data_open(&cli, servers, &c.d, &status)) {
-        tool_stores_probe(&c.d, false);
-        scrub_servers_init(&c.s, &c.d.d, node, !cli.n_args);
-        if (!c.s.n_stores)
-            status = cli_failed(&cli, "no such storage node; see tercet node list");
-        else
-            status = cli.n_args == 1 ? scrub_path(&c, cli.args[0]) : scrub_stores(&c);
-        scrub_servers_fini(&c.s);
-    }
-    tool_data_close(&c.d);
+    if (cli->n_args && (!strchr(cli->args[0], '.') || access(cli->args[0], F_OK) == 0 ||
+                        !daemon_name_parse(cli->args[0], DAEMON_STORAGE, &node)))
+        cli->cluster_path = cli->args[0];
+    status = context_connect(context, NEEDS_MAP);
+    if (status != 0)
+        return status;
+    tool_stores_probe(context, false);
+    scrub_servers_init(&c.s, &context->query, node.id, !cli->n_args);
+    if (!c.s.n_stores)
+        status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");
+    else
+        status = cli->cluster_path ? scrub_path(&c, cli->cluster_path) : scrub_stores(&c);
+    scrub_servers_fini(&c.s);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "no-wait", .text = "return without waiting for the scrub or, with a PATH, for repairs", .flag = &no_wait},
+    {.name = "stop", .text = "stop a running scrub", .flag = &stop},
+    {.name = "rate", .value = "RATE", .text = "MiB/s per storage node for this scrub, or a size such as 1G", .string = &rate,
+     .by_default = "as configured"},
+    {0},
+};
+
+const struct family scrub_command = {
+    .name = "scrub",
+    .brief = "check stored data against its checksums and repair corruption",
+    .summary = "Read stored data from disk and check it against its checksums. Storage nodes repair corrupt blocks from other\n"
+               "replicas. Without an argument, all storage nodes and metadata servers are scrubbed.\n"
+               "The exit status is 1 if corruption remains or a storage node does not respond.",
+    .examples = "tercet scrub                            # the whole cluster\n"
+                "tercet scrub --rate=200 node 2          # one storage node, at 200 MiB/s\n"
+                "tercet scrub /mnt/tercet/projects       # one directory tree",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .args = "[PATH|NODE]", .options = "* servers", .needs = NEEDS_MOUNT, .changes = true, .run = run}, {0}},
+};

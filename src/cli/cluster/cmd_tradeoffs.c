@@ -3,8 +3,6 @@
  * tercet tradeoffs: prints, as text or JSON, what other settings for replication, quorums, durability, locking and metadata reads would
  * cost or save on this cluster. admin/tradeoffs.h computes the estimates from the workload of the mounts. With --measure, the command first
  * connects as a client and runs a short benchmark, and uses that workload instead.
- *
- * tradeoffs_take_option() recognizes --tradeoffs for the alias `tercet explain --tradeoffs`.
  */
 #include <stdio.h>
 #include <string.h>
@@ -73,18 +71,6 @@ static int measure(const struct tool_members *members, struct measuring *m)
     return m->status;
 }
 
-bool tradeoffs_take_option(int *argc, char **argv)
-{
-    for (int i = 1; i < *argc; i++) {
-        if (strcmp(argv[i], "--tradeoffs") == 0) {
-            memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof *argv);
-            (*argc)--;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller releases them. */
 static json_t *facts_with_leader(struct env *env, struct tool_members *members)
 {
@@ -105,51 +91,20 @@ static json_t *facts_with_leader(struct env *env, struct tool_members *members)
     }
 }
 
-int cmd_tradeoffs(int argc, char **argv)
-{
-    bool json = false, load = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {.name = "measure", .text = "first run a benchmark that writes and reads a hidden 64 MiB file, for up to 5 s", .flag = &load},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet tradeoffs",
-        .synopsis = "[--config=FILE | --servers=LIST] [--measure] [--json] [PATH]",
-        .summary = "Estimate what other settings for replication, quorums, durability, locking and metadata reads would cost\n"
-                   "or save, based on measurements from this cluster. `tercet explain --tradeoffs` is an alias.\n"
-                   "PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet tradeoffs                        # from the workload of the current mounts\n"
-                    "tercet tradeoffs --measure              # on an idle cluster",
-        .takes_path = CLI_PATH_ONLY,
-    };
-    struct measuring m = {0};
-    struct tool_members members;
-    json_t *facts, *doc;
-    int status = 0, r = 0;
+bool tradeoffs_measure;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    if (!tool_cluster_open(&cli, servers, &members, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &m.env) < 0) {
-        tool_members_fini(&members);
-        return cli_failed(&cli, "cannot initialize the event loop");
-    }
-    if (load)
-        r = measure(&members, &m);
-    facts = facts_with_leader(m.env, &members);
-    doc = tradeoffs_json(facts, load && r == 0 ? &m.counted : NULL, m.seconds);
-    status = json_is_true(json_object_get(doc, "leader")) && r == 0 ? CLI_OK : CLI_FAILED;
-    if (r < 0) {
-        (void)cli_failed(&cli, "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
-    } else if (json) {
+int tradeoffs_run(struct context *c)
+{
+    struct measuring m = {.env = c->env};
+    int status, r = tradeoffs_measure ? measure(&c->members, &m) : 0;
+    json_t *facts, *doc;
+
+    if (r < 0)
+        return cli_fail(c->cli, failure_of(r), "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
+    facts = facts_with_leader(c->env, &c->members);
+    doc = tradeoffs_json(facts, tradeoffs_measure ? &m.counted : NULL, m.seconds);
+    status = json_is_true(json_object_get(doc, "leader")) ? CLI_OK : CLI_FAILED;
+    if (c->json) {
         json_print(json_incref(doc));
     } else {
         char *text = tradeoffs_text(doc);
@@ -159,7 +114,22 @@ int cmd_tradeoffs(int argc, char **argv)
     }
     json_decref(doc);
     json_decref(facts);
-    os_env_free(m.env);
-    tool_members_fini(&members);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "measure", .text = "first run a benchmark that writes and reads a hidden 64 MiB file, for up to 5 s",
+     .flag = &tradeoffs_measure},
+    {0},
+};
+
+const struct family tradeoffs_command = {
+    .name = "tradeoffs",
+    .brief = "estimate from measurements what other settings would cost or save",
+    .summary = "Estimate what other settings for replication, quorums, durability, locking and metadata reads would cost\n"
+               "or save, based on measurements from this cluster. `tercet explain --tradeoffs` is an alias.",
+    .examples = "tercet tradeoffs                        # from the workload of the current mounts\n"
+                "tercet tradeoffs --measure              # on an idle cluster",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = tradeoffs_run}, {0}},
+};

@@ -50,40 +50,26 @@ static int finish(const struct verify *v, const char *path, bool json)
     return ok ? 0 : 1;
 }
 
-int cmd_verify(int argc, char **argv)
+static int run(struct context *c)
 {
-    struct tool_data d;
     struct data_file f;
-    bool json = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet verify",
-        .synopsis = "[OPTION...] FILE",
-        .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
-                   "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
-        .options = options,
-        .config = true,
-        .examples = "tercet verify /mnt/tercet/vm/disk.img",
-    };
-    int status = 0;
+    struct verify *v;
+    int status = tool_argument_open(c, &f);
 
-    if (!cli_parse(&cli, argc, argv, &status))
+    if (status != 0)
         return status;
-    if (cli.n_args != 1)
-        return cli_usage_error(&cli, "expected exactly one file; see --help");
-    cli.cluster_path = cli.args[0];
-    if (tool_data_open(&cli, servers, &d, &status) && tool_file_open(&d, cli.args[0], &f, &status)) {
-        struct verify *v = verify_new(&f);
-
-        tool_replica_walk(&d, &v->c);
-        status = finish(v, cli.args[0], json);
-        verify_free(v);
-    }
-    tool_data_close(&d);
+    v = verify_new(&f);
+    tool_replica_walk(c, &v->c);
+    status = finish(v, c->cli->args[0], c->json);
+    verify_free(v);
     return status;
 }
+
+const struct family verify_command = {
+    .name = "verify",
+    .brief = "read all replicas of a file and compare their contents",
+    .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
+               "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
+    .examples = "tercet verify /mnt/tercet/vm/disk.img",
+    .commands = (const struct subcommand[]){{.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run}, {0}},
+};

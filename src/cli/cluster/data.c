@@ -5,72 +5,44 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/env/os_env.h"
-
-bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, int *ret_status)
+void tool_replica_walk(struct context *d, struct replica_walk *c)
 {
     struct rpc_wait w;
 
-    *d = (struct tool_data){.cli = cli};
-    if (!tool_cluster_open(cli, servers, &d->members, ret_status))
-        return false;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &d->env) < 0) {
-        *ret_status = cli_failed(cli, "cannot create an event loop");
-        return false;
-    }
-    rpc_wait_begin(&w, d->env);
-    storage_query_open(d->env, &d->members, &d->d, rpc_wait_done, &w);
-    rpc_wait(&w);
-    *ret_status = d->d.why ? cli_failed(cli, "%s", d->d.why) : 0;
-    return *ret_status == 0;
-}
-
-void tool_data_close(struct tool_data *d)
-{
-    if (d->d.map)
-        storage_query_fini(&d->d);
-    os_env_free(d->env);
-    tool_members_fini(&d->members);
-}
-
-void tool_replica_walk(struct tool_data *d, struct replica_walk *c)
-{
-    struct rpc_wait w;
-
-    c->d = d->d;
-    d->d = (struct storage_query){0};
+    c->d = d->query;
+    d->query = (struct storage_query){0};
     rpc_wait_begin(&w, d->env);
     replica_walk_start(d->env, &d->members, c, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
-void tool_stores_probe(struct tool_data *d, bool later)
+void tool_stores_probe(struct context *d, bool later)
 {
     struct rpc_wait w;
 
     rpc_wait_begin(&w, d->env);
-    storage_query_probe(&d->d, later, rpc_wait_done, &w);
+    storage_query_probe(&d->query, later, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
-uint32_t tool_chunk_from(struct tool_data *d, const struct data_file *f, uint32_t from)
+uint32_t tool_chunk_from(struct context *d, const struct data_file *f, uint32_t from)
 {
     struct rpc_wait w;
     uint32_t at;
 
     rpc_wait_begin(&w, d->env);
-    storage_query_seek(&d->d, f, from, &at, rpc_wait_done, &w);
+    storage_query_seek(&d->query, f, from, &at, rpc_wait_done, &w);
     rpc_wait(&w);
     return at;
 }
 
-void tool_scrub_ask(struct tool_data *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
+void tool_scrub_ask(struct context *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
                     const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses)
 {
     struct rpc_wait w;
 
     rpc_wait_begin(&w, d->env);
-    storage_query_scrub(&d->d, endpoints, stores, n, req, timeout_ms, docs, statuses, rpc_wait_done, &w);
+    storage_query_scrub(&d->query, endpoints, stores, n, req, timeout_ms, docs, statuses, rpc_wait_done, &w);
     rpc_wait(&w);
 }
 
@@ -94,21 +66,22 @@ void tool_print_mute(const struct storage_query *d)
 
 int tool_too_old(struct cli *cli, const char *what, const char *dir)
 {
-    struct tool_data d;
-    int status = 0, r = 0;
+    struct context c = {.cli = cli, .command = &(struct subcommand){0}};
+    int r = 0;
     const json_t *p;
     size_t i;
 
     cli->cluster_path = dir;
-    if (tool_data_open(cli, NULL, &d, &status)) {
-        json_array_foreach(json_object_get(storage_query_leader(&d.d), "problems"), i, p)
+    if (context_connect(&c, NEEDS_MAP) == 0) {
+        json_array_foreach(json_object_get(storage_query_leader(&c.query), "problems"), i, p)
         {
             if (strstr(json_text(p, "what", ""), "older version"))
-                r = cli_failed(cli, "%s are not available yet: %s", what, json_text(p, "what", ""));
+                r = cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: %s", what, json_text(p, "what", ""));
         }
     }
-    tool_data_close(&d);
-    return r ? r : cli_failed(cli, "%s are not available yet: a server or client runs an older version; see tercet status", what);
+    context_close(&c);
+    return r ? r : cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: a server or client runs an older version; see tercet status",
+                            what);
 }
 
 void tool_print_whose(const json_t *chunk)

@@ -8,34 +8,26 @@
 #include "admin/replica_walk.h"
 #include "cli/tercet.h"
 
-struct tool_data {
-    const struct cli *cli;
-    struct env *env;
-    struct tool_members members;
-    struct storage_query d;
-};
-
-/* Members, env, status and the whole map. False: exit with *ret_status. The caller ends with tool_data_close() anyhow. */
-TC_MUST_CHECK bool tool_data_open(struct cli *cli, const char *servers, struct tool_data *d, int *ret_status);
-void tool_data_close(struct tool_data *d);
 /* The inode number of @dir, which must be a directory on a Tercet mount. Returns 0, or an exit status after printing the reason. */
 TC_MUST_CHECK int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret);
 /* The same, and the metadata servers to ask about it; end with tool_members_fini(). Returns false after printing the reason. */
 TC_MUST_CHECK bool tool_dir_open(struct cli *cli, const char *servers, const char *dir, struct tool_members *m, uint64_t *ret_ino,
                                  int *ret_status);
-/* Walk through @c, one of the kinds of admin/replica_walk.h; d->d is its from then on. */
-void tool_replica_walk(struct tool_data *d, struct replica_walk *c);
+/* Walk through @c, one of the kinds of admin/replica_walk.h, which takes over d->query. */
+void tool_replica_walk(struct context *d, struct replica_walk *c);
 bool tool_on_mount(const char *path); /* true also if that cannot be said: errors are told by whoever opens it */
 void tool_print_mute(const struct storage_query *d); /* a line for each store that does not answer this machine, with what to do */
 /* For humans: why a store said nothing. @error: the name of its error; @state: as the leader says. */
 const char *tool_no_answer(const char *error, const char *state);
-/* A regular file on a mount of @d's cluster, what was written to it flushed. False: *ret_status, said why. */
-TC_MUST_CHECK bool tool_file_open(const struct tool_data *d, const char *path, struct data_file *f, int *ret_status);
+/* Flushes the regular file @path, which must be on a mount of @d's cluster. Returns 0, or an exit status after printing the reason. */
+TC_MUST_CHECK int tool_file_open(const struct context *d, const char *path, struct data_file *f);
+/* The same for the subcommand's argument, after connecting to the cluster that it is on. */
+TC_MUST_CHECK int tool_argument_open(struct context *c, struct data_file *f);
 
 /* storage_query_probe(), storage_query_seek(), storage_query_scrub(), waited for. */
-void tool_stores_probe(struct tool_data *d, bool later);
-uint32_t tool_chunk_from(struct tool_data *d, const struct data_file *f, uint32_t from);
-void tool_scrub_ask(struct tool_data *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
+void tool_stores_probe(struct context *d, bool later);
+uint32_t tool_chunk_from(struct context *d, const struct data_file *f, uint32_t from);
+void tool_scrub_ask(struct context *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
                     const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses);
 /* Says which server is too old for @what, as status does; @dir is on a mount of the cluster. Returns an exit status. */
 int tool_too_old(struct cli *cli, const char *what, const char *dir);

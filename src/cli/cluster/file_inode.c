@@ -118,7 +118,7 @@ static void look_wait(struct look *l)
         ;
 }
 
-bool tool_file_open(const struct tool_data *d, const char *path, struct data_file *f, int *ret_status)
+int tool_file_open(const struct context *d, const char *path, struct data_file *f)
 {
     const struct cli *cli = d->cli;
     struct look *l = tc_calloc(1, sizeof *l);
@@ -135,17 +135,15 @@ bool tool_file_open(const struct tool_data *d, const char *path, struct data_fil
     look_wait(l);
     over = l->over;
     if (over && l->err)
-        *ret_status = cli_failed(cli, "%s: %s", cli_quote(path), strerror(l->err));
+        (void)cli_fail_on(cli, path, l->err);
     else if (!l->known)
-        *ret_status = cli_failed(cli, "%s: the mount has not responded for %d s; see tercet status", cli_quote(path), MOUNT_WAIT_S);
+        (void)cli_fail(cli, FAIL_UNREACHABLE, "%s: the mount has not responded for %d s; see tercet status", cli_quote(path), MOUNT_WAIT_S);
     else if (!l->on_mount)
-        *ret_status = mount_not_tercet(cli, path);
+        (void)mount_not_tercet(cli, path);
     else if (!S_ISREG(l->st.st_mode))
-        *ret_status = cli_failed(cli, "%s is not a regular file", cli_quote(path));
-    else if (mount_of_other_cluster(cli, path, l->cluster.id, json_text(storage_query_leader(&d->d), "cluster", "")))
-        *ret_status = CLI_FAILED;
+        (void)cli_failed(cli, "%s is not a regular file", cli_quote(path));
     else
-        ok = true;
+        ok = !mount_of_other_cluster(cli, path, l->cluster.id, json_text(storage_query_leader(&d->query), "cluster", ""));
     if (ok && !over)
         cli_note(cli, "%s: the latest writes could not be flushed within %d s and are not included below", cli_quote(path),
                  MOUNT_WAIT_S);
@@ -160,5 +158,14 @@ bool tool_file_open(const struct tool_data *d, const char *path, struct data_fil
         free(l->path);
         free(l);
     }
-    return ok;
+    return ok ? 0 : CLI_FAILED;
+}
+
+int tool_argument_open(struct context *c, struct data_file *f)
+{
+    int status;
+
+    c->cli->cluster_path = c->cli->args[0];
+    status = context_connect(c, NEEDS_MAP);
+    return status ? status : tool_file_open(c, c->cli->args[0], f);
 }
