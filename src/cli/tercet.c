@@ -52,7 +52,7 @@ extern const struct family metrics_command;
 
 extern const struct family tradeoffs_command;
 
-static const struct family node_command = {.name = "node", .brief = "list, add, drain, replace and remove storage nodes", .legacy = cmd_node};
+extern const struct family node_command;
 
 static int cmd_meta_either(int argc, char **argv)
 {

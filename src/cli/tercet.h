@@ -19,7 +19,6 @@ int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
 int cmd_usage(int argc, char **argv);
 int cmd_quota(int argc, char **argv);
-int cmd_node(int argc, char **argv);
 int cmd_recover(int argc, char **argv);
 int cmd_salvage(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);

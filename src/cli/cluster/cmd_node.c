@@ -13,7 +13,6 @@
 #include "admin/node_admin.h"
 #include "admin/report.h"
 #include "cli/setup/setup.h"
-#include "common/env/os_env.h"
 
 #define POLL_MS 250
 #define BAR_WIDTH 30
@@ -21,16 +20,15 @@
 #define WATCH_OUTAGE_MS 40000 /* a long move is watched through a restart of the metadata servers */
 
 struct node_cmd {
-    struct cli *cli;
-    struct env *env;
-    struct tool_members m;
-    bool json, cancel, no_wait;
+    struct context *x;
     uint32_t node;
     bool watching, drawn;
     const char *error; /* why the leader refused */
-    struct setup setup;
-    struct node_fast fast;
 };
+
+static bool cancel, no_wait;
+static struct setup setup;
+static struct node_fast fast;
 
 /* ---- list ---------------------------------------------------------------------------------------- */
 
@@ -66,18 +64,14 @@ static void list_human(const json_t *leader)
     json_decref(same);
 }
 
-static int node_list(struct node_cmd *c)
+static int list(struct context *c)
 {
-    struct tool_status s;
-    int status = 0;
+    int status = context_find_leader(c);
 
-    if (!leader_find(c->env, &c->m, NULL, &s))
-        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
-    else if (c->json)
-        json_print(doc_nodes(s.docs[s.leader]));
-    else
-        list_human(s.docs[s.leader]);
-    tool_status_fini(&s);
+    if (status == 0 && c->json)
+        json_print(doc_nodes(context_leader(c)));
+    else if (status == 0)
+        list_human(context_leader(c));
     return status;
 }
 
@@ -90,8 +84,8 @@ static int say(struct node_cmd *c, enum node_action verb, const struct node_prog
     struct rpc_wait w;
     int status = 0;
 
-    rpc_wait_begin(&w, c->env);
-    node_admin_start(c->env, &c->m, c->node, verb, &said, rpc_wait_done, &w);
+    rpc_wait_begin(&w, c->x->env);
+    node_admin_start(c->x->env, &c->x->members, c->node, verb, &said, rpc_wait_done, &w);
     rpc_wait(&w);
     c->error = said.error;
     if (p && node_already_applied(p, &said)) {
@@ -99,8 +93,8 @@ static int say(struct node_cmd *c, enum node_action verb, const struct node_prog
         return 0;
     }
     if (said.refused)
-        status = cli_failed(c->cli, "%s", said.text);
-    else if (said.text && !c->json)
+        status = cli_fail(c->x->cli, FAIL_REFUSED, "%s", said.text);
+    else if (said.text && !c->x->json)
         printf("%s\n", said.text);
     free(said.text);
     return status;
@@ -112,13 +106,8 @@ static void show(struct node_cmd *c, const struct node_progress *p)
 {
     unsigned full = p->of ? (unsigned)(p->done * BAR_WIDTH / p->of) : BAR_WIDTH;
 
-    if (c->json) {
-        json_t *o = node_progress_json(p);
-
-        json_dumpf(o, stdout, 0);
-        putchar('\n');
-        fflush(stdout);
-        json_decref(o);
+    if (c->x->json) {
+        json_print_progress(node_progress_json(p), 0);
         return;
     }
     if (!isatty(STDOUT_FILENO) && !p->end)
@@ -137,13 +126,13 @@ static bool look(struct node_cmd *c, struct node_progress *p, const json_t *lead
 {
     node_progress_update(p, leader);
     if (p->gone) {
-        *ret_status = cli_failed(c->cli, "storage node %u was removed or replaced during the operation", c->node);
+        *ret_status = cli_failed(c->x->cli, "storage node %u was removed or replaced during the operation", c->node);
         return true;
     }
     if (p->off) {
         if (c->drawn)
             putchar('\n');
-        *ret_status = cli_failed(c->cli, "the drain of storage node %u was canceled by another command", c->node);
+        *ret_status = cli_failed(c->x->cli, "the drain of storage node %u was canceled by another command", c->node);
         return true;
     }
     if (p->unheard) {
@@ -167,197 +156,97 @@ static int watch(struct node_cmd *c, enum node_action verb)
 
     c->watching = true;
     while (!ended) {
-        struct leader_search search = {.limits = {env_now(c->env) + WATCH_OUTAGE_MS * NS_PER_MS, WATCH_OUTAGE_MS}};
+        struct leader_search search = {.limits = {env_now(c->x->env) + WATCH_OUTAGE_MS * NS_PER_MS, WATCH_OUTAGE_MS}};
         struct tool_status s;
 
         usleep(POLL_MS * 1000);
-        if (!leader_find(c->env, &c->m, &search, &s))
-            status = cli_failed(c->cli, "the metadata cluster has lost its leader; the operation resumes automatically once a new one is "
-                                "elected");
+        if (!leader_find(c->x->env, &c->x->members, &search, &s))
+            status = cli_fail(c->x->cli, FAIL_NO_LEADER, "the metadata cluster has lost its leader; the operation resumes automatically "
+                              "once a new one is elected");
         ended = status || look(c, &p, s.docs[s.leader], &status);
         tool_status_fini(&s);
     }
     return status;
 }
 
-/* A word whose work is watched. */
-static int begin(struct node_cmd *c, enum node_action verb)
+/* ---- the command line ---- */
+
+/* Prints the outcome for programs, unless the progress or a dry run has shown it. */
+static int tell(const struct node_cmd *c, int status)
 {
-    int status = say(c, verb, NULL);
-
-    return status || c->no_wait ? status : watch(c, verb);
-}
-
-/* ---- the command line ---------------------------------------------------------------------------------- */
-
-static int run(struct node_cmd *c, const char *verb, const char *word)
-{
-    if (strcmp(verb, "list") == 0)
-        return node_list(c);
-    if (strcmp(verb, "add") == 0)
-        return begin(c, NODE_ADD);
-    if (strcmp(verb, "drain") == 0)
-        return c->cancel ? say(c, NODE_DRAIN_STOP, NULL) : begin(c, NODE_DRAIN);
-    if (strcmp(verb, "replace") == 0)
-        return begin(c, NODE_REPLACE);
-    if (strcmp(verb, "remove") == 0)
-        return say(c, NODE_REMOVE, NULL);
-    return say(c, strcmp(word, "on") == 0 ? NODE_MAINTENANCE : NODE_MAINTENANCE_STOP, NULL);
-}
-
-static int fast_options_refuse(const struct node_cmd *c)
-{
-    const struct setup *s = &c->setup;
-
-    if (c->fast.force || c->fast.rebuild || s->dry || s->no_systemd || s->system_disk || s->hidden_dir || s->state)
-        return cli_usage_error(c->cli, "one of these options applies only to fast; see --help");
-    return 0;
-}
-
-static int fast_words_check(struct node_cmd *c)
-{
-    struct cli *cli = c->cli;
-
-    if (cli->cluster_path) /* The last word was taken for a path on a mount. */
-        cli->n_args++;
-    cli->cluster_path = NULL;
-    if (cli->n_args != 3)
-        return cli_usage_error(cli, "tercet node fast takes a node ID followed by a directory or none");
-    if (c->fast.force && c->fast.rebuild)
-        return cli_usage_error(cli, "--force cannot be used with --rebuild, which needs the other replicas");
-    return 0;
-}
-
-static int run_fast(struct node_cmd *c, const char *servers)
-{
-    if (servers || c->no_wait)
-        return cli_usage_error(c->cli, "--servers and --no-wait do not apply to fast, which runs on the node's own server");
-    c->setup.cli = c->cli;
-    c->setup.json = c->json;
-    c->setup.fast_option = strcmp(c->cli->args[2], "none") == 0 ? NULL : c->cli->args[2];
-    c->fast.node = c->node;
-    return node_fast(&c->setup, &c->fast);
-}
-
-/* The words after the options make sense. */
-static bool words_check(struct node_cmd *c, int *ret_status)
-{
-    static const char *const verbs[] = {"list", "add", "drain", "replace", "remove", "maintenance", "fast"};
-    struct cli *cli = c->cli;
-    bool known = false, list, maintenance, fast;
-    char *end;
-    unsigned long n;
-
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
-        known = known || (cli->n_args > 0 && strcmp(cli->args[0], verbs[i]) == 0);
-    if (!known) {
-        *ret_status = cli_usage_error(cli, "expected a subcommand: list, add, drain, replace, remove, maintenance or fast");
-        return false;
-    }
-    list = strcmp(cli->args[0], "list") == 0;
-    maintenance = strcmp(cli->args[0], "maintenance") == 0;
-    fast = strcmp(cli->args[0], "fast") == 0;
-    *ret_status = fast ? fast_words_check(c) : fast_options_refuse(c);
-    if (*ret_status != 0)
-        return false;
-    if (cli->n_args != (list ? 1 : maintenance || fast ? 3 : 2)) {
-        *ret_status = cli_usage_error(cli, "tercet node %s%s", cli->args[0],
-                                      list ? " takes no node ID" : maintenance ? " takes a node ID followed by on or "
-                                          "off" : " takes one node ID");
-        return false;
-    }
-    if (list)
-        return true;
-    n = strtoul(cli->args[1], &end, 10);
-    if (*end || !n || n > UINT32_MAX) {
-        *ret_status = cli_usage_error(cli, "invalid node ID %s: expected a number, as shown by `tercet node list`",
-                                      cli_quote(cli->args[1]));
-        return false;
-    }
-    c->node = (uint32_t)n;
-    if (maintenance && strcmp(cli->args[2], "on") != 0 && strcmp(cli->args[2], "off") != 0) {
-        *ret_status = cli_usage_error(cli, "expected on or off, not %s", cli_quote(cli->args[2]));
-        return false;
-    }
-    if (c->cancel && strcmp(cli->args[0], "drain") != 0) {
-        *ret_status = cli_usage_error(cli, "--cancel applies only to drain");
-        return false;
-    }
-    return true;
-}
-
-/* For programs, what became of a word that no watch told of. */
-static void tell(const struct node_cmd *c, int status)
-{
-    if (!c->json || !c->node || ((c->watching || c->setup.dry) && status == 0))
-        return;
-    printf("{\"node\": %u, \"ok\": %s", c->node, status ? "false" : "true");
-    if (status && c->error)
-        printf(", \"error\": \"%s\"", c->error);
-    printf("}\n");
-}
-
-int cmd_node(int argc, char **argv)
-{
-    struct node_cmd c = {0};
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        {.name = "json", .text = "print the result as JSON, and progress as one object per line", .flag = &c.json},
-        {.name = "cancel", .text = "drain: stop the drain and return the node to service", .flag = &c.cancel},
-        {.name = "no-wait", .text = "return immediately instead of showing progress", .flag = &c.no_wait},
-        {.name = "rebuild", .text = "fast: the old device is lost, so rebuild the node from the other replicas", .flag = &c.fast.rebuild},
-        {.name = "force", .text = "fast: restart the node even if files are unavailable meanwhile", .flag = &c.fast.force},
-        {.name = "dry-run", .text = "fast: show what would be done without changing anything", .flag = &c.setup.dry},
-        {.name = "allow-system-disk", .text = "fast: allow a directory on the root filesystem", .flag = &c.setup.system_disk},
-        {.name = "allow-hidden-dir", .text = "fast: allow a directory that systemd sandboxing hides", .flag = &c.setup.hidden_dir},
-        {.name = "no-systemd", .text = "fast: use the same setting as for `tercet init` or `tercet join`", .flag = &c.setup.no_systemd},
-        {.name = "state", .value = "DIR", .text = "fast: use the same setting as for `tercet init` or `tercet join`",
-         .string = &c.setup.state},
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet node",
-        .synopsis = "(list | add NODE | drain NODE [--cancel] | replace NODE | remove NODE | maintenance NODE on|off) [PATH]\n"
-                    "       tercet node fast NODE DIR|none",
-        .summary = "Manage storage nodes. NODE is an ID from `tercet node list`, and PATH is any path on a Tercet mount.\n"
-                   "  list         show each node's state, zone, space, placement groups and last heartbeat\n"
-                   "  add          put a running node into service and follow the rebalancing\n"
-                   "  drain        move all data off a node; files remain available\n"
-                   "  replace      rebuild a node whose disk was lost, once it is running with an empty directory\n"
-                   "  remove       remove a node that is drained, or that is down and has been rebuilt elsewhere\n"
-                   "  maintenance  while on, the node's replicas are not rebuilt elsewhere if it goes down\n"
-                   "  fast         on the node's server, move its journal and index to DIR on an SSD, or back with none\n"
-                   "A new node enters service as soon as it starts. Interrupting this command does not stop the operation.",
-        .options = options,
-        .config = true,
-        .examples = "tercet node list\n"
-                    "tercet node drain 4                     # move all data off storage node 4\n"
-                    "tercet node remove 4                    # once it is drained\n"
-                    "tercet node replace 3                   # after replacing its disk\n"
-                    "tercet node add 4                       # return a drained node to service\n"
-                    "tercet node fast 4 /srv/ssd             # put an SSD in front of its spinning disk\n"
-                    "tercet node maintenance 2 on            # before rebooting its server",
-        .takes_path = CLI_PATH_LAST,
-    };
-    int status = 0;
-
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status) || !words_check(&c, &status))
-        return status;
-    if (strcmp(cli.args[0], "fast") == 0) {
-        status = run_fast(&c, servers);
-        tell(&c, status);
-        return status;
-    }
-    if (!tool_cluster_open(&cli, servers, &c.m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    else
-        status = run(&c, cli.args[0], cli.n_args > 2 ? cli.args[2] : "");
-    tell(&c, status);
-    os_env_free(c.env);
-    tool_members_fini(&c.m);
+    if (c->x->json && (status || !(c->watching || setup.dry)))
+        json_print_line(json_pack("{s:I, s:b, s:s*}", "node", (json_int_t)c->node, "ok", !status, "error", status ? c->error : NULL));
     return status;
 }
+
+static int change(struct context *context)
+{
+    struct node_cmd c = {.x = context, .node = context->daemon.id};
+    enum node_action action = (enum node_action)context->command->op;
+    int status;
+
+    if (action == NODE_MAINTENANCE && strcmp(context->cli->args[1], "off") == 0)
+        action = NODE_MAINTENANCE_STOP;
+    if (cancel)
+        action = NODE_DRAIN_STOP;
+    status = say(&c, action, NULL);
+    if (status == 0 && !no_wait && (action == NODE_ADD || action == NODE_DRAIN || action == NODE_REPLACE))
+        status = watch(&c, action);
+    return tell(&c, status);
+}
+
+static int move_journal(struct context *c)
+{
+    setup.cli = c->cli;
+    setup.json = c->json;
+    setup.fast_option = strcmp(c->cli->args[1], "none") == 0 ? NULL : c->cli->args[1];
+    fast.node = c->daemon.id;
+    return tell(&(struct node_cmd){.x = c, .node = fast.node}, node_fast(&setup, &fast));
+}
+
+static const struct cli_option options[] = {
+    {.name = "cancel", .text = "stop the drain and return the node to service", .flag = &cancel},
+    {.name = "no-wait", .text = "return immediately instead of showing progress", .flag = &no_wait},
+    {.name = "rebuild", .text = "the old device is lost, so rebuild the node from the other replicas", .flag = &fast.rebuild},
+    {.name = "force", .text = "restart the node even if files are unavailable meanwhile", .flag = &fast.force, .excludes = "rebuild"},
+    OPTION_DRY_RUN(&setup.dry),
+    {.name = "allow-system-disk", .text = "allow a directory on the root filesystem", .flag = &setup.system_disk},
+    {.name = "allow-hidden-dir", .text = "allow a directory that systemd sandboxing hides", .flag = &setup.hidden_dir},
+    {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &setup.no_systemd},
+    {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &setup.state},
+    {0},
+};
+
+#define CHANGE(action) .needs = NEEDS_CLUSTER, .changes = true, .run = change, .op = (action)
+
+static const struct subcommand subcommands[] = {
+    {"list", NULL, "show each node's state, zone, space, placement groups and last heartbeat", .tolerates = "no-wait",
+     .needs = NEEDS_CLUSTER, .run = list},
+    {"add", "NODE", "put a running node into service and follow the rebalancing", "no-wait", CHANGE(NODE_ADD)},
+    {"drain", "NODE", "move all data off a node; files remain available", "cancel no-wait", CHANGE(NODE_DRAIN)},
+    {"replace", "NODE", "rebuild a node whose disk was lost, once it is running with an empty directory", "no-wait", CHANGE(NODE_REPLACE)},
+    {"remove", "NODE", "remove a node that is drained, or that is down and has been rebuilt elsewhere", .tolerates = "no-wait",
+     CHANGE(NODE_REMOVE)},
+    {"maintenance", "NODE on|off", "while on, the node's replicas are not rebuilt elsewhere if it goes down", .tolerates = "no-wait",
+     CHANGE(NODE_MAINTENANCE)},
+    {"fast", "NODE DIR|none", "on the node's server, move its journal and index to DIR on an SSD, or back",
+     "rebuild force dry-run allow-system-disk allow-hidden-dir no-systemd state", .needs = NEEDS_FILES, .changes = true,
+     .run = move_journal},
+    {0},
+};
+
+const struct family node_command = {
+    .name = "node",
+    .brief = "list, add, drain, replace and remove storage nodes",
+    .summary = "Manage storage nodes. NODE is an ID from `tercet node list`.",
+    .notes = "A new node enters service as soon as it starts. Interrupting this command does not stop the operation.",
+    .examples = "tercet node list\n"
+                "tercet node drain 4                     # move all data off storage node 4\n"
+                "tercet node remove 4                    # once it is drained\n"
+                "tercet node replace 3                   # after replacing its disk\n"
+                "tercet node add 4                       # return a drained node to service\n"
+                "tercet node fast 4 /srv/ssd             # put an SSD in front of its spinning disk\n"
+                "tercet node maintenance 2 on            # before rebooting its server",
+    .options = options,
+    .commands = subcommands,
+};
