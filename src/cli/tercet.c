@@ -54,11 +54,7 @@ extern const struct family tradeoffs_command;
 
 extern const struct family node_command;
 
-static int cmd_meta_either(int argc, char **argv)
-{
-    return cmd_meta_keeps(argc, argv) ? cmd_meta_keep(argc, argv) : cmd_meta(argc, argv);
-}
-static const struct family meta_command = {.name = "meta", .brief = "manage the metadata servers; back up and restore the metadata", .legacy = cmd_meta_either};
+extern const struct family meta_command;
 
 static const struct family client_command = {.name = "client", .brief = "list the clients, and evict one so that it can no longer write", .legacy = cmd_client};
 

@@ -27,7 +27,6 @@ int cmd_umount(int argc, char **argv);
 int cmd_versions(int argc, char **argv);
 int cmd_clone(int argc, char **argv);
 int cmd_trash(int argc, char **argv);
-int cmd_meta(int argc, char **argv);
 int cmd_client(int argc, char **argv);
 int cmd_key(int argc, char **argv);
 int cmd_replicas(int argc, char **argv);
@@ -56,13 +55,10 @@ void tool_cluster_follow(struct tool_members *m);
 /* cluster_select.c: carries out --check-config. Returns the exit status. */
 int tool_check_config(struct cli *cli);
 
-/* tercet meta dump, load, checkpoint, recover (cmd_meta_dump.c): is the command line one of these? */
-bool cmd_meta_keeps(int argc, char **argv);
-int cmd_meta_keep(int argc, char **argv);
-/* cmd_meta_backup.c. Returns an exit status. */
-int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
-/* cmd_meta_checkpoint.c. Returns an exit status. */
-int meta_checkpoint(const struct cli *cli, struct env *env, struct tool_members *m, bool json);
+/* The subcommands of `tercet meta` that have files of their own. */
+int meta_dump(struct context *c);
+int meta_backup(struct context *c);
+int meta_checkpoint(struct context *c);
 /* cmd_tradeoffs.c, which `tercet explain --tradeoffs` runs too */
 extern bool tradeoffs_measure;
 int tradeoffs_run(struct context *c);

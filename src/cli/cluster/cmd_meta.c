@@ -9,115 +9,114 @@
 
 #include "admin/status_documents.h"
 #include "admin/meta_admin.h"
-#include "cli/tercet.h"
-#include "common/env/os_env.h"
+#include "cli/cluster/meta_load.h"
 
 #define MOVE_ANSWER_MS 5000
 
-static const struct verb {
-    const char *name;
-    uint32_t op; /* enum meta_change_op; 0: list */
-    int args_min, args_max;
-    const char *done;
-} verbs[] = {
-    {"list", 0, 0, 0, ""},
-    {"add", META_ADD, 1, 2, "was added as a learner; once it has caught up, make it a voter with `tercet meta promote`"},
-    {"move", META_MOVE, 1, 2, "is now listed at that address"},
-    {"promote", META_PROMOTE, 1, 1, "is now a voter"},
-    {"remove", META_REMOVE, 1, 1, "was removed; stop its daemon and delete its section from the configuration"},
-    {"transfer", META_TRANSFER, 0, 1, "is now the leader"},
-    {"upgrade", META_UPGRADE, 0, 0, ""},
-};
+static uint64_t timeout_ms = STATUS_TIMEOUT_MS;
+static const char *survivor, *placement;
+static bool sure, as_dumped;
 
 /* ---- a change ---- */
 
-static int say(const struct cli *cli, bool json, const struct verb *v, uint32_t member, const char *refused)
+static int say(const struct context *c, uint32_t member, const char *refused)
 {
-    if (json) {
-        json_t *o = json_pack("{s:s, s:I, s:b}", "verb", v->name, "member", (json_int_t)member, "done", refused == NULL);
+    static const char *const done[] = {
+        [META_ADD] = "was added as a learner; once it has caught up, make it a voter with `tercet meta promote`",
+        [META_MOVE] = "is now listed at that address",
+        [META_PROMOTE] = "is now a voter",
+        [META_REMOVE] = "was removed; stop its daemon and delete its section from the configuration",
+        [META_TRANSFER] = "is now the leader",
+    };
 
-        if (refused)
-            json_object_set_new(o, "refused", json_string(refused));
-        json_dumpf(o, stdout, 0);
-        putchar('\n');
-        json_decref(o);
-        return refused ? 1 : 0;
-    }
-    if (refused)
-        return cli_failed(cli, "refused: %s", refused);
-    if (v->op == META_UPGRADE)
+    if (c->json)
+        json_print_line(json_pack("{s:s, s:I, s:b, s:s*}", "verb", c->command->words, "member", (json_int_t)member, "done", !refused,
+                                  "refused", refused));
+    else if (!refused && c->command->op == META_UPGRADE)
         printf("The upgrade is finalized. Metadata servers of earlier versions can no longer join this cluster.\n");
-    else
-        printf("Metadata server %" PRIu32 " %s.\n", member, v->done);
-    return 0;
+    else if (!refused)
+        printf("Metadata server %" PRIu32 " %s.\n", member, done[c->command->op]);
+    return refused ? cli_fail(c->cli, FAIL_REFUSED, "refused: %s", refused) : 0;
 }
 
-static int change(const struct cli *cli, struct env *env, const struct tool_members *m, const struct verb *v,
-                  const struct meta_change_req *body, bool json)
+static int no_leader(const struct context *c)
 {
-    struct meta_change_result c;
+    return cli_fail(c->cli, FAIL_NO_LEADER, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
+}
+
+static int change(const struct context *c, const struct meta_change_req *body)
+{
+    struct meta_change_result result;
     struct rpc_wait w;
     int status;
 
-    rpc_wait_begin(&w, env);
-    meta_change_start(env, m, body, &c, rpc_wait_done, &w);
+    rpc_wait_begin(&w, c->env);
+    meta_change_start(c->env, &c->members, body, &result, rpc_wait_done, &w);
     rpc_wait(&w);
-    if (c.end == META_CHANGE_NO_LEADER)
-        status = cli_failed(cli, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
-    else if (c.end == META_CHANGE_NO_ANSWER)
-        status = cli_failed(cli, "the leader did not respond: %s; check `tercet meta list` to see whether the change was applied",
-                            tc_strerror(c.status));
-    else if (c.end == META_CHANGE_NO_SUCCESSOR)
-        status = cli_failed(cli, "no other server took over as leader within %d s; see `tercet status`", META_SUCCESSOR_MS / 1000);
-    else if (v->op == META_UPGRADE && c.status == -TC_E_INVAL)
-        status = say(cli, json, v, 0, "the leader runs an older version; upgrade all metadata servers first");
+    if (result.end == META_CHANGE_NO_LEADER)
+        status = no_leader(c);
+    else if (result.end == META_CHANGE_NO_ANSWER)
+        status = cli_fail(c->cli, FAIL_UNREACHABLE, "the leader did not respond: %s; check `tercet meta list` to see whether the change "
+                          "was applied", tc_strerror(result.status));
+    else if (result.end == META_CHANGE_NO_SUCCESSOR)
+        status = cli_fail(c->cli, FAIL_NO_LEADER, "no other server took over as leader within %d s; see `tercet status`",
+                          META_SUCCESSOR_MS / 1000);
+    else if (body->op == META_UPGRADE && result.status == -TC_E_INVAL)
+        status = say(c, 0, "the leader runs an older version; upgrade all metadata servers first");
     else
-        status = say(cli, json, v, c.member, c.text);
-    free(c.text);
+        status = say(c, result.member, result.text);
+    free(result.text);
     return status;
 }
 
 /* Clients follow the recorded address, so the server must respond there first. Repeating the command changes nothing. */
-static int move(const struct cli *cli, struct env *env, struct tool_members *m, const struct verb *v, const struct meta_change_req *body,
-                bool json)
+static int move(struct context *c, const struct meta_change_req *body, const char *endpoint)
 {
-    char *endpoint = tc_asprintf("%.*s", (int)body->endpoint.n, body->endpoint.p);
-    const json_t *leader, *listed;
-    struct tool_status s;
-    json_t *own = NULL;
-    int status;
+    const json_t *listed;
+    json_t *own;
+    bool there;
 
-    leader = leader_find(env, m, NULL, &s) ? s.docs[s.leader] : NULL;
-    listed = json_by_id(json_object_get(leader, "group"), body->member);
-    if (!leader) {
-        status = cli_failed(cli, "the metadata cluster has no leader; nothing was changed. See `tercet status`");
-    } else if (!listed) {
-        status = say(cli, json, v, body->member, "there is no such metadata server; see `tercet meta list`");
-    } else if (strcmp(json_text(listed, "endpoint", ""), endpoint) == 0) {
-        status = say(cli, json, v, body->member, NULL);
-    } else {
-        own = tool_status_of(env, endpoint, MSG_STATUS, MOVE_ANSWER_MS);
-        if (json_u64(own, "id", 0) == body->member && json_equal(json_object_get(own, "cluster"), json_object_get(leader, "cluster")))
-            status = change(cli, env, m, v, body, json);
-        else
-            status = say(cli, json, v, body->member, "that metadata server does not respond at the new address; start it there first");
-    }
+    if (!leader_find(c->env, &c->members, NULL, &c->reply.found))
+        return no_leader(c);
+    listed = json_by_id(json_object_get(context_leader(c), "group"), body->member);
+    if (!listed)
+        return say(c, body->member, "there is no such metadata server; see `tercet meta list`");
+    if (strcmp(json_text(listed, "endpoint", ""), endpoint) == 0)
+        return say(c, body->member, NULL);
+    own = tool_status_of(c->env, endpoint, MSG_STATUS, MOVE_ANSWER_MS);
+    there = json_u64(own, "id", 0) == body->member &&
+            json_equal(json_object_get(own, "cluster"), json_object_get(context_leader(c), "cluster"));
     json_decref(own);
-    tool_status_fini(&s);
-    free(endpoint);
-    return status;
+    return there ? change(c, body) : say(c, body->member, "that metadata server does not respond at the new address; start it there first");
+}
+
+static int request(struct context *c)
+{
+    struct meta_change_req body = {.op = c->command->op, .member = c->daemon.id};
+    const struct config_node *node = c->members.config ? config_meta(c->members.config, body.member) : NULL;
+    const char *endpoint = c->cli->n_args > 1 ? c->cli->args[1] : node ? node->endpoint : NULL;
+
+    if (body.op != META_ADD && body.op != META_MOVE)
+        return change(c, &body);
+    if (!endpoint)
+        return cli_usage_error(c->cli, "the address of metadata server %" PRIu32 " is unknown; give it as tcp://HOST:PORT, or add a "
+                               "[meta.%" PRIu32 "] section to the configuration", body.member, body.member);
+    if (!config_endpoint_ok(endpoint))
+        return cli_usage_error(c->cli, "invalid endpoint %s: expected tcp://HOST:PORT", cli_quote(endpoint));
+    body.endpoint = wire_str_of(endpoint);
+    return body.op == META_MOVE ? move(c, &body, endpoint) : change(c, &body);
 }
 
 /* ---- list ---- */
 
-static int list(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool json)
+static int list(struct context *c)
 {
-    struct report r = {.m = m, .problems = json_array()};
+    struct report r = {.m = &c->members, .problems = json_array()};
 
-    tool_status_ask(env, m, timeout_ms, &r.s);
+    tool_status_ask(c->env, &c->members, timeout_ms, &r.s);
     r.leader = r.s.leader < 0 ? NULL : r.s.docs[r.s.leader];
     report_members(&r);
-    if (json) {
+    if (c->json) {
         json_print(doc_members(&r));
     } else {
         report_print_members(&r);
@@ -130,119 +129,74 @@ static int list(struct env *env, struct tool_members *m, uint64_t timeout_ms, bo
 
 /* ---- the command line ---- */
 
-static const struct verb *verb_find(const char *name)
+static enum placement placement_chosen(void)
 {
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(name, verbs[i].name) == 0)
-            return &verbs[i];
-    }
-    return NULL;
+    return !placement ? PLACEMENT_AUTO : strcmp(placement, "own") == 0 ? PLACEMENT_OWN : PLACEMENT_NODES;
 }
 
-static bool parse_id(const char *text, uint32_t *ret)
+static int check_restore(struct context *c)
 {
-    char *end;
-    unsigned long v = strtoul(text, &end, 10);
-
-    *ret = (uint32_t)v;
-    return *text >= '0' && *text <= '9' && *end == 0 && v > 0 && v <= UINT32_MAX;
+    if (placement && !word_listed("own nodes", placement))
+        return cli_usage_error(c->cli, "invalid --placement=%s: expected own or nodes", placement);
+    return survivor ? daemon_name_read(c->cli, survivor, DAEMON_META, &c->daemon) : 0;
 }
 
-/* What @cli's arguments ask for. Returns 0 or an exit status. */
-static int parse_change(const struct cli *cli, const struct verb *v, const struct tool_members *m,
-                        struct meta_change_req *ret)
+static int load(struct context *c)
 {
-    const struct config_node *node;
-
-    *ret = (struct meta_change_req){.op = v->op};
-    if (cli->n_args > 1 && !parse_id(cli->args[1], &ret->member))
-        return cli_usage_error(cli, "invalid metadata server ID %s: expected a number, as shown by `tercet meta list`",
-                               cli_quote(cli->args[1]));
-    if (v->args_max < 2)
-        return 0;
-    if (cli->n_args > 2) {
-        ret->endpoint = wire_str_of(cli->args[2]);
-        if (!config_endpoint_ok(cli->args[2]))
-            return cli_usage_error(cli, "invalid endpoint %s: expected tcp://HOST:PORT", cli_quote(cli->args[2]));
-        return 0;
-    }
-    node = m->config ? config_meta(m->config, ret->member) : NULL;
-    if (!node)
-        return cli_usage_error(cli, "the address of metadata server %" PRIu32 " is unknown; give it as tcp://HOST:PORT, or add a "
-                               "[meta.%" PRIu32 "] section to the configuration", ret->member, ret->member);
-    ret->endpoint = wire_str_of(node->endpoint);
-    return 0;
+    return meta_load_file(c->cli, c->env, &c->members, c->cli->args[0], placement_chosen(), as_dumped);
 }
 
-int cmd_meta(int argc, char **argv)
+static int recover(struct context *c)
 {
-    bool json = false;
-    const char *servers = NULL;
-    uint64_t timeout_ms = 2000;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        OPTION_SERVERS(&servers),
-        {.name = "timeout-ms", .value = "N", .text = "list: how long to wait for the metadata servers",
-         .by_default = "2000", .number = &timeout_ms,
-         .unit_ns = NS_PER_MS},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet meta",
-        .synopsis = "SUBCOMMAND [ID] [OPTION...] [PATH]",
-        .summary = "Manage the metadata servers. Changes that would endanger the quorum are refused.\n"
-                   "  list               show each server's state; the exit status is 1 if there is a problem\n"
-                   "  add ID [ENDPOINT]  add a server as a learner, which receives the log but does not vote\n"
-                   "  move ID [ENDPOINT] record another address at which a server already responds\n"
-                   "  promote ID         make a learner a voter once it has caught up\n"
-                   "  remove ID          remove a server from the metadata cluster\n"
-                   "  transfer [ID]      transfer leadership to that server, or to the most up-to-date one\n"
-                   "  upgrade            finalize an upgrade; the metadata servers cannot be downgraded afterwards\n"
-                   "  backup             back up the metadata onto the data disks now\n"
-                   "  dump [FILE]        write the metadata to a file while the cluster is running\n"
-                   "  load FILE          restore a dump into new, empty metadata servers\n"
-                   "  checkpoint         flush the committed log to each server's database now\n"
-                   "  recover --id=N     restart the metadata cluster from a single surviving server\n"
-                   "For backup, dump, load, checkpoint and recover, see `tercet meta dump --help`. PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet meta list\n"
-                    "tercet meta add 4 tcp://10.0.0.4:7101\n"
-                    "tercet meta promote 4                   # once it has caught up\n"
-                    "tercet meta remove 1\n"
-                    "tercet meta transfer 2                  # make metadata server 2 the leader\n"
-                    "tercet meta upgrade                     # after upgrading every metadata server\n"
-                    "tercet meta dump /backup/tercet.dump",
-        .takes_path = CLI_PATH_LAST,
-    };
-    struct meta_change_req req = {0};
-    const struct verb *v;
-    struct tool_members m;
-    struct env *env = NULL;
-    int status = 0;
-
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    v = cli.n_args > 0 ? verb_find(cli.args[0]) : NULL;
-    if (!v)
-        return cli_usage_error(&cli, "expected a subcommand: list, add, move, promote, remove, transfer, upgrade, backup, dump, load, "
-                               "checkpoint or recover");
-    if (cli.n_args - 1 < v->args_min || cli.n_args - 1 > v->args_max)
-        return cli_usage_error(&cli, "%s takes %s", v->name,
-                               v->args_max > 1 ? "a server ID and an optional endpoint"
-                               : v->args_min   ? "one server ID"
-                               : v->args_max   ? "at most one server ID"
-                                               : "no arguments");
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    status = v->op ? parse_change(&cli, v, &m, &req) : 0;
-    if (status == 0 && os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    if (status == 0 && v->op == META_MOVE)
-        status = move(&cli, env, &m, v, &req, json);
-    else if (status == 0)
-        status = v->op ? change(&cli, env, &m, v, &req, json) : list(env, &m, timeout_ms, json);
-    os_env_free(env);
-    tool_members_fini(&m);
-    return status;
+    return meta_recover(c->cli, c->env, &c->members, c->daemon.id, sure, placement_chosen());
 }
+
+static const struct cli_option options[] = {
+    OPTION_TIMEOUT_MS(&timeout_ms),
+    {.name = "id", .value = "SERVER", .text = "the surviving metadata server", .string = &survivor},
+    {.name = "yes-i-lose-data", .text = "confirm that recent changes may be lost", .flag = &sure},
+    {.name = "placement", .value = "own|nodes", .text = "trust the data placement in the restored metadata, or on the storage nodes",
+     .string = &placement},
+    {.name = "as-dumped", .text = "restore the dump even if the storage nodes hold newer metadata", .flag = &as_dumped},
+    {0},
+};
+
+#define CHANGE(op_) .tolerates = "timeout-ms", .needs = NEEDS_CLUSTER, .changes = true, .run = request, .op = (op_)
+#define SAVE .tolerates = "id yes-i-lose-data placement as-dumped", .needs = NEEDS_CLUSTER, .changes = true
+#define RESTORE .needs = NEEDS_CONFIG, .changes = true, .check = check_restore
+
+static const struct subcommand subcommands[] = {
+    {"list", NULL, "show each server's state; the exit status is 1 if there is a problem", "timeout-ms", .needs = NEEDS_CLUSTER,
+     .run = list},
+    {"add", "SERVER [ENDPOINT]", "add a server as a learner, which receives the log but does not vote", CHANGE(META_ADD)},
+    {"move", "SERVER [ENDPOINT]", "record another address at which a server already responds", CHANGE(META_MOVE)},
+    {"promote", "SERVER", "make a learner a voter once it has caught up", CHANGE(META_PROMOTE)},
+    {"remove", "SERVER", "remove a server from the metadata cluster", CHANGE(META_REMOVE)},
+    {"transfer", "[SERVER]", "transfer leadership to that server, or to the most up-to-date one", CHANGE(META_TRANSFER)},
+    {"upgrade", NULL, "finalize an upgrade; the metadata servers cannot be downgraded afterwards", CHANGE(META_UPGRADE)},
+    {"backup", NULL, "back up the metadata onto the data disks now, for `tercet rebuild`", SAVE, .run = meta_backup},
+    {"dump", "[FILE]", "write a consistent dump to FILE or standard output while the cluster is running", SAVE, .run = meta_dump},
+    {"checkpoint", NULL, "flush the committed log to each server's database, which shortens its next restart", SAVE,
+     .run = meta_checkpoint},
+    {"load", "FILE", "restore a dump, or the newer metadata on the storage nodes, into unformatted servers", "placement as-dumped",
+     "id yes-i-lose-data", RESTORE, .run = load},
+    {"recover", NULL, "after the loss of a majority, continue from the stopped server --id on this host", "id yes-i-lose-data placement",
+     "as-dumped", RESTORE, .run = recover},
+    {0},
+};
+
+const struct family meta_command = {
+    .name = "meta",
+    .brief = "manage the metadata servers; back up and restore the metadata",
+    .summary = "Manage the metadata servers, and back up and recover the metadata. SERVER is an ID from `tercet meta list`.",
+    .notes = "Changes that would endanger the quorum are refused.",
+    .examples = "tercet meta add 4 tcp://10.0.0.4:7101\n"
+                "tercet meta promote 4                   # once it has caught up\n"
+                "tercet meta transfer 2                  # make metadata server 2 the leader\n"
+                "tercet meta upgrade                     # after upgrading every metadata server\n"
+                "tercet meta dump /backup/tercet.dump\n"
+                "tercet meta load /backup/tercet.dump    # start the storage nodes first\n"
+                "tercet meta recover --id=1              # show what would be lost, without changing anything",
+    .options = options,
+    .commands = subcommands,
+};

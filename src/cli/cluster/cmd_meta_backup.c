@@ -3,7 +3,7 @@
  * tercet meta backup: asks the leader to back up the metadata to the storage nodes now, instead of at the scheduled time (PROTOCOL 17).
  *
  * The command waits for the backup, and prints its time, its size and the nodes that hold it, as text or JSON. It fails if fewer copies
- * were stored than the leader wanted. The command line of `tercet meta` is parsed elsewhere.
+ * were stored than the leader wanted.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,34 +33,24 @@ static int tell(const struct cli *cli, const struct backup_res *res, bool json)
     json_decref(nodes);
     if (!res->text.n)
         return 0;
-    return cli_failed(cli, "the backup has only %" PRIu32 " of %" PRIu32 " copies: %.*s; see `tercet status`", res->nodes.n, res->wanted,
-                      (int)res->text.n, res->text.p);
+    return cli_fail(cli, FAIL_INCOMPLETE, "the backup has only %" PRIu32 " of %" PRIu32 " copies: %.*s; see `tercet status`", res->nodes.n,
+                    res->wanted, (int)res->text.n, res->text.p);
 }
 
-int meta_backup(const struct cli *cli, struct env *env, struct tool_members *m, bool json)
+int meta_backup(struct context *c)
 {
-    const struct leader_request req = {.type = MSG_BACKUP, .body = &(struct backup_req){.id = env_random(env) | 1},
-                                       .search.limits.until = env_now(env) + PATIENCE_NS};
-    struct wire_arena arena = {0};
-    struct leader_reply reply;
-    struct backup_res res = {0};
-    int r = leader_ask(env, m, &req, &reply), status;
+    const struct leader_request req = {.type = MSG_BACKUP, .body = &(struct backup_req){.id = env_random(c->env) | 1},
+                                       .search.limits.until = env_now(c->env) + PATIENCE_NS};
+    struct backup_res res;
+    int r = context_ask(c, &req, &res);
 
-    if (r == 0)
-        r = wire_decode(reply.answer.body, &backup_res_schema, &arena, &res);
-    if (r == 0 && res.has_backup)
-        status = tell(cli, &res, json);
-    else if (r == 0)
-        status = cli_failed(cli, "no backup was taken: %.*s; see `tercet status`", (int)res.text.n, res.text.n ? res.text.p : "");
-    else if (r == -TC_E_PERM)
-        status = cli_failed(cli, "a backup requires the cluster key, or a client key created with --admin");
-    else if (r == -TC_E_BAD_MESSAGE)
-        status = cli_failed(cli, "the leader runs an older version, which takes no backups; upgrade it, or use `tercet meta dump`");
-    else if (!reply.answered)
-        status = cli_failed(cli, "no backup was taken: the metadata cluster has no leader; see `tercet status`");
-    else
-        status = cli_failed(cli, "no backup was taken: %s", tc_strerror(r));
-    wire_arena_fini(&arena);
-    leader_reply_fini(&reply);
-    return status;
+    if (r == -TC_E_BAD_MESSAGE)
+        return cli_fail(c->cli, FAIL_TOO_OLD, "the leader runs an older version, which takes no backups; upgrade it, or use "
+                        "`tercet meta dump`");
+    if (r < 0)
+        return context_failed(c, "no backup was taken", r);
+    if (!res.has_backup)
+        return cli_fail(c->cli, FAIL_REFUSED, "no backup was taken: %.*s; see `tercet status`", (int)res.text.n,
+                        res.text.n ? res.text.p : "");
+    return tell(c->cli, &res, c->json);
 }

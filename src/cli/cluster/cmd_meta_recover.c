@@ -217,7 +217,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (status == 0 && mode != WRITE) {
         say_what(&s, node->id, node->data, applied);
         if (mode == SHOW)
-            status = cli_failed(cli, "nothing was changed. To proceed, add --yes-i-lose-data");
+            status = cli_fail(cli, FAIL_UNCONFIRMED, "nothing was changed. To proceed, add --yes-i-lose-data");
     }
     if (status == 0 && newer.index)
         status = newer_state_adopt(cli, env, &rc, path, &newer, &r);
