@@ -56,15 +56,15 @@ extern const struct family node_command;
 
 extern const struct family meta_command;
 
-static const struct family client_command = {.name = "client", .brief = "list the clients, and evict one so that it can no longer write", .legacy = cmd_client};
+extern const struct family client_command;
 
-static const struct family recover_command = {.name = "recover", .brief = "continue from the surviving servers after a majority is permanently lost", .legacy = cmd_recover};
+extern const struct family recover_command;
 
-static const struct family salvage_command = {.name = "salvage", .brief = "list the files that may differ after a restore, and accept the restore", .legacy = cmd_salvage};
+extern const struct family salvage_command;
 
-static const struct family replicas_command = {.name = "replicas", .brief = "show or change the replication factor", .legacy = cmd_replicas};
+extern const struct family replicas_command;
 
-static const struct family names_command = {.name = "names", .brief = "choose between asynchronous and synchronous metadata", .legacy = cmd_names};
+extern const struct family names_command;
 
 static const struct family key_command = {.name = "key", .brief = "create, list, renew and revoke authentication keys", .legacy = cmd_key};
 

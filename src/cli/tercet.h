@@ -19,18 +19,13 @@ int cmd_mount(int argc, char **argv);
 int cmd_format(int argc, char **argv);
 int cmd_usage(int argc, char **argv);
 int cmd_quota(int argc, char **argv);
-int cmd_recover(int argc, char **argv);
-int cmd_salvage(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_mirror(int argc, char **argv);
 int cmd_umount(int argc, char **argv);
 int cmd_versions(int argc, char **argv);
 int cmd_clone(int argc, char **argv);
 int cmd_trash(int argc, char **argv);
-int cmd_client(int argc, char **argv);
 int cmd_key(int argc, char **argv);
-int cmd_replicas(int argc, char **argv);
-int cmd_names(int argc, char **argv);
 int cmd_gateway(int argc, char **argv);
 
 #define STATUS_TIMEOUT_MS 2000

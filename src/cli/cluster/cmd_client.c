@@ -9,55 +9,26 @@
 #include "cli/tercet.h"
 #include "common/base/json_any.h"
 #include "common/base/units.h"
-#include "common/env/os_env.h"
 #include "common/wire/clients.h"
 
-#define LEVEL_MS 5000 /* how long a new leader needs to learn the other servers' versions */
 #define POLL_NS (50 * NS_PER_MS)
-#define TIMEOUT_MAX_S 86400u
 
-struct client_cmd {
-    struct cli *cli;
-    struct env *env;
-    struct tool_members m;
-    uint64_t until;
-    bool json;
-    struct leader_reply reply; /* the last one, which its decoded form points into */
-    struct wire_arena arena;
-};
+static uint64_t timeout_s = 60, session, until;
 
-static bool may_pass(int status)
+static int ask(struct context *c, uint16_t type, const void *body, void *out)
 {
-    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_VERSION;
-}
-
-static int ask(struct client_cmd *c, uint16_t type, const void *body, void *out)
-{
-    const struct leader_request req = {
-        .type = type, .body = body, .search.limits.until = c->until, .transient = may_pass, .transient_ms = LEVEL_MS};
-    int r;
-
-    leader_reply_fini(&c->reply);
-    wire_arena_reset(&c->arena);
-    r = leader_ask(c->env, &c->m, &req, &c->reply);
-    return r < 0 || !out ? r : wire_decode(c->reply.answer.body, schema_of(type, WIRE_REPLY), &c->arena, out);
+    return context_ask(c, &(struct leader_request){.type = type, .body = body, .search.limits.until = until, AWAIT_LEVEL}, out);
 }
 
 static const char *reason(int status)
 {
     switch (status) {
-    case -TC_E_VERSION:
-    case -TC_E_BAD_MESSAGE:
-        return "a metadata server runs an older version, or is down while an upgrade is not finalized; see `tercet status`";
-    case -TC_E_UNREACHABLE:
-    case -TC_E_DEADLINE:
-        return "the metadata cluster has no leader; see `tercet status`";
     case -TC_E_NOENT:
         return "there is no such session, or it ended more than an hour ago; see `tercet client list`";
     case -TC_E_BUSY:
         return "it has expired, and a later session with the same name may continue it; evict that one first";
     default:
-        return tc_strerror(status);
+        return context_reason(status);
     }
 }
 
@@ -105,7 +76,7 @@ static void print_client(const struct client_info *info)
     free(name);
 }
 
-static int list(struct client_cmd *c)
+static int list(struct context *c)
 {
     json_t *clients = json_array();
     struct client_req req = {0};
@@ -128,7 +99,7 @@ static int list(struct client_cmd *c)
     if (r == 0 && c->json)
         json_print(json_pack("{s:O}", "clients", clients));
     json_decref(clients);
-    return r < 0 ? cli_failed(c->cli, "cannot list the clients: %s", reason(r)) : 0;
+    return r < 0 ? context_failed(c, "cannot list the clients", r) : 0;
 }
 
 /* ---- evict ---- */
@@ -136,7 +107,7 @@ static int list(struct client_cmd *c)
 #define INCOMPLETE "the eviction of session %" PRIu64 " has begun, but its writes may still take effect: "
 #define REPEAT ". Repeat this command to wait for it"
 
-static int wait_for_fence(struct client_cmd *c, uint64_t session)
+static int wait_for_fence(struct context *c)
 {
     struct evict_progress progress = {.session = session}, next;
     int r;
@@ -145,25 +116,27 @@ static int wait_for_fence(struct client_cmd *c, uint64_t session)
         progress = next;
         if (progress.stage == EVICT_DONE)
             return 0;
-        if (env_now(c->env) >= c->until)
+        if (env_now(c->env) >= until)
             break;
         if (progress.stage == EVICT_SESSION || progress.node)
             (void)nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     if (r == 0 && progress.node)
-        return cli_failed(c->cli, INCOMPLETE "storage node %" PRIu32 " has not confirmed it; start any node that is down" REPEAT, session,
-                          progress.node);
-    return cli_failed(c->cli, INCOMPLETE "%s" REPEAT, session, r < 0 ? reason(r) : "the timeout has passed");
+        return cli_fail(c->cli, FAIL_INCOMPLETE, INCOMPLETE "storage node %" PRIu32 " has not confirmed it; start any node that is down"
+                        REPEAT, session, progress.node);
+    return cli_fail(c->cli, FAIL_INCOMPLETE, INCOMPLETE "%s" REPEAT, session, r < 0 ? reason(r) : "the timeout has passed");
 }
 
-static int evict(struct client_cmd *c, uint64_t session)
+static int evict(struct context *c)
 {
-    int r = ask(c, MSG_CLIENT_EVICT, &(struct client_req){.session = session}, NULL);
+    int r;
 
+    until = env_now(c->env) + timeout_s * NS_PER_S;
+    r = ask(c, MSG_CLIENT_EVICT, &(struct client_req){.session = session}, NULL);
     if (r < 0)
-        return cli_failed(c->cli, "cannot %s session %" PRIu64 ": %s", c->reply.in_doubt ? "confirm the eviction of" : "evict", session,
-                          reason(r));
-    r = wait_for_fence(c, session);
+        return cli_fail(c->cli, context_failure(r), "cannot %s session %" PRIu64 ": %s",
+                        c->reply.in_doubt ? "confirm the eviction of" : "evict", session, reason(r));
+    r = wait_for_fence(c);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:I}", "ok", true, "evicted", (json_int_t)session));
     else if (r == 0)
@@ -172,67 +145,37 @@ static int evict(struct client_cmd *c, uint64_t session)
     return r;
 }
 
-/* Returns 0 or an exit status. *@ret_session is left alone for the list. */
-static int parse_arguments(const struct cli *cli, uint64_t *ret_session)
+static int check_session(struct context *c)
 {
-    struct parsed id;
+    struct parsed id = parse_number(c->cli->args[0]);
 
-    if (cli->n_args == 0 || (cli->n_args == 1 && strcmp(cli->args[0], "list") == 0))
-        return 0;
-    if (cli->n_args != 2 || strcmp(cli->args[0], "evict") != 0)
-        return cli_usage_error(cli, "expected list, or evict and one session ID");
-    id = parse_number(cli->args[1]);
-    if (id.error || id.value == 0)
-        return cli_usage_error(cli, "expected a session ID from the first column of `tercet client list`");
-    *ret_session = id.value;
-    return 0;
+    session = id.error ? 0 : id.value;
+    return session ? 0 : cli_usage_error(c->cli, "expected a session ID from the first column of `tercet client list`");
 }
 
-int cmd_client(int argc, char **argv)
-{
-    struct client_cmd c = {0};
-    const char *servers = NULL;
-    uint64_t timeout_s = 60, session = 0;
-    const struct cli_option options[] = {
-        {.name = "timeout", .value = "SECONDS", .text = "how long to wait for an eviction to complete", .by_default = "60",
-         .number = &timeout_s, .unit_ns = NS_PER_S},
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet client",
-        .synopsis = "[OPTION...] [list | evict ID] [PATH]",
-        .summary = "Manage the sessions of mounts, gateways and programs that use libtercet.\n"
-                   "  list      show the sessions, including those that expired in the last hour\n"
-                   "  evict ID  free a client's locks and leases, discard its unflushed changes, and make it read-only\n"
-                   "Once evict has succeeded, no write of that client can take effect. It needs an admin key, and raises the\n"
-                   "feature level to 23, which ends the rollback to 0.3.0. PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet client list      # find the session of a host that has failed\n"
-                    "tercet client evict 17  # fence it before starting its service elsewhere",
-        .takes_path = CLI_PATH_LAST,
-    };
-    int status = 0;
+static const struct cli_option options[] = {
+    {.name = "timeout", .value = "SECONDS", .text = "how long to wait for the eviction to complete", .by_default = "60",
+     .number = &timeout_s, .unit_ns = NS_PER_S, .min = 1, .max = 86400},
+    {0},
+};
 
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (timeout_s == 0 || timeout_s > TIMEOUT_MAX_S)
-        return cli_usage_error(&cli, "expected a --timeout between one second and one day");
-    status = parse_arguments(&cli, &session);
-    if (status || !tool_cluster_open(&cli, servers, &c.m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0) {
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    } else {
-        c.until = session ? env_now(c.env) + timeout_s * NS_PER_S : 0;
-        status = session ? evict(&c, session) : list(&c);
-    }
-    leader_reply_fini(&c.reply);
-    wire_arena_fini(&c.arena);
-    os_env_free(c.env);
-    tool_members_fini(&c.m);
-    return status;
-}
+static const struct subcommand subcommands[] = {
+    {"list", NULL, "show the sessions, including those that expired in the last hour", .tolerates = "timeout", .needs = NEEDS_CLUSTER,
+     .run = list},
+    {"evict", "ID", "free a client's locks and leases, discard its unflushed changes, and make it read-only", "timeout",
+     .needs = NEEDS_CLUSTER, .changes = true, .check = check_session, .run = evict},
+    {0},
+};
+
+const struct family client_command = {
+    .name = "client",
+    .brief = "list the clients, and evict one so that it can no longer write",
+    .summary = "Manage the sessions of mounts, gateways and programs that use libtercet.",
+    .notes = "Once evict has succeeded, no write of that client can take effect. It needs an admin key, and raises the\n"
+             "feature level to 23, which ends the rollback to 0.3.0.",
+    .examples = "tercet client list      # find the session of a host that has failed\n"
+                "tercet client evict 17  # fence it before starting its service elsewhere",
+    .by_default = "list",
+    .options = options,
+    .commands = subcommands,
+};

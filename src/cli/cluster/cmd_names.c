@@ -9,113 +9,48 @@
 
 #include "admin/meta_servers.h"
 #include "cli/tercet.h"
-#include "common/env/os_env.h"
 
-#define LEVEL_MS 5000 /* how long a new leader needs to learn the other servers' versions */
-
-struct names_cmd {
-    struct cli *cli;
-    struct env *env;
-    struct tool_members m;
-    bool json;
-};
-
-static const char *const words[] = {[NAMES_SYNCED] = "synced", [NAMES_BEHIND] = "behind"};
-
-static uint32_t names_of(const char *word)
-{
-    for (uint32_t i = NAMES_SYNCED; i <= NAMES_BEHIND; i++) {
-        if (word && strcmp(word, words[i]) == 0)
-            return i;
-    }
-    return 0;
-}
-
-static void print(const struct names_cmd *c, const char *word)
+static int print(const struct context *c, bool behind)
 {
     if (c->json)
-        printf("{\"names\": \"%s\"}\n", word);
-    else if (names_of(word) == NAMES_BEHIND)
+        json_print_line(json_pack("{s:s}", "names", behind ? "behind" : "synced"));
+    else if (behind)
         printf("behind: with asynchronous metadata, a create, rename or delete becomes durable a few milliseconds after the call "
                "returns, or on fsync\n");
     else
         printf("synced: with synchronous metadata, a create, rename or delete is durable when the call returns\n");
+    return 0;
 }
 
-static int show(struct names_cmd *c)
+static int show(struct context *c)
 {
-    struct tool_status s;
-    int status = 0;
+    int status = context_find_leader(c);
 
-    if (!leader_find(c->env, &c->m, NULL, &s))
-        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
-    else
-        print(c, json_text(s.docs[s.leader], "names", "synced")); /* Older releases are always synchronous. */
-    tool_status_fini(&s);
-    return status;
+    /* Older releases are always synchronous. */
+    return status ? status : print(c, strcmp(json_text(context_leader(c), "names", "synced"), "behind") == 0);
 }
 
-static bool may_pass(int status)
+static int change(struct context *c, bool behind)
 {
-    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_VERSION;
+    const struct cluster_settings body = {.names = behind ? NAMES_BEHIND : NAMES_SYNCED};
+    int r = context_ask(c, &(struct leader_request){.type = MSG_SETTINGS, .body = &body, AWAIT_LEVEL}, NULL);
+
+    return r < 0 ? context_failed(c, "cannot change the metadata mode", r) : print(c, behind);
 }
 
-static int change(struct names_cmd *c, uint32_t names)
+static int run(struct context *c)
 {
-    const struct cluster_settings body = {.names = names};
-    const struct leader_request req = {.type = MSG_SETTINGS, .body = &body, .transient = may_pass, .transient_ms = LEVEL_MS};
-    struct leader_reply reply;
-    int r = leader_ask(c->env, &c->m, &req, &reply);
-
-    leader_reply_fini(&reply);
-    if (r == 0) {
-        print(c, words[names]);
-        return 0;
-    }
-    if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
-        return cli_failed(c->cli, "a metadata server runs an older version or is down; upgrade or start it first. Nothing was changed");
-    if (r == -TC_E_UNREACHABLE)
-        return cli_failed(c->cli, "the metadata cluster has no leader; see `tercet status`");
-    return cli_failed(c->cli, "%s", tc_strerror(r));
+    return c->cli->n_args ? change(c, strcmp(c->cli->args[0], "behind") == 0) : show(c);
 }
 
-int cmd_names(int argc, char **argv)
-{
-    struct names_cmd c = {0};
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet names",
-        .synopsis = "[--config=FILE | --servers=LIST] [--json] [behind | synced] [PATH]",
-        .summary = "Show or set when metadata operations (create, rename, delete) become durable.\n"
-                   "  behind  asynchronous: a few milliseconds after the call returns, or on fsync; much faster\n"
-                   "  synced  synchronous: before the call returns\n"
-                   "Clients apply a change within a second, unless they were mounted with names=, dirsync or sync.\n"
-                   "PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet names                            # show the current mode\n"
-                    "tercet names synced                     # switch to synchronous metadata",
-        .takes_path = CLI_PATH_LAST,
-    };
-    int status = 0;
-
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 1 || (cli.n_args == 1 && !names_of(cli.args[0])))
-        return cli_usage_error(&cli, "expected behind (asynchronous metadata), synced (synchronous metadata) or no argument");
-    if (!tool_cluster_open(&cli, servers, &c.m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    else
-        status = cli.n_args ? change(&c, names_of(cli.args[0])) : show(&c);
-    os_env_free(c.env);
-    tool_members_fini(&c.m);
-    return status;
-}
+const struct family names_command = {
+    .name = "names",
+    .brief = "choose between asynchronous and synchronous metadata",
+    .summary = "Show or set when metadata operations (create, rename, delete) become durable.\n"
+               "  behind  asynchronous: a few milliseconds after the call returns, or on fsync; much faster\n"
+               "  synced  synchronous: before the call returns\n"
+               "Clients apply a change within a second, unless they were mounted with names=, dirsync or sync.",
+    .examples = "tercet names                            # show the current mode\n"
+                "tercet names synced                     # switch to synchronous metadata",
+    .commands = (const struct subcommand[]){{.words = "", .args = "[behind|synced]", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
+};

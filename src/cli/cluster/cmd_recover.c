@@ -569,14 +569,14 @@ static int run(struct recover *r)
 static int named_parse(struct recover *r, const char *list)
 {
     for (const char *at = list; at;) {
-        char *end;
-        unsigned long id = strtoul(at, &end, 10);
+        size_t n = strcspn(at, ",");
+        struct daemon_name node;
 
-        if (*at < '1' || *at > '9' || id > UINT32_MAX || (*end && *end != ',') || r->n_named == NAMED_MAX)
+        if (!daemon_name_parse(cli_keep(tc_asprintf("%.*s", (int)n, at)), DAEMON_STORAGE, &node) || r->n_named == NAMED_MAX)
             return cli_usage_error(r->s.cli, "invalid --lost=%s: expected storage node IDs, such as 2,3", cli_quote(list));
-        if (!is_named(r, (uint32_t)id))
-            r->named[r->n_named++] = (uint32_t)id;
-        at = *end ? end + 1 : NULL;
+        if (!is_named(r, node.id))
+            r->named[r->n_named++] = node.id;
+        at = at[n] ? at + n + 1 : NULL;
     }
     return 0;
 }
@@ -596,50 +596,52 @@ static int find_own(struct recover *r)
     return 0;
 }
 
-int cmd_recover(int argc, char **argv)
-{
-    struct recover r = {0};
-    const char *lost = NULL;
-    const struct cli_option options[] = {
-        {.name = "lost", .value = "IDS", .text = "the storage nodes that are permanently lost, separated by commas", .string = &lost},
-        {.name = "yes-i-lose-data", .text = "carry out the recovery instead of showing it", .flag = &r.sure},
-        {.name = "id", .value = "N", .text = "the surviving metadata server", .by_default = "the one on this host", .number = &r.id},
-        {.name = "no-systemd", .text = "run the metadata server as a background process instead of a systemd unit",
-         .flag = &r.s.no_systemd},
-        {.name = "state", .value = "DIR", .text = "where to save the report", .by_default = SETUP_STATE, .string = &r.s.state},
-        OPTION_JSON(&r.s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet recover",
-        .synopsis = "[--lost=IDS --yes-i-lose-data] [OPTION...]",
-        .summary = "Continue from the surviving servers after a majority of the metadata servers, or of the replicas of\n"
-                   "some data, is permanently lost. Run it on a surviving server. Without --yes-i-lose-data, it only shows\n"
-                   "the plan and the files that may have lost data. If the command is interrupted, run it again to resume.",
-        .options = options,
-        .config = true,
-        .examples = "tercet recover                               # show the plan and the files at risk\n"
-                    "tercet recover --lost=2,3 --yes-i-lose-data  # abandon storage nodes 2 and 3, and their metadata servers",
-    };
-    int status = 0;
+static struct recover state;
+static const char *lost_nodes, *survivor;
 
-    r.s.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; name the lost storage nodes with --lost", cli_quote(cli.args[0]));
-    status = named_parse(&r, lost);
-    if (status != 0 || !tool_cluster_open(&cli, NULL, &r.m, &status))
-        return status;
-    r.s.dry = !r.sure;
-    status = find_own(&r);
+static int start(struct context *c)
+{
+    struct recover *r = &state;
+    int status = survivor ? daemon_name_read(c->cli, survivor, DAEMON_META, &c->daemon) : 0;
+
+    r->s.cli = c->cli;
+    r->s.json = c->json;
+    r->s.dry = !r->sure;
+    r->id = c->daemon.id;
     if (status == 0)
-        status = setup_begin(&r.s);
+        status = named_parse(r, lost_nodes);
+    if (status != 0 || !tool_cluster_open(c->cli, NULL, &r->m, &status))
+        return status;
+    status = find_own(r);
     if (status == 0)
-        status = run(&r);
-    assessment_clear(&r);
-    json_decref(r.metadata);
-    setup_end(&r.s);
-    tool_members_fini(&r.m);
+        status = setup_begin(&r->s);
+    if (status == 0)
+        status = run(r);
+    assessment_clear(r);
+    json_decref(r->metadata);
+    setup_end(&r->s);
+    tool_members_fini(&r->m);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "lost", .value = "NODES", .text = "the storage nodes that are permanently lost, separated by commas", .string = &lost_nodes},
+    {.name = "yes-i-lose-data", .text = "carry out the recovery instead of showing it", .flag = &state.sure},
+    {.name = "id", .value = "SERVER", .text = "the surviving metadata server", .by_default = "the one on this host", .string = &survivor},
+    {.name = "no-systemd", .text = "run the metadata server as a background process instead of a systemd unit",
+     .flag = &state.s.no_systemd},
+    {.name = "state", .value = "DIR", .text = "where to save the report", .by_default = SETUP_STATE, .string = &state.s.state},
+    {0},
+};
+
+const struct family recover_command = {
+    .name = "recover",
+    .brief = "continue from the surviving servers after a majority is permanently lost",
+    .summary = "Continue from the surviving servers after a majority of the metadata servers, or of the replicas of\n"
+               "some data, is permanently lost. Run it on a surviving server. Without --yes-i-lose-data, it only shows\n"
+               "the plan and the files that may have lost data. If the command is interrupted, run it again to resume.",
+    .examples = "tercet recover                               # show the plan and the files at risk\n"
+                "tercet recover --lost=2,3 --yes-i-lose-data  # abandon storage nodes 2 and 3, and their metadata servers",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_FILES, .changes = true, .run = start}, {0}},
+};

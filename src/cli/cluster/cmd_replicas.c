@@ -16,7 +16,6 @@
 #include "cli/tercet.h"
 #include "common/base/text.h"
 #include "common/base/units.h"
-#include "common/env/os_env.h"
 #include "common/wire/replication.h"
 
 #define POLL_MS 250
@@ -25,30 +24,26 @@
 #define SERVERS_MOST 5u
 
 struct replicas_cmd {
-    struct cli *cli;
-    struct env *env;
-    struct tool_members m;
-    bool json, dry_run, wait, yes;
+    struct context *x;
+    bool dry_run, wait, yes;
     uint64_t write, read;
     struct replication to;
     json_t *leader; /* its latest status document */
     json_t *plan;   /* its assessment of the change, or NULL */
 };
 
+static struct replicas_cmd state = {.write = UNSET, .read = UNSET};
+
 /* ---- the cluster's state ---- */
 
 static int look(struct replicas_cmd *c)
 {
-    struct tool_status s;
-    int status = 0;
+    int status = context_find_leader(c->x);
 
-    if (leader_find(c->env, &c->m, NULL, &s)) {
+    if (status == 0) {
         json_decref(c->leader);
-        c->leader = json_incref(s.docs[s.leader]);
-    } else {
-        status = cli_failed(c->cli, "%s", tool_no_leader(&s));
+        c->leader = json_incref((json_t *)context_leader(c->x));
     }
-    tool_status_fini(&s);
     return status;
 }
 
@@ -150,7 +145,7 @@ static void print_json(const struct replicas_cmd *c, int status)
                                           (json_int_t)groups_left(c), "obstacle", json_text(progress(c), "obstacle", NULL), "plan",
                                           c->plan));
     if (status != 0)
-        json_object_update_new(doc, json_pack("{s:b,s:s,s:o}", "ok", false, "error", "failed", "message", json_name(cli_errors())));
+        json_object_update_new(doc, json_pack("{s:b,s:s}", "ok", false, "error", "failed"));
     json_print(doc);
 }
 
@@ -160,25 +155,23 @@ static void print_json(const struct replicas_cmd *c, int status)
 static int ask(struct replicas_cmd *c, bool dry_run)
 {
     const struct replication_req body = {.to = c->to, .has_to = true, .dry_run = dry_run};
-    struct wire_arena arena = {0};
-    struct leader_reply reply;
     struct status_res res;
-    int r = leader_ask(c->env, &c->m, &(struct leader_request){.type = MSG_REPLICATION, .body = &body}, &reply);
+    int r = context_ask(c->x, &(struct leader_request){.type = MSG_REPLICATION, .body = &body}, NULL);
 
     if (r == 0 && dry_run) {
-        if (wire_decode(reply.answer.body, &status_res_schema, &arena, &res) == 0)
+        if (wire_decode(c->x->reply.answer.body, &status_res_schema, &c->x->arena, &res) == 0)
             c->plan = json_loadb(res.json.p, res.json.n, 0, NULL);
         r = json_object_update_new(c->plan, quorums_json(c->to)) == 0 ? 0 : -TC_E_BAD_MESSAGE;
     }
-    wire_arena_fini(&arena);
-    leader_reply_fini(&reply);
     if (r == 0)
         return 0;
     if (r == -TC_E_BUSY || r == -TC_E_VERSION)
-        return cli_failed(c->cli, "the cluster's state has just changed, and the leader refused; run the command again to see why");
+        return cli_fail(c->x->cli, FAIL_AGAIN, "the cluster's state has just changed, and the leader refused; run the command again to see "
+                        "why");
     if (r == -TC_E_DEADLINE && !dry_run)
-        return cli_failed(c->cli, "the leader did not answer, so the change may or may not have started; run the command again");
-    return cli_failed(c->cli, "cannot change the replication factor: %s", tc_strerror(r));
+        return cli_fail(c->x->cli, FAIL_UNREACHABLE, "the leader did not answer, so the change may or may not have started; run the "
+                        "command again");
+    return context_failed(c->x, "cannot change the replication factor", r);
 }
 
 static int check_plan(const struct replicas_cmd *c)
@@ -189,15 +182,15 @@ static int check_plan(const struct replicas_cmd *c)
     size_t i;
 
     json_array_foreach(json_object_get(c->plan, "refusals"), i, refusal)
-        status = cli_failed(c->cli, "%s. Nothing was changed", json_text(refusal, "text", "the leader refused"));
+        status = cli_fail(c->x->cli, FAIL_REFUSED, "%s. Nothing was changed", json_text(refusal, "text", "the leader refused"));
     if (status != 0 || c->yes || c->dry_run)
         return status;
     if (c->to.n < from.n)
-        return cli_failed(c->cli, "lowering the replication factor deletes replicas%s; nothing was changed. To proceed, add --yes",
-                          c->to.n == 1 ? ", after which a failed disk or a corrupt block means lost data" : "");
+        return cli_fail(c->x->cli, FAIL_UNCONFIRMED, "lowering the replication factor deletes replicas%s; nothing was changed. To "
+                        "proceed, add --yes", c->to.n == 1 ? ", after which a failed disk or a corrupt block means lost data" : "");
     if (c->to.w < from.w || failures_tolerated(c->to) < failures_tolerated(from))
-        return cli_failed(c->cli, "these quorums %s; nothing was changed. To proceed, add --yes",
-                          c->to.w < from.w ? "acknowledge a write with fewer replicas" : "tolerate fewer failures");
+        return cli_fail(c->x->cli, FAIL_UNCONFIRMED, "these quorums %s; nothing was changed. To proceed, add --yes",
+                        c->to.w < from.w ? "acknowledge a write with fewer replicas" : "tolerate fewer failures");
     return 0;
 }
 
@@ -208,11 +201,11 @@ static int change(struct replicas_cmd *c)
     if (!c->dry_run && replication_equal(c->to, current(c)))
         return 0;
     if (!progress(c))
-        return cli_failed(c->cli, "the metadata servers run an older version; upgrade them first. Nothing was changed");
+        return cli_fail(c->x->cli, FAIL_TOO_OLD, "the metadata servers run an older version; upgrade them first. Nothing was changed");
     status = ask(c, true);
     if (status != 0)
         return status;
-    if (!c->json)
+    if (!c->x->json)
         print_plan(c);
     status = check_plan(c);
     if (status != 0 || c->dry_run)
@@ -230,22 +223,25 @@ static int await_groups(struct replicas_cmd *c)
         const char *obstacle = json_text(progress(c), "obstacle", "");
 
         if (obstacle[0] && strcmp(obstacle, told) != 0)
-            cli_note(c->cli, "the change may not finish while %s; see `tercet status`", obstacle);
+            cli_note(c->x->cli, "the change may not finish while %s; see `tercet status`", obstacle);
         snprintf(told, sizeof told, "%s", obstacle);
         progress_show("%" PRIu64 " of %" PRIu64 " placement groups are complete", groups(c) - groups_left(c), groups(c));
-        rpc_pause(c->env, POLL_MS);
+        rpc_pause(c->x->env, POLL_MS);
         status = look(c);
     }
     progress_end();
     if (status == 0 && !replication_equal(c->to, current(c)))
-        return cli_failed(c->cli, "another change has replaced this one; see `tercet replicas`");
+        return cli_failed(c->x->cli, "another change has replaced this one; see `tercet replicas`");
     return status;
 }
 
-static int run(struct replicas_cmd *c)
+static int run(struct context *context)
 {
-    int status = look(c);
+    struct replicas_cmd *c = &state;
+    int status;
 
+    c->x = context;
+    status = look(c);
     if (status != 0)
         return status;
     if (c->to.n)
@@ -254,7 +250,7 @@ static int run(struct replicas_cmd *c)
         c->to = current(c);
     if (status == 0 && c->wait)
         status = await_groups(c);
-    if (c->json) {
+    if (c->x->json) {
         print_json(c, status);
     } else if (status == 0 && c->dry_run) {
         print_server_advice(c, c->to);
@@ -262,22 +258,23 @@ static int run(struct replicas_cmd *c)
     } else if (status == 0) {
         print_state(c);
     }
+    json_decref(c->leader);
+    json_decref(c->plan);
     return status;
 }
 
 /* ---- the command line ---- */
 
-static int parse_target(struct replicas_cmd *c)
+static int parse_target(struct context *context)
 {
-    const struct cli *cli = c->cli;
+    struct replicas_cmd *c = &state;
+    const struct cli *cli = context->cli;
     const char *text = cli->n_args ? cli->args[0] : NULL;
     uint32_t n;
 
-    if (c->dry_run && c->wait)
-        return cli_usage_error(cli, "--dry-run and --wait cannot be combined");
     if (!text && !c->dry_run && !c->yes && c->write == UNSET && c->read == UNSET)
         return 0;
-    if (cli->n_args != 1 || !text || text[0] < '1' || text[0] > '0' + PG_VOTERS_MAX || text[1])
+    if (!text || text[0] < '1' || text[0] > '0' + PG_VOTERS_MAX || text[1])
         return cli_usage_error(cli, "expected one replication factor from 1 to %d, as in `tercet replicas 3`", PG_VOTERS_MAX);
     n = (uint32_t)(text[0] - '0');
     if ((c->write != UNSET && (!c->write || c->write > n)) || (c->read != UNSET && (!c->read || c->read > n)))
@@ -291,47 +288,23 @@ static int parse_target(struct replicas_cmd *c)
     return 0;
 }
 
-int cmd_replicas(int argc, char **argv)
-{
-    struct replicas_cmd c = {.write = UNSET, .read = UNSET};
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        {.name = "dry-run", .text = "show what the change would do, and whether it is possible", .flag = &c.dry_run},
-        {.name = "wait", .text = "show the progress until all data has the new number of replicas", .flag = &c.wait},
-        {.name = "yes", .text = "confirm a change that reduces redundancy", .flag = &c.yes},
-        {.name = "write", .value = "W", .text = "the write quorum", .by_default = "a majority", .number = &c.write},
-        {.name = "read", .value = "R", .text = "the read quorum", .by_default = "N - W + 1", .number = &c.read},
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet replicas",
-        .synopsis = "[--config=FILE | --servers=LIST] [--dry-run | --wait] [--yes] [--json] [N] [PATH]",
-        .summary = "Show the replication factor, or change it to N while the filesystem stays in use.\n"
-                   "The change continues in the background. To reverse it, run the command with the previous value.\n"
-                   "PATH is any path on a Tercet mount.",
-        .options = options,
-        .config = true,
-        .examples = "tercet replicas 3 --dry-run             # show the data to copy and the resulting capacity\n"
-                    "tercet replicas 3 --wait                # keep three replicas, and wait until they exist",
-        .takes_path = CLI_PATH_LAST,
-    };
-    int status = 0;
+static const struct cli_option options[] = {
+    {.name = "dry-run", .text = "show what the change would do, and whether it is possible", .flag = &state.dry_run, .excludes = "wait"},
+    {.name = "wait", .text = "show the progress until all data has the new number of replicas", .flag = &state.wait},
+    {.name = "yes", .text = "confirm a change that reduces redundancy", .flag = &state.yes},
+    {.name = "write", .value = "W", .text = "the write quorum", .by_default = "a majority", .number = &state.write},
+    {.name = "read", .value = "R", .text = "the read quorum", .by_default = "N - W + 1", .number = &state.read},
+    {0},
+};
 
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    status = parse_target(&c);
-    if (status != 0 || !tool_cluster_open(&cli, servers, &c.m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    else
-        status = run(&c);
-    json_decref(c.leader);
-    json_decref(c.plan);
-    os_env_free(c.env);
-    tool_members_fini(&c.m);
-    return status;
-}
+const struct family replicas_command = {
+    .name = "replicas",
+    .brief = "show or change the replication factor",
+    .summary = "Show the replication factor, or change it to N while the filesystem stays in use.\n"
+               "The change continues in the background. To reverse it, run the command with the previous value.",
+    .examples = "tercet replicas 3 --dry-run             # show the data to copy and the resulting capacity\n"
+                "tercet replicas 3 --wait                # keep three replicas, and wait until they exist",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .args = "[N]", .options = "*", .needs = NEEDS_CLUSTER, .changes = true,
+                                              .check = parse_target, .run = run}, {0}},
+};

@@ -11,7 +11,6 @@
 #include <string.h>
 
 #include "cli/cluster/recover.h"
-#include "common/env/os_env.h"
 #include "common/wire/salvage.h"
 
 #define POLL_MS 100
@@ -86,35 +85,37 @@ void salvage_finish(const struct cli *cli, struct env *env, struct tool_members 
     json_decref(report);
 }
 
-static int accept_restore(const struct cli *cli, struct env *env, struct tool_members *m, json_t *report, bool force)
+static bool accepts, force;
+
+static int accept_restore(struct context *c, json_t *report)
 {
     const struct salvage_accept_req body = {.generation = (uint32_t)json_u64(report, "generation", 0), .force = force};
-    struct leader_reply reply;
-    int r = leader_ask(env, m, &(struct leader_request){.type = MSG_SALVAGE_ACCEPT, .body = &body}, &reply);
+    int r = context_ask(c, &(struct leader_request){.type = MSG_SALVAGE_ACCEPT, .body = &body}, NULL);
 
-    leader_reply_fini(&reply);
     if (r == 0)
         json_object_set_new(report, "state", json_string("accepted"));
     if (r == -TC_E_BUSY)
-        return cli_failed(cli, "the restore was not accepted, because the comparison is not complete: %s. To accept it anyway, and lose "
-                          "the data that has not been saved yet, add --force", json_text(report, "blocked", "it is still running"));
+        return cli_fail(c->cli, FAIL_UNCONFIRMED, "the restore was not accepted, because the comparison is not complete: %s. To accept it "
+                        "anyway, and lose the data that has not been saved yet, add --force",
+                        json_text(report, "blocked", "it is still running"));
     if (r == -TC_E_CHANGED)
-        return cli_failed(cli, "the metadata has been restored again in the meantime; run `tercet salvage` to see the new list");
+        return cli_fail(c->cli, FAIL_AGAIN, "the metadata has been restored again in the meantime; run `tercet salvage` to see the new "
+                        "list");
     if (r == -TC_E_PERM)
-        return cli_failed(cli, "accepting a restore requires the cluster key; run this command on a server");
-    return r < 0 ? cli_failed(cli, "cannot accept the restore: %s; see `tercet status`", tc_strerror(r)) : 0;
+        return cli_fail(c->cli, FAIL_KEY, "accepting a restore requires the cluster key; run this command on a server");
+    return r < 0 ? context_failed(c, "cannot accept the restore", r) : 0;
 }
 
-static int run(const struct cli *cli, struct env *env, struct tool_members *m, bool accepts, bool force, bool json)
+static int run(struct context *c)
 {
-    json_t *report = salvage_report(cli, env, m);
+    json_t *report = salvage_report(c->cli, c->env, &c->members);
     int status = 0;
 
     if (state_is(report, "unknown"))
-        status = cli_failed(cli, "%s", json_text(report, "blocked", ""));
+        status = cli_fail(c->cli, FAIL_NO_LEADER, "%s", json_text(report, "blocked", ""));
     else if (accepts && !state_is(report, "none"))
-        status = accept_restore(cli, env, m, report, force);
-    if (status == 0 && json)
+        status = accept_restore(c, report);
+    if (status == 0 && c->json)
         json_print(json_incref(report));
     else if (status == 0 && state_is(report, "none"))
         printf("No restore is waiting to be accepted.\n");
@@ -126,44 +127,19 @@ static int run(const struct cli *cli, struct env *env, struct tool_members *m, b
     return status;
 }
 
-int cmd_salvage(int argc, char **argv)
-{
-    bool accepts = false, force = false, json = false;
-    const char *servers = NULL;
-    const struct cli_option options[] = {
-        {.name = "accept", .text = "accept the restored metadata, and let the cluster delete data again", .flag = &accepts},
-        {.name = "force", .text = "with --accept: do so even if the comparison cannot be completed", .flag = &force},
-        OPTION_SERVERS(&servers),
-        OPTION_JSON(&json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet salvage",
-        .synopsis = "[--accept [--force]] [OPTION...]",
-        .summary = "After the metadata has been restored, list the files that may differ from what was written, and the data\n"
-                   "that was saved in lost+found. The storage nodes delete nothing from before the restore until you accept it.",
-        .options = options,
-        .config = true,
-        .examples = "tercet salvage           # list the files\n"
-                    "tercet salvage --accept  # list them for the last time, and accept the restore",
-    };
-    struct tool_members m = {0};
-    struct env *env = NULL;
-    int status = 0;
+static const struct cli_option options[] = {
+    {.name = "accept", .text = "accept the restored metadata, and let the cluster delete data again", .flag = &accepts},
+    {.name = "force", .text = "with --accept: do so even if the comparison cannot be completed", .flag = &force, .requires = "accept"},
+    {0},
+};
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s", cli_quote(cli.args[0]));
-    if (force && !accepts)
-        return cli_usage_error(&cli, "--force requires --accept");
-    if (!tool_cluster_open(&cli, servers, &m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        status = cli_failed(&cli, "cannot create an event loop");
-    else
-        status = run(&cli, env, &m, accepts, force, json);
-    os_env_free(env);
-    tool_members_fini(&m);
-    return status;
-}
+const struct family salvage_command = {
+    .name = "salvage",
+    .brief = "list the files that may differ after a restore, and accept the restore",
+    .summary = "After the metadata has been restored, list the files that may differ from what was written, and the data\n"
+               "that was saved in lost+found. The storage nodes delete nothing from before the restore until you accept it.",
+    .examples = "tercet salvage           # list the files\n"
+                "tercet salvage --accept  # list them for the last time, and accept the restore",
+    .options = options,
+    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
+};

@@ -140,6 +140,12 @@ TC_MUST_CHECK int context_connect(struct context *c, enum needs needs);
 void context_close(struct context *c);
 /* Sends @req to the leader, and decodes its reply into @res unless that is NULL. Returns 0 or -TC_E_x, and prints nothing. */
 int context_ask(struct context *c, const struct leader_request *req, void *res);
+/* For a request that needs a feature level: a new leader takes a few seconds to learn the other servers' versions. */
+bool level_may_rise(int status);
+#define AWAIT_LEVEL .transient = level_may_rise, .transient_ms = 5000
+/* The code and the explanation for an error of context_ask(). */
+enum failure context_failure(int err);
+const char *context_reason(int err);
 /* Reports why context_ask() failed with @err, after the words @what, such as "cannot list the clients". */
 int context_failed(const struct context *c, const char *what, int err);
 /* Finds the leader, whose status context_leader() then returns until the next request. */

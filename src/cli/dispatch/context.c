@@ -48,16 +48,35 @@ int context_ask(struct context *c, const struct leader_request *req, void *res)
     return r < 0 || !res ? r : wire_decode(c->reply.answer.body, schema_of(req->type, WIRE_REPLY), &c->arena, res);
 }
 
-int context_failed(const struct context *c, const char *what, int err)
+bool level_may_rise(int status)
+{
+    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_VERSION;
+}
+
+enum failure context_failure(int err)
 {
     if (err == -TC_E_UNREACHABLE || err == -TC_E_DEADLINE)
-        return cli_fail(c->cli, FAIL_NO_LEADER, "%s: the metadata cluster has no leader; see `tercet status`", what);
-    if (err == -TC_E_VERSION || err == -TC_E_BAD_MESSAGE)
-        return cli_fail(c->cli, FAIL_TOO_OLD, "%s: a metadata server runs an older version, or is down while an upgrade is not finalized; "
-                        "see `tercet status`", what);
-    if (err == -TC_E_PERM)
-        return cli_fail(c->cli, FAIL_KEY, "%s: this requires the cluster key, or a client key created with --admin", what);
-    return cli_fail(c->cli, failure_of(err), "%s: %s", what, tc_strerror(err));
+        return FAIL_NO_LEADER;
+    return err == -TC_E_BAD_MESSAGE ? FAIL_TOO_OLD : err == -TC_E_PERM ? FAIL_KEY : failure_of(err);
+}
+
+const char *context_reason(int err)
+{
+    switch (context_failure(err)) {
+    case FAIL_NO_LEADER:
+        return "the metadata cluster has no leader; see `tercet status`";
+    case FAIL_TOO_OLD:
+        return "a metadata server runs an older version, or is down while an upgrade is not finalized; see `tercet status`";
+    case FAIL_KEY:
+        return "this requires the cluster key, or a client key created with --admin";
+    default:
+        return tc_strerror(err);
+    }
+}
+
+int context_failed(const struct context *c, const char *what, int err)
+{
+    return cli_fail(c->cli, context_failure(err), "%s: %s", what, context_reason(err));
 }
 
 int context_find_leader(struct context *c)
