@@ -162,7 +162,7 @@ static const struct cli_option options[] = {
 };
 
 #define CHANGE(op_) .tolerates = "timeout-ms", .needs = NEEDS_CLUSTER, .changes = true, .run = request, .op = (op_)
-#define SAVE .tolerates = "id yes-i-lose-data placement as-dumped", .needs = NEEDS_CLUSTER, .changes = true
+#define SAVE .tolerates = "yes-i-lose-data placement as-dumped", .needs = NEEDS_CLUSTER, .changes = true
 #define RESTORE .needs = NEEDS_CONFIG, .changes = true, .check = check_restore
 
 static const struct subcommand subcommands[] = {
@@ -179,9 +179,9 @@ static const struct subcommand subcommands[] = {
     {"checkpoint", NULL, "flush the committed log to each server's database, which shortens its next restart", SAVE,
      .run = meta_checkpoint},
     {"load", "FILE", "restore a dump, or the newer metadata on the storage nodes, into unformatted servers", "placement as-dumped",
-     "id yes-i-lose-data", RESTORE, .run = load},
+     "yes-i-lose-data", RESTORE, .run = load},
     {"recover", NULL, "after the loss of a majority, continue from the stopped server --id on this host", "id yes-i-lose-data placement",
-     "as-dumped", RESTORE, .run = recover},
+     RESTORE, .run = recover},
     {0},
 };
 
