@@ -171,6 +171,8 @@ static void scrub_layer(struct scrub *c, const char *path, const struct data_lay
         }
         c->left += unknown;
         c->chunks += n;
+        if (c->rate)
+            rpc_pause(c->d->env, MIN((uint64_t)n * CHUNK_SIZE, layer->size) * 1000 / c->rate);
         progress_show("scrubbing: %" PRIu64 " file%s, %" PRIu64 " chunk%s", c->files, plural(c->files), c->chunks, plural(c->chunks));
     }
 }
@@ -241,27 +243,34 @@ static int run(struct context *context)
 
     if (rate && read_rate(cli, rate, &c.rate) != 0)
         return CLI_USAGE;
-    if (cli->n_args && (!strchr(cli->args[0], '.') || access(cli->args[0], F_OK) == 0 ||
-                        !daemon_name_parse(cli->args[0], DAEMON_STORAGE, &node)))
+    if (cli->n_args && (!daemon_name_parse(cli->args[0], DAEMON_ANY, &(struct daemon_name){0}) || access(cli->args[0], F_OK) == 0))
         cli->cluster_path = cli->args[0];
+    else if (cli->n_args && daemon_name_read(cli, cli->args[0], DAEMON_STORAGE, &node) != 0)
+        return CLI_USAGE;
     status = context_connect(context, NEEDS_MAP);
     if (status != 0)
         return status;
     tool_stores_probe(context, false);
-    scrub_servers_init(&c.s, &context->query, node.id, !cli->n_args);
+    scrub_servers_init(&c.s, &context->query, node.id, !node.id && (stop || !cli->cluster_path));
     if (!c.s.n_stores)
         status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");
     else
-        status = cli->cluster_path ? scrub_path(&c, cli->cluster_path) : scrub_stores(&c);
+        status = cli->cluster_path && !stop ? scrub_path(&c, cli->cluster_path) : scrub_stores(&c);
     scrub_servers_fini(&c.s);
     return status;
 }
 
 static const struct cli_option options[] = {
     {.name = "no-wait", .text = "return without waiting for the scrub or, with a PATH, for repairs", .flag = &no_wait},
-    {.name = "stop", .text = "stop a running scrub", .flag = &stop},
+    {.name = "stop", .text = "stop a running scrub; a PATH then only selects the cluster", .flag = &stop},
     {.name = "rate", .value = "RATE", .text = "MiB/s per storage node for this scrub, or a size such as 1G", .string = &rate,
      .by_default = "as configured"},
+    {0},
+};
+
+static const struct subcommand subcommands[] = {
+    {"", "[PATH|NODE]", .options = "no-wait rate servers", .needs = NEEDS_MOUNT, .changes = true, .run = run},
+    {"--stop", "[PATH|NODE]", .options = "servers", .tolerates = "no-wait rate", .needs = NEEDS_MOUNT, .changes = true, .run = run},
     {0},
 };
 
@@ -275,5 +284,5 @@ const struct family scrub_command = {
                 "tercet scrub --rate=200 node 2          # one storage node, at 200 MiB/s\n"
                 "tercet scrub /mnt/tercet/projects       # one directory tree",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .args = "[PATH|NODE]", .options = "* servers", .needs = NEEDS_MOUNT, .changes = true, .run = run}, {0}},
+    .commands = subcommands,
 };
