@@ -38,6 +38,7 @@ static void print_events(const json_t *doc, bool filtered)
 }
 
 static struct events_query query;
+static const char *node;
 
 static int check(struct context *c)
 {
@@ -45,6 +46,9 @@ static int check(struct context *c)
     int status = wrong ? cli_usage_error(c->cli, "%s", wrong) : 0;
 
     free(wrong);
+    if (status == 0 && node)
+        status = daemon_name_read(c->cli, node, DAEMON_STORAGE, &c->daemon);
+    query.node = c->daemon.id;
     return status;
 }
 
@@ -74,7 +78,7 @@ static const struct cli_option options[] = {
     {.name = "type", .value = "LIST", .text = "only these types, separated by commas", .string = &query.types},
     {.name = "severity", .value = "LEVEL", .text = "only events of at least this severity: info, warning or error",
      .string = &query.severity},
-    {.name = "node", .value = "N", .text = "only events about this storage node and its disk", .number = &query.node},
+    {.name = "node", .value = "NODE", .text = "only events about this storage node and its disk", .string = &node},
     {.name = "limit", .value = "N", .text = "only the N newest of the matching events", .number = &query.limit},
     {0},
 };

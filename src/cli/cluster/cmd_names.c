@@ -40,17 +40,18 @@ static int change(struct context *c, bool behind)
 
 static int run(struct context *c)
 {
-    return c->cli->n_args ? change(c, strcmp(c->cli->args[0], "behind") == 0) : show(c);
+    return c->cli->n_args ? change(c, strcmp(c->cli->args[0], "async") == 0) : show(c);
 }
 
 const struct family names_command = {
     .name = "names",
     .brief = "choose between asynchronous and synchronous metadata",
     .summary = "Show or set when metadata operations (create, rename, delete) become durable.\n"
-               "  behind  asynchronous: a few milliseconds after the call returns, or on fsync; much faster\n"
-               "  synced  synchronous: before the call returns\n"
+               "  async  or behind: a few milliseconds after the call returns, or on fsync; much faster\n"
+               "  sync   or synced: before the call returns\n"
                "Clients apply a change within a second, unless they were mounted with names=, dirsync or sync.",
     .examples = "tercet names                            # show the current mode\n"
-                "tercet names synced                     # switch to synchronous metadata",
-    .commands = (const struct subcommand[]){{.words = "", .args = "[behind|synced]", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
+                "tercet names sync                       # switch to synchronous metadata",
+    .synonyms = "behind=async asynchronous=async synced=sync synchronous=sync",
+    .commands = (const struct subcommand[]){{.words = "", .args = "[async|sync]", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
 };

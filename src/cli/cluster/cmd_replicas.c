@@ -292,8 +292,9 @@ static const struct cli_option options[] = {
     {.name = "dry-run", .text = "show what the change would do, and whether it is possible", .flag = &state.dry_run, .excludes = "wait"},
     {.name = "wait", .text = "show the progress until all data has the new number of replicas", .flag = &state.wait},
     {.name = "yes", .text = "confirm a change that reduces redundancy", .flag = &state.yes},
-    {.name = "write", .value = "W", .text = "the write quorum", .by_default = "a majority", .number = &state.write},
-    {.name = "read", .value = "R", .text = "the read quorum", .by_default = "N - W + 1", .number = &state.read},
+    {.name = "write", .alias = "write-quorum", .value = "W", .text = "the write quorum", .by_default = "a majority",
+     .number = &state.write},
+    {.name = "read", .alias = "read-quorum", .value = "R", .text = "the read quorum", .by_default = "N - W + 1", .number = &state.read},
     {0},
 };
 
