@@ -144,5 +144,5 @@ const struct family clean_command = {
                "Delete them only when the cluster is healthy: until then, they may hold the last replica of some data.",
     .examples = "tercet clean                            # list quarantined files\n"
                 "tercet clean node 2                     # delete those of storage node 2",
-    .commands = (const struct subcommand[]){{.words = "", .args = "[DAEMON]", .needs = NEEDS_MAP, .changes = true, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "[DAEMON]", .needs = NEEDS_MAP, .changes = true, .run = run),
 };

@@ -92,5 +92,5 @@ const struct family events_command = {
                 "tercet events --severity=warning --node=2\n"
                 "tercet events --type=command --limit=20 --json",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .check = check, .run = run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .check = check, .run = run),
 };

@@ -67,5 +67,5 @@ const struct family locate_command = {
     .summary = "Show which storage nodes hold each chunk of a file, and whether the replicas have the same version. It does not\n"
                "read the data; tercet verify does. The exit status is 1 if any replica differs or is unavailable.",
     .examples = "tercet locate /mnt/tercet/vm/disk.img",
-    .commands = (const struct subcommand[]){{.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run),
 };

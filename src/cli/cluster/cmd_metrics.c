@@ -44,5 +44,5 @@ const struct family metrics_command = {
     .summary = "Print the cluster's metrics in the Prometheus text format. The gateway serves the same data at /metrics.\n"
                "The exit status is 1 if no metadata server responds.",
     .examples = "tercet metrics > /var/lib/prometheus/node-exporter/tercet.prom",
-    .commands = (const struct subcommand[]){{.words = "", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+    .commands = ONE_ROW(.needs = NEEDS_CLUSTER, .run = run),
 };

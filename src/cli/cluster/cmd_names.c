@@ -53,5 +53,5 @@ const struct family names_command = {
     .examples = "tercet names                            # show the current mode\n"
                 "tercet names sync                       # switch to synchronous metadata",
     .synonyms = "behind=async asynchronous=async synced=sync synchronous=sync",
-    .commands = (const struct subcommand[]){{.words = "", .args = "[async|sync]", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "[async|sync]", .needs = NEEDS_CLUSTER, .changes = true, .run = run),
 };

@@ -200,5 +200,5 @@ const struct family ok_to_stop_command = {
                 "tercet ok-to-stop m2 m3                 # both at the same time\n"
                 "tercet ok-to-stop storage.4 --json",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .args = "[HOST|DAEMON...]", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "[HOST|DAEMON...]", .options = "*", .needs = NEEDS_CLUSTER, .run = run),
 };

@@ -156,5 +156,5 @@ const struct family ready_command = {
     .examples = "tercet ready meta 1\n"
                 "tercet ready storage 4 --json",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .args = "DAEMON", .options = "*", .needs = NEEDS_CLUSTER, .probes = true, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "DAEMON", .options = "*", .needs = NEEDS_CLUSTER, .probes = true, .run = run),
 };

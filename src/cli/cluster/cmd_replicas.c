@@ -306,6 +306,5 @@ const struct family replicas_command = {
     .examples = "tercet replicas 3 --dry-run             # show the data to copy and the resulting capacity\n"
                 "tercet replicas 3 --wait                # keep three replicas, and wait until they exist",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .args = "[N]", .options = "*", .needs = NEEDS_CLUSTER, .changes = true,
-                                              .check = parse_target, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "[N]", .options = "*", .needs = NEEDS_CLUSTER, .changes = true, .check = parse_target, .run = run),
 };

@@ -141,5 +141,5 @@ const struct family salvage_command = {
     .examples = "tercet salvage           # list the files\n"
                 "tercet salvage --accept  # list them for the last time, and accept the restore",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .changes = true, .run = run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .changes = true, .run = run),
 };

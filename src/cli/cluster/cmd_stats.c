@@ -167,5 +167,5 @@ const struct family stats_command = {
                 "tercet stats --interval=10 --count=6\n"
                 "tercet stats --mount=web1:/mnt/tercet --json",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .run = run),
 };

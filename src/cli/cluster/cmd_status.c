@@ -218,5 +218,5 @@ const struct family status_command = {
                 "tercet status /mnt/tercet               # the cluster that is mounted there\n"
                 "tercet status --servers=m1,m2,m3 --json",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .run = run),
 };

@@ -411,5 +411,5 @@ const struct family top_command = {
                 "tercet top --mount=web1                 # only mounts with web1 in their name\n"
                 "tercet top --json --count=10            # one JSON object per line",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .run = run),
 };

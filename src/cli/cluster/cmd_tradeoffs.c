@@ -131,5 +131,5 @@ const struct family tradeoffs_command = {
     .examples = "tercet tradeoffs                        # from the workload of the current mounts\n"
                 "tercet tradeoffs --measure              # on an idle cluster",
     .options = options,
-    .commands = (const struct subcommand[]){{.words = "", .options = "*", .needs = NEEDS_CLUSTER, .run = tradeoffs_run}, {0}},
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .run = tradeoffs_run),
 };

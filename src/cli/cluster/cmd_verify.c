@@ -71,5 +71,5 @@ const struct family verify_command = {
     .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
                "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
     .examples = "tercet verify /mnt/tercet/vm/disk.img",
-    .commands = (const struct subcommand[]){{.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run}, {0}},
+    .commands = ONE_ROW(.args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run),
 };

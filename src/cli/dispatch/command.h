@@ -80,6 +80,8 @@ struct chapter {
 };
 extern const struct chapter chapters[];
 
+/* The list of subcommands of a family that has none. */
+#define ONE_ROW(...) ((const struct subcommand[]){{.words = "", __VA_ARGS__}, {0}})
 #define OPTION_DRY_RUN(flag_) {.name = "dry-run", .text = "show what would be done without changing anything", .flag = (flag_)}
 
 /* ---- dispatch.c ---- */

@@ -65,8 +65,8 @@ void family_options(const struct family *f, struct context *c, struct cli_option
     ret[n++] = (struct cli_option){.name = "json", .text = "print the result as JSON", .flag = c ? &c->json : NULL};
     for (const struct subcommand *k = f->commands; k && k->words; k++) {
         if (command_obeys(k, "servers")) {
-            ret[n++] = (struct cli_option){.name = "servers", .value = "LIST", .text = "the metadata servers to contact, as HOST[:PORT],...",
-                                           .string = c ? &c->servers : NULL};
+            ret[n++] = (struct cli_option){.name = "servers", .value = "LIST", .string = c ? &c->servers : NULL,
+                                           .text = "the metadata servers to contact, as HOST[:PORT],..."};
             break;
         }
     }
