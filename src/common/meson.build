@@ -13,6 +13,7 @@ common_sources = files(
   'base/base.c',
   'base/buf.c',
   'base/error.c',
+  'base/input.c',
   'base/log.c',
   'base/log_file.c',
   'base/stats.c',

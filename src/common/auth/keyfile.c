@@ -14,6 +14,7 @@
 #include <sodium.h>
 
 #include "common/base/error.h"
+#include "common/base/input.h"
 
 #define VARIANT sodium_base64_VARIANT_URLSAFE_NO_PADDING
 static_assert(sodium_base64_ENCODED_LEN(ENV_KEY_BYTES, VARIANT) == KEY_TEXT_SIZE, "43 characters");
@@ -183,8 +184,7 @@ int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char 
     char line[256];
     int at = 0, r = -TC_E_CONFIG;
 
-    if (strncmp(text, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
-        text += 3;
+    text += input_bom(text, strlen(text));
     while (*text && !why) {
         size_t n;
 
@@ -213,6 +213,7 @@ int keyfile_parse(const char *text, const char *path, struct keyfile *ret, char 
 static int load_fd(int fd, const char *path, struct keyfile *ret, char *err, size_t err_size)
 {
     char text[KEYFILE_TEXT_MAX + 1];
+    const char *why;
     struct stat st;
     ssize_t n;
     int r;
@@ -231,10 +232,10 @@ static int load_fd(int fd, const char *path, struct keyfile *ret, char *err, siz
         snprintf(err, err_size, "cannot read %s: %s", path, tc_strerror(r));
         return r;
     }
-    text[n] = '\0';
-    r = strlen(text) == (size_t)n ? keyfile_parse(text, path, ret, err, err_size) : -TC_E_CONFIG;
-    if (strlen(text) != (size_t)n)
-        snprintf(err, err_size, "%s: not a key file, or encoded as UTF-16; key files are plain ASCII text", path);
+    why = input_decode(text, (size_t)n);
+    if (why)
+        snprintf(err, err_size, "%s: not a key file: it is %s", path, why);
+    r = why ? -TC_E_CONFIG : keyfile_parse(text, path, ret, err, err_size);
     sodium_memzero(text, sizeof text);
     return r;
 }
