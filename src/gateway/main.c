@@ -440,6 +440,11 @@ static bool take_options(const struct cli *cli, struct config *c, int *ret_statu
         }
         free(value);
     }
+    if (good && config_unresolved(c, "gateway", 0, NULL)) {
+        (void)cli_failed(cli, "%s", config_unresolved(c, "gateway", 0, NULL));
+        *ret_status = CLI_CONFIG;
+        good = false;
+    }
     return good;
 }
 

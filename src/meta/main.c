@@ -171,6 +171,10 @@ int main(int argc, char **argv)
         return cli_usage_error(&cli, "--id=N is required; N is the number of a [meta.N] section in %s", cli.config_path);
     if (!own)
         return cli_usage_error(&cli, "%s has no section [meta.%llu]", cli.config_path, (unsigned long long)id);
+    if (config_unresolved(config, "meta", own->id, NULL)) {
+        (void)cli_failed(&cli, "%s", config_unresolved(config, "meta", own->id, NULL));
+        return CLI_CONFIG;
+    }
     status = serve(&cli, config, own);
     _exit(status); /* what was acknowledged is durable; tearing down could only hang */
 }

@@ -125,6 +125,10 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         (void)cli_failed(c, "%s has no section [storage.%u]", config->path, id);
         return CLI_CONFIG;
     }
+    if (config_unresolved(config, "storage", id, NULL)) {
+        (void)cli_failed(c, "%s", config_unresolved(config, "storage", id, NULL));
+        return CLI_CONFIG;
+    }
     if (daemon_machine(&cfg.machine, why, sizeof why) < 0) {
         (void)cli_failed(c, "%s", why);
         return CLI_CONFIG;

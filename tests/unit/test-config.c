@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/config/config.h"
+#include "common/config/config_text.h"
 
 #define METAS                                                                                  \
     "[meta.1]\nendpoint=tcp://127.0.0.1:7101\ndata=/d/m1\n"                                    \
@@ -218,7 +219,8 @@ static void refused(const char *bytes, size_t n, const char *why)
 
 START_TEST(variables)
 {
-    static const char *const wrong[] = {"${TC_UNSET}", "${TC_EMPTY}", "${TC_ZONE", "${}", "${TC_ZONE}${", "${TC_UNSET:-a"};
+    static const char *const wrong[] = {"${TC_UNSET}", "${TC_EMPTY}", "${TC_ZONE", "${}", "${TC_ZONE}${", "${TC_UNSET:-a",
+                                        "${TC_UNSET:-${TC_ZONE}}"};
     struct config *c = NULL;
 
     ck_assert(setenv("TC_ZONE", "east", 1) == 0 && setenv("TC_EMPTY", "", 1) == 0 && setenv("TC_NESTED", "${TC_ZONE}", 1) == 0);
@@ -226,7 +228,7 @@ START_TEST(variables)
                                "[gateway]\nlisten=${TC_UNSET:-127.0.0.2}:80\n"
                                "names=${TC_ZONE}, $a.${TC_ZONE}${TC_NESTED}", "f", &c, err, sizeof err) == 0, "%s", err);
     ck_assert_str_eq(c->metas[0].endpoint, "tcp://m1.east.svc:7101");
-    ck_assert_str_eq(c->metas[0].data, "/d/${TC_ZONE}");
+    ck_assert_str_eq(c->metas[0].data, "/d/east");
     ck_assert_str_eq(c->gateway.listen, "127.0.0.2:80");
     ck_assert_str_eq(c->gateway.names, "east, $a.east${TC_ZONE}");
     config_free(c);
@@ -236,6 +238,118 @@ START_TEST(variables)
         refused(text, strlen(text), "must be an environment variable");
         free(text);
     }
+}
+END_TEST
+
+/* Every key of the table, by its section. An address has its own test above. */
+static const struct {
+    const char *section, *keys;
+    bool shared; /* Every program needs the value. */
+} all_keys[] = {
+    {"cluster", "name n w r pg_count rebuild_after_ms node_heartbeat_ms node_suspect_ms node_down_ms key", true},
+    {"raft", "heartbeat_ms election_ms", true},
+    {"limits", "memory_max client_memory_max", true},
+    {"scrub", "rate interval", true},
+    {"backup", "interval", true},
+    {"time", "servers warn", true},
+    {"log", "level", true},
+    {"gateway", "listen s3_listen names", true},
+    {"gateway", "root users local wait upload_max connections_max tls_cert tls_key web access_log s3_public_dir", false},
+    {"storage.9]\nendpoint=h:1\ndata=/d\n#", "fast zone reserve", false},
+};
+
+START_TEST(unset_variables)
+{
+    char *keys = tc_strdup(all_keys[_i].keys), *rest = keys;
+    bool single = strcmp(all_keys[_i].section, "gateway") == 0;
+
+    for (const char *key; (key = strsep(&rest, " "));) {
+        char *text = tc_asprintf(METAS STORES "[%s]\n%s=/${TC_UNSET}\n", all_keys[_i].section, key);
+        struct config *c = NULL;
+        int r = config_parse(text, "f", &c, err, sizeof err);
+        const char *error = r < 0 ? err : config_unresolved(c, single ? "gateway" : "storage", single ? 0 : 9, key);
+
+        ck_assert_msg((r < 0) == all_keys[_i].shared && error && strstr(error, "the variable TC_UNSET is not set"), "%s: %s", key, err);
+        ck_assert(r < 0 || (c->notes && !config_unresolved(c, "storage", 1, NULL) && !config_unresolved(c, "meta", 9, NULL)));
+        config_free(c);
+        free(text);
+    }
+    free(keys);
+}
+END_TEST
+
+START_TEST(variables_of_every_type)
+{
+    struct config *c = NULL;
+
+    ck_assert(setenv("TC_DISK", "/srv/a #1", 1) == 0 && setenv("TC_SIZE", "2G", 1) == 0);
+    ck_assert_msg(config_parse(METAS "[storage.1]\nendpoint=h:1\ndata=\"${TC_DISK}\" # c\nreserve=${TC_SIZE}\nfast=${TC_UNSET:-}\n"
+                               "zone=$${TC_SIZE}\n[log]\nlevel=${TC_UNSET:-debug}\n[gateway]\nroot=${TC_UNSET:-}\n", "f", &c, err,
+                               sizeof err) == 0, "%s", err);
+    ck_assert_str_eq(c->storages[0].data, "/srv/a #1");
+    ck_assert_str_eq(c->storages[0].zone, "${TC_SIZE}");
+    ck_assert(c->storages[0].reserve == UINT64_C(2) << 30 && !c->storages[0].fast && c->log.level == LOG_LEVEL_DEBUG);
+    ck_assert(strcmp(c->gateway.root, "/") == 0 && !c->notes && c->n_unresolved == 0);
+    config_free(c);
+}
+END_TEST
+
+START_TEST(option_replaces_unresolved_value)
+{
+    struct config *c = NULL;
+
+    ck_assert_int_eq(config_parse(METAS STORES "[gateway]\nusers=${TC_UNSET}\n", "f", &c, err, sizeof err), 0);
+    ck_assert_int_eq(config_set(c, "gateway", "users", "/u", err, sizeof err), 0);
+    ck_assert_ptr_null(config_unresolved(c, "gateway", 0, NULL));
+    ck_assert_int_eq(config_set(c, "gateway", "users", "/${TC_UNSET}", err, sizeof err), -TC_E_CONFIG);
+    config_free(c);
+}
+END_TEST
+
+/* What a command writes into the file is read back unchanged, and the variables that were there stay. */
+START_TEST(edits_keep_variables)
+{
+    static const char before[] = "\xef\xbb\xbf[storage.1]\r\nendpoint=h:1\r\ndata=/d/${TC_UNSET}\r\n" METAS;
+    char *text = config_text_add_node(tc_strdup(before), "storage", 2, "h:2", "/d/${HOME}", "$${HOME}");
+    struct config *c = NULL;
+
+    ck_assert_int_eq(strncmp(text, before, strlen(before)), 0);
+    text = config_text_fast(text, 1, "/f/${HOME}");
+    ck_assert_msg(config_parse(text, "f", &c, err, sizeof err) == 0, "%s", err);
+    ck_assert_pstr_eq(c->storages[0].fast, "/f/${HOME}");
+    ck_assert_str_eq(c->storages[1].data, "/d/${HOME}");
+    ck_assert_str_eq(c->storages[1].zone, "$${HOME}");
+    config_free(c);
+    free(text);
+}
+END_TEST
+
+static const struct {
+    const char *line, *warning;
+} doubtful[] = {
+    {"zone=$ZONE", "only ${NAME} is expanded"},
+    {"fast=\"/ssd/$(hostname)\"", "only ${NAME} is expanded"},
+    {"zone=\"rack1", "quotation mark"},
+    {"zone=\"a ; b\"", "quotation mark"},
+    {"zone= # none yet", "comment"},
+    {"fast=/ssd // new", "comment"},
+    {"[cluster]\nkey=~/key", "home directory"},
+    {"[limits] memory_max=1G", "ignoring the text after [limits]"},
+    {"zone='$ZONE'", NULL},
+    {"zone=\"#1\" # first", NULL},
+    {"zone=a$b#c", NULL},
+    {"[limits] # memory", NULL},
+};
+
+START_TEST(doubtful_values)
+{
+    char *text = tc_asprintf(METAS "[storage.1]\nendpoint=h:1\ndata=/d\n%s\n", doubtful[_i].line);
+    struct config *c = NULL;
+
+    ck_assert_msg(config_parse(text, "f", &c, err, sizeof err) == 0, "%s", err);
+    ck_assert_msg(doubtful[_i].warning ? c->notes && strstr(c->notes, doubtful[_i].warning) : !c->notes, "%s", doubtful[_i].line);
+    config_free(c);
+    free(text);
 }
 END_TEST
 
@@ -310,6 +424,11 @@ int main(void)
     tcase_add_test(tc, as_people_write);
     tcase_add_test(tc, old_directory);
     tcase_add_test(tc, variables);
+    tcase_add_loop_test(tc, unset_variables, 0, (int)ARRAY_SIZE(all_keys));
+    tcase_add_test(tc, variables_of_every_type);
+    tcase_add_test(tc, option_replaces_unresolved_value);
+    tcase_add_test(tc, edits_keep_variables);
+    tcase_add_loop_test(tc, doubtful_values, 0, (int)ARRAY_SIZE(doubtful));
     tcase_add_test(tc, utf16);
     tcase_add_test(tc, long_lines);
     tcase_add_test(tc, files);

@@ -6,6 +6,9 @@
  * What people mean is read as that: "Name" for "name", "m1:7101", quotes, "1 GB", a comment behind " #". Programs before
  * took quotes and such comments for a part of the value; where a value of theirs is in use, it stays what it was.
  *
+ * ${NAME} is expanded in every value. If the variable is not set, a value that only one daemon needs is marked as unresolved, because the
+ * variable may be set on that daemon's host. In any other value, that is an error.
+ *
  * The first error wins: it is written to the parser's buffer, and the rest is read without effect.
  */
 #include "common/config/config.h"
@@ -20,13 +23,13 @@
 #include <sys/stat.h>
 #include <ini.h>
 
+#include "common/base/input.h"
 #include "common/base/text.h"
 #include "common/clock/sntp.h"
 #include "common/config/config_value.h"
 
 #define FILE_MAX (1 << 20)
 #define FIND_LEADER_MS 800 /* for a storage node to give up on a heartbeat to a dead leader and send one to the next */
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 #define AT(type, field) (uint32_t)offsetof(struct type, field)
 
@@ -182,13 +185,15 @@ bool config_endpoint_ok(const char *s)
 
 static TC_PRINTF(2, 3) void note(struct parser *p, const char *fmt, ...)
 {
-    char text[600], *before = p->config->notes;
+    char text[600], line[16] = "", *before = p->config->notes;
     va_list ap;
 
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
-    p->config->notes = tc_asprintf("%s%s:%" PRIu32 ": %s\n", before ? before : "", p->path, p->line, text);
+    if (p->line > 0)
+        snprintf(line, sizeof line, ":%" PRIu32, p->line);
+    p->config->notes = tc_asprintf("%s%s%s: %s\n", before ? before : "", p->path, line, text);
     free(before);
 }
 
@@ -232,34 +237,91 @@ static bool is_old_path(const char *written, const char *value)
     return strcmp(written, value) != 0 && written[0] == '/' && stat(written, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* @written, as it is in the file, to what is meant. Returns: caller frees. */
-static char *read_value(struct parser *p, const struct config_setting *s, const char *written)
+/* Whether the value of @s is a file or directory of this host. */
+static bool is_local_path(const struct config_setting *s)
 {
-    char *value = config_read_text(written), *endpoint;
+    if (s->type == CONFIG_PATH)
+        return strcmp(s->key, "root") != 0 && strcmp(s->key, "s3_public_dir") != 0;
+    return strcmp(s->key, "key") == 0 || strcmp(s->key, "access_log") == 0;
+}
 
-    /* In other values, such as paths, "${" is ordinary text. */
-    if (s->type == CONFIG_ENDPOINT || strstr(s->key, "listen") || strcmp(s->key, "names") == 0) {
-        char *expanded = config_expand(value);
+/* Up to release 0.3.0, "${" was ordinary text in a path. What was stored there must still be found, also while its disk is failing. */
+static bool is_literal_path(const struct config_setting *s, const char *value)
+{
+    struct stat st;
 
-        if (!expanded) {
-            fail(p, p->line, "%s=%s: each ${NAME} must be an environment variable that is set and not empty", s->key, value);
-            return value;
-        }
-        free(value);
-        value = expanded;
+    return is_local_path(s) && strstr(value, "${") && (lstat(value, &st) == 0 || errno == EIO);
+}
+
+/* Whether only the daemon of the section uses the value of @s. Addresses are also needed to reach that daemon. */
+static bool is_private(const struct config_setting *s)
+{
+    bool address = s->type == CONFIG_ENDPOINT || strstr(s->key, "listen") || strcmp(s->key, "names") == 0;
+
+    return !address && (strchr(s->section, '.') || strcmp(s->section, "gateway") == 0);
+}
+
+static void add_unresolved(struct parser *p, const struct config_setting *s, uint32_t id, const char *why)
+{
+    struct config *c = p->config;
+
+    c->unresolved = tc_realloc(c->unresolved, (c->n_unresolved + 1) * sizeof *c->unresolved);
+    c->unresolved[c->n_unresolved++] = (struct config_unresolved){s, id, tc_asprintf("%s:%" PRIu32 ": %s", p->path, p->line, why)};
+}
+
+/* Returns @value with its variables expanded, which the caller frees. Returns NULL after recording an error or an unresolved value. */
+static char *expand_value(struct parser *p, const struct config_setting *s, void *base, const char *value)
+{
+    char why[300], *expanded, *error;
+
+    if (is_literal_path(s, value)) {
+        note(p, "%s: using the existing path \"%s\" without expanding it. Stop the daemon, rename that path to the intended one, and "
+                "restart the daemon", s->key, value);
+        return tc_strdup(value);
     }
-    if (s->type == CONFIG_ENDPOINT && *value) {
-        endpoint = config_read_endpoint(value);
-        free(value);
-        return endpoint;
+    expanded = config_expand(value, why, sizeof why);
+    if (expanded)
+        return expanded;
+    error = tc_asprintf("%s=%s: %s; each ${NAME} must be an environment variable that is set, or have a default as in ${NAME:-DEFAULT}",
+                        s->key, value, why);
+    if (is_private(s) && p->line > 0) { /* An option has no line, and is meant for this program. */
+        add_unresolved(p, s, strchr(s->section, '.') ? ((const struct config_node *)base)->id : 0, error);
+        note(p, "%s=%s: %s here, so the daemon of [%s] cannot start in this environment", s->key, value, why, p->section);
+        if (s->type <= CONFIG_PATH)
+            *(char **)(void *)((char *)base + s->offset) = tc_strdup(value);
+    } else {
+        fail(p, p->line, "%s", error);
     }
-    if (s->type == CONFIG_PATH && strcmp(s->key, "fast") != 0 && is_old_path(written, value)) { /* Old releases had no `fast`. */
+    free(error);
+    return NULL;
+}
+
+/* Turns @written, as it is in the file, into what is meant. Returns NULL if there is no value to set. The caller frees the result. */
+static char *read_value(struct parser *p, const struct config_setting *s, void *base, const char *written)
+{
+    char *text = config_read_text(written), *value;
+    const char *warning = s->type <= CONFIG_PATH ? config_text_warning(written, text) : NULL;
+
+    if (s->type == CONFIG_PATH && strcmp(s->key, "fast") != 0 && is_old_path(written, text)) { /* Old releases had no `fast`. */
         note(p, "%s: using the existing directory \"%s\", whose name includes the comment or quotes. Stop the daemon, rename the "
-                "directory to \"%s\", and restart it", s->key, written, value);
-        free(value);
+                "directory to \"%s\", and restart it", s->key, written, text);
+        free(text);
         return tc_strdup(written);
     }
-    if (s->type <= CONFIG_PATH && !config_is_utf8(value))
+    if (warning)
+        note(p, "%s=%s: %s", s->key, text, warning);
+    value = expand_value(p, s, base, text);
+    if (value && !*value && *text && s->value_default) { /* ${NAME:-} selects the key's default. */
+        free(value);
+        value = *s->value_default ? tc_strdup(s->value_default) : NULL;
+    }
+    free(text);
+    if (value && *value && s->type == CONFIG_ENDPOINT) {
+        text = value;
+        value = config_read_endpoint(text);
+        free(text);
+    }
+    if (value && s->type <= CONFIG_PATH && !config_is_utf8(value))
         note(p, "%s is not valid UTF-8 and may be displayed incorrectly; save the file as UTF-8", s->key);
     return value;
 }
@@ -446,8 +508,9 @@ static int on_key(void *user, const char *section, const char *key, const char *
             free(p->config->cluster.name_written);
             p->config->cluster.name_written = tc_strdup(value);
         }
-        text = read_value(p, &settings[i], value);
-        set_value(p, &settings[i], section_base(p), text);
+        text = read_value(p, &settings[i], section_base(p), value);
+        if (text)
+            set_value(p, &settings[i], section_base(p), text);
         free(text);
         return 1;
     }
@@ -496,6 +559,9 @@ static char *next_line(char *str, int num, void *stream)
         } else {
             section_name(str + 1, close, name);
             section_begin(p, name);
+            close += 1 + strspn(close + 1, " \t");
+            if (!strchr("#;\n", *close))
+                note(p, "ignoring the text after [%s]; put each key on its own line", name);
         }
     }
     return str;
@@ -622,11 +688,31 @@ struct config *config_new(void)
     return p.config;
 }
 
+static bool is_unresolved(const struct config_unresolved *u, const char *section, uint32_t id, const char *key)
+{
+    return u->id == id && strncmp(u->setting->section, section, strlen(section)) == 0 && (!key || strcmp(u->setting->key, key) == 0);
+}
+
+const char *config_unresolved(const struct config *c, const char *section, uint32_t id, const char *key)
+{
+    for (uint32_t i = 0; i < c->n_unresolved; i++) {
+        if (is_unresolved(&c->unresolved[i], section, id, key))
+            return c->unresolved[i].error;
+    }
+    return NULL;
+}
+
 int config_set(struct config *c, const char *section, const char *key, const char *value, char *err, size_t err_size)
 {
     struct parser p = {.config = c, .path = section, .err = err, .err_size = err_size};
 
     snprintf(p.section, sizeof p.section, "%s", section);
+    for (uint32_t i = c->n_unresolved; i-- > 0;) {
+        if (is_unresolved(&c->unresolved[i], section, 0, key)) {
+            free(c->unresolved[i].error);
+            c->unresolved[i] = c->unresolved[--c->n_unresolved];
+        }
+    }
     (void)on_key(&p, section, key, value);
     return p.failed ? -TC_E_CONFIG : 0;
 }
@@ -639,8 +725,7 @@ int config_parse(const char *text, const char *path, struct config **ret_config,
 
     ASSERT(err_size > 0);
     err[0] = '\0';
-    if (strncmp(text, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-        p.text += strlen(BYTE_ORDER_MARK);
+    p.text += input_bom(text, strlen(text));
     p.config = config_new();
     p.config->path = tc_strdup(path);
     r = ini_parse_stream(next_line, &p, on_key, &p);
@@ -661,8 +746,8 @@ int config_parse(const char *text, const char *path, struct config **ret_config,
 int config_load(const char *path, struct config **ret_config, char *err, size_t err_size)
 {
     FILE *f = fopen(path, "re");
+    const char *why;
     char *text;
-    size_t n;
     int r;
 
     if (!f) {
@@ -672,20 +757,12 @@ int config_load(const char *path, struct config **ret_config, char *err, size_t 
         return r;
     }
     text = tc_malloc(FILE_MAX + 1);
-    n = fread(text, 1, FILE_MAX + 1, f);
-    r = ferror(f) ? -TC_E_IO : 0;
+    r = input_read(f, text, FILE_MAX + 1, &why);
     (void)fclose(f);
-    if (r < 0 || n > FILE_MAX) {
-        snprintf(err, err_size, "%s: %s", path, r < 0 ? "cannot be read" : "too large for a configuration file");
-        r = r < 0 ? r : -TC_E_CONFIG;
-    } else if (memchr(text, '\0', n)) {
-        bool marked = memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0;
-        bool utf16 = n > 1 && (marked || !text[0] != !text[1]);
-
-        snprintf(err, err_size, "%s: %s", path, utf16 ? "encoded as UTF-16 (\"Unicode\"); save it as UTF-8" : "not a text file");
-        r = -TC_E_CONFIG;
+    if (r < 0) {
+        snprintf(err, err_size, "%s: %s", path, why);
+        r = r == -TC_E_FBIG || r == -TC_E_INVAL ? -TC_E_CONFIG : -TC_E_IO;
     } else {
-        text[n] = '\0';
         r = config_parse(text, path, ret_config, err, err_size);
     }
     free(text);
@@ -726,6 +803,9 @@ struct config *config_free(struct config *c)
     free(c->cluster.key);
     free(c->time.servers);
     free(c->notes);
+    for (uint32_t i = 0; i < c->n_unresolved; i++)
+        free(c->unresolved[i].error);
+    free(c->unresolved);
     free(c->path);
     free(c);
     return NULL;

@@ -74,6 +74,13 @@ struct config_log {
     uint64_t level; /* enum log_level */
 };
 
+/* A value in [meta.ID], [storage.ID] or [gateway] whose variable is not set. It stays as written, and must not be used. */
+struct config_unresolved {
+    const struct config_setting *setting;
+    uint32_t id; /* of the section, or 0 */
+    char *error; /* names the file, the line and the variable */
+};
+
 struct config {
     char *path;
     struct config_cluster cluster;
@@ -89,6 +96,8 @@ struct config {
     struct config_node *storages; /* ascending id */
     uint32_t n_storages;
     char *notes; /* lines on what was read in a way that its writer may not expect, or NULL */
+    struct config_unresolved *unresolved;
+    uint32_t n_unresolved;
 };
 
 /*
@@ -109,6 +118,11 @@ struct config *config_free(struct config *c);
 /* NULL if there is no such section. Borrowed. */
 const struct config_node *config_meta(const struct config *c, uint32_t id);
 const struct config_node *config_storage(const struct config *c, uint32_t id);
+/*
+ * A variable may be set only on the server that needs it, so a program calls this before it acts on the values of a section. @section is
+ * "meta" or "storage" with an @id, or "gateway" with 0. Returns the error if @key, or any key if that is NULL, lacks a variable.
+ */
+const char *config_unresolved(const struct config *c, const char *section, uint32_t id, const char *key);
 
 /* tcp://HOST:PORT with a port from 1 to 65535 and no blanks. */
 bool config_endpoint_ok(const char *s);

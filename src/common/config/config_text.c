@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/input.h"
+#include "common/config/config_value.h"
 #include "common/config/daemon.h"
 #include "common/env/resolver.h"
 #include "common/env/vfs_tree.h"
@@ -109,6 +111,13 @@ int config_text_commit(const char *path, const char *was, const char *text, char
     return config_text_replace(path, was, text, why, why_size);
 }
 
+/* Where the text of @line begins. The first line of a file may have a byte order mark. */
+static char *first_word(char *line)
+{
+    line += input_bom(line, strnlen(line, 3));
+    return line + strspn(line, " \t");
+}
+
 char *config_text_remove_node(char *text, const char *kind, uint32_t id)
 {
     char *head = tc_asprintf("[%s.%" PRIu32 "]", kind, id), *out = tc_calloc(1, strlen(text) + 1);
@@ -116,7 +125,7 @@ char *config_text_remove_node(char *text, const char *kind, uint32_t id)
     size_t n = 0;
 
     for (char *line = text, *end; *line; line = end) {
-        char *word = line + strspn(line, " \t");
+        char *word = first_word(line);
 
         end = line + strcspn(line, "\n");
         end += *end == '\n';
@@ -135,9 +144,12 @@ char *config_text_remove_node(char *text, const char *kind, uint32_t id)
 char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
 {
     size_t n = strlen(text);
+    char *dir = config_escape(data), *domain = config_escape(zone ? zone : "");
     char *out = tc_asprintf("%s%s\n[%s.%" PRIu32 "]\nendpoint = %s\ndata = %s\n%s%s%s", text, n && text[n - 1] != '\n' ? "\n" : "", kind,
-                            id, endpoint, data, zone ? "zone = " : "", zone ? zone : "", zone ? "\n" : "");
+                            id, endpoint, dir, zone ? "zone = " : "", domain, zone ? "\n" : "");
 
+    free(dir);
+    free(domain);
     free(text);
     return out;
 }
@@ -150,7 +162,7 @@ static char *find_key(char *text, const char *kind, uint32_t id, const char *key
     bool within = false;
 
     for (char *line = text, *end; *line && !found; line = end + (*end == '\n')) {
-        char *word = line + strspn(line, " \t");
+        char *word = first_word(line);
 
         end = line + strcspn(line, "\n");
         if (*word == '[')
@@ -175,14 +187,16 @@ char *config_text_set(char *text, const char *kind, uint32_t id, const char *key
 
 char *config_text_fast(char *text, uint32_t id, const char *dir)
 {
-    char *old = find_key(text, "storage", id, "fast"), *data = find_key(text, "storage", id, "data"), *from, *to, *out;
+    char *old = find_key(text, "storage", id, "fast"), *data = find_key(text, "storage", id, "data"), *from, *to, *value, *out;
 
     if (!old && !data)
         return text;
     from = to = strchrnul(old ? old : data, '\n');
     if (old)
         from = memrchr(text, '\n', (size_t)(old - text));
-    out = tc_asprintf("%.*s%s%s%s", (int)(from - text), text, *dir ? "\nfast = " : "", dir, to);
+    value = config_escape(dir);
+    out = tc_asprintf("%.*s%s%s%s", (int)(from - text), text, *dir ? "\nfast = " : "", value, to);
+    free(value);
     free(text);
     return out;
 }
@@ -198,7 +212,8 @@ static bool is_at(const char *endpoint, const char *host)
 char *config_text_members(char *text, const struct config *c, const struct config_member *members, uint32_t n, const char *own,
                           const char *state)
 {
-    char *dir = state ? tc_strdup(state) : c->n_metas ? dir_of(c->metas[0].data) : tc_strdup("/var/lib/tercet");
+    bool has_example = c->n_metas && !config_unresolved(c, "meta", c->metas[0].id, "data");
+    char *dir = state ? tc_strdup(state) : has_example ? dir_of(c->metas[0].data) : tc_strdup("/var/lib/tercet");
 
     for (uint32_t i = 0; i < c->n_metas; i++) {
         bool stays = is_at(c->metas[i].endpoint, own);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/input.h"
 #include "common/base/text.h"
 
 struct parsed config_parse_number(const char *s, enum config_type type)
@@ -81,31 +82,85 @@ char *config_read_endpoint(const char *value)
     return tc_asprintf("tcp://%s", value);
 }
 
-char *config_expand(const char *value)
+/* Returns @done, which it frees, followed by @n bytes of @text. */
+static char *append(char *done, const char *text, size_t n)
 {
-    char *done = tc_strdup(""), *next;
+    char *longer = tc_asprintf("%s%.*s", done, (int)n, text);
 
-    for (const char *begin; (begin = strstr(value, "${"));) {
-        size_t n = strcspn(begin + 2, "}");
-        char *name = tc_asprintf("%.*s", (int)n, begin + 2), *fallback = strstr(name, ":-");
-        const char *text;
-
-        if (fallback)
-            *fallback = '\0';
-        text = secure_getenv(name); /* The caller of a set-user-ID program that uses libtercet must not choose its servers. */
-        if (!text || !text[0])
-            text = fallback ? fallback + 2 : NULL;
-        next = text && begin[2 + n] == '}' ? tc_asprintf("%s%.*s%s", done, (int)(begin - value), value, text) : NULL;
-        free(name);
-        free(done);
-        done = next;
-        if (!done)
-            return NULL;
-        value = begin + n + 3;
-    }
-    next = tc_asprintf("%s%s", done, value);
     free(done);
-    return next;
+    return longer;
+}
+
+/* Looks up @reference, which is NAME or NAME:-DEFAULT, and modifies it. */
+static const char *variable_value(char *reference, char *why, size_t why_size)
+{
+    char *fallback = strstr(reference, ":-");
+    const char *text;
+
+    if (fallback)
+        *fallback = '\0';
+    text = secure_getenv(reference); /* The caller of a set-user-ID program that uses libtercet must not choose its servers. */
+    if (text && text[0])
+        return text;
+    if (!fallback)
+        snprintf(why, why_size, "the variable %s is %s", reference, text ? "empty" : "not set");
+    return fallback ? fallback + 2 : NULL;
+}
+
+char *config_expand(const char *value, char *why, size_t why_size)
+{
+    char *done = tc_strdup("");
+
+    for (const char *begin; done && (begin = strstr(value, "${"));) {
+        size_t n = strcspn(begin + 2, "{}");
+        const char *text = NULL;
+        char *reference;
+
+        done = append(done, value, (size_t)(begin - value));
+        if (begin > value && begin[-1] == '$') {
+            done = append(done, "{", 1);
+            value = begin + 2;
+            continue;
+        }
+        reference = tc_asprintf("%.*s", (int)n, begin + 2);
+        if (n > 0 && begin[2 + n] == '}')
+            text = variable_value(reference, why, why_size);
+        else
+            snprintf(why, why_size, "the braces are empty, nested or not closed");
+        if (text) {
+            done = append(done, text, strlen(text));
+            value = begin + n + 3;
+        } else {
+            free(TAKE(done));
+        }
+        free(reference);
+    }
+    return done ? append(done, value, strlen(value)) : NULL;
+}
+
+char *config_escape(const char *value)
+{
+    char *done = tc_strdup("");
+
+    for (const char *begin; (begin = strstr(value, "${")); value = begin + 2)
+        done = append(append(done, value, (size_t)(begin - value)), "$${", 3);
+    return append(done, value, strlen(value));
+}
+
+const char *config_text_warning(const char *written, const char *value)
+{
+    bool quoted = strncmp(written, value, strlen(value)) != 0 && strchr("\"'", written[0]);
+    char *rest = tc_strdup(value);
+    const char *warning;
+
+    for (char *s = rest; (s = strstr(s, "${"));) /* These are expanded, and deserve no warning. */
+        *s = 'x';
+    if (input_has_variable(rest))
+        warning = written[0] == '\'' ? NULL : "only ${NAME} is expanded; add the braces, or put a literal value in single quotes";
+    else
+        warning = quoted && value[0] != '~' ? NULL : input_literal_warning(rest);
+    free(rest);
+    return warning;
 }
 
 bool config_is_utf8(const char *s)

@@ -18,10 +18,14 @@ char *config_read_text(const char *value);
 /* Adds the scheme if it is missing, so "m1:7101" becomes "tcp://m1:7101". The caller frees the result. */
 char *config_read_endpoint(const char *value);
 /*
- * Replaces each ${NAME} or ${NAME:-DEFAULT} with that environment variable. Returns NULL if a brace is not closed, or if a variable
- * without a default is unset or empty. The caller frees the result.
+ * Replaces each ${NAME} or ${NAME:-DEFAULT} with that environment variable, and "$${" with "${". Returns NULL, with the reason in @why, if
+ * a brace is not closed or a variable without a default is unset or empty. The caller frees the result.
  */
-char *config_expand(const char *value);
+char *config_expand(const char *value, char *why, size_t why_size);
+/* Returns text that config_expand() turns into @value. The caller frees it. */
+char *config_escape(const char *value);
+/* Returns a warning if @value, which config_read_text() has made of @written, is probably not what its writer meant. Otherwise NULL. */
+const char *config_text_warning(const char *written, const char *value);
 
 bool config_is_utf8(const char *s);
 /* Whether the cluster name @name equals the stored name @p of @n bytes, even if one of them is encoded as Latin-1. */
