@@ -9,44 +9,32 @@
 
 #include "cli/tercet.h"
 #include "cli/terminal.h"
+#include "common/base/input.h"
 
-#define INPUT_SIZE (S3_SECRET_MAX + 8) /* enough to notice a secret that is too long */
-
-/* Reads all of @file but a final line break, so that a file with more than the secret in it is refused. Returns 0 or -errno. */
-static int read_text(const char *file, char out[INPUT_SIZE])
-{
-    FILE *f = strcmp(file, "-") == 0 ? stdin : fopen(file, "re");
-    size_t n = f ? fread(out, 1, INPUT_SIZE - 1, f) : 0;
-    int r = !f || ferror(f) ? -errno : 0;
-
-    if (f && f != stdin)
-        (void)fclose(f);
-    n -= n > 0 && out[n - 1] == '\n';
-    n -= n > 0 && out[n - 1] == '\r';
-    out[n] = '\0';
-    return r == 0 && strlen(out) < n ? -EILSEQ : r;
-}
+#define INPUT_SIZE 4096 /* enough for a credentials file with comments */
 
 int s3_key_read_secret(struct cli *cli, const char *file, char **ret_secret)
 {
-    char secret[INPUT_SIZE];
-    int r = 0, status = 0;
+    FILE *f = strcmp(file, "-") == 0 ? stdin : fopen(file, "re");
+    const char *why = f ? NULL : strerror(errno), *secret = NULL, *warning = NULL;
+    char text[INPUT_SIZE];
+    int r = f ? 0 : -TC_E_IO, status = 0;
 
-    if (strcmp(file, "-") == 0 && isatty(STDIN_FILENO))
-        (void)terminal_ask("Secret access key: ", secret, sizeof secret); /* A line that does not fit is too long for the check below. */
-    else
-        r = read_text(file, secret);
-    if (r < 0) /* The name is not shown, because it may be a secret that was given in place of its file. */
-        status = cli_failed(cli, "cannot read the secret from --secret-file: %s", strerror(-r));
-    else if (s3_key_secret_problem(secret))
-        status = cli_usage_error(cli, "%s", s3_key_secret_problem(secret));
+    if (f == stdin && isatty(STDIN_FILENO))
+        (void)terminal_ask("Secret access key: ", text, sizeof text); /* A line that does not fit fails the check below. */
+    else if (f)
+        r = input_read(f, text, sizeof text, &why);
+    if (f && f != stdin)
+        (void)fclose(f);
+    if (r < 0 && r != -TC_E_FBIG) /* The name is not shown, because it may be a secret that was given in place of its file. */
+        status = cli_failed(cli, "cannot read the secret from --secret-file: %s", why);
+    else if ((why = s3_key_find_secret(text, &secret, &warning)))
+        status = cli_usage_error(cli, "%s", why);
     else
         *ret_secret = tc_strdup(secret);
-    if (status == 0 && strlen(secret) < S3_SECRET_MIN)
-        cli_note(cli, "warning: the secret is shorter than %d characters, so it may be guessed from a signed URL", S3_SECRET_MIN);
-    if (status == 0 && (secret[0] == ' ' || secret[strlen(secret) - 1] == ' '))
-        cli_note(cli, "warning: the leading or trailing space is part of the secret");
-    explicit_bzero(secret, sizeof secret);
+    if (warning)
+        cli_note(cli, "warning: %s", warning);
+    explicit_bzero(text, sizeof text);
     return status;
 }
 

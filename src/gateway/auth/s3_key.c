@@ -8,9 +8,13 @@
  * Release 0.2.0 knows only the first form and ignores a line of the second, so it refuses a limited key instead of granting it every
  * bucket. The buckets come before the secret, so that a truncated line never grants more than the whole one.
  */
+#include <assert.h>
 #include <sodium.h>
 #include <string.h>
+#include <strings.h>
 
+#include "common/base/input.h"
+#include "common/config/config_value.h"
 #include "gateway/auth/users.h"
 
 #define ENCODED "$s3key$"
@@ -49,6 +53,80 @@ const char *s3_key_secret_problem(const char *secret)
     if (has_control_character(secret))
         return "the S3 secret contains a line break or another control character";
     return strlen(secret) >= S3_IMPORTED_SECRET_MIN && strlen(secret) <= S3_SECRET_MAX ? NULL : "the S3 secret must have 8 to 256 bytes";
+}
+
+/* If @line is "[export] NAME = VALUE" for this @name in either case, returns the value. */
+static char *assigned_value(char *line, const char *name)
+{
+    line += strspn(line, " \t");
+    if (strncmp(line, "export ", strlen("export ")) == 0)
+        line += strlen("export ");
+    if (strncasecmp(line, name, strlen(name)) != 0)
+        return NULL;
+    line += strlen(name);
+    line += strspn(line, " \t");
+    return *line == '=' ? line + 1 : NULL;
+}
+
+/* Drops the blanks, quotes and comment around an assigned @value, in place. */
+static const char *unquote(char *value)
+{
+    char *plain = config_read_text(value);
+    size_t size = strlen(plain) + 1;
+
+    memcpy(value, plain, size);
+    sodium_memzero(plain, size);
+    free(plain);
+    return value;
+}
+
+static const char *secret_warning(const char *secret)
+{
+    size_t len = strlen(secret), name = strspn(secret, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
+
+    if (secret[0] == ' ' || secret[len - 1] == ' ')
+        return "the leading or trailing space is part of the secret";
+    if (memchr(secret, '_', name) && secret[name] == '=' && secret[name + 1] && secret[name + 1] != '=')
+        return "the name before the equals sign is part of the secret";
+    if (secret[0] == '{' && secret[len - 1] == '}')
+        return "the whole JSON object is taken as the secret";
+    static_assert(S3_SECRET_MIN == 16, "the message below");
+    if (len < S3_SECRET_MIN)
+        return "the secret is shorter than 16 characters, so it may be guessed from a signed URL";
+    return input_literal_warning(secret);
+}
+
+const char *s3_key_find_secret(char *text, const char **ret_secret, const char **ret_warning)
+{
+    const char *secret = "", *why;
+    unsigned lines = 0, assignments = 0;
+    bool has_id = false;
+
+    for (char *line; (line = strsep(&text, "\r\n"));) {
+        char *value = assigned_value(line, "AWS_SECRET_ACCESS_KEY");
+
+        if (!line[strspn(line, " \t")])
+            continue;
+        if (value && value[strspn(value, " \t\"")] == '$')
+            return "AWS_SECRET_ACCESS_KEY is set to a variable, which is not expanded; give the secret itself";
+        has_id = has_id || assigned_value(line, "AWS_ACCESS_KEY_ID");
+        if (value || lines == 0)
+            secret = value ? unquote(value) : line;
+        assignments += value != NULL;
+        lines++;
+    }
+    if (assignments > 1)
+        return "the file contains more than one secret";
+    if (assignments == 0 && has_id)
+        return "the file contains an access key ID, but no AWS_SECRET_ACCESS_KEY";
+    if (assignments == 0 && lines > 1)
+        return "the file has several lines; expected only the secret, or a line AWS_SECRET_ACCESS_KEY=SECRET";
+    why = s3_key_secret_problem(secret);
+    if (!why) {
+        *ret_secret = secret;
+        *ret_warning = secret_warning(secret);
+    }
+    return why;
 }
 
 const char *s3_key_add_bucket(struct user *u, const char *bucket)

@@ -119,6 +119,11 @@ char *s3_secret_new(const uint8_t random[20]);
 /* These return NULL, or a static description of the problem. */
 const char *s3_key_id_problem(const char *id);
 const char *s3_key_secret_problem(const char *secret);
+/*
+ * Finds the secret in @text, which it modifies. That is the whole text apart from blank lines, or the value of AWS_SECRET_ACCESS_KEY in the
+ * form of an environment file, a shell script or an AWS credentials file. *@ret_warning is set if the secret is valid but looks mistaken.
+ */
+const char *s3_key_find_secret(char *text, const char **ret_secret, const char **ret_warning);
 const char *s3_key_add_bucket(struct user *u, const char *bucket);
 /* Whether the second field of a line has the encoded form. s3_key_decode() then converts the name and hash of @u, and adds its buckets. */
 bool s3_key_is_encoded(const char *hash);
