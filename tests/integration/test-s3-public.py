@@ -104,6 +104,22 @@ def policies(r):
     r.b.request('GET', '/site', query={'policy': ''}).expect(404, 'NoSuchBucketPolicy')
 
 
+def saved_on_windows(r):
+    """A byte order mark is skipped and not stored. JSON cannot be UTF-16, whereas XML can."""
+    r.bucket('windows')
+    policy = json.dumps({'Statement': statement('windows')}, indent=2).replace('\n', '\r\n') + '\r\n\r\n'
+    r.a.request('PUT', '/windows', policy.encode('utf-8-sig'), {'policy': ''}).expect(204)
+    assert r.b.request('GET', '/windows', query={'policy': ''}).expect().body == policy.encode()
+    assert b'UTF-16' in r.a.request('PUT', '/windows', policy.encode('utf-16'), {'policy': ''}).expect(400, 'MalformedPolicy').body
+    for setting, text in (('cors', '<CORSConfiguration>\r\n<CORSRule><AllowedOrigin>https://tmp</AllowedOrigin>'
+                           '<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>\r\n\r\n'),
+                          ('lifecycle', '<LifecycleConfiguration>\r\n<Rule><Prefix>tmp</Prefix><Status>Enabled</Status>'
+                           '<Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>\r\n\r\n')):
+        for encoding in 'utf-8-sig', 'utf-16':
+            r.a.request('PUT', '/windows', text.encode(encoding), {setting: ''}).expect()
+            assert b'tmp</' in r.b.request('GET', '/windows', query={setting: ''}).expect().body
+
+
 def refused_policies(r):
     top = r.bucket('strict')
     r.a.put('/strict/f', b'data')
@@ -306,8 +322,8 @@ def main():
                                capture_output=True, check=True, timeout=60).stdout
         rig = Rig(c.start(), '--s3-public-dir=/s3', '--names=example.test,s3.example.test', '--access-log=%s/access.log' % c.dir)
         rig.limited, rig.token = limited, token.decode().strip()
-        for case in (virtual_hosts, policies, refused_policies, acls, private_objects, no_space_for_acl, ownership, confined_users,
-                     blocks, other_directories, limited_keys):
+        for case in (virtual_hosts, policies, saved_on_windows, refused_policies, acls, private_objects, no_space_for_acl, ownership,
+                     confined_users, blocks, other_directories, limited_keys):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

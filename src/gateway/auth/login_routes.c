@@ -5,6 +5,7 @@
  */
 #include <string.h>
 
+#include "common/base/input.h"
 #include "common/base/json_any.h"
 #include "common/base/log.h"
 #include "gateway/gateway.h"
@@ -114,9 +115,10 @@ static void form_end(void *op)
     struct form *f = op;
     struct gateway *g = f->g;
     struct exchange *x = f->x;
-    json_t *doc = f->text[0] == '{' ? json_loads(f->text, 0, NULL) : NULL;
-    char *name = doc ? json_value(doc, "name") : form_value(f->text, "name");
-    char *password = doc ? json_value(doc, "password") : form_value(f->text, "password");
+    const char *text = f->text + input_bom(f->text, sizeof f->text);
+    json_t *doc = text[0] == '{' ? json_loads(text, 0, NULL) : NULL;
+    char *name = doc ? json_value(doc, "name") : form_value(text, "name");
+    char *password = doc ? json_value(doc, "password") : form_value(text, "password");
 
     json_decref(doc);
     explicit_bzero(f->text, sizeof f->text);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/input.h"
 #include "pathfs/resolve.h"
 
 #define BLANKS " \t"
@@ -184,6 +185,8 @@ static const char *directory_warning(const char *text)
 
     if (text[n - 1] == '/')
         return NULL;
+    if (input_has_variable(text))
+        return "variables are not expanded here; write out the directory, or end it with / if the dollar sign is part of its name";
     if (find_comment(text, n))
         return "the text after # is part of the directory name; move a comment to its own line, or end the directory with /";
     return is_blank(text[n - 1]) ? "the trailing white space is part of the directory name; remove it, or end the directory with /" : NULL;
@@ -313,14 +316,14 @@ bool users_line_is_for(const char *text, size_t len, const char *name, bool *ret
 
 size_t users_bom(const char *text, size_t len)
 {
-    return len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    return input_bom(text, len);
 }
 
 struct users *users_parse(const char *text, size_t len, const uint8_t *salt, users_problem_fn *problem, void *arg)
 {
     struct reader r = {.users = tc_calloc(1, sizeof *r.users), .salt = salt, .problem = problem, .arg = arg};
 
-    if (len >= 2 && (memcmp(text, "\xff\xfe", 2) == 0 || memcmp(text, "\xfe\xff", 2) == 0)) {
+    if (input_utf16(text, len)) {
         problem(arg, 1, "the file is encoded as UTF-16; save it as UTF-8", true);
         return r.users;
     }

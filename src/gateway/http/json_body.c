@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/base/input.h"
+
 #define BODY_MAX (64u << 10) /* enough for a path of 4096 bytes in which every byte is escaped */
 
 struct body {
@@ -29,11 +31,14 @@ static void on_body_end(void *op)
 {
     struct body *b = op;
     json_error_t error;
-    json_t *doc = b->len > BODY_MAX ? NULL : json_loadb(b->text, b->len, 0, &error);
+    size_t mark = input_bom(b->text, b->len);
+    json_t *doc = b->len > BODY_MAX ? NULL : json_loadb(b->text + mark, b->len - mark, 0, &error);
 
     exchange_own(b->x, NULL, NULL);
     if (b->len > BODY_MAX)
         exchange_error(b->x, 413, "too_large", b->hint, "the request body is larger than %u KiB", BODY_MAX >> 10);
+    else if (input_utf16(b->text, b->len))
+        exchange_error(b->x, 400, "bad_json", b->hint, "the request body is %s", input_utf16(b->text, b->len));
     else if (!doc)
         exchange_error(b->x, 400, "bad_json", b->hint, "the request body is not valid JSON: %s, line %d", error.text, error.line);
     else if (!json_is_object(doc))

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "common/base/input.h"
 #include "gateway/s3/protocol/fields.h"
 
 #define ARN "arn:aws:s3:::"
@@ -200,6 +201,8 @@ bool s3_policy_parse(const char *text, size_t len, const char *bucket, struct s3
     *ret_why = '\0';
     if (len > S3_POLICY_MAX)
         return refuse(&p, "A policy is limited to %d bytes.", S3_POLICY_MAX);
+    if (input_utf16(text, len))
+        return refuse(&p, "The policy is %s.", input_utf16(text, len));
     root = json_loadb(len ? text : "", len, JSON_REJECT_DUPLICATES, &error);
     good = root ? read_policy(&p, root) : refuse(&p, "The policy is not valid JSON: %.150s.", error.text);
     json_decref(root);

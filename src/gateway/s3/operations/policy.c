@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The S3 operations on a bucket's policy, its policy status and its public access block. buckets/public.h applies these settings. */
+#include "common/base/input.h"
 #include "gateway/s3/body.h"
 #include "gateway/s3/buckets/public.h"
 #include "gateway/s3/buckets/settings.h"
@@ -35,11 +36,14 @@ int s3_put_policy(struct s3_request *r)
     char why[S3_POLICY_WHY_SIZE];
     struct s3_policy policy = {0};
     struct wire_str text;
+    uint32_t mark;
     int status = s3_body_to_text(r, &text);
     bool grants;
 
     if (status != 0)
         return status;
+    mark = (uint32_t)input_bom(text.p, text.n); /* It is not stored, because older gateways and many clients would refuse it. */
+    text = (struct wire_str){.p = text.p + mark, .n = text.n - mark};
     if (!s3_policy_parse(text.p, text.n, r->bucket, &policy, why))
         return s3_fail_because(r, S3_BAD_POLICY, "%s", why);
     grants = policy.n > 0;

@@ -6,6 +6,8 @@
 #include <sodium.h>
 #include <time.h>
 
+#include "common/base/input.h"
+
 #define DEPTH_MAX 3 /* the document, its conditions, and one of them */
 
 struct verdict {
@@ -43,7 +45,7 @@ static json_t *decode(const char *base64)
 
     if (sodium_base642bin((uint8_t *)text, size, base64, size, " \r\n", &len, NULL, sodium_base64_VARIANT_ORIGINAL) == 0 &&
         is_shallow(text, len))
-        doc = json_loadb(text, len, JSON_REJECT_DUPLICATES, NULL);
+        doc = json_loadb(text + input_bom(text, len), len - input_bom(text, len), JSON_REJECT_DUPLICATES, NULL);
     free(text);
     return doc;
 }
