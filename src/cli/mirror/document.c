@@ -7,45 +7,38 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/input.h"
 #include "common/config/cli.h"
 
 #define EXACT_REAL_MAX 9007199254740992.0 /* 2^53 */
-
-static const char *encoding_hint(FILE *file)
-{
-    int first;
-
-    rewind(file);
-    first = fgetc(file);
-    return first == 0xef || first == 0xfe || first == 0xff ? "; save the file as UTF-8 without a byte order mark" : "";
-}
+#define DOCUMENT_MAX (64u << 20)          /* several times the largest settings.json, which an editor may have indented */
 
 json_t *document_read(int dir, const char *name, const char *shown)
 {
-    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC), error = errno;
+    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    int error = file ? 0 : errno;
+    const char *why = strerror(error);
+    char *text = tc_malloc(DOCUMENT_MAX);
+    int r = file ? input_read(file, text, DOCUMENT_MAX, &why) : 0;
     json_error_t syntax;
-    json_t *doc = file ? json_loadf(file, JSON_REJECT_DUPLICATES, &syntax) : NULL;
+    json_t *doc = file && r == 0 ? json_loads(text, JSON_REJECT_DUPLICATES, &syntax) : NULL;
 
-    if (!file || ferror(file)) {
-        error = fd < 0 ? error : errno;
+    if (error || r < 0) {
+        error = error ? error : ferror(file) ? EIO : EBADMSG;
         if (error != ENOENT)
-            (void)mirror_fail("cannot read %s: %s", cli_quote(shown), strerror(error));
-    } else if (!doc) {
-        error = EBADMSG;
-        (void)mirror_fail("%s, line %d: %s%s", cli_quote(shown), syntax.line, cli_printable(syntax.text), encoding_hint(file));
+            (void)mirror_fail("cannot read %s: %s", cli_quote(shown), why);
     } else if (!json_is_object(doc)) {
         error = EBADMSG;
-        (void)mirror_fail("%s, line 1: expected an object in braces", cli_quote(shown));
-    } else {
-        error = 0;
+        (void)mirror_fail("%s, line %d: %s", cli_quote(shown), doc ? 1 : syntax.line,
+                          doc ? "expected an object in braces" : cli_printable(syntax.text));
+        json_decref(TAKE(doc));
     }
     if (file)
         (void)fclose(file);
     else
         close_fd(&fd);
-    if (error)
-        json_decref(TAKE(doc));
+    free(text);
     errno = error;
     return doc;
 }

@@ -12,6 +12,7 @@
 
 #include "cli/mirror/document.h"
 #include "cli/setup/setup.h"
+#include "common/base/input.h"
 #include "namespace/mirror_name.h"
 
 #define SUFFIX ".json"
@@ -130,7 +131,6 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
             : errno == ENOENT ? mirror_fail("this host has no such mirror; see tercet mirror status")
                               : -1;
 
-    free(path);
     *ret = (struct mirror){.name = name, .doc = doc};
     ret->source = json_text(doc, "source", NULL);
     ret->destination = json_text(doc, "destination", NULL);
@@ -139,6 +139,9 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
     ret->interval_s = json_u64(doc, "interval_s", 0);
     ret->rate = json_u64(doc, "rate", 0);
     ret->keep_s = json_u64(doc, "keep_s", 0);
+    if (r == 0 && (input_has_variable(ret->source) || input_has_variable(ret->destination)))
+        fprintf(stderr, "tercet mirror: warning: %s: variables are not expanded in the source and the destination\n", cli_quote(path));
+    free(path);
     return r;
 }
 

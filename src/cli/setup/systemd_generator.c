@@ -23,8 +23,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/input.h"
 #include "common/config/cli.h"
-#include "common/config/config.h"
+#include "common/config/config_text.h"
 
 #define MIRRORS "/etc/tercet/mirrors/"
 #define UNIT_NAME_MAX 255
@@ -141,7 +142,8 @@ static void order_mirrors(void)
     if (glob(MIRRORS "*.json", 0, NULL, &files) != 0)
         return;
     for (size_t i = 0; i < files.gl_pathc; i++) {
-        json_t *mirror = json_load_file(files.gl_pathv[i], 0, NULL);
+        char *text = config_text_read(files.gl_pathv[i]);
+        json_t *mirror = text ? json_loads(text + input_bom(text, strlen(text)), 0, NULL) : NULL;
         char *name = files.gl_pathv[i] + strlen(MIRRORS);
 
         name[strcspn(name, ".")] = '\0';
@@ -150,6 +152,7 @@ static void order_mirrors(void)
             after_mounts(kinds[k], name, json_string_value(json_object_get(mirror, "destination")));
         }
         json_decref(mirror);
+        free(text);
     }
     globfree(&files);
 }
