@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/input.h"
+
 #define BUSY_POLL_US 300 /* a round trip and a read of a fast disk */
 #define BUSY_POLL_US_MAX 10000
 
@@ -119,6 +121,16 @@ static int parse_fence(const struct cli *c, const char *value, bool *ret_mount)
     return 0;
 }
 
+/* Nothing expands or unquotes the options in /etc/fstab. */
+static void warn_if_literal(const struct cli *c, const char *word)
+{
+    static const char *const texts[] = {"key=", "snapdir=", "zone="};
+    const char *warning = begins(texts, ARRAY_SIZE(texts), word) ? input_literal_warning(strchr(word, '=') + 1) : NULL;
+
+    if (warning)
+        cli_note(c, "warning: %s: %s", word, warning);
+}
+
 static int parse_word(const struct cli *c, const char *word, struct mount_options *o)
 {
     if (strncmp(word, "wait=", 5) == 0)
@@ -213,6 +225,7 @@ int mount_options_parse(const struct cli *c, const char *text, struct mount_opti
         const char *word = next_word(&rest);
 
         o.sloppy = o.sloppy || strcmp(word, "sloppy") == 0; /* mount -s: it comes first */
+        warn_if_literal(c, word);
         status = *word ? parse_word(c, word, &o) : 0;
     }
     free(copy);
