@@ -62,12 +62,12 @@ static void pass_on(struct mount_options *o, const char *word)
 static int parse_wait(const struct cli *c, const char *value, uint64_t *ret_ms)
 {
     struct parsed ms = parse_wait_ms(value);
-    char text[DURATION_TEXT];
+    char note[DURATION_NOTE];
 
     if (ms.error)
         return cli_usage_error(c, "invalid option wait=%s: expected %s", value, ms.error);
-    if (ms.ambiguous)
-        cli_note(c, "interpreting wait=%s as %s", value, format_duration(ms.value / 1000, NS_PER_S, text));
+    if (duration_note("wait=", value, ms, NS_PER_MS, note))
+        cli_note(c, "%s", note);
     *ret_ms = ms.value;
     return 0;
 }

@@ -135,16 +135,19 @@ def parameters(r):
     create(r, 'plain')
     create(r, 'owned', parameters={'uid': '1234', 'gid': '55', 'mode': '2770', 'trash': '12h'})
     create(r, 'scratch', parameters={'trash': 'off'})
+    create(r, 'minutes', parameters={'trash': '6m'})
+    create(r, 'months', parameters={'trash': '6months'})
     found = {v: (st.st_uid, st.st_gid, st.st_mode & 0o7777, r.json('trash', 'keep', r.path(v))['keep_seconds'])
              for v in r.volumes() for st in [os.stat(r.path(v))]}
-    assert found == {'plain': (0, 0, 0o777, 86400), 'owned': (1234, 55, 0o2770, 43200), 'scratch': (0, 0, 0o777, 0)}, found
+    assert found == {'plain': (0, 0, 0o777, 86400), 'owned': (1234, 55, 0o2770, 43200), 'scratch': (0, 0, 0o777, 0),
+                     'minutes': (0, 0, 0o777, 360), 'months': (0, 0, 0o777, 180 * 86400)}, found
     assert os.stat(r.pods + '/volumes').st_mode & 0o77 == 0
 
 
 def bad_requests(r):
     block = {'block': {}, 'access_mode': {'mode': 'SINGLE_NODE_WRITER'}}
     wrong = [{'uid': '-1'}, {'uid': '4294967295'}, {'gid': 'staff'}, {'gid': ''}, {'mode': '888'}, {'mode': '17777'}, {'mode': ''},
-             {'trash': '2y'}, {'trash': '7'}, {'trash': '--help'}, {'replicas': '2'}]
+             {'trash': '2y'}, {'trash': '7'}, {'trash': '6M'}, {'trash': '--help'}, {'replicas': '2'}]
     for fields in [{'name': ''}, {'volume_capabilities': []}, {'volume_capabilities': [capability(), block]}, {'size': -1},
                    {'volume_content_source': {}}, {'volume_content_source': {'snapshot': {}}}, {'mutable_parameters': {'a': 'b'}},
                    {'accessibility_requirements': {}}, {'name': 'a\x1b'}, {'name': '\x85'}, *({'parameters': p} for p in wrong)]:

@@ -173,7 +173,7 @@ START_TEST(as_people_write)
     config_free(c);
     ck_assert_int_eq(config_parse("[scrub]\ninterval=1M\nrate=1.5G\n" METAS STORES, "f", &c, err, sizeof err), 0);
     ck_assert(c->scrub.interval == 60 && c->scrub.rate == 3u << 29);
-    ck_assert_str_eq(c->notes, "f:2: interpreting interval=1M as 1 minute\n");
+    ck_assert_str_eq(c->notes, "f:2: warning: interpreting interval=1M as 1 minute; write 1min for minutes or 1months for months\n");
     config_free(c);
 }
 END_TEST

@@ -205,6 +205,32 @@ START_TEST(reads_printed_times)
 }
 END_TEST
 
+static const struct {
+    const char *text, *note;
+} notes[] = {
+    {"6M", "warning: interpreting x=6M as 6 minutes; write 6min for minutes or 6months for months"},
+    {"6m", "warning: interpreting x=6m as 6 minutes; write 6min for minutes or 6months for months"},
+    {"1.5 m", "warning: interpreting x='1.5 m' as 90 seconds; write 1.5 min for minutes or 1.5 months for months"},
+    {"1y6m", "warning: interpreting x=1y6m as 525606 minutes; write 1y6min for minutes or 1y6months for months"},
+    {"6months", "interpreting x=6months as 180 days"},
+    {"90", "interpreting x=90 as 90 seconds"},
+    {"6min", NULL},
+    {"1h30m", NULL},
+    {"5m30s", NULL},
+    {"6000ms", NULL},
+    {"0m", NULL},
+};
+
+START_TEST(minutes_or_months)
+{
+    struct parsed p = parse_duration(notes[_i].text, NS_PER_S);
+    char note[DURATION_NOTE];
+
+    ck_assert_ptr_null(p.error);
+    ck_assert_pstr_eq(duration_note("x=", notes[_i].text, p, NS_PER_S, note), notes[_i].note);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("units");
@@ -218,6 +244,7 @@ int main(void)
     tcase_add_loop_test(tc, accepts_times, 0, (int)ARRAY_SIZE(times));
     tcase_add_loop_test(tc, refuses_times, 0, (int)ARRAY_SIZE(bad_times));
     tcase_add_loop_test(tc, reads_printed_times, 0, 4);
+    tcase_add_loop_test(tc, minutes_or_months, 0, (int)ARRAY_SIZE(notes));
     suite_add_tcase(s, tc);
     sr = srunner_create(s);
     srunner_run_all(sr, CK_ENV);

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/text.h"
+
 #define DIGITS "0123456789"
 #define TOO_LARGE "the value is too large"
 #define NS_PER_DAY (86400 * NS_PER_S)
@@ -270,6 +272,40 @@ struct parsed parse_wait_ms(const char *text)
     if (seconds.error || seconds.value == 0 || seconds.value > 86400)
         return (struct parsed){.error = "forever, fail, or a duration from 1s to 1d"};
     return (struct parsed){.value = seconds.value * 1000, .ambiguous = seconds.ambiguous};
+}
+
+const char *duration_advice(const char *text, char out[DURATION_NOTE])
+{
+    for (const char *s = text; *(s += strcspn(s, DIGITS));) {
+        const char *unit = skip_blanks(s + strspn(s, DIGITS ".,"));
+        char name[16];
+
+        s = unit;
+        read_unit(&s, name);
+        if (strcmp(name, "m") == 0 && !strpbrk(s, DIGITS)) { /* In 5m30s, it is clear. */
+            int n = (int)(unit - text);
+
+            snprintf(out, DURATION_NOTE, "write %.*smin%s for minutes or %.*smonths%s for months", n, text, unit + 1, n, text, unit + 1);
+            return out;
+        }
+        if (name[0] != 'y') /* Months can follow only years, so 1h30m is clear too. */
+            break;
+    }
+    return NULL;
+}
+
+const char *duration_note(const char *prefix, const char *text, struct parsed p, uint64_t unit_ns, char out[DURATION_NOTE])
+{
+    char buffer[DURATION_NOTE], duration[DURATION_TEXT], *quoted;
+    const char *advice = p.value ? duration_advice(text, buffer) : NULL;
+
+    if (!advice && !p.ambiguous)
+        return NULL;
+    quoted = text_quote(text, strlen(text));
+    snprintf(out, DURATION_NOTE, "%sinterpreting %s%s as %s%s%.200s", advice ? "warning: " : "", prefix, quoted,
+             format_duration(p.value, unit_ns, duration), advice ? "; " : "", advice ? advice : "");
+    free(quoted);
+    return out;
 }
 
 const char *format_duration(uint64_t value, uint64_t unit_ns, char out[DURATION_TEXT])

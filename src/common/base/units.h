@@ -22,7 +22,7 @@ struct parsed parse_count(const char *text);
 struct parsed parse_size(const char *text);
 /*
  * A duration: 90s, 1.5h, 1d12h, "2 days", 1y. The value counts units of @unit_ns, and so does a bare number, which is reported as
- * ambiguous. A month has 30 days and a year 365; "M" means minutes, like "m".
+ * ambiguous. A month has 30 days and a year 365; "M" means minutes, like "m". Tell the user with duration_note().
  */
 struct parsed parse_duration(const char *text, uint64_t unit_ns);
 /*
@@ -30,6 +30,18 @@ struct parsed parse_duration(const char *text, uint64_t unit_ns);
  * to 1d. The error is a phrase to follow "expected".
  */
 struct parsed parse_wait_ms(const char *text);
+
+#define DURATION_NOTE 320
+/*
+ * `tercet mirror --keep` takes 6M as months, and everything else as minutes. If the valid duration @text has an "m" or "M" that could mean
+ * either, this returns @out with the advice to write "6min" or "6months". Otherwise it returns NULL.
+ */
+const char *duration_advice(const char *text, char out[DURATION_NOTE]);
+/*
+ * Returns @out with a line that says how @text was understood as @p, or NULL if that is obvious. The line is a warning if there is such
+ * advice. It shows @text after @prefix, such as "wait=".
+ */
+const char *duration_note(const char *prefix, const char *text, struct parsed p, uint64_t unit_ns, char out[DURATION_NOTE]);
 
 /* Each of these returns @out. The parsers above accept what they print. */
 const char *format_bytes(uint64_t bytes, char out[16]); /* "1.5 GiB" */

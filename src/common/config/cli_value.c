@@ -43,12 +43,12 @@ int cli_count(const struct cli *c, const char *what, const char *text, uint64_t 
 int cli_duration(const struct cli *c, const char *what, const char *text, uint64_t unit_ns, uint64_t *ret)
 {
     struct parsed p = parse_duration(text, unit_ns);
-    char duration[DURATION_TEXT];
+    char note[DURATION_NOTE];
 
     if (p.error)
         return invalid(c, what, text, p.error);
-    if (p.ambiguous)
-        cli_note(c, "interpreting %s as %s", cli_quote(text), format_duration(p.value, unit_ns, duration));
+    if (duration_note("", text, p, unit_ns, note))
+        cli_note(c, "%s", note);
     *ret = p.value;
     return 0;
 }
@@ -57,7 +57,7 @@ int cli_time(const struct cli *c, const char *what, const char *text, unsigned f
 {
     struct parsed_time p;
     struct timespec ts;
-    char at[TIME_TEXT], current[TIME_TEXT];
+    char at[TIME_TEXT], current[TIME_TEXT], advice[DURATION_NOTE];
     uint64_t now;
 
     (void)clock_gettime(CLOCK_REALTIME, &ts);
@@ -71,7 +71,9 @@ int cli_time(const struct cli *c, const char *what, const char *text, unsigned f
     *ret = MAX(flags & CLI_TIME_END ? p.last : p.first, UINT64_C(1));
     if (flags & CLI_TIME_PAST)
         *ret = MIN(*ret, now);
-    if (p.ambiguous)
+    if (duration_advice(text, advice))
+        cli_note(c, "warning: interpreting %s in minutes, as %s; %s", cli_quote(text), format_time(*ret, at), advice);
+    else if (p.ambiguous)
         cli_note(c, "interpreting %s as %s", cli_quote(text), format_time(*ret, at));
     return 0;
 }

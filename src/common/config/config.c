@@ -202,7 +202,7 @@ static void set_number(struct parser *p, const struct config_setting *s, const c
 {
     struct parsed v = config_parse_number(value, s->type);
     bool duration = s->type == CONFIG_MS || s->type == CONFIG_SECONDS, bare = !parse_number(value).error;
-    char min[DURATION_TEXT], max[DURATION_TEXT], understood[DURATION_TEXT];
+    char min[DURATION_TEXT], max[DURATION_TEXT], understood[DURATION_TEXT], prefix[32], remark[DURATION_NOTE];
 
     if (v.error) {
         fail(p, p->line, "%s=%s: %s", s->key, value, v.error);
@@ -213,7 +213,10 @@ static void set_number(struct parser *p, const struct config_setting *s, const c
     } else {
         *out = v.value;
         /* The manual gives each key's unit, and says that GB means GiB. */
-        if (v.ambiguous && !bare && (duration || strpbrk(value, ",.")))
+        snprintf(prefix, sizeof prefix, "%s=", s->key);
+        if (duration && !bare && duration_note(prefix, value, v, s->type == CONFIG_MS ? NS_PER_MS : NS_PER_S, remark))
+            note(p, "%s", remark);
+        else if (v.ambiguous && !bare && strpbrk(value, ",."))
             note(p, "interpreting %s=%s as %s", s->key, value, config_format_number(v.value, s->type, understood));
     }
 }

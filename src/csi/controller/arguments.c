@@ -5,6 +5,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "common/base/log.h"
 #include "common/base/units.h"
 #include "common/wire/schema.h"
 #include "csi/capability.h"
@@ -41,9 +42,13 @@ const char *parameter_parse(struct parameters *out, const char *key, const char 
     }
     if (strcmp(key, "trash") == 0) {
         struct parsed duration = parse_duration(strcmp(value, "off") == 0 ? "0s" : value, NS_PER_S);
+        bool clear = !duration.ambiguous || strcasestr(value, "mo"); /* The length of a month is no reason to refuse it. */
+        bool good = take(duration, TRASH_KEEP_MAX, &out->trash_s) && clear;
+        char note[DURATION_NOTE];
 
-        return accept_if(take(duration, TRASH_KEEP_MAX, &out->trash_s) && !duration.ambiguous, key, value,
-                         "off, or a duration of at most 366 days such as 12h");
+        if (good && duration_note("trash=", value, duration, NS_PER_S, note))
+            LOG_WARN("csi", "a parameter may not be interpreted as intended", "note=\"%s\"", note);
+        return accept_if(good, key, value, "off, or a duration of at most 366 days such as 30min, 12h or 6months");
     }
     return parameter_is_metadata(key) ? NULL : tc_asprintf("unknown parameter %s: expected uid, gid, mode or trash", key);
 }
