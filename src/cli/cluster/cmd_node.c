@@ -212,8 +212,7 @@ static const struct cli_option options[] = {
     OPTION_DRY_RUN(&setup.dry),
     {.name = "allow-system-disk", .text = "allow a directory on the root filesystem", .flag = &setup.system_disk},
     {.name = "allow-hidden-dir", .text = "allow a directory that systemd sandboxing hides", .flag = &setup.hidden_dir},
-    {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &setup.no_systemd},
-    {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &setup.state},
+    SETUP_DAEMON_OPTIONS(&setup),
     {0},
 };
 

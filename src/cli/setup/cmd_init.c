@@ -265,6 +265,7 @@ int cmd_init(int argc, char **argv)
         {.name = "fast", .value = "DIR", .text = "keep the storage node's journal and index in this directory on an SSD",
          .string = &i.s.fast_option},
         SETUP_OPTIONS(&i.s),
+        OPTION_JSON(&i.s.json),
         {0},
     };
     struct cli cli = {

@@ -469,6 +469,7 @@ int cmd_join(int argc, char **argv)
         {.name = "fast", .value = "DIR", .text = "keep the journal and index of each given disk in this directory on an SSD",
          .string = &j->s.fast_option},
         SETUP_OPTIONS(&j->s),
+        OPTION_JSON(&j->s.json),
         {0},
     };
     struct cli cli = {

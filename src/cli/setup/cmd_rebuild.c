@@ -360,6 +360,7 @@ int cmd_rebuild(int argc, char **argv)
         {.name = "fast", .value = "DIR", .text = "where the disks' fast device is mounted now, if that has changed",
          .string = &r->s.fast_option},
         SETUP_OPTIONS(&r->s),
+        OPTION_JSON(&r->s.json),
         {0},
     };
     struct cli cli = {

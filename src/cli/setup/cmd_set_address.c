@@ -494,6 +494,7 @@ int cmd_set_address(int argc, char **argv)
     int status = 0;
 
     v->s.cli = &cli;
+    v->s.address_argument = true;
     if (!cli_parse(&cli, argc, argv, &status))
         goto out;
     if (cli.n_args > 1)

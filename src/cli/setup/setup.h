@@ -33,25 +33,33 @@ struct setup {
     const char *conf;  /* path of the configuration */
     const char *state; /* the directory for metadata, and for PID files and logs if systemd is not used */
     bool dry, json, no_systemd, system_disk, public_address, hidden_dir;
+    bool address_argument;   /* This host's address is given as an argument, and not with --address. */
     const char *fast_option; /* the fast device as given, or NULL */
     char fast[PATH_MAX];     /* its real path, set by setup_begin(); empty: none */
 };
 
+#define OPTION_ALLOW_PUBLIC(s_) \
+    {.name = "allow-public", .text = "allow the daemons to listen on a public IP address", .flag = &(s_)->public_address}
+/* The options of the commands that set up daemons. */
 #define SETUP_OPTIONS(s_)                                                                                                     \
-    {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &(s_)->dry},                     \
+    OPTION_DRY_RUN(&(s_)->dry),                                                                                               \
     {.name = "no-systemd", .text = "run the daemons as background processes instead of systemd units",                        \
      .flag = &(s_)->no_systemd},                                                                                              \
-    {.name = "allow-system-disk", .text = "allow a data directory on the root filesystem", .flag = &(s_)->system_disk},        \
+    {.name = "allow-system-disk", .text = "allow a data directory on the root filesystem", .flag = &(s_)->system_disk},       \
     {.name = "allow-hidden-dir", .text = "allow a directory that systemd sandboxing hides (needs a unit override)",           \
      .flag = &(s_)->hidden_dir},                                                                                              \
-    {.name = "allow-public", .text = "allow the daemons to listen on a public IP address",                                    \
-     .flag = &(s_)->public_address},                                                                                          \
-    {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = SETUP_STATE, .string = &(s_)->state},   \
-    OPTION_JSON(&(s_)->json)
+    OPTION_ALLOW_PUBLIC(s_),                                                                                                  \
+    {.name = "state", .value = "DIR", .text = "where to store metadata", .by_default = SETUP_STATE, .string = &(s_)->state}
+/* The options with which later commands find those daemons. */
+#define SETUP_DAEMON_OPTIONS(s_)                                                                                              \
+    {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &(s_)->no_systemd},  \
+    {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &(s_)->state}
 
 /* ---- setup_machine.c: checks of this host, which change nothing ---- */
 
 int setup_begin(struct setup *s); /* call it after cli_parse(), and call setup_end() in any case */
+/* setup_begin() for a server's subcommand, which fails unless the daemons would use the same key. @c owns the event loop. */
+int setup_begin_server(struct setup *s, struct context *c);
 int setup_server_key(const struct setup *s); /* fails unless the daemons would use the same key as this command */
 void setup_end(struct setup *s);
 /*

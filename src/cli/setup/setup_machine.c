@@ -91,6 +91,17 @@ int setup_begin(struct setup *s)
     return 0;
 }
 
+int setup_begin_server(struct setup *s, struct context *c)
+{
+    int status;
+
+    s->cli = c->cli;
+    s->json = c->json;
+    status = setup_begin(s);
+    c->env = s->env;
+    return status ? status : setup_server_key(s);
+}
+
 void setup_end(struct setup *s)
 {
     s->env = os_env_free(s->env);
@@ -222,7 +233,7 @@ int setup_default_address(const struct setup *s, char ret[64])
     }
     return cli_failed(s->cli, "this host has %s; %s to say where other hosts can reach it",
                       n ? "several addresses" : "only a loopback address",
-                      strstr(s->cli->synopsis, "ADDRESS") ? "give an ADDRESS" : "use --address=ADDRESS");
+                      s->address_argument ? "give an ADDRESS" : "use --address=ADDRESS");
 }
 
 int setup_zone_check(const struct setup *s, const char *zone)
