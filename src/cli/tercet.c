@@ -6,7 +6,7 @@
 
 #include "common/auth/own_key.h"
 
-static const struct family init_command = {.name = "init", .brief = "create a new cluster, with this host as its first server", .legacy = cmd_init};
+extern const struct family init_command;
 
 static const struct family join_command = {.name = "join", .brief = "add this host, or another of its disks, to a cluster", .legacy = cmd_join};
 

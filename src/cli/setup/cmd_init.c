@@ -38,10 +38,8 @@ static int goes_on(struct init *i, const struct config *c)
     if (!m || !st || strcmp(st->data, i->dir) != 0)
         return cli_failed(i->s.cli, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, run `tercet "
                           "join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
-    free(i->meta);
-    free(i->storage);
-    i->meta = tc_strdup(m->endpoint);
-    i->storage = tc_strdup(st->endpoint);
+    i->meta = cli_keep(tc_strdup(m->endpoint));
+    i->storage = cli_keep(tc_strdup(st->endpoint));
     i->copies = c->cluster.n;
     return setup_fast_agrees(&i->s, st) != 0 ? CLI_FAILED : setup_zone_agrees(&i->s, i->zone, st);
 }
@@ -248,72 +246,60 @@ static int run(struct init *i)
     return 0;
 }
 
-int cmd_init(int argc, char **argv)
-{
-    struct init i = {.name = "tercet", .copies = 3};
-    const struct cli_option options[] = {
-        {.name = "name", .value = "NAME", .text = "the name of the cluster", .by_default = "tercet", .string = &i.name},
-        {.name = "copies", .value = "N", .text = "the replication factor, from 1 to 5; each replica is on a different server",
-         .by_default = "3", .number = &i.copies},
-        {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one (default: that of the default "
-         "route's interface)",
-         .string = &i.address},
-        {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack (default: the server itself)",
-         .string = &i.zone},
-        {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
-         .flag = &i.plaintext},
-        {.name = "fast", .value = "DIR", .text = "keep the storage node's journal and index in this directory on an SSD",
-         .string = &i.s.fast_option},
-        SETUP_OPTIONS(&i.s),
-        OPTION_JSON(&i.s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet init",
-        .synopsis = "DIR [OPTION...]",
-        .summary = "Create a new cluster with this host as its first server. DIR is the mount point of an empty disk.\n"
-                   "This writes the configuration and the cluster key, starts a metadata server (TCP port 7101) and a\n"
-                   "storage node (port 7201), and formats the filesystem. Add the other servers with `tercet join`.\n"
-                   "If the command is interrupted, run it again to resume.",
-        .options = options,
-        .config = true,
-        .writes_config = true,
-        .examples = "tercet init /srv/disk1                  # on the first server\n"
-                    "tercet init --zone=rack1 /srv/disk1     # keep the replicas in different racks\n"
-                    "tercet init --copies=1 /srv/disk1       # a single-server cluster, without redundancy\n"
-                    "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
-    };
-    int status = 0;
+static struct init state = {.name = "tercet", .copies = 3};
 
-    i.s.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args != 1)
-        return cli_usage_error(&cli, "expected one directory, the mount point of an empty disk; add more disks later with `tercet join`");
-    if (i.copies < 1 || i.copies > 5)
-        return cli_usage_error(&cli, "--copies must be between 1 and 5");
-    status = setup_zone_check(&i.s, i.zone);
+static int start(struct context *c)
+{
+    struct init *i = &state;
+    int status;
+
+    i->s.cli = c->cli;
+    if (setup_zone_check(&i->s, i->zone) != 0)
+        return CLI_USAGE;
+    if (!realpath(c->cli->args[0], i->dir))
+        return cli_failed(c->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
+                          cli_quote(c->cli->args[0]), strerror(errno));
+    status = setup_begin_server(&i->s, c);
+    if (status == 0 && i->address)
+        setup_address_text(i->address, i->own);
+    else if (status == 0)
+        status = setup_default_address(&i->s, i->own);
+    if (status == 0)
+        status = setup_address_check(&i->s, i->own);
     if (status != 0)
         return status;
-    if (!realpath(cli.args[0], i.dir))
-        return cli_failed(&cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
-                          cli_quote(cli.args[0]), strerror(errno));
-    status = setup_begin(&i.s);
-    if (status == 0)
-        status = setup_server_key(&i.s);
-    if (status == 0 && i.address)
-        setup_address_text(i.address, i.own);
-    else if (status == 0)
-        status = setup_default_address(&i.s, i.own);
-    if (status == 0)
-        status = setup_address_check(&i.s, i.own);
-    if (status == 0) {
-        i.meta = tc_asprintf("tcp://%s:%d", i.own, CONFIG_PORT_META);
-        i.storage = tc_asprintf("tcp://%s:%d", i.own, SETUP_PORT_STORAGE);
-        status = run(&i);
-    }
-    free(i.meta);
-    free(i.storage);
-    setup_end(&i.s);
-    return status;
+    i->meta = cli_keep(tc_asprintf("tcp://%s:%d", i->own, CONFIG_PORT_META));
+    i->storage = cli_keep(tc_asprintf("tcp://%s:%d", i->own, SETUP_PORT_STORAGE));
+    return run(i);
 }
+
+static const struct cli_option options[] = {
+    {.name = "name", .value = "NAME", .text = "the name of the cluster", .by_default = "tercet", .string = &state.name},
+    {.name = "copies", .value = "N", .text = "the replication factor, from 1 to 5; each replica is on a different server",
+     .by_default = "3", .number = &state.copies, .min = 1, .max = 5},
+    {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one",
+     .by_default = "that of the default route's interface", .string = &state.address},
+    {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack", .by_default = "the server itself",
+     .string = &state.zone},
+    {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
+     .flag = &state.plaintext},
+    {.name = "fast", .value = "DIR", .text = "keep the storage node's journal and index in this directory on an SSD",
+     .string = &state.s.fast_option},
+    SETUP_OPTIONS(&state.s),
+    {0},
+};
+
+const struct family init_command = {
+    .name = "init",
+    .brief = "create a new cluster, with this host as its first server",
+    .summary = "Create a new cluster with this host as its first server. DIR is the mount point of an empty disk.\n"
+               "This writes the configuration and the cluster key, starts a metadata server (TCP port 7101) and a\n"
+               "storage node (port 7201), and formats the filesystem. Add other servers and disks with `tercet join`.\n"
+               "If the command is interrupted, run it again to resume.",
+    .examples = "tercet init /srv/disk1                  # on the first server\n"
+                "tercet init --zone=rack1 /srv/disk1     # keep the replicas in different racks\n"
+                "tercet init --copies=1 /srv/disk1       # a single-server cluster, without redundancy\n"
+                "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
+    .options = options,
+    .commands = ONE_ROW(.args = "DIR", .options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),
+};
