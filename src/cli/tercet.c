@@ -8,7 +8,7 @@
 
 extern const struct family init_command;
 
-static const struct family join_command = {.name = "join", .brief = "add this host, or another of its disks, to a cluster", .legacy = cmd_join};
+extern const struct family join_command;
 
 static const struct family leave_command = {.name = "leave", .brief = "move this host's data to the other servers and remove it from the cluster", .legacy = cmd_leave};
 

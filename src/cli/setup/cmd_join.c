@@ -454,84 +454,78 @@ static int run(struct join *j)
     return cli_failed(j->s.cli, "other hosts are joining at the same time, or the leader keeps changing; run this command again");
 }
 
-int cmd_join(int argc, char **argv)
-{
-    struct join *j = tc_calloc(1, sizeof *j);
-    const struct cli_option options[] = {
-        {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one (default: the one it uses to "
-         "reach HOST)",
-         .string = &j->address},
-        {.name = "replace", .value = "OLD", .text = "take the place of the lost server with this address or name, and rebuild its data",
-         .string = &j->replace},
-        {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack (default: the zone of its other disks or "
-         "of the server that it replaces, or else the server itself)", .string = &j->zone_option},
-        {.name = "metadata", .text = "run a fourth or fifth metadata server here; five tolerate two failures", .flag = &j->metadata},
-        {.name = "fast", .value = "DIR", .text = "keep the journal and index of each given disk in this directory on an SSD",
-         .string = &j->s.fast_option},
-        SETUP_OPTIONS(&j->s),
-        OPTION_JSON(&j->s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet join",
-        .synopsis = "HOST [DIR...] [OPTION...]",
-        .summary = "Add this host to the cluster that HOST belongs to, or add disks to a host that has already joined.\n"
-                   "Each DIR is the mount point of an empty disk and gets its own storage node. The first three servers\n"
-                   "also run a metadata server. If the command is interrupted, run it again to resume.\n"
-                   "\n"
-                   "Servers and clients must be able to reach TCP port 7101 for the metadata server, and one port for\n"
-                   "each disk: 7201 for the first, 7202 for the second, and so on.",
-        .options = options,
-        .config = true,
-        .writes_config = true,
-        .examples = "tercet join m1 /srv/disk1               # on a new server; m1 is any server of the cluster\n"
-                    "tercet join m1 /srv/disk2               # add a second disk to this server\n"
-                    "tercet join m1 /srv/disk1 --zone=rack2  # in a cluster whose failure domains are racks\n"
-                    "tercet join m1 /srv/hdd --fast=/srv/ssd # with an SSD in front of a spinning disk\n"
-                    "tercet join m2 /srv/disk1 --replace=m1  # on a new server, after m1 was lost",
-    };
-    int status = 0;
+/* ---- the command line ---- */
 
-    j->s.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        goto out;
-    if (cli.n_args < 1 || cli.n_args > JOIN_DISKS_MAX)
-        status = cli_usage_error(&cli, "expected a server of the cluster and a directory for each disk: tercet join HOST DIR...");
-    else if (strchr(cli.args[0], '/'))
-        status = cli_usage_error(&cli, "%s is not a host name; the server comes first: tercet join HOST DIR",
-                                 cli_quote(cli.args[0]));
-    else if (cli.n_args == 1 && j->s.fast_option)
-        status = cli_usage_error(&cli, "--fast applies to the disks that are given; for an existing node, use `tercet node fast`");
-    else
-        status = setup_zone_check(&j->s, j->zone_option);
-    if (status != 0)
-        goto out;
-    j->host = cli.args[0];
-    status = setup_begin(&j->s);
-    if (status == 0)
-        status = setup_server_key(&j->s);
-    if (status == 0 && cli.n_args == 1 && access(j->s.conf, F_OK) < 0)
-        status = cli_usage_error(&cli, "expected the mount point of an empty disk: tercet join %s DIR", j->host);
+static struct join state; /* What it holds lasts until the process exits. */
+
+static int check(struct context *c)
+{
+    state.s.cli = c->cli;
+    state.host = c->cli->args[0];
+    if (c->cli->n_args > JOIN_DISKS_MAX)
+        return cli_usage_error(c->cli, "at most %d disks can be added at once", JOIN_DISKS_MAX - 1);
+    if (strchr(state.host, '/'))
+        return cli_usage_error(c->cli, "%s is not a host name; the server comes first: tercet join HOST DIR", cli_quote(state.host));
+    if (c->cli->n_args == 1 && state.s.fast_option)
+        return cli_usage_error(c->cli, "--fast applies to the disks that are given; for an existing node, use `tercet node fast`");
+    return setup_zone_check(&state.s, state.zone_option);
+}
+
+static int add_disk(struct join *j, const char *dir)
+{
+    struct disk *d = &j->disks[j->n_disks++];
+
+    if (!realpath(dir, d->dir))
+        return cli_failed(j->s.cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
+                          cli_quote(dir), strerror(errno));
+    for (const struct disk *other = j->disks; other < d; other++)
+        if (strcmp(other->dir, d->dir) == 0)
+            return cli_usage_error(j->s.cli, "%s is given twice", cli_quote(d->dir));
+    return 0;
+}
+
+static int start(struct context *c)
+{
+    struct join *j = &state;
+    int status = setup_begin_server(&j->s, c);
+
+    if (status == 0 && c->cli->n_args == 1 && access(j->s.conf, F_OK) < 0)
+        status = cli_usage_error(c->cli, "expected the mount point of an empty disk: tercet join %s DIR", j->host);
     if (status == 0)
         status = setup_servers(&j->s, j->host, &j->m);
-    for (int i = 1; i < cli.n_args && status == 0; i++) {
-        if (!realpath(cli.args[i], j->disks[j->n_disks++].dir))
-            status = cli_failed(&cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
-                                cli_quote(cli.args[i]), strerror(errno));
-        for (unsigned k = 0; k + 1 < j->n_disks && status == 0; k++)
-            if (strcmp(j->disks[k].dir, j->disks[j->n_disks - 1].dir) == 0)
-                status = cli_usage_error(&cli, "%s is given twice", cli_quote(j->disks[k].dir));
-    }
-    if (status == 0)
-        status = run(j);
-    json_decref(j->doc);
-    config_free(j->conf);
-    free(j->was);
-    free(j->text);
-    free(j->refusal);
-    tool_members_fini(&j->m);
-    setup_end(&j->s);
-out:
-    free(j);
-    return status;
+    for (int i = 1; i < c->cli->n_args && status == 0; i++)
+        status = add_disk(j, c->cli->args[i]);
+    return status ? status : run(j);
 }
+
+static const struct cli_option options[] = {
+    {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one",
+     .by_default = "the one it uses to reach HOST", .string = &state.address},
+    {.name = "replace", .value = "OLD", .text = "take the place of the lost server with this address or name, and rebuild its data",
+     .string = &state.replace},
+    {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack", .string = &state.zone_option,
+     .by_default = "the zone of its other disks or of the server that it replaces, or else the server itself"},
+    {.name = "metadata", .text = "run a fourth or fifth metadata server here; five tolerate two failures", .flag = &state.metadata},
+    {.name = "fast", .value = "DIR", .text = "keep the journal and index of each given disk in this directory on an SSD",
+     .string = &state.s.fast_option},
+    SETUP_OPTIONS(&state.s),
+    {0},
+};
+
+const struct family join_command = {
+    .name = "join",
+    .brief = "add this host, or another of its disks, to a cluster",
+    .summary = "Add this host to the cluster that HOST belongs to, or add disks to a host that has already joined.\n"
+               "Each DIR is the mount point of an empty disk and gets its own storage node. The first three servers\n"
+               "also run a metadata server. If the command is interrupted, run it again to resume.\n"
+               "\n"
+               "Servers and clients must be able to reach TCP port 7101 for the metadata server, and one port for\n"
+               "each disk: 7201 for the first, 7202 for the second, and so on.",
+    .examples = "tercet join m1 /srv/disk1               # on a new server; m1 is any server of the cluster\n"
+                "tercet join m1 /srv/disk2               # add a second disk to this server\n"
+                "tercet join m1 /srv/disk1 --zone=rack2  # in a cluster whose failure domains are racks\n"
+                "tercet join m1 /srv/hdd --fast=/srv/ssd # with an SSD in front of a spinning disk\n"
+                "tercet join m2 /srv/disk1 --replace=m1  # on a new server, after m1 was lost",
+    .options = options,
+    .commands = ONE_ROW(.args = "HOST [DIR...]", .options = "*", .needs = NEEDS_HOST, .changes = true, .check = check, .run = start),
+};
