@@ -10,7 +10,7 @@ extern const struct family init_command;
 
 extern const struct family join_command;
 
-static const struct family leave_command = {.name = "leave", .brief = "move this host's data to the other servers and remove it from the cluster", .legacy = cmd_leave};
+extern const struct family leave_command;
 
 static const struct family rebuild_command = {.name = "rebuild", .brief = "rebuild a cluster from its data disks after all system disks were lost", .legacy = cmd_rebuild};
 

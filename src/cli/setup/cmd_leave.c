@@ -287,40 +287,33 @@ static int run(struct leave *l)
     return status;
 }
 
-int cmd_leave(int argc, char **argv)
-{
-    struct leave l = {0};
-    const struct cli_option options[] = {
-        {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &l.s.dry},
-        {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &l.s.no_systemd},
-        {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &l.s.state},
-        OPTION_JSON(&l.s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet leave",
-        .synopsis = "[OPTION...]",
-        .summary = "Remove this host from its cluster: move its data to the other servers, stop its daemons and delete its\n"
-                   "copy of the cluster key. Files remain available throughout. If the command is interrupted, run it\n"
-                   "again to resume.",
-        .options = options,
-        .config = true,
-        .writes_config = true,
-        .examples = "tercet leave --dry-run                  # show what would be done\n"
-                    "tercet leave",
-    };
-    int status = 0;
+static struct leave state; /* What it holds lasts until the process exits. */
 
-    l.s.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; run this command on the host that is to leave", cli_quote(cli.args[0]));
-    status = setup_begin(&l.s);
-    if (status == 0)
-        status = run(&l);
-    json_decref(l.doc);
-    config_free(l.conf);
-    setup_end(&l.s);
-    return status;
+static int start(struct context *c)
+{
+    int status;
+
+    state.s.cli = c->cli;
+    state.s.json = c->json;
+    status = setup_begin(&state.s);
+    c->env = state.s.env;
+    return status ? status : run(&state);
 }
+
+static const struct cli_option options[] = {
+    OPTION_DRY_RUN(&state.s.dry),
+    SETUP_DAEMON_OPTIONS(&state.s),
+    {0},
+};
+
+const struct family leave_command = {
+    .name = "leave",
+    .brief = "move this host's data to the other servers and remove it from the cluster",
+    .summary = "Remove this host from its cluster: move its data to the other servers, stop its daemons and delete its\n"
+               "copy of the cluster key. Files remain available throughout. If the command is interrupted, run it\n"
+               "again to resume.",
+    .examples = "tercet leave --dry-run                  # show what would be done\n"
+                "tercet leave                            # on the host that is to leave",
+    .options = options,
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),
+};
