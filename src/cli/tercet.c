@@ -12,7 +12,7 @@ extern const struct family join_command;
 
 extern const struct family leave_command;
 
-static const struct family rebuild_command = {.name = "rebuild", .brief = "rebuild a cluster from its data disks after all system disks were lost", .legacy = cmd_rebuild};
+extern const struct family rebuild_command;
 
 static const struct family set_address_command = {.name = "set-address", .brief = "move this server's daemons to another IP address", .legacy = cmd_set_address};
 

@@ -319,68 +319,50 @@ static int run(struct rebuild *r)
     return status;
 }
 
-static void rebuild_free(struct rebuild *r)
-{
-    rebuild_survey_fini(r);
-    for (uint32_t i = 0; i < r->n_disks; i++)
-        disk_info_fini(&r->disks[i].info);
-    tool_members_fini(&r->metas);
-    setup_end(&r->s);
-    free(r->hosts);
-    free(r->host_names);
-    free(r);
-}
+/* ---- the command line ---- */
 
-static int parse_and_run(struct rebuild *r, struct cli *cli, int argc, char **argv)
-{
-    int status = 0;
+static struct rebuild state; /* What it holds lasts until the process exits. */
 
-    r->s.cli = cli;
-    if (!cli_parse(cli, argc, argv, &status))
-        return status;
-    if (cli->n_args < 2 || cli->n_args > REBUILD_DISKS_MAX + 1 || strchr(cli->args[0], '/'))
+static int start(struct context *c)
+{
+    const struct cli *cli = c->cli;
+    int status;
+
+    if (cli->n_args > REBUILD_DISKS_MAX + 1 || strchr(cli->args[0], '/'))
         return cli_usage_error(cli, "expected all hosts, and then this host's data disks: tercet rebuild HOST,HOST,... DIR...");
-    status = setup_begin(&r->s);
+    status = setup_begin_server(&state.s, c);
     if (status == 0)
-        status = setup_server_key(&r->s);
+        status = rebuild_look(&state, cli->args[0], cli->args + 1, (uint32_t)cli->n_args - 1);
     if (status == 0)
-        status = rebuild_look(r, cli->args[0], cli->args + 1, (uint32_t)cli->n_args - 1);
-    return status ? status : run(r);
-}
-
-int cmd_rebuild(int argc, char **argv)
-{
-    struct rebuild *r = tc_calloc(1, sizeof *r);
-    const struct cli_option options[] = {
-        {.name = "yes", .text = "restore the backup; without this, the command only prepares the host and shows the plan", .flag = &r->yes},
-        {.name = "without-quorum", .text = "continue although placement groups have permanently lost a quorum of their disks",
-         .flag = &r->without_quorum},
-        {.name = "address", .value = "ADDRESS", .text = "this host's IP address, if its name resolves to a loopback address here",
-         .string = &r->address},
-        {.name = "fast", .value = "DIR", .text = "where the disks' fast device is mounted now, if that has changed",
-         .string = &r->s.fast_option},
-        SETUP_OPTIONS(&r->s),
-        OPTION_JSON(&r->s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet rebuild",
-        .synopsis = "HOST,HOST,... DIR... [OPTION...]",
-        .summary = "Rebuild a cluster from its data disks after all of its metadata servers were lost. The hosts may have new\n"
-                   "addresses. Each needs the cluster key in /etc/tercet/key and its data disks mounted at DIR.\n"
-                   "\n"
-                   "Run the command on every host, with the same list of hosts. The first three run the metadata servers.\n"
-                   "Once all are prepared, it shows how recent the saved metadata is and what will be lost. Then run it\n"
-                   "with --yes on any one host. If it is interrupted, run it again to resume. If the cluster is already\n"
-                   "running, this host's disks rejoin it.",
-        .options = options,
-        .config = true,
-        .writes_config = true,
-        .examples = "tercet rebuild m1,m2,m3 /srv/disk1        # on m1, m2 and m3\n"
-                    "tercet rebuild m1,m2,m3 /srv/disk1 --yes  # then on one of them",
-    };
-    int status = parse_and_run(r, &cli, argc, argv);
-
-    rebuild_free(r);
+        status = run(&state);
+    rebuild_survey_fini(&state);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "yes", .text = "restore the backup; without this, the command only prepares the host and shows the plan", .flag = &state.yes},
+    {.name = "without-quorum", .text = "continue although placement groups have permanently lost a quorum of their disks",
+     .flag = &state.without_quorum},
+    {.name = "address", .value = "ADDRESS", .text = "this host's IP address, if its name resolves to a loopback address here",
+     .string = &state.address},
+    {.name = "fast", .value = "DIR", .text = "where the disks' fast device is mounted now, if that has changed",
+     .string = &state.s.fast_option},
+    SETUP_OPTIONS(&state.s),
+    {0},
+};
+
+const struct family rebuild_command = {
+    .name = "rebuild",
+    .brief = "rebuild a cluster from its data disks after all system disks were lost",
+    .summary = "Rebuild a cluster from its data disks after all of its metadata servers were lost. The hosts may have new\n"
+               "addresses. Each needs the cluster key in /etc/tercet/key and its data disks mounted at DIR.\n"
+               "\n"
+               "Run the command on every host, with the same list of hosts. The first three run the metadata servers.\n"
+               "Once all are prepared, it shows how recent the saved metadata is and what will be lost. Then run it\n"
+               "with --yes on any one host. If it is interrupted, run it again to resume. If the cluster is already\n"
+               "running, this host's disks rejoin it.",
+    .examples = "tercet rebuild m1,m2,m3 /srv/disk1        # on m1, m2 and m3\n"
+                "tercet rebuild m1,m2,m3 /srv/disk1 --yes  # then on one of them",
+    .options = options,
+    .commands = ONE_ROW(.args = "HOST,HOST,... DIR...", .options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),
+};
