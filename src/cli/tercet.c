@@ -14,7 +14,7 @@ extern const struct family leave_command;
 
 extern const struct family rebuild_command;
 
-static const struct family set_address_command = {.name = "set-address", .brief = "move this server's daemons to another IP address", .legacy = cmd_set_address};
+extern const struct family set_address_command;
 
 static const struct family format_command = {.name = "format", .brief = "create an empty filesystem on servers that were configured by hand", .legacy = cmd_format};
 

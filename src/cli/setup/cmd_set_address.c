@@ -464,57 +464,37 @@ static int run(struct move *v, const char *given)
     return 0;
 }
 
-int cmd_set_address(int argc, char **argv)
-{
-    struct move *v = tc_calloc(1, sizeof *v);
-    const struct cli_option options[] = {
-        {.name = "servers", .value = "LIST", .text = "servers that have moved already, if several change their address at once",
-         .string = &v->servers},
-        {.name = "from", .value = "ADDRESS", .text = "the old address; needed only with a hand-written configuration", .string = &v->from},
-        {.name = "dry-run", .text = "show what would be done without changing anything", .flag = &v->s.dry},
-        {.name = "allow-public", .text = "allow the daemons to listen on a public IP address", .flag = &v->s.public_address},
-        {.name = "no-systemd", .text = "use the same setting as for `tercet init` or `tercet join`", .flag = &v->s.no_systemd},
-        {.name = "state", .value = "DIR", .text = "use the same setting as for `tercet init` or `tercet join`", .string = &v->s.state},
-        OPTION_JSON(&v->s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet set-address",
-        .synopsis = "[ADDRESS] [OPTION...]",
-        .summary = "Move this server's daemons to another IP address, which the host must already have. The default is the\n"
-                   "address from which it reaches the other servers. The daemons restart and keep their data, and the other\n"
-                   "servers and the clients learn the new address. If the command is interrupted, run it again to resume.",
-        .options = options,
-        .config = true,
-        .writes_config = true,
-        .examples = "tercet set-address                      # after this host's address has changed\n"
-                    "tercet set-address 10.0.1.12            # on a host with several addresses\n"
-                    "tercet set-address --servers=m1         # all servers have changed their address, and m1 is done",
-    };
-    int status = 0;
+/* ---- the command line ---- */
 
-    v->s.cli = &cli;
-    v->s.address_argument = true;
-    if (!cli_parse(&cli, argc, argv, &status))
-        goto out;
-    if (cli.n_args > 1)
-        status = cli_usage_error(&cli, "expected at most one argument, the new IP address of this host");
-    if (status == 0)
-        status = setup_begin(&v->s);
-    if (status == 0)
-        status = setup_server_key(&v->s);
-    if (status == 0)
-        status = run(v, cli.n_args ? cli.args[0] : NULL);
-    for (unsigned i = 0; i < v->n_daemons; i++)
-        free(v->daemons[i].endpoint);
-    if (v->found.n)
-        tool_status_fini(&v->found);
-    tool_members_fini(&v->m);
-    config_free(v->conf);
-    free(v->was);
-    free(v->text);
-    setup_end(&v->s);
-out:
-    free(v);
-    return status;
+static struct move state; /* What it holds lasts until the process exits. */
+
+static int start(struct context *c)
+{
+    int status = setup_begin_server(&state.s, c);
+
+    state.s.address_argument = true;
+    state.servers = c->servers;
+    return status ? status : run(&state, c->cli->n_args ? c->cli->args[0] : NULL);
 }
+
+static const struct cli_option options[] = {
+    {.name = "from", .value = "ADDRESS", .text = "the old address; needed only with a hand-written configuration", .string = &state.from},
+    OPTION_DRY_RUN(&state.s.dry),
+    OPTION_ALLOW_PUBLIC(&state.s),
+    SETUP_DAEMON_OPTIONS(&state.s),
+    {0},
+};
+
+const struct family set_address_command = {
+    .name = "set-address",
+    .brief = "move this server's daemons to another IP address",
+    .summary = "Move this server's daemons to another IP address, which the host must already have. The default is the\n"
+               "address from which it reaches the other servers. The daemons restart and keep their data, and the other\n"
+               "servers and the clients learn the new address. If the command is interrupted, run it again to resume.",
+    .notes = "If several servers change their address at once, give those that have moved already with --servers.",
+    .examples = "tercet set-address                      # after this host's address has changed\n"
+                "tercet set-address 10.0.1.12            # on a host with several addresses\n"
+                "tercet set-address --servers=m1         # all servers have changed their address, and m1 is done",
+    .options = options,
+    .commands = ONE_ROW(.args = "[ADDRESS]", .options = "* servers", .needs = NEEDS_HOST, .changes = true, .run = start),
+};
