@@ -16,7 +16,7 @@ extern const struct family rebuild_command;
 
 extern const struct family set_address_command;
 
-static const struct family format_command = {.name = "format", .brief = "create an empty filesystem on servers that were configured by hand", .legacy = cmd_format};
+extern const struct family format_command;
 
 static const struct family mount_command = {.name = "mount", .brief = "mount a cluster and add it to /etc/fstab", .legacy = cmd_mount};
 

@@ -14,11 +14,14 @@
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
 #include "common/env/resolver.h"
-#include "common/env/os_env.h"
 
 #define ASK_MS 1000       /* the first try of format_await(); later ones have time for several addresses of a name */
 #define ASK_MAX_MS 4000
 #define WAIT_MAX_S 864000 /* ten days: longer is for ever */
+
+static bool join, if_needed, keyless;
+static uint64_t wait_s, trash = TRASH_DEFAULT;
+static const char *retention;
 
 /* Does a member serve a filesystem? Others may not have heard yet that a load has ended. */
 static bool anyone_serves(const struct tool_status *s)
@@ -149,10 +152,9 @@ static void print_json(const char *name, const char *cluster, bool formatted)
     json_decref(o);
 }
 
-/* For jobs that run at each start of a cluster: waits until all members answer, or, with @if_needed, one that serves.
+/* For jobs that run at each start of a cluster: waits until all members answer, or, with --if-needed, one that serves.
  * Returns whether there is nothing to do; *ret_status is then the exit status. */
-static bool format_await(const struct cli *cli, struct env *env, struct tool_members *m, uint64_t wait_s, bool if_needed, bool json,
-                         int *ret_status)
+static bool format_await(const struct cli *cli, struct env *env, struct tool_members *m, bool json, int *ret_status)
 {
     uint64_t end = env_now(env) + (wait_s ? MIN(wait_s, WAIT_MAX_S) * NS_PER_S : TOOL_TIMEOUT_MS * NS_PER_MS);
 
@@ -222,7 +224,7 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
                       "changed. Create a key with `tercet key new`, or add --plaintext");
 }
 
-static int format_cluster(const struct cli *cli, struct env *env, struct tool_members *m, bool json, uint32_t plaintext, uint64_t trash)
+static int format_cluster(const struct cli *cli, struct env *env, struct tool_members *m, bool json, uint32_t plaintext)
 {
     const struct config_cluster *c = &m->config->cluster;
     struct member_info members[CONFIG_METAS_MAX] = {0};
@@ -289,70 +291,53 @@ static int format_cluster(const struct cli *cli, struct env *env, struct tool_me
     return 0;
 }
 
-int cmd_format(int argc, char **argv)
+static int check(struct context *c)
 {
-    bool json = false, join = false, if_needed = false, plain = false;
-    uint64_t wait_s = 0, trash = TRASH_DEFAULT;
-    const char *kept = NULL;
-    uint32_t plaintext;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        {.name = "if-needed", .text = "succeed without changing anything if the cluster is already formatted", .flag = &if_needed},
-        {.name = "wait", .value = "SECONDS", .text = "how long to wait for metadata servers that are still starting",
-         .number = &wait_s, .unit_ns = NS_PER_S},
-        {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
-         .flag = &plain},
-        {.name = "trash", .value = "TIME", .text = "how long deleted files stay in the trash, such as 7d or off (default: 1d)",
-         .string = &kept},
-        {.name = "join", .text = "allow fewer storage nodes than replicas, because more will be added with `tercet join`", .flag = &join},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet format",
-        .synopsis = "[--config=FILE] [--if-needed] [--wait=SECONDS] [--plaintext] [--json]",
-        .summary = "Create an empty filesystem on a manually configured cluster (`tercet init` does this for you). Every\n"
-                   "metadata server in the configuration must be running and unformatted; otherwise nothing is changed.\n"
-                   "If the command is interrupted, run it again to resume.",
-        .options = options,
-        .config = true,
-        .examples = "tercet format --config=/etc/tercet/tercet.conf\n"
-                    "tercet format --if-needed --wait=60     # in a startup script",
-    };
-    struct tool_members m;
-    struct env *env = NULL;
-    int status = 0;
-
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args > 0)
-        return cli_usage_error(&cli, "unexpected argument %s; see --help", cli_quote(cli.args[0]));
-    if (kept && trash_keep_read(&cli, kept, &trash) != 0)
-        return CLI_USAGE;
-    if (!tool_members_open(&cli, NULL, &m, &status))
-        return status;
-    status = format_plaintext(&cli, m.config, plain, &plaintext);
-    if (status) {
-        tool_members_fini(&m);
-        return status;
-    }
-    if (m.config->n_storages < m.config->cluster.n && !join) {
-        status = cli_failed(&cli, "%s: %" PRIu32 " storage nodes are too few for a replication factor of %" PRIu64 "; nothing was changed. "
-                            "Add [storage.ID] sections, or lower n, w and r",
-                            cli_quote(cli.config_path), m.config->n_storages, m.config->cluster.n);
-        tool_members_fini(&m);
-        return status;
-    }
-    if (m.n % 2 == 0) {
-        status = cli_failed(&cli, "the configuration lists %u metadata servers; use 1, 3 or 5, because an even number adds no fault "
-                            "tolerance", m.n);
-        tool_members_fini(&m);
-        return status;
-    }
-    if (sodium_init() < 0 || os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    else if ((!if_needed && !wait_s) || !format_await(&cli, env, &m, wait_s, if_needed, json, &status))
-        status = format_cluster(&cli, env, &m, json, plaintext, trash);
-    os_env_free(env);
-    tool_members_fini(&m);
-    return status;
+    return retention ? trash_keep_read(c->cli, retention, &trash) : 0;
 }
+
+static int run(struct context *c)
+{
+    const struct config *config = c->members.config;
+    uint32_t plaintext;
+    int status = format_plaintext(c->cli, config, keyless, &plaintext);
+
+    if (status != 0)
+        return status;
+    if (config->n_storages < config->cluster.n && !join)
+        return cli_failed(c->cli, "%s: %" PRIu32 " storage nodes are too few for a replication factor of %" PRIu64 "; nothing was changed. "
+                          "Add [storage.ID] sections, or lower n, w and r", cli_quote(c->cli->config_path), config->n_storages,
+                          config->cluster.n);
+    if (config->n_metas % 2 == 0)
+        return cli_failed(c->cli, "the configuration lists %" PRIu32 " metadata servers; use 1, 3 or 5, because an even number adds no "
+                          "fault tolerance", config->n_metas);
+    if (sodium_init() < 0)
+        return cli_failed(c->cli, "cannot initialize the random number generator");
+    if ((if_needed || wait_s) && format_await(c->cli, c->env, &c->members, c->json, &status))
+        return status;
+    return format_cluster(c->cli, c->env, &c->members, c->json, plaintext);
+}
+
+static const struct cli_option options[] = {
+    {.name = "if-needed", .text = "succeed without changing anything if the cluster is already formatted", .flag = &if_needed},
+    {.name = "wait", .value = "SECONDS", .text = "how long to wait for metadata servers that are still starting", .number = &wait_s,
+     .unit_ns = NS_PER_S},
+    {.name = "plaintext", .text = "disable authentication and encryption; anyone who can reach the ports has full access",
+     .flag = &keyless},
+    {.name = "trash", .value = "TIME", .text = "how long deleted files stay in the trash, such as 7d or off", .by_default = "1d",
+     .string = &retention},
+    {.name = "join", .text = "allow fewer storage nodes than replicas, because more will be added with `tercet join`", .flag = &join},
+    {0},
+};
+
+const struct family format_command = {
+    .name = "format",
+    .brief = "create an empty filesystem on servers that were configured by hand",
+    .summary = "Create an empty filesystem on a manually configured cluster (`tercet init` does this for you). Every\n"
+               "metadata server in the configuration must be running and unformatted; otherwise nothing is changed.\n"
+               "If the command is interrupted, run it again to resume.",
+    .examples = "tercet format --config=/etc/tercet/tercet.conf\n"
+                "tercet format --if-needed --wait=60     # in a startup script",
+    .options = options,
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CONFIG, .changes = true, .check = check, .run = run),
+};
