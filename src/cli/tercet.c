@@ -66,7 +66,7 @@ extern const struct family replicas_command;
 
 extern const struct family names_command;
 
-static const struct family key_command = {.name = "key", .brief = "create, list, renew and revoke authentication keys", .legacy = cmd_key};
+extern const struct family key_command;
 
 static const struct family gateway_command = {.name = "gateway", .brief = "manage the users, tokens and S3 keys of the gateway and dashboard", .legacy = cmd_gateway};
 

@@ -24,9 +24,13 @@
 
 #include "admin/shares.h"
 #include "common/auth/own_key.h"
-#include "common/env/os_env.h"
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
+
+static struct {
+    const char *from, *dir, *ssh;
+    bool read_only, admin, replace, beside, finish, force;
+} given;
 
 /* ---- creating the cluster key ---- */
 
@@ -63,7 +67,7 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
 }
 
 /* Returns the path of the cluster key file, which the caller frees, or NULL after printing the reason. */
-static char *secret_path(const struct key_cmd *c)
+static char *secret_path(const struct context *c)
 {
     struct config *config = NULL;
     char err[1024], *path;
@@ -83,7 +87,7 @@ static char *secret_path(const struct key_cmd *c)
 }
 
 /* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */
-static int make_secret(struct key_cmd *c, const char *path)
+static int make_secret(struct context *c, const char *path)
 {
     char text[KEYFILE_TEXT_MAX], err[1024];
     struct keyfile k = {0};
@@ -95,17 +99,17 @@ static int make_secret(struct key_cmd *c, const char *path)
     if (r == 0 && !k.lines[0].server)
         return cli_failed(c->cli, "%s holds the client key %s; the cluster key must be created on a server",
                           cli_quote(path), cli_quote(k.name));
-    if (r == 0 && !c->replace && !c->beside)
+    if (r == 0 && !given.replace && !given.beside)
         return cli_failed(c->cli, "%s already exists and holds the cluster key; nothing was changed. Use --replace to invalidate it and "
                           "all client keys", cli_quote(path));
-    if (r < 0 && (c->replace || c->beside))
+    if (r < 0 && (given.replace || given.beside))
         return cli_failed(c->cli, "%s does not exist yet; create it with `tercet key new`", cli_quote(path));
-    if (k.n == KEYFILE_LINES && c->beside)
+    if (k.n == KEYFILE_LINES && given.beside)
         return cli_failed(c->cli, "%s already holds %d secrets; delete the lines that are no longer in use",
                           cli_quote(path), KEYFILE_LINES);
     for (uint32_t i = 0; i < k.n; i++)
         number = MAX(number, k.lines[i].secret + 1);
-    k.n = c->beside ? k.n + 1 : 1;
+    k.n = given.beside ? k.n + 1 : 1;
     k.lines[k.n - 1] = (struct keyfile_line){.server = true, .secret = number};
     randombytes_buf(k.lines[k.n - 1].value, ENV_KEY_BYTES);
     keyfile_format_secrets(&k, text);
@@ -116,14 +120,14 @@ static int make_secret(struct key_cmd *c, const char *path)
     keyfile_wipe(&k);
     if (status)
         return status;
-    if (c->replace)
+    if (given.replace)
         printf("Replaced the cluster key in %s. Copy the file to every server that you still trust, then renew each client key:\n",
                cli_quote(path));
-    else if (c->beside)
+    else if (given.beside)
         printf("Added another secret to %s. Copy the file to every server before you move the new line to the top:\n", cli_quote(path));
     else
         printf("Created the cluster key %s. Copy it to every server, next to tercet.conf:\n", cli_quote(path));
-    if (c->replace || c->beside)
+    if (given.replace || given.beside)
         printf("  scp -p %s HOST:/etc/tercet/\n", cli_quote(path));
     else
         printf("  scp -p %s %s HOST:/etc/tercet/\n", cli_quote(c->cli->config_path), cli_quote(path));
@@ -133,30 +137,31 @@ static int make_secret(struct key_cmd *c, const char *path)
 /* ---- requests to the leader ---- */
 
 /* Servers refuse key management without a key even if they have none themselves, so the refusal alone would mislead. */
-static bool cluster_is_keyless(struct key_cmd *c)
+static bool cluster_is_keyless(struct context *c)
 {
     struct tool_status s;
     bool keyless;
 
     if (own_key()->n > 0 || !own_key_watched() || access(own_key_path(), F_OK) == 0)
         return false;
-    keyless = leader_find(c->env, &c->m, NULL, &s); /* without a key */
+    keyless = leader_find(c->env, &c->members, NULL, &s); /* without a key */
     tool_status_fini(&s);
     return keyless;
 }
 
-int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a)
+int key_ask(struct context *c, const struct key_admin_req *req, struct keys_answer *a)
 {
     int status = CLI_FAILED;
 
-    keys_ask(c->env, &c->m, req, a);
+    keys_ask(c->env, &c->members, req, a);
     if (a->end == KEYS_DONE)
         return CLI_OK;
     if (a->status == -TC_E_PERM && cluster_is_keyless(c)) {
         own_key_refused("");
-        return cli_failed(c->cli, c->m.config ? "this cluster does not use keys (%s does not exist); enable them with `tercet key new`"
-                                              : "this cluster does not use keys for this host (%s does not exist); keys are managed "
-                                                "on a server, starting with `tercet key new`", own_key_path());
+        return cli_failed(c->cli, c->members.config
+                          ? "this cluster does not use keys (%s does not exist); enable them with `tercet key new`"
+                          : "this cluster does not use keys for this host (%s does not exist); keys are managed on a server, starting "
+                            "with `tercet key new`", own_key_path());
     }
     if (a->end == KEYS_REFUSED && a->status != -TC_E_PERM)
         status = cli_failed(c->cli, "%s", a->text);
@@ -191,28 +196,25 @@ static void may_text(const struct key_info *k, char *out, size_t size)
 }
 
 /* Finds or creates the share for --dir, and puts it into @req. */
-static int get_dir(struct key_cmd *c, struct key_admin_req *req)
+static int get_dir(struct context *c, struct key_admin_req *req)
 {
-    size_t n = strlen(c->dir);
-    char *path = tc_strdup(c->dir), text[1024] = "";
+    size_t n = strlen(given.dir);
+    char *path = cli_keep(tc_strdup(given.dir)), text[1024] = "";
     int r;
 
     while (n > 1 && path[n - 1] == '/')
         path[--n] = '\0';
-    if (path[0] != '/' || n < 2 || n >= PATH_MAX || strstr(path, "//")) {
-        free(path);
+    if (path[0] != '/' || n < 2 || n >= PATH_MAX || strstr(path, "//"))
         return cli_usage_error(c->cli, "invalid --dir=%s: expected an absolute path within the Tercet filesystem, such as /home/web1",
-                               cli_quote(c->dir));
-    }
-    r = share_get(c->env, &c->m, path, &req->root, text, sizeof text);
-    c->dir = path; /* not freed before the process exits */
+                               cli_quote(given.dir));
+    r = share_get(c->env, &c->members, path, &req->root, text, sizeof text);
     req->dir = wire_str_of(path);
     if (r < 0 && r != -TC_E_PERM)
         return cli_failed(c->cli, "%s", text);
     return r < 0 ? CLI_FAILED : CLI_OK; /* main() says what is wrong with the key */
 }
 
-static int made(struct key_cmd *c, const struct key_admin_req *req)
+static int made(struct context *c, const struct key_admin_req *req)
 {
     struct keys_answer a;
     int status = key_ask(c, req, &a), n;
@@ -242,7 +244,7 @@ static int made(struct key_cmd *c, const struct key_admin_req *req)
     return status;
 }
 
-static int changed(struct key_cmd *c, const struct key_admin_req *req)
+static int changed(struct context *c, const struct key_admin_req *req)
 {
     struct keys_answer a;
     int status = key_ask(c, req, &a);
@@ -401,7 +403,7 @@ static void print_json(const struct keys_answer *a)
     json_print(doc);
 }
 
-static int list(struct key_cmd *c)
+static int list(struct context *c)
 {
     struct keys_answer a;
     int status = key_ask(c, &(struct key_admin_req){.op = KEY_LIST}, &a);
@@ -416,156 +418,101 @@ static int list(struct key_cmd *c)
 
 /* ---- the command line ---- */
 
-static int set_plaintext(struct key_cmd *c)
+static int check(struct context *c)
 {
-    struct key_admin_req req = {.op = KEY_PLAINTEXT, .force = c->force};
-
-    for (uint32_t i = 0; i < ARRAY_SIZE(plaintexts); i++) {
-        req.plaintext = i;
-        if (strcmp(c->cli->args[1], plaintexts[i]) == 0)
-            return changed(c, &req);
-    }
-    return cli_usage_error(c->cli, "expected never, loopback or everywhere, not %s", cli_quote(c->cli->args[1]));
+    if (given.from && !given.from[0])
+        return cli_usage_error(c->cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
+    if (given.ssh && !given.ssh[0])
+        return cli_usage_error(c->cli, "--ssh takes a command, as in --ssh=ssh");
+    return sodium_init() < 0 ? cli_failed(c->cli, "cannot initialize the random number generator") : 0;
 }
 
-static int run(struct key_cmd *c)
+static int create(struct context *c)
 {
-    const char *verb = c->cli->args[0];
-    struct key_admin_req req = {.name = wire_str_of(c->cli->n_args > 1 ? c->cli->args[1] : "")};
+    char *path = secret_path(c);
 
-    if (strcmp(verb, "list") == 0)
-        return list(c);
-    if (strcmp(verb, "rotate") == 0)
-        return key_rotate(c);
-    if (strcmp(verb, "plaintext") == 0)
-        return set_plaintext(c);
-    if (strcmp(verb, "revoke") == 0) {
-        req.op = KEY_REVOKE;
-        return changed(c, &req);
-    }
-    if (strcmp(verb, "renew") == 0) {
-        req.op = c->finish ? KEY_FINISH : KEY_RENEW;
-        return c->finish ? changed(c, &req) : made(c, &req);
-    }
-    req.op = KEY_ADD;
-    req.flags = (c->read_only ? 0 : KEY_WRITE) | (c->admin ? KEY_ADMIN : 0);
-    req.from = wire_str_of(c->from ? c->from : "");
-    if (c->dir) {
-        int status = get_dir(c, &req);
-
-        if (status)
-            return status;
-    }
-    return made(c, &req);
+    return path ? make_secret(c, cli_keep(path)) : CLI_FAILED;
 }
 
-/* Checks the subcommand, its number of arguments, and that the options apply to it. */
-static int words_check(const struct key_cmd *c)
+static int add(struct context *c)
 {
-    static const struct {
-        const char *verb;
-        int n;
-        const char *behind;
-    } verbs[] = {{"new", 0, "no arguments"},    {"add", 1, "one key name"},   {"list", 0, "no arguments"},
-                 {"revoke", 1, "one key name"}, {"renew", 1, "one key name"}, {"plaintext", 1, "never, loopback or everywhere"},
-                 {"rotate", 0, "no arguments"}};
-    const struct cli *cli = c->cli;
-    const char *verb = cli->n_args ? cli->args[0] : "";
+    struct key_admin_req req = {.op = KEY_ADD, .name = wire_str_of(c->cli->args[0]), .from = wire_str_of(given.from ? given.from : ""),
+                                .flags = (given.read_only ? 0 : KEY_WRITE) | (given.admin ? KEY_ADMIN : 0)};
+    int status = given.dir ? get_dir(c, &req) : 0;
 
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(verb, verbs[i].verb) != 0)
-            continue;
-        if (cli->n_args != verbs[i].n + 1)
-            return cli_usage_error(cli, "%s takes %s", verb, verbs[i].behind);
-        if ((c->read_only || c->admin || c->from || c->dir) && strcmp(verb, "add") != 0)
-            return cli_usage_error(cli, "--read-only, --admin, --from and --dir apply only to add; the permissions of an existing key "
-                                   "cannot be changed");
-        if (c->admin && c->dir)
-            return cli_usage_error(cli, "--admin and --dir cannot be combined, because an administrator has access to the whole "
-                                   "filesystem");
-        if ((c->replace || c->beside) && strcmp(verb, "new") != 0)
-            return cli_usage_error(cli, "--replace and --beside apply only to new");
-        if (c->replace && c->beside)
-            return cli_usage_error(cli, "--replace and --beside cannot be combined: --replace invalidates the old secret, and --beside "
-                                   "keeps it");
-        if (c->from && !c->from[0])
-            return cli_usage_error(cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
-        if ((c->finish && strcmp(verb, "renew") != 0) || (c->force && strcmp(verb, "plaintext") != 0 && strcmp(verb, "rotate") != 0))
-            return cli_usage_error(cli, "--finish applies only to renew, and --force only to plaintext and rotate");
-        if (c->ssh && (strcmp(verb, "rotate") != 0 || !c->ssh[0]))
-            return cli_usage_error(cli, "--ssh applies only to rotate, and takes a command, as in --ssh=ssh");
-        return CLI_OK;
-    }
-    return cli_usage_error(cli, "expected a subcommand: new, add, list, revoke, renew, rotate or plaintext");
+    return status ? status : made(c, &req);
 }
 
-int cmd_key(int argc, char **argv)
+static int revoke_key(struct context *c)
 {
-    struct key_cmd c = {0};
-    const struct cli_option options[] = {
-        {.name = "read-only", .text = "add: allow read access only", .flag = &c.read_only},
-        {.name = "admin", .text = "add: also allow administering the cluster", .flag = &c.admin},
-        {.name = "from", .value = "ADDRESSES", .text = "add: accept the key only from these addresses, such as 10.0.3.0/24,10.0.4.7",
-         .string = &c.from},
-        {.name = "dir", .value = "DIR", .text = "add: confine the key to this new directory, such as /home/web1", .string = &c.dir},
-        {.name = "finish", .text = "renew: invalidate the previous key files", .flag = &c.finish},
-        {.name = "force", .text = "plaintext, rotate: proceed even if servers or clients would be locked out", .flag = &c.force},
-        {.name = "ssh", .value = "COMMAND", .text = "rotate: install each renewed key on the host of its name with this ssh command",
-         .string = &c.ssh},
-        {.name = "replace", .text = "new: replace the cluster key, which invalidates all existing keys", .flag = &c.replace},
-        {.name = "beside", .text = "new: add another secret to the cluster key, to rotate it by hand", .flag = &c.beside},
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&c.servers),
-        {0},
-    };
-    struct cli cli = {.program = "tercet key",
-                      .synopsis = "(new | add NAME | list | revoke NAME | renew NAME | rotate | "
-                                  "plaintext never|loopback|everywhere) [PATH]",
-                      .summary = "Manage the keys that authenticate and encrypt connections. Servers share the cluster key, and each\n"
-                                 "client has a key of its own. PATH is any path on a Tercet mount.\n"
-                                 "  new        create the cluster key file on this server\n"
-                                 "  add        create a client key and print its key file to standard output\n"
-                                 "  list       show the keys, their permissions and the clients that use them\n"
-                                 "  revoke     invalidate a client key and disconnect its clients\n"
-                                 "  renew      print a new key file for a client; the previous ones work until --finish\n"
-                                 "  rotate     replace the cluster key without downtime; run it again until no client needs the old one\n"
-                                 "  plaintext  set where connections without a key are accepted\n"
-                                 "To enable authentication on a running cluster, run `new`, copy the key to every server, `add` a key for\n"
-                                 "each client, and then run `plaintext never`.",
-                      .options = options,
-                      .config = true,
-                      .examples = "tercet key add web1 > web1.key          # a key for a new client\n"
-                                  "tercet key add backup --read-only --from=10.0.3.0/24 > backup.key\n"
-                                  "tercet key list\n"
-                                  "tercet key renew web1 > web1.key\n"
-                                  "tercet key revoke web1\n"
-                                  "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
-                                  "tercet key plaintext never              # require a key for every connection",
-                      .takes_path = CLI_PATH_LAST};
-    int status;
-
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    status = words_check(&c);
-    if (status)
-        return status;
-    if (sodium_init() < 0)
-        return cli_failed(&cli, "cannot initialize the random number generator");
-    if (strcmp(cli.args[0], "new") == 0) {
-        char *path = secret_path(&c);
-
-        status = path ? make_secret(&c, path) : CLI_FAILED;
-        free(path);
-        return status;
-    }
-    if (!tool_cluster_open(&cli, c.servers, &c.m, &status))
-        return status;
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &c.env) < 0)
-        status = cli_failed(&cli, "cannot initialize the event loop");
-    else
-        status = run(&c);
-    os_env_free(c.env);
-    tool_members_fini(&c.m);
-    return status;
+    return changed(c, &(struct key_admin_req){.op = KEY_REVOKE, .name = wire_str_of(c->cli->args[0])});
 }
+
+static int renew(struct context *c)
+{
+    struct key_admin_req req = {.op = given.finish ? KEY_FINISH : KEY_RENEW, .name = wire_str_of(c->cli->args[0])};
+
+    return given.finish ? changed(c, &req) : made(c, &req);
+}
+
+static int rotate(struct context *c)
+{
+    return key_rotate(c, given.ssh, given.force);
+}
+
+static int set_plaintext(struct context *c)
+{
+    struct key_admin_req req = {.op = KEY_PLAINTEXT, .force = given.force};
+
+    while (strcmp(c->cli->args[0], plaintexts[req.plaintext]) != 0)
+        req.plaintext++;
+    return changed(c, &req);
+}
+
+static const struct cli_option options[] = {
+    {.name = "read-only", .text = "allow read access only", .flag = &given.read_only},
+    {.name = "admin", .text = "also allow administering the cluster, and so access to all files", .flag = &given.admin, .excludes = "dir"},
+    {.name = "from", .value = "ADDRESSES", .text = "accept the key only from these addresses, such as 10.0.3.0/24,10.0.4.7",
+     .string = &given.from},
+    {.name = "dir", .value = "DIR", .text = "confine the key to this new directory, such as /home/web1", .string = &given.dir},
+    {.name = "finish", .text = "invalidate the previous key files", .flag = &given.finish},
+    {.name = "force", .text = "proceed even if servers or clients would be locked out", .flag = &given.force},
+    {.name = "ssh", .value = "COMMAND", .text = "install each renewed key on the host of its name with this ssh command",
+     .string = &given.ssh},
+    {.name = "replace", .text = "replace the cluster key, which invalidates all existing keys", .flag = &given.replace,
+     .excludes = "beside"},
+    {.name = "beside", .text = "add another secret to the cluster key, to rotate it by hand", .flag = &given.beside},
+    {0},
+};
+
+#define CHANGE(run_) .needs = NEEDS_CLUSTER, .changes = true, .check = check, .run = (run_)
+
+static const struct subcommand subcommands[] = {
+    {"new", NULL, "create the cluster key file on this server", "replace beside", .needs = NEEDS_FILES, .changes = true, .check = check,
+     .run = create},
+    {"add", "NAME", "create a client key and print its key file to standard output", "read-only admin from dir", CHANGE(add)},
+    {"list", NULL, "show the keys, their permissions and the clients that use them", .needs = NEEDS_CLUSTER, .run = list},
+    {"revoke", "NAME", "invalidate a client key and disconnect its clients", CHANGE(revoke_key)},
+    {"renew", "NAME", "print a new key file for a client; the previous ones work until --finish", "finish", CHANGE(renew)},
+    {"rotate", NULL, "replace the cluster key without downtime; repeat until no client needs the old one", "force ssh", CHANGE(rotate)},
+    {"plaintext", "never|loopback|everywhere", "set where connections without a key are accepted", "force", CHANGE(set_plaintext)},
+    {0},
+};
+
+const struct family key_command = {
+    .name = "key",
+    .brief = "create, list, renew and revoke authentication keys",
+    .summary = "Manage the keys that authenticate and encrypt connections. Servers share the cluster key, and each\n"
+               "client has a key of its own, whose permissions cannot be changed later.",
+    .notes = "To enable authentication on a running cluster, run `new`, copy the key to every server, `add` a key for\n"
+             "each client, and then run `plaintext never`.",
+    .examples = "tercet key add web1 > web1.key          # a key for a new client\n"
+                "tercet key add backup --read-only --from=10.0.3.0/24 > backup.key\n"
+                "tercet key list\n"
+                "tercet key renew web1 > web1.key\n"
+                "tercet key revoke web1\n"
+                "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
+                "tercet key plaintext never              # require a key for every connection",
+    .options = options,
+    .commands = subcommands,
+};

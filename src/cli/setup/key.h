@@ -11,23 +11,16 @@
 #include "admin/keys.h"
 #include "cli/tercet.h"
 
-struct key_cmd {
-    struct cli *cli;
-    const char *servers, *from, *dir, *ssh;
-    bool read_only, admin, replace, beside, finish, force, json;
-    struct tool_members m;
-    struct env *env;
-};
-
 /* ---- cmd_key.c ---- */
 
 /* Sends @req to the leader and explains any failure. Call keys_answer_fini() in any case. */
-int key_ask(struct key_cmd *c, const struct key_admin_req *req, struct keys_answer *a);
+int key_ask(struct context *c, const struct key_admin_req *req, struct keys_answer *a);
 /* Writes the key file in the answer to KEY_ADD or KEY_RENEW. */
 void key_print(FILE *f, const struct keys_answer *a);
 
 /* ---- key_rotate.c ---- */
 
-int key_rotate(struct key_cmd *c);
+/* @ssh is the command of --ssh, or NULL. */
+int key_rotate(struct context *c, const char *ssh, bool force);
 /* One line for each client in the answer to KEY_LIST that does not use the current secret. */
 void key_print_behind(const struct keys_answer *a);

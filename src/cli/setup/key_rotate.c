@@ -36,7 +36,9 @@ struct server {
 };
 
 struct rotation {
-    struct key_cmd *c;
+    struct context *c;
+    const char *ssh;
+    bool force;
     struct server *servers;
     unsigned n;
     char *leader;    /* its endpoint */
@@ -132,7 +134,7 @@ static int server_check(const struct rotation *r, struct server *s, const struct
     char why[1024];
     int err = server_take(s, a, why, sizeof why);
 
-    if (!a->frame && r->c->force)
+    if (!a->frame && r->force)
         return 0;
     if (!a->frame)
         return cli_failed(cli, "%s does not respond to this host's key, and would be locked out by the rotation. Start it or copy %s to "
@@ -155,8 +157,8 @@ static int servers_survey(struct rotation *r)
     int status = 0;
 
     servers_clear(r);
-    if (leader_find(r->c->env, &r->c->m, NULL, &t)) {
-        r->leader = tc_strdup(r->c->m.endpoints[t.leader]);
+    if (leader_find(r->c->env, &r->c->members, NULL, &t)) {
+        r->leader = tc_strdup(r->c->members.endpoints[t.leader]);
         servers_add(r, json_object_get(t.docs[t.leader], "members"), "metadata server", "id");
         servers_add(r, json_object_get(t.docs[t.leader], "stores"), "storage node", "node");
     } else {
@@ -319,7 +321,7 @@ static void client_install(const struct rotation *r, const struct key_info *k)
                                "exit 1; }; umask 077; cp -p $f $f.new && cat >$f.new && grep -q ^tercet-client $f.new && sync $f.new && "
                                "mv $f.new $f && sync $(dirname $f) && { tercet status --key=$f --servers=%s >/dev/null 2>&1; true; }",
                                k->id, leader);
-    char *script = tc_asprintf("exec %s \"$@\"", r->c->ssh);
+    char *script = tc_asprintf("exec %s \"$@\"", r->ssh);
     struct keys_answer a;
 
     if (key_ask(r->c, &(struct key_admin_req){.op = KEY_RENEW, .name = k->name}, &a) != 0 || a.res.value.n != ENV_KEY_BYTES ||
@@ -351,7 +353,7 @@ static bool clients_may_move(const struct rotation *r, const struct keys_answer 
         const struct key_use *u = &a->res.behind.items[i];
         const struct key_info *k = key_by_id(a, u->key);
 
-        if (u->client.n && u->silent_ms <= CONNECTED_MS && (!k || !u->secret || k->secret == a->res.secret || (!r->switched && !r->c->ssh)))
+        if (u->client.n && u->silent_ms <= CONNECTED_MS && (!k || !u->secret || k->secret == a->res.secret || (!r->switched && !r->ssh)))
             return true;
     }
     return false;
@@ -372,12 +374,12 @@ static int clients_await(const struct rotation *r, struct keys_answer *a)
     int status = clients_list(r, KEY_ROTATE, a);
     uint64_t until;
 
-    if (status == 0 && r->c->ssh) {
+    if (status == 0 && r->ssh) {
         clients_install(r, a);
         keys_answer_fini(a);
         status = clients_list(r, KEY_LIST, a);
     }
-    until = env_now(r->c->env) + (r->c->ssh ? RELOAD_NS : RELOAD_NS / 2);
+    until = env_now(r->c->env) + (r->ssh ? RELOAD_NS : RELOAD_NS / 2);
     while (status == 0 && clients_may_move(r, a) && env_now(r->c->env) < until) {
         rpc_pause(r->c->env, POLL_MS);
         keys_answer_fini(a);
@@ -455,7 +457,7 @@ static int run(struct rotation *r, struct keys_answer *a)
     status = status ? status : target_choose(r);
     status = status ? status : servers_switch(r);
     status = status ? status : clients_await(r, a);
-    if (status == 0 && a->res.behind.n && !r->c->force)
+    if (status == 0 && a->res.behind.n && !r->force)
         return tell_unfinished(r, a);
     status = status ? status : servers_survey(r); /* A server may have joined meanwhile. */
     status = status ? status : servers_switch(r);
@@ -465,9 +467,9 @@ static int run(struct rotation *r, struct keys_answer *a)
     return status;
 }
 
-int key_rotate(struct key_cmd *c)
+int key_rotate(struct context *c, const char *ssh, bool force)
 {
-    struct rotation r = {.c = c};
+    struct rotation r = {.c = c, .ssh = ssh, .force = force};
     struct keys_answer a = {0};
     int status;
 
