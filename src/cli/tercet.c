@@ -68,7 +68,7 @@ extern const struct family names_command;
 
 extern const struct family key_command;
 
-static const struct family gateway_command = {.name = "gateway", .brief = "manage the users, tokens and S3 keys of the gateway and dashboard", .legacy = cmd_gateway};
+extern const struct family gateway_command;
 
 extern const struct family scrub_command;
 

@@ -41,10 +41,10 @@ struct gateway_cmd {
     bool json;
     const char *users, *role, *directory, *uid, *gid, *url;
     const char *name;
+    struct config *config; /* NULL if --users makes it unnecessary */
     struct s3_key_options s3;
     char *secret;        /* the content of --secret-file */
     struct user owner;   /* mapped, uid and gid as the options give them */
-    char *own_url;       /* the gateway's URL according to the configuration */
     char path[PATH_MAX]; /* the users file, with symbolic links resolved */
     char *text;          /* its content */
     size_t len;
@@ -427,10 +427,19 @@ static int do_remove(struct gateway_cmd *c)
     return status;
 }
 
+/* Returns the local URL of a gateway with the settings @g, or with the defaults if @g is NULL. The caller frees it. */
+static char *url_of(const struct config_gateway *g)
+{
+    const char *listen = g ? g->listen : LISTEN, *port = strrchr(listen, ':');
+    bool any = strncmp(listen, "0.0.0.0:", 8) == 0 || strncmp(listen, "[::]:", 5) == 0;
+
+    return tc_asprintf("http%s://%s%s", g && g->tls_cert ? "s" : "", any ? "127.0.0.1" : listen, any ? port : "");
+}
+
 static int do_link(struct gateway_cmd *c)
 {
     const struct user *u = users_find(c->all, c->name);
-    const char *at = c->url ? c->url : c->own_url;
+    const char *at = c->url ? c->url : cli_keep(url_of(c->config ? &c->config->gateway : NULL));
     char *key, *url;
     struct timespec ts;
     uint64_t now;
@@ -500,166 +509,125 @@ static int do_list(struct gateway_cmd *c)
     return c->n_broken ? CLI_FAILED : CLI_OK;
 }
 
-static const struct verb {
-    const char *name;
-    int (*run)(struct gateway_cmd *c);
-    bool changes;
-    bool makes; /* it creates or updates an account, and accepts --role and --directory */
-} verbs[] = {{"list", do_list, false, false},
-             {"user", do_user, true, true},
-             {"token", do_token, true, true},
-             {"s3key", do_s3key, true, true},
-             {"remove", do_remove, true, false},
-             {"link", do_link, false, false}};
+/* ---- the command line ---- */
 
-/* ---- the command ---- */
+enum action { DO_LIST, DO_USER, DO_TOKEN, DO_S3KEY, DO_REMOVE, DO_LINK };
 
-static const struct verb *find_verb(const struct cli *cli)
-{
-    for (size_t i = 0; cli->n_args > 0 && i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(cli->args[0], verbs[i].name) == 0)
-            return &verbs[i];
-    }
-    return NULL;
-}
-
-/* Returns the local URL of a gateway with the settings @g, or with the defaults if @g is NULL. The caller frees it. */
-static char *url_of(const struct config_gateway *g)
-{
-    const char *listen = g ? g->listen : LISTEN, *port = strrchr(listen, ':');
-    bool any = strncmp(listen, "0.0.0.0:", 8) == 0 || strncmp(listen, "[::]:", 5) == 0;
-
-    return tc_asprintf("http%s://%s%s", g && g->tls_cert ? "s" : "", any ? "127.0.0.1" : listen, any ? port : "");
-}
+static struct gateway_cmd state; /* What it holds lasts until the process exits. */
 
 /* Takes from the configuration whatever the options leave open. Returns 0 or an exit status. */
-static int complete(struct gateway_cmd *c, struct config **config)
+static int complete(struct gateway_cmd *c)
 {
-    const struct config_gateway *g;
     int status = 0;
 
-    if (!c->users && !cli_config(c->cli, config, &status))
-        return status ? status : -1;
-    g = *config ? &(*config)->gateway : NULL;
-    ASSERT(c->users || g);
-    if (!c->users && !g->users)
+    if (c->users || !cli_config(c->cli, &c->config, &status))
+        return status;
+    c->users = c->config->gateway.users;
+    if (!c->users)
         return cli_usage_error(c->cli, "no users file is configured; add users = /etc/tercet/gateway.users to [gateway] in %s, "
-                               "or use --users=FILE",
-                               c->cli->config_path);
-    c->users = c->users ? c->users : g->users;
-    c->own_url = url_of(g);
+                               "or use --users=FILE", c->cli->config_path);
     return 0;
 }
 
 /* An edit drops the limit of an S3 key only if it asks for that. Returns 0 or an exit status. */
-static int check_limit(const struct gateway_cmd *c, const struct verb *v)
+static int check_limit(const struct gateway_cmd *c, enum action action)
 {
     const struct user *old = users_find(c->all, c->name);
 
     if (has_broken_limit(c))
         return cli_failed(c->cli, "the line of the S3 key %s in %s is invalid; correct it (see tercet gateway list), or remove the key",
                           cli_quote(c->name), c->path);
-    if (old && old->n_buckets > 0 && v->run != do_s3key)
+    if (old && old->n_buckets > 0 && action != DO_S3KEY)
         return cli_failed(c->cli, "%s is an S3 key that is limited to named buckets; choose another name, or remove the key",
                           cli_quote(c->name));
     return 0;
 }
 
-static int run(struct gateway_cmd *c, const struct verb *v)
+static int check(struct context *context)
 {
-    int status = v->changes ? lock(c) : 0;
+    struct gateway_cmd *c = &state;
+    enum action action = (enum action)context->command->op;
 
+    c->cli = context->cli;
+    c->json = context->json;
+    c->lists = action == DO_LIST;
+    c->name = c->lists ? "" : c->cli->args[0];
+    if (c->role && role_parse(c->role) == ROLE_NONE)
+        return cli_usage_error(c->cli, "invalid role %s; expected read, write or admin", c->role);
+    if (c->directory && c->directory[0] && c->directory[0] != '/')
+        return cli_usage_error(c->cli, "the directory must begin with /; it is a path inside the cluster, not on a mount");
+    if ((action == DO_USER || action == DO_TOKEN) && has_reserved_character(c->name))
+        return cli_usage_error(c->cli, RESERVED_CHARACTER);
+    return read_owner(c);
+}
+
+static int run(struct context *context)
+{
+    static int (*const actions[])(struct gateway_cmd *c) = {[DO_LIST] = do_list,   [DO_USER] = do_user,     [DO_TOKEN] = do_token,
+                                                            [DO_S3KEY] = do_s3key, [DO_REMOVE] = do_remove, [DO_LINK] = do_link};
+    struct gateway_cmd *c = &state;
+    enum action action = (enum action)context->command->op;
+    bool creates = action == DO_USER || action == DO_TOKEN || action == DO_S3KEY;
+    int status = complete(c);
+
+    if (status == 0 && c->s3.secret_file)
+        status = s3_key_read_secret(c->cli, c->s3.secret_file, &c->secret);
+    if (status == 0 && context->command->changes)
+        status = lock(c);
     if (status == 0)
         status = load(c);
-    if (status == 0 && !c->exists && !v->makes)
+    if (status == 0 && !c->exists && !creates)
         status = cli_failed(c->cli, "%s does not exist; create it with tercet gateway user NAME", c->path);
-    if (status == 0 && v->makes)
-        status = check_limit(c, v);
-    if (status == 0)
-        status = v->run(c);
-    if (c->lock >= 0)
-        (void)close(c->lock);
-    users_free(c->all);
-    free(c->text);
-    return status;
+    if (status == 0 && creates)
+        status = check_limit(c, action);
+    return status ? status : actions[action](c);
 }
 
-int cmd_gateway(int argc, char **argv)
-{
-    struct gateway_cmd c = {.lock = -1};
-    const struct cli_option options[] = {
-        {.name = "users", .value = "FILE", .text = "edit this users file instead of the one named in the configuration",
-         .string = &c.users},
-        {.name = "role", .value = "ROLE", .text = "read, write or admin; a new user gets read", .string = &c.role},
-        {.name = "directory", .value = "DIR", .text = "confine the user to this directory, a path inside the cluster",
-         .string = &c.directory},
-        {.name = "uid", .value = "USER", .text = "the owner of the user's new files: a number, a local user name, or none",
-         .string = &c.uid},
-        {.name = "gid", .value = "GROUP", .text = "their group; by default the primary group of --uid", .string = &c.gid},
-        {.name = "buckets", .value = "NAME,...", .text = "s3key: limit the key to these buckets", .string = &c.s3.buckets},
-        {.name = "all-buckets", .text = "s3key: remove that limit", .flag = &c.s3.all_buckets},
-        {.name = "secret-file", .value = "FILE", .text = "s3key: import the secret from FILE, or from standard input if FILE is -",
-         .string = &c.s3.secret_file},
-        {.name = "keep-secret", .text = "s3key: change an existing key without replacing its secret", .flag = &c.s3.keep_secret},
-        {.name = "url", .value = "URL", .text = "link: the gateway's address, if it differs from the configuration", .string = &c.url},
-        OPTION_JSON(&c.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet gateway",
-        .synopsis = "list | user NAME | token NAME | s3key NAME | remove NAME | link NAME",
-        .summary = "Manage the users of tercet-gateway. A running gateway applies changes within a few seconds.\n"
-                   "  list         list the users, and report invalid lines in the users file\n"
-                   "  user         add or change a user; prompts for the password, or reads it from standard input\n"
-                   "  token        create an API token for a program; it is printed once, and only its hash is stored\n"
-                   "  s3key        create, import or change an S3 key; NAME is the access key ID, and a new secret is printed once\n"
-                   "  remove       remove a user, token or S3 key, which ends their sessions\n"
-                   "  link         print a login link that works once, within 10 minutes",
-        .examples = "tercet gateway list\n"
-                    "tercet gateway user alice --role=write --directory=/home/alice --uid=1000 --gid=1000\n"
-                    "tercet gateway token backup --role=read\n"
-                    "tercet gateway s3key restic --role=write --directory=/s3\n"
-                    "tercet gateway s3key app --role=write --directory=/s3 --buckets=uploads,avatars --secret-file=app.secret\n"
-                    "tercet gateway remove alice\n"
-                    "tercet gateway link admin --url=https://files.example.com",
-        .options = options,
-        .config = true,
-    };
-    struct config *config = NULL;
-    const struct verb *v;
-    int status;
+static const struct cli_option options[] = {
+    {.name = "users", .value = "FILE", .text = "edit this users file instead of the one named in the configuration",
+     .string = &state.users},
+    {.name = "role", .value = "ROLE", .text = "read, write or admin; a new user gets read", .string = &state.role},
+    {.name = "directory", .value = "DIR", .text = "confine the user to this directory, a path inside the cluster",
+     .string = &state.directory},
+    {.name = "uid", .value = "USER", .text = "the owner of the user's new files: a number, a local user name, or none",
+     .string = &state.uid},
+    {.name = "gid", .value = "GROUP", .text = "their group; by default the primary group of --uid", .string = &state.gid},
+    {.name = "buckets", .value = "NAME,...", .text = "limit the key to these buckets", .string = &state.s3.buckets,
+     .excludes = "all-buckets"},
+    {.name = "all-buckets", .text = "remove that limit", .flag = &state.s3.all_buckets},
+    {.name = "secret-file", .value = "FILE", .text = "import the secret from FILE, or from standard input if FILE is -",
+     .string = &state.s3.secret_file, .excludes = "keep-secret"},
+    {.name = "keep-secret", .text = "change an existing key without replacing its secret", .flag = &state.s3.keep_secret},
+    {.name = "url", .value = "URL", .text = "the gateway's address, if it differs from the configuration", .string = &state.url},
+    {0},
+};
 
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    v = find_verb(&cli);
-    if (!v)
-        return cli_usage_error(&cli, "expected a subcommand: list, user, token, s3key, remove or link; see --help");
-    if (cli.n_args != (v->run == do_list ? 1 : 2))
-        return cli_usage_error(&cli, "%s takes %s", v->name, v->run == do_list ? "no arguments" : "exactly one user name");
-    if ((c.role || c.directory || c.uid || c.gid) && !v->makes)
-        return cli_usage_error(&cli, "--role, --directory, --uid and --gid apply only to user, token and s3key");
-    if ((c.s3.buckets || c.s3.all_buckets || c.s3.secret_file || c.s3.keep_secret) && v->run != do_s3key)
-        return cli_usage_error(&cli, "--buckets, --all-buckets, --secret-file and --keep-secret apply only to s3key");
-    if ((c.s3.buckets && c.s3.all_buckets) || (c.s3.secret_file && c.s3.keep_secret))
-        return cli_usage_error(&cli, "--buckets cannot be combined with --all-buckets, nor --secret-file with --keep-secret");
-    if (c.role && role_parse(c.role) == ROLE_NONE)
-        return cli_usage_error(&cli, "invalid role %s; expected read, write or admin", c.role);
-    if (c.directory && c.directory[0] && c.directory[0] != '/')
-        return cli_usage_error(&cli, "the directory must begin with /; it is a path inside the cluster, not on a mount");
-    c.lists = v->run == do_list;
-    c.name = cli.n_args > 1 ? cli.args[1] : "";
-    if (v->makes && v->run != do_s3key && has_reserved_character(c.name))
-        return cli_usage_error(&cli, RESERVED_CHARACTER);
-    status = read_owner(&c);
-    if (status == 0)
-        status = complete(&c, &config);
-    if (status == 0 && c.s3.secret_file)
-        status = s3_key_read_secret(&cli, c.s3.secret_file, &c.secret);
-    if (status == 0)
-        status = run(&c, v);
-    free(c.secret);
-    config_free(config);
-    free(c.own_url);
-    return status < 0 ? CLI_OK : status;
-}
+#define ACCOUNT "users role directory uid gid"
+#define ACTION(action) .needs = NEEDS_FILES, .check = check, .run = run, .op = (action)
+#define CHANGE(action) .tolerates = "url", .changes = true, ACTION(action)
+
+static const struct subcommand subcommands[] = {
+    {"list", NULL, "list the users, and report invalid lines in the users file", "users", .tolerates = "url", ACTION(DO_LIST)},
+    {"user", "NAME", "add or change a user; prompts for the password, or reads it from standard input", ACCOUNT, CHANGE(DO_USER)},
+    {"token", "NAME", "create an API token for a program; it is printed once, and only its hash is stored", ACCOUNT, CHANGE(DO_TOKEN)},
+    {"s3key", "NAME", "create, import or change an S3 key; NAME is the access key ID, and a new secret is printed once",
+     ACCOUNT " buckets all-buckets secret-file keep-secret", CHANGE(DO_S3KEY)},
+    {"remove", "NAME", "remove a user, token or S3 key, which ends their sessions", "users", CHANGE(DO_REMOVE)},
+    {"link", "NAME", "print a login link that works once, within 10 minutes", "users url", ACTION(DO_LINK)},
+    {0},
+};
+
+const struct family gateway_command = {
+    .name = "gateway",
+    .brief = "manage the users, tokens and S3 keys of the gateway and dashboard",
+    .summary = "Manage the users of tercet-gateway. A running gateway applies changes within a few seconds.",
+    .examples = "tercet gateway list\n"
+                "tercet gateway user alice --role=write --directory=/home/alice --uid=1000 --gid=1000\n"
+                "tercet gateway token backup --role=read\n"
+                "tercet gateway s3key restic --role=write --directory=/s3\n"
+                "tercet gateway s3key app --role=write --directory=/s3 --buckets=uploads,avatars --secret-file=app.secret\n"
+                "tercet gateway remove alice\n"
+                "tercet gateway link admin --url=https://files.example.com",
+    .options = options,
+    .commands = subcommands,
+};
