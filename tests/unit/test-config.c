@@ -301,6 +301,8 @@ START_TEST(option_replaces_unresolved_value)
     ck_assert_int_eq(config_parse(METAS STORES "[gateway]\nusers=${TC_UNSET}\n", "f", &c, err, sizeof err), 0);
     ck_assert_int_eq(config_set(c, "gateway", "users", "/u", err, sizeof err), 0);
     ck_assert_ptr_null(config_unresolved(c, "gateway", 0, NULL));
+    ck_assert_int_eq(config_set(c, "gateway", "root", "/a #1", err, sizeof err), 0);
+    ck_assert_ptr_nonnull(strstr(c->notes, "gateway: interpreting root=/a #1 as /a\n"));
     ck_assert_int_eq(config_set(c, "gateway", "users", "/${TC_UNSET}", err, sizeof err), -TC_E_CONFIG);
     config_free(c);
 }

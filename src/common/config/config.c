@@ -313,6 +313,8 @@ static char *read_value(struct parser *p, const struct config_setting *s, void *
     }
     if (warning)
         note(p, "%s=%s: %s", s->key, text, warning);
+    else if (p->line == 0 && strcmp(written, text) != 0) /* Nobody expects comments in an option. */
+        note(p, "interpreting %s=%s as %s", s->key, written, text);
     value = expand_value(p, s, base, text);
     if (value && !*value && *text && s->value_default) { /* ${NAME:-} selects the key's default. */
         free(value);
