@@ -21,7 +21,7 @@ json_t *document_read(int dir, const char *name, const char *shown)
     const char *why = strerror(error);
     char *text = tc_malloc(DOCUMENT_MAX);
     int r = file ? input_read(file, text, DOCUMENT_MAX, &why) : 0;
-    json_error_t syntax;
+    json_error_t syntax = {0};
     json_t *doc = file && r == 0 ? json_loads(text, JSON_REJECT_DUPLICATES, &syntax) : NULL;
 
     if (error || r < 0) {
