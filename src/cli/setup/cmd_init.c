@@ -47,13 +47,7 @@ static int goes_on(struct init *i, const struct config *c)
 /* Creates the cluster key. This happens before any daemon listens. */
 static int make_key(const struct init *i)
 {
-    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", i->s.conf);
-    const char *const argv[] = {self, "key", "new", conf, NULL};
-    int status = own_key()->n > 0 || i->plaintext ? 0 : setup_run(argv, true);
-
-    free(self);
-    free(conf);
-    if (status != 0)
+    if (own_key()->n == 0 && !i->plaintext && setup_tercet(&i->s, (const char *[]){"key", "new", NULL}, true) != 0)
         return cli_failed(i->s.cli, "cannot create the cluster key; nothing else was changed");
     os_env_look_key(i->s.env);
     return 0;
@@ -80,9 +74,9 @@ static int prepare(struct init *i)
     char *text = NULL, err[600];
     int status;
 
-    if (access(i->s.conf, F_OK) == 0) {
-        if (config_load(i->s.conf, &c, err, sizeof err) < 0)
-            return cli_failed(i->s.cli, "%s; nothing was changed", err);
+    if (setup_config(&i->s, &c) != 0)
+        return CLI_FAILED;
+    if (c) {
         status = goes_on(i, c);
         config_free(c);
         if (status == 0 && i->s.dry) {
@@ -138,8 +132,7 @@ static json_t *ask(const struct init *i)
 
 static int format(const struct init *i)
 {
-    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", i->s.conf);
-    const char *const argv[] = {self, "format", "--json", "--join", conf, own_key()->n == 0 && i->plaintext ? "--plaintext" : NULL, NULL};
+    const char *words[] = {"format", "--json", "--join", own_key()->n == 0 && i->plaintext ? "--plaintext" : NULL, NULL};
     uint64_t until = env_now(i->s.env) + TOOL_TIMEOUT_MS * NS_PER_MS;
     json_t *doc;
     int status = 0;
@@ -149,11 +142,9 @@ static int format(const struct init *i)
     if (!doc)
         status = cli_failed(i->s.cli, "the metadata server at %s does not respond; check its log, then run this command again", i->meta);
     else if (!json_is_true(json_object_get(doc, "formatted")) || json_object_get(doc, "genesis"))
-        status = setup_run(argv, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then run this "
-                                                             "command again");
+        status = setup_tercet(&i->s, words, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then "
+                                                                        "run this command again");
     json_decref(doc);
-    free(self);
-    free(conf);
     return status;
 }
 
@@ -256,9 +247,8 @@ static int start(struct context *c)
     i->s.cli = c->cli;
     if (setup_zone_check(&i->s, i->zone) != 0)
         return CLI_USAGE;
-    if (!realpath(c->cli->args[0], i->dir))
-        return cli_failed(c->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
-                          cli_quote(c->cli->args[0]), strerror(errno));
+    if (setup_disk_resolve(&i->s, c->cli->args[0], i->dir) != 0)
+        return CLI_FAILED;
     status = setup_begin_server(&i->s, c);
     if (status == 0 && i->address)
         setup_address_text(i->address, i->own);

@@ -126,41 +126,29 @@ static unsigned voters_wanted(const struct join *j)
 static int promote(struct join *j)
 {
     uint64_t since = env_now(j->s.env);
-    const json_t *m;
-    char *why = NULL;
+    const char *why = "the leader does not respond";
 
     while (env_now(j->s.env) - since < AWAIT_NS) {
+        struct meta_change_result c;
+        const json_t *m;
         uint32_t next = 0;
         size_t k;
         int status = join_fetch_status(j);
 
-        if (status != 0) {
-            free(why);
+        if (status != 0)
             return status;
-        }
         json_array_foreach(json_object_get(j->doc, "members"), k, m)
             if (json_is_true(json_object_get(m, "standby")) && (!next || json_u64(m, "id", 0) == j->meta))
                 next = (uint32_t)json_u64(m, "id", 0);
-        if (!next || leader_voters(j->doc) >= voters_wanted(j)) {
-            free(why);
+        if (!next || leader_voters(j->doc) >= voters_wanted(j))
             return 0;
-        }
-        struct meta_change_result c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
-
-        if (c.text && *c.text) {
-            free(why);
+        c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
+        if (cli_keep(c.text) && *c.text)
             why = c.text;
-        } else {
-            free(c.text);
-        }
         if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
-    (void)cli_failed(j->s.cli, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",
-                     why ? why : "the leader "
-                     "does not respond");
-    free(why);
-    return CLI_FAILED;
+    return cli_failed(j->s.cli, "cannot promote all metadata servers to voters: %s. Run this command again once they are up", why);
 }
 
 static int apply(struct join *j, bool *ret_again)
@@ -391,10 +379,10 @@ static int tell(struct join *j)
 static int find_own(struct join *j)
 {
     struct config *c = NULL;
-    char err[600], given[64];
+    char given[64];
 
-    if (access(j->s.conf, F_OK) == 0 && config_load(j->s.conf, &c, err, sizeof err) < 0)
-        return cli_failed(j->s.cli, "%s; nothing was changed", err);
+    if (setup_config(&j->s, &c) != 0)
+        return CLI_FAILED;
     for (uint32_t i = 0; c && i < c->n_storages && !j->own[0]; i++) {
         const char *host = c->storages[i].endpoint + strlen("tcp://");
 
@@ -475,9 +463,8 @@ static int add_disk(struct join *j, const char *dir)
 {
     struct disk *d = &j->disks[j->n_disks++];
 
-    if (!realpath(dir, d->dir))
-        return cli_failed(j->s.cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
-                          cli_quote(dir), strerror(errno));
+    if (setup_disk_resolve(&j->s, dir, d->dir) != 0)
+        return CLI_FAILED;
     for (const struct disk *other = j->disks; other < d; other++)
         if (strcmp(other->dir, d->dir) == 0)
             return cli_usage_error(j->s.cli, "%s is given twice", cli_quote(d->dir));

@@ -119,15 +119,12 @@ static int check_others(const struct leave *l)
 /* Runs `tercet @group @word @id`, without the ID if it is 0. */
 static int verb(const struct leave *l, const char *group, const char *word, uint32_t id)
 {
-    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", l->s.conf), *number = tc_asprintf("%" PRIu32, id);
-    const char *const argv[] = {self, group, word, id ? number : conf, id ? conf : NULL, NULL};
-    int r = setup_run(argv, l->s.json || strcmp(word, "drain") != 0); /* Their advice on next steps is hidden; this command takes them. */
+    const char *words[] = {group, word, id ? cli_keep(tc_asprintf("%" PRIu32, id)) : NULL, NULL};
 
-    free(self);
-    free(conf);
-    free(number);
-    return r == 0 ? 0 : cli_failed(l->s.cli, "`tercet %s %s` failed; fix the error above, then run this command again", group,
-                                   word);
+    /* Their advice on next steps is hidden, because this command takes those steps. */
+    if (setup_tercet(&l->s, words, l->s.json || strcmp(word, "drain") != 0) == 0)
+        return 0;
+    return cli_failed(l->s.cli, "`tercet %s %s` failed; fix the error above, then run this command again", group, word);
 }
 
 static int leave_nodes(struct leave *l, bool last)
@@ -247,13 +244,13 @@ static int run(struct leave *l)
 {
     unsigned own = 0;
     bool last = false;
-    char *aside, err[600];
+    char *aside;
     int status;
 
-    if (access(l->s.conf, F_OK) < 0)
+    if (setup_config(&l->s, &l->conf) != 0)
+        return CLI_FAILED;
+    if (!l->conf)
         return cli_failed(l->s.cli, "this host is not a server of any cluster: %s does not exist", cli_quote(l->s.conf));
-    if (config_load(l->s.conf, &l->conf, err, sizeof err) < 0)
-        return cli_failed(l->s.cli, "%s; nothing was changed", err);
     for (uint32_t i = 0; i < l->conf->n_storages; i++)
         own += setup_endpoint_local(l->conf->storages[i].endpoint);
     if (!own)

@@ -93,18 +93,13 @@ static bool is_up(struct move *m, uint64_t since, bool sound)
 
 static int check_dispensable(const struct move *m)
 {
-    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", m->s->conf);
-    char *name = tc_asprintf("storage.%" PRIu32, m->node->id);
-    int status = setup_run((const char *const[]){self, "ok-to-stop", "--timeout=10s", name, conf, NULL}, true);
+    const char *name = cli_keep(tc_asprintf("storage.%" PRIu32, m->node->id));
 
-    if (status != 0)
-        status = cli_failed(m->s->cli, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop %s` "
-                            "gives the reason. %s", m->node->id, name,
-                            m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
-    free(self);
-    free(conf);
-    free(name);
-    return status;
+    if (setup_tercet(m->s, (const char *[]){"ok-to-stop", "--timeout=10s", name, NULL}, true) == 0)
+        return 0;
+    return cli_failed(m->s->cli, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop %s` gives the "
+                      "reason. %s", m->node->id, name,
+                      m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
 }
 
 static int check_target(const struct move *m)

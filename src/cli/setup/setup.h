@@ -60,8 +60,11 @@ struct setup {
 int setup_begin(struct setup *s); /* call it after cli_parse(), and call setup_end() in any case */
 /* setup_begin() for a server's subcommand, which fails unless the daemons would use the same key. @c owns the event loop. */
 int setup_begin_server(struct setup *s, struct context *c);
-int setup_server_key(const struct setup *s); /* fails unless the daemons would use the same key as this command */
 void setup_end(struct setup *s);
+/* Loads this host's configuration, which the caller frees. *@ret stays NULL if there is none. */
+int setup_config(const struct setup *s, struct config **ret);
+/* Finds the real path of the mount point @dir of a disk. */
+int setup_disk_resolve(const struct setup *s, const char *dir, char ret[PATH_MAX]);
 /*
  * Fills @ret with the metadata servers in @host, which has the syntax of --servers. If @host resolves to loopback, as a host's own name
  * does on Debian, the servers come from the configuration instead, because the daemons do not listen on loopback. Call tool_members_fini()
@@ -164,6 +167,8 @@ int setup_halt(const struct setup *s, const char *kind, uint32_t id); /* Unlike 
 bool setup_systemd(const struct setup *s);
 /* Runs a program and returns its exit status, or -1 if it could not be run or was killed. @quiet discards its standard output. */
 int setup_run(const char *const *argv, bool quiet);
+/* The same for `tercet` with this host's configuration and the @words, which end with NULL. */
+int setup_tercet(const struct setup *s, const char *const *words, bool quiet);
 /* Returns the path of the Tercet program @name that was installed with this one. The caller frees it. */
 char *setup_program(const char *name);
 

@@ -87,6 +87,19 @@ int setup_run(const char *const *argv, bool quiet)
     return WIFEXITED(status) && WEXITSTATUS(status) != 127 ? WEXITSTATUS(status) : -1;
 }
 
+int setup_tercet(const struct setup *s, const char *const *words, bool quiet)
+{
+    const char *argv[8] = {cli_keep(setup_program("tercet"))};
+    size_t n = 1;
+
+    for (; *words; words++) {
+        ASSERT(n + 2 < ARRAY_SIZE(argv));
+        argv[n++] = *words;
+    }
+    argv[n] = cli_keep(tc_asprintf("--config=%s", s->conf));
+    return setup_run(argv, quiet);
+}
+
 static char *file_of(const struct setup *s, const char *kind, uint32_t id, const char *end)
 {
     return tc_asprintf("%s/run/%s-%" PRIu32 ".%s", s->state, kind, id, end);
@@ -328,13 +341,10 @@ static int start_list(const struct setup *s, const char *kind, const struct conf
 int setup_start_known(const struct setup *s)
 {
     struct config *c = NULL;
-    char err[600];
-    int status;
+    int status = s->dry ? 0 : setup_config(s, &c);
 
-    if (s->dry || access(s->conf, F_OK) < 0)
-        return 0;
-    if (config_load(s->conf, &c, err, sizeof err) < 0)
-        return cli_failed(s->cli, "%s; nothing was changed", err);
+    if (!c)
+        return status;
     status = start_list(s, "meta", c->metas, c->n_metas);
     if (status == 0)
         status = start_list(s, "storage", c->storages, c->n_storages);

@@ -56,7 +56,7 @@ static int key_open(struct setup *s)
     return status;
 }
 
-int setup_server_key(const struct setup *s)
+static int check_server_key(const struct setup *s)
 {
     if (s->cli->key)
         return cli_usage_error(s->cli, "--key cannot be used here: the daemons read the file `key` in the directory of the configuration");
@@ -99,12 +99,21 @@ int setup_begin_server(struct setup *s, struct context *c)
     s->json = c->json;
     status = setup_begin(s);
     c->env = s->env;
-    return status ? status : setup_server_key(s);
+    return status ? status : check_server_key(s);
 }
 
 void setup_end(struct setup *s)
 {
     s->env = os_env_free(s->env);
+}
+
+int setup_config(const struct setup *s, struct config **ret)
+{
+    char err[600];
+
+    if (access(s->conf, F_OK) == 0 && config_load(s->conf, ret, err, sizeof err) < 0)
+        return cli_failed(s->cli, "%s; nothing was changed", err);
+    return 0;
 }
 
 /* ---- addresses ---- */
@@ -489,6 +498,14 @@ int setup_sandbox_check(const struct setup *s, const char *dir)
     return 0;
 }
 
+int setup_disk_resolve(const struct setup *s, const char *dir, char ret[PATH_MAX])
+{
+    if (realpath(dir, ret))
+        return 0;
+    return cli_failed(s->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it", cli_quote(dir),
+                      strerror(errno));
+}
+
 int setup_disk_check(const struct setup *s, const char *dir)
 {
     struct stat st;
@@ -496,10 +513,7 @@ int setup_disk_check(const struct setup *s, const char *dir)
 
     if (setup_sandbox_check(s, dir) != 0)
         return CLI_FAILED;
-    if (stat(dir, &st) < 0)
-        return cli_failed(s->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it",
-                          cli_quote(dir), strerror(errno));
-    if (!S_ISDIR(st.st_mode))
+    if (stat(dir, &st) == 0 && !S_ISDIR(st.st_mode))
         return cli_failed(s->cli, "%s is not a directory; nothing was changed. Give the mount point of the disk", cli_quote(dir));
     if (access(dir, R_OK | W_OK | X_OK) < 0)
         return cli_failed(s->cli, "%s: %s; nothing was changed", cli_quote(dir), strerror(errno));
