@@ -628,6 +628,7 @@ const struct family gateway_command = {
                 "tercet gateway s3key app --role=write --directory=/s3 --buckets=uploads,avatars --secret-file=app.secret\n"
                 "tercet gateway remove alice\n"
                 "tercet gateway link admin --url=https://files.example.com",
+    .synonyms = "delete=remove",
     .options = options,
     .commands = subcommands,
 };

@@ -265,8 +265,8 @@ static int start(struct context *c)
 
 static const struct cli_option options[] = {
     {.name = "name", .value = "NAME", .text = "the name of the cluster", .by_default = "tercet", .string = &state.name},
-    {.name = "copies", .value = "N", .text = "the replication factor, from 1 to 5; each replica is on a different server",
-     .by_default = "3", .number = &state.copies, .min = 1, .max = 5},
+    {.name = "replicas", .alias = "copies", .value = "N", .number = &state.copies, .min = 1, .max = 5, .by_default = "3",
+     .text = "or --copies: the replication factor, from 1 to 5; each replica is on a different server"},
     {.name = "address", .value = "ADDRESS", .text = "the IP address at which other hosts reach this one",
      .by_default = "that of the default route's interface", .string = &state.address},
     {.name = "zone", .value = "NAME", .text = "this server's failure domain, such as its rack", .by_default = "the server itself",
@@ -288,7 +288,7 @@ const struct family init_command = {
                "If the command is interrupted, run it again to resume.",
     .examples = "tercet init /srv/disk1                  # on the first server\n"
                 "tercet init --zone=rack1 /srv/disk1     # keep the replicas in different racks\n"
-                "tercet init --copies=1 /srv/disk1       # a single-server cluster, without redundancy\n"
+                "tercet init --replicas=1 /srv/disk1     # a single-server cluster, without redundancy\n"
                 "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
     .options = options,
     .commands = ONE_ROW(.args = "DIR", .options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),

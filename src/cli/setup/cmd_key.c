@@ -474,7 +474,8 @@ static const struct cli_option options[] = {
     {.name = "admin", .text = "also allow administering the cluster, and so access to all files", .flag = &given.admin, .excludes = "dir"},
     {.name = "from", .value = "ADDRESSES", .text = "accept the key only from these addresses, such as 10.0.3.0/24,10.0.4.7",
      .string = &given.from},
-    {.name = "dir", .value = "DIR", .text = "confine the key to this new directory, such as /home/web1", .string = &given.dir},
+    {.name = "dir", .alias = "directory", .value = "DIR", .text = "confine the key to this new directory, such as /home/web1",
+     .string = &given.dir},
     {.name = "finish", .text = "invalidate the previous key files", .flag = &given.finish},
     {.name = "force", .text = "proceed even if servers or clients would be locked out", .flag = &given.force},
     {.name = "ssh", .value = "COMMAND", .text = "install each renewed key on the host of its name with this ssh command",
@@ -513,6 +514,7 @@ const struct family key_command = {
                 "tercet key revoke web1\n"
                 "tercet key rotate --ssh=ssh             # a new cluster key, and a renewed key on each client\n"
                 "tercet key plaintext never              # require a key for every connection",
+    .synonyms = "delete=revoke remove=revoke",
     .options = options,
     .commands = subcommands,
 };
