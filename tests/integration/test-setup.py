@@ -37,6 +37,9 @@ def refused(lan):
     assert 'tercet join %s DIR' % m1.address in said and '2 more servers' in said, said
     assert m1.sh('tercet init --plaintext /srv/disk1') == said
     assert 'already belongs to cluster tercet' in m1.sh('tercet init /srv/disk2', 1)
+    for other in ('--replicas=1', '--copies=5', '--name=other', '--address=10.203.0.9'):
+        assert 'already created' in m1.sh('tercet init --plaintext /srv/disk1 ' + other, 1)
+    assert m1.sh('tercet init --plaintext /srv/disk1 --replicas=3 --name=tercet --address=' + m1.address) == said
 
     join = 'tercet join m1 '
     m2.sh('ip addr add 10.203.0.2/24 dev eth0')

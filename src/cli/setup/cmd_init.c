@@ -38,6 +38,15 @@ static int goes_on(struct init *i, const struct config *c)
     if (!m || !st || strcmp(st->data, i->dir) != 0)
         return cli_failed(i->s.cli, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, run `tercet "
                           "join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
+    if (cli_given(i->s.cli, "replicas") && i->copies != c->cluster.n)
+        return cli_failed(i->s.cli, "the cluster was already created with a replication factor of %" PRIu64 "; nothing was changed. Omit "
+                          "--replicas, and change it with `tercet replicas`", c->cluster.n);
+    if (cli_given(i->s.cli, "name") && strcmp(i->name, c->cluster.name) != 0)
+        return cli_failed(i->s.cli, "the cluster was already created as %s; nothing was changed. Omit --name", cli_quote(c->cluster.name));
+    if (i->address && !setup_endpoint_at(m->endpoint, i->own))
+        return cli_failed(i->s.cli, "the cluster was already created at %s; nothing was changed. Omit --address, and change it with "
+                          "`tercet set-address`", m->endpoint);
+    i->name = cli_keep(tc_strdup(c->cluster.name));
     i->meta = cli_keep(tc_strdup(m->endpoint));
     i->storage = cli_keep(tc_strdup(st->endpoint));
     i->copies = c->cluster.n;
@@ -258,6 +267,8 @@ static int start(struct context *c)
         status = setup_address_check(&i->s, i->own);
     if (status != 0)
         return status;
+    if (i->plaintext && own_key()->n > 0)
+        cli_note(c->cli, "--plaintext has no effect, because %s holds a cluster key", cli_quote(own_key_path()));
     i->meta = cli_keep(tc_asprintf("tcp://%s:%d", i->own, CONFIG_PORT_META));
     i->storage = cli_keep(tc_asprintf("tcp://%s:%d", i->own, SETUP_PORT_STORAGE));
     return run(i);
