@@ -95,6 +95,8 @@ def undone(lan):
     m4 = lan.machines[3]
     m4.sh('tercet init --plaintext /srv/disk1')
     assert 'a different cluster than m1' in m4.sh('tercet join m1 /srv/disk2', 1)
+    assert '--key cannot be used here' in m4.sh('tercet key new --key=/run/spare.key >/dev/null; tercet leave --key=/run/spare.key', 2)
+    m4.sh('rm /run/spare.key')
     assert 'which no longer exists' in m4.sh('tercet leave')
     assert 'may be the last replica' in m4.sh('tercet join m1 /srv/disk1', 1)
     m4.sh('rm -r /srv/disk1/*')

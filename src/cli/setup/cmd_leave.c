@@ -288,12 +288,8 @@ static struct leave state; /* What it holds lasts until the process exits. */
 
 static int start(struct context *c)
 {
-    int status;
+    int status = setup_begin_server(&state.s, c);
 
-    state.s.cli = c->cli;
-    state.s.json = c->json;
-    status = setup_begin(&state.s);
-    c->env = state.s.env;
     return status ? status : run(&state);
 }
 
