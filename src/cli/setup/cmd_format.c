@@ -36,12 +36,10 @@ static bool anyone_serves(const struct tool_status *s)
 int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i)
 {
     if (s->answers[i].status == -TC_E_PERM)
-        return cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) requires the cluster key for this operation; nothing was changed",
-                          m->ids[i],
-                          m->endpoints[i]);
-    return cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) does not respond: %s; nothing was changed. Start it, then run this "
-                      "command again",
-                      m->ids[i], m->endpoints[i], tc_strerror(s->answers[i].status));
+        return cli_fail(cli, FAIL_KEY, "metadata server meta.%" PRIu32 " (%s) requires the cluster key for this operation; nothing was "
+                        "changed", m->ids[i], m->endpoints[i]);
+    return cli_fail(cli, FAIL_UNREACHABLE, "metadata server meta.%" PRIu32 " (%s) does not respond: %s; nothing was changed. Start it, "
+                    "then run this command again", m->ids[i], m->endpoints[i], tc_strerror(s->answers[i].status));
 }
 
 /* May the members be formatted? Returns 0 or an exit status. @ret_begun: genesis in hex of a format that was
@@ -61,20 +59,19 @@ int format_check_members(const struct cli *cli, struct env *env, struct tool_mem
         if (!s.docs[i])
             status = format_member_silent(cli, m, &s, i);
         else if (begun && *ret_begun && strcmp(begun, *ret_begun) != 0)
-            status = cli_failed(cli, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs to %s); nothing "
-                                "was changed. If they hold no files yet, stop them all, rename their data directories, start them and "
-                                "format again",
-                                m->ids[i], json_text(s.docs[i], "cluster", "?"));
+            status = cli_fail(cli, FAIL_REFUSED, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs to "
+                              "%s); nothing was changed. If they hold no files yet, stop them all, rename their data directories, start "
+                              "them and format again", m->ids[i], json_text(s.docs[i], "cluster", "?"));
         else if (json_is_true(json_object_get(s.docs[i], "loading")) && !anyone_serves(&s))
-            status = cli_failed(cli, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, to create an "
-                                "empty filesystem instead, stop the metadata servers, rename their data directories and start them again");
+            status = cli_fail(cli, FAIL_REFUSED, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, to "
+                              "create an empty filesystem instead, stop the metadata servers, rename their data directories and start them "
+                              "again");
         else if (!json_is_false(formatted) && !begun)
-            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was changed",
-                                m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
+            status = cli_fail(cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was "
+                              "changed", m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
         else if (json_u64(s.docs[i], "id", m->ids[i]) != m->ids[i])
-            status = cli_failed(cli, "%s identifies itself as meta.%" PRIu64 ", not meta.%" PRIu32 "; nothing was changed. Check the "
-                                "configuration",
-                                m->endpoints[i], json_u64(s.docs[i], "id", 0), m->ids[i]);
+            status = cli_fail(cli, FAIL_CONFIG, "%s identifies itself as meta.%" PRIu64 ", not meta.%" PRIu32 "; nothing was changed. "
+                              "Check the configuration", m->endpoints[i], json_u64(s.docs[i], "id", 0), m->ids[i]);
         else if (begun && !*ret_begun)
             *ret_begun = tc_strdup(begun);
     }
@@ -95,13 +92,13 @@ int format_send(const struct cli *cli, struct env *env, struct tool_members *m,
         good += answers[i].status == 0;
     for (unsigned i = 0; i < m->n && status == 0; i++) {
         if (answers[i].status == -TC_E_INVAL && good == 0)
-            status = cli_failed(cli, "metadata server %" PRIu32 " (%s) refuses the settings in [cluster]; nothing was changed", m->ids[i],
-                                m->endpoints[i]);
+            status = cli_fail(cli, FAIL_CONFIG, "metadata server %" PRIu32 " (%s) refuses the settings in [cluster]; nothing was changed",
+                              m->ids[i], m->endpoints[i]);
         else if (answers[i].status < 0)
-            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) could not be formatted: %s; %u of %u succeeded. %s",
-                                m->ids[i], m->endpoints[i], tc_strerror(answers[i].status), good, m->n,
-                                2 * good > m->n ? "It will be initialized by the others once it is up"
-                                                : "Start it and run this command again to resume");
+            status = cli_fail(cli, FAIL_INCOMPLETE, "metadata server meta.%" PRIu32 " (%s) could not be formatted: %s; %u of %u succeeded. "
+                              "%s", m->ids[i], m->endpoints[i], tc_strerror(answers[i].status), good, m->n,
+                              2 * good > m->n ? "It will be initialized by the others once it is up"
+                                              : "Start it and run this command again to resume");
     }
     rpc_answers_fini(answers, m->n);
     return status;
@@ -113,7 +110,7 @@ int format_wait_leader(const struct cli *cli, struct env *env, struct tool_membe
     int status = 0;
 
     if (!leader_find(env, m, NULL, &s))
-        status = cli_failed(cli, "the metadata servers were formatted, but have not elected a leader; see `tercet status`");
+        status = cli_fail(cli, FAIL_NO_LEADER, "the metadata servers were formatted, but have not elected a leader; see `tercet status`");
     tool_status_fini(&s);
     return status;
 }
@@ -128,8 +125,8 @@ int format_genesis_begun(const struct cli *cli, const struct tool_members *m, co
 
     if (!bytes || sodium_hex2bin(bytes, n, hex, strlen(hex), NULL, &len, NULL) != 0 ||
         wire_decode(slice_of(bytes, len), &genesis_schema, arena, g) < 0 || g->cluster.n != 16)
-        return cli_failed(cli, "a metadata server reports an invalid record of an interrupted format; nothing was changed. Move its data "
-                          "directory aside and restart it");
+        return cli_fail(cli, FAIL_CORRUPT, "a metadata server reports an invalid record of an interrupted format; nothing was changed. "
+                        "Move its data directory aside and restart it");
     same = g->members.n == m->n;
     for (unsigned i = 0; same && i < m->n; i++) {
         const struct member_info *o = &g->members.items[i];
@@ -138,18 +135,15 @@ int format_genesis_begun(const struct cli *cli, const struct tool_members *m, co
                memcmp(o->endpoint.p, m->endpoints[i], o->endpoint.n) == 0;
     }
     if (!same)
-        return cli_failed(cli, "an earlier format with a different set of metadata servers was interrupted; nothing was changed. Use the "
-                          "configuration of that attempt, or stop the servers, rename their data directories and start them again");
+        return cli_fail(cli, FAIL_REFUSED, "an earlier format with a different set of metadata servers was interrupted; nothing was "
+                        "changed. Use the configuration of that attempt, or stop the servers, rename their data directories and start them "
+                        "again");
     return 0;
 }
 
 static void print_json(const char *name, const char *cluster, bool formatted)
 {
-    json_t *o = json_pack("{s:b, s:o, s:s}", "formatted", formatted, "name", json_name(name), "cluster", cluster);
-
-    json_dumpf(o, stdout, 0);
-    putchar('\n');
-    json_decref(o);
+    json_print_line(json_pack("{s:b, s:o, s:s}", "formatted", formatted, "name", json_name(name), "cluster", cluster));
 }
 
 /* For jobs that run at each start of a cluster: waits until all members answer, or, with --if-needed, one that serves.
@@ -220,8 +214,8 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
     *ret = plaintext ? PLAINTEXT_EVERYWHERE : PLAINTEXT_LOOPBACK;
     if (here || plaintext)
         return 0;
-    return cli_failed(cli, "no cluster key was found, so anyone who can reach the ports could read and modify all data; nothing was "
-                      "changed. Create a key with `tercet key new`, or add --plaintext");
+    return cli_fail(cli, FAIL_REFUSED, "no cluster key was found, so anyone who can reach the ports could read and modify all data; "
+                    "nothing was changed. Create a key with `tercet key new`, or add --plaintext");
 }
 
 static int format_cluster(const struct cli *cli, struct env *env, struct tool_members *m, bool json, uint32_t plaintext)
@@ -265,9 +259,9 @@ static int format_cluster(const struct cli *cli, struct env *env, struct tool_me
     if (begun)
         status = format_genesis_begun(cli, m, begun, &arena, &g);
     if (status == 0 && g.loading)
-        status = cli_failed(cli, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` again with the "
-                            "same file or, to create an empty filesystem instead, restart the metadata servers with empty data "
-                            "directories");
+        status = cli_fail(cli, FAIL_REFUSED, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` again "
+                          "with the same file or, to create an empty filesystem instead, restart the metadata servers with empty data "
+                          "directories");
     if (status == 0)
         status = format_send(cli, env, m, &g);
     if (status == 0)
@@ -305,12 +299,12 @@ static int run(struct context *c)
     if (status != 0)
         return status;
     if (config->n_storages < config->cluster.n && !join)
-        return cli_failed(c->cli, "%s: %" PRIu32 " storage nodes are too few for a replication factor of %" PRIu64 "; nothing was changed. "
-                          "Add [storage.ID] sections, or lower n, w and r", cli_quote(c->cli->config_path), config->n_storages,
-                          config->cluster.n);
+        return cli_fail(c->cli, FAIL_CONFIG, "%s: %" PRIu32 " storage nodes are too few for a replication factor of %" PRIu64 "; nothing "
+                        "was changed. Add [storage.ID] sections, or lower n, w and r", cli_quote(c->cli->config_path), config->n_storages,
+                        config->cluster.n);
     if (config->n_metas % 2 == 0)
-        return cli_failed(c->cli, "the configuration lists %" PRIu32 " metadata servers; use 1, 3 or 5, because an even number adds no "
-                          "fault tolerance", config->n_metas);
+        return cli_fail(c->cli, FAIL_CONFIG, "the configuration lists %" PRIu32 " metadata servers; use 1, 3 or 5, because an even number "
+                        "adds no fault tolerance", config->n_metas);
     if (sodium_init() < 0)
         return cli_failed(c->cli, "cannot initialize the random number generator");
     if ((if_needed || wait_s) && format_await(c->cli, c->env, &c->members, c->json, &status))

@@ -36,16 +36,17 @@ static int goes_on(struct init *i, const struct config *c)
     const struct config_node *m = config_meta(c, 1), *st = config_storage(c, 1);
 
     if (!m || !st || strcmp(st->data, i->dir) != 0)
-        return cli_failed(i->s.cli, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, run `tercet "
-                          "join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
+        return cli_fail(i->s.cli, FAIL_EXISTS, "%s exists: this host already belongs to cluster %s; nothing was changed. To add a disk, "
+                        "run `tercet join HOST DIR`", cli_quote(i->s.conf), cli_quote(c->cluster.name));
     if (cli_given(i->s.cli, "replicas") && i->copies != c->cluster.n)
-        return cli_failed(i->s.cli, "the cluster was already created with a replication factor of %" PRIu64 "; nothing was changed. Omit "
-                          "--replicas, and change it with `tercet replicas`", c->cluster.n);
+        return cli_fail(i->s.cli, FAIL_EXISTS, "the cluster was already created with a replication factor of %" PRIu64 "; nothing was "
+                        "changed. Omit --replicas, and change it with `tercet replicas`", c->cluster.n);
     if (cli_given(i->s.cli, "name") && strcmp(i->name, c->cluster.name) != 0)
-        return cli_failed(i->s.cli, "the cluster was already created as %s; nothing was changed. Omit --name", cli_quote(c->cluster.name));
+        return cli_fail(i->s.cli, FAIL_EXISTS, "the cluster was already created as %s; nothing was changed. Omit --name",
+                        cli_quote(c->cluster.name));
     if (i->address && !setup_endpoint_at(m->endpoint, i->own))
-        return cli_failed(i->s.cli, "the cluster was already created at %s; nothing was changed. Omit --address, and change it with "
-                          "`tercet set-address`", m->endpoint);
+        return cli_fail(i->s.cli, FAIL_EXISTS, "the cluster was already created at %s; nothing was changed. Omit --address, and change it "
+                        "with `tercet set-address`", m->endpoint);
     i->name = cli_keep(tc_strdup(c->cluster.name));
     i->meta = cli_keep(tc_strdup(m->endpoint));
     i->storage = cli_keep(tc_strdup(st->endpoint));
@@ -119,7 +120,7 @@ static int prepare(struct init *i)
     else if (status == 0 && (status = make_key(i)) == 0)
         status = setup_write(&i->s, i->s.conf, NULL, text);
     if (status == SETUP_AGAIN)
-        status = cli_failed(i->s.cli, "%s was just created by another process; nothing was changed", cli_quote(i->s.conf));
+        status = cli_fail(i->s.cli, FAIL_EXISTS, "%s was just created by another process; nothing was changed", cli_quote(i->s.conf));
     free(text);
     return status;
 }
@@ -149,7 +150,8 @@ static int format(const struct init *i)
     while (!(doc = ask(i)) && env_now(i->s.env) < until) /* it has only just been started */
         setup_pause(&i->s, 100);
     if (!doc)
-        status = cli_failed(i->s.cli, "the metadata server at %s does not respond; check its log, then run this command again", i->meta);
+        status = cli_fail(i->s.cli, FAIL_UNREACHABLE, "the metadata server at %s does not respond; check its log, then run this command "
+                          "again", i->meta);
     else if (!json_is_true(json_object_get(doc, "formatted")) || json_object_get(doc, "genesis"))
         status = setup_tercet(&i->s, words, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then "
                                                                         "run this command again");
@@ -184,7 +186,7 @@ static int await(const struct init *i, bool *ret_alone)
             return 0;
         setup_pause(&i->s, 200);
     }
-    return cli_failed(i->s.cli, "the storage node did not come up; check `tercet status`, then run this command again");
+    return cli_fail(i->s.cli, FAIL_INCOMPLETE, "the storage node did not come up; check `tercet status`, then run this command again");
 }
 
 /* Prints the next steps. Further servers need a copy of the cluster key, and each client needs a key of its own. */

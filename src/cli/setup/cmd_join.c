@@ -79,8 +79,8 @@ static int add_member(struct join *j, bool *ret_again)
         if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
-    return cli_failed(j->s.cli, "this host could not be added to the metadata cluster; check `tercet meta list`, then run this command "
-                      "again");
+    return cli_fail(j->s.cli, FAIL_INCOMPLETE, "this host could not be added to the metadata cluster; check `tercet meta list`, then run "
+                    "this command again");
 }
 
 static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
@@ -98,7 +98,7 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
         if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
             replace_request(j, d->node, NODE_REPLACE);
         else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
-            return cli_failed(j->s.cli, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see `tercet status`"));
+            return cli_fail(j->s.cli, FAIL_REFUSED, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see `tercet status`"));
         if (join_taken(j, d->node, d->endpoint)) {
             *ret_again = true;
             return 0;
@@ -109,8 +109,8 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
         }
         setup_pause(&j->s, AWAIT_MS);
     }
-    return cli_failed(j->s.cli, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command again", d->node,
-                      j->refusal ? ": " : "", j->refusal ? j->refusal : "");
+    return cli_fail(j->s.cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command "
+                    "again", d->node, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
 }
 
 /* The number of metadata servers that should vote: three once there are three, and five if five were requested and have joined. */
@@ -148,7 +148,8 @@ static int promote(struct join *j)
         if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, AWAIT_MS);
     }
-    return cli_failed(j->s.cli, "cannot promote all metadata servers to voters: %s. Run this command again once they are up", why);
+    return cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",
+                    why);
 }
 
 static int apply(struct join *j, bool *ret_again)
@@ -363,7 +364,8 @@ static int tell(struct join *j)
             return CLI_FAILED;
     }
     if (!join_pg_count(j) && up >= n)
-        return cli_failed(j->s.cli, "the cluster has not created its placement groups; check `tercet status`, then run this command again");
+        return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the cluster has not created its placement groups; check `tercet status`, then run this "
+                        "command again");
     missing = join_pg_count(j) ? 0 : n - up;
     verdict = missing ? tolerance_of(j->doc, NULL) : setup_verdict(&j->s, &j->m);
     if (!missing && join_fetch_status(j) != 0)
@@ -392,9 +394,8 @@ static int find_own(struct join *j)
     config_free(c);
     setup_address_text(j->address ? j->address : j->own, given);
     if (j->own[0] && strcmp(j->own, given) != 0)
-        return cli_failed(j->s.cli, "this host has already joined with the address %s (see %s); nothing was changed. Omit --address",
-                          j->own,
-                          cli_quote(j->s.conf));
+        return cli_fail(j->s.cli, FAIL_EXISTS, "this host has already joined with the address %s (see %s); nothing was changed. Omit "
+                        "--address", j->own, cli_quote(j->s.conf));
     if (j->own[0])
         return 0;
     if (j->address)
@@ -402,8 +403,8 @@ static int find_own(struct join *j)
     for (unsigned i = 0; i < j->m.n && !j->own[0]; i++) /* Any of them may have just failed. */
         if (setup_address_towards(j->m.endpoints[i], j->own))
             break;
-    return j->own[0] ? 0 : cli_failed(j->s.cli, "cannot connect to any metadata server of %s; check the network, then run this command "
-                                      "again", j->host);
+    return j->own[0] ? 0 : cli_fail(j->s.cli, FAIL_UNREACHABLE, "cannot connect to any metadata server of %s; check the network, then run "
+                                    "this command again", j->host);
 }
 
 static int run(struct join *j)
@@ -439,7 +440,7 @@ static int run(struct join *j)
     }
     if (status > 0)
         return status;
-    return cli_failed(j->s.cli, "other hosts are joining at the same time, or the leader keeps changing; run this command again");
+    return cli_fail(j->s.cli, FAIL_AGAIN, "other hosts are joining at the same time, or the leader keeps changing; run this command again");
 }
 
 /* ---- the command line ---- */

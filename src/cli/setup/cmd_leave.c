@@ -39,7 +39,8 @@ static int look(struct leave *l)
         l->doc = json_incref(t.docs[t.leader]);
     tool_status_fini(&t);
     tool_members_fini(&m);
-    return l->doc ? 0 : cli_failed(l->s.cli, "the metadata leader does not respond; check `tercet status`, then run this command again");
+    return l->doc ? 0 : cli_fail(l->s.cli, FAIL_NO_LEADER, "the metadata leader does not respond; check `tercet status`, then run this "
+                                 "command again");
 }
 
 /* Returns true if the cluster has node @n registered at the same endpoint. */
@@ -109,11 +110,11 @@ static int check_others(const struct leave *l)
     if (!own || up >= n || !has_data(l))
         return 0;
     if (is_last(l))
-        return cli_failed(l->s.cli, "this is the cluster's only server and holds the only replica of all files; nothing was changed. To "
-                          "dismantle the cluster, copy the files elsewhere first, then stop the daemons and delete %s",
-                          cli_quote(l->s.conf));
-    return cli_failed(l->s.cli, "the replication factor is %" PRIu64 ", but only %u other servers can accept data; nothing was changed. "
-                      "Join another server first", n, up);
+        return cli_fail(l->s.cli, FAIL_REFUSED, "this is the cluster's only server and holds the only replica of all files; nothing was "
+                        "changed. To dismantle the cluster, copy the files elsewhere first, then stop the daemons and delete %s",
+                        cli_quote(l->s.conf));
+    return cli_fail(l->s.cli, FAIL_REFUSED, "the replication factor is %" PRIu64 ", but only %u other servers can accept data; nothing was "
+                    "changed. Join another server first", n, up);
 }
 
 /* Runs `tercet @group @word @id`, without the ID if it is 0. */
@@ -161,7 +162,8 @@ static int put_aside(const struct leave *l, const char *dir)
         to = tc_asprintf("%s.left-%u", dir, i);
     }
     if (rename(dir, to) < 0 && errno != ENOENT)
-        status = cli_failed(l->s.cli, "cannot rename %s: %s; fix that, then run this command again", cli_quote(dir), strerror(errno));
+        status = cli_fail(l->s.cli, failure_of(errno), "cannot rename %s: %s; fix that, then run this command again", cli_quote(dir),
+                          strerror(errno));
     free(to);
     return status;
 }
@@ -250,12 +252,12 @@ static int run(struct leave *l)
     if (setup_config(&l->s, &l->conf) != 0)
         return CLI_FAILED;
     if (!l->conf)
-        return cli_failed(l->s.cli, "this host is not a server of any cluster: %s does not exist", cli_quote(l->s.conf));
+        return cli_fail(l->s.cli, FAIL_NO_CLUSTER, "this host is not a server of any cluster: %s does not exist", cli_quote(l->s.conf));
     for (uint32_t i = 0; i < l->conf->n_storages; i++)
         own += setup_endpoint_local(l->conf->storages[i].endpoint);
     if (!own)
-        return cli_failed(l->s.cli, "%s lists no storage node with an address of this host; nothing was changed. Use `tercet node drain` "
-                          "and `tercet node remove` instead", cli_quote(l->s.conf));
+        return cli_fail(l->s.cli, FAIL_NOT_FOUND, "%s lists no storage node with an address of this host; nothing was changed. Use `tercet "
+                        "node drain` and `tercet node remove` instead", cli_quote(l->s.conf));
     status = look(l);
     if (status == 0)
         status = check_others(l);
@@ -273,11 +275,11 @@ static int run(struct leave *l)
         return status;
     aside = tc_asprintf("%s.left", l->s.conf);
     if (rename(l->s.conf, aside) < 0)
-        status = cli_failed(l->s.cli, "this host has left the cluster, but %s cannot be renamed: %s",
-                            cli_quote(l->s.conf), strerror(errno));
+        status = cli_fail(l->s.cli, FAIL_INCOMPLETE, "this host has left the cluster, but %s cannot be renamed: %s", cli_quote(l->s.conf),
+                          strerror(errno));
     else if (own_key()->n > 0 && own_key()->lines[0].server && unlink(own_key_path()) < 0 && errno != ENOENT)
-        status = cli_failed(l->s.cli, "this host has left the cluster, but its copy of the cluster key could not be deleted; delete %s",
-                            cli_quote(own_key_path()));
+        status = cli_fail(l->s.cli, FAIL_INCOMPLETE, "this host has left the cluster, but its copy of the cluster key could not be "
+                          "deleted; delete %s", cli_quote(own_key_path()));
     else
         tell(l, aside, last);
     free(aside);

@@ -47,8 +47,8 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
     int status;
 
     if (leader_find(r->s.env, survivors, NULL, &s) && leader_is_outdated(s.docs[s.leader])) {
-        status = cli_failed(r->s.cli, "the metadata servers are running, but their metadata is out of date; nothing was changed. To bring "
-                            "it up to date, " OUTDATED_ACTION);
+        status = cli_fail(r->s.cli, FAIL_REFUSED, "the metadata servers are running, but their metadata is out of date; nothing was "
+                          "changed. To bring it up to date, " OUTDATED_ACTION);
     } else if (s.leader >= 0) {
         if (!r->s.json && !r->s.dry)
             printf("The cluster is running, so no backup is restored. This host's disks rejoin it.\n");
@@ -56,9 +56,9 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
         if (status == 0 && r->s.json && !r->s.dry)
             json_print(json_pack("{s:s}", "state", "rejoined"));
     } else {
-        status = cli_failed(r->s.cli, "the metadata server at %s still has this cluster's metadata, which is newer than any backup; "
-                            "nothing was changed. Start the other metadata servers or, if they are lost, run `tercet recover` there",
-                            survivors->endpoints[0]);
+        status = cli_fail(r->s.cli, FAIL_REFUSED, "the metadata server at %s still has this cluster's metadata, which is newer than any "
+                          "backup; nothing was changed. Start the other metadata servers or, if they are lost, run `tercet recover` there",
+                          survivors->endpoints[0]);
     }
     tool_status_fini(&s);
     return status;
@@ -91,8 +91,8 @@ static int tell_waiting(const struct rebuild *r)
         }
     }
     if (r->yes)
-        status = cli_failed(r->s.cli, "the rebuild has not started, because these hosts are not prepared: %s. Run this command there with "
-                            "the same list of hosts and the same key. If a host is lost, leave it out of the list", names);
+        status = cli_fail(r->s.cli, FAIL_UNREACHABLE, "the rebuild has not started, because these hosts are not prepared: %s. Run this "
+                          "command there with the same list of hosts and the same key. If a host is lost, leave it out of the list", names);
     else if (r->s.json)
         json_print(json_pack("{s:s,s:O}", "state", "waiting", "waiting_for", waiting));
     else
@@ -243,7 +243,8 @@ static int load(struct rebuild *r, struct dump_input *in)
         return status;
     search.limits.until = env_now(r->s.env) + AWAIT_NS;
     if (!leader_find(r->s.env, &r->metas, &search, &s))
-        status = cli_failed(cli, "the metadata has been restored, but not all storage nodes have come up; see `tercet status`");
+        status = cli_fail(cli, FAIL_INCOMPLETE, "the metadata has been restored, but not all storage nodes have come up; see `tercet "
+                          "status`");
     tool_status_fini(&s);
     return status;
 }
@@ -254,9 +255,9 @@ static int copies_check(const struct rebuild *r)
     for (const struct rebuild_node *a = r->nodes; a < r->nodes + r->n_nodes; a++) {
         for (const struct rebuild_node *b = r->nodes; b < a; b++) {
             if (a->store == b->store)
-                return cli_failed(r->s.cli, "the rebuild has not started, because the disks at %s and %s are copies of one storage node. "
-                                  "Keep the one that was in use last, stop the other's daemon, and run this command without it",
-                                  b->endpoint, a->endpoint);
+                return cli_fail(r->s.cli, FAIL_REFUSED, "the rebuild has not started, because the disks at %s and %s are copies of one "
+                                "storage node. Keep the one that was in use last, stop the other's daemon, and run this command without it",
+                                b->endpoint, a->endpoint);
         }
     }
     return 0;
@@ -273,16 +274,16 @@ static int restore(struct rebuild *r)
     if (copies_check(r) != 0)
         return CLI_FAILED;
     if (in_doubt && !r->without_quorum)
-        return cli_failed(r->s.cli, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have too few of "
-                          "their disks here to tell where their data is. Add the hosts with the missing disks to the list. If those disks "
-                          "are permanently lost, add --without-quorum", in_doubt, r->newest->pg_count);
+        return cli_fail(r->s.cli, FAIL_UNCONFIRMED, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have "
+                        "too few of their disks here to tell where their data is. Add the hosts with the missing disks to the list. If "
+                        "those disks are permanently lost, add --without-quorum", in_doubt, r->newest->pg_count);
     status = saved_fetch_backup(&r->saved, r->s.state, &in, &copy);
     if (status == 0 && copy)
         status = saved_continue(&r->saved, r->s.state, &in);
     if (status != 0 || !copy) {
         dump_input_fini(&in);
-        return status ? status : cli_failed(r->s.cli, "none of the disks has an intact metadata backup. Keep the disks; if you have a "
-                                            "dump, restore it with `tercet meta load FILE` on this host");
+        return status ? status : cli_fail(r->s.cli, FAIL_NOT_FOUND, "none of the disks has an intact metadata backup. Keep the disks; if "
+                                          "you have a dump, restore it with `tercet meta load FILE` on this host");
     }
     saved_note_gap(&r->saved, &(struct backup_info){.term = in.head.term, .index = in.head.index, .time = in.head.time});
     in.snapshots = snapshots_are_safe(r, &in);

@@ -76,10 +76,10 @@ static int find_daemons(struct move *v)
 
     v->was = config_text_read(v->s.conf);
     if (!v->was)
-        return cli_failed(v->s.cli, "cannot read %s: %s. Run this command on the server whose address has changed", cli_quote(v->s.conf),
-                          strerror(errno));
+        return cli_fail(v->s.cli, FAIL_CONFIG, "cannot read %s: %s. Run this command on the server whose address has changed",
+                        cli_quote(v->s.conf), strerror(errno));
     if (config_parse(v->was, v->s.conf, &v->conf, err, sizeof err) < 0)
-        return cli_failed(v->s.cli, "%s; nothing was changed", err);
+        return cli_fail(v->s.cli, FAIL_CONFIG, "%s; nothing was changed", err);
     if (v->from && strchr(v->from, ':'))
         setup_address_text(v->from, v->old);
     else if (v->from)
@@ -99,13 +99,13 @@ static int find_daemons(struct move *v)
             collect(v, v->old);
     }
     if (v->n_daemons == 0)
-        return cli_failed(v->s.cli, "%s lists no daemon at %s; nothing was changed", cli_quote(v->s.conf), cli_quote(v->old));
+        return cli_fail(v->s.cli, FAIL_NOT_FOUND, "%s lists no daemon at %s; nothing was changed", cli_quote(v->s.conf), cli_quote(v->old));
     for (unsigned i = 0; i < v->n_daemons; i++) {
         const struct own_daemon *d = &v->daemons[i];
 
         if (d->meta ? access(d->node->data, F_OK) < 0 : !setup_holds_node(d->node->data))
-            return cli_failed(v->s.cli, "%s does not hold the data of [%s.%" PRIu32 "]; nothing was changed. Check that its disk is "
-                              "mounted and that this is the right host", cli_quote(d->node->data), d->kind, d->node->id);
+            return cli_fail(v->s.cli, FAIL_NOT_FOUND, "%s does not hold the data of [%s.%" PRIu32 "]; nothing was changed. Check that its "
+                            "disk is mounted and that this is the right host", cli_quote(d->node->data), d->kind, d->node->id);
     }
     return 0;
 }
@@ -149,8 +149,8 @@ static int choose_address(struct move *v, const char *given)
     here = setup_endpoint_local(endpoint);
     free(endpoint);
     if (!here)
-        return cli_failed(v->s.cli, "%s is not an address of this host; nothing was changed. Configure the network interface first",
-                          v->address);
+        return cli_fail(v->s.cli, FAIL_NOT_FOUND, "%s is not an address of this host; nothing was changed. Configure the network interface "
+                        "first", v->address);
     for (unsigned i = 0; i < v->n_daemons; i++)
         v->daemons[i].endpoint = with_host(v->daemons[i].node->endpoint, v->address);
     return 0;
@@ -173,8 +173,8 @@ static int check_unused(const struct move *v)
     json_array_foreach(json_object_get(v->leader, "members"), k, e)
         if (setup_endpoint_at(json_text(e, "endpoint", ""), v->address) && !is_own(v, true, json_u64(e, "id", 0)) &&
             setup_server_at(&v->s, json_text(e, "endpoint", "")) == json_u64(e, "id", 0))
-            return cli_failed(v->s.cli, "the cluster has another server at %s; nothing was changed. Change that server's address first",
-                              v->address);
+            return cli_fail(v->s.cli, FAIL_EXISTS, "the cluster has another server at %s; nothing was changed. Change that server's "
+                            "address first", v->address);
     return 0;
 }
 
@@ -197,8 +197,8 @@ static int check_restart(const struct move *v)
     tool_members_fini(&m);
     if (verdict.level != TOLERANCE_AT_RISK)
         return 0;
-    return cli_failed(v->s.cli, "this host's daemons have to restart, but %s; nothing was changed. Run this command again once "
-                      "`tercet status` shows a healthy cluster", verdict.text);
+    return cli_fail(v->s.cli, FAIL_REFUSED, "this host's daemons have to restart, but %s; nothing was changed. Run this command again once "
+                    "`tercet status` shows a healthy cluster", verdict.text);
 }
 
 static int check(const struct move *v)
@@ -211,12 +211,13 @@ static int check(const struct move *v)
         const struct own_daemon *d = &v->daemons[i];
 
         if (d->meta && !setup_endpoint_local(d->node->endpoint) && setup_server_at(&v->s, d->node->endpoint) == d->node->id)
-            return cli_failed(v->s.cli, "metadata server %" PRIu32 " still responds at %s, so this host is a copy of a running server; "
-                              "nothing was changed. Do not start its daemons", d->node->id, d->node->endpoint);
+            return cli_fail(v->s.cli, FAIL_REFUSED, "metadata server %" PRIu32 " still responds at %s, so this host is a copy of a running "
+                            "server; nothing was changed. Do not start its daemons", d->node->id, d->node->endpoint);
         if (!d->node->listen)
             status = setup_port_check(&v->s, d->endpoint, v->leader ? v->m.endpoints[v->found.leader] : NULL);
     }
-    return status == SETUP_AGAIN ? cli_failed(v->s.cli, "the leader stopped responding; nothing was changed. Run this command again")
+    return status == SETUP_AGAIN ? cli_fail(v->s.cli, FAIL_AGAIN, "the leader stopped responding; nothing was changed. Run this command "
+                                            "again")
                                  : status;
 }
 
@@ -321,8 +322,8 @@ static int restart(struct move *v)
     if (differs && status == 0)
         status = write_config(v);
     if (status == SETUP_AGAIN)
-        return cli_failed(v->s.cli, "%s was modified meanwhile, and this host's daemons are stopped; run this command again",
-                          cli_quote(v->s.conf));
+        return cli_fail(v->s.cli, FAIL_AGAIN, "%s was modified meanwhile, and this host's daemons are stopped; run this command again",
+                        cli_quote(v->s.conf));
     for (unsigned i = 0; i < v->n_daemons && status == 0; i++)
         status = setup_start(&v->s, v->daemons[i].kind, v->daemons[i].node->id);
     return status;
@@ -410,14 +411,14 @@ static int await(struct move *v)
         struct tool_status t;
 
         if (!leader_find(v->s.env, &v->m, &search, &t))
-            status = cli_failed(v->s.cli, "this host's daemons now run at %s, but the cluster has no quorum yet. If other servers have "
-                                "changed their address too, run `tercet set-address --servers=%s` on each of them. Otherwise start the "
-                                "servers that are down, and run this command again", v->address, v->address);
+            status = cli_fail(v->s.cli, FAIL_NO_LEADER, "this host's daemons now run at %s, but the cluster has no quorum yet. If other "
+                              "servers have changed their address too, run `tercet set-address --servers=%s` on each of them. Otherwise "
+                              "start the servers that are down, and run this command again", v->address, v->address);
         else if (is_back(v, t.docs[t.leader], since, &why))
             status = 0;
         else if (env_now(v->s.env) - since > AWAIT_NS)
-            status = cli_failed(v->s.cli, "the cluster does not use the new address yet%s%s. Check `tercet status`, then run this command "
-                                "again", why ? ": " : "", why ? why : "");
+            status = cli_fail(v->s.cli, FAIL_INCOMPLETE, "the cluster does not use the new address yet%s%s. Check `tercet status`, then "
+                              "run this command again", why ? ": " : "", why ? why : "");
         else
             setup_pause(&v->s, POLL_MS);
         tool_status_fini(&t);
@@ -442,7 +443,7 @@ static int run(struct move *v, const char *given)
         return status;
     rewrite(v, v->conf);
     if (!is_valid(v, v->text, err, sizeof err))
-        return cli_failed(v->s.cli, "the new address would make the configuration invalid: %s; nothing was changed", err);
+        return cli_fail(v->s.cli, FAIL_CONFIG, "the new address would make the configuration invalid: %s; nothing was changed", err);
     if (v->s.dry)
         return setup_print_dry(&v->s, v->s.conf, v->text, changes(v) ? "this host's daemons would be restarted at the new address"
                                                                      : "this host's daemons would be started if they are not running");

@@ -35,8 +35,8 @@ static int read_state(struct move *m)
     int r = disk_fast_read(vfs_posix(), m->node->data, m->s->fast, &m->state);
 
     if (r < 0)
-        return cli_failed(m->s->cli, "cannot read the identity of storage node %" PRIu32 " in %s: %s. Check that its disk is mounted",
-                          m->node->id, cli_quote(m->node->data), tc_strerror(r));
+        return cli_fail(m->s->cli, failure_of(r), "cannot read the identity of storage node %" PRIu32 " in %s: %s. Check that its disk is "
+                        "mounted", m->node->id, cli_quote(m->node->data), tc_strerror(r));
     return 0;
 }
 
@@ -97,9 +97,9 @@ static int check_dispensable(const struct move *m)
 
     if (setup_tercet(m->s, (const char *[]){"ok-to-stop", "--timeout=10s", name, NULL}, true) == 0)
         return 0;
-    return cli_failed(m->s->cli, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop %s` gives the "
-                      "reason. %s", m->node->id, name,
-                      m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
+    return cli_fail(m->s->cli, FAIL_REFUSED, "files would be unavailable without storage node %" PRIu32 UNCHANGED ". `tercet ok-to-stop "
+                    "%s` gives the reason. %s", m->node->id, name,
+                    m->asked->rebuild ? "Keep both of the node's devices" : "To accept the interruption, add --force");
 }
 
 static int check_target(const struct move *m)
@@ -120,10 +120,10 @@ static int check(struct move *m)
     const struct cli *cli = m->s->cli;
 
     if (m->state.problem[0] && !m->asked->rebuild)
-        return cli_failed(cli, "%s" UNCHANGED ". If it is lost, add --rebuild to rebuild the node from the other replicas",
-                          m->state.problem);
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s" UNCHANGED ". If it is lost, add --rebuild to rebuild the node from the other replicas",
+                        m->state.problem);
     if (m->asked->rebuild && !m->state.problem[0] && (!m->state.home.dir[0] || is_up(m, 0, true)) && m->state.admitted)
-        return cli_failed(cli, "storage node %" PRIu32 " has not lost a fast device" UNCHANGED ". Omit --rebuild", m->node->id);
+        return cli_fail(cli, FAIL_REFUSED, "storage node %" PRIu32 " has not lost a fast device" UNCHANGED ". Omit --rebuild", m->node->id);
     if (check_target(m) != 0)
         return CLI_FAILED;
     return m->asked->rebuild || (!m->asked->force && is_running(m)) ? check_dispensable(m) : 0;
@@ -163,7 +163,7 @@ static int restart(struct move *m)
     if (status == 0 && m->asked->rebuild && m->state.admitted)
         r = disk_quarantine(vfs_posix(), m->node->data);
     if (r < 0)
-        status = cli_failed(m->s->cli, "cannot write to %s: %s", cli_quote(m->node->data), tc_strerror(r));
+        status = cli_fail(m->s->cli, failure_of(r), "cannot write to %s: %s", cli_quote(m->node->data), tc_strerror(r));
     r = setup_start(m->s, "storage", m->node->id);
     return status ? status : r;
 }
@@ -177,8 +177,8 @@ static int await_move(struct move *m)
         setup_pause(m->s, POLL_MS);
     status = status ? status : read_state(m);
     if (status == 0 && has_arrived(m) && m->state.moving)
-        return cli_failed(m->s->cli, "storage node %" PRIu32 " now uses %s, but could not delete the old copy; its log gives the reason. "
-                          "It tries again at its next start", m->node->id, destination(m));
+        return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but could not delete the old copy; its log "
+                        "gives the reason. It tries again at its next start", m->node->id, destination(m));
     if (status != 0 || has_arrived(m))
         return status;
     (void)configure(m, m->state.home.dir, true);
@@ -195,8 +195,8 @@ static int await_up(struct move *m)
         struct rpc_wait w;
 
         if (env_now(m->s->env) - since > AWAIT_NS)
-            return cli_failed(m->s->cli, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check `tercet status`",
-                              m->node->id, destination(m));
+            return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check "
+                            "`tercet status`", m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
             rpc_wait_begin(&w, m->s->env);
             node_admin_start(m->s->env, &m->members, m->node->id, NODE_REPLACE, &said, rpc_wait_done, &w);
@@ -238,15 +238,15 @@ int node_fast(struct setup *s, const struct node_fast *asked)
     int status = setup_begin(s);
 
     if (status == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
-        status = cli_failed(s->cli, "%s. Run this command on the node's own server", err);
+        status = cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
     for (uint32_t i = 0; c && i < c->n_metas; i++)
         tool_members_add(&m.members, c->metas[i].id, c->metas[i].endpoint);
     m.node = c ? config_storage(c, asked->node) : NULL;
     if (m.node && is_local(m.node->endpoint))
         status = run(&m);
     else if (status == 0)
-        status = cli_failed(s->cli, "storage node %" PRIu32 " is not on this host. Run this command on the server that `tercet node list` "
-                            "shows for it", asked->node);
+        status = cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
+                          "`tercet node list` shows for it", asked->node);
     tool_members_fini(&m.members);
     config_free(c);
     setup_end(s);

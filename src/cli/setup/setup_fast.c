@@ -25,8 +25,8 @@ int setup_fast_resolve(struct setup *s)
     if (!given)
         return 0;
     if (!realpath(given, s->fast))
-        return cli_failed(s->cli, "%s: %s" UNCHANGED ". Create the directory and mount the fast device on it", cli_quote(given),
-                          strerror(errno));
+        return cli_fail(s->cli, failure_of(errno), "%s: %s" UNCHANGED ". Create the directory and mount the fast device on it",
+                        cli_quote(given), strerror(errno));
     if (strlen(s->fast) > CONFIG_FAST_MAX)
         return cli_usage_error(s->cli, "the path of the fast device must be at most %d bytes long", CONFIG_FAST_MAX);
     return 0;
@@ -39,10 +39,10 @@ int setup_fast_space(const struct setup *s, const char *dir, uint64_t bytes)
     int r = vfs_space(vfs_posix(), dir, &total, &avail);
 
     if (r < 0)
-        return cli_failed(s->cli, "%s: %s" UNCHANGED, cli_quote(dir), tc_strerror(r));
+        return cli_fail(s->cli, failure_of(r), "%s: %s" UNCHANGED, cli_quote(dir), tc_strerror(r));
     if (avail < bytes)
-        return cli_failed(s->cli, "%s has %s free, but the journal and index need at least %s" UNCHANGED, cli_quote(dir),
-                          format_bytes(avail, has), format_bytes(bytes, needs));
+        return cli_fail(s->cli, FAIL_NO_SPACE, "%s has %s free, but the journal and index need at least %s" UNCHANGED, cli_quote(dir),
+                        format_bytes(avail, has), format_bytes(bytes, needs));
     return 0;
 }
 
@@ -71,14 +71,15 @@ int setup_fast_check(const struct setup *s, const char *data, uint64_t bytes)
     if (setup_sandbox_check(s, dir) != 0)
         return CLI_FAILED;
     if (stat(dir, &st) == 0 && !S_ISDIR(st.st_mode))
-        return cli_failed(s->cli, "%s is not a directory" UNCHANGED ". Give the mount point of the fast device", cli_quote(dir));
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is not a directory" UNCHANGED ". Give the mount point of the fast device",
+                        cli_quote(dir));
     if (access(dir, R_OK | W_OK | X_OK) < 0)
-        return cli_failed(s->cli, "%s: %s" UNCHANGED, cli_quote(dir), strerror(errno));
+        return cli_fail(s->cli, failure_of(errno), "%s: %s" UNCHANGED, cli_quote(dir), strerror(errno));
     if (daemon_check_mounted(dir, why, sizeof why) < 0)
-        return cli_failed(s->cli, "%s" UNCHANGED, why);
+        return cli_fail(s->cli, FAIL_REFUSED, "%s" UNCHANGED, why);
     if (!s->system_disk && setup_on_system_disk(dir))
-        return cli_failed(s->cli, "%s is on the root filesystem, so losing the system disk would lose this node's data too" UNCHANGED
-                          ". Check that the fast device is mounted, or add --allow-system-disk to use it anyway", cli_quote(dir));
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is on the root filesystem, so losing the system disk would lose this node's data too"
+                        UNCHANGED ". Check that the fast device is mounted, or add --allow-system-disk to use it anyway", cli_quote(dir));
     if (setup_fast_space(s, dir, bytes + WORKING_BYTES) != 0)
         return CLI_FAILED;
     advise(s, data);
@@ -94,11 +95,11 @@ int setup_fast_configure(const struct setup *s, char **text, uint32_t node, cons
 
     *text = config_text_fast(*text, node, dir);
     if (config_parse(*text, s->conf, &c, err, sizeof err) < 0)
-        return cli_failed(s->cli, "%s" UNCHANGED, err);
+        return cli_fail(s->cli, FAIL_CONFIG, "%s" UNCHANGED, err);
     section = config_storage(c, node);
     if (!section || strcmp(section->fast ? section->fast : "", dir) != 0)
-        status = cli_failed(s->cli, "cannot write the path %s into the section [storage.%" PRIu32 "] of %s" UNCHANGED ". Use a path "
-                            "without special characters", cli_quote(dir), node, cli_quote(s->conf));
+        status = cli_fail(s->cli, FAIL_CONFIG, "cannot write the path %s into the section [storage.%" PRIu32 "] of %s" UNCHANGED
+                          ". Use a path without special characters", cli_quote(dir), node, cli_quote(s->conf));
     config_free(c);
     return status;
 }
@@ -107,8 +108,8 @@ int setup_fast_agrees(const struct setup *s, const struct config_node *node)
 {
     if (!s->fast[0] || (node->fast && strcmp(node->fast, s->fast) == 0))
         return 0;
-    return cli_failed(s->cli, "storage node %" PRIu32 " already exists and does not use %s" UNCHANGED ". Omit --fast, or move its journal "
-                      "and index with `tercet node fast %" PRIu32 " DIR`", node->id, cli_quote(s->fast), node->id);
+    return cli_fail(s->cli, FAIL_EXISTS, "storage node %" PRIu32 " already exists and does not use %s" UNCHANGED ". Omit --fast, or move "
+                    "its journal and index with `tercet node fast %" PRIu32 " DIR`", node->id, cli_quote(s->fast), node->id);
 }
 
 int setup_fast_find(const struct setup *s, const char *data, char ret[PATH_MAX])
@@ -120,10 +121,11 @@ int setup_fast_find(const struct setup *s, const char *data, char ret[PATH_MAX])
     if (remounted)
         r = disk_fast_read(vfs_posix(), data, s->fast, &found);
     if (r < 0)
-        return cli_failed(s->cli, "cannot read the storage node's identity in %s: %s" UNCHANGED, cli_quote(data), tc_strerror(r));
+        return cli_fail(s->cli, failure_of(r), "cannot read the storage node's identity in %s: %s" UNCHANGED, cli_quote(data),
+                        tc_strerror(r));
     if (found.problem[0])
-        return cli_failed(s->cli, "cannot use %s: %s, or give the fast device's new path with --fast" UNCHANGED ". If it is lost, keep "
-                          "this disk and continue without it", cli_quote(data), found.problem);
+        return cli_fail(s->cli, FAIL_NOT_FOUND, "cannot use %s: %s, or give the fast device's new path with --fast" UNCHANGED ". If it is "
+                        "lost, keep this disk and continue without it", cli_quote(data), found.problem);
     snprintf(ret, PATH_MAX, "%s", remounted ? s->fast : found.home.dir);
     if (s->fast[0] && strcmp(ret, s->fast) != 0)
         cli_note(s->cli, "the journal and index of %s stay where they are; `tercet node fast` can move them later", cli_quote(data));

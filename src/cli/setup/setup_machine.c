@@ -61,9 +61,8 @@ static int check_server_key(const struct setup *s)
     if (s->cli->key)
         return cli_usage_error(s->cli, "--key cannot be used here: the daemons read the file `key` in the directory of the configuration");
     if (own_key()->n > 0 && !own_key()->lines[0].server)
-        return cli_failed(s->cli, "%s holds the client key %s, but a server needs the cluster key; nothing was changed. Move that file out "
-                          "of the way",
-                          cli_quote(own_key_path()), cli_quote(own_key()->name));
+        return cli_fail(s->cli, FAIL_KEY, "%s holds the client key %s, but a server needs the cluster key; nothing was changed. Move that "
+                        "file out of the way", cli_quote(own_key_path()), cli_quote(own_key()->name));
     return 0;
 }
 
@@ -80,7 +79,8 @@ int setup_begin(struct setup *s)
         return cli_usage_error(s->cli, "the systemd units read " CONFIG_PATH_DEFAULT ", so --config=%s requires --no-systemd",
                                cli_quote(s->conf));
     if (!s->dry && setup_systemd(s) && geteuid() != 0)
-        return cli_failed(s->cli, "this command must be run as root because it writes %s and starts daemons", cli_quote(s->conf));
+        return cli_fail(s->cli, FAIL_PERMISSION, "this command must be run as root because it writes %s and starts daemons",
+                        cli_quote(s->conf));
     status = setup_fast_resolve(s);
     if (status == 0)
         status = key_open(s);
@@ -112,7 +112,7 @@ int setup_config(const struct setup *s, struct config **ret)
     char err[600];
 
     if (access(s->conf, F_OK) == 0 && config_load(s->conf, ret, err, sizeof err) < 0)
-        return cli_failed(s->cli, "%s; nothing was changed", err);
+        return cli_fail(s->cli, FAIL_CONFIG, "%s; nothing was changed", err);
     return 0;
 }
 
@@ -259,9 +259,9 @@ int setup_zone_agrees(const struct setup *s, const char *zone, const struct conf
 {
     if (!zone || (node->zone && strcmp(zone, node->zone) == 0))
         return 0;
-    return cli_failed(s->cli, "this host's storage node %u is not in zone %s, and all disks of a server belong in the same zone; nothing "
-                      "was changed. To move the server, set `zone` for each of its storage nodes in %s and restart them",
-                      (unsigned)node->id, cli_quote(zone), cli_quote(s->conf));
+    return cli_fail(s->cli, FAIL_REFUSED, "this host's storage node %u is not in zone %s, and all disks of a server belong in the same "
+                    "zone; nothing was changed. To move the server, set `zone` for each of its storage nodes in %s and restart them",
+                    (unsigned)node->id, cli_quote(zone), cli_quote(s->conf));
 }
 
 bool setup_endpoint_local(const char *endpoint)
@@ -340,27 +340,23 @@ int setup_no_answer(const struct setup *s, const char *host, const struct tool_m
     const char *port;
 
     if (m->n != 1 || endpoint_split(m->endpoints[0], name, &port) < 0)
-        return cli_failed(s->cli, "no metadata server responds at %s" UNCHANGED
-                          "Check that the servers are up and that TCP port %d is open",
-                          host,
-                          CONFIG_PORT_META);
+        return cli_fail(s->cli, FAIL_UNREACHABLE, "no metadata server responds at %s" UNCHANGED "Check that the servers are up and that "
+                        "TCP port %d is open", host, CONFIG_PORT_META);
     if (!host_is_numeric(name, &f))
         resolver_resolve_all((const char *const[]){name}, 1, CONNECT_MS, &f);
     if (f.err)
-        return cli_failed(s->cli, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, resolver_error(&f));
+        return cli_fail(s->cli, FAIL_UNREACHABLE, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, resolver_error(&f));
     if (host_is_loopback(&f) || setup_endpoint_local(m->endpoints[0]))
-        return cli_failed(s->cli, "%s is this host, and no metadata server is running "
-                          "here" UNCHANGED "Give another server of the cluster, or "
-                          "start the metadata server on this one", name);
+        return cli_fail(s->cli, FAIL_UNREACHABLE, "%s is this host, and no metadata server is running here" UNCHANGED "Give another server "
+                        "of the cluster, or start the metadata server on this one", name);
     if (setup_address_towards(m->endpoints[0], own))
-        return cli_failed(s->cli, "port %s on %s is open, but does not respond like a metadata server" UNCHANGED "Check whether "
-                          "another program uses that port", port, name);
+        return cli_fail(s->cli, FAIL_UNREACHABLE, "port %s on %s is open, but does not respond like a metadata server" UNCHANGED
+                        "Check whether another program uses that port", port, name);
     if (errno == ECONNREFUSED)
-        return cli_failed(s->cli, "no metadata server is running on %s (port %s)" UNCHANGED "Start it, or give another host that runs one "
-                          "(normally the first three servers do)", name, port);
-    return cli_failed(s->cli, "cannot reach %s on port %s (%s)" UNCHANGED "Check that it is up and that its firewall allows that "
-                      "port, or give another server of the cluster", name, port,
-                      strerror(errno));
+        return cli_fail(s->cli, FAIL_UNREACHABLE, "no metadata server is running on %s (port %s)" UNCHANGED "Start it, or give another "
+                        "host that runs one (normally the first three servers do)", name, port);
+    return cli_fail(s->cli, FAIL_UNREACHABLE, "cannot reach %s on port %s (%s)" UNCHANGED "Check that it is up and that its firewall "
+                    "allows that port, or give another server of the cluster", name, port, strerror(errno));
 }
 
 static bool is_private(const char *address, bool *ret_loopback)
@@ -393,11 +389,11 @@ int setup_address_check(const struct setup *s, const char *address)
         return cli_usage_error(s->cli, "%s is not the IP address of a single host; expected an address such as 192.168.7.11 or [fd00::11]",
                                cli_quote(address));
     if (!is_private(address, &loopback) && !loopback && !s->public_address)
-        return cli_failed(s->cli, "%s is a public address, which would expose the cluster's ports to the Internet. Choose a private one "
-                          "with --address, or add --allow-public if a firewall protects the ports", address);
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is a public address, which would expose the cluster's ports to the Internet. Choose a "
+                        "private one with --address, or add --allow-public if a firewall protects the ports", address);
     if (loopback)
-        return cli_failed(s->cli, "%s is a loopback address, which other hosts cannot reach; choose another with --address. To try Tercet "
-                          "on a single host, use tools/quickstart", address);
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is a loopback address, which other hosts cannot reach; choose another with "
+                        "--address. To try Tercet on a single host, use tools/quickstart", address);
     return 0;
 }
 
@@ -490,10 +486,9 @@ int setup_sandbox_check(const struct setup *s, const char *dir)
         bool within = path_is_within(dir, places[i].top) || (realpath(places[i].top, top) && path_is_within(real, top));
 
         if (within && units_have(places[i].setting))
-            return cli_failed(s->cli, "%s cannot hold data: under the systemd units, %s %s" UNCHANGED "Use a directory elsewhere, such as "
-                              "under /srv, or --no-systemd. If the units can reach it in another way, add --allow-hidden-dir",
-                              cli_quote(dir),
-                              places[i].top, places[i].why);
+            return cli_fail(s->cli, FAIL_REFUSED, "%s cannot hold data: under the systemd units, %s %s" UNCHANGED "Use a directory "
+                            "elsewhere, such as under /srv, or --no-systemd. If the units can reach it in another way, add "
+                            "--allow-hidden-dir", cli_quote(dir), places[i].top, places[i].why);
     }
     return 0;
 }
@@ -502,8 +497,8 @@ int setup_disk_resolve(const struct setup *s, const char *dir, char ret[PATH_MAX
 {
     if (realpath(dir, ret))
         return 0;
-    return cli_failed(s->cli, "%s: %s; nothing was changed. Create the directory and mount the disk on it", cli_quote(dir),
-                      strerror(errno));
+    return cli_fail(s->cli, failure_of(errno), "%s: %s; nothing was changed. Create the directory and mount the disk on it", cli_quote(dir),
+                    strerror(errno));
 }
 
 int setup_disk_check(const struct setup *s, const char *dir)
@@ -514,19 +509,20 @@ int setup_disk_check(const struct setup *s, const char *dir)
     if (setup_sandbox_check(s, dir) != 0)
         return CLI_FAILED;
     if (stat(dir, &st) == 0 && !S_ISDIR(st.st_mode))
-        return cli_failed(s->cli, "%s is not a directory; nothing was changed. Give the mount point of the disk", cli_quote(dir));
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is not a directory; nothing was changed. Give the mount point of the disk",
+                        cli_quote(dir));
     if (access(dir, R_OK | W_OK | X_OK) < 0)
-        return cli_failed(s->cli, "%s: %s; nothing was changed", cli_quote(dir), strerror(errno));
+        return cli_fail(s->cli, failure_of(errno), "%s: %s; nothing was changed", cli_quote(dir), strerror(errno));
     if (has_files(dir, name) && setup_holds_node(dir))
-        return cli_failed(s->cli, "%s already contains the data of a storage node" UNCHANGED "It may be the last replica of some files. "
-                          "To return it to its cluster, or to rebuild that cluster if it is lost, copy its key to this host and run "
-                          "`tercet rebuild HOST,HOST,... %s`; otherwise use an empty disk", cli_quote(dir), cli_quote(dir));
+        return cli_fail(s->cli, FAIL_EXISTS, "%s already contains the data of a storage node" UNCHANGED "It may be the last replica of "
+                        "some files. To return it to its cluster, or to rebuild that cluster if it is lost, copy its key to this host and "
+                        "run `tercet rebuild HOST,HOST,... %s`; otherwise use an empty disk", cli_quote(dir), cli_quote(dir));
     if (has_files(dir, name))
-        return cli_failed(s->cli, "%s is not empty (it contains %s); nothing was changed. A storage node needs an empty directory of its "
-                          "own", cli_quote(dir), cli_quote(name));
+        return cli_fail(s->cli, FAIL_EXISTS, "%s is not empty (it contains %s); nothing was changed. A storage node needs an empty "
+                        "directory of its own", cli_quote(dir), cli_quote(name));
     if (!s->system_disk && setup_on_system_disk(dir))
-        return cli_failed(s->cli, "%s is on the root filesystem; nothing was changed. Check that its disk is mounted, or add "
-                          "--allow-system-disk to use it anyway", cli_quote(dir));
+        return cli_fail(s->cli, FAIL_REFUSED, "%s is on the root filesystem; nothing was changed. Check that its disk is mounted, or add "
+                        "--allow-system-disk to use it anyway", cli_quote(dir));
     return 0;
 }
 
@@ -587,14 +583,14 @@ int setup_port_check(const struct setup *s, const char *own, const char *member)
         return cli_failed(s->cli, "cannot initialize the event loop");
     r = env_listen(env, own, on_msg, &b, &b.port);
     if (r < 0)
-        status = cli_failed(s->cli, "cannot listen on %s: %s; nothing was changed. `ss -ltnp` shows which process uses the port", own,
-                            tc_strerror(r));
+        status = cli_fail(s->cli, failure_of(r), "cannot listen on %s: %s; nothing was changed. `ss -ltnp` shows which process uses the "
+                          "port", own, tc_strerror(r));
     else if (member && !ask_back(env, own, member, &b))
         status = SETUP_AGAIN;
     else if (member && !b.reached)
-        status = cli_failed(s->cli, "%s cannot reach %s; nothing was changed. Open that port in this host's firewall, or choose another "
-                            "address with --address. (A leader that runs version 0.1.0 cannot perform this check; upgrade it first)",
-                            member, own);
+        status = cli_fail(s->cli, FAIL_UNREACHABLE, "%s cannot reach %s; nothing was changed. Open that port in this host's firewall, or "
+                          "choose another address with --address. (A leader that runs version 0.1.0 cannot perform this check; upgrade it "
+                          "first)", member, own);
     if (r == 0)
         env_port_close(b.port);
     os_env_free(env);
