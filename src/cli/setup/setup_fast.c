@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "cli/setup/setup.h"
-#include "common/base/text.h"
 #include "common/config/daemon.h"
 #include "storage/server/disk_info.h"
 

@@ -11,7 +11,6 @@
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <ifaddrs.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <net/if.h>
 #include <netdb.h>
