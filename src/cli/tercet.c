@@ -18,7 +18,7 @@ extern const struct family set_address_command;
 
 extern const struct family format_command;
 
-static const struct family mount_command = {.name = "mount", .brief = "mount a cluster and add it to /etc/fstab", .legacy = cmd_mount};
+extern const struct family mount_command;
 
 static const struct family umount_command = {.name = "umount", .brief = "flush all pending writes and unmount", .legacy = cmd_umount};
 

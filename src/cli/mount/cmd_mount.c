@@ -27,12 +27,15 @@
 #define FSTAB "/etc/fstab"
 #define PING_RETRIES 2 /* A working mount may stall for a few seconds, as during an election. */
 
+static const char *mount_options;
+static bool dry_run, upgrade, all;
+
 struct mount {
     struct setup s;
-    const char *options;
-    char host[256], dir[PATH_MAX], *below; /* `below` is the directory within the cluster that is mounted */
-    char *servers, *source;                /* "m1,m2" and "m1,m2:/dir" */
-    bool mounted;                          /* Tercet was already mounted on dir */
+    char host[256], dir[PATH_MAX];
+    const char *below;      /* the directory within the cluster that is mounted */
+    char *servers, *source; /* "m1,m2" and "m1,m2:/dir" */
+    bool mounted;           /* Tercet was already mounted on dir */
 };
 
 /* Appends @endpoint to the list @source, such as "10.0.0.1,10.0.0.2:7102". Frees @source and returns the new list. */
@@ -154,7 +157,7 @@ static int check_entry(const struct mount *m)
         if (strcmp(e.mnt_type, "tercet") != 0 && strcmp(e.mnt_type, "fuse.tercet") != 0)
             status = cli_failed(m->s.cli, FSTAB " already has an entry of type %s for %s; nothing was changed", e.mnt_type,
                                 cli_quote(m->dir));
-        for (const char *word = m->options; word && status == 0; word = strchr(word, ',')) {
+        for (const char *word = mount_options; word && status == 0; word = strchr(word, ',')) {
             word += *word == ',';
             if (!has_option(e.mnt_opts, word))
                 status = cli_failed(m->s.cli, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. Add the "
@@ -190,7 +193,7 @@ static char *fstab_with(const struct mount *m, char *text)
     if (!there) {
         size_t n = strlen(out);
         char *more = tc_asprintf("%s%s%s %s tercet _netdev,nofail%s%s 0 0\n", out, n && out[n - 1] != '\n' ? "\n" : "", source, dir,
-                                 m->options ? "," : "", m->options ? m->options : "");
+                                 mount_options ? "," : "", mount_options ? mount_options : "");
 
         free(out);
         out = more;
@@ -270,7 +273,7 @@ static int examine_mount(struct mount *m, const struct mountinfo *now)
     if (!same_path(below ? below + 1 : "/", m->below) || (old.servers[0] && !mount_servers_overlap(old.servers, m->servers)))
         return cli_failed(m->s.cli, FSTAB " is up to date, but another directory or cluster (%s) is still mounted on %s. Run "
                           "`tercet umount %s` and then this command again", now->source, cli_quote(m->dir), cli_quote(m->dir));
-    if (old.fenced || (has_option(m->options, TERCET_FENCE_MOUNT) && !old.fence_mount))
+    if (old.fenced || (has_option(mount_options, TERCET_FENCE_MOUNT) && !old.fence_mount))
         return cli_failed(m->s.cli, FSTAB " is up to date, but the existing mount on %s %s. Run `tercet umount %s` and then this command "
                           "again", cli_quote(m->dir), old.fenced ? "is read-only because it was evicted or has lost a lock" :
                           "lacks the option " TERCET_FENCE_MOUNT, cli_quote(m->dir));
@@ -298,7 +301,7 @@ static int install(struct mount *m, const struct mountinfo *now, const char *was
                       reverted ? FSTAB " is unchanged" : FSTAB " has the new entry");
 }
 
-static int run(struct mount *m)
+static int configure(struct mount *m)
 {
     char *was, *text, *then;
     struct mountinfo now;
@@ -341,77 +344,87 @@ static char *key_of(const char *options)
     return key ? tc_asprintf("%.*s", (int)strcspn(key, ","), key) : NULL;
 }
 
-int cmd_mount(int argc, char **argv)
+/* The last argument, without trailing slashes. A mount point that does not exist yet is written to fstab as it is given. */
+static const char *mount_point(const struct cli *cli)
 {
-    struct mount m = {0};
-    bool upgrade = false, all = false;
-    const struct cli_option options[] = {
-        {.name = "options", .letter = 'o', .value = "LIST", .text = "mount options for a new entry in " FSTAB "; see mount.tercet(8)",
-         .string = &m.options},
-        {.name = "dry-run", .text = "show what would be written without changing anything", .flag = &m.s.dry},
-        {.name = "upgrade", .text = "switch the mount on DIR to the installed version without unmounting it", .flag = &upgrade},
-        {.name = "all", .text = "with --upgrade: upgrade every Tercet mount on this host", .flag = &all},
-        OPTION_JSON(&m.s.json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet mount",
-        .synopsis = "HOST[:/DIRECTORY] DIR [OPTION...] | --upgrade (DIR | --all)",
-        .summary = "Mount the cluster that HOST belongs to on DIR, and add it to /etc/fstab so that it is mounted at boot.\n"
-                   "HOST is any metadata server; the others are discovered from it.",
-        .options = options,
-        .examples = "tercet mount m1 /mnt/tercet\n"
-                    "tercet mount m1:/home /home -o ro       # mount one directory, read-only\n"
-                    "tercet mount --upgrade --all            # after installing a new version",
-    };
+    char *dir = cli->args[cli->n_args - 1];
+
+    for (size_t n = strlen(dir); n > 1 && dir[n - 1] == '/'; n--)
+        dir[n - 1] = 0;
+    return dir;
+}
+
+static int read_arguments(struct mount *m, const struct cli *cli)
+{
+    const char *source = cli->args[0], *colon = strstr(source, ":/"), *dir = mount_point(cli);
     struct mountinfo existing;
-    char *real, *colon, *key;
-    int status = 0;
 
-    m.s.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
+    if (mount_options && strpbrk(mount_options, " \t\n#"))
+        return cli_usage_error(cli, "invalid --options=%s: expected a comma-separated list without spaces", mount_options);
+    if (*source == '/')
+        return cli_usage_error(cli, "%s is not a host name; the server comes first: tercet mount HOST DIR", cli_quote(source));
+    snprintf(m->host, sizeof m->host, "%.*s", (int)(colon ? (size_t)(colon - source) : strlen(source)), source);
+    m->below = colon ? colon + 1 : "/";
+    if (mounts_find(dir, &existing) == 0)
+        dir = existing.dir;
+    else if (realpath(dir, m->dir))
+        return 0;
+    if (*dir != '/')
+        return cli_usage_error(cli, "%s does not exist; give an absolute path to have the mount point created", cli_quote(dir));
+    snprintf(m->dir, sizeof m->dir, "%s", dir);
+    return 0;
+}
+
+static int run(struct context *c)
+{
+    struct mount m = {.s = {.cli = c->cli, .json = c->json, .dry = dry_run}};
+    int status = read_arguments(&m, c->cli);
+
+    if (status)
         return status;
-    if (cli.n_args > 0) { /* A mount point that does not exist yet is written to fstab as it is given. */
-        char *dir = cli.args[cli.n_args - 1];
-
-        for (size_t n = strlen(dir); n > 1 && dir[n - 1] == '/'; n--)
-            dir[n - 1] = 0;
-    }
-    if (upgrade && cli.n_args == !all)
-        return mounts_upgrade(&cli, all ? NULL : cli.args[0]);
-    if (upgrade || all)
-        return cli_usage_error(&cli, "--upgrade takes either one mount point or --all, and --all requires --upgrade");
-    if (cli.n_args != 2)
-        return cli_usage_error(&cli, "expected a server and a mount point: tercet mount HOST DIR");
-    if (m.options && strpbrk(m.options, " \t\n#"))
-        return cli_usage_error(&cli, "invalid --options=%s: expected a comma-separated list without spaces", m.options);
-    snprintf(m.host, sizeof m.host, "%s", cli.args[0]);
-    colon = strstr(m.host, ":/");
-    if (cli.args[0][0] == '/')
-        return cli_usage_error(&cli, "%s is not a host name; the server comes first: tercet mount HOST DIR",
-                               cli_quote(cli.args[0]));
-    m.below = tc_strdup(colon ? colon + 1 : "/");
-    if (colon)
-        *colon = 0;
-    real = mounts_find(cli.args[1], &existing) == 0 ? tc_strdup(existing.dir) : realpath(cli.args[1], NULL);
-    if (!real && cli.args[1][0] != '/')
-        status = cli_usage_error(&cli, "%s does not exist; give an absolute path to have the mount point created", cli_quote(cli.args[1]));
-    else
-        snprintf(m.dir, sizeof m.dir, "%s", real ? real : cli.args[1]);
-    if (status == 0 && !m.s.dry && geteuid() != 0)
-        status = cli_failed(&cli, "this command must be run as root because it "
-                            "modifies " FSTAB ". To mount as a regular user, run: tercet-fuse %s:/ %s",
-                            m.host, cli_quote(m.dir));
-    cli.key = key = key_of(m.options);
+    if (!dry_run && geteuid() != 0)
+        return cli_failed(c->cli, "this command must be run as root because it modifies " FSTAB ". To mount as a regular user, run: "
+                          "tercet-fuse %s:/ %s", m.host, cli_quote(m.dir));
+    c->cli->key = cli_keep(key_of(mount_options));
+    status = setup_begin(&m.s);
     if (status == 0)
-        status = setup_begin(&m.s);
-    if (status == 0)
-        status = run(&m);
-    free(key);
-    free(real);
-    free(m.below);
+        status = configure(&m);
     free(m.servers);
     free(m.source);
     setup_end(&m.s);
     return status;
 }
+
+static int run_upgrade(struct context *c)
+{
+    if (c->cli->n_args != !all)
+        return cli_usage_error(c->cli, "--upgrade takes either one mount point or --all");
+    return mounts_upgrade(c->cli, all ? NULL : mount_point(c->cli));
+}
+
+static const struct cli_option options[] = {
+    {.name = "upgrade", .text = "switch the mount on DIR to the installed version without unmounting it", .flag = &upgrade},
+    {.name = "all", .text = "with --upgrade: upgrade every Tercet mount on this host", .flag = &all},
+    {.name = "options", .letter = 'o', .value = "LIST", .text = "mount options for a new entry in " FSTAB "; see mount.tercet(8)",
+     .string = &mount_options},
+    OPTION_DRY_RUN(&dry_run),
+    {0},
+};
+
+static const struct subcommand subcommands[] = {
+    {"", "HOST[:/DIRECTORY] DIR", .options = "options dry-run", .changes = true, .run = run},
+    {"--upgrade", "[DIR]", .options = "all", .tolerates = "options dry-run", .changes = true, .run = run_upgrade},
+    {0},
+};
+
+const struct family mount_command = {
+    .name = "mount",
+    .brief = "mount a cluster and add it to /etc/fstab",
+    .summary = "Mount the cluster that HOST belongs to on DIR, and add it to /etc/fstab so that it is mounted at boot.\n"
+               "HOST is any metadata server; the others are discovered from it.",
+    .examples = "tercet mount m1 /mnt/tercet\n"
+                "tercet mount m1:/home /home -o ro       # mount one directory, read-only\n"
+                "tercet mount --upgrade --all            # after installing a new version",
+    .options = options,
+    .commands = subcommands,
+};
