@@ -20,7 +20,7 @@ extern const struct family format_command;
 
 extern const struct family mount_command;
 
-static const struct family umount_command = {.name = "umount", .brief = "flush all pending writes and unmount", .legacy = cmd_umount};
+extern const struct family umount_command;
 
 static const struct family snapshot_command = {.name = "snapshot", .brief = "create, list, compare, restore, delete and schedule snapshots", .legacy = cmd_snapshot};
 

@@ -38,12 +38,13 @@ enum {
     FLUSH_NOT_ASKED = 255, /* because of --force, missing permissions, or a daemon of the first release */
 };
 
+static bool lazy, force;
+static uint64_t timeout_s = 60;
+
 struct umount {
     const struct cli *cli;
     const char *dir;
     uint64_t instance; /* from mounts_instance(), before the unmount */
-    bool lazy, force;
-    uint64_t timeout_s;
     uint64_t end_ms;
 };
 
@@ -112,8 +113,8 @@ static int write_out(const struct umount *u)
 static int unmount(const struct umount *u)
 {
     /* -i: without umount.fuse.tercet, which calls us. -c: without looking at the mount point. */
-    const char *const as_root[] = {"umount", u->lazy ? (u->force ? "-iclf" : "-icl") : u->force ? "-icf" : "-ic", u->dir, NULL};
-    const char *const as_user[] = {"fusermount3", u->lazy ? "-uz" : "-u", u->dir, NULL};
+    const char *const as_root[] = {"umount", lazy ? (force ? "-iclf" : "-icl") : force ? "-icf" : "-ic", u->dir, NULL};
+    const char *const as_user[] = {"fusermount3", lazy ? "-uz" : "-u", u->dir, NULL};
     const char *const *argv = geteuid() == 0 ? as_root : as_user;
 
     (void)execvp(argv[0], (char *const *)(uintptr_t)argv);
@@ -133,7 +134,7 @@ static int await_daemon(const struct umount *u, const struct mount_daemon *daemo
     if (!await_end(u, daemon->pidfd))
         return cli_failed(u->cli, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the background",
                           cli_quote(u->dir),
-                          (unsigned long long)u->timeout_s);
+                          (unsigned long long)timeout_s);
     outcome = mount_daemon_outcome(daemon);
     if (outcome == DAEMON_FAILED)
         return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved; see the mount's log", cli_quote(u->dir));
@@ -143,7 +144,7 @@ static int await_daemon(const struct umount *u, const struct mount_daemon *daemo
 /* It is unmounted; @written: the result of write_out(). */
 static int await_rest(const struct umount *u, const char *dev, const struct mount_daemon *daemon, int written)
 {
-    bool may_stay = written == FLUSH_DONE || u->force; /* The daemon need not be waited for if others still use it. */
+    bool may_stay = written == FLUSH_DONE || force; /* The daemon need not be waited for if others still use it. */
     char *elsewhere;
 
     if (written > 0 && written < FLUSH_NO_ANSWER)
@@ -155,7 +156,7 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
         free(elsewhere);
         return may_stay ? CLI_OK : CLI_FAILED;
     }
-    if (u->lazy && may_stay) /* it lives as long as files are open */
+    if (lazy && may_stay) /* it lives as long as files are open */
         return CLI_OK;
     if (daemon->pidfd < 0)
         return written == FLUSH_DONE ? CLI_OK : unconfirmed(u);
@@ -170,9 +171,9 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
 
     u->dir = m->dir;
     u->instance = mounts_instance(m->dev);
-    if (u->force) /* The mount is asked briefly, and only if the daemon's exit status may not become known. */
+    if (force) /* The mount is asked briefly, and only if the daemon's exit status may not become known. */
         u->end_ms = now_ms() + UNMOUNT_MS;
-    written = u->force && daemon.record >= 0 ? FLUSH_NOT_ASKED : in_process(u, write_out);
+    written = force && daemon.record >= 0 ? FLUSH_NOT_ASKED : in_process(u, write_out);
     u->end_ms = MAX(end_ms, now_ms() + UNMOUNT_MS);
     r = in_process(u, unmount);
     u->end_ms = end_ms;
@@ -180,7 +181,7 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
         r = await_rest(u, m->dev, &daemon, written);
     else if (r < 0)
         r = cli_failed(u->cli, "%s could not be unmounted within %llu s; try --force or --lazy",
-                       cli_quote(u->dir), (unsigned long long)u->timeout_s);
+                       cli_quote(u->dir), (unsigned long long)timeout_s);
     else
         r = cli_failed(u->cli, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
                        cli_quote(u->dir), cli_quote(u->dir));
@@ -188,40 +189,35 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
     return r;
 }
 
-int cmd_umount(int argc, char **argv)
+static int run(struct context *c)
 {
-    struct umount u = {.timeout_s = 60};
-    bool json = false;
-    const struct cli_option options[] = {
-        {.name = "lazy", .letter = 'l', .text = "detach now, even if files are open", .flag = &u.lazy},
-        {.name = "force", .letter = 'f', .text = "abort system calls that are blocked on the mount", .flag = &u.force},
-        {.name = "timeout", .value = "SECONDS", .text = "how long to wait for written data to be flushed", .by_default = "60",
-         .number = &u.timeout_s, .unit_ns = NS_PER_S},
-        OPTION_JSON(&json),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet umount",
-        .synopsis = "[--lazy] [--force] [--timeout=SECONDS] DIR",
-        .summary = "Unmount DIR and wait until all written data is durable. The exit status is 1 if any could not be saved.",
-        .options = options,
-        .examples = "tercet umount /mnt/tercet\n"
-                    "tercet umount --force /mnt/tercet       # when the servers are unreachable",
-    };
+    struct umount u = {.cli = c->cli, .end_ms = now_ms() + MIN(timeout_s, (uint64_t)INT_MAX) * 1000};
+    const char *dir = c->cli->args[0];
     struct mountinfo m;
-    int status = 0, r;
+    int r = mounts_find(dir, &m), status;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args != 1)
-        return cli_usage_error(&cli, "expected one mount point");
-    u.cli = &cli;
-    u.end_ms = now_ms() + MIN(u.timeout_s, (uint64_t)INT_MAX) * 1000;
-    r = mounts_find(cli.args[0], &m);
     if (r < 0 && r != -EINVAL)
-        return cli_failed(&cli, "%s: %s", cli_quote(cli.args[0]), strerror(-r));
-    status = r < 0 ? cli_failed(&cli, "%s is not a Tercet mount point", cli_quote(cli.args[0])) : umount_dir(&u, &m);
-    if (json)
+        return cli_failed(c->cli, "%s: %s", cli_quote(dir), strerror(-r));
+    status = r < 0 ? cli_failed(c->cli, "%s is not a Tercet mount point", cli_quote(dir)) : umount_dir(&u, &m);
+    if (c->json)
         printf("{\"unmounted\": %s}\n", status == 0 ? "true" : "false");
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "lazy", .letter = 'l', .text = "detach now, even if files are open", .flag = &lazy},
+    {.name = "force", .letter = 'f', .text = "abort system calls that are blocked on the mount", .flag = &force},
+    {.name = "timeout", .value = "SECONDS", .text = "how long to wait for written data to be flushed", .by_default = "60",
+     .number = &timeout_s, .unit_ns = NS_PER_S},
+    {0},
+};
+
+const struct family umount_command = {
+    .name = "umount",
+    .brief = "flush all pending writes and unmount",
+    .summary = "Unmount DIR and wait until all written data is durable. The exit status is 1 if any could not be saved.",
+    .examples = "tercet umount /mnt/tercet\n"
+                "tercet umount --force /mnt/tercet       # when the servers are unreachable",
+    .options = options,
+    .commands = ONE_ROW(.args = "DIR", .options = "*", .changes = true, .run = run),
+};
