@@ -26,7 +26,7 @@ static const struct family snapshot_command = {.name = "snapshot", .brief = "cre
 
 static const struct family mirror_command = {.name = "mirror", .brief = "keep an off-site copy of a directory up to date, and verify it", .legacy = cmd_mirror};
 
-static const struct family trash_command = {.name = "trash", .brief = "list and restore deleted files, and set their retention", .legacy = cmd_trash};
+extern const struct family trash_command;
 
 static const struct family versions_command = {.name = "versions", .brief = "list and restore previous versions of a file", .legacy = cmd_versions};
 

@@ -18,6 +18,9 @@
 #include "common/base/text.h"
 #include "common/env/resolver.h"
 
+static struct trash trash = {.mount.what = "the trash"};
+static const char *since;
+
 /* ---- list ---- */
 
 static int read_below(struct trash *t, int fd, const char *dir, struct trash_entries *l)
@@ -111,8 +114,6 @@ static int do_list(struct trash *t, int n, char **dirs)
     struct stat st;
     int fd = -1, status;
 
-    if (n > 1)
-        return cli_usage_error(t->cli, "expected at most one path");
     if (stat(dir, &st) == 0 && S_ISDIR(st.st_mode)) {
         fd = mount_request_open(&t->mount, dir);
         status = fd < 0 ? CLI_FAILED : read_below(t, fd, dir, &l);
@@ -165,8 +166,6 @@ static int do_empty(struct trash *t, int n, char **dirs)
     char text[16];
     int fd, status;
 
-    if (n > 1)
-        return cli_usage_error(t->cli, "expected at most one path");
     fd = mount_request_open(&t->mount, dir);
     if (fd < 0)
         return CLI_FAILED;
@@ -226,8 +225,6 @@ static int do_keep(struct trash *t, int n, char **args)
     char text[DURATION_TEXT];
     int fd, r = 0;
 
-    if (n < 1 || n > 2)
-        return cli_usage_error(t->cli, "expected a directory, optionally followed by a retention such as 7d, off or inherit");
     if (n == 2 && strcmp(args[1], "inherit") == 0)
         req.inherit = true;
     else if (n == 2 && trash_keep_read(t->cli, args[1], &req.keep) != 0)
@@ -254,55 +251,51 @@ static int do_keep(struct trash *t, int n, char **args)
 
 /* ---- the command ---- */
 
-int cmd_trash(int argc, char **argv)
-{
-    static const struct {
-        const char *name;
-        int (*run)(struct trash *t, int n, char **args);
-    } verbs[] = {{"list", do_list}, {"restore", trash_restore_paths}, {"empty", do_empty}, {"keep", do_keep}};
-    struct trash *t = tc_calloc(1, sizeof *t);
-    const struct cli_option options[] = {
-        OPTION_JSON(&t->json),
-        {.name = "since", .value = "TIME", .text = "only files deleted since TIME, such as 10:00, yesterday or 2h",
-         .string = &t->since_text},
-        {.name = "to", .value = "PLACE", .text = "restore: into this directory, or under this new name", .string = &t->to},
-        {.name = "id", .value = "N", .text = "restore: the version with this id, as shown by list --json", .number = &t->id},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet trash",
-        .synopsis = "list [PATH] | restore PATH... | empty [DIR] | keep DIR [RETENTION]",
-        .summary = "Deleted and overwritten files stay in the trash until their retention expires.\n"
-                   "  list     show what was deleted in a directory and below it, or what a deleted directory contains\n"
-                   "  restore  restore a file, or the newest version of everything that was deleted in a directory;\n"
-                   "           existing directories are merged, and nothing is overwritten\n"
-                   "  empty    permanently delete everything in the trash of DIR and its subdirectories\n"
-                   "  keep     show or set the retention: a duration such as 7d, off, or inherit (from the parent directory)\n"
-                   "Root and the owner of a directory can use its whole trash. Other users with write permission can use their own files.",
-        .options = options,
-        .config = true,
-        .examples = "tercet trash list /mnt/tercet/home --since=yesterday\n"
-                    "tercet trash restore /mnt/tercet/home/ann/report.odt\n"
-                    "tercet trash restore --since=10min project      # undo rm -rf project/*\n"
-                    "tercet trash keep /mnt/tercet/home 30d",
-        .hides_config = true,
-    };
-    int status = 0;
+enum { LIST, RESTORE, EMPTY, KEEP };
 
-    t->cli = t->mount.cli = &cli;
-    t->mount.what = "the trash";
-    if (!cli_parse(&cli, argc, argv, &status)) {
-        free(t);
-        return status;
-    }
-    status = t->since_text && cli_time(&cli, "--since", t->since_text, 0, &t->since) != 0 ? CLI_USAGE : -1;
-    for (unsigned i = 0; status < 0 && cli.n_args && i < ARRAY_SIZE(verbs); i++) {
-        if (strcmp(cli.args[0], verbs[i].name) == 0)
-            status = verbs[i].run(t, cli.n_args - 1, cli.args + 1);
-    }
-    if (status < 0)
-        status = cli_usage_error(&cli, "expected list, restore, empty or keep; see --help");
-    wire_arena_fini(&t->mount.a);
-    free(t);
-    return status;
+static int run(struct context *c)
+{
+    static int (*const handlers[])(struct trash *t, int n, char **args) = {
+        [LIST] = do_list, [RESTORE] = trash_restore_paths, [EMPTY] = do_empty, [KEEP] = do_keep};
+
+    trash.cli = trash.mount.cli = c->cli;
+    trash.json = c->json;
+    if (since && cli_time(c->cli, "--since", since, 0, &trash.since) != 0)
+        return CLI_USAGE;
+    return handlers[c->command->op](&trash, c->cli->n_args, c->cli->args);
 }
+
+static const struct cli_option options[] = {
+    {.name = "since", .value = "TIME", .text = "only files deleted since TIME, such as 10:00, yesterday or 2h", .string = &since},
+    {.name = "to", .value = "PLACE", .text = "into this directory, or under this new name", .string = &trash.to},
+    {.name = "id", .value = "N", .text = "only the entry with this ID, as shown by list --json", .number = &trash.id},
+    {0},
+};
+
+#define RUN(op_) .needs = NEEDS_MOUNT, .run = run, .op = (op_)
+
+static const struct subcommand subcommands[] = {
+    {"list", "[PATH]", "show what was deleted in a directory and below it, or what a deleted directory contains", "since", "to id",
+     RUN(LIST)},
+    {"restore", "PATH...", "restore a file, or the newest version of everything that was deleted in a directory", "*", RUN(RESTORE),
+     .changes = true},
+    {"empty", "[DIR]", "permanently delete everything in the trash of DIR and its subdirectories", "since", "to id", RUN(EMPTY),
+     .changes = true},
+    {"keep", "DIR [RETENTION]", "show or set the retention: a duration such as 7d, off, or inherit (from the parent directory)",
+     .tolerates = "since to id", RUN(KEEP), .changes = true},
+    {0},
+};
+
+const struct family trash_command = {
+    .name = "trash",
+    .brief = "list and restore deleted files, and set their retention",
+    .summary = "Deleted and overwritten files stay in the trash until their retention expires.",
+    .notes = "A restore merges existing directories, and overwrites nothing.\n"
+             "Root and the owner of a directory can use its whole trash. Other users with write permission can use their own files.",
+    .examples = "tercet trash list /mnt/tercet/home --since=yesterday\n"
+                "tercet trash restore /mnt/tercet/home/ann/report.odt\n"
+                "tercet trash restore --since=10min project      # undo rm -rf project/*\n"
+                "tercet trash keep /mnt/tercet/home 30d",
+    .options = options,
+    .commands = subcommands,
+};

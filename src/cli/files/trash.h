@@ -17,7 +17,7 @@ struct trash {
     const struct cli *cli;
     struct mount_request mount;
     bool json;
-    const char *to, *since_text; /* the arguments of --to and --since, or NULL */
+    const char *to; /* --to, or NULL */
     uint64_t since; /* --since, in ns since 1970; 0: no limit */
     uint64_t id; /* --id; 0: none */
 };

@@ -205,8 +205,6 @@ int trash_restore_paths(struct trash *t, int n, char **paths)
     json_t *problems, *o;
     int complete = 0;
 
-    if (n == 0)
-        return cli_usage_error(t->cli, "expected the path that the deleted file had; tercet trash list shows what can be restored");
     if ((t->to || t->id) && n > 1)
         return cli_usage_error(t->cli, "--to and --id require a single path");
     problems = json_array();
