@@ -28,7 +28,7 @@ static const struct family mirror_command = {.name = "mirror", .brief = "keep an
 
 extern const struct family trash_command;
 
-static const struct family versions_command = {.name = "versions", .brief = "list and restore previous versions of a file", .legacy = cmd_versions};
+extern const struct family versions_command;
 
 static const struct family clone_command = {.name = "clone", .brief = "make a copy-on-write copy of a file or directory", .legacy = cmd_clone};
 

@@ -23,6 +23,8 @@
 #include "common/wire/schedule.h"
 #include "namespace/versions.h"
 
+static const char *wanted; /* the value of --restore, or NULL */
+
 /* Where a version is. The file itself has no id, and has a snapshot only once an identical one is folded into it. */
 struct place {
     char *path, *snapshot; /* its path in a snapshot, and that snapshot's name */
@@ -41,8 +43,7 @@ struct versions {
     size_t n;
     uint32_t seen[4096]; /* the numbers of the snapshots in which a version was found */
     uint32_t n_seen;
-    const char *wanted; /* the value of --restore, or NULL */
-    bool is_snapshot;   /* a snapshot has that name, whether or not it contains the file */
+    bool is_snapshot; /* a snapshot has the wanted name, whether or not it contains the file */
 };
 
 static uint64_t ns_of(struct timespec t)
@@ -137,7 +138,7 @@ static void look_into(struct versions *v, const char *dir, const char *rest, con
     char *path = tc_asprintf("%s/%s/%.*s/%s", dir, v->snapdir, (int)it->name.n, it->name.p, rest);
     struct stat st;
 
-    if (v->wanted && strlen(v->wanted) == it->name.n && memcmp(v->wanted, it->name.p, it->name.n) == 0)
+    if (wanted && strlen(wanted) == it->name.n && memcmp(wanted, it->name.p, it->name.n) == 0)
         v->is_snapshot = true;
     if (!*v->snapdir || lstat(path, &st) < 0 || S_ISDIR(st.st_mode) || !ino_is_view(st.st_ino)) {
         free(path);
@@ -280,9 +281,9 @@ static int read_when(const struct versions *v, uint64_t *ret)
 {
     struct parsed_time period;
 
-    if (cli_time(v->trash.cli, "time or snapshot name", v->wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, ret) != 0)
+    if (cli_time(v->trash.cli, "time or snapshot name", wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, ret) != 0)
         return CLI_USAGE;
-    period = parse_time(v->wanted, *ret, ZONE_UTC);
+    period = parse_time(wanted, *ret, ZONE_UTC);
     for (size_t i = 0; i < v->n && period.last - period.first == NS_PER_S - 1; i++) {
         if (v->list[i].at >= period.first && v->list[i].at <= period.last) {
             *ret = v->list[i].at;
@@ -298,7 +299,7 @@ static const struct file_version *in_wanted_snapshot(const struct versions *v)
     for (size_t i = 0; i < v->n; i++) {
         const struct place *it = v->list[i].it;
 
-        if (it->snapshot && strcmp(it->snapshot, v->wanted) == 0)
+        if (it->snapshot && strcmp(it->snapshot, wanted) == 0)
             return &v->list[i];
     }
     return NULL;
@@ -321,7 +322,7 @@ static int choose(struct versions *v, const char *path, struct file_version *ret
         return cli_failed(cli, "%s: this mount hides snapshots (snapdir=none); restore from another mount", cli_quote(path));
     if (v->is_snapshot)
         return cli_failed(cli, "%s: the snapshot %s does not contain this file, or you may not read it there", cli_quote(path),
-                          cli_quote(v->wanted));
+                          cli_quote(wanted));
     if (read_when(v, &when) != 0)
         return CLI_USAGE;
     one = versions_at(v->list, v->n, when);
@@ -433,7 +434,7 @@ static int restore(struct versions *v, const char *path, bool json)
 
 /* ---- the command ---- */
 
-static int run(struct versions *v, const char *path, bool json)
+static int list_or_restore(struct versions *v, const char *path, bool json)
 {
     int r = find_dir(v, path);
 
@@ -448,7 +449,7 @@ static int run(struct versions *v, const char *path, bool json)
     look_above(v);
     if (v->n == 0)
         return cli_failed(v->trash.cli, "%s: no such file, and no previous version in a snapshot or the trash", cli_quote(path));
-    if (v->wanted)
+    if (wanted)
         return restore(v, path, json);
     v->n = versions_fold(v->list, v->n, merge);
     if (json)
@@ -458,42 +459,34 @@ static int run(struct versions *v, const char *path, bool json)
     return 0;
 }
 
-int cmd_versions(int argc, char **argv)
+static int run(struct context *c)
 {
-    struct versions *v = tc_calloc(1, sizeof *v);
-    bool json = false;
-    const struct cli_option options[] = {
-        OPTION_JSON(&json),
-        {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot",
-         .string = &v->wanted},
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet versions",
-        .synopsis = "[--restore=WHEN] FILE",
-        .summary = "List the previous versions of a file that are in snapshots and in the trash, even if the file has been deleted.\n"
-                   "--restore replaces the file atomically with one of them, and moves the current version to the trash.\n"
-                   "WHEN is the name of a snapshot, or a time as shown in the list. A date or time without a zone is in UTC.",
-        .options = options,
-        .config = true,
-        .examples = "tercet versions report.odt\n"
-                    "tercet versions --restore='2 hours ago' report.odt\n"
-                    "tercet versions --restore='2026-12-18 14:00 +0100' report.odt",
-        .hides_config = true,
-    };
-    int status = 0;
+    struct versions v = {.trash = {.cli = c->cli, .mount = {.cli = c->cli, .what = "snapshot lists"}}, .fd = -1};
+    int status = list_or_restore(&v, c->cli->args[0], c->json);
 
-    v->trash.cli = v->trash.mount.cli = &cli;
-    v->trash.mount.what = "snapshot lists";
-    v->fd = -1;
-    if (cli_parse(&cli, argc, argv, &status))
-        status = cli.n_args == 1 ? run(v, cli.args[0], json) : cli_usage_error(&cli, "expected exactly one file; see --help");
-    for (size_t i = 0; i < v->n; i++)
-        drop(v->list[i].it);
-    free(v->list);
-    if (v->fd >= 0)
-        (void)close(v->fd);
-    wire_arena_fini(&v->trash.mount.a);
-    free(v);
+    for (size_t i = 0; i < v.n; i++)
+        drop(v.list[i].it);
+    free(v.list);
+    if (v.fd >= 0)
+        (void)close(v.fd);
+    wire_arena_fini(&v.trash.mount.a);
     return status;
 }
+
+static const struct cli_option options[] = {
+    {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot", .string = &wanted},
+    {0},
+};
+
+const struct family versions_command = {
+    .name = "versions",
+    .brief = "list and restore previous versions of a file",
+    .summary = "List the previous versions of a file that are in snapshots and in the trash, even if the file has been deleted.\n"
+               "--restore replaces the file atomically with one of them, and moves the current version to the trash.\n"
+               "WHEN is the name of a snapshot, or a time as shown in the list. A date or time without a zone is in UTC.",
+    .examples = "tercet versions report.odt\n"
+                "tercet versions --restore='2 hours ago' report.odt\n"
+                "tercet versions --restore='2026-12-18 14:00 +0100' report.odt",
+    .options = options,
+    .commands = ONE_ROW(.args = "FILE", .options = "*", .needs = NEEDS_MOUNT, .changes = true, .run = run),
+};
