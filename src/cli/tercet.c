@@ -30,7 +30,7 @@ extern const struct family trash_command;
 
 extern const struct family versions_command;
 
-static const struct family clone_command = {.name = "clone", .brief = "make a copy-on-write copy of a file or directory", .legacy = cmd_clone};
+extern const struct family clone_command;
 
 static const struct family usage_command = {.name = "usage", .brief = "show the size and file count of a directory tree", .legacy = cmd_usage};
 

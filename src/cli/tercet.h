@@ -14,7 +14,6 @@ int cmd_usage(int argc, char **argv);
 int cmd_quota(int argc, char **argv);
 int cmd_snapshot(int argc, char **argv);
 int cmd_mirror(int argc, char **argv);
-int cmd_clone(int argc, char **argv);
 
 #define STATUS_TIMEOUT_MS 2000
 #define OPTION_TIMEOUT_MS(number_)                                                                                                     \

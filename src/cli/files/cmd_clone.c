@@ -184,7 +184,7 @@ static int file_clone(struct clone *c)
 
 /* ---- both ---- */
 
-static int run(struct cli *cli, struct clone *c)
+static int clone_any(struct cli *cli, struct clone *c)
 {
     struct stat st;
 
@@ -219,48 +219,36 @@ static void print(const struct clone *c, double seconds, bool json)
                format_bytes(c->copied ? c->copied : c->shared, bytes), c->copied ? "copied" : "shared", seconds);
 }
 
-int cmd_clone(int argc, char **argv)
+static int run(struct context *x)
 {
-    bool json = false;
-    const struct cli_option options[] = {OPTION_JSON(&json), {0}};
-    struct cli cli = {
-        .program = "tercet clone",
-        .synopsis = "[--json] SOURCE DEST",
-        .summary = "Make DEST a point-in-time copy of the file or directory SOURCE without copying any data. The two share their blocks\n"
-                   "until one of them is written. Owners, modes, times and links are preserved.\n"
-                   "DEST must not exist and must be on the same mount; it appears atomically. SOURCE may be inside a snapshot.",
-        .options = options,
-        .config = true,
-        .examples = "tercet clone /mnt/tercet/vm/base.img /mnt/tercet/vm/test.img",
-        .hides_config = true,
-    };
-    char *dir_copy, *name_copy;
+    char **args = x->cli->args;
+    struct clone c = {.mount = {.cli = x->cli, .what = "clones"}, .from = args[0], .to = args[1], .dir = -1,
+                      .dir_path = dirname(cli_keep(tc_strdup(args[1]))), .name = basename(cli_keep(tc_strdup(args[1])))};
     struct timespec a, b;
-    struct clone *c;
-    int status = 0;
+    int status;
 
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.n_args != 2 || !cli.args[0][0] || !cli.args[1][0])
-        return cli_usage_error(&cli, "expected a source and a destination; see --help");
-    dir_copy = tc_strdup(cli.args[1]);
-    name_copy = tc_strdup(cli.args[1]);
-    c = tc_calloc(1, sizeof *c);
-    *c = (struct clone){.mount = {.cli = &cli, .what = "clones"}, .from = cli.args[0], .to = cli.args[1], .dir = -1,
-                        .dir_path = dirname(dir_copy), .name = basename(name_copy)};
+    if (!*c.from || !*c.to)
+        return cli_usage_error(x->cli, "the source and the destination must not be empty");
     (void)clock_gettime(CLOCK_MONOTONIC, &a);
-    status = run(&cli, c);
+    status = clone_any(x->cli, &c);
     progress_end();
     (void)clock_gettime(CLOCK_MONOTONIC, &b);
     if (status == 0)
-        print(c, (double)(b.tv_sec - a.tv_sec) + (double)(b.tv_nsec - a.tv_nsec) / 1e9, json);
-    if (c->dir >= 0)
-        (void)close(c->dir);
-    if (c->mount.source > 0)
-        (void)close(c->mount.source);
-    wire_arena_fini(&c->mount.a);
-    free(c);
-    free(dir_copy);
-    free(name_copy);
+        print(&c, (double)(b.tv_sec - a.tv_sec) + (double)(b.tv_nsec - a.tv_nsec) / 1e9, x->json);
+    if (c.dir >= 0)
+        (void)close(c.dir);
+    if (c.mount.source > 0)
+        (void)close(c.mount.source);
+    wire_arena_fini(&c.mount.a);
     return status;
 }
+
+const struct family clone_command = {
+    .name = "clone",
+    .brief = "make a copy-on-write copy of a file or directory",
+    .summary = "Make DEST a point-in-time copy of the file or directory SOURCE without copying any data. The two share their blocks\n"
+               "until one of them is written. Owners, modes, times and links are preserved.\n"
+               "DEST must not exist and must be on the same mount; it appears atomically. SOURCE may be inside a snapshot.",
+    .examples = "tercet clone /mnt/tercet/vm/base.img /mnt/tercet/vm/test.img",
+    .commands = ONE_ROW(.args = "SOURCE DEST", .needs = NEEDS_MOUNT, .changes = true, .run = run),
+};
