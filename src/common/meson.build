@@ -89,3 +89,8 @@ common_lib = static_library('tc_common', common_sources,
   dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, ipsec_mb_dep, inih_dep, rocksdb_dep, threads_dep])
 common_dep = declare_dependency(link_with: common_lib, include_directories: src_inc,
   dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, ipsec_mb_dep, inih_dep, rocksdb_dep, threads_dep])
+
+# The status documents are a library of their own, so that clients need no JSON library.
+status_lib = static_library('tc_status', files('status/problems.c', 'status/status.c', 'status/status_released.c', 'status/table.c'),
+  dependencies: [common_dep, jansson_dep])
+status_dep = declare_dependency(link_with: status_lib, dependencies: [common_dep, jansson_dep])

@@ -18,9 +18,9 @@ struct key;
 struct rowbuf;
 struct rowget;
 
-struct json_t;
 struct lead;
 struct meta_op;
 struct meta_server;
 struct meta_session;
+struct meta_status;
 struct request;

@@ -151,6 +151,8 @@ meta_server_sources = files(
   'server/server_suspended_clients.c',
   'server/server_stats.c',
   'server/server_status.c',
+  'server/server_status_leader.c',
+  'server/server_format.c',
   'server/server_store.c',
   'server/server_stores.c',
   'server/server_writeback.c',
@@ -162,6 +164,6 @@ meta_server_sources = files(
 )
 
 meta_lib = static_library('tc_meta', meta_server_sources,
-  include_directories: src_inc, dependencies: [meta_fsm_dep, replica_dep, jansson_dep])
+  include_directories: src_inc, dependencies: [meta_fsm_dep, replica_dep, status_dep])
 meta_dep = declare_dependency(link_with: [meta_lib], include_directories: src_inc,
-  dependencies: [meta_fsm_dep, replica_dep, jansson_dep])
+  dependencies: [meta_fsm_dep, replica_dep, status_dep])

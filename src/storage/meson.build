@@ -54,6 +54,6 @@ storage_lib = static_library('tc_storage', files(
   'server/server_relay.c',
   'server/server_survey.c',
   'server/server_metrics.c',
-), dependencies: [common_dep])
-storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep])
+), dependencies: [common_dep, status_dep])
+storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])
 

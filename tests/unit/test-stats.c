@@ -10,7 +10,6 @@
 START_TEST(histogram)
 {
     struct stats_hist h = {0}, twice;
-    char *json;
 
     ck_assert_uint_eq(stats_quantile(&h, 500), 0);
     for (unsigned i = 0; i < STATS_BUCKETS; i++) {
@@ -30,10 +29,6 @@ START_TEST(histogram)
     stats_subtract(&h, &twice, sizeof h);
     stats_subtract(&h, &twice, sizeof h); /* never below 0 */
     ck_assert_uint_eq(stats_count(&h), 0);
-    stats_add(&h, 7);
-    json = stats_hist_json(&h);
-    ck_assert_str_eq(json, "[7,1,0,0,0,0,0,0,0,0,0,0,0,0,0,0]");
-    free(json);
 }
 END_TEST
 

@@ -56,17 +56,6 @@ void stats_subtract(void *to, const void *from, size_t size)
         a[i] -= MIN(a[i], b[i]);
 }
 
-char *stats_hist_json(const struct stats_hist *h)
-{
-    char text[(STATS_BUCKETS + 2) * 21 + 3];
-    size_t n = (size_t)snprintf(text, sizeof text, "[%" PRIu64, h->sum);
-
-    for (unsigned i = 0; i <= STATS_BUCKETS; i++)
-        n += (size_t)snprintf(text + n, sizeof text - n, ",%" PRIu64, h->n[i]);
-    snprintf(text + n, sizeof text - n, "]");
-    return tc_strdup(text);
-}
-
 /* ---- summary ---- */
 
 #define SUMMARY_NS (300 * NS_PER_S)

@@ -41,8 +41,6 @@ uint64_t stats_quantile(const struct stats_hist *h, unsigned permille);
 /* Add @from to @to, or subtract it without going below 0. Both are structs of @size bytes that consist only of uint64_t. */
 void stats_merge(void *to, const void *from, size_t size);
 void stats_subtract(void *to, const void *from, size_t size);
-/* Returns the JSON array "[sum,n0,...,n14]". The caller frees it. */
-char *stats_hist_json(const struct stats_hist *h);
 
 /* ---- the summary that a daemon logs every 5 minutes unless it was idle ---- */
 

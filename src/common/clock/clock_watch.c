@@ -311,17 +311,3 @@ void clock_watch_state(const struct clock_watch *w, struct env *env, struct cloc
         s.synchronized = !is_off(w, &w->servers, env);
     *ret = s;
 }
-
-const char *clock_source_name(uint32_t source)
-{
-    static const char *const names[] = {"alone", "peers", "kernel", "servers"};
-
-    return source < ARRAY_SIZE(names) ? names[source] : "unknown";
-}
-
-const char *clock_server_name(enum clock_server_says says)
-{
-    static const char *const names[] = {"silent", "good", "disagrees", "unsynchronized", "refuses"};
-
-    return names[says];
-}

@@ -112,5 +112,3 @@ bool clock_watch_round(struct clock_watch *w, struct env *env);
 
 /* Returns the state of the clock as it is reported to others. */
 void clock_watch_state(const struct clock_watch *w, struct env *env, struct clock_state *ret);
-const char *clock_source_name(uint32_t source);
-const char *clock_server_name(enum clock_server_says says);

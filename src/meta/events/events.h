@@ -36,7 +36,7 @@ void events_tick(struct meta_server *s);
 /* Handles a batch of events that a follower passes on to the leader. */
 void events_request(struct meta_server *s, const struct request *q);
 /* Adds the stored events and this server's queued ones to a status document. */
-void events_status(struct meta_server *s, struct json_t *doc);
+void events_status(struct meta_server *s, struct meta_status *d);
 
 /* Records something that happened. */
 TC_PRINTF(4, 5) void event_add(struct meta_server *s, struct event_source from, enum event_severity severity, const char *fmt, ...);

@@ -14,7 +14,7 @@
  */
 #include <stdio.h>
 
-#include "common/base/json_any.h"
+#include "common/base/text.h"
 #include "meta/events/events_int.h"
 
 #define QUEUE_MAX 500u
@@ -23,27 +23,27 @@
 
 static const struct topic {
     const char *type;    /* in JSON */
-    const char *subject; /* the JSON key of the subject; NULL: it is not shown */
+    enum subject_kind subject;
     bool local;          /* Only the subject itself observes it, so the leader does not take its state from the history. */
     unsigned burst;      /* A source may have this many events at once ... */
     unsigned interval_s; /* ... and then one in each interval. */
 } topics[EVENT_TOPICS] = {
-    [0] = {"other", NULL, true, 0, 0}, /* of a newer release */
-    [EVENT_NODE] = {"node", "node", false, 10, 300},
-    [EVENT_NODE_SPACE] = {"disk", "node", false, 10, 300},
-    [EVENT_NODE_DISK] = {"disk", "node", false, 10, 300},
-    [EVENT_CORRUPT] = {"corruption", "node", false, 10, 300},
-    [EVENT_REPAIRED] = {"corruption", "node", false, 10, 300},
-    [EVENT_UNREPAIRED] = {"corruption", "node", false, 10, 300},
-    [EVENT_SERVER] = {"meta", "server", false, 10, 300},
-    [EVENT_SERVER_SPACE] = {"disk", "server", true, 10, 300},
-    [EVENT_SERVER_DAMAGE] = {"corruption", "server", true, 10, 300},
-    [EVENT_QUORUM] = {"meta", "server", true, 10, 300},
-    [EVENT_ELECTION] = {"election", NULL, true, 10, 300},
-    [EVENT_REBUILD] = {"rebuild", NULL, false, 10, 300},
-    [EVENT_BACKUP] = {"backup", NULL, false, 10, 300},
-    [EVENT_CLIENT] = {"client", NULL, true, 50, 60},
-    [EVENT_COMMAND] = {"command", NULL, true, 200, 10},
+    [0] = {"other", SUBJECT_CLUSTER, true, 0, 0}, /* of a newer release */
+    [EVENT_NODE] = {"node", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_NODE_SPACE] = {"disk", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_NODE_DISK] = {"disk", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_CORRUPT] = {"corruption", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_REPAIRED] = {"corruption", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_UNREPAIRED] = {"corruption", SUBJECT_STORAGE, false, 10, 300},
+    [EVENT_SERVER] = {"meta", SUBJECT_META, false, 10, 300},
+    [EVENT_SERVER_SPACE] = {"disk", SUBJECT_META, true, 10, 300},
+    [EVENT_SERVER_DAMAGE] = {"corruption", SUBJECT_META, true, 10, 300},
+    [EVENT_QUORUM] = {"meta", SUBJECT_META, true, 10, 300},
+    [EVENT_ELECTION] = {"election", SUBJECT_CLUSTER, true, 10, 300},
+    [EVENT_REBUILD] = {"rebuild", SUBJECT_CLUSTER, false, 10, 300},
+    [EVENT_BACKUP] = {"backup", SUBJECT_CLUSTER, false, 10, 300},
+    [EVENT_CLIENT] = {"client", SUBJECT_CLUSTER, true, 50, 60},
+    [EVENT_COMMAND] = {"command", SUBJECT_CLUSTER, true, 200, 10},
 };
 
 struct source {
@@ -324,33 +324,32 @@ void events_request(struct meta_server *s, const struct request *q)
 
 /* ---- status ---- */
 
-static json_t *event_json(const struct cluster_event *e, bool stored)
+static void add_event(struct meta_status *d, const struct cluster_event *e, bool stored)
 {
     const struct topic *t = topic_of(e->topic);
-    const char *severity = e->severity == EVENT_INFO ? "info" : e->severity == EVENT_WARNING ? "warning" : "error";
-    json_t *o = json_pack("{s:I,s:s,s:s,s:o,s:I,s:b}", "time", (json_int_t)MIN(e->time, (uint64_t)INT64_MAX), "type", t->type, "severity",
-                          severity, "text", json_any(e->text.n ? e->text.p : "", e->text.n), "omitted", (json_int_t)e->omitted, "stored",
-                          stored);
+    struct status_event *o = STATUS_APPEND(&d->pool, d->events);
 
-    if (t->subject)
-        json_object_set_new(o, t->subject, json_integer(e->subject));
-    return o;
+    *o = (struct status_event){.time = e->time, .type = t->type, .omitted = e->omitted, .stored = stored};
+    o->severity = e->severity == EVENT_INFO ? SEVERITY_INFO : e->severity == EVENT_WARNING ? SEVERITY_WARNING : SEVERITY_ERROR;
+    o->text = status_keep(&d->pool, text_to_utf8(e->text.n ? e->text.p : "", e->text.n));
+    if (t->subject == SUBJECT_STORAGE)
+        STATUS_SET(o, node, e->subject);
+    else if (t->subject == SUBJECT_META)
+        STATUS_SET(o, server, e->subject);
 }
 
-static void append_stored(void *list, const struct cluster_event *e)
+static void append_stored(void *d, const struct cluster_event *e)
 {
-    json_array_append_new(list, event_json(e, true));
+    add_event(d, e, true);
 }
 
-void events_status(struct meta_server *s, json_t *doc)
+void events_status(struct meta_server *s, struct meta_status *d)
 {
-    json_t *list = json_array();
-
-    fsm_events(s->fsm, append_stored, list);
+    d->has.events = true;
+    fsm_events(s->fsm, append_stored, d);
     for (const struct queued *q = s->events->queue; q; q = q->next)
-        json_array_append_new(list, event_json(&q->event, false));
-    json_object_set_new(doc, "events", list);
-    json_object_set_new(doc, "events_persistent", json_boolean(fsm_level(s->fsm) >= LEVEL_REBUILD));
+        add_event(d, &q->event, false);
+    STATUS_SET(d, events_persistent, fsm_level(s->fsm) >= LEVEL_REBUILD);
 }
 
 /* ---- the server's life ---- */

@@ -68,10 +68,9 @@ void keys_unapplied_load(struct meta_server *s);
 void keys_unapplied_expire(struct meta_server *s, uint64_t index, uint64_t term);
 
 /* ---- server_key_rotation.c ---- */
-struct json_t;
 struct meta_session;
 void keys_secrets_request(struct meta_server *s, const struct request *q);
 /* Returns whether the secret from which the key of session @x is derived has been retired. */
 bool keys_locked_out(const struct meta_server *s, const struct meta_session *x);
-/* Adds `cluster_key` to the leader's status document, and to @all problems the clients that depend on an old secret. */
-void keys_status(struct meta_server *s, struct json_t *doc, struct json_t *all);
+/* Adds `cluster_key` to the leader's status document, and to its problems the clients that depend on an old secret. */
+void keys_status(struct meta_server *s, struct meta_status *d);

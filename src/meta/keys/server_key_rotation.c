@@ -14,7 +14,6 @@
 #include <stdio.h>
 
 #include "common/auth/secrets.h"
-#include "common/base/json_any.h"
 #include "common/base/text.h"
 #include "meta/keys/keys_int.h"
 
@@ -216,50 +215,48 @@ static void name_add(struct named *list, struct wire_str name)
     list->text = more;
 }
 
-static void problem_add(json_t *problems, const char *severity, struct named *list, const char *what, const char *cure)
+static struct status_problem *name_clients(struct meta_status *d, enum problem_code code, const struct named *list, const char *what)
 {
-    char *text = list->n > NAMED_MAX ? tc_asprintf("%s: %s and %u more", what, list->text, list->n - NAMED_MAX)
-                                     : tc_asprintf("%s%s%s", what, list->n ? ": " : "", list->n ? list->text : "");
-
-    json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", severity, "what", json_name(text), "cure", cure));
-    free(text);
+    if (list->n > NAMED_MAX)
+        return problem_add(d, code, 0, "%s: %s and %u more", what, list->text, list->n - NAMED_MAX);
+    return problem_add(d, code, 0, "%s%s%s", what, list->n ? ": " : "", list->n ? list->text : "");
 }
 
-void keys_status(struct meta_server *s, json_t *doc, json_t *all)
+void keys_status(struct meta_server *s, struct meta_status *d)
 {
     const struct cluster_keys *l = fsm_keys(s->fsm);
     const struct rights r = {.known = true, .keys = l->keys.items, .n_keys = l->keys.n};
     struct named old = {0}, mounts = {0}, keys = {0};
     struct wire_arena arena = {0};
     struct key_use *uses;
-    json_t *problems;
+    size_t first = d->problems.n;
     uint32_t n;
 
     if (!current(s))
         return;
-    problems = json_array();
     n = rotation_behind(s, &arena, &uses);
     for (const struct key_use *u = uses; u < uses + n; u++) {
         const struct key_info *k = rights_key(&r, u->key);
 
         name_add(!is_retired(s, u->secret) ? &old : u->client.n ? &mounts : &keys, u->client.n || !k ? u->client : k->name);
     }
-    json_object_set_new(doc, "cluster_key", json_pack("{s:I,s:b,s:I,s:I,s:o}", "secret", (json_int_t)current(s), "rotating",
-                                                      s->keys->secrets.n > 1, "clients_behind", (json_int_t)old.n, "clients_locked_out",
-                                                      (json_int_t)mounts.n + keys.n, "problems", problems));
-    if (mounts.n)
-        problem_add(problems, "warning", &mounts, "clients are locked out, because the secret of their key was retired",
-                    "run `tercet key renew NAME` for each, and install the new file on the client; or revoke the key if it is gone");
+    if (mounts.n) {
+        struct status_problem *p = name_clients(d, PROBLEM_KEY_RETIRED, &mounts, "clients are locked out, because the secret of their key "
+                                                "was retired");
+
+        p->severity = SEVERITY_WARNING;
+        p->cure = "run `tercet key renew NAME` for each, and install the new file on the client; or revoke the key if it is gone";
+    }
     if (keys.n)
-        problem_add(problems, "info", &keys, "client keys no longer work, because their secret was retired",
-                    "run `tercet key renew NAME` for those that are still needed, and revoke the others");
+        name_clients(d, PROBLEM_KEY_RETIRED, &keys, "client keys no longer work, because their secret was retired");
     if (old.n)
-        problem_add(problems, "info", &old, "the cluster key is being rotated, and these clients still depend on the old secret",
-                    "run `tercet key rotate`, which says how to renew their keys; do not delete the old secret before that");
+        name_clients(d, PROBLEM_KEY_ROTATING, &old, "the cluster key is being rotated, and these clients still depend on the old secret")
+            ->cure = "run `tercet key rotate`, which says how to renew their keys; do not delete the old secret before that";
     else if (s->keys->secrets.n > 1)
-        problem_add(problems, "info", &old, "the rotation of the cluster key is not finished, so the old secret is still valid",
-                    "run `tercet key rotate` to finish it");
-    json_array_extend(all, problems);
+        name_clients(d, PROBLEM_KEY_ROTATING, &old, "the rotation of the cluster key is not finished, so the old secret is still valid");
+    d->cluster_key = (struct status_cluster_key){.present = true, .secret = current(s), .rotating = s->keys->secrets.n > 1,
+                                                 .clients_behind = old.n, .clients_locked_out = (uint64_t)mounts.n + keys.n,
+                                                 .problems = problems_from(&d->problems, first)};
     free(old.text);
     free(mounts.text);
     free(keys.text);

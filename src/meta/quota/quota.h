@@ -172,8 +172,8 @@ void quota_dirs_unsure(struct meta_server *s);
 void quota_tick(struct meta_server *s, uint64_t now);
 /* Limits the figures in @res to the nearest quota at or above @ino. */
 void quota_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res);
-/* Returns the problems with quotas for the status document. The caller owns the array. */
-struct json_t *quotas_json(struct meta_server *s);
+/* Adds the problems with quotas to the status document. */
+void quotas_status(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_quota_settle.c ---- */
 void quota_lead_begin(struct lead *l);

@@ -14,9 +14,6 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include <jansson.h>
-
-#include "common/base/json_any.h"
 #include "common/base/text.h"
 #include "common/base/log.h"
 #include "meta/quota/server_quota_int.h"
@@ -281,57 +278,54 @@ bool quota_item(struct meta_server *s, uint64_t after, struct usage_item *ret)
     return true;
 }
 
-static void quota_problem(struct meta_server *s, json_t *list, const struct fsm_quota *q)
+static void quota_problem(struct meta_server *s, struct meta_status *d, const struct fsm_quota *q)
 {
     uint64_t since = q->limits.bytes_since && q->limits.files_since ? MIN(q->limits.bytes_since, q->limits.files_since)
                                                                     : MAX(q->limits.bytes_since, q->limits.files_since);
     bool full = (q->bytes_now && q->used.bytes + q->deleted >= q->bytes_now) ||
                 (q->files_now && q->used.files + q->used.dirs >= q->files_now);
-    char path[PATH_ROOM], *what, *quoted;
+    char path[PATH_ROOM], *quoted;
+    struct status_problem *p;
 
     if (!full && !since)
         return;
     if (fsm_path_of(s->fsm, q->dir, path, sizeof(path)) < 0)
         snprintf(path, sizeof(path), "inode %llu", (unsigned long long)q->dir);
     quoted = text_quote(path, strlen(path));
-    what = tc_asprintf(full ? "the quota of %s is full" : "%s is over its soft limit", quoted);
+    p = problem_add(d, full ? PROBLEM_QUOTA_FULL : PROBLEM_QUOTA_SOFT, 0, full ? "the quota of %s is full" : "%s is over its soft limit",
+                    quoted);
+    p->subject.name = status_format(&d->pool, "%s", path);
+    STATUS_SET(p, since, since / NS_PER_S);
+    STATUS_SET(p, full, full);
     free(quoted);
-    json_array_append_new(list, json_pack("{s:s,s:o,s:s,s:I,s:b}", "severity", "info", "what", json_name(what), "cure",
-                                          full ? "delete files in that directory, or raise the limit with `tercet quota set`"
-                                               : "delete files in that directory; a soft limit is enforced once it has been exceeded for 7 "
-                                                 "days",
-                                          "since", (json_int_t)(since / NS_PER_S), "full", full));
-    free(what);
 }
 
-/* Reports the clients that cannot write below a quota. */
-static void old_mounts(struct meta_server *s, json_t *list)
+/* Reports the clients that cannot write below a quota, until @d has @most problems. */
+static void old_mounts(struct meta_server *s, struct meta_status *d, size_t most)
 {
-    struct meta_session *x, *tmp;
     struct fsm_session f;
 
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        char *what;
+    for (struct meta_session *x = s->lead->sessions; x && d->problems.n < most; x = x->hh.next) {
+        struct status_problem *p;
 
-        if (!is_old(x) || session_silent(s, x) || json_array_size(list) >= TOLD_MAX || !fsm_session(s->fsm, x->lease.id, &f))
+        if (!is_old(x) || session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, &f))
             continue;
-        what = tc_asprintf("client %s runs an older version that does not support quotas", f.client ? f.client : "?");
-        json_array_append_new(list, json_pack("{s:s,s:o,s:s,s:b}", "severity", "info", "what", json_name(what), "cure",
-                                              "upgrade the client; until then it can only read and delete files in directories with a "
-                                              "quota", "mount", true));
-        free(what);
+        p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "client %s runs an older version that does not support quotas",
+                        f.client ? f.client : "?");
+        p->cure = "upgrade the client; until then it can only read and delete files in directories with a quota";
+        p->subject.name = status_client_name(d, &f);
+        p->mount = true;
     }
 }
 
-json_t *quotas_json(struct meta_server *s)
+void quotas_status(struct meta_server *s, struct meta_status *d)
 {
-    json_t *list = json_array();
+    size_t first = d->problems.n;
     struct fsm_quota q;
 
-    for (uint64_t after = 0; json_array_size(list) < TOLD_MAX && fsm_quota_next(s->fsm, after, &q); after = q.dir)
-        quota_problem(s, list, &q);
+    for (uint64_t after = 0; d->problems.n < first + TOLD_MAX && fsm_quota_next(s->fsm, after, &q); after = q.dir)
+        quota_problem(s, d, &q);
     if (fsm_has_quotas(s->fsm) || s->lead->quota->wanted)
-        old_mounts(s, list);
-    return list;
+        old_mounts(s, d, first + TOLD_MAX);
+    d->quotas_over = problems_from(&d->problems, first);
 }

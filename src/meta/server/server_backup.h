@@ -55,5 +55,5 @@ void backups_watch_keys(struct meta_server *s);
 void backups_tick(struct meta_server *s);
 void backups_on_reply(struct meta_server *s, const struct wire_header *h);
 void backups_request(struct meta_server *s, const struct request *q);
-void backups_status(struct meta_server *s, struct json_t *doc, struct json_t *problems);
+void backups_status(struct meta_server *s, struct meta_status *d);
 void backups_end(struct lead *l);

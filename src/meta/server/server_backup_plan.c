@@ -13,7 +13,6 @@
  */
 #include "meta/server/server_backup.h"
 
-#include <jansson.h>
 #include <stdio.h>
 
 #include "common/base/timestamp.h"
@@ -371,43 +370,37 @@ static bool has_old_node(struct meta_server *s)
 }
 
 /* During a rolling upgrade it is only a notice, because the upgrade waits for a healthy status before each storage node. */
-static json_t *stale_problem(struct meta_server *s, const struct backups *b, const struct holdings *all)
+static void stale_problem(struct meta_server *s, struct meta_status *d, const struct backups *b, const struct holdings *all)
 {
-    bool upgrading = has_old_node(s);
     char when[TIME_TEXT];
-    char *what = tc_asprintf("the metadata has %s%s: %s", all->copies ? "not been backed up since " : "no backup",
-                             all->copies ? format_time(all->newest.time, when) : "",
-                             b->error[0] ? b->error : "the backup is taking very long");
-    json_t *problem = json_pack("{s:s,s:s,s:s}", "severity", upgrading ? "info" : "warning", "what", what, "cure",
-                                upgrading ? "upgrade the storage nodes; until then, use `tercet meta dump`"
-                                          : "start the storage nodes or free up space on them, and then run `tercet meta backup`");
+    struct status_problem *p = problem_add(d, PROBLEM_BACKUP_STALE, 0, "the metadata has %s%s: %s",
+                                           all->copies ? "not been backed up since " : "no backup",
+                                           all->copies ? format_time(all->newest.time, when) : "",
+                                           b->error[0] ? b->error : "the backup is taking very long");
 
-    free(what);
-    return problem;
+    if (has_old_node(s)) {
+        p->severity = SEVERITY_INFO;
+        p->cure = "upgrade the storage nodes; until then, use `tercet meta dump`";
+    }
 }
 
-void backups_status(struct meta_server *s, json_t *doc, json_t *problems)
+void backups_status(struct meta_server *s, struct meta_status *d)
 {
     const struct backups *b = backups_of(s);
     struct holdings all = holdings_of(s);
-    bool stale = is_stale(s, b, &all);
-    json_t *o = json_pack("{s:I,s:I,s:I,s:b,s:b,s:b}", "interval_s", (json_int_t)(s->cfg.backup_interval_ns / NS_PER_S), "copies",
-                          (json_int_t)all.copies, "wanted", (json_int_t)all.wanted, "current", all.current, "running", b->send != NULL,
-                          "stale", stale);
-    json_t *own = json_array();
+    struct status_backup *o = &d->backup;
+    size_t first = d->problems.n;
 
-    json_object_set_new(o, "log_copies", json_integer(shipping_state(s, &b->targets).current));
+    *o = (struct status_backup){.interval_s = s->cfg.backup_interval_ns / NS_PER_S, .copies = all.copies, .wanted = all.wanted,
+                                .current = all.current, .running = b->send != NULL, .stale = is_stale(s, b, &all),
+                                .log_copies = shipping_state(s, &b->targets).current, .error = b->error};
     if (all.copies) {
-        json_object_set_new(o, "time", json_integer((json_int_t)all.newest.time));
-        json_object_set_new(o, "age_s", json_integer((json_int_t)(all.age / NS_PER_S)));
-        json_object_set_new(o, "bytes", json_integer((json_int_t)all.newest.bytes));
-        json_object_set_new(o, "index", json_integer((json_int_t)all.newest.index));
+        STATUS_SET(o, time, all.newest.time);
+        STATUS_SET(o, age_s, all.age / NS_PER_S);
+        STATUS_SET(o, bytes, all.newest.bytes);
+        STATUS_SET(o, index, all.newest.index);
     }
-    if (b->error[0])
-        json_object_set_new(o, "error", json_string(b->error));
-    if (stale)
-        json_array_append_new(own, stale_problem(s, b, &all));
-    json_array_extend(problems, own);
-    json_object_set_new(o, "problems", own);
-    json_object_set_new(doc, "backup", o);
+    if (o->stale)
+        stale_problem(s, d, b, &all);
+    o->problems = problems_from(&d->problems, first);
 }

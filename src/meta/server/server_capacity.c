@@ -5,7 +5,6 @@
  */
 #include "meta/server/server_capacity.h"
 
-#include <jansson.h>
 #include <math.h>
 
 #include "meta/fsm/fsm_replication.h"
@@ -169,25 +168,25 @@ void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t
 
 /* ---- status ---- */
 
-static json_t *bytes_json(double bytes)
+static uint64_t whole_bytes(double bytes)
 {
-    return json_integer((json_int_t)fmin(fmax(bytes, 0), 0x1p62));
+    return (uint64_t)fmin(fmax(bytes, 0), 0x1p62);
 }
 
 /* The disks that would raise the usable capacity to @usable. */
-static json_t *growth_json(struct meta_server *s, const struct space *space, double usable)
+static struct status_growth growth_to(struct meta_server *s, struct meta_status *d, const struct space *space, double usable)
 {
     uint64_t *bytes = tc_calloc(space->n_stores + 1, sizeof(*bytes));
-    bool anywhere = space_needs(space, (uint64_t)fmin(usable, 0x1p62), bytes);
-    json_t *disks = json_array();
+    struct status_growth g = {.present = true, .usable = whole_bytes(usable)};
 
+    g.new_servers = space_needs(space, g.usable, bytes);
     for (uint32_t i = 0; i < space->n_stores; i++) {
         if (bytes[i])
-            json_array_append_new(disks, json_pack("{s:I, s:o}", "beside", (json_int_t)fsm_store(s->fsm, space->stores[i].store)->node,
-                                                   "bytes", bytes_json((double)bytes[i])));
+            *STATUS_APPEND(&d->pool, g.disks) = (struct status_disk){.beside = fsm_store(s->fsm, space->stores[i].store)->node,
+                                                                     .bytes = whole_bytes((double)bytes[i])};
     }
     free(bytes);
-    return json_pack("{s:o, s:o, s:b}", "usable", bytes_json(usable), "disks", disks, "new_servers", anywhere);
+    return g;
 }
 
 static bool is_crowded(const struct space *space, uint32_t i)
@@ -214,7 +213,7 @@ static double fullest_node(const struct space *space, double trash)
 }
 
 /* The trash does not count, because it gives way. While data moves, the cluster is judged by the placement that it is heading for. */
-static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, json_t *capacity)
+static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
     double trash, live, fill, fullest = 0;
@@ -227,35 +226,35 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
         fullest = fullest_node(space, trash);
         fill = fmax(fmax(fill, fullest), live / (double)(o->stored + space->available + 1));
     }
-    json_object_set_new(capacity, "percent_full", json_integer((json_int_t)(100 * fmin(fill, 1) + 0.5)));
+    STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
     if (fill < FILL_WARNING && fullest <= FILL_TARGET)
         return;
-    json_object_set_new(capacity, "excess", bytes_json(live * (1 - FILL_TARGET / fill) / space->cost));
-    json_object_set_new(capacity, "to_relieve", growth_json(s, space, (double)o->usable * fill / FILL_TARGET));
+    STATUS_SET(&d->capacity, excess, whole_bytes(live * (1 - FILL_TARGET / fill) / space->cost));
+    d->capacity.to_relieve = growth_to(s, d, space, (double)o->usable * fill / FILL_TARGET);
 }
 
-void capacity_status(struct meta_server *s, json_t *doc)
+void capacity_status(struct meta_server *s, struct meta_status *d)
 {
-    json_t *capacity = json_object_get(doc, "capacity");
     struct space space = space_now(s);
     bool moving = has_leftovers(s);
     struct space_outlook o = space_outlook(&space, moving);
 
+    ASSERT(space.n_stores <= d->stores.n);
     for (uint32_t i = 0; i < space.n_stores; i++) {
-        if (space.nodes[i].total)
-            json_object_update_new(json_array_get(json_object_get(doc, "stores"), i),
-                                   json_pack("{s:o, s:b}", "usable", bytes_json((double)space.stores[i].capacity), "crowded",
-                                             is_crowded(&space, i)));
+        if (space.nodes[i].total) {
+            STATUS_SET(&d->stores.items[i], usable, whole_bytes((double)space.stores[i].capacity));
+            STATUS_SET(&d->stores.items[i], crowded, is_crowded(&space, i));
+        }
     }
     if (o.usable && !stores_unheard(s)) {
         bool stranded = o.stranded > o.usable / 100; /* Less than that is rounding. */
 
-        json_object_update_new(capacity, json_pack("{s:o, s:o, s:o}", "usable", bytes_json((double)o.usable), "available",
-                                                   bytes_json((double)space.available), "stranded",
-                                                   bytes_json(stranded ? (double)o.stranded : 0)));
+        STATUS_SET(&d->capacity, usable, whole_bytes((double)o.usable));
+        STATUS_SET(&d->capacity, available, whole_bytes((double)space.available));
+        STATUS_SET(&d->capacity, stranded, whole_bytes(stranded ? (double)o.stranded : 0));
         if (stranded)
-            json_object_set_new(capacity, "to_use_stranded", growth_json(s, &space, (double)o.complete));
-        add_fill(s, &space, &o, moving, capacity);
+            d->capacity.to_use_stranded = growth_to(s, d, &space, (double)o.complete);
+        add_fill(s, &space, &o, moving, d);
     }
     space_fini(&space);
 }

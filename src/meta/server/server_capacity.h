@@ -10,7 +10,7 @@
 
 #include "meta/fsm/placement.h"
 
-struct json_t;
+struct meta_status;
 struct meta_server;
 
 /* Returns the planner's input for each of fsm_stores(), with its usable size as its capacity. The caller frees the array. */
@@ -19,5 +19,5 @@ struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n);
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable);
 /* An estimate of the space that one replica of all data takes, comparable with those sizes. */
 uint64_t capacity_stored(struct meta_server *s);
-/* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @doc. */
-void capacity_status(struct meta_server *s, struct json_t *doc);
+/* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @d. */
+void capacity_status(struct meta_server *s, struct meta_status *d);

@@ -74,6 +74,7 @@ void check_tick(struct meta_server *s)
 void check_request(struct meta_server *s, const struct request *q)
 {
     const struct scrub_req *req = q->msg;
+    struct scrub_status report;
     struct status_res res;
     struct aside aside;
     char *json;
@@ -83,11 +84,10 @@ void check_request(struct meta_server *s, const struct request *q)
     if (req->action == SCRUB_CLEAN && s->kept)
         aside_keeper_clean(s->kept);
     aside = aside_keeper_now(s->kept);
-    json = tc_asprintf("{\"member\":%u,\"running\":%s,\"ended\":%llu,\"found\":%u,\"damaged\":%u,\"unrepaired\":%u,"
-                       "\"aside\":%u,\"aside_bytes\":%llu,\"cleaning\":%s}", s->cfg.id,
-                       s->check.running ? "true" : "false", (unsigned long long)s->check.ended, s->check.found,
-                       s->check.store_bad, s->check.store_bad, aside.n, (unsigned long long)aside.bytes,
-                       aside.busy ? "true" : "false");
+    report = (struct scrub_status){.member = s->cfg.id, .running = s->check.running, .ended = s->check.ended, .found = s->check.found,
+                                   .damaged = s->check.store_bad, .unrepaired = s->check.store_bad, .aside = aside.n,
+                                   .aside_bytes = aside.bytes, .cleaning = aside.busy};
+    json = status_write_text(scrub_status_schema(), &report, STATUS_ALWAYS);
     res.json = wire_str_of(json);
     server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &res);
     free(json);

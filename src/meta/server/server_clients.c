@@ -8,7 +8,6 @@
  */
 #include "meta/server/server_clients.h"
 
-#include "common/base/json_any.h"
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"
 #include "meta/server/server_narrow.h"
@@ -64,16 +63,14 @@ void client_list_request(struct meta_server *s, const struct request *q)
     server_reply(s, q->peer, q->id, q->type, 0, &client_list_res_schema, &res);
 }
 
-json_t *fenced_clients(struct meta_server *s)
+void fenced_status(struct meta_server *s, struct meta_status *d)
 {
-    json_t *names = json_array();
     struct fsm_session f;
 
     for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
         if (fsm_session(s->fsm, x->lease.id, &f) && state_of(s, &f, x) == CLIENT_FENCED && !session_silent(s, x))
-            json_array_append_new(names, json_name(f.client ? f.client : ""));
+            *STATUS_APPEND(&d->pool, d->fenced_clients) = status_client_name(d, &f);
     }
-    return names;
 }
 
 /* ---- the sessions of an evicted client ---- */

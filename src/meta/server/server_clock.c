@@ -7,8 +7,6 @@
  */
 #include "meta/server/server_internal.h"
 
-#include <jansson.h>
-
 #define HAND_OVER_NS (10 * NS_PER_S) /* between two attempts to transfer leadership */
 
 struct clock_watch *meta_server_clock(struct meta_server *s)
@@ -57,38 +55,33 @@ uint64_t clock_for_stores(struct meta_server *s)
 
 /* ---- status ---- */
 
-static json_t *seconds(int64_t ns)
+struct status_time clock_time_of(const struct clock_state *c)
 {
-    return json_real((double)ns / 1e9);
-}
-
-json_t *clock_json(const struct clock_state *c)
-{
-    json_t *j = json_pack("{s:s,s:b}", "source", clock_source_name(c->source), "synchronized", c->synchronized);
+    static const enum time_source sources[] = {
+        [CLOCK_ALONE] = TIME_ALONE, [CLOCK_PEERS] = TIME_PEERS, [CLOCK_KERNEL] = TIME_KERNEL, [CLOCK_SERVERS] = TIME_SERVERS};
+    struct status_time t = {.present = true, .source = c->source < ARRAY_SIZE(sources) ? sources[c->source] : TIME_SOURCE_UNKNOWN,
+                            .synchronized = c->synchronized};
 
     if (c->known) {
-        json_object_set_new(j, "offset", seconds(c->offset));
-        json_object_set_new(j, "error", seconds((int64_t)MIN(c->error, (uint64_t)INT64_MAX)));
-        json_object_set_new(j, "off", json_boolean(c->off));
+        STATUS_SET(&t, offset, (double)c->offset / 1e9);
+        STATUS_SET(&t, error, (double)MIN(c->error, (uint64_t)INT64_MAX) / 1e9);
+        STATUS_SET(&t, off, c->off);
     }
     if (c->drifts)
-        json_object_set_new(j, "drift", seconds(c->drift));
-    return j;
+        STATUS_SET(&t, drift, (double)c->drift / 1e9);
+    return t;
 }
 
-json_t *clock_own_json(struct meta_server *s)
+void clock_status(struct meta_server *s, struct meta_status *d)
 {
+    static const enum ntp_state states[] = {
+        [CLOCK_SERVER_SILENT] = NTP_SILENT, [CLOCK_SERVER_GOOD] = NTP_GOOD, [CLOCK_SERVER_DISAGREES] = NTP_DISAGREES,
+        [CLOCK_SERVER_UNSYNCED] = NTP_UNSYNCHRONIZED, [CLOCK_SERVER_REFUSES] = NTP_REFUSES};
     const struct clock_watch *w = &s->clock.watch;
     struct clock_state state;
-    json_t *j, *list;
 
     clock_watch_state(w, s->env, &state);
-    j = clock_json(&state);
-    if (!w->n_servers)
-        return j;
-    list = json_array();
+    d->time = clock_time_of(&state);
     for (unsigned i = 0; i < w->n_servers; i++)
-        json_array_append_new(list, json_pack("{s:s,s:s}", "name", w->server[i].name, "state", clock_server_name(w->server[i].says)));
-    json_object_set_new(j, "servers", list);
-    return j;
+        *STATUS_APPEND(&d->pool, d->time.servers) = (struct status_ntp){.name = w->server[i].name, .state = states[w->server[i].says]};
 }

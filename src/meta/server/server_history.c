@@ -120,11 +120,11 @@ bool history_is_trusted(const struct meta_server *s)
     return !s->history.outdated && (s->history.confirmed || !s->cfg.backup_interval_ns);
 }
 
-const char *history_objection(struct meta_server *s)
+enum history_state history_objection(struct meta_server *s)
 {
     if (!can_compare(s) || history_is_trusted(s))
-        return NULL;
+        return HISTORY_STATE_NONE;
     if (s->history.outdated)
-        return "outdated";
-    return env_now(s->env) - s->lead->began > 2 * s->cfg.store_down_ms * NS_PER_MS ? "unverified" : NULL;
+        return HISTORY_STATE_OUTDATED;
+    return env_now(s->env) - s->lead->began > 2 * s->cfg.store_down_ms * NS_PER_MS ? HISTORY_STATE_UNVERIFIED : HISTORY_STATE_NONE;
 }

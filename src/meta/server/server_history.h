@@ -15,5 +15,5 @@ void history_compare(struct meta_server *s, const struct request *q);
 void history_tick(struct meta_server *s);
 /* Whether the leader may serve requests and do its background work. */
 bool history_is_trusted(const struct meta_server *s);
-/* For the status: "outdated", "unverified" if the nodes have been silent for a while, or NULL. */
-const char *history_objection(struct meta_server *s);
+/* For the status. The history counts as unverified only once the nodes have been silent for a while. */
+enum history_state history_objection(struct meta_server *s);

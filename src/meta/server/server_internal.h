@@ -35,6 +35,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "common/status/status.h"
 #include "common/store/aside.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
@@ -467,8 +468,8 @@ void server_held_release(struct meta_server *s, bool drop); /* those held are di
 /* ---- server_clock.c ---- */
 void clock_tick(struct meta_server *s);
 uint64_t clock_for_stores(struct meta_server *s); /* of most members, now; 0: not known */
-struct json_t *clock_json(const struct clock_state *c);
-struct json_t *clock_own_json(struct meta_server *s); /* with the time servers */
+struct status_time clock_time_of(const struct clock_state *c);
+void clock_status(struct meta_server *s, struct meta_status *d); /* this server's own clock, with its time servers */
 
 /* ---- server_store.c ---- */
 extern const struct replica_ops server_replica_ops;
@@ -654,19 +655,19 @@ void stores_awake(struct meta_server *s, uint64_t stalled_ns); /* the leader has
 /* ---- server_uptime.c ---- */
 void uptime_tick(struct meta_server *s);
 void uptime_sample(struct meta_server *s); /* now: what is said below agrees with the rest of a status */
-/* {since_ms, at_least, failures, watched_ms}; the caller owns it. NULL: not looked at yet. */
-struct json_t *uptime_store_json(struct meta_server *s, const struct meta_store *h); /* @h NULL: never heard here */
-struct json_t *uptime_member_json(struct meta_server *s, uint32_t id);
-/* Every mount; the caller owns it. */
-struct json_t *mounts_json(struct meta_server *s);
-/* The builds that clients run, each with the number of its clients and the names of some. The caller owns it. */
-struct json_t *client_versions_json(struct meta_server *s);
+/* The result is not `present` if the daemon has not been sampled yet. */
+struct status_seen uptime_of_store(struct meta_server *s, const struct meta_store *h); /* @h NULL: never heard here */
+struct status_seen uptime_of_member(struct meta_server *s, uint32_t id);
+/* Lists every client. */
+void mounts_status(struct meta_server *s, struct meta_status *d);
+/* Lists the builds that clients run, each with the number of its clients and the names of some. */
+void client_versions_status(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_reachability.c ---- */
 void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st); /* asks it, if it is time */
 void reachability_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr);
 bool store_reached(const struct meta_store *h); /* since its last start: it may get groups */
-struct json_t *reachability_json(struct meta_server *s); /* as replacements_json() */
+void reachability_problems(struct meta_server *s, struct meta_status *d);
 void connect_back(struct meta_server *s, struct wire_str endpoint); /* connect to it and say something */
 void connect_back_end(struct meta_server *s); /* of all */
 
@@ -689,7 +690,7 @@ bool replacement_waits(struct meta_server *s, const struct request *q);
 bool replaced_node_returns(struct meta_server *s, const struct request *q);
 /* An operator lets the one that waits have the place of @node: 0, or the answer to STORE_REPLACE. */
 int replacement_approve(struct meta_server *s, uint32_t node);
-struct json_t *replacements_json(struct meta_server *s); /* problems, as status has them, with more keys; the caller's */
+void replacement_problems(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_recovery.c ---- */
 void recovery_size(struct meta_server *s, uint64_t ino); /* begin 3.6 (a), if it is not under way */
@@ -752,10 +753,19 @@ void level_applied(struct meta_server *s, const struct fsm_result *res);
 void stats_applied(struct meta_server *s, const struct meta_op *op); /* NULL: not of our proposing */
 void stats_mount(struct meta_server *s, struct meta_session *x, struct wire_str text);
 bool stats_watched(const struct meta_server *s); /* mounts are to tell more often */
-struct json_t *stats_json(struct meta_server *s);
+void stats_status(struct meta_server *s, struct meta_status *d);
 void stats_tick(struct meta_server *s);
 
 /* ---- server_status.c ---- */
 void status_request(struct meta_server *s, const struct request *q);
+/* Lists what server @id receives from each of the others. Returns false if its release does not report that. */
+bool status_links(struct meta_server *s, struct status_pool *pool, const struct replica_status *r, uint32_t id,
+                  struct status_link_list *out);
+/* The name of a session's client, or "". It belongs to @d. */
+const char *status_client_name(struct meta_status *d, const struct fsm_session *f);
+/* server_status_leader.c: adds the leader's part to @d. The caller releases d->replica_sets. */
+void leader_status(struct meta_server *s, struct meta_status *d, const struct replica_status *r, bool each_pg);
+/* server_format.c: decodes the command in @genesis. */
+int genesis_read(struct meta_server *s, struct slice genesis, struct wire_bin *ret_body, struct genesis *ret);
 void format_request(struct meta_server *s, const struct request *q);
 void who_leads(struct meta_server *s, const struct request *q);

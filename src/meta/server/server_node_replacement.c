@@ -24,7 +24,6 @@
  */
 #include "meta/server/server_internal.h"
 
-#include <jansson.h>
 #include <stdio.h>
 
 #define NEWCOMERS_MAX 64u
@@ -366,22 +365,24 @@ int replacement_approve(struct meta_server *s, uint32_t node)
 
 /* ---- status ---- */
 
-json_t *replacements_json(struct meta_server *s)
+void replacement_problems(struct meta_server *s, struct meta_status *d)
 {
-    json_t *list = json_array();
-
     for (uint32_t i = 0; s->lead && s->lead->newcomers && i < NEWCOMERS_MAX; i++) {
         const struct newcomer *c = &s->lead->newcomers[i];
         char what[TEXT_MAX], cure[TEXT_MAX];
+        struct status_problem *p;
 
         if (!here(s, c) || !c->wait)
             continue;
         what_text(c, what);
         cure_text(c, cure);
-        json_array_append_new(list, json_pack("{s:I,s:s,s:s,s:I,s:I,s:I,s:s,s:s,s:s}", "node", (json_int_t)c->node, "endpoint",
-                                              c->endpoint, "dir", c->dir, "held", (json_int_t)c->held, "groups",
-                                              (json_int_t)c->groups, "lacking", (json_int_t)c->lacking, "severity", "warning",
-                                              "what", what, "cure", cure));
+        p = problem_add(d, PROBLEM_NODE_EMPTY, c->node, "%s", what);
+        p->cure = status_format(&d->pool, "%s", cure);
+        STATUS_SET(p, node, c->node);
+        STATUS_SET(p, endpoint, c->endpoint);
+        STATUS_SET(p, dir, c->dir);
+        STATUS_SET(p, held, c->held);
+        STATUS_SET(p, groups, c->groups);
+        STATUS_SET(p, lacking, c->lacking);
     }
-    return list;
 }

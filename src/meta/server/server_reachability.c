@@ -11,7 +11,6 @@
  */
 #include "meta/server/server_internal.h"
 
-#include <jansson.h>
 #include <stdio.h>
 
 #include "common/config/config.h"
@@ -64,28 +63,23 @@ static bool unreachable(struct meta_server *s, const struct meta_store *h)
     return store_up(s, h->id) && h->reach.asked && now - MIN(heard, now) >= SILENT_NS + (h->reach.answered ? 2 * AGAIN_NS : 0);
 }
 
-json_t *reachability_json(struct meta_server *s)
+void reachability_problems(struct meta_server *s, struct meta_status *d)
 {
-    const struct fsm_store *st;
-    json_t *list = json_array();
     uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
-    st = fsm_stores(s->fsm, &n);
     for (uint32_t i = 0; i < n; i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
-        char what[512];
+        struct status_problem *p;
 
         if (!h || st[i].state == STORE_REPLACED || !unreachable(s, h))
             continue;
-        snprintf(what, sizeof(what), "storage node %u sends heartbeats, but the leader (metadata server %u) cannot reach it at %s",
-                 st[i].node, s->cfg.id, st[i].endpoint);
-        json_array_append_new(list, json_pack("{s:I,s:s,s:b,s:s,s:s,s:s}", "node", (json_int_t)st[i].node, "endpoint", st[i].endpoint,
-                                              "reached", h->reach.answered != 0, "severity", "warning", "what", what, "cure",
-                                              "on that host, check that the endpoint's name does not resolve to 127.0.0.1 or 127.0.1.1 in "
-                                              "/etc/hosts, and that no firewall blocks the port; until then, no new data is placed on the "
-                                              "node"));
+        p = problem_add(d, PROBLEM_NODE_UNREACHABLE, st[i].node, "storage node %u sends heartbeats, but the leader (metadata server %u) "
+                        "cannot reach it at %s", st[i].node, s->cfg.id, st[i].endpoint);
+        STATUS_SET(p, node, st[i].node);
+        STATUS_SET(p, endpoint, st[i].endpoint);
+        STATUS_SET(p, reached, h->reach.answered != 0);
     }
-    return list;
 }
 
 /* ---- connecting back to a host that is about to join ---- */

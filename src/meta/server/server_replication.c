@@ -64,14 +64,14 @@ static struct survey survey_take(struct meta_server *s)
     return v;
 }
 
-/* The name of an active client of an older release, quoted, or NULL. The caller frees it. */
-static char *older_client(struct meta_server *s)
+/* The name of an active client of an older release, or NULL. It is borrowed from the state machine. */
+static const char *older_client(struct meta_server *s)
 {
     struct fsm_session f;
 
     for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
         if (x->version[0] && x->level < LEVEL_REPLICATION && !session_silent(s, x) && fsm_session(s->fsm, x->lease.id, &f))
-            return text_quote(f.client, strlen(f.client));
+            return f.client;
     }
     return NULL;
 }
@@ -98,6 +98,7 @@ static void check_versions(struct meta_server *s, json_t *refusals)
 {
     uint32_t n, server = level_lacked_by(s, LEVEL_REPLICATION);
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    const char *name;
     char *client;
 
     if (fsm_unconverted(s->fsm))
@@ -109,7 +110,8 @@ static void check_versions(struct meta_server *s, json_t *refusals)
         if (st[i].state != STORE_REPLACED && store_up(s, st[i].store) && store_find_health(s, st[i].store)->level < LEVEL_REPLICATION)
             refuse(refusals, "version", json_sprintf("storage node %" PRIu32 " runs an older version; upgrade it", st[i].node));
     }
-    client = older_client(s);
+    name = older_client(s);
+    client = name ? text_quote(name, strlen(name)) : NULL;
     if (client)
         refuse(refusals, "clients", json_sprintf("client %s runs an older version and would be blocked during the change; upgrade or "
                                                  "unmount it", client));
@@ -204,13 +206,8 @@ void replication_request(struct meta_server *s, const struct request *q)
 
 /* ---- status ---- */
 
-static void report(json_t *problems, const char *severity, json_t *what, const char *action)
-{
-    json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", severity, "what", what, "cure", action));
-}
-
 /* What may keep the change from finishing, or NULL. */
-static json_t *obstacle(struct meta_server *s)
+static const char *obstacle(struct meta_server *s, struct meta_status *d)
 {
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
@@ -227,62 +224,66 @@ static json_t *obstacle(struct meta_server *s)
         if (!why && h->unrepaired)
             why = "has corrupt chunks";
         if (why)
-            return json_sprintf("storage node %" PRIu32 " %s", st[i].node, why);
+            return status_format(&d->pool, "storage node %" PRIu32 " %s", st[i].node, why);
     }
     return NULL;
 }
 
-static void status_changing(struct meta_server *s, json_t *doc, json_t *problems, uint32_t left)
+static void status_changing(struct meta_server *s, struct meta_status *d, uint32_t left)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
-    json_t *why = obstacle(s);
-    char *client = older_client(s);
+    const char *client;
+    struct status_problem *p;
 
-    report(problems, "info", json_sprintf("the replication factor is changing to %" PRIu32 ": %" PRIu32 " of %" PRIu32 " placement groups "
-                                          "are converted", g->n, g->pg_count - left, g->pg_count),
-           "follow the progress with `tercet replicas --wait`");
-    if (why) {
-        report(problems, "warning", json_sprintf("the change of the replication factor may not finish while %s", json_string_value(why)),
-               "repair that node, or go back to the previous replication factor with `tercet replicas`");
-        json_object_set_new(doc, "obstacle", why);
-    }
-    if (client)
-        report(problems, "warning", json_sprintf("client %s runs an older version, and cannot read or write file data while the "
-                                                 "replication factor changes", client), "upgrade that client, or wait");
-    free(client);
+    problem_add(d, PROBLEM_REPLICATION_CHANGING, 0, "the replication factor is changing to %" PRIu32 ": %" PRIu32 " of %" PRIu32 " "
+                "placement groups are converted", g->n, g->pg_count - left, g->pg_count);
+    d->replication.obstacle = obstacle(s, d);
+    if (d->replication.obstacle)
+        problem_add(d, PROBLEM_REPLICATION_BLOCKED, 0, "the change of the replication factor may not finish while %s",
+                    d->replication.obstacle);
+    client = older_client(s);
+    if (!client)
+        return;
+    client = status_format(&d->pool, "%s", client);
+    p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "client %s runs an older version, and cannot read or write file data while the "
+                    "replication factor changes", (char *)status_keep(&d->pool, text_quote(client, strlen(client))));
+    p->severity = SEVERITY_WARNING;
+    p->cure = "upgrade that client, or wait";
+    p->subject.name = client;
 }
 
-static void status_advice(struct meta_server *s, json_t *doc, json_t *problems)
+static void status_advice(struct meta_server *s, struct meta_status *d)
 {
     struct survey v = survey_take(s);
 
     if (v.zones >= REDUNDANT) {
-        json_object_set_new(doc, "suggested", json_integer(REDUNDANT));
-        report(problems, "info", json_sprintf("the replication factor is %" PRIu32 ", although there are enough storage nodes to tolerate "
-                                              "a failure", fsm_replication(s->fsm).n), "keep three replicas with `tercet replicas 3`");
+        d->replication.suggested = REDUNDANT;
+        problem_add(d, PROBLEM_REPLICATION_LOW, 0, "the replication factor is %" PRIu32 ", although there are enough storage nodes to "
+                    "tolerate a failure", fsm_replication(s->fsm).n);
     }
     free(v.nodes);
 }
 
-void replication_status(struct meta_server *s, json_t *doc, json_t *problems)
+void replication_status(struct meta_server *s, struct meta_status *d)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     uint32_t left = fsm_unconverted(s->fsm), undersized = 0;
-    json_t *own = json_object(), *found = json_array();
     const struct map_pg *pg;
+    size_t first;
 
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
         undersized += pg->n < g->n && !map_unconverted(pg, 1, fsm_replication(s->fsm));
-    json_object_set_new(own, "changing", json_boolean(left));
-    json_object_set_new(own, "pgs_left", json_integer(left + undersized));
+    d->replication = (struct status_replication){.changing = left > 0, .pgs_left = (uint64_t)left + undersized};
+    if (g->n == 1) {
+        struct status_problem *p = problem_add(d, PROBLEM_REPLICATION_LOW, 0, "no redundancy: the replication factor is 1");
+
+        p->severity = SEVERITY_WARNING;
+        p->cure = "if the data matters, run `tercet replicas 3`, which needs three servers";
+    }
+    first = d->problems.n;
     if (left && s->lead)
-        status_changing(s, own, found, left);
+        status_changing(s, d, left);
     else if (g->n < REDUNDANT && s->lead)
-        status_advice(s, own, found);
-    if (g->n == 1)
-        report(problems, "warning", json_string("no redundancy: the replication factor is 1"),
-               "if the data matters, run `tercet replicas 3`, which needs three servers");
-    json_array_extend(problems, found);
-    json_object_set_new(own, "problems", found);
-    json_object_set_new(doc, "replication", own);
+        status_advice(s, d);
+    d->replication.problems = problems_from(&d->problems, first);
 }

@@ -13,5 +13,5 @@
 
 /* Handles the operator's request. A dry run is answered with the cost of the change and the reasons against it. */
 void replication_request(struct meta_server *s, const struct request *q);
-/* Adds `replication` to the leader's status document, and to @problems what an operator should know or do about it. */
-void replication_status(struct meta_server *s, struct json_t *doc, struct json_t *problems);
+/* Adds `replication` to the leader's status document, and to its problems what an operator should know or do about it. */
+void replication_status(struct meta_server *s, struct meta_status *d);

@@ -436,39 +436,32 @@ void salvage_accept_request(struct meta_server *s, const struct request *q)
     server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
 }
 
-static json_t *problem_of(const struct salvage_row *row, const char *blocked)
+static void add_problem(struct meta_status *d, const struct status_salvage *o)
 {
-    const char *cure = "list the files with `tercet salvage`, check them, and then run `tercet salvage --accept`. Until then, the trash "
-                       "does not expire, and deleting a file from before the restore frees no space";
-    json_t *what;
+    uint64_t differ = o->files + o->deleted_files;
 
-    if (row->phase == SALVAGE_WAITING) {
-        what = json_sprintf("the restored metadata is older than the data: %" PRIu64 " file%s may differ, and lost+found has %" PRIu64
-                            " new file%s", row->files + row->deleted, plural(row->files + row->deleted), row->saved, plural(row->saved));
-    } else if (blocked) {
-        what = json_sprintf("the restored metadata cannot be compared with the data yet: %s", blocked);
-        cure = "start or upgrade them, and the comparison continues; `tercet salvage` shows its result";
-    } else {
-        what = json_string("the restored metadata is being compared with the data, to find the files that may differ");
-        cure = "wait for the result, which `tercet salvage` shows";
-    }
-    return json_pack("{s:s,s:o,s:s}", "severity", "warning", "what", what, "cure", cure);
+    if (o->state == RESTORE_WAITING)
+        problem_add(d, PROBLEM_RESTORE_PENDING, 0, "the restored metadata is older than the data: %" PRIu64 " file%s may differ, and "
+                    "lost+found has %" PRIu64 " new file%s", differ, plural(differ), o->saved, plural(o->saved));
+    else if (o->blocked)
+        problem_add(d, PROBLEM_RESTORE_PENDING, 0, "the restored metadata cannot be compared with the data yet: %s", o->blocked)
+            ->cure = "start or upgrade them, and the comparison continues; `tercet salvage` shows its result";
+    else
+        problem_add(d, PROBLEM_RESTORE_PENDING, 0, "the restored metadata is being compared with the data, to find the files that may "
+                    "differ")->cure = "wait for the result, which `tercet salvage` shows";
 }
 
-void salvage_status(struct meta_server *s, json_t *doc, json_t *problems)
+void salvage_status(struct meta_server *s, struct meta_status *d)
 {
     struct salvage_row row = fsm_salvage(s->fsm);
     const struct salvage *v;
-    json_t *own;
 
     if (!salvage_holds_data(&row))
         return;
     v = salvage_of(s);
-    own = json_pack("[o]", problem_of(&row, v->blocked));
-    json_array_extend(problems, own);
-    json_object_set_new(doc, "salvage",
-                        json_pack("{s:s,s:I,s:I,s:I,s:I,s:I,s:s*,s:o}", "state", row.phase == SALVAGE_WAITING ? "waiting" : "comparing",
-                                  "generation", (json_int_t)row.generation, "files", (json_int_t)row.files, "deleted_files",
-                                  (json_int_t)row.deleted, "saved", (json_int_t)row.saved, "steps", (json_int_t)v->steps, "blocked",
-                                  v->blocked, "problems", own));
+    d->salvage = (struct status_salvage){.present = true, .state = row.phase == SALVAGE_WAITING ? RESTORE_WAITING : RESTORE_COMPARING,
+                                         .generation = row.generation, .files = row.files, .deleted_files = row.deleted,
+                                         .saved = row.saved, .steps = v->steps, .blocked = v->blocked};
+    add_problem(d, &d->salvage);
+    d->salvage.problems = problems_from(&d->problems, d->problems.n - 1);
 }

@@ -9,8 +9,6 @@
  */
 #pragma once
 
-#include <jansson.h>
-
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_internal.h"
 
@@ -21,5 +19,5 @@ void salvage_ready(struct meta_op *op);
 void salvage_accept_request(struct meta_server *s, const struct request *q);
 /* Removes from the answer to a node's INO_CHECK everything that would let it delete data that is being held. */
 void salvage_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
-void salvage_status(struct meta_server *s, json_t *doc, json_t *problems);
+void salvage_status(struct meta_server *s, struct meta_status *d);
 void salvage_end(struct lead *l);

@@ -10,24 +10,8 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/base/json_any.h"
-
 #define MOUNTS_TOLD_MAX 4096 /* clients that one document lists; the total covers all */
 #define WATCHED_NS (3 * NS_PER_S) /* Two requests within this time mean that somebody is watching, so clients report more often. */
-
-static json_t *num(uint64_t v)
-{
-    return json_integer((json_int_t)MIN(v, (uint64_t)INT64_MAX));
-}
-
-static json_t *hist(const struct stats_hist *h)
-{
-    char *text = stats_hist_json(h);
-    json_t *j = json_loads(text, 0, NULL);
-
-    free(text);
-    return j;
-}
 
 void stats_applied(struct meta_server *s, const struct meta_op *op)
 {
@@ -57,45 +41,35 @@ bool stats_watched(const struct meta_server *s)
     return env_now(s->env) < s->watched_until;
 }
 
-static void add_mounts(struct meta_server *s, json_t *j)
+static void add_mounts(struct meta_server *s, struct meta_status *d)
 {
-    json_t *list = json_array();
-    struct mount_now none = {0};
-    struct meta_session *x, *tmp;
+    struct status_meta_stats *o = &d->stats;
     struct fsm_session f;
-    char *all;
 
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        if (json_array_size(list) >= MOUNTS_TOLD_MAX)
-            break;
-        if (!fsm_session(s->fsm, x->lease.id, &f))
-            continue;
-        json_array_append_new(list, json_pack("{s:o,s:o,s:o,s:b,s:s}", "id", num(x->lease.id), "name", json_name(f.client ? f.client : ""),
-                                              "silent_ms", num((env_now(s->env) - x->heard_at) / NS_PER_MS), "silent",
-                                              session_silent(s, x), "stats", x->stats ? x->stats : ""));
+    o->has.mounts = true;
+    for (struct meta_session *x = s->lead->sessions; x && o->mounts.n < MOUNTS_TOLD_MAX; x = x->hh.next) {
+        if (fsm_session(s->fsm, x->lease.id, &f))
+            *STATUS_APPEND(&d->pool, o->mounts) = (struct status_client_stats){
+                .id = x->lease.id, .name = status_client_name(d, &f), .silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS,
+                .silent = session_silent(s, x), .stats = x->stats};
     }
-    all = stats_encode(&s->lead->mounts, &none);
-    json_object_set_new(j, "mounts", list);
-    json_object_set_new(j, "mounts_total", num(HASH_COUNT(s->lead->sessions)));
-    json_object_set_new(j, "all", json_string(all));
-    json_object_set_new(j, "leads_ns", num(env_now(s->env) - s->lead->began));
-    free(all);
+    STATUS_SET(o, mounts_total, HASH_COUNT(s->lead->sessions));
+    STATUS_SET(o, all, status_keep(&d->pool, stats_encode(&s->lead->mounts, &(struct mount_now){0})));
+    STATUS_SET(o, leads_ns, env_now(s->env) - s->lead->began);
 }
 
-json_t *stats_json(struct meta_server *s)
+void stats_status(struct meta_server *s, struct meta_status *d)
 {
     uint64_t now = env_now(s->env);
-    json_t *j = json_pack("{s:{s:o,s:o},s:o,s:o,s:o,s:o}", "requests", "read", num(s->n.reads), "mutation", num(s->n.mutations),
-                          "elections", num(s->n.elections), "commit_seconds", hist(&s->commits), "sync_seconds",
-                          hist(replica_syncs(s->replica)), "running_ns", num(now - s->started));
 
+    d->stats = (struct status_meta_stats){.present = true, .requests = {.read = s->n.reads, .mutation = s->n.mutations},
+                                          .elections = s->n.elections, .commit_seconds = s->commits,
+                                          .sync_seconds = *replica_syncs(s->replica), .running_ns = now - s->started};
     if (s->stats_asked && now - s->stats_asked < WATCHED_NS)
         s->watched_until = now + WATCHED_NS;
     s->stats_asked = now;
     if (s->lead && s->fsm)
-        add_mounts(s, j);
-    return j;
+        add_mounts(s, d);
 }
 
 void stats_tick(struct meta_server *s)

@@ -4,7 +4,7 @@
  * It also notes the start of a drain and the replication lag of each follower, and lists the connected clients and their versions.
  *
  * The leader samples all this several times a second and keeps it only in memory. A new leader knows just what it has observed itself,
- * which `at_least` and `watched_ms` in the status express. The functions that return JSON give the caller a new reference.
+ * which `at_least` and `watched_ms` in the status express.
  *
  * session_superseded() recognizes a session that a newer one with the same client name has replaced, so that reports can omit it.
  */
@@ -14,16 +14,9 @@
 
 #include <jansson.h>
 
-#include "common/base/json_any.h"
-
 #define LOOK_NS (200 * NS_PER_MS)
 #define NAMED_CLIENTS_MAX 20 /* for each build, in every status document */
 #define HOUR_NS (3600 * NS_PER_S)
-
-static json_t *num(uint64_t v)
-{
-    return json_integer((json_int_t)MIN(v, (uint64_t)INT64_MAX));
-}
 
 /* Records whether a server is up. @heard is when it was last heard, or 0 if never. */
 static void look(struct meta_server *s, struct seen *x, bool up, uint64_t heard)
@@ -134,31 +127,31 @@ void uptime_tick(struct meta_server *s)
         uptime_sample(s);
 }
 
-static json_t *seen_json(struct meta_server *s, const struct seen *x)
+static struct status_seen seen_status(struct meta_server *s, const struct seen *x)
 {
     uint64_t now = env_now(s->env);
     unsigned failures = 0;
 
     if (!s->lead || x->term != s->leads_term)
-        return NULL;
+        return (struct status_seen){0};
     for (unsigned i = 0; i < MIN(x->n_failures, (uint32_t)SEEN_FAILURES); i++)
         failures += now - x->failures[i] < HOUR_NS;
-    return json_pack("{s:o, s:b, s:o, s:o}", "since_ms", num((now - x->since) / NS_PER_MS), "at_least", x->at_least, "failures",
-                     num(failures), "watched_ms", num((now - s->lead->began) / NS_PER_MS));
+    return (struct status_seen){.present = true, .since_ms = (now - x->since) / NS_PER_MS, .at_least = x->at_least, .failures = failures,
+                                .watched_ms = (now - s->lead->began) / NS_PER_MS};
 }
 
-json_t *uptime_store_json(struct meta_server *s, const struct meta_store *h)
+struct status_seen uptime_of_store(struct meta_server *s, const struct meta_store *h)
 {
     struct seen never = {.term = s->leads_term, .at_least = true, .since = s->lead ? s->lead->began : 0};
 
-    return seen_json(s, h ? &h->seen : &never);
+    return seen_status(s, h ? &h->seen : &never);
 }
 
-json_t *uptime_member_json(struct meta_server *s, uint32_t id)
+struct status_seen uptime_of_member(struct meta_server *s, uint32_t id)
 {
     const struct seen *x = member_seen(s, id, false);
 
-    return x ? seen_json(s, x) : NULL;
+    return x ? seen_status(s, x) : (struct status_seen){0};
 }
 
 uint64_t member_lag_ms(struct meta_server *s, uint32_t id)
@@ -175,7 +168,7 @@ json_t *sessions_by_client(struct meta_server *s)
 
     for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
         if (!session_silent(s, x) && fsm_session(s->fsm, x->lease.id, &f) && f.client && !session_superseded(newest, &f))
-            json_object_set_new_nocheck(newest, f.client, num(f.opened));
+            json_object_set_new_nocheck(newest, f.client, json_integer((json_int_t)MIN(f.opened, (uint64_t)INT64_MAX)));
     }
     return newest;
 }
@@ -185,56 +178,43 @@ bool session_superseded(const json_t *by_client, const struct fsm_session *f)
     return f->client && f->client[0] && (uint64_t)json_integer_value(json_object_get(by_client, f->client)) > f->opened;
 }
 
-static void set_build(json_t *o, const struct meta_session *x)
+static struct status_client_build *build_of(struct meta_status *d, const struct meta_session *x)
 {
-    if (x->version[0])
-        json_object_set_new(o, "version", json_string(x->version));
-    if (x->commit[0])
-        json_object_set_new(o, "build_commit", json_string(x->commit));
+    struct status_client_build *b;
+
+    for (size_t i = 0; i < d->client_versions.n; i++) {
+        b = &d->client_versions.items[i];
+        if (strcmp(b->version, x->version) == 0 && strcmp(b->build_commit, x->commit) == 0)
+            return b;
+    }
+    b = STATUS_APPEND(&d->pool, d->client_versions);
+    *b = (struct status_client_build){.version = x->version, .build_commit = x->commit};
+    return b;
 }
 
-json_t *client_versions_json(struct meta_server *s)
+void client_versions_status(struct meta_server *s, struct meta_status *d)
 {
-    json_t *builds = json_object(), *list = json_array();
     struct fsm_session f;
 
     for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
-        char build[2 * BUILD_TEXT_SIZE];
-        json_t *o, *names;
+        struct status_client_build *b = build_of(d, x);
 
-        (void)snprintf(build, sizeof build, "%s %s", x->version, x->commit);
-        o = json_object_get(builds, build);
-        if (!o) {
-            o = json_pack("{s:i, s:[]}", "count", 0, "clients");
-            set_build(o, x);
-            json_object_set_new(builds, build, o);
-            json_array_append(list, o);
-        }
-        json_object_set_new(o, "count", json_integer(json_integer_value(json_object_get(o, "count")) + 1));
-        names = json_object_get(o, "clients");
-        if (json_array_size(names) < NAMED_CLIENTS_MAX && fsm_session(s->fsm, x->lease.id, &f))
-            json_array_append_new(names, json_name(f.client ? f.client : ""));
+        b->count++;
+        if (b->clients.n < NAMED_CLIENTS_MAX && fsm_session(s->fsm, x->lease.id, &f))
+            *STATUS_APPEND(&d->pool, b->clients) = status_client_name(d, &f);
     }
-    json_decref(builds);
-    return list;
 }
 
-json_t *mounts_json(struct meta_server *s)
+void mounts_status(struct meta_server *s, struct meta_status *d)
 {
-    uint64_t now = env_now(s->env);
-    struct meta_session *x, *tmp;
-    json_t *list = json_array();
     struct fsm_session f;
 
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        if (!fsm_session(s->fsm, x->lease.id, &f))
-            continue;
-        json_array_append_new(list, json_pack("{s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}", "session", num(x->lease.id), "client",
-                                              json_name(f.client ? f.client : ""), "opened", num(f.opened), "silent_ms",
-                                              num((now - x->heard_at) / NS_PER_MS), "silent", session_silent(s, x), "writing",
-                                              num(f.n_x), "leases", num(x->lease.n_refs), "mute", num(x->n_mute)));
-        set_build(json_array_get(list, json_array_size(list) - 1), x);
+    d->has.mounts = true;
+    for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (fsm_session(s->fsm, x->lease.id, &f))
+            *STATUS_APPEND(&d->pool, d->mounts) = (struct status_mount){
+                .session = x->lease.id, .client = status_client_name(d, &f), .opened = f.opened,
+                .silent_ms = (env_now(s->env) - x->heard_at) / NS_PER_MS, .silent = session_silent(s, x), .writing = f.n_x,
+                .leases = x->lease.n_refs, .mute = x->n_mute, .version = x->version, .build_commit = x->commit};
     }
-    return list;
 }

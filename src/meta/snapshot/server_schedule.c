@@ -10,17 +10,12 @@
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
-#include <jansson.h>
-
-#include "common/base/json_any.h"
 #include "common/wire/schedule.h"
 
 #define LOOK_NS NS_PER_S
 #define AGAIN_NS (30 * NS_PER_S) /* before failed snapshots are tried again */
 #define LATE_NS (300 * NS_PER_S) /* The status warns about a snapshot that is this late. */
 #define LATE_CHECKED 10u         /* schedules that one status document reports at most */
-#define LATE_CURE "fix any other problems first; running `tercet snapshot create` on that directory shows why it fails"
-#define REFUSED_CURE "see `tercet snapshot policy`; delete snapshots of that user, set the schedule again as root, or turn it off"
 #define ROOM_NS (60 * NS_PER_S)  /* for the storage nodes to report the space that a deletion has freed */
 #define TRASH_NS (3 * NS_PER_S)  /* the same after the last of the trash was dropped */
 
@@ -80,26 +75,24 @@ void schedule_tick(struct meta_server *s, uint64_t now)
     make_room(s, now);
 }
 
-static json_t *late_problem(struct meta_server *s, uint64_t dir, uint64_t late_ns, int refusal)
+static void late_problem(struct meta_server *s, struct meta_status *d, uint64_t dir, uint64_t late_ns, int refusal)
 {
-    char *quoted = survey_path_quoted(s, dir), *what;
-    json_t *problem;
+    char *quoted = survey_path_quoted(s, dir);
+    struct status_problem *p;
 
     if (refusal)
-        what = tc_asprintf("scheduled snapshots of %s are not being taken: %s", quoted,
-                           refusal == -TC_E_PERM    ? "the snapshot policy does not allow its owner to take any"
-                           : refusal == -TC_E_DQUOT ? "its owner has reached the limit per user"
-                                                    : "the remaining snapshot numbers are reserved for root");
+        p = problem_add(d, PROBLEM_SCHEDULE_REFUSED, 0, "scheduled snapshots of %s are not being taken: %s", quoted,
+                        refusal == -TC_E_PERM    ? "the snapshot policy does not allow its owner to take any"
+                        : refusal == -TC_E_DQUOT ? "its owner has reached the limit per user"
+                                                 : "the remaining snapshot numbers are reserved for root");
     else
-        what = tc_asprintf("the scheduled snapshot of %s is late by %llu minutes", quoted, (unsigned long long)(late_ns / NS_PER_S / 60));
-    problem = json_pack("{s:s,s:s,s:s}", "severity", refusal ? "info" : "warning", "what", what, "cure",
-                        refusal ? REFUSED_CURE : LATE_CURE);
+        p = problem_add(d, PROBLEM_SCHEDULE_LATE, 0, "the scheduled snapshot of %s is late by %llu minutes", quoted,
+                        (unsigned long long)(late_ns / NS_PER_S / 60));
+    p->subject.name = survey_path(s, d, dir);
     free(quoted);
-    free(what);
-    return problem;
 }
 
-void schedule_problems(struct meta_server *s, struct json_t *problems)
+void schedule_problems(struct meta_server *s, struct meta_status *d)
 {
     uint64_t now = server_time(s), dir = 0, since;
 
@@ -107,7 +100,7 @@ void schedule_problems(struct meta_server *s, struct json_t *problems)
         int refusal = fsm_policy_check_due(s->fsm, dir, now);
 
         if (refusal || now - since >= LATE_NS)
-            json_array_append_new(problems, late_problem(s, dir, now - since, refusal));
+            late_problem(s, d, dir, now - since, refusal);
     }
 }
 

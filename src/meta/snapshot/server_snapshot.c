@@ -18,7 +18,6 @@
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
-#include <jansson.h>
 #include <limits.h>
 #include <sys/stat.h>
 
@@ -150,10 +149,11 @@ static void refuse(struct meta_server *s, struct gate *g)
     op_reply(g->op, -TC_E_BUSY, slice_of(NULL, 0));
 }
 
-void refusal_problem(struct meta_server *s, json_t *problems)
+void refusal_problem(struct meta_server *s, struct meta_status *d)
 {
     struct snapshots_lead *l = s->lead->snapshots;
-    const char *why = "is being written and was not flushed in time", *cure = "try again, and check the clients that use this file";
+    const char *why = "is being written and was not flushed in time", *cure = NULL;
+    struct status_problem *p;
     struct attr attr;
     char *dir, *file;
 
@@ -171,8 +171,9 @@ void refusal_problem(struct meta_server *s, json_t *problems)
     }
     dir = survey_path_quoted(s, l->refused.dir);
     file = file_path_quoted(s, l->refused.file);
-    json_array_append_new(problems, json_pack("{s:s,s:o,s:s}", "severity", "warning", "what",
-                                              json_sprintf("a snapshot of %s failed: %s %s", dir, file, why), "cure", cure));
+    p = problem_add(d, PROBLEM_SNAPSHOT_FAILED, 0, "a snapshot of %s failed: %s %s", dir, file, why);
+    p->cure = cure ? cure : p->cure;
+    p->subject.name = survey_path(s, d, l->refused.dir);
     free(dir);
     free(file);
 }

@@ -31,10 +31,12 @@ struct snapshots_lead {
 /* Starts the scheduled snapshot of @dir. @applied is called when its entry has been applied, and not at all if the attempt is given up. */
 void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct meta_server *s, struct meta_op *op, int status));
 /* Adds a problem that names the file, if there is one, which still prevents snapshots. */
-void refusal_problem(struct meta_server *s, struct json_t *problems);
+void refusal_problem(struct meta_server *s, struct meta_status *d);
 void schedule_tick(struct meta_server *s, uint64_t now);
 /* Adds a problem for each scheduled snapshot that is late or refused. */
-void schedule_problems(struct meta_server *s, struct json_t *problems);
+void schedule_problems(struct meta_server *s, struct meta_status *d);
 void survey_tick(struct meta_server *s, uint64_t now);
 /* Returns the quoted path of @dir, for messages. The caller frees it. */
 char *survey_path_quoted(struct meta_server *s, uint64_t dir);
+/* The same path without quotes, for the status document @d, which owns it. */
+const char *survey_path(struct meta_server *s, struct meta_status *d, uint64_t dir);

@@ -13,7 +13,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "common/base/json_any.h"
+#include "common/base/text.h"
 
 #define SCAN_ROWS 1000u /* per tick */
 #define REST_NS (300 * NS_PER_S)
@@ -140,6 +140,13 @@ char *survey_path_quoted(struct meta_server *s, uint64_t dir)
     return text_quote(path, strlen(path));
 }
 
+const char *survey_path(struct meta_server *s, struct meta_status *d, uint64_t dir)
+{
+    char path[PATH_MAX];
+
+    return status_keep(&d->pool, fsm_path_of(s->fsm, dir, path, sizeof(path)) == 0 ? tc_strdup(path) : survey_path_quoted(s, dir));
+}
+
 void survey_log(struct meta_server *s, const struct snapshot_req *req)
 {
     struct wire_str subject = req->has_report ? req->report.mirror : req->name;
@@ -159,26 +166,17 @@ void survey_log(struct meta_server *s, const struct snapshot_req *req)
 }
 
 /* Adds a problem that names a snapshot and continues with @after, with the command that deletes that snapshot. Frees @after. */
-static void name_one(struct meta_server *s, json_t *problems, const struct snapshot_facts *facts, char *after)
+static void name_one(struct meta_server *s, struct meta_status *d, enum problem_code code, const struct snapshot_facts *facts, char *after)
 {
     char *dir = survey_path_quoted(s, facts->dir), *name = text_quote(facts->name.p, facts->name.n);
-    char *what = tc_asprintf("snapshot %s of %s, owned by uid %u, %s", name, dir, facts->owner, after);
-    char *cure = tc_asprintf("if it is no longer needed: `tercet snapshot remove %sMOUNT%s %s`, where MOUNT is the mount point",
-                             *name == '-' || name[1] == '-' ? "-- " : "", dir, name);
+    struct status_problem *p = problem_add(d, code, 0, "snapshot %s of %s, owned by uid %u, %s", name, dir, facts->owner, after);
 
-    json_array_append_new(problems, json_pack("{s:s,s:s,s:s}", "severity", "info", "what", what, "cure", cure));
+    p->cure = status_format(&d->pool, "if it is no longer needed: `tercet snapshot remove %sMOUNT%s %s`, where MOUNT is the mount point",
+                            *name == '-' || name[1] == '-' ? "-- " : "", dir, name);
+    p->subject = (struct status_subject){.kind = SUBJECT_DIRECTORY, .name = survey_path(s, d, facts->dir)};
     free(dir);
     free(name);
-    free(what);
-    free(cure);
     free(after);
-}
-
-static void summary(json_t *problems, const char *severity, char *what)
-{
-    json_array_append_new(problems, json_pack("{s:s,s:s,s:s}", "severity", severity, "what", what, "cure",
-                                              "`tercet snapshot list --all` shows them all, and `tercet snapshot policy` limits them"));
-    free(what);
 }
 
 static double mib(uint64_t bytes)
@@ -194,13 +192,13 @@ static int by_space(const void *a, const void *b)
     return p != q ? (p < q ? 1 : -1) : (x->k > y->k) - (x->k < y->k);
 }
 
-static void name_largest(struct meta_server *s, json_t *problems, struct snapshot_facts *all, uint32_t n, uint64_t total)
+static void name_largest(struct meta_server *s, struct meta_status *d, struct snapshot_facts *all, uint32_t n, uint64_t total)
 {
-    summary(problems, "info",
-            tc_asprintf("disks are filling up, and snapshots hold about %.0f MiB of deleted or overwritten data", mib(total)));
+    problem_add(d, PROBLEM_SNAPSHOT_SPACE, 0, "disks are filling up, and snapshots hold about %.0f MiB of deleted or overwritten data",
+                mib(total));
     qsort(all, n, sizeof(*all), by_space);
     for (uint32_t i = 0; i < MIN(n, NAMED) && all[i].bytes + all[i].shared; i++)
-        name_one(s, problems, &all[i],
+        name_one(s, d, PROBLEM_SNAPSHOT_SPACE, &all[i],
                  all[i].shared > all[i].bytes / 10
                      ? tc_asprintf("holds about %.1f MiB alone and %.1f MiB together with older snapshots or the trash", mib(all[i].bytes),
                                    mib(all[i].shared))
@@ -215,7 +213,7 @@ static int by_owner(const void *a, const void *b)
 }
 
 /* Names the oldest snapshot of each of the users who have the most. */
-static void name_most(struct meta_server *s, json_t *problems, struct snapshot_facts *all, uint32_t n)
+static void name_most(struct meta_server *s, struct meta_status *d, struct snapshot_facts *all, uint32_t n)
 {
     struct {
         uint32_t first, count;
@@ -233,16 +231,17 @@ static void name_most(struct meta_server *s, json_t *problems, struct snapshot_f
         top[at].count = end - first;
     }
     for (unsigned i = 0; i < NAMED && top[i].count; i++)
-        name_one(s, problems, &all[top[i].first], tc_asprintf("is the oldest of the %u snapshots of that user", top[i].count));
+        name_one(s, d, PROBLEM_SNAPSHOT_LIMIT, &all[top[i].first],
+                 tc_asprintf("is the oldest of the %u snapshots of that user", top[i].count));
 }
 
-json_t *survey_json(struct meta_server *s)
+void survey_status(struct meta_server *s, struct meta_status *d)
 {
     uint32_t count = fsm_snapshots_live(s->fsm), left = FSM_SNAPSHOTS_MAX - count, n = 0;
     struct snapshot_facts facts = {0}, *named = tc_calloc(count + 1, sizeof(*named));
     struct wire_arena a = {0};
     struct snapshot_policy policy = fsm_policy(s->fsm, &a);
-    json_t *problems = json_array();
+    size_t first = d->problems.n;
     bool estimated = !count;
     uint64_t total = 0;
 
@@ -253,17 +252,19 @@ json_t *survey_json(struct meta_server *s)
             named[n++] = facts;
     }
     if (total >= (1u << 20) && disks_filling(s))
-        name_largest(s, problems, named, n, total);
+        name_largest(s, d, named, n, total);
     if (count && left <= fsm_policy_reserved(s->fsm, &policy)) {
-        summary(problems, left ? "info" : "warning",
-                tc_asprintf("%u of %u snapshot numbers are in use, so %s can take another snapshot", count, FSM_SNAPSHOTS_MAX,
-                            left ? "only root" : "nobody"));
-        name_most(s, problems, named, n);
+        problem_add(d, PROBLEM_SNAPSHOT_LIMIT, 0, "%u of %u snapshot numbers are in use, so %s can take another snapshot", count,
+                    FSM_SNAPSHOTS_MAX, left ? "only root" : "nobody")->severity = left ? SEVERITY_INFO : SEVERITY_WARNING;
+        name_most(s, d, named, n);
     }
-    schedule_problems(s, problems);
-    refusal_problem(s, problems);
+    schedule_problems(s, d);
+    refusal_problem(s, d);
     wire_arena_fini(&a);
     free(named);
-    return json_pack("{s:I,s:I,s:o*,s:o,s:o}", "count", (json_int_t)count, "limit", (json_int_t)FSM_SNAPSHOTS_MAX, "bytes",
-                     estimated ? json_integer((json_int_t)total) : NULL, "mirrors", mirrors_json(s, problems), "problems", problems);
+    d->snapshots = (struct status_snapshots){.count = count, .limit = FSM_SNAPSHOTS_MAX};
+    if (estimated)
+        STATUS_SET(&d->snapshots, bytes, total);
+    mirrors_status(s, d);
+    d->snapshots.problems = problems_from(&d->problems, first);
 }

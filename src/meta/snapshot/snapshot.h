@@ -133,8 +133,8 @@ bool view_hides(struct fsm *f, uint64_t dir, uint64_t ino); /* Is @dir a view th
 
 /* ---- server_mirror.c ---- */
 void snapshot_diff_request(struct meta_server *s, const struct request *q);
-/* Returns the mirrors for the status document, and adds the late and the failed ones to @problems. */
-struct json_t *mirrors_json(struct meta_server *s, struct json_t *problems);
+/* Adds the mirrors to the status document, and the late and the failed ones to its problems. */
+void mirrors_status(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_snapshot.c ---- */
 void snapshots_lead_begin(struct lead *l);
@@ -175,8 +175,8 @@ void snapshot_list(struct meta_server *s, const struct request *q);
 void survey_request(struct meta_server *s, const struct request *q);
 /* Logs a snapshot request that has been applied. */
 void survey_log(struct meta_server *s, const struct snapshot_req *req);
-/* Returns `snapshots` for the status document. */
-struct json_t *survey_json(struct meta_server *s);
+/* Adds `snapshots` to the status document. */
+void survey_status(struct meta_server *s, struct meta_status *d);
 
 /* ---- fsm_snapshot_set.c ---- */
 /* Lists the live snapshots in the cluster map (PROTOCOL 17.5). */

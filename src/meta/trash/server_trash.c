@@ -13,8 +13,6 @@
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_internal.h"
 
-#include <jansson.h>
-
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
 #define DISMANTLE_MS 50u
@@ -52,14 +50,6 @@ void trash_list(struct meta_server *s, const struct request *q)
         return;
     r = fsm_trash_list(s->fsm, q->msg, &s->arena, &res);
     server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &trash_list_res_schema, r < 0 ? NULL : &res);
-}
-
-json_t *trash_json(struct meta_server *s)
-{
-    uint64_t names, blocks;
-
-    fsm_trash_usage(s->fsm, &names, &blocks);
-    return json_pack("{s:I, s:I}", "names", (json_int_t)names, "bytes", (json_int_t)(blocks * BLOCK_SIZE));
 }
 
 bool trash_refuses(struct meta_server *s, const struct request *q)

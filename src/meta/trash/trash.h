@@ -111,7 +111,5 @@ bool trash_can_free_space(struct meta_server *s);
 void trash_links_changed(struct meta_server *s, uint64_t ino);
 void trash_tick(struct meta_server *s, uint64_t now);
 void trash_list(struct meta_server *s, const struct request *q);
-/* Returns the size of the trash for the status document. The caller owns the object. */
-struct json_t *trash_json(struct meta_server *s);
 /* Returns true if it has refused @q because the feature level does not include the trash. */
 bool trash_refuses(struct meta_server *s, const struct request *q);

@@ -494,33 +494,25 @@ static void report(struct request *q)
     struct scrub *c = s->scrub;
     const struct walk *w = &c->walk;
     const struct scrub_req *req = &q->u.scrub;
-    char verified[CHUNKS_MAX * 24] = "";
+    uint64_t verified[CHUNKS_MAX];
     struct aside aside = server_quarantined(s);
-    uint64_t found, repaired;
+    struct scrub_status d = {
+        .node = s->cfg.node, .store = s->id.store, .running = w->running, .permille = scrub_permille(s), .rate = w->rate,
+        .chunks = w->chunks, .bytes = w->bytes, .dropped = w->dropped, .trimmed = w->trimmed, .begun = c->begun, .ended = c->ended,
+        .damaged = patients_count(c), .unrepaired = c->n_failed, .read_chunks = q->at, .read_blocks = q->scrubbed,
+        .read_damaged = q->damaged, .unknown = q->unknown, .aside = aside.n, .aside_bytes = aside.bytes, .cleaning = aside.busy,
+        .behind = recovery_behind(s), .speed = (double)(uint64_t)(recovery_speed(s) * 10 + 0.5) / 10, .verified.items = verified,
+    };
     struct status_res res;
-    size_t at = 0;
     char *json;
 
-    for (uint32_t i = 0; i < req->indexes.n && s->map; i++) {
+    for (uint32_t i = 0; i < MIN(req->indexes.n, ARRAY_SIZE(verified)) && s->map; i++) {
         uint64_t pg = map_pg_of(s->map, req->ino, (uint32_t)req->indexes.items[i]);
 
-        at += (size_t)snprintf(verified + at, sizeof verified - at, "%s%llu", i ? "," : "",
-                               (unsigned long long)(pg < c->n_pgs ? c->verified[pg] : 0));
+        verified[d.verified.n++] = pg < c->n_pgs ? c->verified[pg] : 0;
     }
-    totals(c, &found, &repaired);
-    json = tc_asprintf("{\"node\":%u,\"store\":\"%016llx\",\"running\":%s,\"permille\":%u,\"rate\":%llu,\"chunks\":%llu,"
-                       "\"bytes\":%llu,\"dropped\":%llu,\"trimmed\":%llu,\"begun\":%llu,\"ended\":%llu,\"found\":%llu,"
-                       "\"repaired\":%llu,\"damaged\":%u,\"unrepaired\":%u,\"read_chunks\":%u,\"read_blocks\":%llu,"
-                       "\"read_damaged\":%u,"
-                       "\"unknown\":%u,\"aside\":%u,\"aside_bytes\":%llu,\"cleaning\":%s,"
-                       "\"behind\":%llu,\"speed\":%.1f,\"verified\":[%s]}",
-                       s->cfg.node, (unsigned long long)s->id.store, w->running ? "true" : "false", scrub_permille(s),
-                       (unsigned long long)w->rate, (unsigned long long)w->chunks, (unsigned long long)w->bytes,
-                       (unsigned long long)w->dropped, (unsigned long long)w->trimmed, (unsigned long long)c->begun,
-                       (unsigned long long)c->ended, (unsigned long long)found, (unsigned long long)repaired,
-                       patients_count(c), c->n_failed, q->at,
-                       (unsigned long long)q->scrubbed, q->damaged, q->unknown, aside.n, (unsigned long long)aside.bytes,
-                       aside.busy ? "true" : "false", (unsigned long long)recovery_behind(s), recovery_speed(s), verified);
+    totals(c, &d.found, &d.repaired);
+    json = status_write_text(scrub_status_schema(), &d, STATUS_STORAGE);
     res.json = wire_str_of(json);
     request_reply(q, 0, &status_res_schema, &res, NULL);
     free(json);

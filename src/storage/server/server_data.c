@@ -434,24 +434,23 @@ static void handle_status(struct request *q)
 {
     struct storage_server *s = q->s;
     struct chunk_store_stats st;
+    struct node_status d;
     struct status_res res;
-    char *json, *stats = q->u.status.what == STATUS_STATS ? counts_json(s) : NULL;
+    char *json;
 
     chunk_store_stats(s->cs, &st);
-    json = tc_asprintf("{\"node\":%u,\"store\":\"%016llx\",\"start\":%llu,\"map_epoch\":%llu,\"registered\":%s,"
-                       "\"chunks\":%llu,\"used\":%llu,\"total\":%llu,\"free\":%llu,\"pending\":%llu,\"behind\":%llu,"
-                       "\"corrupt\":%llu,\"unreadable\":%llu,\"writes\":%llu,\"reads\":%llu,\"requests\":%u,\"disk_error\":%s%s%s}",
-                       s->cfg.node, (unsigned long long)s->id.store, (unsigned long long)s->id.start,
-                       (unsigned long long)(s->map ? s->map->epoch : 0), s->registered ? "true" : "false",
-                       (unsigned long long)st.chunks, (unsigned long long)st.blocks * BLOCK_SIZE,
-                       (unsigned long long)st.total, (unsigned long long)st.free, (unsigned long long)st.pending_bytes,
-                       (unsigned long long)recovery_behind(s), (unsigned long long)st.corrupt, (unsigned long long)st.unreadable,
-                       (unsigned long long)st.writes, (unsigned long long)st.reads, s->n_requests,
-                       st.disk_error || s->failing ? "true" : "false", stats ? ",\"stats\":" : "", stats ? stats : "");
+    d = (struct node_status){
+        .node = s->cfg.node, .store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
+        .registered = s->registered, .chunks = st.chunks, .used = st.blocks * BLOCK_SIZE, .total = st.total, .free = st.free,
+        .pending = st.pending_bytes, .behind = recovery_behind(s), .corrupt = st.corrupt, .unreadable = st.unreadable, .writes = st.writes,
+        .reads = st.reads, .requests = s->n_requests, .disk_error = st.disk_error || s->failing,
+    };
+    if (q->u.status.what == STATUS_STATS)
+        d.stats = counts_status(s);
+    json = status_write_text(node_status_schema(), &d, STATUS_ALWAYS);
     res.json = wire_str_of(json);
     request_reply(q, 0, &status_res_schema, &res, NULL);
     free(json);
-    free(stats);
 }
 
 void handle_data(struct request *q)

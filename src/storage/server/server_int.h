@@ -30,6 +30,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "common/status/status.h"
 #include "common/store/aside.h"
 #include "common/wire/digests.h"
 #include "common/wire/salvage.h"
@@ -255,7 +256,7 @@ struct rpc_link *server_peer(struct storage_server *s, uint64_t store);
 /* server_metrics.c */
 void counts_served(struct storage_server *s, enum pace_kind kind, uint64_t ns, uint64_t bytes);
 void counts_copy(struct storage_server *s, bool begins, bool copied); /* of a chunk, from other stores */
-char *counts_json(struct storage_server *s); /* the caller frees */
+struct status_storage_stats counts_status(struct storage_server *s);
 void counts_tick(struct storage_server *s);
 
 /* server_aside.c */

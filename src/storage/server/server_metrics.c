@@ -29,23 +29,16 @@ void counts_copy(struct storage_server *s, bool begins, bool copied)
         c->copying_ns += now - c->copying_since;
 }
 
-char *counts_json(struct storage_server *s)
+struct status_storage_stats counts_status(struct storage_server *s)
 {
     const struct store_counts *c = &s->stats;
-    uint64_t running = c->copying ? env_now(s->env) - c->copying_since : 0;
-    char *read = stats_hist_json(&c->seconds[PACE_READ]), *write = stats_hist_json(&c->seconds[PACE_WRITE]);
-    char *sync = stats_hist_json(chunk_store_syncs(s->cs));
-    char *json = tc_asprintf("{\"request_seconds\":{\"read\":%s,\"write\":%s},\"sync_seconds\":%s,\"read_bytes\":%llu,"
-                             "\"written_bytes\":%llu,\"copied_chunks\":%llu,\"copying_ns\":%llu,"
-                             "\"relayed_bytes\":%llu,\"unclaimed_bytes\":%llu}", read, write, sync,
-                             (unsigned long long)c->bytes[PACE_READ], (unsigned long long)c->bytes[PACE_WRITE],
-                             (unsigned long long)c->copied, (unsigned long long)(c->copying_ns + running),
-                             (unsigned long long)s->relay.forwarded_bytes, (unsigned long long)s->relay.parked_bytes);
 
-    free(read);
-    free(write);
-    free(sync);
-    return json;
+    return (struct status_storage_stats){
+        .present = true, .request_seconds = {.read = c->seconds[PACE_READ], .write = c->seconds[PACE_WRITE]},
+        .sync_seconds = *chunk_store_syncs(s->cs), .read_bytes = c->bytes[PACE_READ], .written_bytes = c->bytes[PACE_WRITE],
+        .copied_chunks = c->copied, .copying_ns = c->copying_ns + (c->copying ? env_now(s->env) - c->copying_since : 0),
+        .relayed_bytes = s->relay.forwarded_bytes, .unclaimed_bytes = s->relay.parked_bytes,
+    };
 }
 
 void counts_tick(struct storage_server *s)
