@@ -32,7 +32,7 @@ extern const struct family versions_command;
 
 extern const struct family clone_command;
 
-static const struct family usage_command = {.name = "usage", .brief = "show the size and file count of a directory tree", .legacy = cmd_usage};
+extern const struct family usage_command;
 
 static const struct family quota_command = {.name = "quota", .brief = "set, list and remove directory quotas", .legacy = cmd_quota};
 

@@ -8,29 +8,23 @@
 
 #include "cli/files/cluster_query.h"
 
-struct usage {
-    struct cli *cli;
-    const char *servers;
-    bool json;
-    json_t *list; /* with --json */
-};
-
-static void show(const struct usage *u, const char *dir, const struct usage_res *res)
+/* With --json, the result is appended to @list. */
+static void show(const struct context *c, const char *dir, const struct usage_res *res, json_t *list)
 {
     const struct usage_item *i = &res->items.items[0];
     char bytes[16], files[32], dirs[32];
 
     ASSERT(i);
-    if (u->json) {
+    if (c->json) {
         json_t *o = json_pack("{s:o,s:b}", "directory", json_name(dir), "counting", res->counting);
 
         if (!res->counting)
             json_object_update_new(o, json_pack("{s:I,s:I,s:I}", "bytes", (json_int_t)i->bytes, "files", (json_int_t)i->files,
                                                 "directories", (json_int_t)i->dirs));
-        json_array_append_new(u->list, o);
+        json_array_append_new(list, o);
         return;
     }
-    if (u->cli->n_args > 1)
+    if (c->cli->n_args > 1)
         printf("%s: ", cli_quote(dir));
     if (res->counting)
         printf("not available yet; the initial count of the cluster is %" PRIu64 "%% complete\n",
@@ -40,60 +34,45 @@ static void show(const struct usage *u, const char *dir, const struct usage_res 
                format_count(i->dirs, dirs), i->dirs == 1 ? "y" : "ies");
 }
 
-static int usage_of(const struct usage *u, const char *dir)
+static int usage_of(struct context *c, const char *dir, json_t *list)
 {
     struct cluster_query s;
     struct usage_res res = {0};
-    int r = cluster_query_open(&s, u->cli, u->servers, dir, false);
+    int r = cluster_query_open(&s, c->cli, c->servers, dir, false);
 
     if (r == 0)
         r = cluster_query_usage(&s, &(struct usage_req){.ino = s.ino}, &res);
     if (r == 0)
         r = res.items.n == 1 ? tc_error_from_wire(res.items.items[0].status) : -TC_E_BAD_MESSAGE;
     if (r == 0)
-        show(u, dir, &res);
+        show(c, dir, &res, list);
     else
         r = usage_query_failed(&s, r);
     cluster_query_close(&s);
     return r;
 }
 
-int cmd_usage(int argc, char **argv)
+static int run(struct context *c)
 {
-    struct usage u = {0};
-    const struct cli_option options[] = {
-        OPTION_JSON(&u.json),
-        OPTION_SERVERS(&u.servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet usage",
-        .synopsis = "[OPTION...] DIR...",
-        .summary = "Show the total size and the number of files and directories below each DIR. Unlike du, it answers immediately\n"
-                   "for a tree of any size. It adds up apparent sizes and counts hard links once. Writes from the last second or two\n"
-                   "may not be included yet.",
-        .options = options,
-        .config = true,
-        .examples = "tercet usage /mnt/tercet/home/*",
-    };
+    json_t *list = c->json ? json_array() : NULL;
     int status = 0;
 
-    u.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    if (cli.check_config)
-        return tool_check_config(&cli);
-    if (cli.n_args < 1)
-        return cli_usage_error(&cli, "expected at least one directory; see --help");
-    u.list = json_array();
-    for (int i = 0; i < cli.n_args; i++) {
-        int r = usage_of(&u, cli.args[i]);
+    for (int i = 0; i < c->cli->n_args; i++) {
+        int r = usage_of(c, c->cli->args[i], list);
 
         status = MAX(status, r);
     }
-    if (u.json)
-        json_print(u.list);
-    else
-        json_decref(u.list);
+    if (list)
+        json_print(list);
     return status;
 }
+
+const struct family usage_command = {
+    .name = "usage",
+    .brief = "show the size and file count of a directory tree",
+    .summary = "Show the total size and the number of files and directories below each DIR. Unlike du, it answers immediately\n"
+               "for a tree of any size. It adds up apparent sizes and counts hard links once. Writes from the last second or two\n"
+               "may not be included yet.",
+    .examples = "tercet usage /mnt/tercet/home/*",
+    .commands = ONE_ROW(.args = "DIR...", .options = "servers", .needs = NEEDS_MOUNT, .run = run),
+};
