@@ -34,7 +34,7 @@ extern const struct family clone_command;
 
 extern const struct family usage_command;
 
-static const struct family quota_command = {.name = "quota", .brief = "set, list and remove directory quotas", .legacy = cmd_quota};
+extern const struct family quota_command;
 
 extern const struct family status_command;
 

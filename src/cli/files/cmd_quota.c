@@ -16,19 +16,21 @@
 #include "cli/files/cluster_query.h"
 #include "common/auth/own_key.h"
 
-struct quota_cmd {
-    struct cli *cli;
-    const char *servers, *bytes, *soft, *files, *soft_files;
-    bool json;
+static struct {
+    const char *bytes, *soft, *files, *soft_files;
+} given;
+
+struct listing {
     struct cluster_query source;
-    json_t *listed; /* the quotas that have been listed */
+    bool json;
+    json_t *quotas; /* those that have been listed */
 };
 
 /* ---- set, remove ---- */
 
-static int change_failed(const struct quota_cmd *c, int err)
+static int change_failed(const struct context *c, const struct cluster_query *s, int err)
 {
-    const char *dir = cli_quote(c->source.dir);
+    const char *dir = cli_quote(s->dir);
 
     switch (-err) {
     case TC_E_DEADLINE:
@@ -51,12 +53,12 @@ static int change_failed(const struct quota_cmd *c, int err)
         return cli_failed(c->cli, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add NAME "
                                   "--admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
     default:
-        return usage_query_failed(&c->source, err);
+        return usage_query_failed(s, err);
     }
 }
 
 /* Reads one of the four limits, if it was given. Returns false after a usage error. */
-static bool read_limit(const struct quota_cmd *c, const char *option, const char *text, uint32_t bit, uint64_t *ret, uint32_t *mask)
+static bool read_limit(const struct context *c, const char *option, const char *text, uint32_t bit, uint64_t *ret, uint32_t *mask)
 {
     *mask |= text ? bit : 0;
     if (!text || strcmp(text, "none") == 0 || strcmp(text, "off") == 0)
@@ -68,7 +70,7 @@ static bool read_limit(const struct quota_cmd *c, const char *option, const char
     return *ret <= INT64_MAX;
 }
 
-static void confirm(const struct quota_cmd *c, const struct quota_req *req)
+static void confirm(const struct context *c, const struct quota_req *req)
 {
     const struct {
         uint32_t bit;
@@ -78,12 +80,12 @@ static void confirm(const struct quota_cmd *c, const struct quota_req *req)
                   {QUOTA_SOFT_BYTES, req->soft_bytes, "soft_bytes", "soft size limit"},
                   {QUOTA_FILES, req->files, "hard_files", "file limit"},
                   {QUOTA_SOFT_FILES, req->soft_files, "soft_files", "soft file limit"}};
-    json_t *doc = json_pack("{s:b,s:o}", "ok", true, "path", json_name(c->source.dir));
+    json_t *doc = json_pack("{s:b,s:o}", "ok", true, "path", json_name(c->cli->args[0]));
     const char *separator = ": ";
     char text[32];
 
     if (!c->json)
-        printf("%s the quota on %s", req->remove ? "Removed" : "Set", cli_quote(c->source.dir));
+        printf("%s the quota on %s", req->remove ? "Removed" : "Set", cli_quote(c->cli->args[0]));
     for (size_t i = 0; i < ARRAY_SIZE(limits) && !req->remove; i++) {
         uint64_t n = limits[i].value;
 
@@ -101,28 +103,30 @@ static void confirm(const struct quota_cmd *c, const struct quota_req *req)
     json_decref(doc);
 }
 
-static int change(struct quota_cmd *c, const char *dir, bool remove)
+static int change(struct context *c)
 {
-    struct cluster_query *s = &c->source;
-    struct quota_req req = {.remove = remove};
+    struct quota_req req = {.remove = command_is(c->command, "remove")};
+    struct cluster_query s;
     int r;
 
-    if (!read_limit(c, "--bytes", c->bytes, QUOTA_BYTES, &req.bytes, &req.mask) ||
-        !read_limit(c, "--soft", c->soft, QUOTA_SOFT_BYTES, &req.soft_bytes, &req.mask) ||
-        !read_limit(c, "--files", c->files, QUOTA_FILES, &req.files, &req.mask) ||
-        !read_limit(c, "--soft-files", c->soft_files, QUOTA_SOFT_FILES, &req.soft_files, &req.mask))
+    if (!read_limit(c, "--bytes", given.bytes, QUOTA_BYTES, &req.bytes, &req.mask) ||
+        !read_limit(c, "--soft", given.soft, QUOTA_SOFT_BYTES, &req.soft_bytes, &req.mask) ||
+        !read_limit(c, "--files", given.files, QUOTA_FILES, &req.files, &req.mask) ||
+        !read_limit(c, "--soft-files", given.soft_files, QUOTA_SOFT_FILES, &req.soft_files, &req.mask))
         return CLI_USAGE;
-    if (!remove && !req.mask)
+    if (!req.remove && !req.mask)
         return cli_usage_error(c->cli, "expected at least one of --bytes, --soft, --files and --soft-files");
-    r = cluster_query_open(s, c->cli, c->servers, dir, true);
-    req.dir = s->ino;
+    r = cluster_query_open(&s, c->cli, c->servers, c->cli->args[0], true);
+    req.dir = s.ino;
     if (r == 0)
-        r = cluster_query_leader(s, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL);
-    if (r == 0 || (remove && s->reply.in_doubt && r == -TC_E_NODATA)) {
+        r = cluster_query_leader(&s, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL);
+    if (req.remove && s.reply.in_doubt && r == -TC_E_NODATA)
+        r = 0;
+    if (r == 0)
         confirm(c, &req);
-        return CLI_OK;
-    }
-    return r > 0 ? r : change_failed(c, r);
+    r = r < 0 ? change_failed(c, &s, r) : r;
+    cluster_query_close(&s);
+    return r;
 }
 
 /* ---- list ---- */
@@ -148,16 +152,16 @@ static const char *file_limit(uint64_t n, char out[32])
 }
 
 /* @path is NULL for a directory that this mount does not reach. */
-static void list_item(struct quota_cmd *c, const struct usage_item *i, const char *path)
+static void list_item(struct listing *l, const struct usage_item *i, const char *path)
 {
     static const char row[] = "%10s %10s %10s %13s %13s %13s  %s\n";
     uint64_t since = i->bytes_since ? i->bytes_since : i->files_since;
     char used[16], soft[16], hard[16], files[32], soft_files[32], hard_files[32], from[TIME_TEXT], to[TIME_TEXT];
 
-    json_array_append_new(c->listed, item_json(i, path));
-    if (c->json)
+    json_array_append_new(l->quotas, item_json(i, path));
+    if (l->json)
         return;
-    if (json_array_size(c->listed) == 1)
+    if (json_array_size(l->quotas) == 1)
         printf(row, "USED", "SOFT", "HARD", "FILES", "SOFT FILES", "HARD FILES", "DIRECTORY");
     printf(row, format_bytes(i->bytes + i->deleted, used), size_limit(i->soft_bytes, soft), size_limit(i->hard_bytes, hard),
            format_count(i->files + i->dirs, files), file_limit(i->soft_files, soft_files), file_limit(i->hard_files, hard_files),
@@ -177,13 +181,13 @@ static bool has_inode(const char *path, dev_t dev, uint64_t ino)
 }
 
 /* The quotas on @dir, a canonical path, and on its parents, outermost first. */
-static int list_above(struct quota_cmd *c, const char *dir, dev_t dev)
+static int list_above(struct listing *l, const char *dir, dev_t dev)
 {
     struct usage_res res = {0};
-    int r = cluster_query_usage(&c->source, &(struct usage_req){.ino = c->source.ino, .above = true}, &res);
+    int r = cluster_query_usage(&l->source, &(struct usage_req){.ino = l->source.ino, .above = true}, &res);
 
     if (r == 0 && !res.above)
-        return cli_failed(c->cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
+        return cli_failed(l->source.cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
                                   "version; use df, or tercet quota list without a directory");
     for (uint32_t k = r == 0 ? res.items.n : 0; k > 1; k--) {
         const struct usage_item *i = &res.items.items[k - 1];
@@ -191,7 +195,7 @@ static int list_above(struct quota_cmd *c, const char *dir, dev_t dev)
 
         for (uint32_t up = 0; up < i->up && (slash = strrchr(path, '/')); up++)
             *slash = '\0';
-        list_item(c, i, has_inode(path, dev, i->ino) ? path : NULL);
+        list_item(l, i, has_inode(path, dev, i->ino) ? path : NULL);
         free(path);
     }
     return r;
@@ -211,103 +215,84 @@ static char *path_below(const char *dir, dev_t dev, const struct usage_item *i)
 }
 
 /* All quotas of the cluster, or with @dir those below it. */
-static int list_all(struct quota_cmd *c, const char *dir, dev_t dev)
+static int list_all(struct listing *l, const char *dir, dev_t dev)
 {
     struct usage_req req = {.quotas = true};
     struct usage_res res = {0};
     int r;
 
-    while ((r = cluster_query_usage(&c->source, &req, &res)) == 0 && res.items.n) {
+    while ((r = cluster_query_usage(&l->source, &req, &res)) == 0 && res.items.n) {
         for (const struct usage_item *i = res.items.items; i < res.items.items + res.items.n; i++) {
             char *path = dir ? path_below(dir, dev, i) : tc_asprintf("%.*s", (int)i->path.n, i->path.p);
 
             if (path)
-                list_item(c, i, path);
+                list_item(l, i, path);
             free(path);
             req.ino = i->ino;
         }
     }
     if (r == 0 && res.counting)
-        cli_note(c->cli, "quotas are not enforced until the initial count of the cluster is complete");
+        cli_note(l->source.cli, "quotas are not enforced until the initial count of the cluster is complete");
     return r;
 }
 
-static int list(struct quota_cmd *c, const char *dir)
+static int list(struct context *c)
 {
+    const char *dir = c->cli->n_args ? c->cli->args[0] : NULL;
+    struct listing l = {.json = c->json, .quotas = json_array()};
     char *real = dir ? realpath(dir, NULL) : NULL;
-    int r = cluster_query_open(&c->source, c->cli, c->servers, dir, false);
+    int r = cluster_query_open(&l.source, c->cli, c->servers, dir, false);
     struct stat st = {0};
 
-    c->listed = json_array();
     if (r == 0 && dir)
-        r = real && stat(real, &st) == 0 ? list_above(c, real, st.st_dev) : tc_error_from_errno(errno);
+        r = real && stat(real, &st) == 0 ? list_above(&l, real, st.st_dev) : tc_error_from_errno(errno);
     if (r == 0) {
-        r = c->source.fd < 0 ? list_all(c, real, st.st_dev) : -TC_E_PERM;
+        r = l.source.fd < 0 ? list_all(&l, real, st.st_dev) : -TC_E_PERM;
         if (r == -TC_E_PERM && dir) {
             cli_note(c->cli, "quotas on subdirectories are listed only for root, with a key for the whole cluster");
             r = 0;
         }
     }
-    if (r == 0 && c->json)
-        json_print(json_incref(c->listed));
-    else if (r == 0 && json_array_size(c->listed) == 0)
+    if (r)
+        r = usage_query_failed(&l.source, r);
+    else if (c->json)
+        json_print(json_incref(l.quotas));
+    else if (json_array_size(l.quotas) == 0)
         printf("No quotas %s%s.\n", dir ? "apply to " : "are set", dir ? cli_quote(dir) : "");
-    json_decref(c->listed);
+    cluster_query_close(&l.source);
+    json_decref(l.quotas);
     free(real);
-    return r ? usage_query_failed(&c->source, r) : CLI_OK;
+    return r;
 }
 
 /* ---- the command ---- */
 
-static int run(struct quota_cmd *c)
-{
-    struct cli *cli = c->cli;
-    const char *verb = cli->n_args ? cli->args[0] : "";
-    bool set = strcmp(verb, "set") == 0;
+static const struct cli_option options[] = {
+    {.name = "bytes", .value = "SIZE", .text = "the hard limit on the total size, such as 200G or 1.5T", .string = &given.bytes},
+    {.name = "soft", .value = "SIZE", .text = "the soft limit on the total size", .string = &given.soft},
+    {.name = "files", .value = "N", .text = "the hard limit on files and directories, such as 10,000 or 2M", .string = &given.files},
+    {.name = "soft-files", .value = "N", .text = "the soft limit on files and directories", .string = &given.soft_files},
+    {0},
+};
 
-    if (cli->check_config)
-        return tool_check_config(cli);
-    if (strcmp(verb, "list") == 0)
-        return cli->n_args > 2 ? cli_usage_error(cli, "expected at most one directory") : list(c, cli->n_args > 1 ? cli->args[1] : NULL);
-    if (!set && strcmp(verb, "remove") != 0)
-        return cli_usage_error(cli, "expected set, list or remove; see --help");
-    if (cli->n_args != 2)
-        return cli_usage_error(cli, "expected one directory%s", set ? "; give the limit as --bytes=200G" : "");
-    return change(c, cli->args[1], !set);
-}
+static const struct subcommand subcommands[] = {
+    {"set", "DIR", "change the given limits and keep the others; 0 or none removes a limit", "* servers", .needs = NEEDS_MOUNT,
+     .changes = true, .run = change},
+    {"list", "[DIR]", "show all quotas, or those on DIR, above it and below it", "servers", .needs = NEEDS_MOUNT, .run = list,
+     .tolerates = "bytes soft files soft-files"},
+    {"remove", "DIR", "remove all limits from DIR", "servers", .needs = NEEDS_MOUNT, .changes = true, .run = change,
+     .tolerates = "bytes soft files soft-files"},
+    {0},
+};
 
-int cmd_quota(int argc, char **argv)
-{
-    struct quota_cmd c = {.source.fd = -1};
-    const struct cli_option options[] = {
-        {.name = "bytes", .value = "SIZE", .text = "set: the hard limit on the total size, such as 200G or 1.5T", .string = &c.bytes},
-        {.name = "soft", .value = "SIZE", .text = "set: the soft limit on the total size", .string = &c.soft},
-        {.name = "files", .value = "N", .text = "set: the hard limit on files and directories, such as 10,000 or 2M", .string = &c.files},
-        {.name = "soft-files", .value = "N", .text = "set: the soft limit on files and directories", .string = &c.soft_files},
-        OPTION_JSON(&c.json),
-        OPTION_SERVERS(&c.servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet quota",
-        .synopsis = "set DIR [--bytes=SIZE] [--soft=SIZE] [--files=N] [--soft-files=N] | list [DIR] | remove DIR",
-        .summary = "Limit the total size and the number of files in a directory tree. Quotas can be nested.\n"
-                   "  set     change the given limits and keep the others; 0 or none removes a limit\n"
-                   "  list    show all quotas, or those on DIR, above it and below it\n"
-                   "  remove  remove all limits from DIR\n"
-                   "Sizes are apparent sizes, as in ls -l. At a hard limit, writes fail with EDQUOT, but files can still be deleted.\n"
-                   "Above a soft limit, tercet status warns, and after 7 days the limit is enforced. Changes require an admin key.",
-        .options = options,
-        .config = true,
-        .examples = "tercet quota set /mnt/tercet/home/ann --bytes=1.5T --files=2M\n"
-                    "tercet quota list /mnt/tercet/home",
-    };
-    int status = 0;
-
-    c.cli = &cli;
-    if (!cli_parse(&cli, argc, argv, &status))
-        return status;
-    status = run(&c);
-    cluster_query_close(&c.source);
-    return status;
-}
+const struct family quota_command = {
+    .name = "quota",
+    .brief = "set, list and remove directory quotas",
+    .summary = "Limit the total size and the number of files in a directory tree. Quotas can be nested.",
+    .notes = "Sizes are apparent sizes, as in ls -l. At a hard limit, writes fail with EDQUOT, but files can still be deleted.\n"
+             "Above a soft limit, tercet status warns, and after 7 days the limit is enforced. Changes require an admin key.",
+    .examples = "tercet quota set /mnt/tercet/home/ann --bytes=1.5T --files=2M\n"
+                "tercet quota list /mnt/tercet/home",
+    .options = options,
+    .commands = subcommands,
+};
