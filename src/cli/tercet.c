@@ -22,7 +22,7 @@ extern const struct family mount_command;
 
 extern const struct family umount_command;
 
-static const struct family snapshot_command = {.name = "snapshot", .brief = "create, list, compare, restore, delete and schedule snapshots", .legacy = cmd_snapshot};
+extern const struct family snapshot_command;
 
 static const struct family mirror_command = {.name = "mirror", .brief = "keep an off-site copy of a directory up to date, and verify it", .legacy = cmd_mirror};
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * tercet snapshot: parses the command line, and implements create, remove, list and schedule. A schedule takes hourly, daily, weekly or
+ * tercet snapshot: describes all subcommands, and implements create, remove, list and schedule. A schedule takes hourly, daily, weekly or
  * monthly snapshots and keeps the newest of each. The other subcommands (restore, diff, list --all and policy) are declared in
  * cmd_snapshot.h.
  *
@@ -20,6 +20,10 @@
 #include "cli/mount/mount_request.h"
 #include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
+
+struct snapshot_options snapshot_options;
+static bool whole_cluster;
+static struct mount_request request = {.what = "snapshot lists or schedules"};
 
 int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
 {
@@ -44,9 +48,10 @@ int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
     return CLI_FAILED;
 }
 
-static int create(struct cli *cli, const char *dir, const char *name, bool json)
+static int create(struct context *c)
 {
-    char *path = mount_snapshot_path(cli, dir, name);
+    const char *dir = c->cli->args[0], *name = c->cli->args[1];
+    char *path = mount_snapshot_path(c->cli, dir, name);
     struct timespec a, b;
     unsigned long long ms;
     int r;
@@ -54,10 +59,10 @@ static int create(struct cli *cli, const char *dir, const char *name, bool json)
     if (!path)
         return CLI_FAILED;
     clock_gettime(CLOCK_MONOTONIC, &a);
-    r = mkdir(path, 0777) < 0 ? snapshot_failed(cli, dir, name, errno == ENOENT && access(dir, F_OK) == 0 ? EOPNOTSUPP : errno) : 0;
+    r = mkdir(path, 0777) < 0 ? snapshot_failed(c->cli, dir, name, errno == ENOENT && access(dir, F_OK) == 0 ? EOPNOTSUPP : errno) : 0;
     clock_gettime(CLOCK_MONOTONIC, &b);
     ms = (unsigned long long)((b.tv_sec - a.tv_sec) * 1000 + (b.tv_nsec - a.tv_nsec) / 1000000);
-    if (r == 0 && json)
+    if (r == 0 && c->json)
         json_print(json_pack("{s:o, s:o, s:I}", "name", json_name(name), "path", json_name(path), "ms", (json_int_t)ms));
     else if (r == 0)
         printf("Created snapshot %s in %llu ms\n", cli_quote(path), ms);
@@ -65,9 +70,10 @@ static int create(struct cli *cli, const char *dir, const char *name, bool json)
     return r;
 }
 
-static int remove_one(struct cli *cli, const char *dir, const char *name, bool json)
+static int remove_one(struct context *c)
 {
-    char *path = mount_snapshot_path(cli, dir, name);
+    const char *dir = c->cli->args[0], *name = c->cli->args[1];
+    char *path = mount_snapshot_path(c->cli, dir, name);
     int r = !path ? CLI_FAILED : 0;
 
     if (path && rmdir(path) < 0) {
@@ -75,12 +81,12 @@ static int remove_one(struct cli *cli, const char *dir, const char *name, bool j
         struct mirror_snapshot of;
 
         if (err == EPERM && mirror_snapshot_parse(wire_str_of(name), false, &of))
-            r = cli_failed(cli, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir), cli_quote(name),
+            r = cli_failed(c->cli, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir), cli_quote(name),
                            of.mirror);
         else
-            r = snapshot_failed(cli, dir, name, err);
+            r = snapshot_failed(c->cli, dir, name, err);
     }
-    if (r == 0 && json)
+    if (r == 0 && c->json)
         json_print(json_pack("{s:b, s:o, s:o}", "ok", true, "name", json_name(name), "path", json_name(path)));
     else if (r == 0)
         printf("Deleted snapshot %s of %s\n", cli_quote(name), cli_quote(dir));
@@ -183,8 +189,10 @@ static int asked(const struct mount_request *q, const char *path, int r)
     }
 }
 
-static int list(struct mount_request *q, const char *dir, bool json)
+static int list(struct context *c)
 {
+    const char *dir = c->cli->args[0];
+    struct mount_request *q = &request;
     int fd = mount_request_open(q, dir), r;
     struct snapshot_list_req req = {.has_ctx = true};
     struct snapshot_list_res res = {0};
@@ -196,17 +204,17 @@ static int list(struct mount_request *q, const char *dir, bool json)
         if (r)
             break;
         for (uint32_t i = 0; i < res.items.n; i++) {
-            if (!any && !json)
+            if (!any && !c->json)
                 printf("%-24s  %-25s  %s\n", "NAME", "CREATED", "EXPIRES");
             any = true;
-            if (json)
+            if (c->json)
                 json_array_append_new(names, item_json(&res.items.items[i], res.dir));
             else
                 print_item(&res.items.items[i]);
             req.after = res.items.items[i].k;
         }
     } while (!res.eof);
-    if (r == 0 && json)
+    if (r == 0 && c->json)
         json_print(json_incref(names));
     else if (r == 0 && !any)
         printf("%s has no snapshots\n", cli_quote(dir));
@@ -244,9 +252,9 @@ static int read_schedule(struct cli *cli, struct schedule *s)
     uint32_t n[4], sum = 0;
     int status = 0;
 
-    if (cli->n_args == 3 && strcmp(cli->args[2], "off") == 0)
+    if (cli->n_args == 2 && strcmp(cli->args[1], "off") == 0)
         return 0;
-    for (int a = 2; a < cli->n_args && status == 0; a++) {
+    for (int a = 1; a < cli->n_args && status == 0; a++) {
         char *copy = tc_strdup(cli->args[a]), *rest = copy;
 
         for (const char *word; status == 0 && (word = strsep(&rest, ","));)
@@ -261,126 +269,100 @@ static int read_schedule(struct cli *cli, struct schedule *s)
     return status;
 }
 
-static int schedule(struct cli *cli, struct mount_request *q, const char *dir, bool json)
+static int schedule(struct context *c)
 {
+    const char *dir = c->cli->args[0];
+    struct mount_request *q = &request;
     struct snapshot_req set = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
     struct snapshot_list_req look = {.has_ctx = true};
     struct snapshot_list_res res = {0};
     struct entry_res none;
-    int fd, r = read_schedule(cli, &set.schedule);
+    int fd, r = read_schedule(c->cli, &set.schedule);
 
     if (r)
         return r;
     fd = mount_request_open(q, dir);
     if (fd < 0)
         return CLI_FAILED;
-    if (cli->n_args > 2)
+    if (c->cli->n_args > 1)
         r = mount_request(q, fd, MSG_SNAPSHOT, &set, &none);
     if (r == 0)
         r = mount_request(q, fd, MSG_SNAPSHOT_LIST, &look, &res);
-    r = r == -TC_E_OPNOTSUPP ? tool_too_old(cli, "snapshots", dir) : asked(q, dir, r);
+    r = r == -TC_E_OPNOTSUPP ? tool_too_old(c->cli, "snapshots", dir) : asked(q, dir, r);
     (void)close(fd);
     if (r)
         return r;
-    if (json)
+    if (c->json)
         json_print(schedule_json(&res));
     else
         print_schedule(&res, dir);
     return 0;
 }
 
-static int run(struct cli *cli, const char *verb, const char *dir, const struct snapshot_options *o)
+/* ---- the command ---- */
+
+static int check_dir(struct context *c)
 {
-    const bool json = o->json;
-    struct mount_request *q;
+    const char *dir = c->cli->args[0];
     struct stat st;
-    int r;
 
-    if (tool_on_mount(dir) && stat(dir, &st) == 0 && !ino_is_view(st.st_ino) && ino_share(st.st_ino))
-        return cli_failed(cli, "%s is in a directory that has its own keys; such directories are excluded from snapshots", cli_quote(dir));
-    if (strcmp(verb, "create") == 0 || strcmp(verb, "remove") == 0 || strcmp(verb, "restore") == 0) {
-        if (cli->n_args != 3)
-            return cli_usage_error(cli, "%s needs a directory and a name", cli->args[0]);
-        if (strchr(cli->args[2], '/') || !cli->args[2][0])
-            return cli_usage_error(cli, "a snapshot name must not be empty or contain '/'");
-        if (strcmp(verb, "restore") == 0)
-            return snapshot_restore(cli, dir, cli->args[2], o);
-        return strcmp(verb, "create") == 0 ? create(cli, dir, cli->args[2], json) : remove_one(cli, dir, cli->args[2], json);
+    request.cli = c->cli;
+    if (!tool_on_mount(dir) || stat(dir, &st) < 0 || ino_is_view(st.st_ino) || !ino_share(st.st_ino))
+        return 0;
+    return cli_failed(c->cli, "%s is in a directory that has its own keys; such directories are excluded from snapshots", cli_quote(dir));
+}
+
+static int check_dir_and_names(struct context *c)
+{
+    for (int i = 1; i < c->cli->n_args; i++) {
+        if (strchr(c->cli->args[i], '/') || !c->cli->args[i][0])
+            return cli_usage_error(c->cli, "a snapshot name must not be empty or contain '/'");
     }
-    if (strcmp(verb, "diff") == 0)
-        return snapshot_diff(cli, dir, o);
-    if (strcmp(verb, "list") == 0 && cli->n_args != 2)
-        return cli_usage_error(cli, "list needs one directory");
-    q = tc_calloc(1, sizeof *q);
-    q->cli = cli;
-    q->what = "snapshot lists or schedules";
-    r = strcmp(verb, "list") == 0 ? list(q, dir, json) : schedule(cli, q, dir, json);
-    wire_arena_fini(&q->a);
-    free(q);
-    return r;
+    return check_dir(c);
 }
 
-static int dispatch(struct cli *cli, const struct snapshot_options *o)
-{
-    static const char *const verbs[] = {"create", "diff", "list", "remove", "restore", "schedule"};
-    const char *verb = !cli->n_args ? "" : strcmp(cli->args[0], "delete") == 0 ? "remove" : cli->args[0];
-    bool known = false;
+static const struct cli_option options[] = {
+    {.name = "all", .text = "show the snapshots of all users and directories", .flag = &whole_cluster},
+    OPTION_DRY_RUN(&snapshot_options.dry_run),
+    {.name = "walk", .text = "compare every directory instead of using the index of changes", .flag = &snapshot_options.walk},
+    {.name = "allow", .value = "WHO", .text = "owners, root, or a list of users", .by_default = "owners",
+     .string = &snapshot_options.allow},
+    {.name = "per-user", .value = "N", .text = "snapshots per user", .by_default = "unlimited", .string = &snapshot_options.per_user},
+    {.name = "reserve", .value = "N", .text = "snapshot numbers kept free for root", .by_default = "512",
+     .string = &snapshot_options.reserve},
+    {0},
+};
 
-    if (o->dry_run && strcmp(verb, "restore") != 0)
-        return cli_usage_error(cli, "--dry-run applies only to restore");
-    if (o->walk && strcmp(verb, "diff") != 0)
-        return cli_usage_error(cli, "--walk applies only to diff");
-    if (o->all && (strcmp(verb, "list") != 0 || cli->n_args > 2))
-        return cli_usage_error(cli, "--all applies only to list, with at most one directory");
-    if (strcmp(verb, "policy") == 0)
-        return cli->n_args <= 2 ? snapshot_policy(cli, o) : cli_usage_error(cli, "policy takes options and at most one directory");
-    if (o->allow || o->per_user || o->reserve)
-        return cli_usage_error(cli, "--allow, --per-user and --reserve apply only to policy");
-    if (o->all)
-        return snapshot_list_all(cli, o, cli->n_args > 1 ? cli->args[1] : NULL);
-    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
-        known = known || strcmp(verb, verbs[i]) == 0;
-    if (!known)
-        return cli_usage_error(cli, "expected one of create, diff, list, remove, restore, schedule and policy; see --help");
-    if (cli->n_args < 2)
-        return cli_usage_error(cli, "%s needs a directory%s", cli->args[0], strcmp(verb, "list") == 0 ? ", or --all" : "");
-    return run(cli, verb, cli->args[1], o);
-}
+/* The mount that DIR is on decides the cluster. */
+#define THROUGH_MOUNT(check_) .tolerates = "servers", .needs = NEEDS_MOUNT, .check = (check_)
 
-int cmd_snapshot(int argc, char **argv)
-{
-    struct snapshot_options o = {0};
-    const struct cli_option options[] = {
-        {.name = "all", .text = "list: every snapshot of the cluster or below DIR, with owner and space", .flag = &o.all},
-        {.name = "dry-run", .text = "restore: list the changes without making them", .flag = &o.dry_run},
-        {.name = "walk", .text = "diff: compare every directory instead of using the index of changes", .flag = &o.walk},
-        {.name = "allow", .value = "WHO", .text = "policy: owners, root, or a list of users", .by_default = "owners", .string = &o.allow},
-        {.name = "per-user", .value = "N", .text = "policy: snapshots per user", .by_default = "unlimited", .string = &o.per_user},
-        {.name = "reserve", .value = "N", .text = "policy: snapshot numbers kept free for root", .by_default = "512", .string = &o.reserve},
-        OPTION_JSON(&o.json),
-        OPTION_SERVERS(&o.servers),
-        {0},
-    };
-    struct cli cli = {
-        .program = "tercet snapshot",
-        .synopsis = "create|remove|restore DIR NAME | diff DIR OLD NEW | list DIR | list --all [DIR] | schedule DIR [KIND=N...|off] | "
-                    "policy [DIR]",
-        .summary = "A snapshot is a read-only image of a directory tree at one point in time, found in DIR/.snapshots/NAME.\n"
-                   "  create    take a snapshot of DIR\n"
-                   "  list      show the snapshots that contain DIR\n"
-                   "  diff      list what was added, removed, changed and renamed between two snapshots\n"
-                   "  restore   roll DIR back in place, after saving its present state in a new snapshot\n"
-                   "  remove    delete a snapshot ('delete' does the same)\n"
-                   "  schedule  take hourly, daily, weekly or monthly snapshots, and keep the newest N of each\n"
-                   "  policy    show or set who may take snapshots, and how many",
-        .options = options,
-        .config = true,
-        .examples = "tercet snapshot create /mnt/tercet/db before-upgrade\n"
-                    "tercet snapshot diff /mnt/tercet/home monday tuesday\n"
-                    "tercet snapshot restore --dry-run /mnt/tercet/db before-upgrade\n"
-                    "tercet snapshot schedule /mnt/tercet/home daily=7 weekly=4",
-    };
-    int status = 0;
+static const struct subcommand subcommands[] = {
+    {"create", "DIR NAME", "take a snapshot of DIR", THROUGH_MOUNT(check_dir_and_names), .changes = true, .run = create},
+    {"list", "DIR", "show the snapshots that contain DIR", THROUGH_MOUNT(check_dir), .run = list},
+    {"list --all", "[DIR]", "show every snapshot of the cluster or below DIR, with its owner and space", "servers", .needs = NEEDS_MOUNT,
+     .run = snapshot_list_all},
+    {"diff", "DIR OLD NEW", "list what was added, removed, changed and renamed between two snapshots", "walk",
+     THROUGH_MOUNT(check_dir_and_names), .run = snapshot_diff},
+    {"restore", "DIR NAME", "roll DIR back in place, after saving its present state in a new snapshot", "dry-run servers",
+     .needs = NEEDS_MOUNT, .check = check_dir_and_names, .changes = true, .run = snapshot_restore},
+    {"remove", "DIR NAME", "delete a snapshot ('delete' does the same)", THROUGH_MOUNT(check_dir_and_names), .changes = true,
+     .run = remove_one},
+    {"schedule", "DIR [KIND=N...|off]", "take hourly, daily, weekly or monthly snapshots, and keep the newest N of each",
+     THROUGH_MOUNT(check_dir), .changes = true, .run = schedule},
+    {"policy", "[DIR]", "show or set who may take snapshots, and how many", "allow per-user reserve servers", .needs = NEEDS_MOUNT,
+     .changes = true, .run = snapshot_policy},
+    {0},
+};
 
-    return cli_parse(&cli, argc, argv, &status) ? dispatch(&cli, &o) : status;
-}
+const struct family snapshot_command = {
+    .name = "snapshot",
+    .brief = "create, list, compare, restore, delete and schedule snapshots",
+    .summary = "A snapshot is a read-only image of a directory tree at one point in time, found in DIR/.snapshots/NAME.",
+    .examples = "tercet snapshot create /mnt/tercet/db before-upgrade\n"
+                "tercet snapshot diff /mnt/tercet/home monday tuesday\n"
+                "tercet snapshot restore --dry-run /mnt/tercet/db before-upgrade\n"
+                "tercet snapshot schedule /mnt/tercet/home daily=7 weekly=4",
+    .synonyms = "delete=remove",
+    .options = options,
+    .commands = subcommands,
+};

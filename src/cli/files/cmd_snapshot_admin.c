@@ -113,17 +113,17 @@ static int list_pages(struct admin *c, json_t *all, uint64_t *ret_n)
     return r;
 }
 
-int snapshot_list_all(struct cli *cli, const struct snapshot_options *o, const char *dir)
+int snapshot_list_all(struct context *x)
 {
-    struct admin c = {.cli = cli};
-    int r = cluster_query_open(&c.query, cli, o->servers, dir, true);
+    struct admin c = {.cli = x->cli};
+    int r = cluster_query_open(&c.query, x->cli, x->servers, x->cli->n_args ? x->cli->args[0] : NULL, true);
     uint64_t n = 0;
     bool confined;
     json_t *all;
 
     if (r)
         return r;
-    all = o->json ? json_array() : NULL;
+    all = x->json ? json_array() : NULL;
     r = estimate_await(&c);
     confined = r == -TC_E_ACCES && c.query.reply.answered; /* The key is limited to a directory, which has no snapshots. */
     r = confined ? 0 : r < 0 ? r : list_pages(&c, all, &n);
@@ -220,17 +220,19 @@ static void policy_print(const struct snapshot_survey_res *res)
     printf("in use    %u of %u\n", res->count, FSM_SNAPSHOTS_MAX);
 }
 
-int snapshot_policy(struct cli *cli, const struct snapshot_options *o)
+int snapshot_policy(struct context *x)
 {
+    const struct snapshot_options *o = &snapshot_options;
+    struct cli *cli = x->cli;
     uint64_t uids[SNAPSHOT_POLICY_UIDS_MAX];
     struct cluster_settings change = {.has_snapshots = true, .snapshots = {.uids = {uids, 0}}};
     const struct leader_request req = {.type = MSG_SETTINGS, .body = &change, .transient = may_pass, .transient_ms = LEVEL_MS};
     struct admin c = {.cli = cli};
     int r = read_policy(cli, o, &change.snapshots);
 
-    cli->cluster_path = cli->n_args > 1 ? cli->args[1] : NULL;
+    cli->cluster_path = cli->n_args ? cli->args[0] : NULL;
     if (r == 0)
-        r = cluster_query_open(&c.query, cli, o->servers, NULL, true);
+        r = cluster_query_open(&c.query, cli, x->servers, NULL, true);
     if (r)
         return r;
     r = survey(&c, NO_ITEMS, false); /* An older leader refuses this, whereas it would accept the change and ignore it. */
@@ -239,7 +241,7 @@ int snapshot_policy(struct cli *cli, const struct snapshot_options *o)
         r = r < 0 ? r : survey(&c, NO_ITEMS, false);
     }
     if (r == 0)
-        (o->json ? policy_print_json : policy_print)(&c.res);
+        (x->json ? policy_print_json : policy_print)(&c.res);
     r = r < 0 ? refused(&c, r) : 0;
     cluster_query_close(&c.query);
     return r;

@@ -95,25 +95,25 @@ static void print_changes(const struct plan *p, const struct diff_facts *facts, 
     free(changes);
 }
 
-int snapshot_diff(struct cli *cli, const char *dir, const struct snapshot_options *o)
+int snapshot_diff(struct context *c)
 {
-    struct diff_request req = {.top = {-1, -1}, .walk = o->walk, .exact = true};
+    struct cli *cli = c->cli;
+    const char *dir = cli->args[0];
+    struct diff_request req = {.top = {-1, -1}, .walk = snapshot_options.walk, .exact = true};
     struct diff_facts facts;
     struct plan plan = {0};
     int status = CLI_FAILED;
 
-    if (cli->n_args != 4)
-        return cli_usage_error(cli, "diff needs a directory and the names of two snapshots");
-    for (int i = 2; i < 4; i++) {
-        if (strchr(cli->args[i], '/') || !cli->args[i][0] || strcmp(cli->args[i], ".") == 0 || strcmp(cli->args[i], "..") == 0)
+    for (int i = 1; i < cli->n_args; i++) {
+        if (strcmp(cli->args[i], ".") == 0 || strcmp(cli->args[i], "..") == 0)
             return cli_usage_error(cli, "%s is not the name of a snapshot", cli_quote(cli->args[i]));
     }
-    req.top[OLD] = open_snapshot(cli, dir, cli->args[2]);
-    req.top[NEW] = req.top[OLD] < 0 ? -1 : open_snapshot(cli, dir, cli->args[3]);
+    req.top[OLD] = open_snapshot(cli, dir, cli->args[1]);
+    req.top[NEW] = req.top[OLD] < 0 ? -1 : open_snapshot(cli, dir, cli->args[2]);
     if (req.top[NEW] >= 0)
         status = diff_compute(&req, &plan, &facts) < 0 ? cli_failed(cli, "%s: %s", cli_quote(dir), mirror_error()) : CLI_OK;
     if (req.top[NEW] >= 0 && status == CLI_OK) {
-        print_changes(&plan, &facts, o->json);
+        print_changes(&plan, &facts, c->json);
         if (facts.hidden)
             cli_note(cli, "directories with their own keys were not compared, because these snapshots exclude them");
     }

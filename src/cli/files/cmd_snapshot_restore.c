@@ -184,11 +184,13 @@ static void print_notes(const struct restore *c)
                          "and trash retentions of the directories that had been deleted");
 }
 
-int snapshot_restore(struct cli *cli, const char *dir, const char *name, const struct snapshot_options *o)
+int snapshot_restore(struct context *x)
 {
-    bool dry_run = o->dry_run, json = o->json;
+    struct cli *cli = x->cli;
+    const char *dir = cli->args[0], *name = cli->args[1];
+    bool dry_run = snapshot_options.dry_run, json = x->json;
     struct restore c = {.cli = cli, .name = name, .dir_quoted = quote(dir), .name_quoted = quote(name), .json = json, .snapshots = -1,
-                        .r = {.cli = cli, .servers = o->servers, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
+                        .r = {.cli = cli, .servers = x->servers, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
                               .planned = planned, .changes = json && dry_run ? json_array() : NULL}};
     int status = open_all(&c);
 
