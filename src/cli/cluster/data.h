@@ -10,9 +10,8 @@
 
 /* The inode number of @dir, which must be a directory on a Tercet mount. Returns 0, or an exit status after printing the reason. */
 TC_MUST_CHECK int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret);
-/* The same, and the metadata servers to ask about it; end with tool_members_fini(). Returns false after printing the reason. */
-TC_MUST_CHECK bool tool_dir_open(struct cli *cli, const char *servers, const char *dir, struct tool_members *m, uint64_t *ret_ino,
-                                 int *ret_status);
+/* The same, and it connects @c to the cluster that @dir is on. If @dir is NULL, it only connects. */
+TC_MUST_CHECK int tool_dir_open(struct context *c, const char *dir, uint64_t *ret_ino);
 /* Walk through @c, one of the kinds of admin/replica_walk.h, which takes over d->query. */
 void tool_replica_walk(struct context *d, struct replica_walk *c);
 bool tool_on_mount(const char *path); /* true also if that cannot be said: errors are told by whoever opens it */

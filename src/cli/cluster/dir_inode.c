@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Resolves a directory on a Tercet mount for commands that query the metadata leader about it. tool_dir_inode() returns its inode number,
- * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also finds the metadata servers, and rejects the
+ * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also connects to the metadata servers, and rejects the
  * directory if its mount belongs to a different cluster than those servers do. Both print the reason for a failure.
  */
 #include <errno.h>
@@ -12,7 +12,6 @@
 
 #include "cli/cluster/data.h"
 #include "cli/mount/mount_path.h"
-#include "common/env/os_env.h"
 #include "fuse/control.h"
 
 #define CLUSTER_CHECK_MS 3000
@@ -30,41 +29,35 @@ int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret)
 }
 
 /* If no metadata server answers, the request that follows reports that. */
-static bool is_other_cluster(const struct cli *cli, const char *dir, struct tool_members *m)
+static bool is_other_cluster(struct context *c, const char *dir)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct tercet_cluster mounted = {0};
     struct tool_status status;
     struct rpc_wait w;
-    struct env *env;
     bool other = false;
 
     if (fd >= 0) {
         (void)ioctl(fd, TERCET_IOC_CLUSTER, &mounted);
         (void)close(fd);
     }
-    if (!*mounted.id || os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
+    if (!*mounted.id)
         return false;
-    rpc_wait_begin(&w, env);
-    tool_status_start(env, m, CLUSTER_CHECK_MS, false, &status, rpc_wait_done, &w);
+    rpc_wait_begin(&w, c->env);
+    tool_status_start(c->env, &c->members, CLUSTER_CHECK_MS, false, &status, rpc_wait_done, &w);
     rpc_wait(&w);
     for (unsigned i = 0; i < status.n && !other; i++)
-        other = mount_of_other_cluster(cli, dir, mounted.id, json_text(status.docs[i], "cluster", ""));
+        other = mount_of_other_cluster(c->cli, dir, mounted.id, json_text(status.docs[i], "cluster", ""));
     tool_status_fini(&status);
-    os_env_free(env);
     return other;
 }
 
-bool tool_dir_open(struct cli *cli, const char *servers, const char *dir, struct tool_members *m, uint64_t *ret_ino, int *ret_status)
+int tool_dir_open(struct context *c, const char *dir, uint64_t *ret_ino)
 {
-    *ret_status = tool_dir_inode(cli, dir, ret_ino);
-    cli->cluster_path = dir;
-    if (*ret_status || !tool_cluster_open(cli, servers, m, ret_status))
-        return false;
-    if (!is_other_cluster(cli, dir, m))
-        return true;
-    tool_members_fini(m);
-    *m = (struct tool_members){0};
-    *ret_status = CLI_FAILED;
-    return false;
+    int status = dir ? tool_dir_inode(c->cli, dir, ret_ino) : 0;
+
+    c->cli->cluster_path = dir;
+    if (status == 0)
+        status = context_connect(c, NEEDS_CLUSTER);
+    return status == 0 && dir && is_other_cluster(c, dir) ? CLI_FAILED : status;
 }

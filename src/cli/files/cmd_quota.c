@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/cluster/data.h"
 #include "cli/files/cluster_query.h"
 #include "common/auth/own_key.h"
 
@@ -22,15 +23,14 @@ static struct {
 
 struct listing {
     struct cluster_query source;
-    bool json;
     json_t *quotas; /* those that have been listed */
 };
 
 /* ---- set, remove ---- */
 
-static int change_failed(const struct context *c, const struct cluster_query *s, int err)
+static int change_failed(const struct context *c, int err)
 {
-    const char *dir = cli_quote(s->dir);
+    const char *dir = cli_quote(c->cli->args[0]);
 
     switch (-err) {
     case TC_E_DEADLINE:
@@ -53,7 +53,7 @@ static int change_failed(const struct context *c, const struct cluster_query *s,
         return cli_failed(c->cli, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add NAME "
                                   "--admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
     default:
-        return usage_query_failed(s, err);
+        return usage_query_failed(c, c->cli->args[0], err);
     }
 }
 
@@ -106,7 +106,6 @@ static void confirm(const struct context *c, const struct quota_req *req)
 static int change(struct context *c)
 {
     struct quota_req req = {.remove = command_is(c->command, "remove")};
-    struct cluster_query s;
     int r;
 
     if (!read_limit(c, "--bytes", given.bytes, QUOTA_BYTES, &req.bytes, &req.mask) ||
@@ -116,17 +115,14 @@ static int change(struct context *c)
         return CLI_USAGE;
     if (!req.remove && !req.mask)
         return cli_usage_error(c->cli, "expected at least one of --bytes, --soft, --files and --soft-files");
-    r = cluster_query_open(&s, c->cli, c->servers, c->cli->args[0], true);
-    req.dir = s.ino;
-    if (r == 0)
-        r = cluster_query_leader(&s, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL);
-    if (req.remove && s.reply.in_doubt && r == -TC_E_NODATA)
-        r = 0;
-    if (r == 0)
-        confirm(c, &req);
-    r = r < 0 ? change_failed(c, &s, r) : r;
-    cluster_query_close(&s);
-    return r;
+    r = tool_dir_open(c, c->cli->args[0], &req.dir);
+    if (r)
+        return r;
+    r = context_ask(c, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL);
+    if (r && !(req.remove && c->reply.in_doubt && r == -TC_E_NODATA))
+        return change_failed(c, r);
+    confirm(c, &req);
+    return 0;
 }
 
 /* ---- list ---- */
@@ -159,7 +155,7 @@ static void list_item(struct listing *l, const struct usage_item *i, const char 
     char used[16], soft[16], hard[16], files[32], soft_files[32], hard_files[32], from[TIME_TEXT], to[TIME_TEXT];
 
     json_array_append_new(l->quotas, item_json(i, path));
-    if (l->json)
+    if (l->source.c->json)
         return;
     if (json_array_size(l->quotas) == 1)
         printf(row, "USED", "SOFT", "HARD", "FILES", "SOFT FILES", "HARD FILES", "DIRECTORY");
@@ -187,7 +183,7 @@ static int list_above(struct listing *l, const char *dir, dev_t dev)
     int r = cluster_query_usage(&l->source, &(struct usage_req){.ino = l->source.ino, .above = true}, &res);
 
     if (r == 0 && !res.above)
-        return cli_failed(l->source.cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
+        return cli_failed(l->source.c->cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
                                   "version; use df, or tercet quota list without a directory");
     for (uint32_t k = r == 0 ? res.items.n : 0; k > 1; k--) {
         const struct usage_item *i = &res.items.items[k - 1];
@@ -232,16 +228,16 @@ static int list_all(struct listing *l, const char *dir, dev_t dev)
         }
     }
     if (r == 0 && res.counting)
-        cli_note(l->source.cli, "quotas are not enforced until the initial count of the cluster is complete");
+        cli_note(l->source.c->cli, "quotas are not enforced until the initial count of the cluster is complete");
     return r;
 }
 
 static int list(struct context *c)
 {
     const char *dir = c->cli->n_args ? c->cli->args[0] : NULL;
-    struct listing l = {.json = c->json, .quotas = json_array()};
+    struct listing l = {.quotas = json_array()};
     char *real = dir ? realpath(dir, NULL) : NULL;
-    int r = cluster_query_open(&l.source, c->cli, c->servers, dir, false);
+    int r = cluster_query_open(&l.source, c, dir);
     struct stat st = {0};
 
     if (r == 0 && dir)
@@ -254,7 +250,7 @@ static int list(struct context *c)
         }
     }
     if (r)
-        r = usage_query_failed(&l.source, r);
+        r = usage_query_failed(c, dir, r);
     else if (c->json)
         json_print(json_incref(l.quotas));
     else if (json_array_size(l.quotas) == 0)

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/files/cluster_query.h"
+#include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
@@ -21,23 +21,17 @@
 
 #define ESTIMATE_WAIT_MS 10000u /* After that, the list shows the previous estimate. */
 #define ESTIMATE_POLL_MS 100u
-#define LEVEL_MS 5000 /* for a new leader to learn which versions the others run */
 #define NO_ITEMS UINT32_MAX /* as `after` */
 
-struct admin {
-    struct cli *cli;
-    struct cluster_query query;
-    struct snapshot_survey_res res; /* valid until the next request */
-};
-
-static int survey(struct admin *c, uint32_t after, bool refresh)
+/* Asks for the snapshots at and below the directory with the inode number @dir. @res is valid until the next request. */
+static int survey(struct context *c, uint64_t dir, uint32_t after, bool refresh, struct snapshot_survey_res *res)
 {
-    const struct snapshot_survey_req req = {.dir = c->query.dir ? c->query.ino : INO_ROOT, .after = after, .refresh = refresh};
+    const struct snapshot_survey_req req = {.dir = dir, .after = after, .refresh = refresh};
 
-    return cluster_query_leader(&c->query, &(struct leader_request){.type = MSG_SNAPSHOT_SURVEY, .body = &req}, &c->res);
+    return context_ask(c, &(struct leader_request){.type = MSG_SNAPSHOT_SURVEY, .body = &req}, res);
 }
 
-static int refused(const struct admin *c, int r)
+static int refused(const struct context *c, int r)
 {
     if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
         return cli_failed(c->cli, "a metadata server runs an older version or is down; upgrade or start it first (see tercet status)");
@@ -76,69 +70,71 @@ static void facts_print(const struct snapshot_facts *f)
     free(path);
 }
 
-static int estimate_await(struct admin *c)
+static int estimate_await(struct context *c, uint64_t dir)
 {
-    uint64_t until = env_now(c->query.env) + ESTIMATE_WAIT_MS * NS_PER_MS;
-    int r = survey(c, NO_ITEMS, true);
-    uint64_t fresh_at = c->res.fresh_at;
+    struct snapshot_survey_res res = {0};
+    uint64_t until = env_now(c->env) + ESTIMATE_WAIT_MS * NS_PER_MS;
+    int r = survey(c, dir, NO_ITEMS, true, &res);
+    uint64_t fresh_at = res.fresh_at;
 
-    while (r == 0 && c->res.count && c->res.scans < fresh_at) {
-        if (env_now(c->query.env) >= until) {
+    while (r == 0 && res.count && res.scans < fresh_at) {
+        if (env_now(c->env) >= until) {
             cli_note(c->cli, "a new estimate is still being computed; the sizes are from the previous one");
             break;
         }
         (void)usleep(ESTIMATE_POLL_MS * 1000);
-        r = survey(c, NO_ITEMS, false);
+        r = survey(c, dir, NO_ITEMS, false, &res);
     }
     return r;
 }
 
-static int list_pages(struct admin *c, json_t *all, uint64_t *ret_n)
+static int list_pages(struct context *c, uint64_t dir, json_t *all)
 {
-    uint32_t after = 0;
-    int r;
+    struct snapshot_survey_res res = {0};
+    uint64_t n = 0;
 
     do {
-        r = survey(c, after, false);
-        for (uint32_t i = 0; r == 0 && i < c->res.items.n; i++, ++*ret_n) {
-            if (!all && !*ret_n)
+        int r = survey(c, dir, res.next, false, &res);
+
+        if (r)
+            return r;
+        for (uint32_t i = 0; i < res.items.n; i++, n++) {
+            if (!all && !n)
                 printf("%10s %10s  %-12s %-25s  %-9s  %s\n", "FREES", "SHARED", "OWNER", "CREATED", "TYPE", "DIRECTORY  NAME");
             if (all)
-                json_array_append_new(all, facts_json(&c->res.items.items[i]));
+                json_array_append_new(all, facts_json(&res.items.items[i]));
             else
-                facts_print(&c->res.items.items[i]);
+                facts_print(&res.items.items[i]);
         }
-        after = c->res.next;
-    } while (r == 0 && after);
-    return r;
+    } while (res.next);
+    if (!all && !n)
+        puts("There are no snapshots.");
+    else if (!all)
+        printf("\n%u of %u snapshot numbers are in use. Sizes are estimates, before replication.\n"
+               "FREES is the space that deleting only that snapshot would free. SHARED is freed as well once\n"
+               "the older snapshots are deleted and the trash no longer holds those files.\n", res.count, FSM_SNAPSHOTS_MAX);
+    return 0;
 }
 
-int snapshot_list_all(struct context *x)
+int snapshot_list_all(struct context *c)
 {
-    struct admin c = {.cli = x->cli};
-    int r = cluster_query_open(&c.query, x->cli, x->servers, x->cli->n_args ? x->cli->args[0] : NULL, true);
-    uint64_t n = 0;
+    uint64_t dir = INO_ROOT;
+    int r = tool_dir_open(c, c->cli->n_args ? c->cli->args[0] : NULL, &dir);
     bool confined;
     json_t *all;
 
     if (r)
         return r;
-    all = x->json ? json_array() : NULL;
-    r = estimate_await(&c);
-    confined = r == -TC_E_ACCES && c.query.reply.answered; /* The key is limited to a directory, which has no snapshots. */
-    r = confined ? 0 : r < 0 ? r : list_pages(&c, all, &n);
+    all = c->json ? json_array() : NULL;
+    r = estimate_await(c, dir);
+    confined = r == -TC_E_ACCES && c->reply.answered; /* The key is limited to a directory, which has no snapshots. */
+    r = confined ? 0 : r < 0 ? r : list_pages(c, dir, all);
     if (r == 0 && all)
         json_print(json_incref(all));
-    else if (r == 0 && !n)
-        puts(confined ? "There are no snapshots in the directory that this key is limited to." : "There are no snapshots.");
-    else if (r == 0)
-        printf("\n%u of %u snapshot numbers are in use. Sizes are estimates, before replication.\n"
-               "FREES is the space that deleting only that snapshot would free. SHARED is freed as well once\n"
-               "the older snapshots are deleted and the trash no longer holds those files.\n", c.res.count, FSM_SNAPSHOTS_MAX);
-    r = r < 0 ? refused(&c, r) : 0;
+    else if (confined)
+        puts("There are no snapshots in the directory that this key is limited to.");
     json_decref(all);
-    cluster_query_close(&c.query);
-    return r;
+    return r < 0 ? refused(c, r) : 0;
 }
 
 /* ---- policy ---- */
@@ -185,11 +181,6 @@ static int read_policy(struct cli *cli, const struct snapshot_options *o, struct
     return p->allow == SNAPSHOT_ALLOW_LISTED ? read_users(cli, o->allow, &p->uids) : 0;
 }
 
-static bool may_pass(int status)
-{
-    return status == -TC_E_AGAIN || status == -TC_E_BACKPRESSURE || status == -TC_E_VERSION;
-}
-
 static void policy_print_json(const struct snapshot_survey_res *res)
 {
     const struct snapshot_policy *p = &res->policy;
@@ -220,29 +211,26 @@ static void policy_print(const struct snapshot_survey_res *res)
     printf("in use    %u of %u\n", res->count, FSM_SNAPSHOTS_MAX);
 }
 
-int snapshot_policy(struct context *x)
+int snapshot_policy(struct context *c)
 {
     const struct snapshot_options *o = &snapshot_options;
-    struct cli *cli = x->cli;
     uint64_t uids[SNAPSHOT_POLICY_UIDS_MAX];
     struct cluster_settings change = {.has_snapshots = true, .snapshots = {.uids = {uids, 0}}};
-    const struct leader_request req = {.type = MSG_SETTINGS, .body = &change, .transient = may_pass, .transient_ms = LEVEL_MS};
-    struct admin c = {.cli = cli};
-    int r = read_policy(cli, o, &change.snapshots);
+    struct snapshot_survey_res res;
+    int r = read_policy(c->cli, o, &change.snapshots);
 
-    cli->cluster_path = cli->n_args ? cli->args[0] : NULL;
+    c->cli->cluster_path = c->cli->n_args ? c->cli->args[0] : NULL;
     if (r == 0)
-        r = cluster_query_open(&c.query, cli, x->servers, NULL, true);
+        r = context_connect(c, NEEDS_CLUSTER);
     if (r)
         return r;
-    r = survey(&c, NO_ITEMS, false); /* An older leader refuses this, whereas it would accept the change and ignore it. */
+    r = survey(c, INO_ROOT, NO_ITEMS, false, &res); /* An older leader refuses this, whereas it would accept the change and ignore it. */
     if (r == 0 && (o->allow || o->per_user || o->reserve)) {
-        r = cluster_query_leader(&c.query, &req, NULL);
-        r = r < 0 ? r : survey(&c, NO_ITEMS, false);
+        r = context_ask(c, &(struct leader_request){.type = MSG_SETTINGS, .body = &change, AWAIT_LEVEL}, NULL);
+        r = r < 0 ? r : survey(c, INO_ROOT, NO_ITEMS, false, &res);
     }
-    if (r == 0)
-        (x->json ? policy_print_json : policy_print)(&c.res);
-    r = r < 0 ? refused(&c, r) : 0;
-    cluster_query_close(&c.query);
-    return r;
+    if (r)
+        return refused(c, r);
+    (c->json ? policy_print_json : policy_print)(&res);
+    return 0;
 }

@@ -190,7 +190,7 @@ int snapshot_restore(struct context *x)
     const char *dir = cli->args[0], *name = cli->args[1];
     bool dry_run = snapshot_options.dry_run, json = x->json;
     struct restore c = {.cli = cli, .name = name, .dir_quoted = quote(dir), .name_quoted = quote(name), .json = json, .snapshots = -1,
-                        .r = {.cli = cli, .servers = x->servers, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
+                        .r = {.context = x, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
                               .planned = planned, .changes = json && dry_run ? json_array() : NULL}};
     int status = open_all(&c);
 

@@ -38,7 +38,7 @@ static int usage_of(struct context *c, const char *dir, json_t *list)
 {
     struct cluster_query s;
     struct usage_res res = {0};
-    int r = cluster_query_open(&s, c->cli, c->servers, dir, false);
+    int r = cluster_query_open(&s, c, dir);
 
     if (r == 0)
         r = cluster_query_usage(&s, &(struct usage_req){.ino = s.ino}, &res);
@@ -47,7 +47,7 @@ static int usage_of(struct context *c, const char *dir, json_t *list)
     if (r == 0)
         show(c, dir, &res, list);
     else
-        r = usage_query_failed(&s, r);
+        r = usage_query_failed(c, dir, r);
     cluster_query_close(&s);
     return r;
 }

@@ -516,7 +516,6 @@ void rollback_run(struct rollback *r)
     x->r = r;
     x->walk.top[SAVED] = r->saved;
     x->walk.top[LIVE] = r->live;
-    x->leader.fd = -1;
     survey(x, LIVE);
     survey(x, SAVED);
     pass(x, PASS_PLAN);

@@ -12,8 +12,7 @@
 #include "cli/tercet.h"
 
 struct rollback {
-    struct cli *cli;
-    const char *servers; /* of the cluster, or NULL; quotas are set there */
+    struct context *context; /* It is connected only if a quota has to be set. */
     const char *path;  /* of the live directory, for messages */
     int saved, live;   /* descriptors of the directory in the snapshot and of the live one */
     bool dry_run;

@@ -8,10 +8,10 @@
  */
 #pragma once
 
-#include "cli/files/cluster_query.h"
 #include "cli/files/rollback.h"
 #include "cli/files/tree_walk.h"
 #include "cli/files/version_copy.h"
+#include "cli/mount/mount_request.h"
 
 /* The bits of walk_level.marks, which describe a directory that is being visited. */
 enum {
@@ -42,7 +42,6 @@ struct run {
     /* rollback_settings.c */
     struct known_settings *settings; /* the settings of directories, by inode number */
     struct quota_scope *quotas;
-    struct cluster_query leader;
     enum { ADMIN_UNKNOWN, ADMIN_YES, ADMIN_NO } admin; /* whether the caller may change quotas */
 };
 

@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/cluster/data.h"
 #include "common/base/units.h"
 #include "common/wire/schedule.h"
 #include "namespace/quota_rule.h"
@@ -145,7 +146,7 @@ static int quota_send(struct run *x, const struct quota_req *req)
     int r, tries = 0;
 
     do
-        r = cluster_query_leader(&x->leader, &(struct leader_request){.type = MSG_QUOTA, .body = req}, NULL);
+        r = context_ask(x->r->context, &(struct leader_request){.type = MSG_QUOTA, .body = req}, NULL);
     while ((r == -TC_E_DEADLINE || r == -TC_E_UNREACHABLE || r == -TC_E_AGAIN) && ++tries < QUOTA_TRIES);
     return req->remove && r == -TC_E_NODATA ? 0 : r;
 }
@@ -153,13 +154,14 @@ static int quota_send(struct run *x, const struct quota_req *req)
 /* Only the leader knows whether a key is an admin key. A request that names no limit changes nothing. */
 static bool may_change_quotas(struct run *x)
 {
-    struct cli *cli = x->r->cli;
+    const struct cli *cli = x->r->context->cli;
+    struct quota_req req = {0};
     bool may;
 
     if (x->admin != ADMIN_UNKNOWN)
         return x->admin == ADMIN_YES;
-    may = (geteuid() == 0 || cli->key || cli->config_given) && cluster_query_open(&x->leader, cli, x->r->servers, x->r->path, true) == 0 &&
-          quota_send(x, &(struct quota_req){.dir = x->leader.ino}) == 0;
+    may = (geteuid() == 0 || cli->key || cli->config_given) && tool_dir_open(x->r->context, x->r->path, &req.dir) == 0 &&
+          quota_send(x, &req) == 0;
     x->admin = may ? ADMIN_YES : ADMIN_NO;
     return may;
 }
@@ -438,5 +440,4 @@ void settings_free(struct run *x)
         free(q->path);
         free(q);
     }
-    cluster_query_close(&x->leader);
 }

@@ -7,10 +7,11 @@
 #include <unistd.h>
 
 #include "admin/shares.h"
-#include "cli/files/cluster_query.h"
+#include "cli/cluster/data.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/document.h"
 #include "cli/mount/mount_cluster.h"
+#include "cli/mount/mount_request.h"
 
 #define SETTINGS_FORMAT 1
 #define SETTINGS_BYTES_MAX (WIRE_BODY_MAX - 1024)
@@ -120,7 +121,8 @@ static const struct field settings_fields[] = {
 
 struct restorer {
     const struct settings_restore *r;
-    struct cluster_query query;
+    struct context context;
+    struct mount_request mount;
     int top;
     char *in_cluster; /* the path of the top from the root of the filesystem; only for --own-keys */
 };
@@ -159,7 +161,7 @@ static int create_with_own_keys(struct restorer *t, const char *path)
     else if (ioctl(parent, TERCET_IOC_SYNC) < 0)
         r = mirror_fail_errno("cannot sync its parent");
     else
-        r = share_get(t->query.env, &t->query.members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
+        r = share_get(t->context.env, &t->context.members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
     if (r == 0)
         printf("Created %s; give its clients a new key with: tercet key add NAME --dir=%s\n", cli_quote(full), cli_quote(full));
     close_fd(&parent);
@@ -178,7 +180,7 @@ static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
                             .bytes = json_u64(q, "hard_bytes", 0), .soft_bytes = json_u64(q, "soft_bytes", 0),
                             .files = json_u64(q, "hard_files", 0), .soft_files = json_u64(q, "soft_files", 0)};
 
-    return refused("quota", cluster_query_leader(&t->query, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
+    return refused("quota", context_ask(&t->context, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
 }
 
 static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
@@ -189,7 +191,7 @@ static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
 
     for (size_t i = 0; i < ARRAY_SIZE(periods); i++)
         *kept[i] = json_is_string(json_object_get(schedule, periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, periods[i], 0);
-    return refused("snapshot schedule", mount_request(&t->query.mount, fd, MSG_SNAPSHOT, &req, &res));
+    return refused("snapshot schedule", mount_request(&t->mount, fd, MSG_SNAPSHOT, &req, &res));
 }
 
 static int restore_directory(struct restorer *t, const char *path, const json_t *o)
@@ -210,7 +212,7 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     if (schedule)
         r |= restore_schedule(t, fd, schedule);
     if (json_object_get(o, "trash_keep_seconds"))
-        r |= refused("trash retention", mount_request(&t->query.mount, fd, MSG_TRASH, &keep, &res));
+        r |= refused("trash retention", mount_request(&t->mount, fd, MSG_TRASH, &keep, &res));
     if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
         r = mirror_fail("it had its own keys, but is an ordinary directory now; delete it, run this command with --own-keys, and copy its "
                         "files again");
@@ -263,7 +265,7 @@ static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
 int settings_restore(struct cli *cli, const struct settings_restore *r)
 {
     json_t *doc = document_read(AT_FDCWD, r->file, r->file);
-    struct restorer t = {.r = r, .top = -1};
+    struct restorer t = {.r = r, .context = {.cli = cli, .command = &(struct subcommand){0}, .servers = r->servers}, .top = -1};
     int status;
 
     if (!doc && errno == ENOENT)
@@ -274,7 +276,7 @@ int settings_restore(struct cli *cli, const struct settings_restore *r)
         json_decref(doc);
         return cli_failed(cli, "%s", mirror_error());
     }
-    status = cluster_query_open(&t.query, cli, r->servers, r->dir, true);
+    status = tool_dir_open(&t.context, r->dir, &(uint64_t){0});
     t.top = status == 0 ? mount_dir_open(cli, r->dir, NULL) : -1;
     t.in_cluster = t.top >= 0 && r->own_keys ? path_in_cluster(r->dir) : NULL;
     if (t.top < 0)
@@ -283,7 +285,8 @@ int settings_restore(struct cli *cli, const struct settings_restore *r)
         status = cli_failed(cli, "%s must be on a mount of the whole filesystem", cli_quote(r->dir));
     else
         status = restore_all(cli, &t, json_object_get(doc, "directories"));
-    cluster_query_close(&t.query);
+    wire_arena_fini(&t.mount.a);
+    context_close(&t.context);
     close_fd(&t.top);
     free(t.in_cluster);
     json_decref(doc);
