@@ -137,7 +137,7 @@ def mistakes(c):
     refused(c, 'there is no key nobody', 'key', 'revoke', 'nobody')
     refused(c, 'letters, digits', 'key', 'add', 'two words')
     refused(c, 'addresses such as', 'key', 'add', 'x', '--from=web1')
-    refused(c, 'never, loopback or everywhere', 'key', 'plaintext', 'sometimes')
+    refused(c, 'never|loopback|everywhere', 'key', 'plaintext', 'sometimes')
 
 
 def from_the_start():
