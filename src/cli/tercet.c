@@ -24,7 +24,7 @@ extern const struct family umount_command;
 
 extern const struct family snapshot_command;
 
-static const struct family mirror_command = {.name = "mirror", .brief = "keep an off-site copy of a directory up to date, and verify it", .legacy = cmd_mirror};
+extern const struct family mirror_command;
 
 extern const struct family trash_command;
 

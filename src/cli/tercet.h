@@ -10,7 +10,6 @@
 
 #define TOOL_TIMEOUT_MS 15000
 
-int cmd_mirror(int argc, char **argv);
 
 #define STATUS_TIMEOUT_MS 2000
 #define OPTION_TIMEOUT_MS(number_)                                                                                                     \

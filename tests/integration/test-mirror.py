@@ -482,8 +482,9 @@ def bad_input(c):
     write(c.far + '/unrelated', '')
     for words, status, args in (
             ('invalid name', 2, ['add', 'a.b', source, far]), ('invalid --every', 2, ['add', 'x', source, far, '--every=soon']),
-            ('invalid --without', 2, ['add', 'x', source, far, '--without=data']), ('does not apply', 2, ['run', 'input', '--quick']),
-            ('expected: tercet mirror add', 2, ['add', 'x', source]), ('not on a Tercet mount', 1, ['add', 'x', c.dir + '/log', far]),
+            ('invalid --without', 2, ['add', 'x', source, far, '--without=data']),
+            ('--quick applies only to verify', 2, ['run', 'input', '--quick']),
+            ('usage: tercet mirror add', 2, ['add', 'x', source]), ('not on a Tercet mount', 1, ['add', 'x', c.dir + '/log', far]),
             ('must not contain each other', 1, ['add', 'x', source, source + '/copy']), ('is not empty', 1, ['add', 'x', source, c.far]),
             ('belongs to another source', 1, ['add', 'x', source, far]), ('name is in use', 1, ['add', 'input', source, far + '2']),
             ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', far + '/state/status.json', source]),

@@ -23,21 +23,21 @@
 #define RATE_MIN 16384u
 
 static struct mirror_cmd {
-    struct cli cli;
-    const char *every, *rate, *ssh, *keep, *after, *without, *servers;
+    struct cli *cli;
+    const char *every, *rate, *ssh, *keep, *after, *without;
     bool take_over, no_systemd, restart, quick, repair, force, own_keys, json;
     struct mirror_store store;
     struct mirror mirror;
-} command;
+} command; /* What it holds, including the lock, lasts until the process exits. */
 
 static int failed(struct mirror_cmd *c)
 {
-    return c->mirror.name ? cli_failed(&c->cli, "%s: %s", c->mirror.name, mirror_error()) : cli_failed(&c->cli, "%s", mirror_error());
+    return c->mirror.name ? cli_failed(c->cli, "%s: %s", c->mirror.name, mirror_error()) : cli_failed(c->cli, "%s", mirror_error());
 }
 
 static void note(const char *text)
 {
-    cli_note(&command.cli, "%s: %s", command.mirror.name, text);
+    cli_note(command.cli, "%s: %s", command.mirror.name, text);
 }
 
 static void note_waiting(const char *name TC_UNUSED)
@@ -89,9 +89,9 @@ static int read_seconds(struct mirror_cmd *c, const char *option, const char *te
         *value = 0;
         return 0;
     }
-    if (cli_duration(&c->cli, option, text, NS_PER_S, value) != 0)
+    if (cli_duration(c->cli, option, text, NS_PER_S, value) != 0)
         return CLI_USAGE;
-    return *value ? 0 : cli_usage_error(&c->cli, "invalid %s %s: expected at least one second, or %s", option, cli_quote(text), zero);
+    return *value ? 0 : cli_usage_error(c->cli, "invalid %s %s: expected at least one second, or %s", option, cli_quote(text), zero);
 }
 
 /*
@@ -114,7 +114,7 @@ static int read_keep(struct mirror_cmd *c, uint64_t *value)
     if (number.error || number.value == 0) {
         status = read_seconds(c, "--keep", c->keep, "off", value);
     } else {
-        cli_note(&c->cli, "interpreting --keep=%s as %s", cli_quote(text), format_duration(number.value, NS_PER_S, duration));
+        cli_note(c->cli, "interpreting --keep=%s as %s", cli_quote(text), format_duration(number.value, NS_PER_S, duration));
         *value = number.value;
         status = 0;
     }
@@ -133,17 +133,17 @@ static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
     m->ssh = c->ssh && *c->ssh ? c->ssh : NULL;
     m->after = c->after && *c->after ? c->after : NULL;
     if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_keep(c, &m->keep_s) ||
-        (c->rate && cli_size(&c->cli, "--rate", c->rate, &m->rate)))
+        (c->rate && cli_size(c->cli, "--rate", c->rate, &m->rate)))
         return CLI_USAGE;
     if (m->interval_s > INTERVAL_MAX_S)
-        return cli_usage_error(&c->cli, "invalid --every %s: the maximum is 366 days", cli_quote(c->every));
+        return cli_usage_error(c->cli, "invalid --every %s: the maximum is 366 days", cli_quote(c->every));
     if (m->rate && (m->rate < RATE_MIN || m->rate > INT64_MAX))
-        return cli_usage_error(&c->cli, "invalid --rate %s: expected at least 16K, or 0 for no limit", cli_quote(c->rate));
-    for (int i = 1; c->cli.argv[i]; i++) {
-        if (!text_is_utf8(c->cli.argv[i], strlen(c->cli.argv[i])))
-            return cli_usage_error(&c->cli, "%s is not valid UTF-8, which a mirror's definition must be", cli_quote(c->cli.argv[i]));
+        return cli_usage_error(c->cli, "invalid --rate %s: expected at least 16K, or 0 for no limit", cli_quote(c->rate));
+    for (int i = 1; c->cli->argv[i]; i++) {
+        if (!text_is_utf8(c->cli->argv[i], strlen(c->cli->argv[i])))
+            return cli_usage_error(c->cli, "%s is not valid UTF-8, which a mirror's definition must be", cli_quote(c->cli->argv[i]));
     }
-    return without_parse(c->without ? c->without : "", ret_without) < 0 ? cli_usage_error(&c->cli, "%s", mirror_error()) : 0;
+    return without_parse(c->without ? c->without : "", ret_without) < 0 ? cli_usage_error(c->cli, "%s", mirror_error()) : 0;
 }
 
 /* The canonical form of a path whose last component need not exist, or NULL. The caller frees it. */
@@ -248,20 +248,20 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
 
 static int do_add(struct mirror_cmd *c)
 {
-    const char *given = c->cli.args[3];
+    const char *given = c->cli->args[2];
     char *source, *destination = NULL;
     uint32_t without = 0;
     int status = read_add_options(c, &without);
 
     if (status)
         return status;
-    source = realpath(c->cli.args[2], NULL);
+    source = realpath(c->cli->args[1], NULL);
     if (source)
         destination = destination_local(given) ? canonical(given) : tc_strdup(given);
     c->mirror.source = source;
     c->mirror.destination = destination;
     if (!destination)
-        status = cli_failed(&c->cli, "%s: %s", cli_quote(source ? given : c->cli.args[2]), strerror(errno));
+        status = cli_failed(c->cli, "%s: %s", cli_quote(source ? given : c->cli->args[1]), strerror(errno));
     else if (add_mirror(c, without) < 0)
         status = failed(c);
     free(source);
@@ -288,7 +288,7 @@ static void print_run(const struct mirror_cmd *c, const struct sender *s)
 static void note_displaced(const struct mirror_cmd *c, const struct sender *s)
 {
     if (*s->displaced)
-        cli_note(&c->cli, "%s: the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
+        cli_note(c->cli, "%s: the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
                  c->mirror.name, cli_quote(c->mirror.destination), cli_quote(s->displaced));
 }
 
@@ -438,7 +438,7 @@ static int do_status(struct mirror_cmd *c)
     size_t i;
 
     if (c->mirror.name && !mirrors_has(&c->store, c->mirror.name))
-        return cli_failed(&c->cli, "%s: this host has no such mirror", c->mirror.name);
+        return cli_failed(c->cli, "%s: this host has no such mirror", c->mirror.name);
     if (mirrors_list(&c->store, &names) < 0) {
         listing_free(&names);
         return failed(c);
@@ -477,7 +477,7 @@ static int do_remove(struct mirror_cmd *c)
             : source_keep_only(&source, none, none);
     source_close(&source);
     if (r < 0 && !c->force)
-        return cli_failed(&c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
+        return cli_failed(c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
                           mirror_error());
     if (r < 0)
         note("its snapshots were not deleted; see tercet snapshot list --all");
@@ -492,7 +492,7 @@ static int do_remove(struct mirror_cmd *c)
 
 static int read_receiver_options(struct mirror_cmd *c, uint64_t keep_s, struct receiver_options *ret)
 {
-    *ret = (struct receiver_options){.path = c->cli.args[1], .keep_s = keep_s, .after = c->after && *c->after ? c->after : NULL};
+    *ret = (struct receiver_options){.path = c->cli->args[0], .keep_s = keep_s, .after = c->after && *c->after ? c->after : NULL};
     return read_keep(c, &ret->keep_s);
 }
 
@@ -504,13 +504,13 @@ static int do_serve(struct mirror_cmd *c)
     if (read_receiver_options(c, KEEP_DEFAULT_S, &options))
         return CLI_USAGE;
     if (isatty(STDIN_FILENO))
-        return cli_usage_error(&c->cli, "serve is started by the sender of a mirror, directly or through ssh; see tercet mirror add");
+        return cli_usage_error(c->cli, "serve is started by the sender of a mirror, directly or through ssh; see tercet mirror add");
     return mirror_serve(&options, &reported) == 0 ? CLI_OK : reported ? CLI_FAILED : failed(c);
 }
 
 static void note_skipped(const char *text)
 {
-    cli_note(&command.cli, "%s", text);
+    cli_note(command.cli, "%s", text);
 }
 
 static int do_finish(struct mirror_cmd *c)
@@ -533,109 +533,76 @@ static int do_finish(struct mirror_cmd *c)
     return CLI_OK;
 }
 
-static int do_settings(struct mirror_cmd *c)
+static int do_settings(struct context *c)
 {
-    return settings_restore(&c->cli, &(struct settings_restore){c->cli.args[1], c->cli.args[2], c->servers, c->own_keys});
+    return settings_restore(c->cli, &(struct settings_restore){c->cli->args[0], c->cli->args[1], c->servers, command.own_keys});
 }
 
 /* ---- the command ---- */
 
-static const struct mirror_verb {
-    const char *name, *arguments, *options; /* each option is surrounded by spaces */
-    int least, most;
-    bool names_mirror, needs_root;
-    int (*run)(struct mirror_cmd *c);
-} subcommands[] = {
-    {"add", "NAME DIR [HOST:]DEST", " every rate ssh keep after without take-over no-systemd ", 3, 3, true, true, do_add},
-    {"run", "NAME", " restart ", 1, 1, true, true, do_run},
-    {"status", "[NAME]", "", 0, 1, true, false, do_status},
-    {"verify", "NAME", " quick repair ", 1, 1, true, true, do_verify},
-    {"remove", "NAME", " force no-systemd ", 1, 1, true, true, do_remove},
-    {"serve", "DEST", " keep after ", 1, 1, false, false, do_serve},
-    {"finish", "DEST", " keep after ", 1, 1, false, false, do_finish},
-    {"settings", "FILE DIR", " own-keys servers ", 2, 2, false, false, do_settings},
+enum action { DO_ADD, DO_RUN, DO_STATUS, DO_VERIFY, DO_REMOVE, DO_SERVE, DO_FINISH };
+
+static int run(struct context *context)
+{
+    static int (*const actions[])(struct mirror_cmd *c) = {
+        [DO_ADD] = do_add,       [DO_RUN] = do_run,     [DO_STATUS] = do_status, [DO_VERIFY] = do_verify,
+        [DO_REMOVE] = do_remove, [DO_SERVE] = do_serve, [DO_FINISH] = do_finish};
+    const struct subcommand *k = context->command;
+    struct mirror_cmd *c = &command;
+
+    c->cli = context->cli;
+    c->json = context->json;
+    c->mirror.name = word_listed(k->args, "NAME") && c->cli->n_args > 0 ? c->cli->args[0] : NULL;
+    if (c->mirror.name && !mirror_name_valid(c->mirror.name))
+        return cli_usage_error(c->cli, "invalid name %s: expected up to %d letters, digits, '_' and '-'", cli_quote(c->mirror.name),
+                               MIRROR_NAME_MAX);
+    if (c->mirror.name && k->changes && geteuid() != 0)
+        return cli_failed(c->cli, "%s must be run as root, because a mirror reads the files of all users", k->words);
+    mirrors_open(&c->store, c->cli->config_path);
+    return actions[k->op](c);
+}
+
+static const struct cli_option options[] = {
+    {.name = "every", .value = "TIME", .text = "the time between runs, or manual", .by_default = "1h", .string = &command.every},
+    {.name = "rate", .value = "SIZE", .text = "send at most this much per second", .string = &command.rate},
+    {.name = "ssh", .value = "COMMAND", .text = "the ssh command with its options", .by_default = "ssh", .string = &command.ssh},
+    {.name = "without", .value = "LIST", .text = "do not copy owners, acls, xattrs or subseconds", .string = &command.without},
+    {.name = "take-over", .text = "use a destination that belongs to another source", .flag = &command.take_over},
+    {.name = "no-systemd", .text = "do not change systemd timers", .flag = &command.no_systemd},
+    {.name = "keep", .value = "TIME", .text = "retain snapshots of a DEST on Tercet, or off", .by_default = "30d",
+     .string = &command.keep},
+    {.name = "after", .value = "COMMAND", .text = "run this in DEST after each run", .string = &command.after},
+    {.name = "restart", .text = "abandon an interrupted run instead of resuming it", .flag = &command.restart},
+    {.name = "quick", .text = "compare names and attributes, but not content", .flag = &command.quick},
+    {.name = "repair", .text = "make the destination match the source", .flag = &command.repair},
+    {.name = "force", .text = "continue even if the source cannot be reached", .flag = &command.force},
+    {.name = "own-keys", .text = "only create the directories that had their own keys", .flag = &command.own_keys},
+    {0},
 };
 
-static int check_options(struct mirror_cmd *c, const struct mirror_verb *sub)
-{
-    for (const struct cli_option *o = c->cli.options; o->name; o++) {
-        char word[32];
+#define CHANGE(action) .needs = NEEDS_FILES, .changes = true, .run = run, .op = (action)
 
-        (void)snprintf(word, sizeof(word), " %s ", o->name);
-        if ((o->flag ? *o->flag : *o->string != NULL) && o->flag != &c->json && !strstr(sub->options, word))
-            return cli_usage_error(&c->cli, "--%s does not apply to %s", o->name, sub->name);
-    }
-    return 0;
-}
+static const struct subcommand subcommands[] = {
+    {"add", "NAME DIR [HOST:]DEST", "define a mirror or change its options, and enable its timer",
+     "every rate ssh keep after without take-over no-systemd", CHANGE(DO_ADD)},
+    {"run", "NAME", "bring the copy up to date, resuming an interrupted run", "restart", CHANGE(DO_RUN)},
+    {"status", "[NAME]", "show how far behind each mirror of this host is", .needs = NEEDS_FILES, .run = run, .op = DO_STATUS},
+    {"verify", "NAME", "compare every file of the copy with the source", "quick repair", CHANGE(DO_VERIFY)},
+    {"remove", "NAME", "stop a mirror and delete its snapshots, but not the copy", "force no-systemd", CHANGE(DO_REMOVE)},
+    {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "keep after", CHANGE(DO_SERVE)},
+    {"finish", "DEST", "at the destination: complete an interrupted run without the source", "keep after", CHANGE(DO_FINISH)},
+    {"settings", "FILE DIR", "after a restore: apply the quotas, schedules and retentions in DEST/settings.json", "own-keys servers",
+     .needs = NEEDS_MOUNT, .changes = true, .run = do_settings},
+    {0},
+};
 
-static int dispatch(struct mirror_cmd *c)
-{
-    const struct mirror_verb *sub = subcommands;
-    int n = c->cli.n_args - 1, status;
-
-    if (c->cli.check_config)
-        return tool_check_config(&c->cli);
-    while (n >= 0 && sub < subcommands + ARRAY_SIZE(subcommands) && strcmp(sub->name, c->cli.args[0]) != 0)
-        sub++;
-    if (n < 0 || sub == subcommands + ARRAY_SIZE(subcommands))
-        return cli_usage_error(&c->cli, "expected one of add, run, status, verify, remove, serve, finish and settings; see --help");
-    if (n < sub->least || n > sub->most)
-        return cli_usage_error(&c->cli, "expected: tercet mirror %s %s", sub->name, sub->arguments);
-    if (check_options(c, sub))
-        return CLI_USAGE;
-    c->mirror.name = sub->names_mirror && n > 0 ? c->cli.args[1] : NULL;
-    if (c->mirror.name && !mirror_name_valid(c->mirror.name))
-        return cli_usage_error(&c->cli, "invalid name %s: expected up to %d letters, digits, '_' and '-'", cli_quote(c->mirror.name),
-                               MIRROR_NAME_MAX);
-    if (sub->needs_root && geteuid() != 0)
-        return cli_failed(&c->cli, "%s must be run as root, because a mirror reads the files of all users", sub->name);
-    mirrors_open(&c->store, c->cli.config_path);
-    status = sub->run(c);
-    mirrors_close(&c->store);
-    json_decref(c->mirror.doc);
-    return status;
-}
-
-int cmd_mirror(int argc, char **argv)
-{
-    struct mirror_cmd *c = &command;
-    static const struct cli_option options[] = {
-        {.name = "every", .value = "TIME", .text = "add: the time between runs, or manual", .by_default = "1h", .string = &command.every},
-        {.name = "rate", .value = "SIZE", .text = "add: send at most this much per second", .string = &command.rate},
-        {.name = "ssh", .value = "COMMAND", .text = "add: the ssh command with its options", .by_default = "ssh", .string = &command.ssh},
-        {.name = "without", .value = "LIST", .text = "add: do not copy owners, acls, xattrs or subseconds", .string = &command.without},
-        {.name = "take-over", .text = "add: use a destination that belongs to another source", .flag = &command.take_over},
-        {.name = "no-systemd", .text = "add, remove: do not change systemd timers", .flag = &command.no_systemd},
-        {.name = "keep", .value = "TIME", .text = "add, serve, finish: retain snapshots of a DEST on Tercet, or off", .by_default = "30d",
-         .string = &command.keep},
-        {.name = "after", .value = "COMMAND", .text = "add, serve, finish: run this in DEST after each run", .string = &command.after},
-        {.name = "restart", .text = "run: abandon an interrupted run instead of resuming it", .flag = &command.restart},
-        {.name = "quick", .text = "verify: compare names and attributes, but not content", .flag = &command.quick},
-        {.name = "repair", .text = "verify: make the destination match the source", .flag = &command.repair},
-        {.name = "force", .text = "remove: continue even if the source cannot be reached", .flag = &command.force},
-        {.name = "own-keys", .text = "settings: only create the directories that had their own keys", .flag = &command.own_keys},
-        OPTION_JSON(&command.json),
-        OPTION_SERVERS(&command.servers),
-        {0},
-    };
-    int status = 0;
-
-    c->cli = (struct cli){
-        .program = "tercet mirror",
-        .synopsis = "add NAME DIR [HOST:]DEST | run|verify|remove NAME | status [NAME] | serve|finish DEST | settings FILE DIR",
-        .summary = "Keep a copy of DIR in DEST/tree, an ordinary directory on this or another host, by sending what has changed.\n"
-                   "  add       define a mirror or change its options, and enable its timer\n"
-                   "  run       bring the copy up to date, resuming an interrupted run\n"
-                   "  status    show how far behind each mirror of this host is\n"
-                   "  verify    compare every file of the copy with the source\n"
-                   "  remove    stop a mirror and delete its snapshots, but not the copy\n"
-                   "  serve     receive a mirror; the sender starts this, or ssh as a forced command\n"
-                   "  finish    at the destination: complete an interrupted run without the source\n"
-                   "  settings  after a restore: apply the quotas, schedules and retentions in DEST/settings.json",
-        .options = options,
-        .config = true,
-        .examples = "tercet mirror add home /mnt/tercet/home backup-host:/srv/home --every=1h\n"
-                    "tercet mirror verify home",
-    };
-    return cli_parse(&c->cli, argc, argv, &status) ? dispatch(c) : status;
-}
+const struct family mirror_command = {
+    .name = "mirror",
+    .brief = "keep an off-site copy of a directory up to date, and verify it",
+    .summary = "Keep a copy of DIR in DEST/tree, an ordinary directory on this or another host, by sending what has changed.",
+    .examples = "tercet mirror add home /mnt/tercet/home backup-host:/srv/home --every=1h\n"
+                "tercet mirror status\n"
+                "tercet mirror verify home",
+    .options = options,
+    .commands = subcommands,
+};

@@ -26,13 +26,6 @@ void mirrors_open(struct mirror_store *s, const char *config_path)
     s->results = tc_strdup(s->is_system ? SETUP_STATE "/mirrors" : s->definitions);
 }
 
-void mirrors_close(struct mirror_store *s)
-{
-    close_fd(&s->lock);
-    free(s->definitions);
-    free(s->results);
-}
-
 static int open_created(const char *path)
 {
     char *parent = tc_strdup(path), *slash = strrchr(parent, '/');

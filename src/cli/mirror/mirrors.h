@@ -22,8 +22,8 @@ struct mirror_store {
     int lock;
 };
 
+/* The store, and a lock in it, last until the process exits. */
 void mirrors_open(struct mirror_store *s, const char *config_path);
-void mirrors_close(struct mirror_store *s);
 /* Waits until no other command on this host works on the mirror. */
 TC_MUST_CHECK int mirrors_lock(struct mirror_store *s, const char *name, void (*waiting)(const char *name));
 /* Lists the names of the mirrors. The caller ends with listing_free(). */
