@@ -6,91 +6,26 @@
 
 #include "common/auth/own_key.h"
 
-extern const struct family init_command;
-
-extern const struct family join_command;
-
-extern const struct family leave_command;
-
-extern const struct family rebuild_command;
-
-extern const struct family set_address_command;
-
-extern const struct family format_command;
-
-extern const struct family mount_command;
-
-extern const struct family umount_command;
-
-extern const struct family snapshot_command;
-
-extern const struct family mirror_command;
-
-extern const struct family trash_command;
-
-extern const struct family versions_command;
-
-extern const struct family clone_command;
-
-extern const struct family usage_command;
-
-extern const struct family quota_command;
-
-extern const struct family status_command;
-
-extern const struct family ok_to_stop_command;
-
-extern const struct family ready_command;
-
-extern const struct family events_command;
-
-extern const struct family top_command;
-
-extern const struct family stats_command;
-
-extern const struct family metrics_command;
-
-extern const struct family tradeoffs_command;
-
-extern const struct family node_command;
-
-extern const struct family meta_command;
-
-extern const struct family client_command;
-
-extern const struct family recover_command;
-
-extern const struct family salvage_command;
-
-extern const struct family replicas_command;
-
-extern const struct family names_command;
-
-extern const struct family key_command;
-
-extern const struct family gateway_command;
-
-extern const struct family scrub_command;
-
-extern const struct family verify_command;
-
-extern const struct family locate_command;
-
-extern const struct family explain_command;
-
-extern const struct family clean_command;
+extern const struct family init_command, join_command, leave_command, rebuild_command, set_address_command, format_command, mount_command,
+    umount_command;
+extern const struct family snapshot_command, mirror_command, trash_command, versions_command, clone_command, usage_command, quota_command;
+extern const struct family status_command, ok_to_stop_command, ready_command, events_command, top_command, stats_command, metrics_command,
+    tradeoffs_command;
+extern const struct family node_command, meta_command, client_command, recover_command, salvage_command, replicas_command, names_command,
+    key_command, gateway_command;
+extern const struct family scrub_command, verify_command, locate_command, explain_command, clean_command;
 
 #define FAMILIES(...) ((const struct family *const[]){__VA_ARGS__, NULL})
 
 const struct chapter chapters[] = {
-    {"Setting up", FAMILIES(&init_command, &join_command, &leave_command, &rebuild_command, &set_address_command, &format_command, &mount_command,
-                            &umount_command)},
-    {"Files and directories", FAMILIES(&snapshot_command, &mirror_command, &trash_command, &versions_command, &clone_command, &usage_command,
-                                       &quota_command)},
-    {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &top_command, &stats_command, &metrics_command,
-                            &tradeoffs_command)},
-    {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command, &replicas_command,
-                                        &names_command, &key_command, &gateway_command)},
+    {"Setting up", FAMILIES(&init_command, &join_command, &leave_command, &rebuild_command, &set_address_command, &format_command,
+                            &mount_command, &umount_command)},
+    {"Files and directories", FAMILIES(&snapshot_command, &mirror_command, &trash_command, &versions_command, &clone_command,
+                                       &usage_command, &quota_command)},
+    {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &top_command, &stats_command,
+                            &metrics_command, &tradeoffs_command)},
+    {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command,
+                                        &replicas_command, &names_command, &key_command, &gateway_command)},
     {"Data integrity", FAMILIES(&scrub_command, &verify_command, &locate_command, &explain_command, &clean_command)},
     {0},
 };

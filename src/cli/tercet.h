@@ -1,32 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The command `tercet`: what its verbs share. Each verb is a cmd_*.c with one function that gets its own
- * command line and returns the exit status.
- */
+/* The command `tercet`: what its subcommands share. Each family of subcommands is described by a cmd_*.c (dispatch/command.h). */
 #pragma once
 
 #include "cli/dispatch/command.h"
 #include "meta/fsm/restore_plan.h"
 
 #define TOOL_TIMEOUT_MS 15000
-
-
 #define STATUS_TIMEOUT_MS 2000
 #define OPTION_TIMEOUT_MS(number_)                                                                                                     \
     {.name = "timeout-ms", .value = "N", .text = "how long to wait for the metadata servers", .by_default = "2000", .number = (number_), \
      .unit_ns = NS_PER_MS}
-
-/* Options that most verbs have. */
-#define OPTION_JSON(flag_) {.name = "json", .text = "print the result as JSON", .flag = (flag_)}
-#define OPTION_SERVERS(string_)                                                                                         \
-    {.name = "servers", .value = "LIST", .text = "the metadata servers to contact, as HOST[:PORT],...",                  \
-     .string = (string_)}
 
 /*
  * cluster_select.c: finds the cluster and the key from the options, cli->cluster_path, the configuration or this machine's mounts.
  * Returns false after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
  */
 TC_MUST_CHECK bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
+/* The same, followed by tool_cluster_follow() unless @servers is given. */
 TC_MUST_CHECK bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 /* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
 void tool_cluster_follow(struct tool_members *m);

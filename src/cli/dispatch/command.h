@@ -70,7 +70,6 @@ struct family {
     const char *by_default;           /* the subcommand that runs if none is given, or NULL */
     const struct cli_option *options; /* They store their values in static variables. The list ends with {0}, and may be NULL. */
     const struct subcommand *commands;   /* ends with {0} */
-    int (*legacy)(int argc, char **argv);
 };
 
 /* A group of families in the help. Both lists end with NULL. */

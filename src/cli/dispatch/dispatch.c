@@ -146,8 +146,6 @@ int command_dispatch(int argc, char **argv)
         const char *topic = argc > 2 ? argv[2] : "-";
 
         f = family_named(topic);
-        if (f && f->legacy)
-            return f->legacy(2, (char *[]){argv[2], cli_keep(tc_strdup("--help")), NULL});
         if (f)
             help_family(f, argc > 3 ? argv[3] : "");
         else if (strcmp(topic, "--table") == 0)
@@ -166,5 +164,5 @@ int command_dispatch(int argc, char **argv)
     name = argv[at];
     memmove(&argv[2], &argv[1], (size_t)(at - 1) * sizeof *argv);
     argv[1] = name;
-    return f->legacy ? f->legacy(argc - 1, argv + 1) : run_family(f, argc - 1, argv + 1);
+    return run_family(f, argc - 1, argv + 1);
 }

@@ -146,7 +146,7 @@ static json_t *family_json(const struct family *f, const char *heading)
         json_array_append_new(described, json_pack("{s:s, s:s?, s:s%, s:s?, s:s, s:s?, s:s?, s:s?}", "name", o->name, "alias", o->alias,
                                                    "letter", &o->letter, (size_t)(o->letter != 0), "value", o->value, "text", o->text,
                                                    "default", o->by_default, "requires", o->requires, "excludes", o->excludes));
-    for (const struct subcommand *k = f->commands; k && k->words; k++)
+    for (const struct subcommand *k = f->commands; k->words; k++)
         json_array_append_new(commands, command_json(f, k, options));
     return json_pack("{s:s, s:s, s:s, s:s?, s:s?, s:s?, s:s?, s:o, s:o}", "name", f->name, "chapter", heading, "brief", f->brief, "summary",
                      f->summary, "notes", f->notes, "examples", f->examples, "synonyms", f->synonyms, "options", described, "commands",
@@ -208,7 +208,7 @@ void help_complete(char **words, int n)
 
     for (size_t i = 0; !f && family_at(i); i++)
         printf("%s\t%s\n", family_at(i)->name, family_at(i)->brief);
-    if (!f || f->legacy)
+    if (!f)
         return;
     at = family_next_word(f, n, words, at + 1);
     word = topic_of(f, at < n ? words[at] : "");

@@ -63,15 +63,13 @@ void family_options(const struct family *f, struct context *c, struct cli_option
         ret[n++] = *o;
     }
     ret[n++] = (struct cli_option){.name = "json", .text = "print the result as JSON", .flag = c ? &c->json : NULL};
-    for (const struct subcommand *k = f->commands; k && k->words; k++) {
+    for (const struct subcommand *k = f->commands; k->words; k++) {
         if (command_obeys(k, "servers")) {
             ret[n++] = (struct cli_option){.name = "servers", .value = "LIST", .string = c ? &c->servers : NULL,
                                            .text = "the metadata servers to contact, as HOST[:PORT],..."};
             break;
         }
     }
-    if (f->legacy)
-        ret[n++] = (struct cli_option){.name = "servers", .value = "LIST", .text = ""};
     ret[n] = (struct cli_option){0};
 }
 
@@ -135,7 +133,7 @@ enum needs family_needs(const struct family *f)
 {
     enum needs most = NEEDS_NOTHING;
 
-    for (const struct subcommand *k = f->commands; k && k->words; k++)
+    for (const struct subcommand *k = f->commands; k->words; k++)
         most = MAX(most, k->needs);
     return most;
 }

@@ -268,17 +268,6 @@ static int take_option(struct cli *c, int opt, char **argv)
     return r == 0 ? -1 : r;
 }
 
-/* Removes the last argument if it is the optional path that selects the cluster. */
-static void take_path(struct cli *c)
-{
-    const char *last = c->n_args > 0 ? c->args[c->n_args - 1] : NULL;
-
-    if (!last || c->takes_path == CLI_NO_PATH)
-        return;
-    if (c->takes_path == CLI_PATH_ONLY || strcmp(last, ".") == 0 || strcmp(last, "..") == 0 || (strchr(last, '/') && !strstr(last, "://")))
-        c->cluster_path = c->args[--c->n_args];
-}
-
 bool cli_parse(struct cli *c, int argc, char **argv, int *ret_status)
 {
     struct option longs[OPTIONS_MAX + 1];
@@ -302,7 +291,6 @@ bool cli_parse(struct cli *c, int argc, char **argv, int *ret_status)
     }
     c->n_args = argc - optind;
     c->args = argv + optind;
-    take_path(c);
     return true;
 }
 

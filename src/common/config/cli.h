@@ -30,19 +30,11 @@ struct cli_option {
 };
 enum { CLI_OPTIONS_MAX = 24 };
 
-/* Whether the last argument may be a path that selects the cluster. cli_parse() moves it from cli.args to cli.cluster_path. */
-enum cli_path {
-    CLI_NO_PATH,
-    CLI_PATH_ONLY, /* the command has no other arguments */
-    CLI_PATH_LAST, /* it has others, so the path must contain a slash, or be "." or ".." */
-};
-
 struct cli {
     const char *program;  /* "tercet-meta" */
     const char *synopsis; /* "--config=FILE --id=N" */
     const char *summary;  /* a sentence or two for --help */
     const char *examples; /* command lines for --help, one per line, each with an optional "# comment" */
-    enum cli_path takes_path;
     const struct cli_option *options; /* ends with a NULL name; may be NULL */
     bool config;          /* takes --config=FILE and --check-config ... */
     bool writes_config;   /* ... or, as it makes that file, --config alone */
