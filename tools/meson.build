@@ -45,12 +45,15 @@ install_data('../packaging/systemd/tercet.logrotate', rename: 'tercet', install_
 install_data('../packaging/tercet.conf', install_dir: get_option('datadir') / 'doc' / 'tercet' / 'examples')
 install_data('../src/cli/completion.bash', rename: 'tercet', install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 install_data('../src/cli/completion.zsh', rename: '_tercet', install_dir: get_option('datadir') / 'zsh' / 'site-functions')
-install_man('../docs/man/tercet.1', '../docs/man/tercet-meta.8', '../docs/man/tercet-storage.8',
+install_man('../docs/man/tercet-meta.8', '../docs/man/tercet-storage.8',
   '../docs/man/mount.tercet.8', '../docs/man/tercet-fuse.8', '../docs/man/tercet-gateway.8')
 gen_man = executable('gen-man', '../src/cli/gen-man.c', dependencies: [common_dep])
 custom_target('tercet.conf.5', output: 'tercet.conf.5', command: gen_man, capture: true,
   install: true, install_dir: get_option('mandir') / 'man5')
+man_of_table = [find_program('man-of-table.py'), tercet_exe, files('../docs/man/tercet.1.in')]
+custom_target('tercet.1', output: 'tercet.1', capture: true, command: man_of_table, install: true,
+  install_dir: get_option('mandir') / 'man1')
 foreach verb : ['top', 'stats', 'tradeoffs', 'metrics']
   custom_target('tercet-' + verb + '.1', output: 'tercet-' + verb + '.1', capture: true,
-    command: [find_program('man-of-help.py'), tercet_exe, verb], install: true, install_dir: get_option('mandir') / 'man1')
+    command: man_of_table + [verb], install: true, install_dir: get_option('mandir') / 'man1')
 endforeach
