@@ -182,7 +182,7 @@ static void complete_options(const struct family *f, const char *word)
 /* Offers the words in lower case that the description of argument number @index contains. */
 static void complete_argument(const struct subcommand *k, int index)
 {
-    const char *at = k->args;
+    const char *at = k->args, *paths = "PATH DIR FILE DEST PLACE";
 
     FOR_EACH_WORD(at, n, " ") {
         char *form = tc_asprintf("%.*s", (int)n, at);
@@ -195,9 +195,25 @@ static void complete_argument(const struct subcommand *k, int index)
         index--;
         free(form);
     }
-    if (command_takes_path(k) || word_listed(k->args, "PATH") || (k->args && strstr(k->args, "DIR")) || word_listed(k->args, "FILE") ||
-        word_listed(k->args, "DEST"))
-        printf("FILE\n");
+    FOR_EACH_WORD(paths, n, " ") {
+        if (command_takes_path(k) || (k->args && memmem(k->args, strlen(k->args), paths, n))) {
+            printf("FILE\n");
+            break;
+        }
+    }
+}
+
+/* Returns false unless @option takes the next word as its value. */
+static bool complete_value(const struct family *f, char *option)
+{
+    const char *value = word_listed("--config --key", option) ? "FILE" : NULL;
+
+    if (family_next_word(f, 2, (char *[]){option, option + strlen(option)}, 0) < 2)
+        return false;
+    for (const struct cli_option *o = f->options; o && o->name; o++)
+        value = strcmp(o->name, option + 2) == 0 ? o->value : value;
+    complete_argument(&(struct subcommand){.args = value}, 0);
+    return true;
 }
 
 void help_complete(char **words, int n)
@@ -206,9 +222,13 @@ void help_complete(char **words, int n)
     int at = family_find(n, words, 0, &f), index = 0;
     const char *word;
 
+    if (!f && n > 0 && complete_value(family_at(0), words[n - 1]))
+        return;
     for (size_t i = 0; !f && family_at(i); i++)
         printf("%s\t%s\n", family_at(i)->name, family_at(i)->brief);
     if (!f)
+        return;
+    if (complete_value(f, words[n - 1]))
         return;
     at = family_next_word(f, n, words, at + 1);
     word = topic_of(f, at < n ? words[at] : "");
