@@ -22,6 +22,7 @@ class Check(NamedTuple):
 
 CHECKS = [
     Check('commands', 'commands.md', 'src/cli/*/cmd_*.c', r'struct family \w+ = \{\s+\.name = "([\w-]+)"', r'`tercet %s\b', 25),
+    Check('failure codes', 'commands.md', 'src/common/config/failure.h', r'X\(\w+, "(\w+)"', r'\| (?:`\w+`, )*`%s`', 20),
     Check('configuration keys', 'configuration.md', 'src/common/config/config.c', r'CONFIG_\w+, AT\(config_\w+, (\w+?)(?:_ms)?\)',
           r'\| (?:`\w+`, )?`%s(?:_ms)?`', 28),
     Check('mount options', 'configuration.md', 'src/fuse/options.c', r'cmp\(word, "(\w+=)', r'\| `%s`', 8),
