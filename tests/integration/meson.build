@@ -17,6 +17,7 @@ default_tests = [
   'quota-exact',
   'creates',
   'fallocate-trash',
+  'file-options',
   'keys',
   'mount-memory',
   'relay routes',

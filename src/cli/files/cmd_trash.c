@@ -23,11 +23,28 @@ static const char *since;
 
 /* ---- list ---- */
 
+/* Removes the entries that --since and --id exclude. */
+static void entries_select(const struct trash *t, struct trash_entries *l)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < l->n; i++) {
+        if (l->items[i].removed >= t->since && (!t->id || l->items[i].id == t->id))
+            l->items[kept++] = l->items[i];
+        else
+            trash_entry_free(&l->items[i]);
+    }
+    l->n = kept;
+}
+
 static int read_below(struct trash *t, int fd, const char *dir, struct trash_entries *l)
 {
     int r = trash_read(t, fd, (struct trash_list_req){.since = t->since}, l);
 
-    return r ? trash_refused(t, dir, r) : 0;
+    if (r)
+        return trash_refused(t, dir, r);
+    entries_select(t, l);
+    return 0;
 }
 
 /* @path is no existing directory. Reads the content of the newest deleted directory with that path, or the versions of the file. */
@@ -35,7 +52,6 @@ static int read_deleted(struct trash *t, const char *path, struct trash_entries 
 {
     struct trash_found found;
     int status = trash_find(t, path, &found);
-    size_t kept = 0;
 
     if (status == 0 && found.entries.n == 0 && access(path, F_OK) < 0) {
         status = cli_failed(t->cli, "%s does not exist, and is not in the trash", cli_quote(path));
@@ -47,14 +63,7 @@ static int read_deleted(struct trash *t, const char *path, struct trash_entries 
         found.entries = (struct trash_entries){0};
     }
     trash_found_free(&found);
-    for (size_t i = 0; i < l->n; i++) {
-        if (l->items[i].removed >= t->since) {
-            l->items[kept++] = l->items[i];
-            continue;
-        }
-        trash_entry_free(&l->items[i]);
-    }
-    l->n = kept;
+    entries_select(t, l);
     return status;
 }
 
@@ -126,6 +135,8 @@ static int do_list(struct trash *t, int n, char **dirs)
         print_json(&l, dir);
     else if (status == 0 && l.n)
         print_lines(&l);
+    else if (status == 0 && t->id)
+        printf("No entry in the trash of %s matches.\n", cli_quote(dir));
     else if (status == 0 && l.keep)
         printf("%s. Files deleted from %s are kept for %s.\n",
                t->since ? "Nothing in the trash was deleted since then" : "The trash is empty", cli_quote(dir),
@@ -170,6 +181,9 @@ static int do_empty(struct trash *t, int n, char **dirs)
     if (fd < 0)
         return CLI_FAILED;
     status = read_below(t, fd, dir, &l);
+    if (status == 0 && t->id && l.n == 0)
+        status = cli_fail(t->cli, FAIL_NOT_FOUND, "the trash of %s has no entry with the ID %" PRIu64 "%s; nothing was deleted",
+                          cli_quote(dir), t->id, t->since ? " for the given --since" : "");
     if (status == 0 && n == 0 && l.n && isatty(STDIN_FILENO) && !confirmed(l.n))
         status = cli_failed(t->cli, "nothing was deleted");
     if (l.n)
@@ -262,6 +276,8 @@ static int run(struct context *c)
     trash.json = c->json;
     if (since && cli_time(c->cli, "--since", since, 0, &trash.since) != 0)
         return CLI_USAGE;
+    if (c->command->op != RESTORE && cli_given(c->cli, "id") && trash.id == 0)
+        return cli_usage_error(c->cli, "--id=0 selects no single entry; the content of a directory that was deleted whole has no IDs");
     return handlers[c->command->op](&trash, c->cli->n_args, c->cli->args);
 }
 
@@ -275,14 +291,13 @@ static const struct cli_option options[] = {
 #define RUN(op_) .needs = NEEDS_MOUNT, .run = run, .op = (op_)
 
 static const struct subcommand subcommands[] = {
-    {"list", "[PATH]", "show what was deleted in a directory and below it, or what a deleted directory contains", "since", "to id",
-     RUN(LIST)},
+    {"list", "[PATH]", "show what was deleted in a directory and below it, or what a deleted directory contains", "since id", RUN(LIST)},
     {"restore", "PATH...", "restore a file, or the newest version of everything that was deleted in a directory", "*", RUN(RESTORE),
      .changes = true},
-    {"empty", "[DIR]", "permanently delete everything in the trash of DIR and its subdirectories", "since", "to id", RUN(EMPTY),
+    {"empty", "[DIR]", "permanently delete everything in the trash of DIR and its subdirectories", "since id", RUN(EMPTY),
      .changes = true},
     {"keep", "DIR [RETENTION]", "show or set the retention: a duration such as 7d, off, or inherit (from the parent directory)",
-     .tolerates = "since to id", RUN(KEEP), .changes = true},
+     RUN(KEEP), .changes = true},
     {0},
 };
 

@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that the commands for files and mounts obey or refuse each option, and that their failures have stable codes."""
+import json, os, subprocess
+
+from cluster import Cluster, need_fuse, need_root, program, read, wait_until, write
+
+
+def tercet(*args, status=0):
+    r = subprocess.run([program('tercet'), *args], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
+    assert r.returncode == status, r
+    return r.stdout
+
+
+def document(*args, status=0):
+    return json.loads(tercet(*args, '--json', status=status))
+
+
+def trash_ids(top):
+    def listed(*options):
+        return {entry['path']: entry['id'] for entry in document('trash', 'list', top, *options)['removed']}
+    os.mkdir(top + '/below')
+    for name in 'secret', 'thesis', 'below/photo':
+        write(top + '/' + name, name)
+        os.unlink(top + '/' + name)
+    wait_until('three entries in the trash', lambda: len(listed()) == 3)
+    ids = listed()
+    secret = '--id=%d' % ids['secret']
+    assert listed(secret) == {'secret': ids['secret']}
+    assert not document('trash', 'list', top + '/thesis', secret)['removed']
+    for refused in (['empty', top, '--id=0'], ['empty', top, '--to=yesterday'], ['list', top, '--to=yesterday'],
+                    ['keep', top, 'off', secret], ['keep', top, 'off', '--since=1h']):
+        tercet('trash', *refused, status=2)
+    assert document('trash', 'empty', top + '/below', secret, status=1)['code'] == 'not_found'
+    assert listed() == ids
+    assert document('trash', 'empty', top, secret) == {'files': 1, 'bytes': 6}
+    assert document('trash', 'empty', top, secret, status=1)['code'] == 'not_found'
+    assert set(listed()) == {'thesis', 'below/photo'}
+    tercet('trash', 'restore', top + '/thesis')
+    assert read(top + '/thesis') == 'thesis'
+
+
+def main():
+    need_fuse()
+    need_root('taking snapshots and setting quotas')
+    with Cluster(metas=1, storages=3) as c:
+        os.environ['TERCET_CONFIG'] = c.conf
+        m = c.start().mount()
+        for case in (trash_ids,):
+            top = m.path + '/' + case.__name__
+            os.mkdir(top)
+            case(top)
+
+
+if __name__ == '__main__':
+    main()
