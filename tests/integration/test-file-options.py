@@ -40,6 +40,15 @@ def trash_ids(top):
     assert read(top + '/thesis') == 'thesis'
 
 
+def upgrade_dry_run(m):
+    daemon = m.served_by()
+    assert 'would be replaced' in tercet('mount', '--upgrade', '--dry-run', m.path)
+    tercet('mount', '--upgrade', '-o', 'ro', m.path, status=2)
+    assert m.served_by() == daemon
+    tercet('mount', '--upgrade', m.path)
+    assert m.served_by() != daemon
+
+
 def main():
     need_fuse()
     need_root('taking snapshots and setting quotas')
@@ -50,6 +59,7 @@ def main():
             top = m.path + '/' + case.__name__
             os.mkdir(top)
             case(top)
+        upgrade_dry_run(m)
 
 
 if __name__ == '__main__':

@@ -403,7 +403,8 @@ static int run_upgrade(struct context *c)
 }
 
 static const struct cli_option options[] = {
-    {.name = "upgrade", .text = "switch the mount on DIR to the installed version without unmounting it", .flag = &upgrade},
+    {.name = "upgrade", .text = "switch the mount on DIR to the installed version without unmounting it", .flag = &upgrade,
+     .excludes = "options"},
     {.name = "all", .text = "with --upgrade: upgrade every Tercet mount on this host", .flag = &all},
     {.name = "options", .letter = 'o', .value = "LIST", .text = "mount options for a new entry in " FSTAB "; see mount.tercet(8)",
      .string = &mount_options},
@@ -413,7 +414,7 @@ static const struct cli_option options[] = {
 
 static const struct subcommand subcommands[] = {
     {"", "HOST[:/DIRECTORY] DIR", .options = "options dry-run", .changes = true, .run = run},
-    {"--upgrade", "[DIR]", .options = "all", .tolerates = "options dry-run", .changes = true, .run = run_upgrade},
+    {"--upgrade", "[DIR]", .options = "all dry-run", .changes = true, .run = run_upgrade},
     {0},
 };
 

@@ -30,7 +30,7 @@ struct outcome {
     int open_error, replace_error, after_error;
 };
 
-static void upgrade(const char *dir, struct outcome *o)
+static void upgrade(const char *dir, bool dry_run, struct outcome *o)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
@@ -38,7 +38,7 @@ static void upgrade(const char *dir, struct outcome *o)
         o->open_error = errno;
     else if (ioctl(fd, TERCET_IOC_ABOUT, &o->before) != 0)
         o->replace_error = EOPNOTSUPP;
-    else if (ioctl(fd, TERCET_IOC_REPLACE) != 0)
+    else if (!dry_run && ioctl(fd, TERCET_IOC_REPLACE) != 0)
         o->replace_error = errno;
     if (fd >= 0 && o->replace_error != EOPNOTSUPP && ioctl(fd, TERCET_IOC_ABOUT, &o->after) != 0)
         o->after_error = errno;
@@ -60,6 +60,10 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     if (error == EOPNOTSUPP)
         return cli_failed(cli, "%s: this mount cannot be upgraded while in use; remount it with `tercet umount %s && mount %s`",
                           cli_quote(dir), cli_quote(dir), cli_quote(dir));
+    if (cli_given(cli, "dry-run")) {
+        printf("The daemon of %s (version %s) would be replaced with the installed version.\n", cli_quote(dir), o->before.version);
+        return CLI_OK;
+    }
     if (o->after_error)
         return cli_failed(cli, "%s: the mount failed during the upgrade (%s); see its log", cli_quote(dir), strerror(o->after_error));
     if (o->after.generation == o->before.generation && error != ENOEXEC)
@@ -82,10 +86,10 @@ static int upgrade_in_child(const struct cli *cli, const char *dir, struct outco
     pid_t pid = fork();
 
     if (pid == 0) {
-        upgrade(dir, o);
+        upgrade(dir, cli_given(cli, "dry-run"), o);
         for (int attempt = 1; attempt < ATTEMPTS && old_program_restarted(o); attempt++) {
             *o = (struct outcome){0};
-            upgrade(dir, o);
+            upgrade(dir, cli_given(cli, "dry-run"), o);
         }
         _exit(0);
     }
@@ -96,8 +100,8 @@ static int upgrade_in_child(const struct cli *cli, const char *dir, struct outco
     (void)close(p.fd);
     if (ready <= 0) {
         (void)kill(pid, SIGKILL);
-        return cli_failed(cli, "%s does not respond, possibly because the servers are down; it will be upgraded once it responds",
-                          cli_quote(dir));
+        return cli_failed(cli, "%s does not respond, possibly because the servers are down%s", cli_quote(dir),
+                          cli_given(cli, "dry-run") ? "" : "; it will be upgraded once it responds");
     }
     if (waitpid(pid, &status, 0) != pid || status != 0)
         return cli_failed(cli, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
