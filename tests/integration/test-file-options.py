@@ -40,6 +40,13 @@ def trash_ids(top):
     assert read(top + '/thesis') == 'thesis'
 
 
+def quota_limits(top):
+    tercet('quota', 'set', top, '--bytes=1M', '--files=10')
+    tercet('quota', 'remove', top, '--files=0', status=2)
+    tercet('quota', 'list', top, '--bytes=2M', status=2)
+    assert [(q['hard_bytes'], q['hard_files']) for q in document('quota', 'list', top)] == [(1 << 20, 10)]
+
+
 def upgrade_dry_run(m):
     daemon = m.served_by()
     assert 'would be replaced' in tercet('mount', '--upgrade', '--dry-run', m.path)
@@ -55,7 +62,7 @@ def main():
     with Cluster(metas=1, storages=3) as c:
         os.environ['TERCET_CONFIG'] = c.conf
         m = c.start().mount()
-        for case in (trash_ids,):
+        for case in (trash_ids, quota_limits):
             top = m.path + '/' + case.__name__
             os.mkdir(top)
             case(top)
