@@ -84,16 +84,20 @@ static int parse_busy_poll(const struct cli *c, const char *value, uint32_t *ret
 
 static int parse_names(const struct cli *c, const char *value, enum tc_names *ret)
 {
-    static const char *const names[] = {[TC_NAMES_SYNCED] = "synced", [TC_NAMES_BEHIND] = "behind", [TC_NAMES_CLUSTER] = "cluster"};
+    static const struct {
+        const char *word;
+        enum tc_names mode;
+    } modes[] = {{"async", TC_NAMES_BEHIND}, {"behind", TC_NAMES_BEHIND}, {"sync", TC_NAMES_SYNCED}, {"synced", TC_NAMES_SYNCED},
+                 {"cluster", TC_NAMES_CLUSTER}};
 
-    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
-        if (strcmp(value, names[i]) == 0) {
-            *ret = (enum tc_names)i;
+    for (unsigned i = 0; i < ARRAY_SIZE(modes); i++) {
+        if (strcmp(value, modes[i].word) == 0) {
+            *ret = modes[i].mode;
             return 0;
         }
     }
-    return cli_usage_error(c, "invalid option names=%s: expected behind (asynchronous metadata), synced (synchronous metadata) or cluster "
-                           "(the cluster's default)", value);
+    return cli_usage_error(c, "invalid option names=%s: expected async or behind (asynchronous metadata), sync or synced "
+                           "(synchronous metadata), or cluster (the cluster's default)", value);
 }
 
 static int parse_snapdir(const struct cli *c, const char *value, char ret[NAME_MAX + 1])

@@ -47,6 +47,17 @@ def quota_limits(top):
     assert [(q['hard_bytes'], q['hard_files']) for q in document('quota', 'list', top)] == [(1 << 20, 10)]
 
 
+def synonyms(top):
+    assert document('trash', 'retention', top, '2d') == document('trash', 'keep', top) == {'keep_seconds': 2 * 86400}
+    tercet('quota', 'set', top, '--files=10')
+    tercet('quota', 'delete', top)
+    assert document('quota', 'list', top) == []
+    tercet('snapshot', 'create', top, 'empty')
+    write(top + '/new', 'new')
+    tercet('snapshot', 'rollback', top, 'empty')
+    assert not os.listdir(top)
+
+
 def upgrade_dry_run(m):
     daemon = m.served_by()
     assert 'would be replaced' in tercet('mount', '--upgrade', '--dry-run', m.path)
@@ -61,8 +72,9 @@ def main():
     need_root('taking snapshots and setting quotas')
     with Cluster(metas=1, storages=3) as c:
         os.environ['TERCET_CONFIG'] = c.conf
-        m = c.start().mount()
-        for case in (trash_ids, quota_limits):
+        m = c.start().mount(options='names=sync')
+        c.mount('asynchronous', 'names=async')
+        for case in (trash_ids, quota_limits, synonyms):
             top = m.path + '/' + case.__name__
             os.mkdir(top)
             case(top)

@@ -287,6 +287,7 @@ const struct family quota_command = {
              "Above a soft limit, tercet status warns, and after 7 days the limit is enforced. Changes require an admin key.",
     .examples = "tercet quota set /mnt/tercet/home/ann --bytes=1.5T --files=2M\n"
                 "tercet quota list /mnt/tercet/home",
+    .synonyms = "delete=remove",
     .options = options,
     .commands = subcommands,
 };

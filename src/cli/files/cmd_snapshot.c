@@ -362,7 +362,7 @@ const struct family snapshot_command = {
                 "tercet snapshot diff /mnt/tercet/home monday tuesday\n"
                 "tercet snapshot restore --dry-run /mnt/tercet/db before-upgrade\n"
                 "tercet snapshot schedule /mnt/tercet/home daily=7 weekly=4",
-    .synonyms = "delete=remove",
+    .synonyms = "delete=remove rollback=restore",
     .options = options,
     .commands = subcommands,
 };

@@ -305,12 +305,13 @@ const struct family trash_command = {
     .name = "trash",
     .brief = "list and restore deleted files, and set their retention",
     .summary = "Deleted and overwritten files stay in the trash until their retention expires.",
-    .notes = "A restore merges existing directories, and overwrites nothing.\n"
+    .notes = "A restore merges existing directories, and overwrites nothing. 'retention' does the same as 'keep'.\n"
              "Root and the owner of a directory can use its whole trash. Other users with write permission can use their own files.",
     .examples = "tercet trash list /mnt/tercet/home --since=yesterday\n"
                 "tercet trash restore /mnt/tercet/home/ann/report.odt\n"
                 "tercet trash restore --since=10min project      # undo rm -rf project/*\n"
                 "tercet trash keep /mnt/tercet/home 30d",
+    .synonyms = "retention=keep",
     .options = options,
     .commands = subcommands,
 };
