@@ -58,6 +58,28 @@ def synonyms(top):
     assert not os.listdir(top)
 
 
+def failure_codes(top):
+    write(top + '/file', 'old')
+    os.unlink(top + '/file')
+    write(top + '/file', 'new')
+    os.mkdir(top + '/large')
+    write(top + '/large/data', 'x' * 5000)
+    tercet('snapshot', 'create', top, 'taken')
+    os.unlink(top + '/large/data')
+    tercet('quota', 'set', top, '--bytes=1000')
+    for code, *args in (('exists', 'snapshot', 'create', top, 'taken'), ('not_found', 'snapshot', 'remove', top, 'absent'),
+                        ('not_found', 'snapshot', 'restore', top, 'absent'), ('not_found', 'snapshot', 'diff', top, 'taken', 'absent'),
+                        ('quota_exceeded', 'snapshot', 'restore', top, 'taken'),
+                        ('quota_exceeded', 'snapshot', 'restore', top, 'taken', '--dry-run'),
+                        ('exists', 'trash', 'restore', top + '/file'), ('not_found', 'trash', 'restore', top + '/absent'),
+                        ('not_found', 'versions', top + '/absent'), ('exists', 'clone', top + '/file', top + '/large'),
+                        ('quota_exceeded', 'clone', top + '/.snapshots/taken/large', top + '/copy'),
+                        ('not_found', 'quota', 'remove', top + '/large'), ('not_tercet', 'trash', 'list', os.path.dirname(__file__)),
+                        ('not_tercet', 'umount', top), ('not_tercet', 'mount', '--upgrade', top)):
+        doc = document(*args, status=1)
+        assert doc['code'] == code and doc['message'], (args, doc)
+
+
 def upgrade_dry_run(m):
     daemon = m.served_by()
     assert 'would be replaced' in tercet('mount', '--upgrade', '--dry-run', m.path)
@@ -74,7 +96,7 @@ def main():
         os.environ['TERCET_CONFIG'] = c.conf
         m = c.start().mount(options='names=sync')
         c.mount('asynchronous', 'names=async')
-        for case in (trash_ids, quota_limits, synonyms):
+        for case in (trash_ids, quota_limits, synonyms, failure_codes):
             top = m.path + '/' + case.__name__
             os.mkdir(top)
             case(top)

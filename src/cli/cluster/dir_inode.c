@@ -21,7 +21,7 @@ int tool_dir_inode(const struct cli *cli, const char *dir, uint64_t *ret)
     struct stat st;
 
     if (stat(dir, &st) < 0)
-        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
+        return cli_fail_on(cli, dir, errno);
     if (!S_ISDIR(st.st_mode))
         return cli_failed(cli, "%s is not a directory", cli_quote(dir));
     *ret = st.st_ino;

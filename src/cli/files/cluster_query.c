@@ -32,23 +32,15 @@ int cluster_query_usage(struct cluster_query *s, const struct usage_req *req, st
     return context_ask(s->c, &(struct leader_request){.type = MSG_USAGE, .body = req}, res);
 }
 
-int usage_query_failed(const struct context *c, const char *path, int err)
+int usage_query_failed(const struct context *c, const char *dir, int err)
 {
-    const char *dir = path ? cli_quote(path) : "", *colon = path ? ": " : "";
-
-    switch (-err) {
-    case TC_E_UNREACHABLE:
-    case TC_E_DEADLINE:
-        return cli_failed(c->cli, "%s%sno metadata leader is responding; see tercet status", dir, colon);
-    case TC_E_BAD_MESSAGE:
-    case TC_E_VERSION:
-        return cli_failed(c->cli, "%s%sa metadata server runs an older version without usage accounting or quotas; see tercet status", dir,
-                          colon);
-    case TC_E_NOENT:
-        return cli_failed(c->cli, "%s%sthe directory is being deleted", dir, colon);
-    default:
-        return err > 0 ? err : cli_failed(c->cli, "%s%s%s", dir, colon, tc_strerror(err));
-    }
+    if (err > 0)
+        return err;
+    if (err == -TC_E_NOENT && dir)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s: the directory is being deleted", cli_quote(dir));
+    if (err == -TC_E_PERM && !c->env) /* The mount has refused, so no key is involved. */
+        return cli_fail_on(c->cli, dir, err);
+    return context_failed(c, dir ? cli_quote(dir) : "cannot list the quotas", err);
 }
 
 void cluster_query_close(struct cluster_query *s)

@@ -51,22 +51,23 @@ static int tree_failed(struct clone *c, int r)
 
     switch (r) {
     case -TC_E_PERM:
-        return cli_failed(cli, "cloning a directory requires root, or ownership of both %s and %s; use cp -a, which also shares the data",
-                          cli_quote(c->from), cli_quote(c->dir_path));
+        return cli_fail(cli, FAIL_PERMISSION, "cloning a directory requires root, or ownership of both %s and %s; use cp -a, which also "
+                        "shares the data", cli_quote(c->from), cli_quote(c->dir_path));
     case -TC_E_XDEV:
-        return cli_failed(cli, "cannot clone a directory into, out of or within a directory that has its own keys; use cp -a");
+        return cli_fail(cli, FAIL_OWN_KEYS, "cannot clone a directory into, out of or within a directory that has its own keys; use cp -a");
     case -TC_E_BUSY:
-        return cli_failed(cli, "%s: a file there is still being written or recovered; try again, or see tercet status for its name",
-                          cli_quote(c->from));
+        return cli_fail(cli, FAIL_AGAIN, "%s: a file there is still being written or recovered; try again, or see tercet status for its "
+                        "name", cli_quote(c->from));
     case -TC_E_MLINK:
-        return cli_failed(cli, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095; delete some first");
+        return cli_fail(cli, FAIL_LIMIT, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095; delete some first");
     case -TC_E_DQUOT:
-        return cli_failed(cli, "%s would exceed a quota, because a clone counts at its full size; see tercet quota list", cli_quote(c->to));
+        return cli_fail(cli, FAIL_QUOTA, "%s would exceed a quota, because a clone counts at its full size; see tercet quota list",
+                        cli_quote(c->to));
     case -TC_E_EXIST:
-        return cli_failed(cli, "%s already exists", cli_quote(c->to));
+        return cli_fail(cli, FAIL_EXISTS, "%s already exists", cli_quote(c->to));
     case -TC_E_STALE:
-        return cli_failed(cli,
-                          "the clone was aborted because its snapshot or destination was deleted, or space ran out; nothing was created");
+        return cli_fail(cli, FAIL_AGAIN,
+                        "the clone was aborted because its snapshot or destination was deleted, or space ran out; nothing was created");
     default:
         return mount_report_error(&c->mount, c->dir_path, r);
     }
@@ -97,7 +98,8 @@ static int name_failed(struct clone *c, const struct clone_tree_res *res)
     char *dir = dir_path_of(c->real, res->dir);
     char *path = tc_asprintf("%s%s/%.*s", dir ? dir : c->real, dir ? "" : "/...", (int)res->name.n, res->name.p);
 
-    status = cli_failed(c->mount.cli, "%s %s. Nothing was cloned; use cp -a instead", cli_quote(path), why);
+    status = cli_fail(c->mount.cli, r == -TC_E_XDEV ? FAIL_OWN_KEYS : failure_of(r), "%s %s. Nothing was cloned; use cp -a instead",
+                      cli_quote(path), why);
     free(path);
     free(dir);
     return status;
@@ -137,10 +139,10 @@ static int tree_clone(struct clone *c)
     int status, r;
 
     if (fstat(c->dir, &dir) < 0)
-        return cli_failed(c->mount.cli, "%s: %s", c->dir_path, strerror(errno));
+        return cli_fail_on(c->mount.cli, c->dir_path, errno);
     c->mount.source = open(c->real, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (c->mount.source < 0)
-        return cli_failed(c->mount.cli, "%s: %s", cli_quote(c->from), strerror(errno));
+        return cli_fail_on(c->mount.cli, c->from, errno);
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     status = tree_fill(c);
@@ -163,7 +165,8 @@ static int file_clone(struct clone *c)
     int status, fd;
 
     if (geteuid() != 0 && geteuid() != c->st.st_uid)
-        return cli_failed(c->mount.cli, "%s belongs to another user; use cp to make a clone that you own", cli_quote(c->from));
+        return cli_fail(c->mount.cli, FAIL_PERMISSION, "%s belongs to another user; use cp to make a clone that you own",
+                        cli_quote(c->from));
     temp = version_temp(c->dir);
     status = version_copy(c->mount.cli, c->real, c->dir, temp);
     fd = status ? -1 : openat(c->dir, temp, O_RDONLY | O_CLOEXEC);
@@ -174,7 +177,7 @@ static int file_clone(struct clone *c)
     if (fd >= 0)
         (void)close(fd);
     if (!status && (renameat2(c->dir, temp, c->dir, c->name, RENAME_NOREPLACE) < 0 || fsync(c->dir) < 0)) {
-        status = cli_failed(c->mount.cli, "%s: %s", cli_quote(c->to), strerror(errno));
+        status = cli_fail_on(c->mount.cli, c->to, errno);
         (void)unlinkat(c->dir, temp, 0);
     }
     free(temp);
@@ -189,18 +192,18 @@ static int clone_any(struct cli *cli, struct clone *c)
     struct stat st;
 
     if (!realpath(c->from, c->real) || stat(c->real, &c->st) < 0)
-        return cli_failed(cli, "%s: %s", cli_quote(c->from), strerror(errno));
+        return cli_fail_on(cli, c->from, errno);
     if (!tool_on_mount(c->real))
         return mount_not_tercet(cli, c->from);
     if (lstat(c->to, &st) == 0)
         return tree_failed(c, -TC_E_EXIST);
     if (errno != ENOENT)
-        return cli_failed(cli, "%s: %s", cli_quote(c->to), strerror(errno));
+        return cli_fail_on(cli, c->to, errno);
     c->dir = mount_request_open(&c->mount, c->dir_path);
     if (c->dir < 0)
         return 1;
     if (fstat(c->dir, &st) == 0 && st.st_dev != c->st.st_dev)
-        return cli_failed(cli, "%s and %s are not on the same mount", cli_quote(c->from), cli_quote(c->dir_path));
+        return cli_fail(cli, FAIL_REFUSED, "%s and %s are not on the same mount", cli_quote(c->from), cli_quote(c->dir_path));
     if (ioctl(c->dir, TERCET_IOC_CLONES) < 0)
         return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_report_error(&c->mount, c->dir_path, 1);
     return S_ISDIR(c->st.st_mode) ? tree_clone(c) : file_clone(c);

@@ -34,24 +34,26 @@ static int change_failed(const struct context *c, int err)
 
     switch (-err) {
     case TC_E_DEADLINE:
-        return cli_failed(c->cli, "the metadata leader did not respond in time; check the current limits with tercet quota list");
+        return cli_fail(c->cli, FAIL_NO_LEADER,
+                        "the metadata leader did not respond in time; check the current limits with tercet quota list");
     case TC_E_OPNOTSUPP:
-        return cli_failed(c->cli, "a client runs an older version without quotas; find it with tercet status and upgrade it first");
+        return cli_fail(c->cli, FAIL_TOO_OLD,
+                        "a client runs an older version without quotas; find it with tercet status and upgrade it first");
     case TC_E_AGAIN:
-        return cli_failed(c->cli, "%s: a client that is writing there did not release its leases in time; try again", dir);
+        return cli_fail(c->cli, FAIL_AGAIN, "%s: a client that is writing there did not release its leases in time; try again", dir);
     case TC_E_NODATA:
-        return cli_failed(c->cli, "%s has no quota; see tercet quota list", dir);
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s has no quota; see tercet quota list", dir);
     case TC_E_RANGE:
-        return cli_failed(c->cli, "%s: the soft limit would be above the hard limit; see tercet quota list", dir);
+        return cli_fail(c->cli, FAIL_REFUSED, "%s: the soft limit would be above the hard limit; see tercet quota list", dir);
     case TC_E_LIMIT:
-        return cli_failed(c->cli, "the cluster already has the maximum of %u quotas", QUOTAS_MAX);
+        return cli_fail(c->cli, FAIL_LIMIT, "the cluster already has the maximum of %u quotas", QUOTAS_MAX);
     case TC_E_PERM:
     case TC_E_ACCES:
         if (own_key()->n == 0)
             return CLI_FAILED; /* main() says where a key was expected */
         own_key_refused("");
-        return cli_failed(c->cli, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add NAME "
-                                  "--admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
+        return cli_fail(c->cli, FAIL_KEY, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add "
+                        "NAME --admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
     default:
         return usage_query_failed(c, c->cli->args[0], err);
     }
@@ -183,8 +185,8 @@ static int list_above(struct listing *l, const char *dir, dev_t dev)
     int r = cluster_query_usage(&l->source, &(struct usage_req){.ino = l->source.ino, .above = true}, &res);
 
     if (r == 0 && !res.above)
-        return cli_failed(l->source.c->cli, "cannot list the quotas of one directory from inside a container, or with a metadata leader of an older "
-                                  "version; use df, or tercet quota list without a directory");
+        return cli_fail(l->source.c->cli, FAIL_REFUSED, "cannot list the quotas of one directory from inside a container, or with a "
+                        "metadata leader of an older version; use df, or tercet quota list without a directory");
     for (uint32_t k = r == 0 ? res.items.n : 0; k > 1; k--) {
         const struct usage_item *i = &res.items.items[k - 1];
         char *path = tc_strdup(dir), *slash;

@@ -30,22 +30,23 @@ int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
     const char *d = cli_quote(dir), *n = cli_quote(name);
 
     if (err == EOPNOTSUPP)
-        (void)tool_too_old(cli, "snapshots", dir);
-    else if (err == EBUSY)
-        (void)cli_failed(cli, "%s: a file there is still being written or recovered; try again, or see tercet status for its name", d);
-    else if (err == EEXIST)
-        (void)cli_failed(cli, "%s already has a snapshot named %s", d, n);
-    else if (err == EPERM)
-        (void)cli_failed(cli, "%s: the snapshot policy of the cluster does not allow you to take snapshots; ask its administrator", d);
-    else if (err == EDQUOT)
-        (void)cli_failed(cli, "%s: you have as many snapshots as the snapshot policy allows per user; delete some first", d);
-    else if (err == EMLINK)
-        (void)cli_failed(cli, "%s: all 4095 snapshot numbers are in use or reserved for root; see tercet snapshot list --all", d);
-    else if (err == ENOENT)
-        (void)cli_failed(cli, "%s has no snapshot %s of its own; see tercet snapshot list %s", d, n, d);
-    else
-        (void)cli_failed(cli, "%s, snapshot %s: %s", d, n, strerror(err));
-    return CLI_FAILED;
+        return tool_too_old(cli, "snapshots", dir);
+    if (err == EBUSY)
+        return cli_fail(cli, FAIL_AGAIN,
+                        "%s: a file there is still being written or recovered; try again, or see tercet status for its name", d);
+    if (err == EEXIST)
+        return cli_fail(cli, FAIL_EXISTS, "%s already has a snapshot named %s", d, n);
+    if (err == EPERM)
+        return cli_fail(cli, FAIL_PERMISSION,
+                        "%s: the snapshot policy of the cluster does not allow you to take snapshots; ask its administrator", d);
+    if (err == EDQUOT)
+        return cli_fail(cli, FAIL_LIMIT, "%s: you have as many snapshots as the snapshot policy allows per user; delete some first", d);
+    if (err == EMLINK)
+        return cli_fail(cli, FAIL_LIMIT, "%s: all 4095 snapshot numbers are in use or reserved for root; see tercet snapshot list --all",
+                        d);
+    if (err == ENOENT)
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s has no snapshot %s of its own; see tercet snapshot list %s", d, n, d);
+    return cli_fail(cli, failure_of(err), "%s, snapshot %s: %s", d, n, strerror(err));
 }
 
 static int create(struct context *c)
@@ -81,8 +82,8 @@ static int remove_one(struct context *c)
         struct mirror_snapshot of;
 
         if (err == EPERM && mirror_snapshot_parse(wire_str_of(name), false, &of))
-            r = cli_failed(c->cli, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir), cli_quote(name),
-                           of.mirror);
+            r = cli_fail(c->cli, FAIL_PERMISSION, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir),
+                         cli_quote(name), of.mirror);
         else
             r = snapshot_failed(c->cli, dir, name, err);
     }
@@ -177,13 +178,15 @@ static int asked(const struct mount_request *q, const char *path, int r)
     case 0:
         return 0;
     case -TC_E_PERM:
-        return cli_failed(q->cli, "%s: only its owner and root may set a schedule, and the snapshot policy has to allow the owner", dir);
+        return cli_fail(q->cli, FAIL_PERMISSION,
+                        "%s: only its owner and root may set a schedule, and the snapshot policy has to allow the owner", dir);
     case -TC_E_DQUOT:
-        return cli_failed(q->cli, "%s: this schedule would keep more snapshots than the snapshot policy allows per user", dir);
+        return cli_fail(q->cli, FAIL_LIMIT, "%s: this schedule would keep more snapshots than the snapshot policy allows per user", dir);
     case -TC_E_ROFS:
-        return cli_failed(q->cli, "%s is inside a snapshot; use the live directory instead", dir);
+        return cli_fail(q->cli, FAIL_REFUSED, "%s is inside a snapshot; use the live directory instead", dir);
     case -TC_E_LIMIT:
-        return cli_failed(q->cli, "the cluster already has the maximum of 1024 schedules; end one with tercet snapshot schedule DIR off");
+        return cli_fail(q->cli, FAIL_LIMIT,
+                        "the cluster already has the maximum of 1024 schedules; end one with tercet snapshot schedule DIR off");
     default:
         return mount_report_error(q, path, r);
     }
@@ -309,7 +312,8 @@ static int check_dir(struct context *c)
     request.cli = c->cli;
     if (!tool_on_mount(dir) || stat(dir, &st) < 0 || ino_is_view(st.st_ino) || !ino_share(st.st_ino))
         return 0;
-    return cli_failed(c->cli, "%s is in a directory that has its own keys; such directories are excluded from snapshots", cli_quote(dir));
+    return cli_fail(c->cli, FAIL_OWN_KEYS, "%s is in a directory that has its own keys; such directories are excluded from snapshots",
+                    cli_quote(dir));
 }
 
 static int check_dir_and_names(struct context *c)

@@ -31,17 +31,6 @@ static int survey(struct context *c, uint64_t dir, uint32_t after, bool refresh,
     return context_ask(c, &(struct leader_request){.type = MSG_SNAPSHOT_SURVEY, .body = &req}, res);
 }
 
-static int refused(const struct context *c, int r)
-{
-    if (r == -TC_E_VERSION || r == -TC_E_BAD_MESSAGE)
-        return cli_failed(c->cli, "a metadata server runs an older version or is down; upgrade or start it first (see tercet status)");
-    if (r == -TC_E_UNREACHABLE)
-        return cli_failed(c->cli, "the metadata cluster has no leader; see tercet status");
-    if (r == -TC_E_PERM)
-        return CLI_FAILED; /* main() explains what is wrong with the key */
-    return cli_failed(c->cli, "the metadata leader: %s", tc_strerror(r));
-}
-
 /* ---- list --all ---- */
 
 static json_t *facts_json(const struct snapshot_facts *f)
@@ -134,7 +123,7 @@ int snapshot_list_all(struct context *c)
     else if (confined)
         puts("There are no snapshots in the directory that this key is limited to.");
     json_decref(all);
-    return r < 0 ? refused(c, r) : 0;
+    return r < 0 ? context_failed(c, "cannot list the snapshots", r) : 0;
 }
 
 /* ---- policy ---- */
@@ -230,7 +219,7 @@ int snapshot_policy(struct context *c)
         r = r < 0 ? r : survey(c, INO_ROOT, NO_ITEMS, false, &res);
     }
     if (r)
-        return refused(c, r);
+        return context_failed(c, "cannot access the snapshot policy", r);
     (c->json ? policy_print_json : policy_print)(&res);
     return 0;
 }

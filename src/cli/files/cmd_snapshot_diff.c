@@ -22,7 +22,7 @@ static int open_snapshot(struct cli *cli, const char *dir, const char *name)
     int fd = path ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
 
     if (path && fd < 0 && errno == ENOENT)
-        (void)cli_failed(cli, "%s is in no snapshot named %s; see tercet snapshot list", cli_quote(dir), cli_quote(name));
+        (void)cli_fail(cli, FAIL_NOT_FOUND, "%s is in no snapshot named %s; see tercet snapshot list", cli_quote(dir), cli_quote(name));
     else if (path && fd < 0)
         (void)snapshot_failed(cli, dir, name, errno);
     free(path);

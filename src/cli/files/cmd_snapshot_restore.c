@@ -59,17 +59,19 @@ static int open_all(struct restore *c)
         return CLI_FAILED;
     free(path);
     c->r.live = open(c->r.path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (c->r.live < 0 && (errno == ENOTDIR || errno == ELOOP))
+        return cli_fail(c->cli, FAIL_REFUSED, "%s: is a symbolic link; name the directory itself", c->dir_quoted);
     if (c->r.live < 0)
-        return cli_failed(c->cli, "%s: %s", c->dir_quoted,
-                          errno == ENOTDIR || errno == ELOOP ? "is a symbolic link; name the directory itself" : strerror(errno));
+        return cli_fail_on(c->cli, c->r.path, errno);
     mount_snapdir(c->r.live, snapdir);
     c->snapshots = openat(c->r.live, snapdir, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     c->r.saved = c->snapshots >= 0 && fstat(c->snapshots, &st) == 0 && ino_is_view(st.st_ino) ? saved_open(c) : -ENOENT;
     if (c->r.saved == -ENOENT)
-        return cli_failed(c->cli, "%s is not in a snapshot called %s; see tercet snapshot list. If the directory was created again since, "
-                                  "restore its parent", c->dir_quoted, c->name_quoted);
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s is not in a snapshot called %s; see tercet snapshot list. If the directory was created "
+                        "again since, restore its parent", c->dir_quoted, c->name_quoted);
     if (c->r.saved < 0)
-        return cli_failed(c->cli, "%s: cannot open snapshot %s: %s", c->dir_quoted, c->name_quoted, strerror(-c->r.saved));
+        return cli_fail(c->cli, failure_of(c->r.saved), "%s: cannot open snapshot %s: %s", c->dir_quoted, c->name_quoted,
+                        strerror(-c->r.saved));
     return 0;
 }
 
@@ -92,6 +94,7 @@ static int save_present(struct restore *c)
     if (c->json) {
         json_t *o = json_pack("{s:s, s:s}", "undo_snapshot", name, "undo_command", command);
 
+        json_output_disable();
         putchar('{');
         json_dumpf(o, stdout, JSON_EMBED);
         puts(",");
@@ -110,8 +113,8 @@ static int may_save_present(const struct restore *c)
 
     if (geteuid() == 0 || (fstat(c->r.live, &st) == 0 && st.st_uid == geteuid()))
         return 0;
-    return cli_failed(c->cli, "%s: nothing would be changed, because only its owner and root can save the present state in a snapshot",
-                      c->dir_quoted);
+    return cli_fail(c->cli, FAIL_PERMISSION, "%s: nothing would be changed, because only its owner and root can save the present state in "
+                    "a snapshot", c->dir_quoted);
 }
 
 static void planned(struct rollback *r, const char *action, const char *path)
@@ -148,7 +151,14 @@ static void print_json(const struct restore *c)
                   "dry_run", r->dry_run, "complete", r->n_problems == 0, "restored", (json_int_t)r->restored, "deleted",
                   (json_int_t)r->deleted, "moved", (json_int_t)r->moved, "unchanged", (json_int_t)r->unchanged, "missing", missing,
                   "changes", r->changes);
-    (void)fputs(r->dry_run ? "{" : " ", stdout); /* Otherwise save_present() has opened the object. */
+    if (r->n_problems)
+        json_object_update_new(o, json_pack("{s:s, s:s}", "code", failure_name(r->refused ? FAIL_QUOTA : FAIL_INCOMPLETE), "message",
+                                            r->refused ? "the snapshot would exceed a quota" : "some paths cannot be restored"));
+    if (r->dry_run) {
+        json_print_line(o);
+        return;
+    }
+    putchar(' '); /* save_present() has opened the object. */
     json_dumpf(o, stdout, JSON_EMBED);
     puts("}");
     json_decref(o);
@@ -180,8 +190,8 @@ static void print_notes(const struct restore *c)
         cli_note(c->cli, "%s itself keeps its present quota, snapshot schedule and trash retention, which differ from the snapshot's",
                  c->dir_quoted);
     if (c->r.settings_unrecorded)
-        cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules "
-                         "and trash retentions of the directories that had been deleted");
+        cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules and "
+                 "trash retentions of the directories that had been deleted");
 }
 
 int snapshot_restore(struct context *x)

@@ -54,7 +54,7 @@ static int read_deleted(struct trash *t, const char *path, struct trash_entries 
     int status = trash_find(t, path, &found);
 
     if (status == 0 && found.entries.n == 0 && access(path, F_OK) < 0) {
-        status = cli_failed(t->cli, "%s does not exist, and is not in the trash", cli_quote(path));
+        status = cli_fail(t->cli, FAIL_NOT_FOUND, "%s does not exist, and is not in the trash", cli_quote(path));
     } else if (status == 0 && found.entries.n && S_ISDIR(found.entries.items[0].mode)) {
         status = trash_read_deleted(t, &found.entries.items[0], NULL, l);
         status = status ? trash_refused(t, path, status) : 0;
@@ -185,7 +185,7 @@ static int do_empty(struct trash *t, int n, char **dirs)
         status = cli_fail(t->cli, FAIL_NOT_FOUND, "the trash of %s has no entry with the ID %" PRIu64 "%s; nothing was deleted",
                           cli_quote(dir), t->id, t->since ? " for the given --since" : "");
     if (status == 0 && n == 0 && l.n && isatty(STDIN_FILENO) && !confirmed(l.n))
-        status = cli_failed(t->cli, "nothing was deleted");
+        status = cli_fail(t->cli, FAIL_UNCONFIRMED, "nothing was deleted");
     if (l.n)
         qsort(l.items, l.n, sizeof *l.items, by_directory);
     for (size_t at = 0; status == 0 && at < l.n;) {
@@ -208,15 +208,15 @@ static int do_empty(struct trash *t, int n, char **dirs)
         }
     }
     if (status == 0 && t->json)
-        printf("{\"files\": %" PRIu64 ", \"bytes\": %" PRIu64 "}\n", files, bytes);
+        json_print_line(json_pack("{s:I, s:I}", "files", (json_int_t)files, "bytes", (json_int_t)bytes));
     else if (status == 0 && l.n == 0)
         printf("The trash of %s is already empty.\n", cli_quote(dir));
     else if (status == 0)
         printf("Permanently deleted %" PRIu64 " file%s (%s). The space is freed in the background.\n", files, plural(files),
                format_bytes(bytes, text));
     if (status == 0 && denied)
-        status = cli_failed(t->cli, "%" PRIu64 " %s not deleted, because you lack permission in other users' directories", denied,
-                            denied == 1 ? "entry was" : "entries were");
+        status = cli_fail(t->cli, FAIL_PERMISSION, "%" PRIu64 " %s not deleted, because you lack permission in other users' directories",
+                          denied, denied == 1 ? "entry was" : "entries were");
     trash_entries_free(&l);
     (void)close(fd);
     return status;
@@ -253,7 +253,7 @@ static int do_keep(struct trash *t, int n, char **args)
     if (r)
         r = trash_refused(t, args[0], r);
     else if (t->json)
-        printf("{\"keep_seconds\": %" PRIu64 "}\n", now.keep);
+        json_print_line(json_pack("{s:I}", "keep_seconds", (json_int_t)now.keep));
     else if (now.keep)
         printf("%s: deleted files are%s kept for %s\n", cli_quote(args[0]), n == 2 ? " now" : "",
                format_duration(now.keep, NS_PER_S, text));

@@ -113,11 +113,11 @@ static int find_dir(struct versions *v, const char *path)
         v->fd = open(v->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     } while (v->fd < 0 && (errno == ENOENT || errno == ENOTDIR) && at > 0 && strcmp(v->dir, "/") != 0);
     if (v->fd < 0)
-        return cli_failed(cli, "%s: %s", cli_quote(v->dir), strerror(errno));
+        return cli_fail_on(cli, v->dir, errno);
     if (!mount_has_fd(v->fd))
         return mount_not_tercet(cli, path);
     if (fstat(v->fd, &st) == 0 && ino_is_view(st.st_ino))
-        return cli_failed(cli, "%s is inside a snapshot; use the path of the live file", cli_quote(path));
+        return cli_fail(cli, FAIL_REFUSED, "%s is inside a snapshot; use the path of the live file", cli_quote(path));
     mount_snapdir(v->fd, v->snapdir);
     return 0;
 }
@@ -319,16 +319,16 @@ static int choose(struct versions *v, const char *path, struct file_version *ret
     if (one)
         return 0;
     if (v->is_snapshot && !*v->snapdir)
-        return cli_failed(cli, "%s: this mount hides snapshots (snapdir=none); restore from another mount", cli_quote(path));
+        return cli_fail(cli, FAIL_REFUSED, "%s: this mount hides snapshots (snapdir=none); restore from another mount", cli_quote(path));
     if (v->is_snapshot)
-        return cli_failed(cli, "%s: the snapshot %s does not contain this file, or you may not read it there", cli_quote(path),
-                          cli_quote(wanted));
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s: the snapshot %s does not contain this file, or you may not read it there",
+                        cli_quote(path), cli_quote(wanted));
     if (read_when(v, &when) != 0)
         return CLI_USAGE;
     one = versions_at(v->list, v->n, when);
     if (!one)
-        return cli_failed(cli, "%s: no version is that old; the oldest is from %s", cli_quote(path),
-                          v->list[v->n - 1].at == VERSION_NOW ? "now" : format_time(v->list[v->n - 1].at, at));
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s: no version is that old; the oldest is from %s", cli_quote(path),
+                        v->list[v->n - 1].at == VERSION_NOW ? "now" : format_time(v->list[v->n - 1].at, at));
     *ret = *one;
     return 0;
 }
@@ -377,13 +377,14 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
             asked = trash_ask_change(&v->trash, v->fd, &req, &res);
         while (asked == 0 && res.more);
         if (asked)
-            r = asked == -TC_E_NOENT ? cli_failed(cli, "%s: that version is no longer in the trash", cli_quote(path))
-                                     : mount_report_error(&v->trash.mount, path, asked);
+            r = asked == -TC_E_NOENT ? cli_fail(cli, FAIL_NOT_FOUND, "%s: that version is no longer in the trash",
+                                                cli_quote(path)) : mount_report_error(&v->trash.mount, path, asked);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
-        r = cli_failed(cli, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir), temp);
+        r = cli_fail(cli, FAIL_INCOMPLETE, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir),
+                     temp);
     else if (r == 0 && fsync(v->fd) < 0)
-        r = cli_failed(cli, "%s: the restore may not be durable: %s", cli_quote(path), strerror(errno));
+        r = cli_fail(cli, FAIL_INCOMPLETE, "%s: the restore may not be durable: %s", cli_quote(path), strerror(errno));
     free(temp);
     return r;
 }
@@ -415,17 +416,18 @@ static int restore(struct versions *v, const char *path, bool json)
         return 0;
     }
     if (strchr(v->rest, '/'))
-        return cli_failed(cli, "%s: its directory does not exist; create it, or restore it with tercet trash restore", cli_quote(path));
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s: its directory does not exist; create it, or restore it with tercet trash restore",
+                        cli_quote(path));
     if (there && !v->knows_keep && !is_in_a_snapshot(v))
-        return cli_failed(cli, "%s: the current version could be lost, because only the owner of %s can check whether the trash is "
-                          "enabled there; rename the file and try again", cli_quote(path), cli_quote(v->dir));
+        return cli_fail(cli, FAIL_REFUSED, "%s: the current version could be lost, because only the owner of %s can check whether the "
+                        "trash is enabled there; rename the file and try again", cli_quote(path), cli_quote(v->dir));
     if (there && !v->keep && !is_in_a_snapshot(v))
-        return cli_failed(cli, "%s: the current version would be lost, because the trash is disabled for %s; rename the file first, or "
-                          "see tercet trash keep", cli_quote(path), cli_quote(v->dir));
+        return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
+                        "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
     if (!there || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
     if (r == 0 && json)
-        printf("{\"restored\": %.3f}\n", (double)one->at / 1e9);
+        json_print_line(json_pack("{s:f}", "restored", (double)((one->at + NS_PER_MS / 2) / NS_PER_MS) / 1e3));
     else if (r == 0)
         printf("Restored %s to its version of %s%s\n", cli_quote(path), format_time(one->at, at),
                there && v->keep ? "; the replaced version is in the trash" : "");
@@ -448,7 +450,8 @@ static int list_or_restore(struct versions *v, const char *path, bool json)
         return mount_report_error(&v->trash.mount, v->dir, r);
     look_above(v);
     if (v->n == 0)
-        return cli_failed(v->trash.cli, "%s: no such file, and no previous version in a snapshot or the trash", cli_quote(path));
+        return cli_fail(v->trash.cli, FAIL_NOT_FOUND, "%s: no such file, and no previous version in a snapshot or the trash",
+                        cli_quote(path));
     if (wanted)
         return restore(v, path, json);
     v->n = versions_fold(v->list, v->n, merge);

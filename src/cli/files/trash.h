@@ -98,7 +98,8 @@ struct trash_report {
     json_t *problems;      /* borrowed array that receives the problems with --json */
 };
 /* Reports that @path was not restored, or not completely. */
-void trash_missing(const struct trash *t, struct trash_report *report, const char *path, const char *reason);
+void trash_missing(const struct trash *t, struct trash_report *report, enum failure code, const char *path, const char *fmt, ...)
+    TC_PRINTF(5, 6);
 /* Restores @e as @name in the directory @fd, with everything below it. Problems below it go to @report. Returns as mount_request() does. */
 int trash_restore_entry(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path,
                         struct trash_report *report);

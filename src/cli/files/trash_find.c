@@ -39,12 +39,12 @@ int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct tras
 int trash_refused(const struct trash *t, const char *path, int r)
 {
     if (r == -TC_E_VERSION)
-        return cli_failed(t->cli, "a metadata server runs a version that has no trash, or is down; see tercet status. Nothing was "
-                          "changed");
+        return cli_fail(t->cli, FAIL_TOO_OLD,
+                        "a metadata server runs a version that has no trash, or is down; see tercet status. Nothing was changed");
     if (r != -TC_E_PERM)
         return mount_report_error(&t->mount, path, r);
-    return cli_failed(t->cli, "%s: only its owner and root manage the trash of a directory; other users need write permission there, and "
-                      "can use only their own files", cli_quote(path));
+    return cli_fail(t->cli, FAIL_PERMISSION, "%s: only its owner and root manage the trash of a directory; other users need write "
+                    "permission there, and can use only their own files", cli_quote(path));
 }
 
 /* ---- entries ---- */

@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,10 +48,16 @@ struct merge {
 
 static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t n);
 
-void trash_missing(const struct trash *t, struct trash_report *report, const char *path, const char *reason)
+void trash_missing(const struct trash *t, struct trash_report *report, enum failure code, const char *path, const char *fmt, ...)
 {
-    (void)cli_failed(t->cli, "%s: %s", cli_quote(path), reason);
-    json_array_append_new(report->problems, json_pack("{s:o, s:s}", "path", json_name(path), "reason", reason));
+    char reason[2 * PATH_MAX];
+    va_list ap;
+
+    va_start(ap, fmt);
+    (void)vsnprintf(reason, sizeof reason, fmt, ap);
+    va_end(ap);
+    (void)cli_fail(t->cli, code, "%s: %s", cli_quote(path), reason);
+    json_array_append_new(report->problems, json_pack("{s:o, s:o}", "path", json_name(path), "reason", json_name(reason)));
     report->missing++;
     report->left++;
 }
@@ -58,12 +65,10 @@ void trash_missing(const struct trash *t, struct trash_report *report, const cha
 static void failed(struct merge *m, const char *name, const char *what, int r)
 {
     const char *why = r == 1 ? strerror(errno) : r == -TC_E_BUSY ? "an earlier restore did not finish; use --to" : tc_strerror(r);
-    char *reason = r ? tc_asprintf("%s: %s", what, why) : tc_strdup(what);
     char *path = tc_asprintf("%s%s%s", m->path, *name ? "/" : "", name);
 
-    trash_missing(m->t, m->report, path, reason);
+    trash_missing(m->t, m->report, FAIL_INCOMPLETE, path, "%s%s%s", what, r ? ": " : "", r ? why : "");
     free(path);
-    free(reason);
 }
 
 /* ---- one entry ---- */
@@ -80,7 +85,8 @@ static int restore(struct trash *t, const struct trash_entry *e, int fd, const c
         progress_show("restoring %s", cli_quote(path));
         r = trash_ask_change(t, fd, &req, &res);
         if (r == 0 && res.quotas_lost)
-            trash_missing(t, report, path, "a directory in it lost its quota, because the cluster has the maximum number of quotas");
+            trash_missing(t, report, FAIL_LIMIT, path,
+                          "a directory in it lost its quota, because the cluster has the maximum number of quotas");
     } while (r == 0 && res.more);
     t->mount.source = 0;
     if (r)
@@ -313,7 +319,6 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
 {
     bool complete = m->fresh && m->report->newest; /* the servers have restored this directory's own entries */
     int r = trash_read(m->t, m->fd, (struct trash_list_req){.here = true}, &m->entries);
-    char text[96];
 
     if (r == -TC_E_PERM && (complete || (!m->fresh && !is_writable(m->fd, "."))))
         r = 0; /* without write permission, the caller has deleted nothing here */
@@ -328,11 +333,9 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         if (r)
             failed(m, "", "the deleted directory of this name was not merged into it", r);
     }
-    if (m->entries.withheld) {
-        snprintf(text, sizeof text, "not restored: %" PRIu64 " deleted %s of other users", m->entries.withheld,
-                 m->entries.withheld == 1 ? "entry" : "entries");
-        trash_missing(m->t, m->report, m->path, text);
-    }
+    if (m->entries.withheld)
+        trash_missing(m->t, m->report, FAIL_INCOMPLETE, m->path, "not restored: %" PRIu64 " deleted %s of other users", m->entries.withheld,
+                      m->entries.withheld == 1 ? "entry" : "entries");
 }
 
 /* Deleted directories that have been merged completely hold nothing any more. If one cannot be dropped, it expires. */

@@ -27,12 +27,7 @@ struct restoring {
     struct trash_report report;
 };
 
-/* Reports the problem and frees @reason. */
-static void refuse(struct restoring *r, char *reason)
-{
-    trash_missing(r->t, &r->report, r->path, reason);
-    free(reason);
-}
+#define REFUSE(r, code, ...) trash_missing((r)->t, &(r)->report, (code), (r)->path, __VA_ARGS__)
 
 static void entry_choose(struct restoring *r)
 {
@@ -53,11 +48,11 @@ static void not_found(struct restoring *r)
     const struct trash_entries *l = &r->found.entries;
 
     if (l->withheld)
-        refuse(r, tc_strdup("it belongs to another user, who can restore it, as can the owner of the directory and root"));
+        REFUSE(r, FAIL_PERMISSION, "it belongs to another user, who can restore it, as can the owner of the directory and root");
     else if (l->keep == 0 && l->n == 0)
-        refuse(r, tc_strdup("not in the trash, which is disabled for that directory; see tercet trash keep"));
+        REFUSE(r, FAIL_NOT_FOUND, "not in the trash, which is disabled for that directory; see tercet trash keep");
     else
-        refuse(r, tc_asprintf("not in the trash%s; see tercet trash list", r->t->since ? " for the given --since" : ""));
+        REFUSE(r, FAIL_NOT_FOUND, "not in the trash%s; see tercet trash list", r->t->since ? " for the given --since" : "");
 }
 
 /* Opens the directory that --to names, or the one that contains it. *ret_name then points into @to, which is modified. */
@@ -77,12 +72,12 @@ static int open_target(struct restoring *r, char *to, const char **ret_name)
         fd = open(!slash ? "." : slash == to ? "/" : to, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     }
     if (fd < 0) {
-        refuse(r, tc_asprintf("the directory given with --to cannot be opened: %s", strerror(errno)));
+        REFUSE(r, failure_of(errno), "the directory given with --to cannot be opened: %s", strerror(errno));
         return -1;
     }
     if (fstat(fd, &there) == 0 && fstat(r->entry->fd, &from) == 0 && there.st_dev == from.st_dev)
         return fd;
-    refuse(r, tc_asprintf("the destination given with --to is not on %s mount", mount_has_fd(fd) ? "the same" : "a Tercet"));
+    REFUSE(r, FAIL_REFUSED, "the destination given with --to is not on %s mount", mount_has_fd(fd) ? "the same" : "a Tercet");
     (void)close(fd);
     return -1;
 }
@@ -93,7 +88,7 @@ static void parent_is_gone(struct restoring *r)
 
     for (unsigned i = 1; i < r->found.missing; i++)
         *strrchr(top, '/') = '\0';
-    refuse(r, tc_asprintf("%s was deleted too; restore that directory, or use --to=PLACE to restore only this part", cli_quote(top)));
+    REFUSE(r, FAIL_NOT_FOUND, "%s was deleted too; restore that directory, or use --to=PLACE to restore only this part", cli_quote(top));
     free(top);
 }
 
@@ -108,15 +103,16 @@ static bool restore_entry(struct restoring *r)
         as = to && name == r->found.name ? tc_asprintf("%s/%s", to, name) : tc_strdup(to ? r->t->to : r->path);
         status = trash_restore_entry(r->t, r->entry, fd, name, as, &r->report);
         if (status == -TC_E_EXIST)
-            refuse(r, tc_strdup("a file with that name already exists; use --to=PLACE to restore it elsewhere"));
+            REFUSE(r, FAIL_EXISTS, "a file with that name already exists; use --to=PLACE to restore it elsewhere");
         else if (status == -TC_E_NOENT && r->entry->id)
-            refuse(r, tc_strdup("it is not in the trash any more"));
+            REFUSE(r, FAIL_NOT_FOUND, "it is not in the trash any more");
         else if (status == -TC_E_NOENT)
-            refuse(r, tc_strdup("it is not in the trash any more, or a metadata server is too old to restore part of this tree"));
+            REFUSE(r, FAIL_NOT_FOUND, "it is not in the trash any more, or a metadata server is too old to restore part of this tree");
         else if (status == -TC_E_PERM)
-            refuse(r, tc_strdup("permission denied: you must own the directories involved, or own the file and be able to write to them"));
+            REFUSE(r, FAIL_PERMISSION,
+                   "permission denied: you must own the directories involved, or own the file and be able to write to them");
         else if (status)
-            refuse(r, tc_strdup(status == 1 ? strerror(errno) : tc_strerror(status)));
+            REFUSE(r, failure_of(status == 1 ? errno : status), "%s", status == 1 ? strerror(errno) : tc_strerror(status));
         free(as);
     }
     if (to && fd >= 0)
@@ -146,8 +142,8 @@ static bool restore_into(struct restoring *r)
     if (status == 0 || source)
         trash_merge(r->t, fd, r->path, r->entry, source, &r->report);
     if (r->report.entries == 0 && r->report.missing == 0)
-        refuse(r, tc_asprintf("nothing to restore: the directory exists, and any files missing from it are not in the trash%s",
-                              r->t->since ? " for the given --since" : ""));
+        REFUSE(r, FAIL_NOT_FOUND, "nothing to restore: the directory exists, and any files missing from it are not in the trash%s",
+               r->t->since ? " for the given --since" : "");
     (void)close(fd);
     return r->report.entries > 0;
 }
@@ -221,10 +217,8 @@ int trash_restore_paths(struct trash *t, int n, char **paths)
     }
     o = json_pack("{s:i, s:b, s:I, s:I, s:I, s:o}", "restored", complete, "complete", complete == n, "files", (json_int_t)total.files,
                   "bytes", (json_int_t)total.bytes, "older", (json_int_t)total.older, "missing", problems);
-    if (t->json) {
-        json_dumpf(o, stdout, 0);
-        putchar('\n');
-    }
+    if (t->json)
+        json_print_line(json_incref(o));
     json_decref(o);
     return complete == n ? 0 : CLI_FAILED;
 }

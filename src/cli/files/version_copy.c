@@ -268,13 +268,13 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
     struct stat st;
 
     if (fd < 0 || fstat(fd, &st) < 0)
-        r = cli_failed(cli, "%s: %s", from, strerror(errno));
+        r = cli_fail_on(cli, from, errno);
     else if (!S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode))
         r = cli_failed(cli, "%s is not a regular file or a symbolic link", cli_quote(from));
     else
         r = version_copy_fd(fd, &st, dir, name, step);
     if (r < 0)
-        r = cli_failed(cli, "%s could not be copied: %s%s%s", from, step, *step ? ": " : "", strerror(-r));
+        r = cli_fail(cli, failure_of(r), "%s could not be copied: %s%s%s", from, step, *step ? ": " : "", strerror(-r));
     if (fd >= 0)
         (void)close(fd);
     return r;

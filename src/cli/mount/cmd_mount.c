@@ -100,7 +100,7 @@ static int find_members(struct mount *m)
             own_key_refused("");
             again = true;
         } else if (!answers && own_key_refusal()) {
-            status = cli_failed(m->s.cli, "%s refused this host's connection: authentication failed; nothing was changed", m->host);
+            status = cli_fail(m->s.cli, FAIL_KEY, "%s refused this host's connection: authentication failed; nothing was changed", m->host);
         } else if (!answers) {
             status = setup_no_answer(&m->s, m->host, &list);
         }
@@ -109,8 +109,8 @@ static int find_members(struct mount *m)
     if (status != 0)
         return status;
     if (!source)
-        return cli_failed(m->s.cli, "the cluster at %s has no metadata leader; nothing was changed. Run `tercet status` on a server to see "
-                          "why", m->host);
+        return cli_fail(m->s.cli, FAIL_NO_LEADER, "the cluster at %s has no metadata leader; nothing was changed. Run `tercet status` on a "
+                        "server to see why", m->host);
     m->source = tc_asprintf("%s:%s", source, m->below);
     m->servers = source;
     return 0;
@@ -155,13 +155,14 @@ static int check_entry(const struct mount *m)
         if (strcmp(e.mnt_dir, m->dir) != 0)
             continue;
         if (strcmp(e.mnt_type, "tercet") != 0 && strcmp(e.mnt_type, "fuse.tercet") != 0)
-            status = cli_failed(m->s.cli, FSTAB " already has an entry of type %s for %s; nothing was changed", e.mnt_type,
-                                cli_quote(m->dir));
+            status = cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry of type %s for %s; nothing was changed", e.mnt_type,
+                              cli_quote(m->dir));
         for (const char *word = mount_options; word && status == 0; word = strchr(word, ',')) {
             word += *word == ',';
             if (!has_option(e.mnt_opts, word))
-                status = cli_failed(m->s.cli, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. Add the "
-                                    "option there, unmount, and run this command again", cli_quote(m->dir), (int)strcspn(word, ","), word);
+                status = cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. "
+                                  "Add the option there, unmount, and run this command again", cli_quote(m->dir), (int)strcspn(word, ","),
+                                  word);
         }
     }
     if (f)
@@ -213,7 +214,8 @@ static int make_dir(const struct mount *m)
         return 0;
     if (daemon_make_parents(m->dir, why, sizeof why) < 0)
         return cli_failed(m->s.cli, "%s", why);
-    return mkdir(m->dir, 0) == 0 || errno == EEXIST ? 0 : cli_failed(m->s.cli, "cannot create %s: %s", cli_quote(m->dir), strerror(errno));
+    return mkdir(m->dir, 0) == 0 || errno == EEXIST ? 0 : cli_fail(m->s.cli, failure_of(errno), "cannot create %s: %s", cli_quote(m->dir),
+                                                                   strerror(errno));
 }
 
 /* Replaces @was with @text. systemd generates its mount units from the file, so it has to read it again. */
@@ -222,7 +224,7 @@ static int write_fstab(const struct mount *m, const char *was, const char *text)
     int status = was && strcmp(was, text) == 0 ? 0 : setup_write(&m->s, FSTAB, was, text);
 
     if (status == SETUP_AGAIN)
-        return cli_failed(m->s.cli, "another process has just modified " FSTAB "; run this command again");
+        return cli_fail(m->s.cli, FAIL_AGAIN, "another process has just modified " FSTAB "; run this command again");
     if (status == 0 && setup_systemd(&m->s))
         (void)setup_run((const char *const[]){"systemctl", "daemon-reload", NULL}, true); /* If it fails, mount(8) prints a reminder. */
     return status;
@@ -267,16 +269,17 @@ static int examine_mount(struct mount *m, const struct mountinfo *now)
         return 0;
     }
     if (err)
-        return cli_failed(m->s.cli, FSTAB " is up to date, but the existing mount on %s does not work (%s) and may hold unwritten data. "
-                          "If it does not recover, run `tercet umount %s` and then this command again", cli_quote(m->dir), strerror(err),
-                          cli_quote(m->dir));
+        return cli_fail(m->s.cli, FAIL_UNREACHABLE, FSTAB " is up to date, but the existing mount on %s does not work (%s) and may hold "
+                        "unwritten data. If it does not recover, run `tercet umount %s` and then this command again", cli_quote(m->dir),
+                        strerror(err), cli_quote(m->dir));
     if (!same_path(below ? below + 1 : "/", m->below) || (old.servers[0] && !mount_servers_overlap(old.servers, m->servers)))
-        return cli_failed(m->s.cli, FSTAB " is up to date, but another directory or cluster (%s) is still mounted on %s. Run "
-                          "`tercet umount %s` and then this command again", now->source, cli_quote(m->dir), cli_quote(m->dir));
+        return cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " is up to date, but another directory or cluster (%s) is still mounted on %s. Run "
+                        "`tercet umount %s` and then this command again", now->source, cli_quote(m->dir), cli_quote(m->dir));
     if (old.fenced || (has_option(mount_options, TERCET_FENCE_MOUNT) && !old.fence_mount))
-        return cli_failed(m->s.cli, FSTAB " is up to date, but the existing mount on %s %s. Run `tercet umount %s` and then this command "
-                          "again", cli_quote(m->dir), old.fenced ? "is read-only because it was evicted or has lost a lock" :
-                          "lacks the option " TERCET_FENCE_MOUNT, cli_quote(m->dir));
+        return cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " is up to date, but the existing mount on %s %s. Run `tercet umount %s` and then "
+                        "this command again", cli_quote(m->dir),
+                        old.fenced ? "is read-only because it was evicted or has lost a lock" : "lacks the option " TERCET_FENCE_MOUNT,
+                        cli_quote(m->dir));
     return 0;
 }
 
@@ -309,7 +312,8 @@ static int configure(struct mount *m)
 
     m->mounted = mountinfo_find(m->dir, &now);
     if (status == 0 && m->mounted && strcmp(now.type, "fuse.tercet") != 0)
-        status = cli_failed(m->s.cli, "another filesystem (%s) is mounted on %s; nothing was changed", now.type, cli_quote(m->dir));
+        status = cli_fail(m->s.cli, FAIL_EXISTS, "another filesystem (%s) is mounted on %s; nothing was changed", now.type,
+                          cli_quote(m->dir));
     if (status == 0)
         status = find_members(m);
     if (status != 0)
@@ -383,8 +387,8 @@ static int run(struct context *c)
     if (status)
         return status;
     if (!dry_run && geteuid() != 0)
-        return cli_failed(c->cli, "this command must be run as root because it modifies " FSTAB ". To mount as a regular user, run: "
-                          "tercet-fuse %s:/ %s", m.host, cli_quote(m.dir));
+        return cli_fail(c->cli, FAIL_PERMISSION, "this command must be run as root because it modifies " FSTAB ". To mount as a regular "
+                        "user, run: tercet-fuse %s:/ %s", m.host, cli_quote(m.dir));
     c->cli->key = cli_keep(key_of(mount_options));
     status = setup_begin(&m.s);
     if (status == 0)

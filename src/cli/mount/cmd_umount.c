@@ -123,8 +123,8 @@ static int unmount(const struct umount *u)
 
 static int unconfirmed(const struct umount *u)
 {
-    return cli_failed(u->cli, "%s is unmounted, but its daemon could not confirm that all written data is durable; see the mount's log",
-                      cli_quote(u->dir));
+    return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but its daemon could not confirm that all written data is durable; see the "
+                    "mount's log", cli_quote(u->dir));
 }
 
 static int await_daemon(const struct umount *u, const struct mount_daemon *daemon, int written)
@@ -132,12 +132,12 @@ static int await_daemon(const struct umount *u, const struct mount_daemon *daemo
     enum daemon_outcome outcome;
 
     if (!await_end(u, daemon->pidfd))
-        return cli_failed(u->cli, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the background",
-                          cli_quote(u->dir),
-                          (unsigned long long)timeout_s);
+        return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the "
+                        "background", cli_quote(u->dir), (unsigned long long)timeout_s);
     outcome = mount_daemon_outcome(daemon);
     if (outcome == DAEMON_FAILED)
-        return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved; see the mount's log", cli_quote(u->dir));
+        return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but some written data could not be saved; see the mount's log",
+                        cli_quote(u->dir));
     return outcome == DAEMON_UNKNOWN && (written == FLUSH_LATE || written == FLUSH_NO_ANSWER) ? unconfirmed(u) : CLI_OK;
 }
 
@@ -148,11 +148,12 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
     char *elsewhere;
 
     if (written > 0 && written < FLUSH_NO_ANSWER)
-        return cli_failed(u->cli, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir), strerror(written));
+        return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but some written data could not be saved: %s", cli_quote(u->dir),
+                        strerror(written));
     elsewhere = mounts_elsewhere(dev, u->instance);
     if (elsewhere) {
-        (void)cli_failed(u->cli, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last mount is gone%s",
-                         cli_quote(u->dir), elsewhere, may_stay ? "" : "; some written data may not be durable yet");
+        (void)cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted here, but still mounted on %s. Its daemon keeps running until the last "
+                       "mount is gone%s", cli_quote(u->dir), elsewhere, may_stay ? "" : "; some written data may not be durable yet");
         free(elsewhere);
         return may_stay ? CLI_OK : CLI_FAILED;
     }
@@ -180,8 +181,8 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
     if (r == 0)
         r = await_rest(u, m->dev, &daemon, written);
     else if (r < 0)
-        r = cli_failed(u->cli, "%s could not be unmounted within %llu s; try --force or --lazy",
-                       cli_quote(u->dir), (unsigned long long)timeout_s);
+        r = cli_fail(u->cli, FAIL_UNREACHABLE, "%s could not be unmounted within %llu s; try --force or --lazy", cli_quote(u->dir),
+                     (unsigned long long)timeout_s);
     else
         r = cli_failed(u->cli, "cannot unmount %s; if it is busy, `fuser -m %s` shows which processes use it",
                        cli_quote(u->dir), cli_quote(u->dir));
@@ -197,10 +198,10 @@ static int run(struct context *c)
     int r = mounts_find(dir, &m), status;
 
     if (r < 0 && r != -EINVAL)
-        return cli_failed(c->cli, "%s: %s", cli_quote(dir), strerror(-r));
-    status = r < 0 ? cli_failed(c->cli, "%s is not a Tercet mount point", cli_quote(dir)) : umount_dir(&u, &m);
+        return cli_fail_on(c->cli, dir, r);
+    status = r < 0 ? cli_fail(c->cli, FAIL_NOT_TERCET, "%s is not a Tercet mount point", cli_quote(dir)) : umount_dir(&u, &m);
     if (c->json)
-        printf("{\"unmounted\": %s}\n", status == 0 ? "true" : "false");
+        json_print_line(json_pack("{s:b}", "unmounted", status == 0));
     return status;
 }
 

@@ -41,14 +41,15 @@ bool mount_has_fd(int fd)
 
 int mount_not_tercet(const struct cli *cli, const char *path)
 {
-    return cli_failed(cli, "%s is not on a Tercet mount", cli_quote(path));
+    return cli_fail(cli, FAIL_NOT_TERCET, "%s is not on a Tercet mount", cli_quote(path));
 }
 
 bool mount_of_other_cluster(const struct cli *cli, const char *path, const char *mounted, const char *asked)
 {
     if (!*mounted || !*asked || strcmp(mounted, asked) == 0)
         return false;
-    (void)cli_failed(cli, "%s is on a mount of a different Tercet cluster; select that cluster with --config or --servers", path);
+    (void)cli_fail(cli, FAIL_CONFIG, "%s is on a mount of a different Tercet cluster; select that cluster with --config or --servers",
+                   cli_quote(path));
     return true;
 }
 
@@ -65,7 +66,7 @@ int mount_dir_open(const struct cli *cli, const char *dir, char ret_snapdir[NAME
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0) {
-        (void)cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
+        (void)cli_fail_on(cli, dir, errno);
         return -1;
     }
     if (!mount_has_fd(fd)) {
@@ -87,12 +88,13 @@ char *mount_snapshot_path(const struct cli *cli, const char *dir, const char *na
     if (fd < 0)
         return NULL;
     if (!*snapdir)
-        (void)cli_failed(cli, "%s is on a mount that hides snapshots (snapdir=none); use a mount without that option", cli_quote(dir));
+        (void)cli_fail(cli, FAIL_REFUSED, "%s is on a mount that hides snapshots (snapdir=none); use a mount without that option",
+                       cli_quote(dir));
     else if (fstat(fd, &st) == 0 && ino_is_view(st.st_ino))
-        (void)cli_failed(cli, "%s is inside a snapshot; use the live directory instead", cli_quote(dir));
+        (void)cli_fail(cli, FAIL_REFUSED, "%s is inside a snapshot; use the live directory instead", cli_quote(dir));
     else if (fstatat(fd, snapdir, &st, AT_SYMLINK_NOFOLLOW) == 0 && !ino_is_view(st.st_ino))
-        (void)cli_failed(cli, "%s contains a stored '%s' that hides its snapshots; rename it, or use a mount with -o snapdir=NAME",
-                         cli_quote(dir), snapdir);
+        (void)cli_fail(cli, FAIL_REFUSED, "%s contains a stored '%s' that hides its snapshots; rename it, or use a mount with -o "
+                       "snapdir=NAME", cli_quote(dir), snapdir);
     else
         path = tc_asprintf("%s/%s/%s", dir, snapdir, name);
     (void)close(fd);

@@ -44,11 +44,11 @@ int mount_report_error(const struct mount_request *q, const char *path, int r)
         if (fd >= 0)
             (void)close(fd);
         if (ours)
-            return cli_failed(q->cli, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
-                              cli_quote(path), about.version, q->what);
+            return cli_fail(q->cli, FAIL_TOO_OLD, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
+                            cli_quote(path), about.version, q->what);
         return mount_not_tercet(q->cli, path);
     }
-    return cli_failed(q->cli, "%s: %s", cli_quote(path), r == 1 ? strerror(err) : tc_strerror(r));
+    return cli_fail_on(q->cli, path, r == 1 ? err : r);
 }
 
 int mount_request_open(const struct mount_request *q, const char *dir)

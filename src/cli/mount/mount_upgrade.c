@@ -56,10 +56,10 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     int error = o->replace_error;
 
     if (o->open_error)
-        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(o->open_error));
+        return cli_fail_on(cli, dir, o->open_error);
     if (error == EOPNOTSUPP)
-        return cli_failed(cli, "%s: this mount cannot be upgraded while in use; remount it with `tercet umount %s && mount %s`",
-                          cli_quote(dir), cli_quote(dir), cli_quote(dir));
+        return cli_fail(cli, FAIL_TOO_OLD, "%s: this mount cannot be upgraded while in use; remount it with `tercet umount %s && mount %s`",
+                        cli_quote(dir), cli_quote(dir), cli_quote(dir));
     if (cli_given(cli, "dry-run")) {
         printf("The daemon of %s (version %s) would be replaced with the installed version.\n", cli_quote(dir), o->before.version);
         return CLI_OK;
@@ -67,14 +67,14 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     if (o->after_error)
         return cli_failed(cli, "%s: the mount failed during the upgrade (%s); see its log", cli_quote(dir), strerror(o->after_error));
     if (o->after.generation == o->before.generation && error != ENOEXEC)
-        return cli_failed(cli, "cannot upgrade %s: %s; nothing was changed", cli_quote(dir),
-                          error == EPERM ? "only root or the user who mounted it can do that" : "some written data could not be flushed");
+        return cli_fail(cli, failure_of(error), "cannot upgrade %s: %s; nothing was changed", cli_quote(dir),
+                        error == EPERM ? "only root or the user who mounted it can do that" : "some written data could not be flushed");
     if (error == ENOEXEC || o->after.went_back)
-        return cli_failed(cli, "%s: the installed version cannot take over this mount, so version %s continues to serve it; see the "
-                          "mount's log", cli_quote(dir), o->after.version);
+        return cli_fail(cli, FAIL_TOO_OLD, "%s: the installed version cannot take over this mount, so version %s continues to serve it; "
+                        "see the mount's log", cli_quote(dir), o->after.version);
     if (old_program_restarted(o))
-        return cli_failed(cli, "%s is still served by version %s; see the mount's log, and run this command again", cli_quote(dir),
-                          o->after.version);
+        return cli_fail(cli, FAIL_AGAIN, "%s is still served by version %s; see the mount's log, and run this command again",
+                        cli_quote(dir), o->after.version);
     printf("%s is now served by version %s (previously %s).\n", cli_quote(dir), o->after.version, o->before.version);
     return CLI_OK;
 }
@@ -95,16 +95,16 @@ static int upgrade_in_child(const struct cli *cli, const char *dir, struct outco
     }
     p.fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
     if (p.fd < 0)
-        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
+        return cli_fail_on(cli, dir, errno);
     ready = poll(&p, 1, WAIT_MS);
     (void)close(p.fd);
     if (ready <= 0) {
         (void)kill(pid, SIGKILL);
-        return cli_failed(cli, "%s does not respond, possibly because the servers are down%s", cli_quote(dir),
-                          cli_given(cli, "dry-run") ? "" : "; it will be upgraded once it responds");
+        return cli_fail(cli, FAIL_UNREACHABLE, "%s does not respond, possibly because the servers are down%s", cli_quote(dir),
+                        cli_given(cli, "dry-run") ? "" : "; it will be upgraded once it responds");
     }
     if (waitpid(pid, &status, 0) != pid || status != 0)
-        return cli_failed(cli, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
+        return cli_fail(cli, FAIL_AGAIN, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
     return report(cli, dir, o);
 }
 
@@ -114,7 +114,7 @@ static int upgrade_one(const struct cli *cli, const char *dir)
     int status;
 
     if (o == MAP_FAILED)
-        return cli_failed(cli, "%s: %s", cli_quote(dir), strerror(errno));
+        return cli_fail_on(cli, dir, errno);
     status = upgrade_in_child(cli, dir, o);
     (void)munmap(o, sizeof *o);
     return status;
@@ -156,6 +156,6 @@ int mounts_upgrade(const struct cli *cli, const char *dir)
     if (!dir)
         return upgrade_all(cli);
     if (mounts_find(dir, &m) < 0)
-        return cli_failed(cli, "%s is not a Tercet mount point", cli_quote(dir));
+        return cli_fail(cli, FAIL_NOT_TERCET, "%s is not a Tercet mount point", cli_quote(dir));
     return upgrade_one(cli, m.dir);
 }
