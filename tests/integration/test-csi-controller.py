@@ -421,6 +421,28 @@ def wrong_mounts(r):
     assert not os.listdir(r.dir + '/local') and not r.volumes()
 
 
+def command_failures(r):
+    """The gRPC code follows from the code of the command that failed, whatever its message says."""
+    create(r, 'a')
+    write(r.path('a') + '/file', 'x' * MIB)
+    r.tercet('quota', 'set', r.root, '--bytes=1500K')
+    assert 'quota' in fails('RESOURCE_EXHAUSTED', r.d.CreateVolume, **request('b', 0, volume='a'))
+    r.tercet('quota', 'remove', r.root)
+
+    os.mkdir(r.dir + '/bin')
+    with Driver(r.dir, r.root, '--controller', name='mocked', within=['env', 'PATH=' + r.dir + '/bin']) as d:
+        def refusal(code, script):
+            write(r.dir + '/bin/tercet', '#!%s\nimport json, os, sys\n%s\n' % (sys.executable, script))
+            os.chmod(r.dir + '/bin/tercet', 0o755)
+            return fails(code, d.ControllerExpandVolume, volume_id='a', capacity_range={'required_bytes': 9 * MIB})
+        for name, code in dict(limit_reached='RESOURCE_EXHAUSTED', no_space='RESOURCE_EXHAUSTED', try_again='ABORTED',
+                               no_leader='UNAVAILABLE', own_keys='FAILED_PRECONDITION', failed='INTERNAL', unknown='INTERNAL').items():
+            script = 'print(json.dumps({"output": "x" * 300000, "code": "%s"})); sys.exit("try again " * 30000)' % name
+            assert refusal(code, script).startswith('try again')
+        assert 'ended unexpectedly' in refusal('INTERNAL', 'os.kill(os.getpid(), 9)')
+        assert refusal('INTERNAL', 'print("{"); sys.exit("no space left")') == 'no space left'
+
+
 def life_cycle(r):
     write(r.path(create(r, 'a')) + '/file', 'text')
     r.d.CreateSnapshot(name='s', source_volume_id='a')
@@ -528,7 +550,7 @@ def main():
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
-                   wrong_mounts, server_down, full_disks)
+                   wrong_mounts, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -4,72 +4,80 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The command has one exit status for all failures. Its package has the same version as this one, so its wording is known. */
-static enum grpc_code code_of(const char *message)
-{
-    static const struct {
-        const char *words;
-        enum grpc_code code;
-    } reasons[] = {
-        {"the maximum of", GRPC_RESOURCE_EXHAUSTED},
-        {"its limit of", GRPC_RESOURCE_EXHAUSTED},
-        {"reached the limit", GRPC_RESOURCE_EXHAUSTED},
-        {"a limit has been reached", GRPC_RESOURCE_EXHAUSTED},
-        {"exceed a quota", GRPC_RESOURCE_EXHAUSTED},
-        {"space left", GRPC_RESOURCE_EXHAUSTED},
-        {"try again", GRPC_ABORTED},
-        {"was aborted", GRPC_ABORTED},
-        {"metadata leader", GRPC_UNAVAILABLE},
-        {"admin key", GRPC_FAILED_PRECONDITION},
-        {"own keys", GRPC_FAILED_PRECONDITION},
-    };
+#include "common/config/failure.h"
 
-    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
-        if (strstr(message, reasons[i].words))
-            return reasons[i].code;
+/* The code for the JSON document in the file @output. A command that has crashed may have left none. */
+static enum grpc_code code_of(int output)
+{
+    json_t *doc = lseek(output, 0, SEEK_SET) == 0 ? json_loadfd(output, 0, NULL) : NULL;
+    enum failure failure = failure_named(json_string_value(json_object_get(doc, "code")));
+
+    json_decref(doc);
+    switch (failure) {
+    case FAIL_LIMIT:
+    case FAIL_QUOTA:
+    case FAIL_NO_SPACE:
+        return GRPC_RESOURCE_EXHAUSTED;
+    case FAIL_AGAIN:
+        return GRPC_ABORTED;
+    case FAIL_NO_LEADER:
+    case FAIL_UNREACHABLE:
+        return GRPC_UNAVAILABLE;
+    case FAIL_KEY:
+    case FAIL_OWN_KEYS:
+        return GRPC_FAILED_PRECONDITION;
+    default:
+        return GRPC_INTERNAL;
     }
-    return GRPC_INTERNAL;
 }
 
-static TC_NORETURN void execute(int errors, const char *const argv[])
+static TC_NORETURN void execute(int output, int errors, const char *const argv[])
 {
-    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
 
-    if (null >= 0 && dup2(null, STDIN_FILENO) >= 0 && dup2(null, STDOUT_FILENO) >= 0 && dup2(errors, STDERR_FILENO) >= 0)
+    if (null >= 0 && dup2(null, STDIN_FILENO) >= 0 && dup2(output, STDOUT_FILENO) >= 0 && dup2(errors, STDERR_FILENO) >= 0)
         (void)execvp(argv[0], (char *const *)argv);
     (void)dprintf(errors, "cannot run %s: %s", argv[0], strerror(errno));
     _exit(1);
 }
 
-int command_run(struct call *call, const char *const argv[])
+static int run_into(struct call *call, int output, int errors, const char *const argv[])
 {
-    char message[1024], discarded[1024];
-    int errors[2], status = -1;
-    size_t length = 0;
-    ssize_t n = 1;
-    pid_t pid = pipe2(errors, O_CLOEXEC) < 0 ? -1 : call_fork();
+    pid_t pid = output < 0 || errors < 0 ? -1 : call_fork();
+    char message[1024];
+    int status = -1;
+    ssize_t length;
 
     if (pid < 0)
         return call_fail(call, GRPC_INTERNAL, "cannot run %s: %s", argv[0], strerror(errno));
     if (pid == 0)
-        execute(errors[1], argv);
-    (void)close(errors[1]);
-    while (length < sizeof message - 1 && (n = read(errors[0], message + length, sizeof message - 1 - length)) > 0)
-        length += (size_t)n;
-    while (n > 0)
-        n = read(errors[0], discarded, sizeof discarded);
-    (void)close(errors[0]);
+        execute(output, errors, argv);
     if (waitpid(pid, &status, 0) == pid && status == 0)
         return 0;
-    while (length && message[length - 1] == '\n')
+    length = pread(errors, message, sizeof message, 0);
+    while (length > 0 && message[length - 1] == '\n')
         length--;
-    message[length] = '\0';
-    if (!length)
-        return call_fail(call, GRPC_INTERNAL, "%s %s ended unexpectedly with wait status %d", argv[0], argv[1], status);
-    return call_fail(call, code_of(message), "%s", message);
+    if (length <= 0)
+        return call_fail(call, code_of(output), "%s %s ended unexpectedly with wait status %d", argv[0], argv[1], status);
+    return call_fail(call, code_of(output), "%.*s", (int)length, message);
+}
+
+/* The command writes to files in memory, which unlike pipes never block it, however much it prints. */
+int command_run(struct call *call, const char *const argv[])
+{
+    int output = memfd_create("output", MFD_CLOEXEC), errors = memfd_create("errors", MFD_CLOEXEC);
+    int r = run_into(call, output, errors, argv);
+
+    if (output >= 0)
+        (void)close(output);
+    if (errors >= 0)
+        (void)close(errors);
+    return r;
 }

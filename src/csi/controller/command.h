@@ -4,6 +4,6 @@
 
 #include "csi/call.h"
 
-/* Returns 0, or -1 after failing the call with the command's error message. */
+/* Returns 0, or -1 after failing the call with the command's error message. @argv must include --json. */
 int command_run(struct call *call, const char *const argv[]);
-#define TERCET(call, ...) command_run(call, (const char *const[]){"tercet", __VA_ARGS__, NULL})
+#define TERCET(call, ...) command_run(call, (const char *const[]){"tercet", __VA_ARGS__, "--json", NULL})
