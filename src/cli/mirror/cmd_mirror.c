@@ -35,14 +35,9 @@ static int failed(struct mirror_cmd *c)
     return c->mirror.name ? cli_failed(c->cli, "%s: %s", c->mirror.name, mirror_error()) : cli_failed(c->cli, "%s", mirror_error());
 }
 
-static void note(const char *text)
-{
-    cli_note(command.cli, "%s: %s", command.mirror.name, text);
-}
-
 static void note_waiting(const char *name TC_UNUSED)
 {
-    note("waiting for another run or verification to finish");
+    mirror_note("waiting for another run or verification to finish");
 }
 
 static bool has_timers(const struct mirror_cmd *c)
@@ -66,7 +61,7 @@ static int begin(struct mirror_cmd *c, enum mirror_fault kind)
     if (lock_and_load(c) == 0 && outcome_check_source(&c->store, &c->mirror) == 0)
         return 0;
     if (c->store.lock >= 0 && mirrors_has(&c->store, c->mirror.name))
-        outcome_record(&c->store, &c->mirror, kind, mirror_error(), note);
+        outcome_record(&c->store, &c->mirror, kind, mirror_error());
     return -1;
 }
 
@@ -76,7 +71,7 @@ static void record_loss(struct mirror_cmd *c, const struct sender *s)
     char *text = s->loss ? tc_asprintf("the destination's %s", s->loss) : NULL;
 
     if (text)
-        outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, text, note);
+        outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, text);
     free(text);
 }
 
@@ -288,8 +283,8 @@ static void print_run(const struct mirror_cmd *c, const struct sender *s)
 static void note_displaced(const struct mirror_cmd *c, const struct sender *s)
 {
     if (*s->displaced)
-        cli_note(c->cli, "%s: the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
-                 c->mirror.name, cli_quote(c->mirror.destination), cli_quote(s->displaced));
+        mirror_note("the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
+                    cli_quote(c->mirror.destination), cli_quote(s->displaced));
 }
 
 static int do_run(struct mirror_cmd *c)
@@ -301,9 +296,9 @@ static int do_run(struct mirror_cmd *c)
         return failed(c);
     r = sender_open(&s, &c->mirror, HELLO_USE, 0);
     record_loss(c, &s);
-    r = r < 0 ? -1 : mirror_run(&s, c->restart, note);
+    r = r < 0 ? -1 : mirror_run(&s, c->restart);
     sender_close(&s);
-    outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL, note);
+    outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL);
     note_displaced(c, &s);
     if (r < 0)
         return failed(c);
@@ -341,7 +336,7 @@ static int do_verify(struct mirror_cmd *c)
     if (differs)
         (void)mirror_fail("the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair %s",
                           (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
-    outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL, note);
+    outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
                              (double)v.as_of / 1e9, "entries", (json_int_t)v.entries, "quick", c->quick, "repaired", s.repaired,
@@ -480,7 +475,7 @@ static int do_remove(struct mirror_cmd *c)
         return cli_failed(c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
                           mirror_error());
     if (r < 0)
-        note("its snapshots were not deleted; see tercet snapshot list --all");
+        mirror_note("its snapshots were not deleted; see tercet snapshot list --all");
     mirror_error_clear();
     if ((has_timers(c) && timers_set(c->mirror.name, 0) < 0) || mirrors_delete(&c->store, c->mirror.name) < 0)
         return failed(c);
@@ -508,11 +503,6 @@ static int do_serve(struct mirror_cmd *c)
     return mirror_serve(&options, &reported) == 0 ? CLI_OK : reported ? CLI_FAILED : failed(c);
 }
 
-static void note_skipped(const char *text)
-{
-    cli_note(command.cli, "%s", text);
-}
-
 static int do_finish(struct mirror_cmd *c)
 {
     struct receiver_options options;
@@ -522,7 +512,7 @@ static int do_finish(struct mirror_cmd *c)
 
     if (read_receiver_options(c, KEEP_UNKNOWN, &options))
         return CLI_USAGE;
-    r = destination_open(&d, &options, NULL) < 0 || destination_complete(&d) < 0 ? -1 : destination_require_copy(&d, note_skipped);
+    r = destination_open(&d, &options, NULL) < 0 || destination_complete(&d) < 0 ? -1 : destination_require_copy(&d);
     destination_close(&d);
     if (r < 0)
         return failed(c);
@@ -558,6 +548,7 @@ static int run(struct context *context)
                                MIRROR_NAME_MAX);
     if (c->mirror.name && k->changes && geteuid() != 0)
         return cli_failed(c->cli, "%s must be run as root, because a mirror reads the files of all users", k->words);
+    mirror_notes_begin(c->cli, c->mirror.name);
     mirrors_open(&c->store, c->cli->config_path);
     return actions[k->op](c);
 }

@@ -95,8 +95,8 @@ TC_MUST_CHECK int destination_is_empty(const struct destination *d);
 TC_MUST_CHECK int destination_skipped(const struct destination *d, struct plan *ret);
 /* Reads that list too, and sets *@ret_loss to NULL or to a text, which the caller frees, that says what the copy has lost. */
 TC_MUST_CHECK int destination_inspect(const struct destination *d, struct plan *ret_skipped, char **ret_loss);
-/* Fails unless the tree is a complete copy. All skipped files but the first, which the message names, are passed to @note. */
-TC_MUST_CHECK int destination_require_copy(const struct destination *d, void (*note)(const char *text));
+/* Fails unless the tree is a complete copy. All skipped files but the first, which the message names, get a note. */
+TC_MUST_CHECK int destination_require_copy(const struct destination *d);
 
 /* ---- destination_setup.c ---- */
 

@@ -10,7 +10,6 @@
 
 #include "cli/mirror/destination.h"
 #include "cli/mirror/skipped.h"
-#include "common/config/cli.h"
 
 #define SKIPPED_FILE "state/skipped"
 #define WITNESSES_MAX 128u
@@ -148,7 +147,7 @@ int destination_inspect(const struct destination *d, struct plan *ret_skipped, c
     return 0;
 }
 
-int destination_require_copy(const struct destination *d, void (*note)(const char *text))
+int destination_require_copy(const struct destination *d)
 {
     struct plan skipped;
     char *loss;
@@ -156,7 +155,7 @@ int destination_require_copy(const struct destination *d, void (*note)(const cha
 
     if (r == 0 && (loss || !d->copied.number))
         r = mirror_fail("%s holds no complete copy%s%s", cli_quote(d->options.path), loss ? ": its " : "", loss ? loss : "");
-    r = r < 0 ? -1 : skipped_report(&skipped, note, UINT32_MAX);
+    r = r < 0 ? -1 : skipped_report(&skipped, UINT32_MAX);
     plan_fini(&skipped);
     free(loss);
     return r;

@@ -120,8 +120,7 @@ uint32_t outcome_faults(const json_t *results)
  * Every failure that this host knows is reported again, in case an earlier report was lost. Only the current success clears anything,
  * because another host may have seen a failure since an earlier one.
  */
-void outcome_record(const struct mirror_store *s, const struct mirror *m, enum mirror_fault kind, const char *error,
-                    void (*note)(const char *text))
+void outcome_record(const struct mirror_store *s, const struct mirror *m, enum mirror_fault kind, const char *error)
 {
     struct mirror_report report = {.mirror = wire_str_of(m->name), .cleared = kind == MIRROR_VERIFY_FAILED ? MIRROR_UNVERIFIED : kind};
     json_t *results = mirrors_results(s, m->name);
@@ -134,19 +133,15 @@ void outcome_record(const struct mirror_store *s, const struct mirror *m, enum m
                             json_pack("{s:I,s:b,s:o*,s:o*}", "time", (json_int_t)time(NULL), "ok", !error, "error",
                                       error ? json_name(error) : NULL, "quick", kind == MIRROR_QUICK_FAILED ? json_true() : NULL));
     else if (!error)
-        note("the last full verification failed, and only one without --quick can clear that");
+        mirror_note("the last full verification failed, and only one without --quick can clear that");
     if (!error)
         remember(results, m->source);
     mirrors_save_results(s, m->name, json_incref(results));
     report.failed = outcome_faults(results);
     located.source = m->source ? m->source : json_text(results, "source", NULL);
     why = publish(&located, results, &report);
-    if (why) {
-        char *text = tc_asprintf("this result does not appear in tercet status: %s", why);
-
-        note(text);
-        free(text);
-    }
+    if (why)
+        mirror_note("this result does not appear in tercet status: %s", why);
     if (!had_error)
         mirror_error_clear();
     json_decref(results);

@@ -17,9 +17,8 @@ void outcome_remember_source(const struct mirror_store *s, const struct mirror *
 TC_MUST_CHECK int outcome_check_source(const struct mirror_store *s, const struct mirror *m);
 /*
  * Records an outcome. @kind is the fault that a failure raises and that a success clears. @error is NULL on success. @m may have failed
- * to load. mirror_error() is preserved, and @note is told if the cluster's status does not reflect the outcome.
+ * to load. mirror_error() is preserved, and a note is printed if the cluster's status does not reflect the outcome.
  */
-void outcome_record(const struct mirror_store *s, const struct mirror *m, enum mirror_fault kind, const char *error,
-                    void (*note)(const char *text));
+void outcome_record(const struct mirror_store *s, const struct mirror *m, enum mirror_fault kind, const char *error);
 /* The faults in the result of mirrors_results(). */
 uint32_t outcome_faults(const json_t *results);

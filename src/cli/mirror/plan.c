@@ -5,7 +5,6 @@
 #include <fcntl.h>
 
 #include "cli/files/tree_walk.h"
-#include "common/config/cli.h"
 
 #define PREFETCH_MIN 8u
 

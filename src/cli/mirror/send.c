@@ -15,7 +15,6 @@
 #include "cli/mirror/sender.h"
 #include "cli/mirror/settings.h"
 #include "cli/progress.h"
-#include "common/config/cli.h"
 
 #define NOTES_MAX 100u /* A run names this many skipped files besides the first. A verification lists all. */
 
@@ -330,55 +329,52 @@ static int send_new_snapshot(struct sender *s)
 }
 
 /* Turns the recorded message into a note, because the run has a way to continue. */
-static void recover_by(const char *remedy, void (*note)(const char *text))
+static void recover_by(const char *remedy)
 {
-    char *text = tc_asprintf("%s; %s", mirror_error(), remedy);
-
-    note(text);
-    free(text);
+    mirror_note("%s; %s", mirror_error(), remedy);
     mirror_error_clear();
 }
 
 /* A run that fails a second time is abandoned, because the cause may be in its snapshot. A lost connection is no such cause. */
-static int resume_or_abandon(struct sender *s, void (*note)(const char *text))
+static int resume_or_abandon(struct sender *s)
 {
     if (transfer_to(s, s->far.pending, transfer_resumed) == 0)
         return 0;
     if (s->channel.lost)
         return -1;
-    recover_by("abandoning the interrupted run", note);
+    recover_by("abandoning the interrupted run");
     s->resumed = false;
     return sender_reconnect(s);
 }
 
 /* The tree becomes the old snapshot again, so that patches fit. */
-static int repair_base(struct sender *s, void (*note)(const char *text))
+static int repair_base(struct sender *s)
 {
-    recover_by("comparing the whole copy to repair it", note);
+    recover_by("comparing the whole copy to repair it");
     return mirror_compare(s, &(struct verification){.quick = true, .repair = true});
 }
 
-static int make_up_loss(struct sender *s, void (*note)(const char *text))
+static int make_up_loss(struct sender *s)
 {
     (void)mirror_fail("the destination's %s", cli_printable(s->loss));
     if (!s->far.empty)
-        return repair_base(s, note);
-    recover_by("copying everything again", note);
+        return repair_base(s);
+    recover_by("copying everything again");
     s->far.copied = (struct frame_snapshot){0};
     s->repaired = true;
     return 0;
 }
 
-int mirror_run(struct sender *s, bool restart, void (*note)(const char *text))
+int mirror_run(struct sender *s, bool restart)
 {
     int r;
 
-    if (!restart && source_has(&s->source, s->far.pending) && resume_or_abandon(s, note) < 0)
+    if (!restart && source_has(&s->source, s->far.pending) && resume_or_abandon(s) < 0)
         return -1;
-    if (((s->stuck || !s->far.empty) && require_base(s) < 0) || (s->loss && make_up_loss(s, note) < 0))
+    if (((s->stuck || !s->far.empty) && require_base(s) < 0) || (s->loss && make_up_loss(s) < 0))
         return -1;
     r = send_new_snapshot(s);
     if (r > 0 && source_has(&s->source, s->far.copied))
-        r = repair_base(s, note) < 0 ? -1 : send_new_snapshot(s);
-    return r == 0 ? skipped_report(&s->skipped, note, NOTES_MAX) : -1;
+        r = repair_base(s) < 0 ? -1 : send_new_snapshot(s);
+    return r == 0 ? skipped_report(&s->skipped, NOTES_MAX) : -1;
 }

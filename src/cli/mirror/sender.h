@@ -88,7 +88,7 @@ TC_MUST_CHECK int overlap_check(const struct mirror *m);
  * Brings the destination up to date, and fails if the copy then lacks any file. With @restart, an interrupted run is abandoned instead of
  * resumed.
  */
-TC_MUST_CHECK int mirror_run(struct sender *s, bool restart, void (*note)(const char *text));
+TC_MUST_CHECK int mirror_run(struct sender *s, bool restart);
 /* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. See frame_begin for @preserve. */
 TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top, bool preserve);
 /* Explains why the destination's tree cannot be the base of a run, and returns -1. Returns 0 if it can. */

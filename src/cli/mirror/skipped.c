@@ -4,7 +4,6 @@
 
 #include <fcntl.h>
 
-#include "common/config/cli.h"
 #include "common/wire/schema.h"
 
 bool error_is_refusal(int error)
@@ -144,15 +143,15 @@ static char *sentence_for(const struct plan *list, uint32_t index)
     return text;
 }
 
-int skipped_report(const struct plan *list, void (*note)(const char *text), uint32_t most)
+int skipped_report(const struct plan *list, uint32_t most)
 {
     uint32_t count = skipped_count(list), seen = 0;
 
-    for (uint32_t i = 0; i < list->n && seen <= (note ? most : 0); i++) {
+    for (uint32_t i = 0; i < list->n && seen <= most; i++) {
         char *text = list->items[i].skip ? sentence_for(list, i) : NULL;
 
         if (text && seen > 0)
-            note(text);
+            mirror_note("%s", text);
         else if (text && count == 1)
             (void)mirror_fail("%s. Everything else was copied", text);
         else if (text)

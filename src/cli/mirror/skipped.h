@@ -26,8 +26,8 @@ void skipped_list(const struct plan *p, struct plan *ret);
 /* ---- the list ---- */
 
 uint32_t skipped_count(const struct plan *list);
-/* Returns 0 if the list is empty. Otherwise it fails with the first file, and passes up to @most others to @note, which may be NULL. */
-TC_MUST_CHECK int skipped_report(const struct plan *list, void (*note)(const char *text), uint32_t most);
+/* Returns 0 if the list is empty. Otherwise it fails with the first file, and prints a note for up to @most others. */
+TC_MUST_CHECK int skipped_report(const struct plan *list, uint32_t most);
 
 /* The list in terms of the source's inodes, sorted by inode. */
 struct retries {

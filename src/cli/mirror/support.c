@@ -10,6 +10,8 @@
 #include <unistd.h>
 
 static char message[2048];
+static const struct cli *notes_cli;
+static const char *notes_name;
 
 static void record(const char *cause, const char *fmt, va_list args) TC_PRINTF(2, 0);
 static void record(const char *cause, const char *fmt, va_list args)
@@ -53,6 +55,23 @@ const char *mirror_error(void)
 void mirror_error_clear(void)
 {
     *message = '\0';
+}
+
+void mirror_notes_begin(const struct cli *cli, const char *name)
+{
+    notes_cli = cli;
+    notes_name = name;
+}
+
+void mirror_note(const char *fmt, ...)
+{
+    char text[2 * sizeof(message)];
+    va_list args;
+
+    va_start(args, fmt);
+    (void)vsnprintf(text, sizeof(text), fmt, args);
+    va_end(args);
+    cli_note(notes_cli, "%s%s%s", notes_name ? notes_name : "", notes_name ? ": " : "", text);
 }
 
 void close_fd(int *fd)

@@ -10,6 +10,7 @@
 
 #include <jansson.h>
 
+#include "common/config/cli.h"
 #include "common/wire/wire.h"
 
 /* Records a message unless there is one already, and returns -1. */
@@ -18,6 +19,10 @@ int mirror_fail(const char *fmt, ...) TC_PRINTF(1, 2);
 int mirror_fail_errno(const char *fmt, ...) TC_PRINTF(1, 2);
 const char *mirror_error(void);
 void mirror_error_clear(void);
+/* Makes mirror_note() print through @cli, and begin with the mirror's @name unless that is NULL. */
+void mirror_notes_begin(const struct cli *cli, const char *name);
+/* Prints a remark, which does not make the command fail. */
+void mirror_note(const char *fmt, ...) TC_PRINTF(1, 2);
 
 void close_fd(int *fd); /* accepts -1, sets it to -1 and preserves errno */
 /* A terminated copy in @pool, whose limit must be SIZE_MAX. */

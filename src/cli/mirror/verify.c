@@ -12,7 +12,6 @@
 #include "cli/mirror/skipped.h"
 #include "cli/mirror/verify_scan.h"
 #include "cli/progress.h"
-#include "common/config/cli.h"
 #include "common/wire/schema.h"
 
 /* The first entry of a file with several links. */
@@ -325,7 +324,7 @@ int mirror_compare(struct sender *s, struct verification *v)
 
 int mirror_verify(struct sender *s, struct verification *v)
 {
-    if (mirror_compare(s, v) < 0 || (v->repair && skipped_report(&s->skipped, NULL, 0) < 0))
+    if (mirror_compare(s, v) < 0 || (v->repair && skipped_report(&s->skipped, 0) < 0))
         return -1;
     if (v->repair && v->unreadable)
         return mirror_fail("%llu file%s cannot be read at the source and could not be compared; see tercet status",

@@ -12,7 +12,6 @@
 #include <uthash.h>
 #include <xxhash.h>
 
-#include "common/config/cli.h"
 #include "namespace/xattr_cache.h"
 
 #define DIGEST_BYTES 32u
