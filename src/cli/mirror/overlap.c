@@ -42,24 +42,22 @@ static bool is_on_path(const struct directory_id *outer, const char *path)
     return found;
 }
 
+/* Clears the directory number at @arg if this is a snapshot of that directory. */
+static void cross_off(void *arg, const struct snapshot_item *it, uint64_t dir TC_UNUSED)
+{
+    uint64_t *wanted = arg;
+
+    if (it->dir == *wanted)
+        *wanted = 0;
+}
+
 static bool shows_snapshot_of(const char *path, uint64_t dir)
 {
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res = {0};
-    struct mount_request *q = tc_calloc(1, sizeof(*q));
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool found = false;
 
-    while (fd >= 0 && !found && !res.eof && mount_request(q, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            req.after = res.items.items[i].k;
-            found = found || res.items.items[i].dir == dir;
-        }
-    }
+    (void)snapshots_visit(fd, cross_off, &dir);
     close_fd(&fd);
-    wire_arena_fini(&q->a);
-    free(q);
-    return found;
+    return dir == 0;
 }
 
 /* A mount of a subdirectory hides the directories above it, but still shows their snapshots. Returns 1 if @path is in the source. */

@@ -18,11 +18,29 @@
 
 /* ---- the source ---- */
 
-static void note_snapshot(struct source *s, const struct snapshot_item *it)
+int snapshots_visit(int fd, void (*fn)(void *arg, const struct snapshot_item *it, uint64_t dir), void *arg)
 {
+    struct snapshot_list_req req = {.has_ctx = true};
+    struct snapshot_list_res res = {0};
+    struct mount_request q = {0};
+    int r = 0;
+
+    while (!res.eof && (r = mount_request(&q, fd, MSG_SNAPSHOT_LIST, &req, &res)) == 0) {
+        for (uint32_t i = 0; i < res.items.n; i++) {
+            req.after = res.items.items[i].k;
+            fn(arg, &res.items.items[i], res.dir);
+        }
+    }
+    wire_arena_fini(&q.a);
+    return r;
+}
+
+static void note_snapshot(void *arg, const struct snapshot_item *it, uint64_t dir)
+{
+    struct source *s = arg;
     struct mirror_snapshot name;
 
-    if (!mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
+    if (it->dir != dir || !mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
         return;
     s->faults = it->faults;
     s->snapshots = array_grow(s->snapshots, s->n, sizeof(*s->snapshots));
@@ -32,24 +50,13 @@ static void note_snapshot(struct source *s, const struct snapshot_item *it)
 
 static int list_snapshots(struct source *s)
 {
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res = {0};
-    struct mount_request *q = tc_calloc(1, sizeof(*q));
-    int r = 0;
+    int r;
 
     s->n = 0;
-    while (!res.eof && (r = mount_request(q, s->dir, MSG_SNAPSHOT_LIST, &req, &res)) == 0) {
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            req.after = res.items.items[i].k;
-            if (res.items.items[i].dir == res.dir)
-                note_snapshot(s, &res.items.items[i]);
-        }
-    }
+    r = snapshots_visit(s->dir, note_snapshot, s);
     if (r)
-        r = mirror_fail("cannot list the snapshots of %s: %s", cli_quote(s->mirror->source), r == 1 ? strerror(errno) : tc_strerror(r));
-    wire_arena_fini(&q->a);
-    free(q);
-    return r;
+        return mirror_fail("cannot list the snapshots of %s: %s", cli_quote(s->mirror->source), r == 1 ? strerror(errno) : tc_strerror(r));
+    return 0;
 }
 
 /* The owner of the source can store a file under the name of the snapshot directory, but cannot guess the name that is used instead. */
