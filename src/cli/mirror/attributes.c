@@ -152,7 +152,7 @@ static int xattrs_read(const char *path, uint32_t without, struct wire_arena *po
     return length < 0 ? -1 : 0;
 }
 
-static bool bin_equal(struct wire_bin a, struct wire_bin b)
+bool bin_equal(struct wire_bin a, struct wire_bin b)
 {
     return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
 }

@@ -51,3 +51,4 @@ static inline bool same_time(struct timespec a, struct timespec b)
 {
     return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
 }
+bool bin_equal(struct wire_bin a, struct wire_bin b);

@@ -16,7 +16,7 @@
 
 static void remember_dir(struct diff *d, uint64_t ino, uint32_t index)
 {
-    struct diff_dir *dir = tc_calloc(1, sizeof(*dir));
+    struct diff_dir *dir = pool_alloc(&d->plan->pool, sizeof(*dir));
 
     dir->ino = ino;
     dir->index = index;
@@ -40,13 +40,7 @@ int diff_begin(struct diff *d, const int top[PLAN_SIDES], struct plan *plan)
 
 void diff_end(struct diff *d)
 {
-    struct diff_dir *dir = d->dirs, *next;
-
     HASH_CLEAR(hh, d->dirs);
-    for (; dir; dir = next) {
-        next = dir->hh.next;
-        free(dir);
-    }
     free(TAKE(d->files));
     plan_tree_flush(&d->trees[OLD]);
     plan_tree_flush(&d->trees[NEW]);

@@ -84,15 +84,19 @@ void close_fd(int *fd)
     errno = saved;
 }
 
+void *pool_alloc(struct wire_arena *pool, size_t size)
+{
+    void *memory = wire_arena_alloc(pool, size);
+
+    ASSERT(memory);
+    return memset(memory, 0, size);
+}
+
 char *pool_copy(struct wire_arena *pool, const void *data, size_t n)
 {
-    char *copy = wire_arena_alloc(pool, n + 1);
+    char *copy = pool_alloc(pool, n + 1);
 
-    ASSERT(copy);
-    if (n)
-        memcpy(copy, data, n);
-    copy[n] = '\0';
-    return copy;
+    return n ? memcpy(copy, data, n) : copy;
 }
 
 void *array_grow(void *array, size_t n, size_t size)

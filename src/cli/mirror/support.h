@@ -25,7 +25,9 @@ void mirror_notes_begin(const struct cli *cli, const char *name);
 void mirror_note(const char *fmt, ...) TC_PRINTF(1, 2);
 
 void close_fd(int *fd); /* accepts -1, sets it to -1 and preserves errno */
-/* A terminated copy in @pool, whose limit must be SIZE_MAX. */
+/* Zeroed memory in @pool, whose limit must be SIZE_MAX. */
+void *pool_alloc(struct wire_arena *pool, size_t size);
+/* A terminated copy in such a pool. */
 char *pool_copy(struct wire_arena *pool, const void *data, size_t n);
 /*
  * Returns @array, which holds @n elements of @size bytes, with room for one more. No capacity is stored: the array doubles whenever @n is 0

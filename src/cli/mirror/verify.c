@@ -132,7 +132,7 @@ static uint32_t add_ours(struct comparison *c, bool stays)
         c->plan.items[index].flags = ITEM_LINK;
         c->plan.items[index].link = first->index;
     } else if (!first && c->ours.has_links) {
-        struct linked *l = tc_calloc(1, sizeof(*l));
+        struct linked *l = pool_alloc(&c->plan.pool, sizeof(*l));
 
         l->path_hash = c->ours.path_hash;
         l->index = index;
@@ -142,11 +142,6 @@ static uint32_t add_ours(struct comparison *c, bool stays)
 }
 
 /* ---- comparing ---- */
-
-static bool same_digest(struct wire_bin a, struct wire_bin b)
-{
-    return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n) == 0);
-}
 
 /* Neither the size nor the time need show that the content is outdated. */
 static bool was_skipped(const struct comparison *c)
@@ -167,7 +162,7 @@ static const char *data_difference(const struct comparison *c, bool unreadable)
         return "cannot be read";
     if (was_skipped(c))
         return "was not updated by the last run";
-    if (a->rdev != b->rdev || (!unreadable && !same_digest(a->content, b->content)))
+    if (a->rdev != b->rdev || (!unreadable && !bin_equal(a->content, b->content)))
         return "content differs";
     if ((c->v->quick || unreadable) && S_ISREG(a->mode) && (a->seconds != b->seconds || a->nanoseconds != b->nanoseconds))
         return "modification time differs";
@@ -182,7 +177,7 @@ static const char *attribute_difference(const struct frame_record *a, const stru
         return "mode differs";
     if (a->unreadable)
         return "has too many extended attributes to list";
-    if (!same_digest(a->xattrs, b->xattrs))
+    if (!bin_equal(a->xattrs, b->xattrs))
         return "ACL or extended attributes differ";
     return a->seconds != b->seconds || a->nanoseconds != b->nanoseconds ? "modification time differs" : NULL;
 }
@@ -263,18 +258,12 @@ static int compare_next(struct comparison *c)
 static int compare(struct comparison *c, int top)
 {
     int r = channel_send(&c->s->channel, FRAME_SCAN, &(struct frame_scan){.quick = c->v->quick});
-    struct linked *l, *next;
 
     c->scan = scan_new(top, c->s->far.without, true);
     r = r < 0 || next_ours(c) < 0 ? -1 : next_theirs(c);
     while (r == 0 && (c->has_ours || c->theirs))
         r = compare_next(c);
-    l = c->links;
     HASH_CLEAR(hh, c->links);
-    for (; l; l = next) {
-        next = l->hh.next;
-        free(l);
-    }
     scan_free(c->scan);
     free(c->dirs);
     progress_end();

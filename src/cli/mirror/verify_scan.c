@@ -39,6 +39,7 @@ struct scan {
     struct stat st;
     uint64_t path_hash, dev;
     struct first_link *links;
+    struct wire_arena pool; /* of the links */
     uint8_t xattrs[DIGEST_BYTES], content[DIGEST_BYTES];
     char names[XATTR_LIST_MAX];
     uint8_t buffer[READ_BYTES];
@@ -49,6 +50,7 @@ struct scan *scan_new(int top, uint32_t without, bool is_source)
     struct scan *s = tc_calloc(1, sizeof(*s));
 
     ASSERT(sodium_init() >= 0);
+    s->pool.limit = SIZE_MAX;
     s->top = s->dir = top;
     s->without = without;
     s->is_source = is_source;
@@ -73,13 +75,8 @@ static void dir_replace(struct scan *s, int dir)
 
 void scan_free(struct scan *s)
 {
-    struct first_link *link = s->links, *next;
-
     HASH_CLEAR(hh, s->links);
-    for (; link; link = next) {
-        next = link->hh.next;
-        free(link);
-    }
+    wire_arena_fini(&s->pool);
     while (s->depth)
         level_pop(s);
     dir_replace(s, s->top);
@@ -213,7 +210,7 @@ static uint64_t first_link_of(struct scan *s)
     HASH_FIND(hh, s->links, &ino, sizeof(ino), link);
     if (link)
         return link->path_hash;
-    link = tc_calloc(1, sizeof(*link));
+    link = pool_alloc(&s->pool, sizeof(*link));
     link->ino = ino;
     link->path_hash = s->path_hash;
     HASH_ADD(hh, s->links, ino, sizeof(link->ino), link);
