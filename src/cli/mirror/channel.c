@@ -6,8 +6,8 @@
 #include "cli/mirror/channel.h"
 
 #include <poll.h>
-#include <time.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
 #define BATCH_ITEMS 256u

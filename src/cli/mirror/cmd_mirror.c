@@ -8,6 +8,7 @@
  * it, and `status` shows its lag and last results. At the destination, `serve` receives a run, and `finish` completes an interrupted one
  * without the source. After a restore from the copy, `settings` reapplies the quotas, snapshot schedules and trash retentions.
  */
+#include <libgen.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -68,11 +69,8 @@ static int begin(struct mirror_cmd *c, enum mirror_fault kind)
 /* Refilling a copy may take days, during which the mirror must not count as healthy. */
 static void record_loss(struct mirror_cmd *c, const struct sender *s)
 {
-    char *text = s->loss ? tc_asprintf("the destination's %s", s->loss) : NULL;
-
-    if (text)
-        outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, text);
-    free(text);
+    if (s->loss)
+        outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, cli_keep(tc_asprintf("the destination's %s", s->loss)));
 }
 
 /* Reads a duration in seconds, or the word @zero. Returns 0 or an exit status. */
@@ -141,24 +139,15 @@ static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
     return without_parse(c->without ? c->without : "", ret_without) < 0 ? cli_usage_error(c->cli, "%s", mirror_error()) : 0;
 }
 
-/* The canonical form of a path whose last component need not exist, or NULL. The caller frees it. */
+/* The canonical form of a path whose last component need not exist, or NULL with errno set. */
 static char *canonical(const char *path)
 {
-    char *real = realpath(path, NULL), *copy = tc_strdup(path), *parent, *slash;
-    size_t n = strlen(copy);
+    char *real = cli_keep(realpath(path, NULL)), *parent;
 
-    while (n > 1 && copy[n - 1] == '/')
-        copy[--n] = '\0';
-    slash = strrchr(copy, '/');
-    if (!real && errno == ENOENT && n > 0) {
-        if (slash)
-            *slash = '\0';
-        parent = realpath(!slash ? "." : *copy ? copy : "/", NULL);
-        real = parent ? tc_asprintf("%s/%s", parent[1] ? parent : "", slash ? slash + 1 : copy) : NULL;
-        free(parent);
-    }
-    free(copy);
-    return real;
+    if (real || errno != ENOENT || !*path)
+        return real;
+    parent = cli_keep(realpath(dirname(cli_keep(tc_strdup(path))), NULL));
+    return parent ? cli_keep(tc_asprintf("%s/%s", parent[1] ? parent : "", basename(cli_keep(tc_strdup(path))))) : NULL;
 }
 
 static int check_definition(struct mirror_cmd *c)
@@ -243,25 +232,18 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
 
 static int do_add(struct mirror_cmd *c)
 {
-    const char *given = c->cli->args[2];
-    char *source, *destination = NULL;
+    const char *source = c->cli->args[1], *destination = c->cli->args[2];
     uint32_t without = 0;
-    int status = read_add_options(c, &without);
 
-    if (status)
-        return status;
-    source = realpath(c->cli->args[1], NULL);
-    if (source)
-        destination = destination_local(given) ? canonical(given) : tc_strdup(given);
-    c->mirror.source = source;
-    c->mirror.destination = destination;
-    if (!destination)
-        status = cli_failed(c->cli, "%s: %s", cli_quote(source ? given : c->cli->args[1]), strerror(errno));
-    else if (add_mirror(c, without) < 0)
-        status = failed(c);
-    free(source);
-    free(destination);
-    return status;
+    if (read_add_options(c, &without) != 0)
+        return CLI_USAGE;
+    c->mirror.source = cli_keep(realpath(source, NULL));
+    if (!c->mirror.source)
+        return cli_fail_on(c->cli, source, errno);
+    c->mirror.destination = destination_local(destination) ? canonical(destination) : destination;
+    if (!c->mirror.destination)
+        return cli_fail_on(c->cli, destination, errno);
+    return add_mirror(c, without) < 0 ? failed(c) : CLI_OK;
 }
 
 /* ---- run ---- */
@@ -374,11 +356,8 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
         json_object_set_new(o, "lag_s", json_integer((json_int_t)lag_s));
         json_object_set_new(o, "as_of", source.snapshots[0].added ? json_null() : json_real((double)made / 1e9));
     }
-    for (const char *const *kind = (const char *const[]){"run", "verify", NULL}; *kind; kind++) {
-        json_t *last = json_object_get(results, *kind);
-
-        json_object_set_new(o, strcmp(*kind, "run") == 0 ? "last_run" : "last_verify", last ? json_incref(last) : json_null());
-    }
+    json_object_update_new(o, json_pack("{s:O?,s:O?}", "last_run", json_object_get(results, "run"), "last_verify",
+                                        json_object_get(results, "verify")));
     faults = outcome_faults(results) | source.faults;
     if (faults && (strcmp(state, "ok") == 0 || strcmp(state, "new") == 0))
         state = "failed";
@@ -427,10 +406,9 @@ static void print_status(const json_t *o)
 
 static int do_status(struct mirror_cmd *c)
 {
-    json_t *list, *o;
     struct listing names;
     bool healthy = true;
-    size_t i;
+    json_t *list;
 
     if (c->mirror.name && !mirrors_has(&c->store, c->mirror.name))
         return cli_failed(c->cli, "%s: this host has no such mirror", c->mirror.name);
@@ -439,14 +417,16 @@ static int do_status(struct mirror_cmd *c)
         return failed(c);
     }
     list = json_array();
-    for (i = 0; i < names.n; i++) {
-        if (!c->mirror.name || strcmp(c->mirror.name, names.entries[i].name) == 0)
-            json_array_append_new(list, status_of(c, names.entries[i].name));
-    }
-    json_array_foreach(list, i, o) {
-        healthy = healthy && (strcmp(json_text(o, "state", ""), "ok") == 0 || strcmp(json_text(o, "state", ""), "new") == 0);
+    for (size_t i = 0; i < names.n; i++) {
+        json_t *o;
+
+        if (c->mirror.name && strcmp(c->mirror.name, names.entries[i].name) != 0)
+            continue;
+        o = status_of(c, names.entries[i].name);
+        healthy = healthy && word_listed("ok new", json_text(o, "state", ""));
         if (!c->json)
             print_status(o);
+        json_array_append_new(list, o);
     }
     if (c->json)
         json_print(json_incref(list));

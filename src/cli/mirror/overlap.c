@@ -81,7 +81,6 @@ static int is_in_snapshot(const struct mirror *m, uint64_t source_ino, const cha
 
 int overlap_check(const struct mirror *m)
 {
-    char *copy = tc_strdup(m->destination);
     const char *existing = m->destination;
     struct directory_id source, far;
     int r = path_is_within(m->destination, m->source) || path_is_within(m->source, m->destination);
@@ -89,10 +88,9 @@ int overlap_check(const struct mirror *m)
     if (r == 0 && directory_identify(m->destination, &far))
         r = is_on_path(&far, m->source);
     else if (r == 0 && access(m->destination, F_OK) < 0)
-        existing = dirname(copy);
+        existing = dirname(cli_keep(tc_strdup(m->destination)));
     if (r == 0 && directory_identify(m->source, &source) && directory_identify(existing, &far) &&
         strcmp(source.cluster, far.cluster) == 0)
         r = is_on_path(&source, existing) ? 1 : is_in_snapshot(m, source.ino, existing);
-    free(copy);
     return r > 0 ? mirror_fail("the source and the destination must not contain each other") : r;
 }

@@ -179,7 +179,7 @@ const char *destination_local(const char *destination)
     return host_end(destination) ? NULL : destination;
 }
 
-/* Quotes the words for any POSIX shell. The caller frees the result. */
+/* Quotes the words for any POSIX shell. */
 static char *shell_line(const char *const *words)
 {
     char *line = NULL;
@@ -194,7 +194,7 @@ static char *shell_line(const char *const *words)
         (void)fputs(words[1] ? "' " : "'", out);
     }
     (void)fclose(out);
-    return line;
+    return cli_keep(line);
 }
 
 static int spawn(struct sender *s, const char *program, const char *const *argv)
@@ -225,35 +225,27 @@ static int spawn(struct sender *s, const char *program, const char *const *argv)
 /* The keepalives end a connection whose peer has vanished, which would otherwise hold the mirror's lock for hours. */
 static int spawn_ssh(struct sender *s, const struct mirror *m, const char *const *serve)
 {
-    char *script = tc_asprintf("exec %s \"$@\"", m->ssh ? m->ssh : "ssh"), *command = shell_line(serve), *host = tc_strdup(m->destination);
+    char *script = cli_keep(tc_asprintf("exec %s \"$@\"", m->ssh ? m->ssh : "ssh")), *host = cli_keep(tc_strdup(m->destination));
     const char *const argv[] = {"sh", "-c", script, "sh", "-T", "-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=8", "--", host,
-                                command, NULL};
+                                shell_line(serve), NULL};
     size_t n = 0;
-    int r;
 
     for (const char *c = m->destination; c < host_end(m->destination); c++) {
         if (*c != '[' && *c != ']')
             host[n++] = *c;
     }
     host[n] = '\0';
-    r = spawn(s, "/bin/sh", argv);
-    free(script);
-    free(command);
-    free(host);
-    return r;
+    return spawn(s, "/bin/sh", argv);
 }
 
 static int start_receiver(struct sender *s, const struct mirror *m)
 {
     const char *colon = host_end(m->destination);
-    char *keep = m->keep_s ? tc_asprintf("--keep=%llus", (unsigned long long)m->keep_s) : tc_strdup("--keep=off");
-    char *after = tc_asprintf("--after=%s", m->after ? m->after : "");
+    const char *keep = m->keep_s ? cli_keep(tc_asprintf("--keep=%llus", (unsigned long long)m->keep_s)) : "--keep=off";
+    const char *after = cli_keep(tc_asprintf("--after=%s", m->after ? m->after : ""));
     const char *const serve[] = {"tercet", "mirror", "serve", keep, after, "--", colon ? colon + 1 : m->destination, NULL};
-    int r = colon ? spawn_ssh(s, m, serve) : spawn(s, "/proc/self/exe", serve);
 
-    free(keep);
-    free(after);
-    return r;
+    return colon ? spawn_ssh(s, m, serve) : spawn(s, "/proc/self/exe", serve);
 }
 
 /* ---- the connection ---- */
