@@ -23,6 +23,7 @@
 
 #include "admin/shares.h"
 #include "common/auth/own_key.h"
+#include "common/env/vfs.h"
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
@@ -33,21 +34,10 @@ static struct {
 
 /* ---- creating the cluster key ---- */
 
-/* Makes the directory entry of @path durable. `tercet format` may follow at once, and the cluster then depends on this very secret. */
-static int sync_dir(const char *path)
-{
-    char *copy = tc_strdup(path);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? -1 : fsync(fd);
-
-    if (fd >= 0)
-        (void)close(fd);
-    free(copy);
-    return r;
-}
-
+/* The file is made durable, because `tercet format` may follow at once, and the cluster then depends on this very secret. */
 int key_write(const struct cli *cli, const char *path, const char *text, bool anew)
 {
-    char *fresh = tc_asprintf("%s.new", path);
+    const char *fresh = cli_keep(tc_asprintf("%s.new", path));
     int fd, r = 0;
 
     (void)unlink(fresh); /* left by an interrupted run */
@@ -59,30 +49,10 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* A link cannot replace a file that has just appeared. */
         r = cli_failed(cli, "cannot write %s: %s", cli_quote(path), strerror(errno));
     (void)unlink(fresh);
-    if (r == 0 && sync_dir(path) < 0)
-        r = cli_failed(cli, "cannot sync the directory of %s: %s", cli_quote(path), strerror(errno));
-    free(fresh);
-    return r;
-}
-
-/* Returns the path of the cluster key file, which the caller frees, or NULL after printing the reason. */
-static char *secret_path(const struct context *c)
-{
-    struct config *config = NULL;
-    char err[1024], *path;
-
-    if (c->cli->key)
-        return tc_strdup(c->cli->key);
-    if (access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0) {
-        (void)cli_failed(c->cli, "%s", err);
-        return NULL;
-    }
-    if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
-        path = tc_strdup(config->cluster.key);
-    else
-        path = own_key_default_path(c->cli->config_path);
-    config_free(config);
-    return path;
+    if (r != 0)
+        return r;
+    r = vfs_sync_dir(vfs_posix(), dirname(cli_keep(tc_strdup(path))));
+    return r < 0 ? cli_failed(cli, "cannot sync the directory of %s: %s", cli_quote(path), tc_strerror(r)) : 0;
 }
 
 /* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */
@@ -131,6 +101,21 @@ static int make_secret(struct context *c, const char *path)
     else
         printf("  scp -p %s %s HOST:/etc/tercet/\n", cli_quote(c->cli->config_path), cli_quote(path));
     return CLI_OK;
+}
+
+/* The file is that of --key, or else the one that the daemons would read. */
+static int create(struct context *c)
+{
+    const char *path = c->cli->key;
+    struct config *config = NULL;
+    char err[1024];
+
+    if (!path && access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0)
+        return cli_fail(c->cli, FAIL_CONFIG, "%s", err);
+    if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
+        path = cli_keep(tc_strdup(config->cluster.key));
+    config_free(config);
+    return make_secret(c, path ? path : cli_keep(own_key_default_path(c->cli->config_path)));
 }
 
 /* ---- requests to the leader ---- */
@@ -250,7 +235,7 @@ static int changed(struct context *c, const struct key_admin_req *req)
 
     if (status == CLI_OK && req->op == KEY_REVOKE)
         printf("Revoked key %s and disconnected %" PRIu32 " client%s.\n",
-               cli_quote_n(req->name.p, req->name.n), a.res.ended, a.res.ended == 1 ? "" : "s");
+               cli_quote_n(req->name.p, req->name.n), a.res.ended, plural(a.res.ended));
     else if (status == CLI_OK && req->op == KEY_PLAINTEXT)
         printf("Plaintext: %s.\n", plaintexts[req->plaintext]);
     else if (status == CLI_OK)
@@ -424,13 +409,6 @@ static int check(struct context *c)
     if (given.ssh && !given.ssh[0])
         return cli_usage_error(c->cli, "--ssh takes a command, as in --ssh=ssh");
     return sodium_init() < 0 ? cli_failed(c->cli, "cannot initialize the random number generator") : 0;
-}
-
-static int create(struct context *c)
-{
-    char *path = secret_path(c);
-
-    return path ? make_secret(c, cli_keep(path)) : CLI_FAILED;
 }
 
 static int add(struct context *c)

@@ -31,7 +31,7 @@
 #define CONNECTED_MS 10000              /* A client that has been silent for longer is not waited for. */
 
 struct server {
-    char *name, *endpoint;
+    const char *name, *endpoint;
     struct env_secrets has; /* none: it does not respond, and --force leaves it out */
 };
 
@@ -41,25 +41,14 @@ struct rotation {
     bool force;
     struct server *servers;
     unsigned n;
-    char *leader;    /* its endpoint */
-    uint32_t target; /* the number of the new secret */
-    bool switched;   /* This run has made it the current one. */
+    const char *leader; /* its endpoint */
+    uint32_t target;    /* the number of the new secret */
+    bool switched;      /* This run has made it the current one. */
 };
 
 enum step { STEP_ACCEPT, STEP_USE, STEP_RETIRE };
 
 /* ---- the servers ---- */
-
-static void servers_clear(struct rotation *r)
-{
-    for (unsigned i = 0; i < r->n; i++) {
-        free(r->servers[i].name);
-        free(r->servers[i].endpoint);
-    }
-    free(TAKE(r->servers));
-    free(TAKE(r->leader));
-    r->n = 0;
-}
 
 static void servers_add(struct rotation *r, const json_t *list, const char *kind, const char *id)
 {
@@ -72,8 +61,8 @@ static void servers_add(struct rotation *r, const json_t *list, const char *kind
         if (strcmp(json_text(e, "state", ""), "replaced") == 0)
             continue;
         r->servers = tc_realloc(r->servers, (r->n + 1) * sizeof(*r->servers));
-        r->servers[r->n++] = (struct server){.name = tc_asprintf("%s %" PRIu64 " (%s)", kind, json_u64(e, id, 0), endpoint),
-                                             .endpoint = tc_strdup(endpoint)};
+        r->servers[r->n++] = (struct server){.name = cli_keep(tc_asprintf("%s %" PRIu64 " (%s)", kind, json_u64(e, id, 0), endpoint)),
+                                             .endpoint = cli_keep(tc_strdup(endpoint))};
     }
 }
 
@@ -153,20 +142,14 @@ static int server_check(const struct rotation *r, struct server *s, const struct
 static int servers_survey(struct rotation *r)
 {
     struct rpc_answer *answers;
-    struct tool_status t;
-    int status = 0;
+    int status = context_find_leader(r->c);
 
-    servers_clear(r);
-    if (leader_find(r->c->env, &r->c->members, NULL, &t)) {
-        r->leader = tc_strdup(r->c->members.endpoints[t.leader]);
-        servers_add(r, json_object_get(t.docs[t.leader], "members"), "metadata server", "id");
-        servers_add(r, json_object_get(t.docs[t.leader], "stores"), "storage node", "node");
-    } else {
-        status = cli_failed(r->c->cli, "%s", tool_no_leader(&t));
-    }
-    tool_status_fini(&t);
     if (status != 0)
         return status;
+    r->n = 0;
+    r->leader = cli_keep(tc_strdup(r->c->members.endpoints[r->c->reply.found.leader]));
+    servers_add(r, json_object_get(context_leader(r->c), "members"), "metadata server", "id");
+    servers_add(r, json_object_get(context_leader(r->c), "stores"), "storage node", "node");
     answers = tc_calloc(r->n, sizeof(*answers));
     servers_ask(r, r->servers, r->n, &(struct secrets_req){.file.n = 0}, answers);
     for (unsigned i = 0; i < r->n && status == 0; i++)
@@ -315,7 +298,7 @@ static bool run_with_key(const char *const *argv, const struct keys_answer *a)
 /* The remote command replaces only a file that holds the same key, and then uses it once, which shows the leader that it works. */
 static void client_install(const struct rotation *r, const struct key_info *k)
 {
-    const char *address = r->leader ? r->leader + strlen("tcp://") : "";
+    const char *address = r->leader + strlen("tcp://");
     char *name = tc_asprintf("%.*s", (int)k->name.n, k->name.p), *leader = text_quote(address, strlen(address));
     char *remote = tc_asprintf("f=" KEYFILE_PATH "; grep -qs '^tercet-client %" PRIu64 "[.]' $f || { echo $f does not hold this key >&2; "
                                "exit 1; }; umask 077; cp -p $f $f.new && cat >$f.new && grep -q ^tercet-client $f.new && sync $f.new && "
@@ -478,6 +461,6 @@ int key_rotate(struct context *c, const char *ssh, bool force)
                           cli_quote(own_key_path()));
     status = run(&r, &a);
     keys_answer_fini(&a);
-    servers_clear(&r);
+    free(r.servers);
     return status;
 }

@@ -100,9 +100,9 @@ int setup_tercet(const struct setup *s, const char *const *words, bool quiet)
     return setup_run(argv, quiet);
 }
 
-static char *file_of(const struct setup *s, const char *kind, uint32_t id, const char *end)
+static const char *file_of(const struct setup *s, const char *kind, uint32_t id, const char *end)
 {
-    return tc_asprintf("%s/run/%s-%" PRIu32 ".%s", s->state, kind, id, end);
+    return cli_keep(tc_asprintf("%s/run/%s-%" PRIu32 ".%s", s->state, kind, id, end));
 }
 
 int setup_write(const struct setup *s, const char *path, const char *was, const char *text)
@@ -115,28 +115,17 @@ int setup_write(const struct setup *s, const char *path, const char *was, const 
 
 int setup_mark(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *path = file_of(s, kind, id, "joining");
-    int status = access(path, F_OK) == 0 ? 0 : setup_write(s, path, NULL, "");
-
-    free(path);
-    return status;
+    return setup_marked(s, kind, id) ? 0 : setup_write(s, file_of(s, kind, id, "joining"), NULL, "");
 }
 
 void setup_unmark(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *path = file_of(s, kind, id, "joining");
-
-    (void)unlink(path);
-    free(path);
+    (void)unlink(file_of(s, kind, id, "joining"));
 }
 
 bool setup_marked(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *path = file_of(s, kind, id, "joining");
-    bool yes = access(path, F_OK) == 0;
-
-    free(path);
-    return yes;
+    return access(file_of(s, kind, id, "joining"), F_OK) == 0;
 }
 
 int setup_print_dry(const struct setup *s, const char *path, const char *text, const char *then)
@@ -153,26 +142,17 @@ int setup_print_dry(const struct setup *s, const char *path, const char *text, c
 /* Returns the PID in the daemon's PID file if that process is still the daemon, and otherwise 0. */
 static pid_t running(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *path = file_of(s, kind, id, "pid"), *text = config_text_read(path), *at, *line = NULL;
-    char *program = tc_asprintf("tercet-%s", kind), *own = tc_asprintf("--id=%" PRIu32, id);
+    const char *text = cli_keep(config_text_read(file_of(s, kind, id, "pid"))), *own = cli_keep(tc_asprintf("--id=%" PRIu32, id));
     long pid = text ? strtol(text, NULL, 10) : 0;
-    bool it = false;
+    const char *line = pid > 1 ? cli_keep(config_text_read(cli_keep(tc_asprintf("/proc/%ld/cmdline", pid)))) : NULL;
 
-    free(path);
-    free(text);
-    if (pid > 1) {
-        path = tc_asprintf("/proc/%ld/cmdline", pid);
-        line = config_text_read(path);
-        free(path);
+    if (!line || !strstr(line, cli_keep(tc_asprintf("tercet-%s", kind))))
+        return 0;
+    for (; *line; line += strlen(line) + 1) { /* The arguments are separated by NUL bytes. */
+        if (strcmp(line, own) == 0)
+            return (pid_t)pid;
     }
-    if (line && strstr(line, program)) { /* The arguments are separated by NUL bytes. */
-        for (at = line; *at; at += strlen(at) + 1)
-            it = it || strcmp(at, own) == 0;
-    }
-    free(line);
-    free(program);
-    free(own);
-    return it ? (pid_t)pid : 0;
+    return 0;
 }
 
 static int notify_socket(char name[64])
@@ -223,64 +203,56 @@ static int await_ready(const struct setup *s, const char *kind, uint32_t id, pid
                       id, START_S, cli_quote(log));
 }
 
+/* Runs in the child, which writes the PID file itself, because this command may be killed at any time. */
+static void become_daemon(const char *const *argv, const char *pid_file, int out)
+{
+    int null = open("/dev/null", O_RDONLY), to = open(pid_file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    char text[32];
+    int n = snprintf(text, sizeof text, "%d\n", (int)getpid());
+
+    if (to < 0 || write(to, text, (size_t)n) != n)
+        _exit(127);
+    (void)setsid();
+    (void)dup2(null, STDIN_FILENO);
+    become(argv, out, out);
+}
+
 static int start_plain(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *log = file_of(s, kind, id, "log"), *pids = file_of(s, kind, id, "pid"), *name = tc_asprintf("tercet-%s", kind);
-    char *program = setup_program(name), *conf = tc_asprintf("--config=%s", s->conf), *own = tc_asprintf("--id=%" PRIu32, id);
-    const char *const argv[] = {program, conf, own, NULL};
-    char why[600], address[64], text[32];
-    int out = -1, fd = -1, status = 0;
+    const char *log = file_of(s, kind, id, "log"), *pid_file = file_of(s, kind, id, "pid");
+    const char *const argv[] = {cli_keep(setup_program(cli_keep(tc_asprintf("tercet-%s", kind)))),
+                                cli_keep(tc_asprintf("--config=%s", s->conf)), cli_keep(tc_asprintf("--id=%" PRIu32, id)), NULL};
+    char why[600], address[64];
+    int out, fd, status;
     struct stat st = {0};
-    pid_t pid;
+    pid_t pid = -1;
 
     if (running(s, kind, id))
-        goto out;
-    if (daemon_make_parents(log, why, sizeof why) < 0) {
-        status = cli_failed(s->cli, "%s", why);
-        goto out;
-    }
-    out = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+        return 0;
+    if (daemon_make_parents(log, why, sizeof why) < 0)
+        return cli_failed(s->cli, "%s", why);
     fd = notify_socket(address);
-    if (out < 0 || fd < 0 || fstat(out, &st) < 0) {
-        status = cli_failed(s->cli, "cannot start the daemon: %s: %s", cli_quote(log), strerror(errno));
-        goto out;
-    }
+    out = fd < 0 ? -1 : open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     (void)setenv("NOTIFY_SOCKET", address, 1);
     fflush(NULL);
-    pid = fork();
-    if (pid == 0) {
-        int null = open("/dev/null", O_RDONLY), to = open(pids, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-        int n = snprintf(text, sizeof text, "%d\n", (int)getpid());
-
-        if (to < 0 || write(to, text, (size_t)n) != n) /* The child writes it, because this command may be killed at any time. */
-            _exit(127);
-        (void)setsid();
-        (void)dup2(null, STDIN_FILENO);
-        become(argv, out, out);
-    }
+    if (out >= 0 && fstat(out, &st) == 0)
+        pid = fork();
+    if (pid == 0)
+        become_daemon(argv, pid_file, out);
+    if (pid < 0)
+        status = cli_failed(s->cli, "cannot start the daemon: %s: %s", cli_quote(log), strerror(errno));
+    else
+        status = await_ready(s, kind, id, pid, fd, log, st.st_size);
     (void)unsetenv("NOTIFY_SOCKET");
-    if (pid < 0) {
-        status = cli_failed(s->cli, "cannot start %s: %s", program, strerror(errno));
-        goto out;
-    }
-    status = await_ready(s, kind, id, pid, fd, log, st.st_size);
-out:
     if (out >= 0)
         (void)close(out);
     if (fd >= 0)
         (void)close(fd);
-    free(log);
-    free(pids);
-    free(name);
-    free(program);
-    free(conf);
-    free(own);
     return status;
 }
 
 static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
 {
-    char *pids = file_of(s, kind, id, "pid");
     pid_t pid = running(s, kind, id);
     struct pollfd p = {.fd = pid ? (int)syscall(SYS_pidfd_open, pid, 0) : -1, .events = POLLIN};
     int status = 0;
@@ -292,8 +264,7 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
         (void)close(p.fd);
     }
     if (status == 0)
-        (void)unlink(pids);
-    free(pids);
+        (void)unlink(file_of(s, kind, id, "pid"));
     return status;
 }
 
@@ -301,16 +272,14 @@ static int stop_plain(const struct setup *s, const char *kind, uint32_t id)
 
 static int systemctl(const struct setup *s, const char *verb, const char *kind, uint32_t id)
 {
-    char *unit = tc_asprintf("tercet-%s@%" PRIu32, kind, id);
+    const char *unit = cli_keep(tc_asprintf("tercet-%s@%" PRIu32, kind, id));
     bool now = strcmp(verb, "stop") != 0;
     const char *const argv[] = {"systemctl", "--quiet", verb, now ? "--now" : unit, now ? unit : NULL, NULL};
-    int r = setup_run(argv, false), status = 0;
 
-    if (r != 0)
-        status = cli_failed(s->cli, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If "
-                            "Tercet's systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);
-    free(unit);
-    return status;
+    if (setup_run(argv, false) == 0)
+        return 0;
+    return cli_failed(s->cli, "`systemctl %s%s %s` failed; check `journalctl -u %s -n 20`, then run this command again. If Tercet's "
+                      "systemd units are not installed, use --no-systemd", verb, now ? " --now" : "", unit, unit);
 }
 
 int setup_start(const struct setup *s, const char *kind, uint32_t id)
