@@ -490,6 +490,9 @@ def bad_input(c):
             ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', far + '/state/status.json', source]),
             ('unrelated, line 1: ', 1, ['settings', c.far + '/unrelated', source])):
         c.refuses(words, 'mirror', *args, status=status)
+    c.add('terms', '--retention=2d')
+    assert json.loads(read(c.dir + '/mirrors/terms.json'))['keep_s'] == 2 * 86400
+    c.ask('mirror', 'delete', 'terms')
     assert not any(name.startswith('mirror.x') for name in os.listdir(source + '/.snapshots'))
 
 

@@ -540,8 +540,8 @@ static const struct cli_option options[] = {
     {.name = "without", .value = "LIST", .text = "do not copy owners, acls, xattrs or subseconds", .string = &command.without},
     {.name = "take-over", .text = "use a destination that belongs to another source", .flag = &command.take_over},
     {.name = "no-systemd", .text = "do not change systemd timers", .flag = &command.no_systemd},
-    {.name = "keep", .value = "TIME", .text = "retain snapshots of a DEST on Tercet, or off", .by_default = "30d",
-     .string = &command.keep},
+    {.name = "retention", .alias = "keep", .value = "TIME", .text = "or --keep: retain snapshots of a DEST on Tercet, or off",
+     .by_default = "30d", .string = &command.keep},
     {.name = "after", .value = "COMMAND", .text = "run this in DEST after each run", .string = &command.after},
     {.name = "restart", .text = "abandon an interrupted run instead of resuming it", .flag = &command.restart},
     {.name = "quick", .text = "compare names and attributes, but not content", .flag = &command.quick},
@@ -555,13 +555,13 @@ static const struct cli_option options[] = {
 
 static const struct subcommand subcommands[] = {
     {"add", "NAME DIR [HOST:]DEST", "define a mirror or change its options, and enable its timer",
-     "every rate ssh keep after without take-over no-systemd", CHANGE(DO_ADD)},
+     "every rate ssh retention after without take-over no-systemd", CHANGE(DO_ADD)},
     {"run", "NAME", "bring the copy up to date, resuming an interrupted run", "restart", CHANGE(DO_RUN)},
     {"status", "[NAME]", "show how far behind each mirror of this host is", .needs = NEEDS_FILES, .run = run, .op = DO_STATUS},
     {"verify", "NAME", "compare every file of the copy with the source", "quick repair", CHANGE(DO_VERIFY)},
     {"remove", "NAME", "stop a mirror and delete its snapshots, but not the copy", "force no-systemd", CHANGE(DO_REMOVE)},
-    {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "keep after", CHANGE(DO_SERVE)},
-    {"finish", "DEST", "at the destination: complete an interrupted run without the source", "keep after", CHANGE(DO_FINISH)},
+    {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "retention after", CHANGE(DO_SERVE)},
+    {"finish", "DEST", "at the destination: complete an interrupted run without the source", "retention after", CHANGE(DO_FINISH)},
     {"settings", "FILE DIR", "after a restore: apply the quotas, schedules and retentions in DEST/settings.json", "own-keys servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = do_settings},
     {0},
@@ -574,6 +574,7 @@ const struct family mirror_command = {
     .examples = "tercet mirror add home /mnt/tercet/home backup-host:/srv/home --every=1h\n"
                 "tercet mirror status\n"
                 "tercet mirror verify home",
+    .synonyms = "delete=remove",
     .options = options,
     .commands = subcommands,
 };
