@@ -492,6 +492,7 @@ def bad_input(c):
         c.refuses(words, 'mirror', *args, status=status)
     c.add('terms', '--retention=2d')
     assert json.loads(read(c.dir + '/mirrors/terms.json'))['keep_s'] == 2 * 86400
+    assert '--ssh has no effect' in c.tercet('mirror', 'add', 'terms', c.top + '/terms', c.far + '/terms', '--ssh=ssh').stdout
     c.ask('mirror', 'delete', 'terms')
     assert not any(name.startswith('mirror.x') for name in os.listdir(source + '/.snapshots'))
 

@@ -243,6 +243,8 @@ static int do_add(struct mirror_cmd *c)
     c->mirror.destination = destination_local(destination) ? canonical(destination) : destination;
     if (!c->mirror.destination)
         return cli_fail_on(c->cli, destination, errno);
+    if (c->mirror.ssh && destination_local(destination))
+        mirror_note("--ssh has no effect, because %s is a path on this host; a remote destination is HOST:PATH", cli_quote(destination));
     return add_mirror(c, without) < 0 ? failed(c) : CLI_OK;
 }
 
