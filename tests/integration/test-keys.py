@@ -133,6 +133,11 @@ def mistakes(c):
     assert r.returncode == 78 and 'a server needs the cluster key; copy it from another server' in r.stderr, r
     refused(c, 'already exists', 'key', 'new')
     refused(c, 'cannot be combined', 'key', 'new', '--replace', '--beside')
+    secret = read(c.dir + '/key')
+    refused(c, 'cannot be none', 'key', 'new', '--key=none')
+    refused(c, 'unexpected argument', 'key', 'new', '--replace', c.dir + '/other.key')
+    refused(c, '--servers applies only to', 'key', 'new', '--replace', '--servers=127.0.0.1')
+    assert 'is valid' in c.tercet('key', 'new', '--replace', '--check-config').stdout and read(c.dir + '/key') == secret
     refused(c, 'addresses such as', 'key', 'add', 'x', '--from=')
     refused(c, 'there is no key nobody', 'key', 'revoke', 'nobody')
     refused(c, 'letters, digits', 'key', 'add', 'two words')

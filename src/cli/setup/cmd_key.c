@@ -110,6 +110,8 @@ static int create(struct context *c)
     struct config *config = NULL;
     char err[1024];
 
+    if (path && strcmp(path, KEYFILE_NONE) == 0)
+        return cli_usage_error(c->cli, "--key names the file that is to hold the new key, so it cannot be " KEYFILE_NONE);
     if (!path && access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0)
         return cli_fail(c->cli, FAIL_CONFIG, "%s", err);
     if (config && config->cluster.key && strcmp(config->cluster.key, KEYFILE_NONE) != 0)
