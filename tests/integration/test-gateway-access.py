@@ -225,6 +225,7 @@ def links(g, u, c):
     with open(c.conf, 'a') as f:
         f.write('\n[gateway]\nusers = %s\nlisten = 0.0.0.0:81\n' % u.path)
     assert c.tercet('gateway', 'link', 'boss').stdout.startswith('http://127.0.0.1:81/login?key=')
+    assert c.tercet('gateway', 'link', 'boss', '--users=' + u.path).stdout.startswith('http://127.0.0.1:81/login?key=')
     with open(c.conf, 'w') as f:
         f.write(conf)
 

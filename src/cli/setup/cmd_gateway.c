@@ -516,11 +516,12 @@ enum action { DO_LIST, DO_USER, DO_TOKEN, DO_S3KEY, DO_REMOVE, DO_LINK };
 static struct gateway_cmd state; /* What it holds lasts until the process exits. */
 
 /* Takes from the configuration whatever the options leave open. Returns 0 or an exit status. */
-static int complete(struct gateway_cmd *c)
+static int complete(struct gateway_cmd *c, enum action action)
 {
+    bool for_url = action == DO_LINK && !c->url && c->cli->config_given;
     int status = 0;
 
-    if (c->users || !cli_config(c->cli, &c->config, &status))
+    if ((c->users && !for_url) || !cli_config(c->cli, &c->config, &status) || c->users)
         return status;
     c->users = c->config->gateway.users;
     if (!c->users)
@@ -568,7 +569,7 @@ static int run(struct context *context)
     struct gateway_cmd *c = &state;
     enum action action = (enum action)context->command->op;
     bool creates = action == DO_USER || action == DO_TOKEN || action == DO_S3KEY;
-    int status = complete(c);
+    int status = complete(c, action);
 
     if (status == 0 && c->s3.secret_file)
         status = s3_key_read_secret(c->cli, c->s3.secret_file, &c->secret);
