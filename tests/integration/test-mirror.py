@@ -490,6 +490,8 @@ def bad_input(c):
             ('no complete copy', 1, ['finish', far]), ('is not the settings.json', 1, ['settings', far + '/state/status.json', source]),
             ('unrelated, line 1: ', 1, ['settings', c.far + '/unrelated', source])):
         c.refuses(words, 'mirror', *args, status=status)
+    for code, args in (('not_tercet', [c.dir + '/log', far]), ('exists', [source, far]), ('not_found', [source + '/absent', far])):
+        assert c.ask('mirror', 'add', 'x', *args, status=1)['code'] == code
     c.add('terms', '--retention=2d')
     assert json.loads(read(c.dir + '/mirrors/terms.json'))['keep_s'] == 2 * 86400
     assert '--ssh has no effect' in c.tercet('mirror', 'add', 'terms', c.top + '/terms', c.far + '/terms', '--ssh=ssh').stdout

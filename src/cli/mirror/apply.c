@@ -139,7 +139,7 @@ static int patch(struct destination *d, struct plan_tree *t)
         if (type == FRAME_SKIP)
             continue;
         if (type != FRAME_DATA || data->item >= d->plan.n || !(d->plan.items[data->item].flags & ITEM_PATCH)) {
-            r = type == FRAME_DATA ? mirror_fail("state/patch does not match state/plan") : channel_unexpected(&log, type);
+            r = type == FRAME_DATA ? mirror_fail_as(FAIL_CORRUPT, "state/patch does not match state/plan") : channel_unexpected(&log, type);
             break;
         }
         if (d->plan.items[data->item].skip & SKIP_DATA)

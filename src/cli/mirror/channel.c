@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/dispatch/command.h"
+
 #define BATCH_ITEMS 256u
 #define BATCH_BYTES (1u << 20)
 
@@ -50,8 +52,13 @@ static int broken(struct channel *c)
 {
     c->lost = c->lost || !*mirror_error();
     if (c->is_file)
-        return ferror(c->in) ? mirror_fail_errno("cannot read %s", c->name) : mirror_fail("%s is truncated", c->name);
-    return mirror_fail("the connection to %s was closed; the next run resumes where this one stopped", c->name);
+        return ferror(c->in) ? mirror_fail_errno("cannot read %s", c->name) : mirror_fail_as(FAIL_CORRUPT, "%s is truncated", c->name);
+    return mirror_fail_as(FAIL_UNREACHABLE, "the connection to %s was closed; the next run resumes where this one stopped", c->name);
+}
+
+static const char *text_of(struct wire_str s)
+{
+    return s.n ? cli_keep(tc_asprintf("%.*s", (int)s.n, s.p)) : "";
 }
 
 static int read_frame(struct channel *c, union frame *ret)
@@ -73,9 +80,9 @@ static int read_frame(struct channel *c, union frame *ret)
     wire_arena_reset(&c->arena);
     if (wire_check_frame(slice_of(c->frame, sizeof(header) + h.body_len), &h, &body) < 0 || h.type == 0 || h.type >= FRAME_END ||
         wire_decode(body, schema_for(h.type), &c->arena, ret) < 0)
-        return mirror_fail("a message from %s is corrupt", c->name);
+        return mirror_fail_as(FAIL_CORRUPT, "a message from %s is corrupt", c->name);
     if (h.type == FRAME_ERROR)
-        return mirror_fail("%s: %.*s", c->name, (int)ret->text.text.n, ret->text.text.n ? ret->text.text.p : "");
+        return mirror_fail_as(failure_named(text_of(ret->text.code)), "%s: %s", c->name, text_of(ret->text.text));
     return h.type;
 }
 
@@ -255,13 +262,14 @@ int channel_receive_plan(struct channel *c, uint32_t without, struct plan *ret)
         if (channel_expect(c, FRAME_ITEMS, &frame) < 0)
             return -1;
         if (frame.items.items.n > PLAN_ITEMS_MAX - ret->n)
-            return mirror_fail("a run is limited to %u changes; mirror the subdirectories separately", PLAN_ITEMS_MAX);
+            return mirror_fail_as(FAIL_LIMIT, "a run is limited to %u changes; mirror the subdirectories separately", PLAN_ITEMS_MAX);
         for (uint32_t i = 0; i < frame.items.items.n; i++) {
             bytes += item_bytes(&frame.items.items.items[i]);
             take_item(ret, &frame.items.items.items[i]);
         }
         if (bytes > bytes_max)
-            return mirror_fail("the list of changes needs more than half of the receiver's memory; mirror the subdirectories separately");
+            return mirror_fail_as(FAIL_LIMIT, "the list of changes needs more than half of the receiver's memory; mirror the "
+                                  "subdirectories separately");
         if (*mirror_error())
             return -1;
     } while (!frame.items.last);

@@ -96,9 +96,9 @@ WIRE_DECLARE(frame_skip, FRAME_SKIP_FIELDS)
 
 /*
  * The path of MISMATCH, the settings of COMMIT, the directory of displaced files in DONE, or the message of ERROR. It is also the body of
- * frames that say nothing.
+ * frames that say nothing. ERROR also has the name of its failure (failure.h), unless the receiver is of an earlier release.
  */
-#define FRAME_TEXT_FIELDS(F, S, L) F(str, text, 1, false)
+#define FRAME_TEXT_FIELDS(F, S, L) F(str, text, 1, false) F(str, code, 2, false)
 WIRE_DECLARE(frame_text, FRAME_TEXT_FIELDS)
 
 /* A quick scan omits the content of regular files. */

@@ -33,7 +33,7 @@ static struct mirror_cmd {
 
 static int failed(struct mirror_cmd *c)
 {
-    return c->mirror.name ? cli_failed(c->cli, "%s: %s", c->mirror.name, mirror_error()) : cli_failed(c->cli, "%s", mirror_error());
+    return cli_fail(c->cli, mirror_failure(), "%s%s%s", c->mirror.name ? c->mirror.name : "", c->mirror.name ? ": " : "", mirror_error());
 }
 
 static void note_waiting(const char *name TC_UNUSED)
@@ -161,7 +161,7 @@ static int check_definition(struct mirror_cmd *c)
     m->redefined = mirrors_has(&c->store, m->name);
     if (m->redefined && (r = mirrors_load(&c->store, m->name, &old)) == 0 &&
         (strcmp(old.source, m->source) != 0 || strcmp(old.destination, m->destination) != 0))
-        r = mirror_fail("this name is in use for %s; choose another, or remove that mirror first", cli_quote(old.source));
+        r = mirror_fail_as(FAIL_EXISTS, "this name is in use for %s; choose another, or remove that mirror first", cli_quote(old.source));
     json_decref(old.doc);
     if (r == 0 && m->redefined && !c->take_over)
         r = outcome_check_source(&c->store, m);
@@ -318,8 +318,8 @@ static int do_verify(struct mirror_cmd *c)
     note_displaced(c, &s);
     differs = r == 0 && v.differences && !c->repair;
     if (differs)
-        (void)mirror_fail("the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair %s",
-                          (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
+        (void)mirror_fail_as(FAIL_CORRUPT, "the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair "
+                             "%s", (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
     outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
@@ -347,7 +347,7 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
         json_object_update_new(o, json_pack("{s:s,s:s,s:I}", "source", m.source, "destination", m.destination, "interval_s",
                                             (json_int_t)m.interval_s));
         if (outcome_check_source(&c->store, &m) == 0 && source_open(&source, &m) == 0 && source.n == 0)
-            (void)mirror_fail("its snapshot was deleted");
+            (void)mirror_fail_as(FAIL_NOT_FOUND, "its snapshot was deleted");
     }
     if (*mirror_error() || source.n == 0) {
         json_object_set_new(o, "error", json_name(mirror_error()));
@@ -413,7 +413,7 @@ static int do_status(struct mirror_cmd *c)
     json_t *list;
 
     if (c->mirror.name && !mirrors_has(&c->store, c->mirror.name))
-        return cli_failed(c->cli, "%s: this host has no such mirror", c->mirror.name);
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s: this host has no such mirror", c->mirror.name);
     if (mirrors_list(&c->store, &names) < 0) {
         listing_free(&names);
         return failed(c);
@@ -454,8 +454,8 @@ static int do_remove(struct mirror_cmd *c)
             : source_keep_only(&source, none, none);
     source_close(&source);
     if (r < 0 && !c->force)
-        return cli_failed(c->cli, "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
-                          mirror_error());
+        return cli_fail(c->cli, mirror_failure(), "%s: %s; use --force to remove the mirror without deleting its snapshots", c->mirror.name,
+                        mirror_error());
     if (r < 0)
         mirror_note("its snapshots were not deleted; see tercet snapshot list --all");
     mirror_error_clear();
@@ -529,7 +529,7 @@ static int run(struct context *context)
         return cli_usage_error(c->cli, "invalid name %s: expected up to %d letters, digits, '_' and '-'", cli_quote(c->mirror.name),
                                MIRROR_NAME_MAX);
     if (c->mirror.name && k->changes && geteuid() != 0)
-        return cli_failed(c->cli, "%s must be run as root, because a mirror reads the files of all users", k->words);
+        return cli_fail(c->cli, FAIL_PERMISSION, "%s must be run as root, because a mirror reads the files of all users", k->words);
     mirror_notes_begin(c->cli, c->mirror.name);
     mirrors_open(&c->store, c->cli->config_path);
     return actions[k->op](c);

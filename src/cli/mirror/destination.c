@@ -54,8 +54,8 @@ int destination_save(struct destination *d, enum phase phase)
 
 static int not_a_destination(const struct destination *d)
 {
-    return mirror_fail("%s is not the destination of a mirror; check that its disk is mounted, or start a new copy there with tercet "
-                       "mirror add --take-over", cli_quote(d->options.path));
+    return mirror_fail_as(FAIL_NOT_FOUND, "%s is not the destination of a mirror; check that its disk is mounted, or start a new copy "
+                          "there with tercet mirror add --take-over", cli_quote(d->options.path));
 }
 
 static const struct field snapshot_fields[] = {
@@ -99,7 +99,7 @@ static int status_read(const struct destination *d, bool replaceable, json_t **r
     fault = tc_strdup(mirror_error());
     mirror_error_clear();
     if (!replaceable)
-        (void)mirror_fail("%s. Correct the file, or replace it with tercet mirror add --take-over", fault);
+        (void)mirror_fail_as(FAIL_CORRUPT, "%s. Correct the file, or replace it with tercet mirror add --take-over", fault);
     free(fault);
     return replaceable ? 1 : -1;
 }
@@ -128,7 +128,7 @@ static int status_load(struct destination *d, bool replaceable)
     d->has_skipped = json_is_true(json_object_get(doc, "has_skipped"));
     d->witnesses = json_incref(json_object_get(doc, "witnesses"));
     if (json_u64(doc, "format", 0) != STATUS_FORMAT || phase == ARRAY_SIZE(phase_names)) {
-        r = mirror_fail("state/" STATUS_FILE " was written by a newer version of tercet; upgrade this host");
+        r = mirror_fail_as(FAIL_TOO_OLD, "state/" STATUS_FILE " was written by a newer version of tercet; upgrade this host");
     } else {
         d->phase = (enum phase)phase;
         r = without_parse(json_text(doc, "without", ""), &d->without);
@@ -146,7 +146,7 @@ static int lock(struct destination *d)
         if (d->lock < 0 || errno != EWOULDBLOCK)
             return mirror_fail_errno("cannot lock %s", cli_quote(d->options.path));
         if (tenths == 10 * LOCK_WAIT_S)
-            return mirror_fail("%s is in use by another run; try again later", cli_quote(d->options.path));
+            return mirror_fail_as(FAIL_AGAIN, "%s is in use by another run; try again later", cli_quote(d->options.path));
         (void)usleep(100000);
     }
     return 0;
@@ -178,8 +178,8 @@ static int open_directories(struct destination *d, bool create)
     if (faccessat(d->root, "state/new", F_OK, 0) < 0 && errno == ENOENT)
         return not_a_destination(d);
     if (faccessat(d->root, "tree", F_OK, 0) < 0 && errno == ENOENT)
-        return mirror_fail("%s holds no copy, because its tree was deleted; to copy everything again, repeat tercet mirror add",
-                           cli_quote(d->options.path));
+        return mirror_fail_as(FAIL_NOT_FOUND, "%s holds no copy, because its tree was deleted; to copy everything again, repeat tercet "
+                              "mirror add", cli_quote(d->options.path));
     if (open_subdirectory(d, "state", &d->state) < 0 || open_subdirectory(d, "tree", &d->tree) < 0 ||
         open_subdirectory(d, "state/held", &d->held) < 0 || open_subdirectory(d, "state/new", &d->fresh) < 0)
         return -1;
@@ -236,10 +236,11 @@ int destination_open(struct destination *d, const struct receiver_options *optio
         return adopt(d, hello);
     }
     if (!text_is(d->cluster, hello->cluster) || d->directory != hello->directory || !text_is(d->mirror, hello->mirror))
-        return mirror_fail("%s belongs to another source, the mirror %s of cluster %s; if you mean to replace that source, use tercet "
-                           "mirror add --take-over", cli_quote(options->path), cli_quote(d->mirror), cli_quote(d->cluster));
+        return mirror_fail_as(FAIL_EXISTS, "%s belongs to another source, the mirror %s of cluster %s; if you mean to replace that source, "
+                              "use tercet mirror add --take-over", cli_quote(options->path), cli_quote(d->mirror), cli_quote(d->cluster));
     if (action == HELLO_ADD && hello->without != d->without)
-        return mirror_fail("%s was set up with a different --without; use --take-over to change it", cli_quote(options->path));
+        return mirror_fail_as(FAIL_EXISTS, "%s was set up with a different --without; use --take-over to change it",
+                              cli_quote(options->path));
     return 0;
 }
 
@@ -328,8 +329,8 @@ int destination_accept_plan(struct destination *d)
         bool reserved = item_in(it, NEW) && strcmp(it->at[NEW].name, d->snapdir) == 0;
 
         if ((reserved && (!d->may_skip || it == d->plan.items)) || (item_in(it, OLD) && strcmp(it->at[OLD].name, d->snapdir) == 0))
-            return mirror_fail("the source has an entry named %s, which is the snapshot directory here; rename it, or mount the "
-                               "destination with another -o snapdir=NAME", d->snapdir);
+            return mirror_fail_as(FAIL_REFUSED, "the source has an entry named %s, which is the snapshot directory here; rename it, or "
+                                  "mount the destination with another -o snapdir=NAME", d->snapdir);
         it->skip = d->may_skip && (it->skip & SKIP_ATTRIBUTES) ? SKIP_ATTRIBUTES | SKIP_SOURCE : 0; /* The sender may set no other. */
         if (reserved)
             item_skip(it, SKIP_MISSING, EEXIST);

@@ -154,7 +154,8 @@ int destination_require_copy(const struct destination *d)
     int r = destination_inspect(d, &skipped, &loss);
 
     if (r == 0 && (loss || !d->copied.number))
-        r = mirror_fail("%s holds no complete copy%s%s", cli_quote(d->options.path), loss ? ": its " : "", loss ? loss : "");
+        r = mirror_fail_as(FAIL_INCOMPLETE, "%s holds no complete copy%s%s", cli_quote(d->options.path), loss ? ": its " : "",
+                           loss ? loss : "");
     r = r < 0 ? -1 : skipped_report(&skipped, UINT32_MAX);
     plan_fini(&skipped);
     free(loss);

@@ -36,7 +36,7 @@ static int check_unused(const struct destination *d)
         const char *name = l.entries[i].name;
 
         if (strcmp(name, "tree") != 0 && strcmp(name, "state") != 0 && strcmp(name, "lost+found") != 0)
-            r = mirror_fail("%s is not empty; choose a new directory", cli_quote(d->options.path));
+            r = mirror_fail_as(FAIL_EXISTS, "%s is not empty; choose a new directory", cli_quote(d->options.path));
     }
     listing_free(&l);
     return r;
@@ -108,7 +108,7 @@ int destination_probe(const struct destination *d, uint32_t without)
     int dir, fd;
 
     if (d->sync == SYNC_TERCET && d->options.keep_s && (!*d->snapdir || faccessat(d->root, d->snapdir, F_OK, 0) < 0))
-        return mirror_fail("%s cannot have snapshots; choose another directory or mount, or use --keep=off", path);
+        return mirror_fail_as(FAIL_REFUSED, "%s cannot have snapshots; choose another directory or mount, or use --keep=off", path);
     if (d->sync == SYNC_TERCET)
         disable_trash(d);
     if (mkdirat(d->fresh, SCRATCH, 0700) < 0 && errno != EEXIST)
@@ -126,10 +126,10 @@ int destination_probe(const struct destination *d, uint32_t without)
         (void)unlinkat(d->fresh, SCRATCH, AT_REMOVEDIR);
     close_fd(&dir);
     if (fault)
-        return mirror_fail("the filesystem of %s %s", path, fault);
+        return mirror_fail_as(FAIL_REFUSED, "the filesystem of %s %s", path, fault);
     if (lacks & ~without)
-        return mirror_fail("%s cannot store all attributes, because of its filesystem or because the receiver is not root; to accept that, "
-                           "use --without=%s", path, without_format(lacks | without, list));
+        return mirror_fail_as(FAIL_UNCONFIRMED, "%s cannot store all attributes, because of its filesystem or because the receiver is not "
+                              "root; to accept that, use --without=%s", path, without_format(lacks | without, list));
     return 0;
 }
 
@@ -227,8 +227,8 @@ int destination_may_snapshot(const struct destination *d)
     int count = takes_snapshots(d) ? count_retained(d, false, &(struct history){0}) : 0;
 
     if (count >= (int)RECEIVED_MAX)
-        return mirror_fail("%s already has %u snapshots that have not expired; use a shorter --keep or a longer --every, or delete some",
-                           cli_quote(d->options.path), RECEIVED_MAX);
+        return mirror_fail_as(FAIL_LIMIT, "%s already has %u snapshots that have not expired; use a shorter --keep or a longer --every, or "
+                              "delete some", cli_quote(d->options.path), RECEIVED_MAX);
     return count < 0 ? -1 : 0;
 }
 
@@ -259,6 +259,6 @@ int destination_snapshot(struct destination *d)
     if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || (snapshot_is_due(d) && take_snapshot(d) < 0)))
         return -1;
     if (d->options.after && setup_run(argv, false) != 0)
-        return mirror_fail("the copy is complete, but the --after command failed; it is repeated before the next run");
+        return mirror_fail_as(FAIL_INCOMPLETE, "the copy is complete, but the --after command failed; it is repeated before the next run");
     return 0;
 }

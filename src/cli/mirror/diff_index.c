@@ -239,14 +239,14 @@ int diff_by_index(struct diff *d)
 static int settings_refused(int refusal)
 {
     if (refusal == 1 || refusal == -TC_E_BAD_MESSAGE)
-        return mirror_fail("the mount or the metadata leader runs an older version without mirrors; see tercet status and tercet mount "
-                           "--upgrade");
+        return mirror_fail_as(FAIL_TOO_OLD, "the mount or the metadata leader runs an older version without mirrors; see tercet status and "
+                              "tercet mount --upgrade");
     if (refusal == -TC_E_PERM)
-        return mirror_fail("a mirror must be run by root, outside of containers");
+        return mirror_fail_as(FAIL_PERMISSION, "a mirror must be run by root, outside of containers");
     if (refusal == -TC_E_OPNOTSUPP)
-        return mirror_fail("the cluster has not counted its directories yet; run tercet usage on the source, and try again when that "
-                           "count is complete");
-    return mirror_fail("cannot read the settings of the directories: %s", tc_strerror(refusal));
+        return mirror_fail_as(FAIL_AGAIN, "the cluster has not counted its directories yet; run tercet usage on the source, and try again "
+                              "when that count is complete");
+    return mirror_fail_as(failure_of(refusal), "cannot read the settings of the directories: %s", tc_strerror(refusal));
 }
 
 int diff_settings(int top, settings_fn *fn, void *arg)

@@ -43,8 +43,8 @@ int outcome_check_source(const struct mirror_store *s, const struct mirror *m)
     json_decref(results);
     if (!mirrored || mirrored == id.ino)
         return 0;
-    return mirror_fail("%s is no longer the directory that was mirrored. If that was renamed, tercet status shows its new name; move it "
-                       "back, or mirror the new one with tercet mirror add --take-over", cli_quote(m->source));
+    return mirror_fail_as(FAIL_REFUSED, "%s is no longer the directory that was mirrored. If that was renamed, tercet status shows its new "
+                          "name; move it back, or mirror the new one with tercet mirror add --take-over", cli_quote(m->source));
 }
 
 /* ---- the cluster ---- */

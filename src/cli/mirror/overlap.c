@@ -92,5 +92,5 @@ int overlap_check(const struct mirror *m)
     if (r == 0 && directory_identify(m->source, &source) && directory_identify(existing, &far) &&
         strcmp(source.cluster, far.cluster) == 0)
         r = is_on_path(&source, existing) ? 1 : is_in_snapshot(m, source.ino, existing);
-    return r > 0 ? mirror_fail("the source and the destination must not contain each other") : r;
+    return r > 0 ? mirror_fail_as(FAIL_REFUSED, "the source and the destination must not contain each other") : r;
 }

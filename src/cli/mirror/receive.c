@@ -94,7 +94,7 @@ static int begin(struct receiver *r, struct frame_begin run)
         return -1;
     fits = plan_fits(&d->plan, d->tree, d->may_skip, &path);
     if (fits != 0) {
-        fits = fits < 0 ? -1 : channel_send(&r->channel, FRAME_MISMATCH, &(struct frame_text){wire_str_of(path)});
+        fits = fits < 0 ? -1 : channel_send(&r->channel, FRAME_MISMATCH, &(struct frame_text){.text = wire_str_of(path)});
         free(path);
         return fits;
     }
@@ -130,7 +130,8 @@ static int commit(struct receiver *r, struct wire_str settings)
         return -1;
     if (!r->d.preserve || faccessat(r->d.root, displaced_path(r->d.copied, displaced), F_OK, 0) < 0)
         *displaced = '\0';
-    if (destination_skipped(&r->d, &skipped) < 0 || channel_send(&r->channel, FRAME_DONE, &(struct frame_text){wire_str_of(displaced)}) < 0)
+    if (destination_skipped(&r->d, &skipped) < 0 ||
+        channel_send(&r->channel, FRAME_DONE, &(struct frame_text){.text = wire_str_of(displaced)}) < 0)
         result = -1;
     else if (r->can_skip)
         result = channel_send_plan(&r->channel, &skipped);
@@ -224,8 +225,8 @@ int mirror_serve(const struct receiver_options *options, bool *ret_reported)
     (void)signal(SIGALRM, SIG_DFL);
     result = channel_expect(&r.channel, FRAME_HELLO, &frame);
     if (result == 0 && frame.hello.protocol != MIRROR_PROTOCOL)
-        result = mirror_fail("this host speaks version %u of the mirror protocol, and the sender version %u; upgrade the older one",
-                             MIRROR_PROTOCOL, frame.hello.protocol);
+        result = mirror_fail_as(FAIL_TOO_OLD, "this host speaks version %u of the mirror protocol, and the sender version %u; upgrade the "
+                                "older one", MIRROR_PROTOCOL, frame.hello.protocol);
     if (result == 0) {
         r.can_skip = frame.hello.can_skip;
         result = destination_open(&r.d, options, &frame.hello);
@@ -234,8 +235,8 @@ int mirror_serve(const struct receiver_options *options, bool *ret_reported)
         result = result < 0 ? -1 : converse(&r);
         stage_end(&r.stage);
         destination_close(&r.d);
-        *ret_reported = result < 0 && channel_send(&r.channel, FRAME_ERROR, &(struct frame_text){wire_str_of(mirror_error())}) == 0 &&
-                        channel_flush(&r.channel) == 0;
+        frame.text = (struct frame_text){wire_str_of(mirror_error()), wire_str_of(failure_name(mirror_failure()))};
+        *ret_reported = result < 0 && channel_send(&r.channel, FRAME_ERROR, &frame.text) == 0 && channel_flush(&r.channel) == 0;
     }
     channel_close(&r.channel);
     return result;

@@ -193,7 +193,7 @@ static int transfer_data(struct transfer *t, uint32_t item, uint64_t offset)
             return -1;
     }
     progress_show("Applying the changes");
-    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){wire_str_of(t->settings)}) < 0)
+    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){.text = wire_str_of(t->settings)}) < 0)
         return -1;
     do
         type = channel_receive(&s->channel, &done);
@@ -237,7 +237,8 @@ static int transfer_plan(struct transfer *t)
         return transfer_data(t, 0, 0);
     if (type != FRAME_MISMATCH)
         return channel_unexpected(c, type);
-    (void)mirror_fail("%s was modified at the destination", cli_quote_n(answer.text.text.n ? answer.text.text.p : "", answer.text.text.n));
+    (void)mirror_fail_as(FAIL_CORRUPT, "%s was modified at the destination",
+                         cli_quote_n(answer.text.text.n ? answer.text.text.p : "", answer.text.text.n));
     return 1;
 }
 
@@ -265,7 +266,8 @@ static int transfer_diff(struct transfer *t)
     if (r < 0)
         return -1;
     if (facts.hidden)
-        return mirror_fail("the snapshot omits directories with their own keys; upgrade all metadata servers, and run the mirror as root");
+        return mirror_fail_as(FAIL_TOO_OLD, "the snapshot omits directories with their own keys; upgrade all metadata servers, and run the "
+                              "mirror as root");
     t->s->walked = t->s->walked || !facts.indexed;
     return transfer_plan(t);
 }
@@ -307,18 +309,18 @@ int require_base(const struct sender *s)
     char time[TIME_TEXT];
 
     if (s->stuck)
-        return mirror_fail("the destination cannot complete its last run: %s. Fix the cause and try again, or use tercet mirror verify "
-                           "--repair %s", s->stuck, name);
+        return mirror_fail_as(FAIL_INCOMPLETE, "the destination cannot complete its last run: %s. Fix the cause and try again, or use "
+                              "tercet mirror verify --repair %s", s->stuck, name);
     if (source_has(&s->source, s->far.copied))
         return 0;
     if (s->far.copied.number)
-        return mirror_fail("the destination is a copy as of %s, but the source no longer has that snapshot. Compare them with tercet "
-                           "mirror verify %s, and if the source is the state to keep, use tercet mirror verify --repair %s",
-                           format_time(s->far.copied.made, time), name, name);
+        return mirror_fail_as(FAIL_REFUSED, "the destination is a copy as of %s, but the source no longer has that snapshot. Compare them "
+                              "with tercet mirror verify %s, and if the source is the state to keep, use tercet mirror verify --repair %s",
+                              format_time(s->far.copied.made, time), name, name);
     if (s->far.empty)
-        return mirror_fail("there is no copy yet; make one with tercet mirror run %s", name);
-    return mirror_fail("the destination holds files that are not a known copy of this source. Compare them with tercet mirror verify %s, "
-                       "and if the source is the state to keep, use tercet mirror verify --repair %s", name, name);
+        return mirror_fail_as(FAIL_NOT_FOUND, "there is no copy yet; make one with tercet mirror run %s", name);
+    return mirror_fail_as(FAIL_REFUSED, "the destination holds files that are not a known copy of this source. Compare them with tercet "
+                          "mirror verify %s, and if the source is the state to keep, use tercet mirror verify --repair %s", name, name);
 }
 
 static int send_new_snapshot(struct sender *s)

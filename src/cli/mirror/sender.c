@@ -55,7 +55,8 @@ static int list_snapshots(struct source *s)
     s->n = 0;
     r = snapshots_visit(s->dir, note_snapshot, s);
     if (r)
-        return mirror_fail("cannot list the snapshots of %s: %s", cli_quote(s->mirror->source), r == 1 ? strerror(errno) : tc_strerror(r));
+        return mirror_fail_as(failure_of(r == 1 ? errno : r), "cannot list the snapshots of %s: %s", cli_quote(s->mirror->source),
+                              r == 1 ? strerror(errno) : tc_strerror(r));
     return 0;
 }
 
@@ -82,15 +83,15 @@ int source_open(struct source *s, const struct mirror *m)
     if (s->dir < 0 || fstat(s->dir, &st) < 0)
         return mirror_fail_errno("cannot open %s", cli_quote(m->source));
     if (!mount_has_fd(s->dir))
-        return mirror_fail("%s is not on a Tercet mount", cli_quote(m->source));
+        return mirror_fail_as(FAIL_NOT_TERCET, "%s is not on a Tercet mount", cli_quote(m->source));
     if (ino_is_view(st.st_ino))
-        return mirror_fail("%s is inside a snapshot; use the live directory instead", cli_quote(m->source));
+        return mirror_fail_as(FAIL_REFUSED, "%s is inside a snapshot; use the live directory instead", cli_quote(m->source));
     if (ino_share(st.st_ino))
-        return mirror_fail("%s is in a directory that has its own keys; mirror a directory above it, on a mount of the whole filesystem",
-                           cli_quote(m->source));
+        return mirror_fail_as(FAIL_REFUSED, "%s is in a directory that has its own keys; mirror a directory above it, on a mount of the "
+                              "whole filesystem", cli_quote(m->source));
     if (!find_snapdir(s))
-        return mirror_fail("the snapshots of %s are hidden by snapdir=none or by a stored file; use a mount with another -o snapdir=NAME",
-                           cli_quote(m->source));
+        return mirror_fail_as(FAIL_REFUSED, "the snapshots of %s are hidden by snapdir=none or by a stored file; use a mount with another "
+                              "-o snapdir=NAME", cli_quote(m->source));
     return list_snapshots(s);
 }
 
@@ -128,7 +129,7 @@ int source_take(struct source *s, const char *stamp, struct frame_snapshot *ret)
     }
     free(wanted);
     free(name);
-    return r == 0 && !ret->number ? mirror_fail("the new snapshot was deleted by someone else") : r;
+    return r == 0 && !ret->number ? mirror_fail_as(FAIL_AGAIN, "the new snapshot was deleted by someone else") : r;
 }
 
 int source_keep_only(struct source *s, struct frame_snapshot one, struct frame_snapshot other)
@@ -212,7 +213,7 @@ static int spawn(struct sender *s, const char *program, const char *const *argv)
     if (error) {
         close_fd(&down[1]);
         close_fd(&up[0]);
-        return mirror_fail("cannot start the receiver: %s", strerror(error));
+        return mirror_fail_as(failure_of(error), "cannot start the receiver: %s", strerror(error));
     }
     (void)fcntl(down[1], F_SETPIPE_SZ, 1 << 20);
     s->channel.out = fdopen(down[1], "w");
@@ -287,7 +288,7 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
     int type;
 
     if (fstat(s->source.dir, &st) < 0 || ioctl(s->source.dir, TERCET_IOC_CLUSTER, &cluster) < 0)
-        return mirror_fail("the mount runs an older version without mirrors; see tercet mount --upgrade");
+        return mirror_fail_as(FAIL_TOO_OLD, "the mount runs an older version without mirrors; see tercet mount --upgrade");
     hello.cluster = wire_str_of(cluster.id);
     hello.directory = st.st_ino;
     hello.existing = s->source.mirror->redefined || (s->source.n > 0 && !s->source.snapshots[0].added);
@@ -297,8 +298,8 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
     clearerr(s->channel.out); /* If ssh has failed already, the end of its output says so. */
     type = channel_receive(&s->channel, &frame);
     if (type == FRAME_END)
-        return mirror_fail("%s did not answer; check that ssh can log in without a password, and that tercet is installed there",
-                           cli_quote(s->channel.name));
+        return mirror_fail_as(FAIL_UNREACHABLE, "%s did not answer; check that ssh can log in without a password, and that tercet is "
+                              "installed there", cli_quote(s->channel.name));
     if (type != FRAME_WELCOME)
         return channel_unexpected(&s->channel, type);
     s->far = frame.welcome;

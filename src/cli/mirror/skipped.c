@@ -153,9 +153,9 @@ int skipped_report(const struct plan *list, uint32_t most)
         if (text && seen > 0)
             mirror_note("%s", text);
         else if (text && count == 1)
-            (void)mirror_fail("%s. Everything else was copied", text);
+            (void)mirror_fail_as(FAIL_INCOMPLETE, "%s. Everything else was copied", text);
         else if (text)
-            (void)mirror_fail("%u files were skipped, and everything else was copied. %s", count, text);
+            (void)mirror_fail_as(FAIL_INCOMPLETE, "%u files were skipped, and everything else was copied. %s", count, text);
         seen += text != NULL;
         free(text);
     }

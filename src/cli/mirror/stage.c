@@ -223,7 +223,7 @@ int stage_begin(struct stage *s, struct destination *d)
                         .offset = d->offset, .fd = -1, .item_start = d->patch_bytes, .synced_ns = monotonic_ns(),
                         .old_tree = {.plan = &d->plan, .side = OLD, .top = d->tree}};
     if (d->item > d->plan.n || (d->item == d->plan.n && d->offset > 0))
-        return mirror_fail("state/status.json does not match state/plan");
+        return mirror_fail_as(FAIL_CORRUPT, "state/status.json does not match state/plan");
     if (destination_channel(d, "state/patch", O_WRONLY | O_CREAT | O_APPEND, &s->patches) < 0)
         return -1;
     s->patches.sent = d->patch_bytes;
@@ -327,7 +327,8 @@ static int check_still_applies(struct stage *s)
     if (r <= 0)
         return r;
     d->pending = (struct frame_snapshot){0};
-    return destination_save(d, PHASE_IDLE) < 0 ? -1 : mirror_fail("the destination was modified during the run; run the mirror again");
+    return destination_save(d, PHASE_IDLE) < 0 ? -1 : mirror_fail_as(FAIL_AGAIN, "the destination was modified during the run; run the "
+                                                                     "mirror again");
 }
 
 int stage_commit(struct stage *s, struct wire_str settings)

@@ -10,41 +10,47 @@
 #include <unistd.h>
 
 static char message[2048];
+static enum failure failure;
 static const struct cli *notes_cli;
 static const char *notes_name;
 
-static void record(const char *cause, const char *fmt, va_list args) TC_PRINTF(2, 0);
-static void record(const char *cause, const char *fmt, va_list args)
+static void record(enum failure code, const char *cause, const char *fmt, va_list args) TC_PRINTF(3, 0);
+static void record(enum failure code, const char *cause, const char *fmt, va_list args)
 {
     size_t n;
 
     if (*message)
         return;
+    failure = code;
     (void)vsnprintf(message, sizeof(message) - 128, fmt, args); /* A long path must leave room for the cause. */
     n = strlen(message);
     if (cause)
         (void)snprintf(message + n, sizeof(message) - n, ": %s", cause);
 }
 
-int mirror_fail(const char *fmt, ...)
+int mirror_fail_as(enum failure code, const char *fmt, ...)
 {
     va_list args;
 
     va_start(args, fmt);
-    record(NULL, fmt, args);
+    record(code, NULL, fmt, args);
     va_end(args);
     return -1;
 }
 
 int mirror_fail_errno(const char *fmt, ...)
 {
-    const char *cause = strerror(errno);
     va_list args;
 
     va_start(args, fmt);
-    record(cause, fmt, args);
+    record(failure_of(errno), strerror(errno), fmt, args);
     va_end(args);
     return -1;
+}
+
+enum failure mirror_failure(void)
+{
+    return failure;
 }
 
 const char *mirror_error(void)

@@ -13,10 +13,12 @@
 #include "common/config/cli.h"
 #include "common/wire/wire.h"
 
-/* Records a message unless there is one already, and returns -1. */
-int mirror_fail(const char *fmt, ...) TC_PRINTF(1, 2);
-/* The same, with ": " and the text of errno appended. */
+/* Records a message and its code unless there is one already, and returns -1. */
+int mirror_fail_as(enum failure code, const char *fmt, ...) TC_PRINTF(2, 3);
+#define mirror_fail(...) mirror_fail_as(FAIL_OTHER, __VA_ARGS__)
+/* The same, with the code of errno, and with ": " and its text appended. */
 int mirror_fail_errno(const char *fmt, ...) TC_PRINTF(1, 2);
+enum failure mirror_failure(void); /* the code of mirror_error() */
 const char *mirror_error(void);
 void mirror_error_clear(void);
 /* Makes mirror_note() print through @cli, and begin with the mirror's @name unless that is NULL. */

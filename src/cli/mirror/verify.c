@@ -190,10 +190,10 @@ static int compare_pair(struct comparison *c)
     bool unreadable = !c->v->quick && a->size == c->theirs->size && !was_skipped(c) && scan_content(c->scan, &c->ours) < 0;
 
     if (unreadable && !error_is_unreadable(errno)) {
-        const char *cause = strerror(errno);
+        int error = errno;
         char *path = path_of(c, a);
 
-        (void)mirror_fail("cannot read %s at the source: %s", cli_quote(path), cause);
+        (void)mirror_fail_as(failure_of(error), "cannot read %s at the source: %s", cli_quote(path), strerror(error));
         free(path);
         return -1;
     }
@@ -276,9 +276,9 @@ static int repair(struct comparison *c, struct frame_snapshot target, int top, b
     struct sender *s = c->s;
 
     if (!has_base && !s->far.can_skip && c->dropped > c->entries_there / 2)
-        return mirror_fail("the repair would delete or replace %llu of the %llu files and directories at the destination; upgrade tercet "
-                           "there so that it preserves them, or empty its tree yourself", (unsigned long long)c->dropped,
-                           (unsigned long long)c->entries_there);
+        return mirror_fail_as(FAIL_REFUSED, "the repair would delete or replace %llu of the %llu files and directories at the destination; "
+                              "upgrade tercet there so that it preserves them, or empty its tree yourself", (unsigned long long)c->dropped,
+                              (unsigned long long)c->entries_there);
     if (send_repair(s, &c->plan, target, top, !has_base) < 0)
         return -1;
     s->repaired = c->v->differences > 0;
@@ -316,7 +316,7 @@ int mirror_verify(struct sender *s, struct verification *v)
     if (mirror_compare(s, v) < 0 || (v->repair && skipped_report(&s->skipped, 0) < 0))
         return -1;
     if (v->repair && v->unreadable)
-        return mirror_fail("%llu file%s cannot be read at the source and could not be compared; see tercet status",
-                           (unsigned long long)v->unreadable, plural(v->unreadable));
+        return mirror_fail_as(FAIL_INCOMPLETE, "%llu file%s cannot be read at the source and could not be compared; see tercet status",
+                              (unsigned long long)v->unreadable, plural(v->unreadable));
     return 0;
 }

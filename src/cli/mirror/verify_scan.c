@@ -127,7 +127,8 @@ static int descend(struct scan *s)
     for (int i = 0; i < l.n; i++)
         links += l.entries[i]->d_type == DT_DIR;
     if (s->is_source && links < s->st.st_nlink)
-        return mirror_fail("the snapshot omits a directory with its own keys in %s; upgrade all metadata servers", quoted_path(s));
+        return mirror_fail_as(FAIL_TOO_OLD, "the snapshot omits a directory with its own keys in %s; upgrade all metadata servers",
+                              quoted_path(s));
     return 0;
 }
 
@@ -143,7 +144,7 @@ static int ascend(struct scan *s)
     if (dir >= 0)
         dir_replace(s, dir);
     if (dir < 0 || fstat(dir, &st) < 0 || st.st_ino != s->levels[s->depth - 1].ino)
-        return mirror_fail("%s was moved while it was being verified", quoted_path(s));
+        return mirror_fail_as(FAIL_AGAIN, "%s was moved while it was being verified", quoted_path(s));
     return 0;
 }
 
@@ -225,7 +226,7 @@ static int describe(struct scan *s, struct scan_entry *ret)
         return mirror_fail_errno("cannot examine %s", quoted_path(s));
     s->dev = s->depth ? s->dev : s->st.st_dev;
     if (S_ISDIR(s->st.st_mode) && s->st.st_dev != s->dev)
-        return mirror_fail("%s is a mount point", quoted_path(s));
+        return mirror_fail_as(FAIL_REFUSED, "%s is a mount point", quoted_path(s));
     st = s->st;
     if (s->without)
         stat_reduce(&st, s->without);
