@@ -76,7 +76,7 @@ static int load(struct gateway_cmd *c)
         snprintf(c->path, sizeof c->path, "%s", c->users);
     f = fopen(c->path, "re");
     if (!f && errno != ENOENT)
-        return cli_failed(c->cli, "%s: %s", c->path, strerror(errno));
+        return cli_fail(c->cli, failure_of(errno), "%s: %s", c->path, strerror(errno));
     c->exists = f != NULL;
     c->text = tc_calloc(1, USERS_FILE_MAX + 1);
     if (f) {
@@ -100,7 +100,7 @@ static int lock(struct gateway_cmd *c)
     c->lock = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     free(copy);
     if (c->lock < 0 || flock(c->lock, LOCK_EX) < 0)
-        return cli_failed(c->cli, "cannot lock the directory of %s: %s", c->users, strerror(errno));
+        return cli_fail(c->cli, failure_of(errno), "cannot lock the directory of %s: %s", c->users, strerror(errno));
     return 0;
 }
 
@@ -137,7 +137,7 @@ static int store(struct gateway_cmd *c, const char *line)
     if (f)
         set_owner(c, fd);
     good = good && fflush(f) == 0 && fsync(fd) == 0 && rename(path, c->path) == 0 && fsync(c->lock) == 0;
-    status = good ? 0 : cli_failed(c->cli, "cannot write %s: %s", path, strerror(errno));
+    status = good ? 0 : cli_fail(c->cli, failure_of(errno), "cannot write %s: %s", path, strerror(errno));
     if (f)
         (void)fclose(f);
     if (!good && fd >= 0)
@@ -309,7 +309,7 @@ static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_
     if (*out && isatty(STDIN_FILENO)) {
         (void)terminal_ask("Repeat the password: ", again, sizeof again);
         if (strcmp(out, again) != 0)
-            status = cli_failed(c->cli, "the passwords do not match; nothing was changed");
+            status = cli_fail(c->cli, FAIL_REFUSED, "the passwords do not match; nothing was changed");
         explicit_bzero(again, sizeof again);
     }
     if (!*out && !has_one)
@@ -356,7 +356,7 @@ static int do_token(struct gateway_cmd *c)
     int status;
 
     if (old && !hash_is_token(old->hash))
-        return cli_failed(c->cli, "%s is %s; give the token another name, such as %s-backup", c->name, kind_of(old), c->name);
+        return cli_fail(c->cli, FAIL_EXISTS, "%s is %s; give the token another name, such as %s-backup", c->name, kind_of(old), c->name);
     ASSERT(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
     status = put(c, old, token_new(random, token));
     if (status == 0 && c->json)
@@ -369,15 +369,15 @@ static int do_token(struct gateway_cmd *c)
 static int check_s3key(const struct gateway_cmd *c, const struct user *old)
 {
     if (old && !hash_s3_secret(old->hash))
-        return cli_failed(c->cli, "%s is %s; give the S3 key another name, such as %s-s3", c->name, kind_of(old), c->name);
+        return cli_fail(c->cli, FAIL_EXISTS, "%s is %s; give the S3 key another name, such as %s-s3", c->name, kind_of(old), c->name);
     if (!old && c->s3.keep_secret)
-        return cli_failed(c->cli, "there is no S3 key %s in %s, so there is no secret to keep", cli_quote(c->name), c->path);
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "there is no S3 key %s in %s, so there is no secret to keep", cli_quote(c->name), c->path);
     if (!old && !c->secret && c->name[strspn(c->name, ACCESS_KEY_CHARACTERS)])
         return cli_usage_error(c->cli, "the name is the access key ID, so it may contain only ASCII letters, digits and . _ @ -");
     if (!old && s3_key_id_problem(c->name))
         return cli_usage_error(c->cli, "%s", s3_key_id_problem(c->name));
     if (c->st.st_mode & S_IROTH)
-        return cli_failed(c->cli, "cannot store a secret because %s is world-readable; run chmod o= %s", c->path, c->path);
+        return cli_fail(c->cli, FAIL_REFUSED, "cannot store a secret because %s is world-readable; run chmod o= %s", c->path, c->path);
     return 0;
 }
 
@@ -413,7 +413,7 @@ static int no_such_user(const struct gateway_cmd *c)
 {
     if (has_reserved_character(c->name))
         return cli_usage_error(c->cli, RESERVED_CHARACTER);
-    return cli_failed(c->cli, "there is no user %s in %s", cli_quote(c->name), c->path);
+    return cli_fail(c->cli, FAIL_NOT_FOUND, "there is no user %s in %s", cli_quote(c->name), c->path);
 }
 
 static int do_remove(struct gateway_cmd *c)
@@ -449,9 +449,9 @@ static int do_link(struct gateway_cmd *c)
     if (!u)
         return no_such_user(c);
     if (hash_s3_secret(u->hash))
-        return cli_failed(c->cli, "%s is an S3 key, which cannot log in to the dashboard", cli_quote(c->name));
+        return cli_fail(c->cli, FAIL_REFUSED, "%s is an S3 key, which cannot log in to the dashboard", cli_quote(c->name));
     if (c->st.st_mode & S_IROTH)
-        return cli_failed(c->cli, "cannot sign a link because %s is world-readable; run chmod o= %s", c->path, c->path);
+        return cli_fail(c->cli, FAIL_REFUSED, "cannot sign a link because %s is world-readable; run chmod o= %s", c->path, c->path);
     key = session_new(u, SESSION_LINK, now + SESSION_LINK_NS);
     url = tc_asprintf("%.*s/login?key=%s", (int)(strlen(at) - (*at && at[strlen(at) - 1] == '/')), at, key);
     if (c->json)
@@ -536,11 +536,11 @@ static int check_limit(const struct gateway_cmd *c, enum action action)
     const struct user *old = users_find(c->all, c->name);
 
     if (has_broken_limit(c))
-        return cli_failed(c->cli, "the line of the S3 key %s in %s is invalid; correct it (see tercet gateway list), or remove the key",
-                          cli_quote(c->name), c->path);
+        return cli_fail(c->cli, FAIL_CONFIG, "the line of the S3 key %s in %s is invalid; correct it (see tercet gateway list), or remove "
+                        "the key", cli_quote(c->name), c->path);
     if (old && old->n_buckets > 0 && action != DO_S3KEY)
-        return cli_failed(c->cli, "%s is an S3 key that is limited to named buckets; choose another name, or remove the key",
-                          cli_quote(c->name));
+        return cli_fail(c->cli, FAIL_EXISTS, "%s is an S3 key that is limited to named buckets; choose another name, or remove the key",
+                        cli_quote(c->name));
     return 0;
 }
 
@@ -578,7 +578,7 @@ static int run(struct context *context)
     if (status == 0)
         status = load(c);
     if (status == 0 && !c->exists && !creates)
-        status = cli_failed(c->cli, "%s does not exist; create it with tercet gateway user NAME", c->path);
+        status = cli_fail(c->cli, FAIL_NOT_FOUND, "%s does not exist; create it with tercet gateway user NAME", c->path);
     if (status == 0 && creates)
         status = check_limit(c, action);
     return status ? status : actions[action](c);

@@ -43,16 +43,16 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
     (void)unlink(fresh); /* left by an interrupted run */
     fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || write(fd, text, strlen(text)) != (ssize_t)strlen(text) || fsync(fd) < 0)
-        r = cli_failed(cli, "cannot write %s: %s", cli_quote(fresh), strerror(errno));
+        r = cli_fail(cli, failure_of(errno), "cannot write %s: %s", cli_quote(fresh), strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     if (r == 0 && (anew ? rename(fresh, path) : link(fresh, path)) < 0) /* A link cannot replace a file that has just appeared. */
-        r = cli_failed(cli, "cannot write %s: %s", cli_quote(path), strerror(errno));
+        r = cli_fail(cli, failure_of(errno), "cannot write %s: %s", cli_quote(path), strerror(errno));
     (void)unlink(fresh);
     if (r != 0)
         return r;
     r = vfs_sync_dir(vfs_posix(), dirname(cli_keep(tc_strdup(path))));
-    return r < 0 ? cli_failed(cli, "cannot sync the directory of %s: %s", cli_quote(path), tc_strerror(r)) : 0;
+    return r < 0 ? cli_fail(cli, failure_of(r), "cannot sync the directory of %s: %s", cli_quote(path), tc_strerror(r)) : 0;
 }
 
 /* Creates the first secret, adds one that is distributed before it is used (--beside), or replaces all of them (--replace). */
@@ -64,18 +64,18 @@ static int make_secret(struct context *c, const char *path)
     int r = keyfile_load(path, &k, err, sizeof err), status;
 
     if (r < 0 && r != -TC_E_NOENT)
-        return cli_failed(c->cli, "%s", err);
+        return cli_fail(c->cli, FAIL_KEY, "%s", err);
     if (r == 0 && !k.lines[0].server)
-        return cli_failed(c->cli, "%s holds the client key %s; the cluster key must be created on a server",
-                          cli_quote(path), cli_quote(k.name));
+        return cli_fail(c->cli, FAIL_KEY, "%s holds the client key %s; the cluster key must be created on a server", cli_quote(path),
+                        cli_quote(k.name));
     if (r == 0 && !given.replace && !given.beside)
-        return cli_failed(c->cli, "%s already exists and holds the cluster key; nothing was changed. Use --replace to invalidate it and "
-                          "all client keys", cli_quote(path));
+        return cli_fail(c->cli, FAIL_EXISTS, "%s already exists and holds the cluster key; nothing was changed. Use --replace to "
+                        "invalidate it and all client keys", cli_quote(path));
     if (r < 0 && (given.replace || given.beside))
-        return cli_failed(c->cli, "%s does not exist yet; create it with `tercet key new`", cli_quote(path));
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s does not exist yet; create it with `tercet key new`", cli_quote(path));
     if (k.n == KEYFILE_LINES && given.beside)
-        return cli_failed(c->cli, "%s already holds %d secrets; delete the lines that are no longer in use",
-                          cli_quote(path), KEYFILE_LINES);
+        return cli_fail(c->cli, FAIL_LIMIT, "%s already holds %d secrets; delete the lines that are no longer in use", cli_quote(path),
+                        KEYFILE_LINES);
     for (uint32_t i = 0; i < k.n; i++)
         number = MAX(number, k.lines[i].secret + 1);
     k.n = given.beside ? k.n + 1 : 1;
@@ -144,18 +144,18 @@ int key_ask(struct context *c, const struct key_admin_req *req, struct keys_answ
         return CLI_OK;
     if (a->status == -TC_E_PERM && cluster_is_keyless(c)) {
         own_key_refused("");
-        return cli_failed(c->cli, c->members.config
-                          ? "this cluster does not use keys (%s does not exist); enable them with `tercet key new`"
-                          : "this cluster does not use keys for this host (%s does not exist); keys are managed on a server, starting "
-                            "with `tercet key new`", own_key_path());
+        return cli_fail(c->cli, FAIL_REFUSED, c->members.config
+                        ? "this cluster does not use keys (%s does not exist); enable them with `tercet key new`"
+                        : "this cluster does not use keys for this host (%s does not exist); keys are managed on a server, starting "
+                          "with `tercet key new`", own_key_path());
     }
     if (a->end == KEYS_REFUSED && a->status != -TC_E_PERM)
-        status = cli_failed(c->cli, "%s", a->text);
+        status = cli_fail(c->cli, failure_of(a->status), "%s", a->text);
     else if (a->end == KEYS_NO_ANSWER)
-        status = cli_failed(c->cli, "the metadata leader did not respond in time; check `tercet key list` to see whether the change was "
-                            "applied");
+        status = cli_fail(c->cli, FAIL_NO_LEADER, "the metadata leader did not respond in time; check `tercet key list` to see whether the "
+                          "change was applied");
     else if (a->end == KEYS_NO_LEADER && !own_key_refusal())
-        status = cli_failed(c->cli, "the metadata leader does not respond (%s); see `tercet status`", tc_strerror(a->status));
+        status = cli_fail(c->cli, FAIL_NO_LEADER, "the metadata leader does not respond (%s); see `tercet status`", tc_strerror(a->status));
     return status; /* In the remaining cases, main() explains what is wrong with the key. */
 }
 
@@ -196,7 +196,7 @@ static int get_dir(struct context *c, struct key_admin_req *req)
     r = share_get(c->env, &c->members, path, &req->root, text, sizeof text);
     req->dir = wire_str_of(path);
     if (r < 0 && r != -TC_E_PERM)
-        return cli_failed(c->cli, "%s", text);
+        return cli_fail(c->cli, failure_of(r), "%s", text);
     return r < 0 ? CLI_FAILED : CLI_OK; /* main() says what is wrong with the key */
 }
 
@@ -207,8 +207,8 @@ static int made(struct context *c, const struct key_admin_req *req)
     const struct key_info *k = &a.res.key;
 
     if (status == CLI_OK && a.res.value.n != ENV_KEY_BYTES)
-        status = cli_failed(c->cli, "the key was created, but the leader could not return it; run `tercet key renew NAME` to issue it "
-                            "again");
+        status = cli_fail(c->cli, FAIL_INCOMPLETE, "the key was created, but the leader could not return it; run `tercet key renew NAME` "
+                          "to issue it again");
     if (status == CLI_OK) {
         n = (int)k->name.n;
         key_print(stdout, &a);
@@ -216,8 +216,8 @@ static int made(struct context *c, const struct key_admin_req *req)
             cli_note(c->cli, "the leader derived this key from secret %" PRIu32 ", but %s begins with secret %" PRIu32 ". Copy that file "
                      "to every server, then renew the key", a.res.secret, cli_quote(own_key_path()), own_key()->lines[0].secret);
         if (fflush(stdout) != 0)
-            status = cli_failed(c->cli, "cannot write the key: %s; run `tercet key renew %.*s` to issue it again", strerror(errno), n,
-                                k->name.p);
+            status = cli_fail(c->cli, failure_of(errno), "cannot write the key: %s; run `tercet key renew %.*s` to issue it again",
+                              strerror(errno), n, k->name.p);
         else if (req->op == KEY_RENEW)
             fprintf(stderr, "The previous key files remain valid until you run `tercet key renew %.*s --finish`.\n", n, k->name.p);
         else

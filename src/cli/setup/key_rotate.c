@@ -126,15 +126,17 @@ static int server_check(const struct rotation *r, struct server *s, const struct
     if (!a->frame && r->force)
         return 0;
     if (!a->frame)
-        return cli_failed(cli, "%s does not respond to this host's key, and would be locked out by the rotation. Start it or copy %s to "
-                          "it, then run this command again. To continue without it, add --force", s->name, cli_quote(own_key_path()));
+        return cli_fail(cli, FAIL_UNREACHABLE, "%s does not respond to this host's key, and would be locked out by the rotation. Start it "
+                        "or copy %s to it, then run this command again. To continue without it, add --force", s->name,
+                        cli_quote(own_key_path()));
     if (err == -TC_E_BAD_MESSAGE)
-        return cli_failed(cli, "%s runs an older version; upgrade it, or rotate the key by hand as the security guide describes", s->name);
+        return cli_fail(cli, FAIL_TOO_OLD, "%s runs an older version; upgrade it, or rotate the key by hand as the security guide "
+                        "describes", s->name);
     if (err < 0)
-        return cli_failed(cli, "%s: %s", s->name, cli_printable(why));
+        return cli_fail(cli, failure_of(err), "%s: %s", s->name, cli_printable(why));
     if (!has_line(&s->has, 0, keyfile_secret(own_key(), s->has.numbers[0])))
-        return cli_failed(cli, "%s uses secret %" PRIu32 ", which is not the one in %s. Run this command on that server, or copy its key "
-                          "file here", s->name, s->has.numbers[0], cli_quote(own_key_path()));
+        return cli_fail(cli, FAIL_KEY, "%s uses secret %" PRIu32 ", which is not the one in %s. Run this command on that server, or copy "
+                        "its key file here", s->name, s->has.numbers[0], cli_quote(own_key_path()));
     return 0;
 }
 
@@ -193,7 +195,7 @@ static int step_here(const struct rotation *r, enum step step, const struct keyf
     step_text(r, step, from, from->lines[0].secret, text);
     err = env_secrets_replace(r->c->env, text, why, sizeof why);
     sodium_memzero(text, sizeof text);
-    return err < 0 ? cli_failed(r->c->cli, "%s", why) : 0;
+    return err < 0 ? cli_fail(r->c->cli, failure_of(err), "%s", why) : 0;
 }
 
 static int step_there(const struct rotation *r, enum step step, struct server *s)
@@ -210,8 +212,8 @@ static int step_there(const struct rotation *r, enum step step, struct server *s
     err = server_take(s, &answer, why, sizeof why);
     rpc_answers_fini(&answer, 1);
     if (err < 0)
-        return cli_failed(r->c->cli, "cannot update the key file of %s: %s. Run this command again to resume; if that server cannot write "
-                          "its key file, first copy %s to it", s->name, cli_printable(why), cli_quote(own_key_path()));
+        return cli_fail(r->c->cli, FAIL_INCOMPLETE, "cannot update the key file of %s: %s. Run this command again to resume; if that "
+                        "server cannot write its key file, first copy %s to it", s->name, cli_printable(why), cli_quote(own_key_path()));
     return 0;
 }
 
@@ -246,7 +248,7 @@ static int target_choose(struct rotation *r)
         }
     }
     if (!under_way && top == UINT32_MAX) {
-        status = cli_failed(r->c->cli, "the secret has the highest possible number; replace the key as if it were lost");
+        status = cli_fail(r->c->cli, FAIL_LIMIT, "the secret has the highest possible number; replace the key as if it were lost");
     } else if (!under_way) {
         r->target = top + 1;
         k.lines[k.n++] = (struct keyfile_line){.server = true, .secret = r->target};
@@ -347,7 +349,7 @@ static int clients_list(const struct rotation *r, uint32_t op, struct keys_answe
     int status = key_ask(r->c, &(struct key_admin_req){.op = op}, a);
 
     if (status == 0 && a->res.secret != r->target)
-        return cli_failed(r->c->cli, "the metadata leader does not use the new secret; run this command again");
+        return cli_fail(r->c->cli, FAIL_AGAIN, "the metadata leader does not use the new secret; run this command again");
     return status;
 }
 
@@ -405,8 +407,8 @@ static int tell_unfinished(const struct rotation *r, const struct keys_answer *a
                "for example by `tercet status`. Revoke the keys that are no longer needed.\n");
     }
     fflush(stdout);
-    return cli_failed(r->c->cli, "the rotation is not finished; renew these keys and run this command again, or add --force to lock "
-                      "them out");
+    return cli_fail(r->c->cli, FAIL_INCOMPLETE, "the rotation is not finished; renew these keys and run this command again, or add --force "
+                    "to lock them out");
 }
 
 static void tell_finished(const struct rotation *r, const struct keys_answer *a)
@@ -457,8 +459,8 @@ int key_rotate(struct context *c, const char *ssh, bool force)
     int status;
 
     if (own_key()->n == 0 || !own_key()->lines[0].server)
-        return cli_failed(c->cli, "%s does not hold the cluster key, or cannot be read; run this command as root on a server",
-                          cli_quote(own_key_path()));
+        return cli_fail(c->cli, FAIL_KEY, "%s does not hold the cluster key, or cannot be read; run this command as root on a server",
+                        cli_quote(own_key_path()));
     status = run(&r, &a);
     keys_answer_fini(&a);
     free(r.servers);

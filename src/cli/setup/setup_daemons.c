@@ -110,7 +110,7 @@ int setup_write(const struct setup *s, const char *path, const char *was, const 
     char why[600];
     int r = (strcmp(path, s->conf) == 0 ? config_text_commit : config_text_replace)(path, was, text, why, sizeof why);
 
-    return r == -TC_E_AGAIN ? SETUP_AGAIN : r < 0 ? cli_failed(s->cli, "%s", why) : 0;
+    return r == -TC_E_AGAIN ? SETUP_AGAIN : r < 0 ? cli_fail(s->cli, failure_of(r), "%s", why) : 0;
 }
 
 int setup_mark(const struct setup *s, const char *kind, uint32_t id)
@@ -198,9 +198,8 @@ static int await_ready(const struct setup *s, const char *kind, uint32_t id, pid
         if (waitpid(pid, NULL, WNOHANG) == pid)
             return failed_start(s, kind, id, log, from);
     }
-    return cli_failed(s->cli, "tercet-%s --id=%" PRIu32 " is running but still not ready after %d s; check %s, then run this command again",
-                      kind,
-                      id, START_S, cli_quote(log));
+    return cli_fail(s->cli, FAIL_INCOMPLETE, "tercet-%s --id=%" PRIu32 " is running but still not ready after %d s; check %s, then run "
+                    "this command again", kind, id, START_S, cli_quote(log));
 }
 
 /* Runs in the child, which writes the PID file itself, because this command may be killed at any time. */
@@ -240,7 +239,7 @@ static int start_plain(const struct setup *s, const char *kind, uint32_t id)
     if (pid == 0)
         become_daemon(argv, pid_file, out);
     if (pid < 0)
-        status = cli_failed(s->cli, "cannot start the daemon: %s: %s", cli_quote(log), strerror(errno));
+        status = cli_fail(s->cli, failure_of(errno), "cannot start the daemon: %s: %s", cli_quote(log), strerror(errno));
     else
         status = await_ready(s, kind, id, pid, fd, log, st.st_size);
     (void)unsetenv("NOTIFY_SOCKET");
