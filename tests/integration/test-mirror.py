@@ -59,7 +59,7 @@ def lists_changes(c):
     assert c.ask('snapshot', 'diff', top, 'monday', 'monday')['changes'] == []
     assert c.ask('snapshot', 'diff', top + '/moved', 'monday', 'tuesday') == {'method': 'index', 'changes': []}
     c.refuses('is in no snapshot named friday', 'snapshot', 'diff', top, 'monday', 'friday')
-    c.refuses('two snapshots', 'snapshot', 'diff', top, 'monday', status=2)
+    c.refuses('usage: tercet snapshot diff DIR OLD NEW', 'snapshot', 'diff', top, 'monday', status=2)
     # The index shows names regardless of permissions, so other users walk.
     os.chmod(c.dir, 0o755)
     tercet = shutil.copy(c.command()[0], c.dir)
