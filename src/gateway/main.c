@@ -562,8 +562,11 @@ int main(int argc, char **argv)
         return status;
     if (!d.members.config)
         own = config_new();
-    if (take_options(&cli, own ? own : d.members.config, &status))
+    if (take_options(&cli, own ? own : d.members.config, &status)) {
+        if (own && own->notes) /* Those of a configuration file are logged. */
+            fputs(own->notes, stderr);
         status = run(&cli, &d, own ? &own->gateway : &d.members.config->gateway);
+    }
     config_free(own);
     tool_members_fini(&d.members);
     return status;
