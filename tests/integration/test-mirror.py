@@ -423,9 +423,25 @@ def edited_files(c):
         edit(path, text, '"own_keys": false', new)
         c.refuses('settings.json: invalid directories[1].' + words, 'mirror', 'settings', path, source)
     assert 'daily' not in c.ask('snapshot', 'schedule', source)
-    write(path, text)
+    with open(path, 'w', encoding='utf-8-sig', newline='\r\n') as f:  # as Windows saves it
+        f.write(text + '\n\n')
     c.tercet('mirror', 'settings', path, source)
     assert c.ask('snapshot', 'schedule', source)['daily'] == 7
+
+
+def minutes_or_months(c):
+    """6M keeps both of its released meanings, with a warning that names spellings which mean the same everywhere."""
+    source, far = c.add('ambiguous')
+    advice, minutes, months = 'write 6min for minutes or 6months for months', 360, 180 * 86400
+    for text, keep, trash in ('6M', months, minutes), ('6m', minutes, minutes), ('6min', minutes, minutes), ('6months', months, months):
+        warned = len(text) == 2
+        said = c.tercet('mirror', 'add', 'ambiguous', source, far, '--every=manual', '--keep=' + text).stdout
+        assert json.loads(read(c.dir + '/mirrors/ambiguous.json'))['keep_s'] == keep and (advice in said) == warned, said
+        assert not warned or ('as 180 days' if keep == months else 'as 6 minutes') in said, said
+        said = c.tercet('trash', 'keep', source, text).stdout
+        assert c.ask('trash', 'keep', source)['keep_seconds'] == trash and (advice in said) == warned, said
+        assert (advice in c.tercet('events', '--since=' + text).stdout) == warned, text
+    c.tercet('mirror', 'remove', 'ambiguous')
 
 
 def inherited_schedule(c):
@@ -500,8 +516,8 @@ def bad_input(c):
 
 
 PARTS = [lists_changes, hard_links, cost_follows_changes, sends_little, odd_names_and_sizes, verifies_and_repairs, own_keys, reports_lag,
-         reports_faults, resists_the_owner, edited_files, inherited_schedule, overlap_through_another_mount, bad_input, s3_buckets,
-         random_rounds]
+         reports_faults, resists_the_owner, edited_files, minutes_or_months, inherited_schedule, overlap_through_another_mount, bad_input,
+         s3_buckets, random_rounds]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

@@ -46,6 +46,8 @@ static int check(struct context *c)
     int status = wrong ? cli_usage_error(c->cli, "%s", wrong) : 0;
 
     free(wrong);
+    (void)cli_time_warn(c->cli, query.since);
+    (void)cli_time_warn(c->cli, query.until);
     if (status == 0 && node)
         status = daemon_name_read(c->cli, node, DAEMON_STORAGE, &c->daemon);
     query.node = c->daemon.id;

@@ -96,7 +96,7 @@ static int read_keep(struct mirror_cmd *c, uint64_t *value)
     const char *text = c->keep ? c->keep : "";
     struct parsed number = parse_number(text);
     size_t n = strlen(text);
-    char *meant = NULL, duration[DURATION_TEXT];
+    char *meant = NULL, note[DURATION_NOTE];
     int status;
 
     if (!number.error && number.value < 86400 && number.value % 3600 != 0)
@@ -107,7 +107,7 @@ static int read_keep(struct mirror_cmd *c, uint64_t *value)
     if (number.error || number.value == 0) {
         status = read_seconds(c, "--keep", c->keep, "off", value);
     } else {
-        cli_note(c->cli, "interpreting --keep=%s as %s", cli_quote(text), format_duration(number.value, NS_PER_S, duration));
+        cli_note(c->cli, "%s", duration_note("--keep=", text, (struct parsed){.value = number.value, .ambiguous = true}, NS_PER_S, note));
         *value = number.value;
         status = 0;
     }

@@ -111,7 +111,7 @@ static void print_help(struct cli *c)
 static int take_own(struct cli *c, const struct cli_option *o)
 {
     struct parsed p;
-    char text[DURATION_TEXT];
+    char note[DURATION_NOTE];
 
     c->given |= 1u << (o - c->options);
     if (o->flag) {
@@ -125,8 +125,8 @@ static int take_own(struct cli *c, const struct cli_option *o)
     p = o->unit_ns ? parse_duration(optarg, o->unit_ns) : parse_number(optarg);
     if (p.error)
         return cli_usage_error(c, "invalid --%s %s: %s", o->name, cli_quote(optarg), p.error);
-    if (p.ambiguous && parse_number(optarg).error) /* the option's help gives the unit of a bare number */
-        cli_note(c, "interpreting %s as %s", cli_quote(optarg), format_duration(p.value, o->unit_ns, text));
+    if (parse_number(optarg).error && duration_note("", optarg, p, o->unit_ns, note)) /* The help gives the unit of a bare number. */
+        cli_note(c, "%s", note);
     if (o->max && (p.value < o->min || p.value > o->max))
         return cli_usage_error(c, "invalid --%s %s: expected %" PRIu64 " to %" PRIu64 "%s", o->name, cli_quote(optarg), o->min, o->max,
                                o->unit_ns == NS_PER_S ? " seconds" : "");

@@ -105,6 +105,8 @@ enum {
     CLI_TIME_PAST = 4, /* a time in the future is refused */
 };
 TC_MUST_CHECK int cli_time(const struct cli *c, const char *what, const char *text, unsigned flags, uint64_t *ret);
+/* Warns, as cli_time() does, if the time @text could be minutes or months ago, and returns whether it did. @text may be NULL. */
+bool cli_time_warn(const struct cli *c, const char *text);
 
 /* The one of @names that was meant by a mistyped @word; NULL: none is like it. */
 const char *cli_meant(const char *word, const char *const *names, size_t n);

@@ -53,11 +53,21 @@ int cli_duration(const struct cli *c, const char *what, const char *text, uint64
     return 0;
 }
 
+bool cli_time_warn(const struct cli *c, const char *text)
+{
+    char advice[DURATION_NOTE];
+
+    if (!text || !duration_advice(text, advice))
+        return false;
+    cli_note(c, "warning: interpreting %s in minutes; %s", cli_quote(text), advice);
+    return true;
+}
+
 int cli_time(const struct cli *c, const char *what, const char *text, unsigned flags, uint64_t *ret)
 {
     struct parsed_time p;
     struct timespec ts;
-    char at[TIME_TEXT], current[TIME_TEXT], advice[DURATION_NOTE];
+    char at[TIME_TEXT], current[TIME_TEXT];
     uint64_t now;
 
     (void)clock_gettime(CLOCK_REALTIME, &ts);
@@ -71,9 +81,7 @@ int cli_time(const struct cli *c, const char *what, const char *text, unsigned f
     *ret = MAX(flags & CLI_TIME_END ? p.last : p.first, UINT64_C(1));
     if (flags & CLI_TIME_PAST)
         *ret = MIN(*ret, now);
-    if (duration_advice(text, advice))
-        cli_note(c, "warning: interpreting %s in minutes, as %s; %s", cli_quote(text), format_time(*ret, at), advice);
-    else if (p.ambiguous)
+    if (cli_time_warn(c, text) || p.ambiguous)
         cli_note(c, "interpreting %s as %s", cli_quote(text), format_time(*ret, at));
     return 0;
 }
