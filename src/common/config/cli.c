@@ -310,6 +310,8 @@ static int check_directory(const struct cli *c, const struct config *g)
     n = id > UINT32_MAX ? NULL : meta ? config_meta(g, (uint32_t)id) : config_storage(g, (uint32_t)id);
     if (!n)
         return cli_usage_error(c, "%s has no section [%s.%" PRIu64 "]", c->config_path, c->server, id);
+    if (config_unresolved(g, c->server, n->id, NULL))
+        return cli_failed(c, "%s", config_unresolved(g, c->server, n->id, NULL));
     if (daemon_check_dir(n->data, meta ? "identity.0" : "state-a", why, sizeof why) < 0)
         return cli_failed(c, "[%s.%" PRIu64 "] data=%s", c->server, id, why);
     if (n->fast && access(n->fast, F_OK) < 0 && errno != EACCES)
