@@ -9,6 +9,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include "common/base/input.h"
 #include "common/base/text.h"
 
 /* ---- cells ---- */
@@ -131,10 +132,11 @@ void terminal_size(unsigned *ret_rows, unsigned *ret_columns)
 
 /* ---- one line ---- */
 
-bool terminal_ask(const char *prompt, char *out, size_t size)
+const char *terminal_ask(const char *prompt, char *out, size_t size)
 {
     struct termios was, quiet;
-    bool terminal = tcgetattr(STDIN_FILENO, &was) == 0, good;
+    bool terminal = tcgetattr(STDIN_FILENO, &was) == 0;
+    const char *problem;
 
     if (terminal) {
         quiet = was;
@@ -142,12 +144,10 @@ bool terminal_ask(const char *prompt, char *out, size_t size)
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet); /* before the prompt, so that no input is echoed */
         fputs(prompt, stderr);
     }
-    out[0] = '\0';
-    good = fgets(out, (int)size, stdin) && strlen(out) < size - 1;
+    problem = input_read_line(stdin, out, size - 1);
     if (terminal) {
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &was);
         fputc('\n', stderr);
     }
-    out[strcspn(out, "\n")] = '\0';
-    return good || out[0] == '\0';
+    return problem;
 }

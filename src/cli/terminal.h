@@ -21,5 +21,5 @@ bool terminal_begin(void);
 void terminal_end(void);
 void terminal_size(unsigned *ret_rows, unsigned *ret_columns); /* both are 0 if standard output is not a terminal */
 
-/* Reads a line from standard input. On a terminal, it shows @prompt and hides the input. Returns false if the line is too long. */
-bool terminal_ask(const char *prompt, char *out, size_t size);
+/* Reads a line from standard input, as input_read_line() does. On a terminal, it shows @prompt and hides the input. */
+const char *terminal_ask(const char *prompt, char *out, size_t size);

@@ -91,6 +91,7 @@ default_tests = [
   'power',
   'clocks',
   'command-line',
+  'edited-files',
   'errors',
   'quickstart-keys',
   'quickstart-users',

@@ -25,6 +25,7 @@
 #include "cli/setup/s3_key_options.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
+#include "common/base/input.h"
 #include "gateway/auth/session.h"
 
 #define GATEWAY_GROUP "tercet-gateway" /* the group that the gateway's systemd unit runs as */
@@ -88,6 +89,8 @@ static int load(struct gateway_cmd *c)
         }
         (void)fclose(f);
     }
+    if (input_utf16(c->text, c->len))
+        return cli_failed(c->cli, "%s is %s", c->path, input_utf16(c->text, c->len));
     c->all = users_parse(c->text, c->len, NULL, on_problem, c);
     return 0;
 }
@@ -121,7 +124,7 @@ static int store(struct gateway_cmd *c, const char *line)
     FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
     bool good = f != NULL, encoded;
 
-    for (size_t at = users_bom(c->text, c->len), next; good && at < c->len; at += next) {
+    for (size_t at = input_bom(c->text, c->len), next; good && at < c->len; at += next) {
         const char *s = c->text + at;
         size_t n = users_line(s, c->len - at, &next);
         bool its = users_line_is_for(s, n, c->name, &encoded);
@@ -149,7 +152,7 @@ static int store(struct gateway_cmd *c, const char *line)
 /* Whether the user has only an invalid line that may have been meant to limit an S3 key. Replacing it would silently lift the limit. */
 static bool has_broken_limit(const struct gateway_cmd *c)
 {
-    for (size_t at = users_bom(c->text, c->len), next; at < c->len; at += next) {
+    for (size_t at = input_bom(c->text, c->len), next; at < c->len; at += next) {
         bool encoded;
 
         if (users_line_is_for(c->text + at, users_line(c->text + at, c->len - at, &next), c->name, &encoded) && encoded)
@@ -302,10 +305,12 @@ static void say(struct gateway_cmd *c, const char *key, const char *value)
 static int read_password(struct gateway_cmd *c, bool has_one, char out[PASSWORD_SIZE])
 {
     char again[PASSWORD_SIZE];
+    const char *problem;
     int status = 0;
 
-    if (!terminal_ask(has_one ? "New password (leave empty to keep the current one): " : "Password: ", out, PASSWORD_SIZE))
-        return cli_usage_error(c->cli, "the password is longer than 510 bytes");
+    problem = terminal_ask(has_one ? "New password (leave empty to keep the current one): " : "Password: ", out, PASSWORD_SIZE);
+    if (problem)
+        return cli_usage_error(c->cli, "the password is %s", problem);
     if (*out && isatty(STDIN_FILENO)) {
         (void)terminal_ask("Repeat the password: ", again, sizeof again);
         if (strcmp(out, again) != 0)
@@ -527,6 +532,8 @@ static int complete(struct gateway_cmd *c, enum action action)
     if (!c->users)
         return cli_usage_error(c->cli, "no users file is configured; add users = /etc/tercet/gateway.users to [gateway] in %s, "
                                "or use --users=FILE", c->cli->config_path);
+    if (config_unresolved(c->config, "gateway", 0, "users"))
+        return cli_fail(c->cli, FAIL_CONFIG, "%s", config_unresolved(c->config, "gateway", 0, "users"));
     return 0;
 }
 

@@ -39,7 +39,7 @@ bool setup_ask_key(const struct setup *s, const char *host, bool server)
     else
         fprintf(stderr, "%s requires a key. To create one for this host, run `tercet key add NAME` on that server.\n", host);
     for (int i = 0; i < TRIES && !done; i++) {
-        if (!terminal_ask("Paste the last line of the key (input is hidden): ", line, sizeof line) || !line[0])
+        if (terminal_ask("Paste the last line of the key (input is hidden): ", line, sizeof line) || !line[0])
             break;
         snprintf(text, sizeof text, "%s\n", line);
         if (keyfile_parse(text, "the input", &k, err, sizeof err) < 0) {

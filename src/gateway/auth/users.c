@@ -314,11 +314,6 @@ bool users_line_is_for(const char *text, size_t len, const char *name, bool *ret
     return is_for;
 }
 
-size_t users_bom(const char *text, size_t len)
-{
-    return input_bom(text, len);
-}
-
 struct users *users_parse(const char *text, size_t len, const uint8_t *salt, users_problem_fn *problem, void *arg)
 {
     struct reader r = {.users = tc_calloc(1, sizeof *r.users), .salt = salt, .problem = problem, .arg = arg};
@@ -327,7 +322,7 @@ struct users *users_parse(const char *text, size_t len, const uint8_t *salt, use
         problem(arg, 1, "the file is encoded as UTF-16; save it as UTF-8", true);
         return r.users;
     }
-    for (size_t at = users_bom(text, len), next; at < len; at += next) {
+    for (size_t at = input_bom(text, len), next; at < len; at += next) {
         r.line++;
         take_line(&r, text + at, users_line(text + at, len - at, &next));
     }

@@ -71,8 +71,6 @@ size_t users_line(const char *text, size_t len, size_t *ret_next);
  * the form that can limit an S3 key.
  */
 bool users_line_is_for(const char *text, size_t len, const char *name, bool *ret_encoded);
-/* Returns the length of the byte order mark at the start of a users file, or 0. */
-size_t users_bom(const char *text, size_t len);
 
 /* @ignored: the line is invalid. Otherwise this is a warning about a line that is in effect. */
 typedef void users_problem_fn(void *arg, uint32_t line, const char *what, bool ignored);
