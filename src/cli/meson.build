@@ -61,6 +61,7 @@ cli_sources = files(
   'files/trash_restore.c',
   'files/tree_walk.c',
   'files/version_copy.c',
+  'helpers.c',
   'json_output.c',
   'mirror/apply.c',
   'mirror/attributes.c',

@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "cli/helpers.h"
 #include "common/base/text.h"
 #include "common/config/cli.h"
 
@@ -21,13 +21,10 @@ static bool shown;
 void progress_show(const char *fmt, ...)
 {
     struct winsize size;
-    struct timespec ts;
     char line[256];
-    uint64_t now;
+    uint64_t now = monotonic_ns() / NS_PER_MS;
     va_list ap;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &ts);
-    now = (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / NS_PER_MS;
     if (!due_ms)
         due_ms = now + FIRST_MS;
     if (now < due_ms)

@@ -23,8 +23,7 @@ int cluster_query_usage(struct cluster_query *s, const struct usage_req *req, st
         r = mount_request(&s->mount, s->fd, MSG_USAGE, req, res);
         if (r != 1)
             return r;
-        (void)close(s->fd); /* Mounts of earlier releases do not pass this request on. */
-        s->fd = -1;
+        close_fd(&s->fd); /* Mounts of earlier releases do not pass this request on. */
         r = tool_dir_open(s->c, s->dir, &s->ino);
         if (r)
             return r;
@@ -45,8 +44,7 @@ int usage_query_failed(const struct context *c, const char *dir, int err)
 
 void cluster_query_close(struct cluster_query *s)
 {
-    if (s->fd >= 0)
-        (void)close(s->fd);
+    close_fd(&s->fd);
     wire_arena_fini(&s->mount.a);
     context_close(s->c);
 }

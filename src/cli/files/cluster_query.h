@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
 
 struct cluster_query {

@@ -174,8 +174,7 @@ static int file_clone(struct clone *c)
         c->shared = layers.n > 1 ? layers.layer[1].size : 0;
         c->copied = layers.n > 1 ? 0 : layers.layer[0].size;
     }
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     if (!status && (renameat2(c->dir, temp, c->dir, c->name, RENAME_NOREPLACE) < 0 || fsync(c->dir) < 0)) {
         status = cli_fail_on(c->mount.cli, c->to, errno);
         (void)unlinkat(c->dir, temp, 0);
@@ -227,19 +226,16 @@ static int run(struct context *x)
     char **args = x->cli->args;
     struct clone c = {.mount = {.cli = x->cli, .what = "clones"}, .from = args[0], .to = args[1], .dir = -1,
                       .dir_path = dirname(cli_keep(tc_strdup(args[1]))), .name = basename(cli_keep(tc_strdup(args[1])))};
-    struct timespec a, b;
+    uint64_t begun = monotonic_ns();
     int status;
 
     if (!*c.from || !*c.to)
         return cli_usage_error(x->cli, "the source and the destination must not be empty");
-    (void)clock_gettime(CLOCK_MONOTONIC, &a);
     status = clone_any(x->cli, &c);
     progress_end();
-    (void)clock_gettime(CLOCK_MONOTONIC, &b);
     if (status == 0)
-        print(&c, (double)(b.tv_sec - a.tv_sec) + (double)(b.tv_nsec - a.tv_nsec) / 1e9, x->json);
-    if (c.dir >= 0)
-        (void)close(c.dir);
+        print(&c, (double)(monotonic_ns() - begun) / 1e9, x->json);
+    close_fd(&c.dir);
     if (c.mount.source > 0)
         (void)close(c.mount.source);
     wire_arena_fini(&c.mount.a);

@@ -21,7 +21,7 @@ static struct {
     const char *bytes, *soft, *files, *soft_files;
 } given;
 
-struct listing {
+struct quota_list {
     struct cluster_query source;
     json_t *quotas; /* those that have been listed */
 };
@@ -150,7 +150,7 @@ static const char *file_limit(uint64_t n, char out[32])
 }
 
 /* @path is NULL for a directory that this mount does not reach. */
-static void list_item(struct listing *l, const struct usage_item *i, const char *path)
+static void list_item(struct quota_list *l, const struct usage_item *i, const char *path)
 {
     static const char row[] = "%10s %10s %10s %13s %13s %13s  %s\n";
     uint64_t since = i->bytes_since ? i->bytes_since : i->files_since;
@@ -179,7 +179,7 @@ static bool has_inode(const char *path, dev_t dev, uint64_t ino)
 }
 
 /* The quotas on @dir, a canonical path, and on its parents, outermost first. */
-static int list_above(struct listing *l, const char *dir, dev_t dev)
+static int list_above(struct quota_list *l, const char *dir, dev_t dev)
 {
     struct usage_res res = {0};
     int r = cluster_query_usage(&l->source, &(struct usage_req){.ino = l->source.ino, .above = true}, &res);
@@ -213,7 +213,7 @@ static char *path_below(const char *dir, dev_t dev, const struct usage_item *i)
 }
 
 /* All quotas of the cluster, or with @dir those below it. */
-static int list_all(struct listing *l, const char *dir, dev_t dev)
+static int list_all(struct quota_list *l, const char *dir, dev_t dev)
 {
     struct usage_req req = {.quotas = true};
     struct usage_res res = {0};
@@ -237,7 +237,7 @@ static int list_all(struct listing *l, const char *dir, dev_t dev)
 static int list(struct context *c)
 {
     const char *dir = c->cli->n_args ? c->cli->args[0] : NULL;
-    struct listing l = {.quotas = json_array()};
+    struct quota_list l = {.quotas = json_array()};
     char *real = dir ? realpath(dir, NULL) : NULL;
     int r = cluster_query_open(&l.source, c, dir);
     struct stat st = {0};

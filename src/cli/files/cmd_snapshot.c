@@ -17,6 +17,7 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
+#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
 #include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
@@ -53,16 +54,14 @@ static int create(struct context *c)
 {
     const char *dir = c->cli->args[0], *name = c->cli->args[1];
     char *path = mount_snapshot_path(c->cli, dir, name);
-    struct timespec a, b;
+    uint64_t begun = monotonic_ns();
     unsigned long long ms;
     int r;
 
     if (!path)
         return CLI_FAILED;
-    clock_gettime(CLOCK_MONOTONIC, &a);
     r = mkdir(path, 0777) < 0 ? snapshot_failed(c->cli, dir, name, errno == ENOENT && access(dir, F_OK) == 0 ? EOPNOTSUPP : errno) : 0;
-    clock_gettime(CLOCK_MONOTONIC, &b);
-    ms = (unsigned long long)((b.tv_sec - a.tv_sec) * 1000 + (b.tv_nsec - a.tv_nsec) / 1000000);
+    ms = (monotonic_ns() - begun) / NS_PER_MS;
     if (r == 0 && c->json)
         json_print(json_pack("{s:o, s:o, s:I}", "name", json_name(name), "path", json_name(path), "ms", (json_int_t)ms));
     else if (r == 0)
@@ -222,8 +221,7 @@ static int list(struct context *c)
     else if (r == 0 && !any)
         printf("%s has no snapshots\n", cli_quote(dir));
     json_decref(names);
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return r;
 }
 

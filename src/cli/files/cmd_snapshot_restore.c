@@ -15,11 +15,9 @@
 
 #include "cli/files/cmd_snapshot.h"
 #include "cli/files/rollback.h"
+#include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
 #include "fuse/control.h"
-
-#define UNDO_NAME_MAX 64
-#define UNDO_TRIES 1000 /* restores of one directory within a second */
 
 struct restore {
     struct cli *cli;
@@ -78,17 +76,11 @@ static int open_all(struct restore *c)
 /* Takes the snapshot that undoes the restore, and prints its name at once, in case the restore is interrupted. */
 static int save_present(struct restore *c)
 {
-    char name[UNDO_NAME_MAX], *command;
-    time_t now = time(NULL);
-    struct tm tm;
-    size_t n = strftime(name, sizeof(name), "before-restore-%Y-%m-%d_%H%M%S", gmtime_r(&now, &tm));
+    char stamp[64], *name = stamped_mkdir(c->snapshots, ".", utc_stamp("before-restore-%Y-%m-%d_%H%M%S", stamp)), *command;
 
-    for (int i = 2; mkdirat(c->snapshots, name, 0777) < 0; i++) {
-        if (errno != EEXIST || i > UNDO_TRIES) {
-            (void)snapshot_failed(c->cli, c->r.path, name, errno);
-            return cli_failed(c->cli, "nothing was changed, because the present state could not be saved in a snapshot");
-        }
-        (void)snprintf(name + n, sizeof(name) - n, "-%d", i);
+    if (!name) {
+        (void)snapshot_failed(c->cli, c->r.path, stamp, errno);
+        return cli_failed(c->cli, "nothing was changed, because the present state could not be saved in a snapshot");
     }
     command = tc_asprintf("tercet snapshot restore %s%s %s", *c->r.path == '-' ? "./" : "", c->dir_quoted, name);
     if (c->json) {
@@ -103,6 +95,7 @@ static int save_present(struct restore *c)
         printf("The present state is saved. To undo this restore, run:\n  %s\n", command);
     }
     free(command);
+    free(name);
     return fflush(stdout) == 0 ? 0 : cli_failed(c->cli, "cannot write the output, so nothing was changed: %s", strerror(errno));
 }
 
@@ -133,8 +126,7 @@ static void finish(struct restore *c)
 
     if (fd < 0 || fstat(fd, &after) < 0 || fstat(c->r.saved, &before) < 0 || before.st_ino != after.st_ino)
         rollback_problem(&c->r, tc_strdup(c->r.path), tc_strdup("the snapshot was deleted or became unreadable during the restore"));
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     if (!c->r.dry_run && ioctl(c->r.live, TERCET_IOC_SYNC) < 0)
         rollback_problem(&c->r, tc_strdup(c->r.path), tc_asprintf("cannot make the changes durable: %s", strerror(errno)));
 }

@@ -144,8 +144,7 @@ static int do_list(struct trash *t, int n, char **dirs)
     else if (status == 0)
         printf("The trash is disabled for %s; enable it with tercet trash keep.\n", cli_quote(dir));
     trash_entries_free(&l);
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return status;
 }
 

@@ -190,8 +190,7 @@ static void look_above(struct versions *v)
             (void)look_from(v, fd, dir, rest); /* Inaccessible directories are skipped. */
         else if (fd >= 0)
             *dir = '\0';
-        if (fd >= 0)
-            (void)close(fd);
+        close_fd(&fd);
     }
 }
 
@@ -470,8 +469,7 @@ static int run(struct context *c)
     for (size_t i = 0; i < v.n; i++)
         drop(v.list[i].it);
     free(v.list);
-    if (v.fd >= 0)
-        (void)close(v.fd);
+    close_fd(&v.fd);
     wire_arena_fini(&v.trash.mount.a);
     return status;
 }

@@ -29,8 +29,7 @@
 
 void rollback_problem(struct rollback *r, char *path, char *reason)
 {
-    if ((r->n_problems & (r->n_problems + 1)) == 0)
-        r->problems = tc_realloc(r->problems, 2 * (r->n_problems + 1) * sizeof(*r->problems));
+    r->problems = array_grow(r->problems, r->n_problems, sizeof(*r->problems));
     r->problems[r->n_problems++] = (struct rollback_problem){path, reason};
 }
 
@@ -164,8 +163,7 @@ static bool dir_move_back(struct run *x, struct place *p, const char *name)
     p->wanted = from >= 0 && fstatat(from, p->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == p->ino &&
                 caller_may_move(x, from, p->name, &st) &&
                 (!is_real(x) || renameat2(from, p->name, here(x, LIVE), name, RENAME_NOREPLACE) == 0);
-    if (from >= 0)
-        (void)close(from);
+    close_fd(&from);
     x->unfinished = true;
     x->steps++;
     if (!p->wanted)
@@ -321,8 +319,7 @@ static bool has_own_snapshots(struct run *x, const char *name)
             req.after = res.items.items[i].k;
         }
     }
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return found;
 }
 

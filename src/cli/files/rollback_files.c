@@ -254,10 +254,8 @@ static bool same_data(int from, int to, off_t size)
         same = pread(a, both, piece, at) == n && pread(b, both + piece, piece, at) == n && memcmp(both, both + piece, (size_t)n) == 0;
     }
     free(both);
-    if (a >= 0)
-        (void)close(a);
-    if (b >= 0)
-        (void)close(b);
+    close_fd(&a);
+    close_fd(&b);
     return same;
 }
 
@@ -300,10 +298,8 @@ static bool is_unchanged(const struct run *x, const char *name, const struct sta
     to = openat(live_dir, live_name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     same = from >= 0 && to >= 0 && fstat(to, &opened) == 0 && opened.st_ino == live && opened.st_dev == is->st_dev &&
            version_attrs_equal(from, was, to, is) && same_content(x, from, was, to, is);
-    if (from >= 0)
-        (void)close(from);
-    if (to >= 0)
-        (void)close(to);
+    close_fd(&from);
+    close_fd(&to);
     return same;
 }
 
@@ -340,8 +336,7 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     bool same = found && is_unchanged(x, s->name, s->was, from, t->name, &st);
 
     t->moved = found && caller_may_move(x, from, t->name, &st) && slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
-    if (from >= 0)
-        (void)close(from);
+    close_fd(&from);
     if (!t->moved)
         return false;
     t->restored = true;
@@ -367,8 +362,7 @@ static int link_match(const struct run *x, const struct match *m, const char *te
         r = -ESTALE;
     else
         r = linkat(AT_FDCWD, fd_path(fd, path), here(x, LIVE), temp, AT_SYMLINK_FOLLOW) < 0 ? -errno : 0;
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     (void)close(dir);
     return r;
 }
@@ -415,10 +409,8 @@ static bool replace_in_place(struct run *x, const struct slot *s, uint64_t *ret_
     done = dir >= 0 && x->ask.source >= 0 && mount_request(&x->ask, dir, MSG_TRASH, &req, &res) == 0;
     if (done)
         *ret_ino = res.ino;
-    if (dir >= 0)
-        (void)close(dir);
-    if (x->ask.source >= 0)
-        (void)close(x->ask.source);
+    close_fd(&dir);
+    close_fd(&x->ask.source);
     x->ask.source = 0;
     return done;
 }

@@ -50,11 +50,9 @@ struct quota_scope {
 /* Sends a request through the directory @dir, which may be open with O_PATH. Returns 0, -TC_E_x, or 1 with errno set. */
 static int ask(struct run *x, int dir, uint16_t type, const void *req, void *res)
 {
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_request(&x->ask, fd, type, req, res), err = errno;
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_request(&x->ask, fd, type, req, res);
 
-    if (fd >= 0)
-        (void)close(fd);
-    errno = err;
+    close_fd(&fd);
     return r;
 }
 
@@ -418,8 +416,7 @@ bool settings_replaceable(struct run *x, const char *name)
     int fd = walk_open(here(x, LIVE), name, &st);
     const struct known_settings *k = fd < 0 ? NULL : settings_of(x, fd, st.st_ino, false);
 
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return !k || !has_quota(&k->s) || may_change_quotas(x);
 }
 

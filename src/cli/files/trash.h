@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
 #include "namespace/versions.h"
 
@@ -47,7 +48,7 @@ struct trash_entry {
 
 struct trash_entries {
     struct trash_entry *items;
-    size_t n, cap;
+    size_t n;
     uint64_t keep;     /* retention of the directory that was listed last, in seconds */
     uint64_t withheld; /* entries of other users that are not shown */
 };

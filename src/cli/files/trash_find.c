@@ -65,10 +65,7 @@ static void set_deleter(struct trash_entry *e, const struct trash_item *it)
 
 static void entries_add(struct trash_entries *l, const struct trash_item *it, int fd)
 {
-    if (l->n == l->cap) {
-        l->cap = l->cap ? 2 * l->cap : 16;
-        l->items = tc_realloc(l->items, l->cap * sizeof *l->items);
-    }
+    l->items = array_grow(l->items, l->n, sizeof *l->items);
     l->items[l->n++] = (struct trash_entry){
         .dir = it->dir, .id = it->id, .ino = it->ino, .removed = it->removed, .until = it->until, .files = it->files,
         .bytes = it->bytes, .mode = it->mode, .whole = it->whole, .replaced = it->replaced, .fd = fd, .version = version_in_trash(it),
@@ -210,8 +207,7 @@ static int follow(struct trash *t, struct trash_found *f, unsigned first, unsign
         int fd = i < first || i > last ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
 
         if (fd >= 0 && !mount_has_fd(fd)) {
-            (void)close(fd);
-            fd = -1;
+            close_fd(&fd);
             trash_entries_free(&f->entries);
         }
         if (fd >= 0) {

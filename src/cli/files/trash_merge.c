@@ -275,21 +275,21 @@ static void group_restore(struct merge *m, struct group *g)
 }
 
 /* Counts the files that came back, and continues in every subdirectory. */
-static void visit(struct merge *m, const struct dirent *d)
+static void visit(struct merge *m, const struct listed *d)
 {
-    struct group *g = bsearch(d->d_name, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
+    struct group *g = bsearch(d->name, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
     bool fresh = m->fresh || (g && g->restored);
     char *path;
 
-    if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 || (g && g->counted))
+    if (g && g->counted)
         return;
-    if (d->d_type != DT_DIR) {
+    if (!d->is_dir) {
         if (fresh)
-            count_file(m->report, m->fd, d->d_name);
+            count_file(m->report, m->fd, d->name);
         return;
     }
-    path = tc_asprintf("%s/%s", m->path, d->d_name);
-    enter(m, d->d_name, path, fresh, g ? g->first : NULL, g ? g->n_sources : 0);
+    path = tc_asprintf("%s/%s", m->path, d->name);
+    enter(m, d->name, path, fresh, g ? g->first : NULL, g ? g->n_sources : 0);
     if (g)
         g->n_sources = 0;
     free(path);
@@ -297,18 +297,13 @@ static void visit(struct merge *m, const struct dirent *d)
 
 static void visit_all(struct merge *m)
 {
-    int fd = openat(m->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *d;
+    struct listing names;
 
-    while (dir && (errno = 0, d = readdir(dir)))
-        visit(m, d);
-    if (errno)
+    if (listing_read(m->fd, &names) < 0)
         failed(m, "", "deleted files in its subdirectories may not have been restored", 1);
-    if (dir)
-        (void)closedir(dir);
-    else if (fd >= 0)
-        (void)close(fd);
+    for (size_t i = 0; i < names.n; i++)
+        visit(m, &names.entries[i]);
+    listing_free(&names);
     for (size_t i = 0; i < m->n_groups; i++) {
         if (m->groups[i].n_sources)
             failed(m, m->groups[i].first->path, "not restored", -TC_E_NOENT); /* it was deleted again meanwhile */

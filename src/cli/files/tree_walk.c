@@ -11,13 +11,6 @@
 
 #define OPEN_LEVELS 16u /* Deeper directories are closed while the walk is below them. */
 
-static void drop(int *fd)
-{
-    if (*fd >= 0)
-        (void)close(*fd);
-    *fd = -1;
-}
-
 int walk_open(int dir, const char *name, struct stat *ret)
 {
     int fd = openat(dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), r;
@@ -32,7 +25,7 @@ int walk_open(int dir, const char *name, struct stat *ret)
         return fd;
     else
         r = -errno;
-    drop(&fd);
+    close_fd(&fd);
     return r < 0 ? r : -EIO;
 }
 
@@ -43,7 +36,7 @@ static int open_known(int dir, const char *name, uint64_t ino, struct stat *ret)
 
     if (fd < 0 || ret->st_ino == ino)
         return fd;
-    drop(&fd);
+    close_fd(&fd);
     return -ESTALE;
 }
 
@@ -66,7 +59,7 @@ int walk_open_place(const struct tree_walk *w, const struct place *p, struct sta
     for (size_t i = 0; i < n && fd >= 0; i++) {
         int next = open_known(fd, chain[i]->name, chain[i]->ino, ret);
 
-        drop(&fd);
+        close_fd(&fd);
         fd = next;
     }
     free(chain);
@@ -96,52 +89,15 @@ struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name)
     return p;
 }
 
-/* ---- listings ---- */
-
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a + 1, *(char *const *)b + 1);
-}
-
-static int names_read(int dir, struct walk_names *names)
-{
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
-    DIR *d = fd < 0 ? NULL : fdopendir(fd);
-    const struct dirent *e;
-    size_t capacity = 0;
-
-    if (!d) {
-        r = -errno;
-        drop(&fd);
-        return r;
-    }
-    for (errno = 0; (e = readdir(d)); errno = 0) {
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
-            continue;
-        if (names->n == capacity) {
-            capacity = 2 * capacity + 4;
-            names->items = tc_realloc(names->items, capacity * sizeof(char *));
-        }
-        names->items[names->n++] = tc_asprintf("%c%s", e->d_type == DT_DIR || e->d_type == DT_UNKNOWN ? 'd' : '-', e->d_name);
-    }
-    r = -errno;
-    (void)closedir(d);
-    if (names->n)
-        qsort(names->items, names->n, sizeof(char *), by_name);
-    return r;
-}
+/* ---- moving about ---- */
 
 static void level_fini(struct walk_level *l)
 {
     for (enum side s = SAVED; s < SIDES; s++) {
-        drop(&l->fd[s]);
-        for (size_t i = 0; i < l->names[s].n; i++)
-            free(l->names[s].items[i]);
-        free(l->names[s].items);
+        close_fd(&l->fd[s]);
+        listing_free(&l->names[s]);
     }
 }
-
-/* ---- moving about ---- */
 
 int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struct place *place)
 {
@@ -150,7 +106,7 @@ int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struc
     int r = saved >= 0 && fstat(saved, &st) < 0 ? -errno : 0;
 
     for (enum side s = SAVED; s < SIDES && r == 0; s++)
-        r = l.has[s] ? names_read(l.fd[s], &l.names[s]) : 0;
+        r = l.has[s] && listing_read(l.fd[s], &l.names[s]) < 0 ? -errno : 0;
     if (r < 0) {
         level_fini(&l);
         return r;
@@ -159,7 +115,7 @@ int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struc
     l.saved_ino = st.st_ino;
     for (enum side s = SAVED; s < SIDES; s++) {
         if (w->depth > OPEN_LEVELS && l.has[s])
-            drop(&walk_here(w)->fd[s]);
+            close_fd(&walk_here(w)->fd[s]);
     }
     if (w->depth == w->capacity) {
         w->capacity = 2 * w->capacity + OPEN_LEVELS;
@@ -171,29 +127,29 @@ int walk_enter(struct tree_walk *w, const char *name, int saved, int live, struc
 
 bool walk_next(struct tree_walk *w, struct walk_entry *ret)
 {
-    struct walk_names *names = walk_here(w)->names;
-    const char *next[SIDES];
+    struct walk_level *l = walk_here(w);
+    const struct listed *next[SIDES];
     int order;
 
     for (enum side s = SAVED; s < SIDES; s++)
-        next[s] = names[s].next < names[s].n ? names[s].items[names[s].next] : NULL;
+        next[s] = l->next[s] < l->names[s].n ? &l->names[s].entries[l->next[s]] : NULL;
     if (!next[SAVED] && !next[LIVE])
         return false;
-    order = !next[SAVED] ? 1 : !next[LIVE] ? -1 : strcmp(next[SAVED] + 1, next[LIVE] + 1);
+    order = !next[SAVED] ? 1 : !next[LIVE] ? -1 : strcmp(next[SAVED]->name, next[LIVE]->name);
     *ret = (struct walk_entry){.has = {order <= 0, order >= 0}};
     for (enum side s = SAVED; s < SIDES; s++) {
         if (!ret->has[s] || !next[s])
             continue;
-        names[s].next++;
-        ret->name = next[s] + 1;
-        ret->is_dir = ret->is_dir || *next[s] == 'd';
+        l->next[s]++;
+        ret->name = next[s]->name;
+        ret->is_dir = ret->is_dir || next[s]->is_dir;
     }
     return true;
 }
 
 void walk_repeat_saved(struct tree_walk *w)
 {
-    walk_here(w)->names[SAVED].next--;
+    walk_here(w)->next[SAVED]--;
 }
 
 int walk_leave(struct tree_walk *w)

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <uthash.h>
 
-#include "common/base/base.h"
+#include "cli/helpers.h"
 
 /* The two trees: the one in the snapshot, and the live one. */
 enum side { SAVED, LIVE, SIDES };
@@ -35,10 +35,8 @@ struct walk_level {
     int fd[SIDES];
     uint64_t saved_ino;
     struct place *place; /* NULL without a live side */
-    struct walk_names {
-        char **items; /* Each is 'd' for what may be a directory or else '-', followed by the name. */
-        size_t n, next;
-    } names[SIDES];
+    struct listing names[SIDES];
+    size_t next[SIDES];        /* the index of the name that walk_next() returns */
     unsigned marks;            /* for the caller */
     struct quota_scope *quota; /* for the caller */
 };

@@ -45,13 +45,8 @@ static int copy_by_hand(int from, int to, off_t at, off_t end)
 
     while (at < end && n > 0) {
         n = pread(from, buf, (size_t)MIN(end - at, (off_t)PIECE), at);
-        for (ssize_t done = 0, w; n > 0 && done < n; done += w) {
-            w = pwrite(to, buf + done, (size_t)(n - done), at + done);
-            if (w < 0) {
-                n = -1;
-                break;
-            }
-        }
+        if (n > 0 && write_at(to, buf, (size_t)n, (uint64_t)at) < 0)
+            n = -1;
         at += n > 0 ? n : 0;
     }
     n = n < 0 ? -errno : 0;
@@ -194,8 +189,7 @@ static int copy_regular(int from, const struct stat *st, int dir, const char *na
         r = version_attrs_copy(from, st, out, step);
     if (r == 0 && fsync(out) < 0)
         r = -errno;
-    if (in >= 0)
-        (void)close(in);
+    close_fd(&in);
     if (out >= 0 && close(out) < 0 && r == 0)
         r = -errno;
     if (r < 0 && out >= 0)
@@ -220,8 +214,7 @@ static int copy_special(int from, const struct stat *st, int dir, const char *na
         r = -ESTALE;
     else
         r = version_attrs_copy(from, st, out, step);
-    if (out >= 0)
-        (void)close(out);
+    close_fd(&out);
     if (r < 0)
         (void)unlinkat(dir, name, 0);
     return r;
@@ -275,7 +268,6 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
         r = version_copy_fd(fd, &st, dir, name, step);
     if (r < 0)
         r = cli_fail(cli, failure_of(r), "%s could not be copied: %s%s%s", from, step, *step ? ": " : "", strerror(-r));
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return r;
 }

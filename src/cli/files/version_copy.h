@@ -10,6 +10,7 @@
 
 #include <sys/stat.h>
 
+#include "cli/helpers.h"
 #include "cli/tercet.h"
 
 /* Returns an unused temporary name in the directory @dir. The caller frees it. */

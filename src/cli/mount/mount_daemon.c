@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "cli/helpers.h"
 #include "cli/mount/mount_table.h"
 #include "fuse/control.h"
 
@@ -176,11 +177,8 @@ struct mount_daemon mount_daemon_open(const struct mountinfo *m)
 
 void mount_daemon_close(struct mount_daemon *d)
 {
-    if (d->pidfd >= 0)
-        (void)close(d->pidfd);
-    if (d->record >= 0)
-        (void)close(d->record);
-    *d = (struct mount_daemon){-1, -1};
+    close_fd(&d->pidfd);
+    close_fd(&d->record);
 }
 
 enum daemon_outcome mount_daemon_outcome(const struct mount_daemon *d)
