@@ -20,7 +20,7 @@ int cluster_query_usage(struct cluster_query *s, const struct usage_req *req, st
     int r;
 
     if (s->fd >= 0) {
-        r = mount_request(&s->mount, s->fd, MSG_USAGE, req, res);
+        r = mount_request(s->fd, MSG_USAGE, req, res);
         if (r != 1)
             return r;
         close_fd(&s->fd); /* Mounts of earlier releases do not pass this request on. */
@@ -45,6 +45,5 @@ int usage_query_failed(const struct context *c, const char *dir, int err)
 void cluster_query_close(struct cluster_query *s)
 {
     close_fd(&s->fd);
-    wire_arena_fini(&s->mount.a);
     context_close(s->c);
 }

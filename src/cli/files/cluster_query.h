@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
 
 struct cluster_query {
@@ -14,7 +13,6 @@ struct cluster_query {
     const char *dir; /* NULL: the whole cluster */
     uint64_t ino;    /* of @dir */
     int fd;          /* of @dir while its mount is asked, otherwise -1 */
-    struct mount_request mount;
 };
 
 /* Returns 0 or an exit status. cluster_query_close() follows in either case, and disconnects @c. */

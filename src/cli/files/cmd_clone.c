@@ -26,11 +26,12 @@
 #include "cli/progress.h"
 
 struct clone {
-    struct mount_request mount;
+    struct cli *cli;
     const char *from, *to;
     char real[PATH_MAX]; /* @from with symbolic links resolved */
     struct stat st;      /* its status */
     int dir;             /* the parent directory of @to */
+    int source;          /* @from, if it is a directory */
     char *dir_path, *name;
     uint64_t id;    /* the ID of the unfinished tree in that directory's trash */
     uint64_t files, dirs, shared, copied;
@@ -47,7 +48,7 @@ static void on_signal(int sig TC_UNUSED)
 
 static int tree_failed(struct clone *c, int r)
 {
-    const struct cli *cli = c->mount.cli;
+    const struct cli *cli = c->cli;
 
     switch (r) {
     case -TC_E_PERM:
@@ -69,7 +70,7 @@ static int tree_failed(struct clone *c, int r)
         return cli_fail(cli, FAIL_AGAIN,
                         "the clone was aborted because its snapshot or destination was deleted, or space ran out; nothing was created");
     default:
-        return mount_report_error(&c->mount, c->dir_path, r);
+        return mount_report_error(cli, "clones", c->dir_path, r);
     }
 }
 
@@ -98,7 +99,7 @@ static int name_failed(struct clone *c, const struct clone_tree_res *res)
     char *dir = dir_path_of(c->real, res->dir);
     char *path = tc_asprintf("%s%s/%.*s", dir ? dir : c->real, dir ? "" : "/...", (int)res->name.n, res->name.p);
 
-    status = cli_fail(c->mount.cli, r == -TC_E_XDEV ? FAIL_OWN_KEYS : failure_of(r), "%s %s. Nothing was cloned; use cp -a instead",
+    status = cli_fail(c->cli, r == -TC_E_XDEV ? FAIL_OWN_KEYS : failure_of(r), "%s %s. Nothing was cloned; use cp -a instead",
                       cli_quote(path), why);
     free(path);
     free(dir);
@@ -114,8 +115,8 @@ static int tree_fill(struct clone *c)
         int r;
 
         if (interrupted)
-            return cli_failed(c->mount.cli, "interrupted; nothing was created");
-        r = mount_request(&c->mount, c->dir, MSG_CLONE_TREE, &req, &res);
+            return cli_failed(c->cli, "interrupted; nothing was created");
+        r = mount_request_from(c->dir, c->source, MSG_CLONE_TREE, &req, &res);
         if (r)
             return tree_failed(c, r);
         if (res.status)
@@ -139,20 +140,20 @@ static int tree_clone(struct clone *c)
     int status, r;
 
     if (fstat(c->dir, &dir) < 0)
-        return cli_fail_on(c->mount.cli, c->dir_path, errno);
-    c->mount.source = open(c->real, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (c->mount.source < 0)
-        return cli_fail_on(c->mount.cli, c->from, errno);
+        return cli_fail_on(c->cli, c->dir_path, errno);
+    c->source = open(c->real, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (c->source < 0)
+        return cli_fail_on(c->cli, c->from, errno);
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     status = tree_fill(c);
     back.dir = pair[0] = dir.st_ino;
     back.id = pair[1] = c->id;
-    r = status ? 0 : mount_request(&c->mount, c->dir, MSG_TRASH, &back, &res);
+    r = status ? 0 : mount_request_from(c->dir, c->source, MSG_TRASH, &back, &res);
     if (r)
         status = tree_failed(c, r == -TC_E_NOENT ? -TC_E_STALE : r);
     if (status && c->id)
-        (void)mount_request(&c->mount, c->dir, MSG_TRASH, &drop, &res); /* If this fails, the entry expires. */
+        (void)mount_request_from(c->dir, c->source, MSG_TRASH, &drop, &res); /* If this fails, the entry expires. */
     return status;
 }
 
@@ -165,10 +166,10 @@ static int file_clone(struct clone *c)
     int status, fd;
 
     if (geteuid() != 0 && geteuid() != c->st.st_uid)
-        return cli_fail(c->mount.cli, FAIL_PERMISSION, "%s belongs to another user; use cp to make a clone that you own",
+        return cli_fail(c->cli, FAIL_PERMISSION, "%s belongs to another user; use cp to make a clone that you own",
                         cli_quote(c->from));
     temp = version_temp(c->dir);
-    status = version_copy(c->mount.cli, c->real, c->dir, temp);
+    status = version_copy(c->cli, c->real, c->dir, temp);
     fd = status ? -1 : openat(c->dir, temp, O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && ioctl(fd, TERCET_IOC_LAYERS, &layers) == 0) {
         c->shared = layers.n > 1 ? layers.layer[1].size : 0;
@@ -176,7 +177,7 @@ static int file_clone(struct clone *c)
     }
     close_fd(&fd);
     if (!status && (renameat2(c->dir, temp, c->dir, c->name, RENAME_NOREPLACE) < 0 || fsync(c->dir) < 0)) {
-        status = cli_fail_on(c->mount.cli, c->to, errno);
+        status = cli_fail_on(c->cli, c->to, errno);
         (void)unlinkat(c->dir, temp, 0);
     }
     free(temp);
@@ -198,13 +199,13 @@ static int clone_any(struct cli *cli, struct clone *c)
         return tree_failed(c, -TC_E_EXIST);
     if (errno != ENOENT)
         return cli_fail_on(cli, c->to, errno);
-    c->dir = mount_request_open(&c->mount, c->dir_path);
+    c->dir = mount_dir_open(cli, c->dir_path, NULL);
     if (c->dir < 0)
         return 1;
     if (fstat(c->dir, &st) == 0 && st.st_dev != c->st.st_dev)
         return cli_fail(cli, FAIL_REFUSED, "%s and %s are not on the same mount", cli_quote(c->from), cli_quote(c->dir_path));
     if (ioctl(c->dir, TERCET_IOC_CLONES) < 0)
-        return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_report_error(&c->mount, c->dir_path, 1);
+        return errno == EOPNOTSUPP ? tool_too_old(cli, "clones", c->dir_path) : mount_report_error(cli, "clones", c->dir_path, 1);
     return S_ISDIR(c->st.st_mode) ? tree_clone(c) : file_clone(c);
 }
 
@@ -224,7 +225,7 @@ static void print(const struct clone *c, double seconds, bool json)
 static int run(struct context *x)
 {
     char **args = x->cli->args;
-    struct clone c = {.mount = {.cli = x->cli, .what = "clones"}, .from = args[0], .to = args[1], .dir = -1,
+    struct clone c = {.cli = x->cli, .from = args[0], .to = args[1], .dir = -1, .source = -1,
                       .dir_path = dirname(cli_keep(tc_strdup(args[1]))), .name = basename(cli_keep(tc_strdup(args[1])))};
     uint64_t begun = monotonic_ns();
     int status;
@@ -236,9 +237,7 @@ static int run(struct context *x)
     if (status == 0)
         print(&c, (double)(monotonic_ns() - begun) / 1e9, x->json);
     close_fd(&c.dir);
-    if (c.mount.source > 0)
-        (void)close(c.mount.source);
-    wire_arena_fini(&c.mount.a);
+    close_fd(&c.source);
     return status;
 }
 

@@ -17,14 +17,11 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
-#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
-#include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
 struct snapshot_options snapshot_options;
 static bool whole_cluster;
-static struct mount_request request = {.what = "snapshot lists or schedules"};
 
 int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
 {
@@ -169,7 +166,7 @@ static json_t *item_json(const struct snapshot_item *it, uint64_t dir)
     return o;
 }
 
-static int asked(const struct mount_request *q, const char *path, int r)
+static int asked(const struct cli *cli, const char *path, int r)
 {
     const char *dir = cli_quote(path);
 
@@ -177,52 +174,45 @@ static int asked(const struct mount_request *q, const char *path, int r)
     case 0:
         return 0;
     case -TC_E_PERM:
-        return cli_fail(q->cli, FAIL_PERMISSION,
+        return cli_fail(cli, FAIL_PERMISSION,
                         "%s: only its owner and root may set a schedule, and the snapshot policy has to allow the owner", dir);
     case -TC_E_DQUOT:
-        return cli_fail(q->cli, FAIL_LIMIT, "%s: this schedule would keep more snapshots than the snapshot policy allows per user", dir);
+        return cli_fail(cli, FAIL_LIMIT, "%s: this schedule would keep more snapshots than the snapshot policy allows per user", dir);
     case -TC_E_ROFS:
-        return cli_fail(q->cli, FAIL_REFUSED, "%s is inside a snapshot; use the live directory instead", dir);
+        return cli_fail(cli, FAIL_REFUSED, "%s is inside a snapshot; use the live directory instead", dir);
     case -TC_E_LIMIT:
-        return cli_fail(q->cli, FAIL_LIMIT,
+        return cli_fail(cli, FAIL_LIMIT,
                         "the cluster already has the maximum of 1024 schedules; end one with tercet snapshot schedule DIR off");
     default:
-        return mount_report_error(q, path, r);
+        return mount_report_error(cli, "snapshot lists or schedules", path, r);
     }
 }
 
 static int list(struct context *c)
 {
     const char *dir = c->cli->args[0];
-    struct mount_request *q = &request;
-    int fd = mount_request_open(q, dir), r;
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res = {0};
-    json_t *names = json_array();
-    bool any = false;
+    struct snapshot_cursor cursor = {.fd = mount_dir_open(c->cli, dir, NULL)};
+    json_t *all;
+    int status;
 
-    do {
-        r = fd < 0 ? CLI_FAILED : asked(q, dir, mount_request(q, fd, MSG_SNAPSHOT_LIST, &req, &res));
-        if (r)
-            break;
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            if (!any && !c->json)
-                printf("%-24s  %-25s  %s\n", "NAME", "CREATED", "EXPIRES");
-            any = true;
-            if (c->json)
-                json_array_append_new(names, item_json(&res.items.items[i], res.dir));
-            else
-                print_item(&res.items.items[i]);
-            req.after = res.items.items[i].k;
-        }
-    } while (!res.eof);
-    if (r == 0 && c->json)
-        json_print(json_incref(names));
-    else if (r == 0 && !any)
+    if (cursor.fd < 0)
+        return CLI_FAILED;
+    all = json_array();
+    for (const struct snapshot_item *it; (it = snapshot_next(&cursor));) {
+        if (!c->json && json_array_size(all) == 0)
+            printf("%-24s  %-25s  %s\n", "NAME", "CREATED", "EXPIRES");
+        if (!c->json)
+            print_item(it);
+        json_array_append_new(all, item_json(it, cursor.res.dir));
+    }
+    status = asked(c->cli, dir, cursor.status);
+    if (status == 0 && c->json)
+        json_print(json_incref(all));
+    else if (status == 0 && json_array_size(all) == 0)
         printf("%s has no snapshots\n", cli_quote(dir));
-    json_decref(names);
-    close_fd(&fd);
-    return r;
+    json_decref(all);
+    close_fd(&cursor.fd);
+    return status;
 }
 
 /* Reads one word such as "hourly=24" or "daily". Returns 0 or an exit status. */
@@ -273,7 +263,6 @@ static int read_schedule(struct cli *cli, struct schedule *s)
 static int schedule(struct context *c)
 {
     const char *dir = c->cli->args[0];
-    struct mount_request *q = &request;
     struct snapshot_req set = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
     struct snapshot_list_req look = {.has_ctx = true};
     struct snapshot_list_res res = {0};
@@ -282,14 +271,14 @@ static int schedule(struct context *c)
 
     if (r)
         return r;
-    fd = mount_request_open(q, dir);
+    fd = mount_dir_open(c->cli, dir, NULL);
     if (fd < 0)
         return CLI_FAILED;
     if (c->cli->n_args > 1)
-        r = mount_request(q, fd, MSG_SNAPSHOT, &set, &none);
+        r = mount_request(fd, MSG_SNAPSHOT, &set, &none);
     if (r == 0)
-        r = mount_request(q, fd, MSG_SNAPSHOT_LIST, &look, &res);
-    r = r == -TC_E_OPNOTSUPP ? tool_too_old(c->cli, "snapshots", dir) : asked(q, dir, r);
+        r = mount_request(fd, MSG_SNAPSHOT_LIST, &look, &res);
+    r = r == -TC_E_OPNOTSUPP ? tool_too_old(c->cli, "snapshots", dir) : asked(c->cli, dir, r);
     (void)close(fd);
     if (r)
         return r;
@@ -307,7 +296,6 @@ static int check_dir(struct context *c)
     const char *dir = c->cli->args[0];
     struct stat st;
 
-    request.cli = c->cli;
     if (!tool_on_mount(dir) || stat(dir, &st) < 0 || ino_is_view(st.st_ino) || !ino_share(st.st_ino))
         return 0;
     return cli_fail(c->cli, FAIL_OWN_KEYS, "%s is in a directory that has its own keys; such directories are excluded from snapshots",

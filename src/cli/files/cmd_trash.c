@@ -18,7 +18,7 @@
 #include "common/base/text.h"
 #include "common/env/resolver.h"
 
-static struct trash trash = {.mount.what = "the trash"};
+static struct trash trash;
 static const char *since;
 
 /* ---- list ---- */
@@ -39,7 +39,7 @@ static void entries_select(const struct trash *t, struct trash_entries *l)
 
 static int read_below(struct trash *t, int fd, const char *dir, struct trash_entries *l)
 {
-    int r = trash_read(t, fd, (struct trash_list_req){.since = t->since}, l);
+    int r = trash_read(fd, (struct trash_list_req){.since = t->since}, l);
 
     if (r)
         return trash_refused(t, dir, r);
@@ -56,7 +56,7 @@ static int read_deleted(struct trash *t, const char *path, struct trash_entries 
     if (status == 0 && found.entries.n == 0 && access(path, F_OK) < 0) {
         status = cli_fail(t->cli, FAIL_NOT_FOUND, "%s does not exist, and is not in the trash", cli_quote(path));
     } else if (status == 0 && found.entries.n && S_ISDIR(found.entries.items[0].mode)) {
-        status = trash_read_deleted(t, &found.entries.items[0], NULL, l);
+        status = trash_read_deleted(&found.entries.items[0], NULL, l);
         status = status ? trash_refused(t, path, status) : 0;
     } else if (status == 0) {
         *l = found.entries;
@@ -124,7 +124,7 @@ static int do_list(struct trash *t, int n, char **dirs)
     int fd = -1, status;
 
     if (stat(dir, &st) == 0 && S_ISDIR(st.st_mode)) {
-        fd = mount_request_open(&t->mount, dir);
+        fd = mount_dir_open(t->cli, dir, NULL);
         status = fd < 0 ? CLI_FAILED : read_below(t, fd, dir, &l);
     } else {
         status = read_deleted(t, dir, &l);
@@ -176,7 +176,7 @@ static int do_empty(struct trash *t, int n, char **dirs)
     char text[16];
     int fd, status;
 
-    fd = mount_request_open(&t->mount, dir);
+    fd = mount_dir_open(t->cli, dir, NULL);
     if (fd < 0)
         return CLI_FAILED;
     status = read_below(t, fd, dir, &l);
@@ -196,7 +196,7 @@ static int do_empty(struct trash *t, int n, char **dirs)
             pairs[req.drop.n++] = l.items[at].dir;
             pairs[req.drop.n++] = l.items[at].id;
         }
-        r = trash_ask_change(t, fd, &req, &res);
+        r = trash_ask_change(fd, &req, &res);
         if (r == -TC_E_PERM)
             denied += req.drop.n / 2;
         else if (r)
@@ -242,13 +242,13 @@ static int do_keep(struct trash *t, int n, char **args)
         req.inherit = true;
     else if (n == 2 && trash_keep_read(t->cli, args[1], &req.keep) != 0)
         return CLI_USAGE;
-    fd = mount_request_open(&t->mount, args[0]);
+    fd = mount_dir_open(t->cli, args[0], NULL);
     if (fd < 0)
         return CLI_FAILED;
     if (n == 2)
-        r = trash_ask_change(t, fd, &req, &res);
+        r = trash_ask_change(fd, &req, &res);
     if (r == 0)
-        r = trash_ask_list(t, fd, &look, &now);
+        r = trash_ask_list(fd, &look, &now);
     if (r)
         r = trash_refused(t, args[0], r);
     else if (t->json)
@@ -271,7 +271,7 @@ static int run(struct context *c)
     static int (*const handlers[])(struct trash *t, int n, char **args) = {
         [LIST] = do_list, [RESTORE] = trash_restore_paths, [EMPTY] = do_empty, [KEEP] = do_keep};
 
-    trash.cli = trash.mount.cli = c->cli;
+    trash.cli = c->cli;
     trash.json = c->json;
     if (since && cli_time(c->cli, "--since", since, 0, &trash.since) != 0)
         return CLI_USAGE;

@@ -20,7 +20,6 @@
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
 #include "common/env/resolver.h"
-#include "common/wire/schedule.h"
 #include "namespace/versions.h"
 
 static const char *wanted; /* the value of --restore, or NULL */
@@ -32,7 +31,7 @@ struct place {
 };
 
 struct versions {
-    struct trash trash;
+    const struct cli *cli;
     char dir[PATH_MAX];         /* the deepest directory on the path that exists */
     char rest[PATH_MAX];        /* the rest of the path, relative to dir */
     int fd;                     /* of dir */
@@ -92,7 +91,7 @@ static struct file_version version_of(const struct stat *st, uint64_t at)
 /* Splits @path into its deepest existing directory and the rest. */
 static int find_dir(struct versions *v, const char *path)
 {
-    const struct cli *cli = v->trash.cli;
+    const struct cli *cli = v->cli;
     size_t at = strlen(path), end;
     struct stat st;
 
@@ -150,21 +149,13 @@ static void look_into(struct versions *v, const char *dir, const char *rest, con
 
 static int look_from(struct versions *v, int fd, const char *dir, const char *rest)
 {
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res;
-    int r;
+    struct snapshot_cursor c = {.fd = fd};
 
-    do {
-        r = mount_request(&v->trash.mount, fd, MSG_SNAPSHOT_LIST, &req, &res);
-        if (r)
-            return r;
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            req.after = res.items.items[i].k;
-            if (is_new(v, req.after))
-                look_into(v, dir, rest, &res.items.items[i]);
-        }
-    } while (!res.eof);
-    return 0;
+    for (const struct snapshot_item *it; (it = snapshot_next(&c));) {
+        if (is_new(v, it->k))
+            look_into(v, dir, rest, it);
+    }
+    return c.status;
 }
 
 /* Searches the snapshots of the ancestor directories, up to the root of the mount. */
@@ -203,7 +194,7 @@ static int look_trash(struct versions *v)
 
     if (strchr(v->rest, '/'))
         return 0; /* Its directory has been deleted too. */
-    r = trash_read(&v->trash, v->fd, (struct trash_list_req){.here = true, .name = wire_str_of(v->rest)}, &found);
+    r = trash_read(v->fd, (struct trash_list_req){.here = true, .name = wire_str_of(v->rest)}, &found);
     v->keep = found.keep;
     v->knows_keep = r == 0;
     for (size_t i = 0; i < found.n; i++) {
@@ -280,7 +271,7 @@ static int read_when(const struct versions *v, uint64_t *ret)
 {
     struct parsed_time period;
 
-    if (cli_time(v->trash.cli, "time or snapshot name", wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, ret) != 0)
+    if (cli_time(v->cli, "time or snapshot name", wanted, CLI_TIME_UTC | CLI_TIME_END | CLI_TIME_PAST, ret) != 0)
         return CLI_USAGE;
     period = parse_time(wanted, *ret, ZONE_UTC);
     for (size_t i = 0; i < v->n && period.last - period.first == NS_PER_S - 1; i++) {
@@ -308,7 +299,7 @@ static const struct file_version *in_wanted_snapshot(const struct versions *v)
 static int choose(struct versions *v, const char *path, struct file_version *ret)
 {
     const struct file_version *one = in_wanted_snapshot(v);
-    const struct cli *cli = v->trash.cli;
+    const struct cli *cli = v->cli;
     uint64_t when;
     char at[32];
 
@@ -351,16 +342,16 @@ static bool replace_in_place(struct versions *v, const char *path, const struct 
     if (it->path && lstat(it->path, &st) < 0)
         return false;
     req.version = it->path ? st.st_ino : 0;
-    r = trash_ask_change(&v->trash, v->fd, &req, &res);
+    r = trash_ask_change(v->fd, &req, &res);
     if (r == -TC_E_OPNOTSUPP || r == -TC_E_VERSION || r == -TC_E_EXIST || r == -TC_E_NOENT || r == -TC_E_PERM)
         return false;
-    *ret_status = r ? mount_report_error(&v->trash.mount, path, r) : 0;
+    *ret_status = r ? mount_report_error(v->cli, "snapshot lists", path, r) : 0;
     return true;
 }
 
 static int bring_back(struct versions *v, const char *path, const struct file_version *one)
 {
-    const struct cli *cli = v->trash.cli;
+    const struct cli *cli = v->cli;
     const struct place *it = one->it;
     char *temp = version_temp(v->fd);
     struct trash_req req = {.op = TRASH_RESTORE, .dir = it->dir, .id = it->id, .name = wire_str_of(temp)};
@@ -373,11 +364,11 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
         int asked;
 
         do
-            asked = trash_ask_change(&v->trash, v->fd, &req, &res);
+            asked = trash_ask_change(v->fd, &req, &res);
         while (asked == 0 && res.more);
         if (asked)
             r = asked == -TC_E_NOENT ? cli_fail(cli, FAIL_NOT_FOUND, "%s: that version is no longer in the trash",
-                                                cli_quote(path)) : mount_report_error(&v->trash.mount, path, asked);
+                                                cli_quote(path)) : mount_report_error(v->cli, "snapshot lists", path, asked);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
         r = cli_fail(cli, FAIL_INCOMPLETE, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir),
@@ -400,7 +391,7 @@ static bool is_in_a_snapshot(const struct versions *v)
 
 static int restore(struct versions *v, const char *path, bool json)
 {
-    const struct cli *cli = v->trash.cli;
+    const struct cli *cli = v->cli;
     struct file_version chosen = {0};
     const struct file_version *one = &chosen;
     int r = choose(v, path, &chosen);
@@ -446,10 +437,10 @@ static int list_or_restore(struct versions *v, const char *path, bool json)
     if (r == 0)
         r = look_trash(v);
     if (r)
-        return mount_report_error(&v->trash.mount, v->dir, r);
+        return mount_report_error(v->cli, "snapshot lists", v->dir, r);
     look_above(v);
     if (v->n == 0)
-        return cli_fail(v->trash.cli, FAIL_NOT_FOUND, "%s: no such file, and no previous version in a snapshot or the trash",
+        return cli_fail(v->cli, FAIL_NOT_FOUND, "%s: no such file, and no previous version in a snapshot or the trash",
                         cli_quote(path));
     if (wanted)
         return restore(v, path, json);
@@ -463,14 +454,13 @@ static int list_or_restore(struct versions *v, const char *path, bool json)
 
 static int run(struct context *c)
 {
-    struct versions v = {.trash = {.cli = c->cli, .mount = {.cli = c->cli, .what = "snapshot lists"}}, .fd = -1};
+    struct versions v = {.cli = c->cli, .fd = -1};
     int status = list_or_restore(&v, c->cli->args[0], c->json);
 
     for (size_t i = 0; i < v.n; i++)
         drop(v.list[i].it);
     free(v.list);
     close_fd(&v.fd);
-    wire_arena_fini(&v.trash.mount.a);
     return status;
 }
 

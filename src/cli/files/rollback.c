@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 #include "cli/progress.h"
-#include "common/wire/schedule.h"
 
 #define PASSES_MAX 8
 
@@ -308,18 +307,12 @@ static void visit(struct run *x, const struct walk_entry *e)
 
 static bool has_own_snapshots(struct run *x, const char *name)
 {
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res = {0};
-    int fd = openat(here(x, LIVE), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct snapshot_cursor c = {.fd = openat(here(x, LIVE), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)};
     bool found = false;
 
-    while (fd >= 0 && !found && !res.eof && mount_request(&x->ask, fd, MSG_SNAPSHOT_LIST, &req, &res) == 0) {
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            found = found || res.items.items[i].dir == res.dir;
-            req.after = res.items.items[i].k;
-        }
-    }
-    close_fd(&fd);
+    for (const struct snapshot_item *it; !found && (it = snapshot_next(&c));)
+        found = it->dir == c.res.dir;
+    close_fd(&c.fd);
     return found;
 }
 
@@ -508,11 +501,8 @@ static void change_all(struct run *x)
 
 void rollback_run(struct rollback *r)
 {
-    struct run *x = tc_calloc(1, sizeof(*x));
+    struct run *x = &(struct run){.r = r, .walk.top = {[SAVED] = r->saved, [LIVE] = r->live}};
 
-    x->r = r;
-    x->walk.top[SAVED] = r->saved;
-    x->walk.top[LIVE] = r->live;
     survey(x, LIVE);
     survey(x, SAVED);
     pass(x, PASS_PLAN);
@@ -530,6 +520,4 @@ void rollback_run(struct rollback *r)
     files_free(x);
     settings_free(x);
     walk_fini(&x->walk);
-    wire_arena_fini(&x->ask.a);
-    free(x);
 }

@@ -402,16 +402,14 @@ static bool replace_in_place(struct run *x, const struct slot *s, uint64_t *ret_
     struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .replace = true, .dir = l->place->ino, .name = wire_str_of(s->name),
                             .version = s->was->st_ino, .version_dir = l->saved_ino};
     int dir = openat(l->fd[LIVE], ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int source = openat(l->fd[SAVED], ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct trash_res res;
-    bool done;
+    bool done = dir >= 0 && source >= 0 && mount_request_from(dir, source, MSG_TRASH, &req, &res) == 0;
 
-    x->ask.source = openat(l->fd[SAVED], ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    done = dir >= 0 && x->ask.source >= 0 && mount_request(&x->ask, dir, MSG_TRASH, &req, &res) == 0;
     if (done)
         *ret_ino = res.ino;
     close_fd(&dir);
-    close_fd(&x->ask.source);
-    x->ask.source = 0;
+    close_fd(&source);
     return done;
 }
 

@@ -31,7 +31,6 @@ struct run {
     struct rollback *r;
     enum pass_kind kind;
     struct tree_walk walk;
-    struct mount_request ask;
     bool unfinished; /* Another pass may achieve more. */
     uint64_t steps;  /* The number of changes in this pass. */
 

@@ -17,7 +17,6 @@
 
 #include "cli/cluster/data.h"
 #include "common/base/units.h"
-#include "common/wire/schedule.h"
 #include "namespace/quota_rule.h"
 
 #define QUOTA_TRIES 10 /* Each waits a few seconds for a leader. Giving up leaves a directory without its quota. */
@@ -48,9 +47,9 @@ struct quota_scope {
 /* ---- reading settings ---- */
 
 /* Sends a request through the directory @dir, which may be open with O_PATH. Returns 0, -TC_E_x, or 1 with errno set. */
-static int ask(struct run *x, int dir, uint16_t type, const void *req, void *res)
+static int ask(int dir, uint16_t type, const void *req, void *res)
 {
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_request(&x->ask, fd, type, req, res);
+    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r = fd < 0 ? 1 : mount_request(fd, type, req, res);
 
     close_fd(&fd);
     return r;
@@ -58,7 +57,7 @@ static int ask(struct run *x, int dir, uint16_t type, const void *req, void *res
 
 static void ask_failed(struct run *x, const char *what, int r)
 {
-    char *text = tc_asprintf("%s: %s", what, r == 1 ? strerror(errno) : tc_strerror(r));
+    char *text = tc_asprintf("%s: %s", what, mount_strerror(r));
 
     run_problem(x, NULL, text, 0);
     free(text);
@@ -75,7 +74,7 @@ static struct known_settings *settings_of(struct run *x, int dir, uint64_t ino, 
     if (k)
         return k;
     if (!is_new)
-        r = ask(x, dir, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = SNAPSHOT_LIST_SETTINGS}, &res);
+        r = ask(dir, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = SNAPSHOT_LIST_SETTINGS}, &res);
     if (r && r != -TC_E_ROFS) {
         ask_failed(x, "cannot read the quota, snapshot schedule and trash retention", r);
         return NULL;
@@ -276,7 +275,7 @@ static void scopes_enter(struct run *x)
 {
     struct usage_res res;
 
-    if (ask(x, here(x, LIVE), MSG_USAGE, &(struct usage_req){.above = true}, &res) != 0 || res.counting)
+    if (ask(here(x, LIVE), MSG_USAGE, &(struct usage_req){.above = true}, &res) != 0 || res.counting)
         return;
     for (uint32_t i = res.items.n; i > 1; i--) {
         if (x->walk.depth == 1 || res.items.items[i - 1].up == 0)
@@ -370,7 +369,7 @@ static int schedule_restore(struct run *x, const struct schedule *then, const st
 
     req.with_uid = then->owner == UINT64_C(1) + is->st_uid;
     req.uid = req.with_uid ? is->st_uid : 0;
-    return ask(x, here(x, LIVE), MSG_SNAPSHOT, &req, &res);
+    return ask(here(x, LIVE), MSG_SNAPSHOT, &req, &res);
 }
 
 static int retention_restore(struct run *x, const struct dir_settings *then)
@@ -378,7 +377,7 @@ static int retention_restore(struct run *x, const struct dir_settings *then)
     struct trash_req req = {.has_ctx = true, .op = TRASH_KEEP, .keep = then->retention, .inherit = !then->has_retention};
     struct trash_res res;
 
-    return ask(x, here(x, LIVE), MSG_TRASH, &req, &res);
+    return ask(here(x, LIVE), MSG_TRASH, &req, &res);
 }
 
 void settings_leave(struct run *x)

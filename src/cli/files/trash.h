@@ -9,14 +9,12 @@
  */
 #pragma once
 
-#include "cli/helpers.h"
 #include "cli/mount/mount_request.h"
 #include "namespace/versions.h"
 
-/* The state and options of one command. */
+/* The options of one command. */
 struct trash {
     const struct cli *cli;
-    struct mount_request mount;
     bool json;
     const char *to; /* --to, or NULL */
     uint64_t since; /* --since, in ns since 1970; 0: no limit */
@@ -54,14 +52,14 @@ struct trash_entries {
 };
 
 /* ---- trash_find.c. These functions return what mount_request() does, unless they say otherwise. ---- */
-int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct trash_list_res *res);
-int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct trash_res *res);
+int trash_ask_list(int fd, struct trash_list_req *req, struct trash_list_res *res);
+int trash_ask_change(int fd, struct trash_req *req, struct trash_res *res);
 /* Prints why a request about @path failed with @r, and returns the exit status. */
 int trash_refused(const struct trash *t, const char *path, int r);
 /* Appends all pages of the answer to @req. */
-int trash_read(struct trash *t, int fd, struct trash_list_req req, struct trash_entries *ret);
+int trash_read(int fd, struct trash_list_req req, struct trash_entries *ret);
 /* Appends the entries of the deleted directory @dir; only those called @name, unless that is NULL. */
-int trash_read_deleted(struct trash *t, const struct trash_entry *dir, const char *name, struct trash_entries *ret);
+int trash_read_deleted(const struct trash_entry *dir, const char *name, struct trash_entries *ret);
 void trash_entry_free(struct trash_entry *e);
 void trash_entries_free(struct trash_entries *l);
 int trash_newest_first(const void *a, const void *b); /* for qsort() */

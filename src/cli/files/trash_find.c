@@ -19,21 +19,21 @@
 
 /* ---- requests ---- */
 
-int trash_ask_list(struct trash *t, int fd, struct trash_list_req *req, struct trash_list_res *res)
+int trash_ask_list(int fd, struct trash_list_req *req, struct trash_list_res *res)
 {
     int r;
 
     req->has_ctx = true;
     req->max = req->max ? req->max : PAGE;
-    while ((r = mount_request(&t->mount, fd, MSG_TRASH_LIST, req, res)) == -E2BIG && req->max > 1)
+    while ((r = mount_request(fd, MSG_TRASH_LIST, req, res)) == -E2BIG && req->max > 1)
         req->max /= 2;
     return r;
 }
 
-int trash_ask_change(struct trash *t, int fd, struct trash_req *req, struct trash_res *res)
+int trash_ask_change(int fd, struct trash_req *req, struct trash_res *res)
 {
     req->has_ctx = true;
-    return mount_request(&t->mount, fd, MSG_TRASH, req, res);
+    return mount_request(fd, MSG_TRASH, req, res);
 }
 
 int trash_refused(const struct trash *t, const char *path, int r)
@@ -42,7 +42,7 @@ int trash_refused(const struct trash *t, const char *path, int r)
         return cli_fail(t->cli, FAIL_TOO_OLD,
                         "a metadata server runs a version that has no trash, or is down; see tercet status. Nothing was changed");
     if (r != -TC_E_PERM)
-        return mount_report_error(&t->mount, path, r);
+        return mount_report_error(t->cli, "the trash", path, r);
     return cli_fail(t->cli, FAIL_PERMISSION, "%s: only its owner and root manage the trash of a directory; other users need write "
                     "permission there, and can use only their own files", cli_quote(path));
 }
@@ -100,12 +100,12 @@ int trash_newest_first(const void *a, const void *b)
     return (x->id < y->id) - (x->id > y->id);
 }
 
-int trash_read(struct trash *t, int fd, struct trash_list_req req, struct trash_entries *ret)
+int trash_read(int fd, struct trash_list_req req, struct trash_entries *ret)
 {
     struct trash_list_res res;
 
     do {
-        int r = trash_ask_list(t, fd, &req, &res);
+        int r = trash_ask_list(fd, &req, &res);
 
         if (r)
             return r;
@@ -119,7 +119,7 @@ int trash_read(struct trash *t, int fd, struct trash_list_req req, struct trash_
     return 0;
 }
 
-int trash_read_deleted(struct trash *t, const struct trash_entry *dir, const char *name, struct trash_entries *ret)
+int trash_read_deleted(const struct trash_entry *dir, const char *name, struct trash_entries *ret)
 {
     struct trash_list_req req = {.dir = dir->ino, .here = true, .name = wire_str_of(name ? name : "")};
     size_t first = ret->n;
@@ -127,11 +127,11 @@ int trash_read_deleted(struct trash *t, const struct trash_entry *dir, const cha
     int r;
 
     req.inside = dir->whole;
-    r = req.inside ? trash_read(t, dir->fd, req, ret) : 0;
+    r = req.inside ? trash_read(dir->fd, req, ret) : 0;
     dismantled = r == -TC_E_CHANGED; /* Its entries have become items with the time of the tree's deletion. */
     req.inside = false;
     if (r == 0 || dismantled)
-        r = trash_read(t, dir->fd, req, ret);
+        r = trash_read(dir->fd, req, ret);
     for (size_t i = first; i < ret->n; i++) {
         ret->items[i].in_deleted = true;
         ret->items[i].before_tree = dir->whole && ret->items[i].id && (!dismantled || ret->items[i].removed < dir->removed);
@@ -177,15 +177,15 @@ static int path_resolve(const char *given, struct trash_found *f)
 }
 
 /* Replaces @level, the entries that had the path of a directory, by its entries called @name. @fd is the live directory, or -1. */
-static int descend(struct trash *t, int fd, const char *name, struct trash_entries *level)
+static int descend(int fd, const char *name, struct trash_entries *level)
 {
     struct trash_entries next = {.keep = level->keep};
-    int r = fd < 0 ? 0 : trash_read(t, fd, (struct trash_list_req){.here = true, .name = wire_str_of(name)}, &next);
+    int r = fd < 0 ? 0 : trash_read(fd, (struct trash_list_req){.here = true, .name = wire_str_of(name)}, &next);
     int err = errno;
     uint64_t keep = next.keep;
 
     for (size_t i = 0; i < level->n; i++) {
-        if (S_ISDIR(level->items[i].mode) && trash_read_deleted(t, &level->items[i], name, &next) == -TC_E_PERM)
+        if (S_ISDIR(level->items[i].mode) && trash_read_deleted(&level->items[i], name, &next) == -TC_E_PERM)
             next.withheld++;
     }
     next.keep = keep;
@@ -196,7 +196,7 @@ static int descend(struct trash *t, int fd, const char *name, struct trash_entri
 }
 
 /* Follows the path from its component number @first. Only an error of the deepest existing directory, number @last, counts. */
-static int follow(struct trash *t, struct trash_found *f, unsigned first, unsigned last)
+static int follow(struct trash_found *f, unsigned first, unsigned last)
 {
     char *names = tc_strdup(f->path), *rest = NULL;
     unsigned i = 0;
@@ -214,7 +214,7 @@ static int follow(struct trash *t, struct trash_found *f, unsigned first, unsign
             f->fds = tc_realloc(f->fds, (f->n_fds + 1) * sizeof(*f->fds));
             f->fds[f->n_fds++] = fd;
         }
-        r = descend(t, fd, name, &f->entries);
+        r = descend(fd, name, &f->entries);
         if (i == last && fd < 0)
             status = NOT_OPENED;
         else if (i == last && r)
@@ -237,15 +237,15 @@ int trash_find(struct trash *t, const char *path, struct trash_found *ret)
     r = path_resolve(path, ret);
     if (r) {
         errno = r;
-        return mount_report_error(&t->mount, path, r == EINVAL ? -TC_E_NOENT : 1);
+        return mount_report_error(t->cli, "the trash", path, r == EINVAL ? -TC_E_NOENT : 1);
     }
     for (const char *p = ret->path; *p; p++)
         depth += *p == '/' && p[1] != '/';
     last = depth - ret->missing;
     is_dir = lstat(ret->path, &st) == 0 && S_ISDIR(st.st_mode);
-    r = is_dir ? 0 : follow(t, ret, last, last);
+    r = is_dir ? 0 : follow(ret, last, last);
     if (r == 0 && ret->entries.n == 0) /* one of its ancestors may have been deleted and created again */
-        r = follow(t, ret, 0, last);
+        r = follow(ret, 0, last);
     if (ret->entries.n)
         qsort(ret->entries.items, ret->entries.n, sizeof(*ret->entries.items), trash_newest_first);
     if (r == 0 || is_dir) /* an existing directory has a trash of its own, whatever its parent allows */
@@ -255,7 +255,7 @@ int trash_find(struct trash *t, const char *path, struct trash_found *ret)
         *strrchr(above, '/') = '\0';
     if (r != NOT_OPENED)
         (void)trash_refused(t, *above ? above : "/", r);
-    else if ((r = mount_request_open(&t->mount, *above ? above : "/")) >= 0) /* it prints the reason */
+    else if ((r = mount_dir_open(t->cli, *above ? above : "/", NULL)) >= 0) /* it prints the reason */
         (void)close(r);
     free(above);
     return CLI_FAILED;

@@ -64,7 +64,7 @@ void trash_missing(const struct trash *t, struct trash_report *report, enum fail
 
 static void failed(struct merge *m, const char *name, const char *what, int r)
 {
-    const char *why = r == 1 ? strerror(errno) : r == -TC_E_BUSY ? "an earlier restore did not finish; use --to" : tc_strerror(r);
+    const char *why = r == -TC_E_BUSY ? "an earlier restore did not finish; use --to" : mount_strerror(r);
     char *path = tc_asprintf("%s%s%s", m->path, *name ? "/" : "", name);
 
     trash_missing(m->t, m->report, FAIL_INCOMPLETE, path, "%s%s%s", what, r ? ": " : "", r ? why : "");
@@ -75,20 +75,18 @@ static void failed(struct merge *m, const char *name, const char *what, int r)
 
 static int restore(struct trash *t, const struct trash_entry *e, int fd, const char *name, const char *path, struct trash_report *report)
 {
-    struct trash_req req = {.op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
+    struct trash_req req = {.has_ctx = true, .op = TRASH_RESTORE, .dir = e->dir, .id = e->id ? e->id : e->item, .name = wire_str_of(name),
                             .since = t->since, .entry = wire_str_of(e->id || e->item ? "" : e->path)};
     struct trash_res res;
     int r;
 
-    t->mount.source = e->fd == fd ? 0 : e->fd;
     do {
         progress_show("restoring %s", cli_quote(path));
-        r = trash_ask_change(t, fd, &req, &res);
+        r = mount_request_from(fd, e->fd == fd ? -1 : e->fd, MSG_TRASH, &req, &res);
         if (r == 0 && res.quotas_lost)
             trash_missing(t, report, FAIL_LIMIT, path,
                           "a directory in it lost its quota, because the cluster has the maximum number of quotas");
     } while (r == 0 && res.more);
-    t->mount.source = 0;
     if (r)
         return r;
     report->entries++;
@@ -193,7 +191,7 @@ static void items_learn(struct merge *m, const struct trash_entry *e)
 {
     struct trash_entries items = {0};
 
-    (void)trash_read(m->t, e->fd, (struct trash_list_req){.dir = e->dir, .here = true}, &items);
+    (void)trash_read(e->fd, (struct trash_list_req){.dir = e->dir, .here = true}, &items);
     for (size_t i = 0; i < items.n; i++) {
         const struct group *g = bsearch(items.items[i].path, m->groups, m->n_groups, sizeof(*m->groups), group_by_name);
 
@@ -313,7 +311,7 @@ static void visit_all(struct merge *m)
 static void read_entries(struct merge *m, const struct trash_entry *sources, size_t n)
 {
     bool complete = m->fresh && m->report->newest; /* the servers have restored this directory's own entries */
-    int r = trash_read(m->t, m->fd, (struct trash_list_req){.here = true}, &m->entries);
+    int r = trash_read(m->fd, (struct trash_list_req){.here = true}, &m->entries);
 
     if (r == -TC_E_PERM && (complete || (!m->fresh && !is_writable(m->fd, "."))))
         r = 0; /* without write permission, the caller has deleted nothing here */
@@ -324,7 +322,7 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
         m->entries.withheld = 0;
     }
     for (size_t i = 0; i < n; i++) {
-        r = trash_read_deleted(m->t, &sources[i], NULL, &m->entries);
+        r = trash_read_deleted(&sources[i], NULL, &m->entries);
         if (r)
             failed(m, "", "the deleted directory of this name was not merged into it", r);
     }
@@ -334,7 +332,7 @@ static void read_entries(struct merge *m, const struct trash_entry *sources, siz
 }
 
 /* Deleted directories that have been merged completely hold nothing any more. If one cannot be dropped, it expires. */
-static void sources_drop(struct merge *m, const struct trash_entry *sources, size_t n)
+static void sources_drop(const struct trash_entry *sources, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         uint64_t pair[] = {sources[i].dir, sources[i].id};
@@ -342,7 +340,7 @@ static void sources_drop(struct merge *m, const struct trash_entry *sources, siz
         struct trash_res res;
 
         if (sources[i].id)
-            (void)trash_ask_change(m->t, sources[i].fd, &req, &res);
+            (void)trash_ask_change(sources[i].fd, &req, &res);
     }
 }
 
@@ -356,7 +354,7 @@ static void merge_dir(struct merge *m, const struct trash_entry *sources, size_t
         group_restore(m, &m->groups[i]);
     visit_all(m);
     if (m->report->left == left && m->report->newest) /* older servers cannot list all that a deleted directory holds */
-        sources_drop(m, sources, n);
+        sources_drop(sources, n);
     else
         m->report->left += n;
     free(m->groups);

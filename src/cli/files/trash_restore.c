@@ -112,7 +112,7 @@ static bool restore_entry(struct restoring *r)
             REFUSE(r, FAIL_PERMISSION,
                    "permission denied: you must own the directories involved, or own the file and be able to write to them");
         else if (status)
-            REFUSE(r, failure_of(status == 1 ? errno : status), "%s", status == 1 ? strerror(errno) : tc_strerror(status));
+            REFUSE(r, failure_of(status == 1 ? errno : status), "%s", mount_strerror(status));
         free(as);
     }
     if (to && fd >= 0)
@@ -125,14 +125,14 @@ static bool restore_entry(struct restoring *r)
 static bool restore_into(struct restoring *r)
 {
     bool source = r->entry && S_ISDIR(r->entry->mode);
-    int fd = mount_request_open(&r->t->mount, r->path), status;
+    int fd = mount_dir_open(r->t->cli, r->path, NULL), status;
     struct trash_list_res res;
 
     if (fd < 0) {
         r->report.missing++;
         return false;
     }
-    status = trash_ask_list(r->t, fd, &(struct trash_list_req){.here = true, .max = 1}, &res);
+    status = trash_ask_list(fd, &(struct trash_list_req){.here = true, .max = 1}, &res);
     if (status && !source) {
         (void)trash_refused(r->t, r->path, status);
         r->report.missing++;

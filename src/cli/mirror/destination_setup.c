@@ -45,11 +45,9 @@ static int check_unused(const struct destination *d)
 /* Otherwise every patch would occupy the trash. A failure only costs space. */
 static void disable_trash(const struct destination *d)
 {
-    struct mount_request q = {0};
     struct trash_res res;
 
-    (void)mount_request(&q, d->state, MSG_TRASH, &(struct trash_req){.has_ctx = true, .op = TRASH_KEEP}, &res);
-    wire_arena_fini(&q.a);
+    (void)mount_request(d->state, MSG_TRASH, &(struct trash_req){.has_ctx = true, .op = TRASH_KEEP}, &res);
 }
 
 /* The copy may contain setuid programs and devices of the sender's choosing, so other users are kept out. */

@@ -12,7 +12,6 @@
 
 struct index {
     struct diff *d;
-    struct mount_request mount;
     uint64_t older;
     bool ask_links;
     int refusal; /* the result of mount_request() that made a function return 1 */
@@ -34,7 +33,6 @@ static struct index *index_new(struct diff *d)
 
 static void index_free(struct index *x)
 {
-    wire_arena_fini(&x->mount.a);
     free(x->large);
     free(x->settings);
     free(x);
@@ -65,7 +63,7 @@ static int ask(struct index *x, uint32_t query, uint64_t *inos, size_t n)
 
     do {
         req.inos = (struct wire_u64s){inos, (uint32_t)MIN(n, (size_t)DIFF_INOS_MAX)};
-        x->refusal = mount_request(&x->mount, x->d->trees[NEW].top, MSG_SNAPSHOT_DIFF, &req, &res);
+        x->refusal = mount_request(x->d->trees[NEW].top, MSG_SNAPSHOT_DIFF, &req, &res);
         if (x->refusal || res.cursor.n > sizeof(cursor) || res.answered > n)
             return 1;
         for (uint32_t i = 0; i < res.entries.n; i++)

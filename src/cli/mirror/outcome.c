@@ -88,12 +88,10 @@ static const char *publish(const struct mirror *m, const json_t *results, const 
     if (fd >= 0)
         req.ino = remembered(results, &here) ? remembered(results, &here) : exact ? here.ino : 0;
     if (req.ino && is_news(m, req.ino, report)) {
-        struct mount_request q = {0};
         struct entry_res res;
 
-        r = mount_request(&q, fd, MSG_SNAPSHOT, &req, &res);
+        r = mount_request(fd, MSG_SNAPSHOT, &req, &res);
         r = r != 1 ? r : errno == EINVAL ? -TC_E_INVAL : errno == EROFS ? -TC_E_ROFS : -TC_E_IO;
-        wire_arena_fini(&q.a);
     }
     close_fd(&fd);
     if (!req.ino)

@@ -11,7 +11,6 @@
 
 #include "cli/mirror/sender.h"
 #include "cli/mount/mount_request.h"
-#include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
 bool directory_identify(const char *path, struct directory_id *ret)
@@ -42,22 +41,15 @@ static bool is_on_path(const struct directory_id *outer, const char *path)
     return found;
 }
 
-/* Clears the directory number at @arg if this is a snapshot of that directory. */
-static void cross_off(void *arg, const struct snapshot_item *it, uint64_t dir TC_UNUSED)
-{
-    uint64_t *wanted = arg;
-
-    if (it->dir == *wanted)
-        *wanted = 0;
-}
-
 static bool shows_snapshot_of(const char *path, uint64_t dir)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    struct snapshot_cursor c = {.fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    bool found = false;
 
-    (void)snapshots_visit(fd, cross_off, &dir);
-    close_fd(&fd);
-    return dir == 0;
+    for (const struct snapshot_item *it; !found && (it = snapshot_next(&c));)
+        found = it->dir == dir;
+    close_fd(&c.fd);
+    return found;
 }
 
 /* A mount of a subdirectory hides the directories above it, but still shows their snapshots. Returns 1 if @path is in the source. */

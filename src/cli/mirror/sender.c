@@ -13,34 +13,15 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_request.h"
-#include "common/wire/schedule.h"
 #include "namespace/mirror_name.h"
 
 /* ---- the source ---- */
 
-int snapshots_visit(int fd, void (*fn)(void *arg, const struct snapshot_item *it, uint64_t dir), void *arg)
+static void note_snapshot(struct source *s, const struct snapshot_item *it)
 {
-    struct snapshot_list_req req = {.has_ctx = true};
-    struct snapshot_list_res res = {0};
-    struct mount_request q = {0};
-    int r = 0;
-
-    while (!res.eof && (r = mount_request(&q, fd, MSG_SNAPSHOT_LIST, &req, &res)) == 0) {
-        for (uint32_t i = 0; i < res.items.n; i++) {
-            req.after = res.items.items[i].k;
-            fn(arg, &res.items.items[i], res.dir);
-        }
-    }
-    wire_arena_fini(&q.a);
-    return r;
-}
-
-static void note_snapshot(void *arg, const struct snapshot_item *it, uint64_t dir)
-{
-    struct source *s = arg;
     struct mirror_snapshot name;
 
-    if (it->dir != dir || !mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
+    if (!mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
         return;
     s->faults = it->faults;
     s->snapshots = array_grow(s->snapshots, s->n, sizeof(*s->snapshots));
@@ -50,13 +31,16 @@ static void note_snapshot(void *arg, const struct snapshot_item *it, uint64_t di
 
 static int list_snapshots(struct source *s)
 {
-    int r;
+    struct snapshot_cursor c = {.fd = s->dir};
 
     s->n = 0;
-    r = snapshots_visit(s->dir, note_snapshot, s);
-    if (r)
-        return mirror_fail_as(failure_of(r == 1 ? errno : r), "cannot list the snapshots of %s: %s", cli_quote(s->mirror->source),
-                              r == 1 ? strerror(errno) : tc_strerror(r));
+    for (const struct snapshot_item *it; (it = snapshot_next(&c));) {
+        if (it->dir == c.res.dir)
+            note_snapshot(s, it);
+    }
+    if (c.status)
+        return mirror_fail_as(failure_of(c.status == 1 ? errno : c.status), "cannot list the snapshots of %s: %s",
+                              cli_quote(s->mirror->source), mount_strerror(c.status));
     return 0;
 }
 

@@ -28,9 +28,6 @@ struct source {
     uint32_t faults; /* that the cluster has recorded: enum mirror_fault */
 };
 
-/* Passes each snapshot that the directory @fd shows to @fn, with the number of that directory. Returns like mount_request(). */
-struct snapshot_item;
-int snapshots_visit(int fd, void (*fn)(void *arg, const struct snapshot_item *it, uint64_t dir), void *arg);
 /* Call source_close() in any case. */
 TC_MUST_CHECK int source_open(struct source *s, const struct mirror *m);
 void source_close(struct source *s);

@@ -122,7 +122,6 @@ static const struct field settings_fields[] = {
 struct restorer {
     const struct settings_restore *r;
     struct context context;
-    struct mount_request mount;
     int top;
     char *in_cluster; /* the path of the top from the root of the filesystem; only for --own-keys */
 };
@@ -171,7 +170,7 @@ static int create_with_own_keys(struct restorer *t, const char *path)
 
 static int refused(const char *what, int r)
 {
-    return r == 0 ? 0 : mirror_fail("cannot set the %s: %s", what, r == 1 ? strerror(errno) : tc_strerror(r));
+    return r == 0 ? 0 : mirror_fail("cannot set the %s: %s", what, mount_strerror(r));
 }
 
 static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
@@ -183,7 +182,7 @@ static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
     return refused("quota", context_ask(&t->context, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
 }
 
-static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
+static int restore_schedule(int fd, const json_t *schedule)
 {
     struct snapshot_req req = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
     uint32_t *const kept[] = {&req.schedule.hourly, &req.schedule.daily, &req.schedule.weekly, &req.schedule.monthly};
@@ -191,7 +190,7 @@ static int restore_schedule(struct restorer *t, int fd, const json_t *schedule)
 
     for (size_t i = 0; i < ARRAY_SIZE(periods); i++)
         *kept[i] = json_is_string(json_object_get(schedule, periods[i])) ? SCHEDULE_ALL : (uint32_t)json_u64(schedule, periods[i], 0);
-    return refused("snapshot schedule", mount_request(&t->mount, fd, MSG_SNAPSHOT, &req, &res));
+    return refused("snapshot schedule", mount_request(fd, MSG_SNAPSHOT, &req, &res));
 }
 
 static int restore_directory(struct restorer *t, const char *path, const json_t *o)
@@ -210,9 +209,9 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     if (quota)
         r |= restore_quota(t, st.st_ino, quota);
     if (schedule)
-        r |= restore_schedule(t, fd, schedule);
+        r |= restore_schedule(fd, schedule);
     if (json_object_get(o, "trash_keep_seconds"))
-        r |= refused("trash retention", mount_request(&t->mount, fd, MSG_TRASH, &keep, &res));
+        r |= refused("trash retention", mount_request(fd, MSG_TRASH, &keep, &res));
     if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
         r = mirror_fail("it had its own keys, but is an ordinary directory now; delete it, run this command with --own-keys, and copy its "
                         "files again");
@@ -285,7 +284,6 @@ int settings_restore(struct cli *cli, const struct settings_restore *r)
         status = cli_failed(cli, "%s must be on a mount of the whole filesystem", cli_quote(r->dir));
     else
         status = restore_all(cli, &t, json_object_get(doc, "directories"));
-    wire_arena_fini(&t.mount.a);
     context_close(&t.context);
     close_fd(&t.top);
     free(t.in_cluster);

@@ -7,51 +7,64 @@
 #include <string.h>
 #include <unistd.h>
 
-int mount_request(struct mount_request *q, int fd, uint16_t type, const void *req, void *res)
+int mount_request_from(int fd, int source, uint16_t type, const void *req, void *res)
 {
+    static struct tercet_message m;
+    static struct wire_arena arena;
     struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), req);
     struct tercet_proof proof;
 
-    q->m.type = type;
-    q->m.len = b->len;
-    q->m.status = 0;
-    if (b->len > sizeof q->m.body) {
-        buf_unref(b);
-        return -E2BIG;
-    }
-    memcpy(q->m.body, b->data, b->len);
+    m = (struct tercet_message){.type = type, .len = b->len};
+    memcpy(m.body, b->data, MIN(b->len, sizeof m.body));
     buf_unref(b);
-    if (q->source > 0 && sizeof q->m.body - q->m.len >= sizeof proof && ioctl(q->source, TERCET_IOC_PROOF, &proof) == 0)
-        memcpy(q->m.body + q->m.len, &proof, sizeof proof); /* Mounts of earlier releases neither give nor need one. */
-    if (ioctl(fd, TERCET_IOC_TRASH, &q->m) < 0)
+    if (m.len > sizeof m.body)
+        return -E2BIG;
+    if (source >= 0 && sizeof m.body - m.len >= sizeof proof && ioctl(source, TERCET_IOC_PROOF, &proof) == 0)
+        memcpy(m.body + m.len, &proof, sizeof proof); /* Mounts of earlier releases neither give nor need one. */
+    if (ioctl(fd, TERCET_IOC_TRASH, &m) < 0)
         return 1;
     memset(res, 0, schema_of(type, WIRE_REPLY)->size); /* A successful reply may have no body. */
-    if (q->m.status || q->m.len == 0)
-        return q->m.status;
-    wire_arena_reset(&q->a);
-    return wire_decode(slice_of(q->m.body, q->m.len), schema_of(type, WIRE_REPLY), &q->a, res);
+    if (m.status || m.len == 0)
+        return m.status;
+    wire_arena_reset(&arena);
+    return wire_decode(slice_of(m.body, m.len), schema_of(type, WIRE_REPLY), &arena, res);
 }
 
-int mount_report_error(const struct mount_request *q, const char *path, int r)
+int mount_request(int fd, uint16_t type, const void *req, void *res)
+{
+    return mount_request_from(fd, -1, type, req, res);
+}
+
+const char *mount_strerror(int r)
+{
+    return r == 1 ? strerror(errno) : tc_strerror(r);
+}
+
+int mount_report_error(const struct cli *cli, const char *what, const char *path, int r)
 {
     struct tercet_about about;
-    int fd, err = errno;
     bool ours;
+    int fd;
 
-    if (r == 1 && (err == ENOTTY || err == ENOSYS || err == EINVAL)) {
-        fd = open(path, O_RDONLY | O_CLOEXEC);
-        ours = fd >= 0 && mount_has_fd(fd) && ioctl(fd, TERCET_IOC_ABOUT, &about) == 0;
-        if (fd >= 0)
-            (void)close(fd);
-        if (ours)
-            return cli_fail(q->cli, FAIL_TOO_OLD, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
-                            cli_quote(path), about.version, q->what);
-        return mount_not_tercet(q->cli, path);
-    }
-    return cli_fail_on(q->cli, path, r == 1 ? err : r);
+    if (r != 1 || (errno != ENOTTY && errno != ENOSYS && errno != EINVAL))
+        return cli_fail_on(cli, path, r == 1 ? errno : r);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    ours = fd >= 0 && mount_has_fd(fd) && ioctl(fd, TERCET_IOC_ABOUT, &about) == 0;
+    close_fd(&fd);
+    if (!ours)
+        return mount_not_tercet(cli, path);
+    return cli_fail(cli, FAIL_TOO_OLD, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
+                    cli_quote(path), about.version, what);
 }
 
-int mount_request_open(const struct mount_request *q, const char *dir)
+const struct snapshot_item *snapshot_next(struct snapshot_cursor *c)
 {
-    return mount_dir_open(q->cli, dir, NULL);
+    while (c->status == 0 && c->next == c->res.items.n && !c->res.eof) {
+        c->status = mount_request(c->fd, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = c->after}, &c->res);
+        c->next = 0;
+    }
+    if (c->status || c->next == c->res.items.n)
+        return NULL;
+    c->after = c->res.items.items[c->next].k;
+    return &c->res.items.items[c->next++];
 }

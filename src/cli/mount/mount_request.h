@@ -5,26 +5,30 @@
  */
 #pragma once
 
+#include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
 #include "cli/tercet.h"
-#include "common/wire/wire.h"
+#include "common/wire/schedule.h"
 #include "fuse/control.h"
-
-/* The buffers for a series of requests. Set @cli and @what, zero the rest, and call wire_arena_fini() on @a at the end. */
-struct mount_request {
-    const struct cli *cli;
-    const char *what; /* the feature's name, for the message that the mount is too old to support it */
-    int source; /* a second open directory that the request names, as the source of a clone; 0 if none */
-    struct tercet_message m;
-    struct wire_arena a;
-};
 
 /*
  * Sends @req, a message of the given @type, through the directory @fd. Returns 0 with the reply in @res, which is valid until the next
- * request; 1 with errno set if the ioctl failed; or a negative error. After -E2BIG, ask for fewer items.
+ * request; 1 with errno set if the ioctl failed; or a negative error. After -E2BIG, ask for fewer items. Only the main thread may call it.
  */
-int mount_request(struct mount_request *q, int fd, uint16_t type, const void *req, void *res);
-/* Prints why mount_request() returned @r for the directory @path, and returns an exit status. */
-int mount_report_error(const struct mount_request *q, const char *path, int r);
-/* Opens @dir for requests. Returns the descriptor, or -1 after printing the reason. */
-int mount_request_open(const struct mount_request *q, const char *dir);
+int mount_request(int fd, uint16_t type, const void *req, void *res);
+/* The same for a request that names a second open directory, such as the @source of a clone. */
+int mount_request_from(int fd, int source, uint16_t type, const void *req, void *res);
+/* The text for the failure @r of mount_request(). */
+const char *mount_strerror(int r);
+/* Prints why mount_request() returned @r for the directory @path, and returns an exit status. @what names the feature that was used. */
+int mount_report_error(const struct cli *cli, const char *what, const char *path, int r);
+
+/* A position in the list of the snapshots that contain the directory @fd. Set @fd and zero the rest. */
+struct snapshot_cursor {
+    int fd;
+    int status; /* of mount_request() */
+    uint32_t next, after;
+    struct snapshot_list_res res;
+};
+/* Returns the next snapshot, or NULL at the end or after a failure. No other request may come between two calls. */
+const struct snapshot_item *snapshot_next(struct snapshot_cursor *c);
