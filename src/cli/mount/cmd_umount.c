@@ -28,12 +28,12 @@
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
 
-#define UNMOUNT_MS 2000 /* for this step, whatever the one before took */
+#define UNMOUNT_NS (2 * NS_PER_S) /* for this step, whatever the one before took */
 
 /* The result of write_out(), unless it is the errno of a write that failed. */
 enum {
     FLUSH_DONE = 0,
-    FLUSH_LATE = -1,       /* as returned by in_process() */
+    FLUSH_LATE = -1,       /* as returned by process_run() */
     FLUSH_NO_ANSWER = 254, /* the mount gave up waiting for its servers */
     FLUSH_NOT_ASKED = 255, /* because of --force, missing permissions, or a daemon of the first release */
 };
@@ -45,62 +45,18 @@ struct umount {
     const struct cli *cli;
     const char *dir;
     uint64_t instance; /* from mounts_instance(), before the unmount */
-    uint64_t end_ms;
+    uint64_t end_ns;   /* when --timeout expires */
 };
 
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-/* Until the process behind @pidfd has ended, or the time is up: false. */
-static bool await_end(const struct umount *u, int pidfd)
-{
-    struct pollfd p = {.fd = pidfd, .events = POLLIN};
-    uint64_t now = now_ms();
-    int r;
-
-    do
-        r = poll(&p, 1, (int)MIN(u->end_ms > now ? u->end_ms - now : 0, (uint64_t)INT_MAX));
-    while (r < 0 && errno == EINTR);
-    return r > 0;
-}
-
-/* What it returns, at most 255; -1: the time was up, it is killed and left behind. */
-static int in_process(const struct umount *u, int (*fn)(const struct umount *u))
-{
-    pid_t pid = fork();
-    int fd, status;
-
-    if (pid == 0)
-        _exit(fn(u));
-    fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
-    if (fd >= 0 && !await_end(u, fd)) {
-        (void)kill(pid, SIGKILL);
-        /* It keeps the mount busy until the daemon has answered the interrupt. */
-        (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, UNMOUNT_MS);
-        (void)close(fd);
-        return -1;
-    }
-    if (fd >= 0)
-        (void)close(fd);
-    if (pid < 0 || waitpid(pid, &status, 0) < 0 || !WIFEXITED(status))
-        return EAGAIN;
-    return WEXITSTATUS(status);
-}
-
-static int write_out(const struct umount *u)
+static int write_out(void *dir)
 {
     struct stat st;
     int fd;
 
     (void)prctl(PR_SET_NAME, "umount"); /* a mount that has not reached its servers yet answers nobody else */
-    fd = open(u->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOTDIR && stat(u->dir, &st) == 0 && S_ISREG(st.st_mode)) /* a bind mount of one file */
-        fd = open(u->dir, O_RDONLY | O_CLOEXEC);
+    fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOTDIR && stat(dir, &st) == 0 && S_ISREG(st.st_mode)) /* a bind mount of one file */
+        fd = open(dir, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED))
         return FLUSH_DONE; /* The mount is dead or has never connected, so it holds no data. */
     if (fd < 0)
@@ -110,11 +66,11 @@ static int write_out(const struct umount *u)
     return errno == ENOTTY || errno == ENOSYS ? FLUSH_NOT_ASKED : errno;
 }
 
-static int unmount(const struct umount *u)
+static int unmount(void *dir)
 {
     /* -i: without umount.fuse.tercet, which calls us. -c: without looking at the mount point. */
-    const char *const as_root[] = {"umount", lazy ? (force ? "-iclf" : "-icl") : force ? "-icf" : "-ic", u->dir, NULL};
-    const char *const as_user[] = {"fusermount3", lazy ? "-uz" : "-u", u->dir, NULL};
+    const char *const as_root[] = {"umount", lazy ? (force ? "-iclf" : "-icl") : force ? "-icf" : "-ic", dir, NULL};
+    const char *const as_user[] = {"fusermount3", lazy ? "-uz" : "-u", dir, NULL};
     const char *const *argv = geteuid() == 0 ? as_root : as_user;
 
     (void)execvp(argv[0], (char *const *)(uintptr_t)argv);
@@ -131,7 +87,7 @@ static int await_daemon(const struct umount *u, const struct mount_daemon *daemo
 {
     enum daemon_outcome outcome;
 
-    if (!await_end(u, daemon->pidfd))
+    if (!process_await(daemon->pidfd, u->end_ns))
         return cli_fail(u->cli, FAIL_INCOMPLETE, "%s is unmounted, but its daemon is still flushing data after %llu s; it continues in the "
                         "background", cli_quote(u->dir), (unsigned long long)timeout_s);
     outcome = mount_daemon_outcome(daemon);
@@ -164,20 +120,16 @@ static int await_rest(const struct umount *u, const char *dev, const struct moun
     return await_daemon(u, daemon, written);
 }
 
-static int umount_dir(struct umount *u, const struct mountinfo *m)
+static int umount_dir(const struct cli *cli, struct mountinfo *m)
 {
+    const struct umount *u = &(struct umount){.cli = cli, .dir = m->dir, .instance = mounts_instance(m->dev),
+                                              .end_ns = monotonic_ns() + MIN(timeout_s, (uint64_t)INT_MAX) * NS_PER_S};
     struct mount_daemon daemon = mount_daemon_open(m);
-    uint64_t end_ms = u->end_ms;
-    int written, r;
+    int written = FLUSH_NOT_ASKED, r;
 
-    u->dir = m->dir;
-    u->instance = mounts_instance(m->dev);
-    if (force) /* The mount is asked briefly, and only if the daemon's exit status may not become known. */
-        u->end_ms = now_ms() + UNMOUNT_MS;
-    written = force && daemon.record >= 0 ? FLUSH_NOT_ASKED : in_process(u, write_out);
-    u->end_ms = MAX(end_ms, now_ms() + UNMOUNT_MS);
-    r = in_process(u, unmount);
-    u->end_ms = end_ms;
+    if (!force || daemon.record < 0) /* With --force, the mount is asked briefly, and only if the daemon's outcome may stay unknown. */
+        written = process_run(write_out, m->dir, force ? monotonic_ns() + UNMOUNT_NS : u->end_ns);
+    r = process_run(unmount, m->dir, MAX(u->end_ns, monotonic_ns() + UNMOUNT_NS));
     if (r == 0)
         r = await_rest(u, m->dev, &daemon, written);
     else if (r < 0)
@@ -192,14 +144,13 @@ static int umount_dir(struct umount *u, const struct mountinfo *m)
 
 static int run(struct context *c)
 {
-    struct umount u = {.cli = c->cli, .end_ms = now_ms() + MIN(timeout_s, (uint64_t)INT_MAX) * 1000};
     const char *dir = c->cli->args[0];
     struct mountinfo m;
     int r = mounts_find(dir, &m), status;
 
     if (r < 0 && r != -EINVAL)
         return cli_fail_on(c->cli, dir, r);
-    status = r < 0 ? cli_fail(c->cli, FAIL_NOT_TERCET, "%s is not a Tercet mount point", cli_quote(dir)) : umount_dir(&u, &m);
+    status = r < 0 ? cli_fail(c->cli, FAIL_NOT_TERCET, "%s is not a Tercet mount point", cli_quote(dir)) : umount_dir(c->cli, &m);
     if (c->json)
         json_print_line(json_pack("{s:b}", "unmounted", status == 0));
     return status;

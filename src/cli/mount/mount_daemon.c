@@ -4,17 +4,19 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <stdlib.h>
+#include <poll.h>
+#include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/helpers.h"
 #include "cli/mount/mount_table.h"
 #include "fuse/control.h"
 
 #define INFO_EXIT (1u << 3) /* PIDFD_INFO_EXIT, since Linux 6.15 */
+#define KILL_MS 2000
 
 static DIR *proc_list(const char *pid, const char *name)
 {
@@ -188,4 +190,36 @@ enum daemon_outcome mount_daemon_outcome(const struct mount_daemon *d)
     if (!read_record(d->record, &r))
         return outcome_without_record(d->pidfd);
     return r.succeeded ? DAEMON_SUCCEEDED : DAEMON_FAILED;
+}
+
+/* ---- waiting for processes ---- */
+
+bool process_await(int pidfd, uint64_t end_ns)
+{
+    int r;
+
+    do {
+        uint64_t left_ms = (end_ns - MIN(end_ns, monotonic_ns())) / NS_PER_MS;
+
+        r = poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, (int)MIN(left_ms, (uint64_t)INT_MAX));
+    } while (r < 0 && errno == EINTR);
+    return r > 0;
+}
+
+int process_run(int (*fn)(void *arg), void *arg, uint64_t end_ns)
+{
+    pid_t pid = fork();
+    int fd, status;
+    bool late;
+
+    if (pid == 0)
+        _exit(fn(arg));
+    fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
+    late = fd >= 0 && !process_await(fd, end_ns);
+    if (late && kill(pid, SIGKILL) == 0) /* It keeps the mount busy until the daemon has answered the interrupt. */
+        (void)process_await(fd, monotonic_ns() + KILL_MS * NS_PER_MS);
+    close_fd(&fd);
+    if (late)
+        return -1;
+    return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) ? WEXITSTATUS(status) : EAGAIN;
 }

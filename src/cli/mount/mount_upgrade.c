@@ -16,29 +16,32 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/mount/mount_daemon.h"
 #include "cli/mount/mount_table.h"
 #include "common/base/build.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
 
-#define WAIT_MS 60000
+#define WAIT_NS (60 * NS_PER_S)
 #define ATTEMPTS 3
 
 /* What the child has found, in memory that it shares with the parent. Only the parent prints, so that --json collects everything. */
 struct outcome {
+    const char *dir;
+    bool dry_run;
     struct tercet_about before, after;
     int open_error, replace_error, after_error;
 };
 
-static void upgrade(const char *dir, bool dry_run, struct outcome *o)
+static void upgrade(struct outcome *o)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(o->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0)
         o->open_error = errno;
     else if (ioctl(fd, TERCET_IOC_ABOUT, &o->before) != 0)
         o->replace_error = EOPNOTSUPP;
-    else if (!dry_run && ioctl(fd, TERCET_IOC_REPLACE) != 0)
+    else if (!o->dry_run && ioctl(fd, TERCET_IOC_REPLACE) != 0)
         o->replace_error = errno;
     if (fd >= 0 && o->replace_error != EOPNOTSUPP && ioctl(fd, TERCET_IOC_ABOUT, &o->after) != 0)
         o->after_error = errno;
@@ -47,8 +50,8 @@ static void upgrade(const char *dir, bool dry_run, struct outcome *o)
 /* The supervisor of ae601a4 can mistake a daemon whose threads are slow to exit for one that crashed, and restart the old program. */
 static bool old_program_restarted(const struct outcome *o)
 {
-    return !o->after_error && o->replace_error != ENOEXEC && o->after.generation > o->before.generation && !o->after.went_back &&
-           strcmp(o->after.version, UNNUMBERED_VERSION) == 0;
+    return !o->dry_run && !o->after_error && o->replace_error != ENOEXEC && o->after.generation > o->before.generation &&
+           !o->after.went_back && strcmp(o->after.version, UNNUMBERED_VERSION) == 0;
 }
 
 static int report(const struct cli *cli, const char *dir, const struct outcome *o)
@@ -60,7 +63,7 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     if (error == EOPNOTSUPP)
         return cli_fail(cli, FAIL_TOO_OLD, "%s: this mount cannot be upgraded while in use; remount it with `tercet umount %s && mount %s`",
                         cli_quote(dir), cli_quote(dir), cli_quote(dir));
-    if (cli_given(cli, "dry-run")) {
+    if (o->dry_run) {
         printf("The daemon of %s (version %s) would be replaced with the installed version.\n", cli_quote(dir), o->before.version);
         return CLI_OK;
     }
@@ -79,33 +82,16 @@ static int report(const struct cli *cli, const char *dir, const struct outcome *
     return CLI_OK;
 }
 
-static int upgrade_in_child(const struct cli *cli, const char *dir, struct outcome *o)
+static int upgrade_in_child(void *arg)
 {
-    struct pollfd p = {.events = POLLIN};
-    int status, ready;
-    pid_t pid = fork();
+    struct outcome *o = arg;
 
-    if (pid == 0) {
-        upgrade(dir, cli_given(cli, "dry-run"), o);
-        for (int attempt = 1; attempt < ATTEMPTS && old_program_restarted(o); attempt++) {
-            *o = (struct outcome){0};
-            upgrade(dir, cli_given(cli, "dry-run"), o);
-        }
-        _exit(0);
+    upgrade(o);
+    for (int attempt = 1; attempt < ATTEMPTS && old_program_restarted(o); attempt++) {
+        *o = (struct outcome){.dir = o->dir};
+        upgrade(o);
     }
-    p.fd = pid < 0 ? -1 : (int)syscall(SYS_pidfd_open, pid, 0);
-    if (p.fd < 0)
-        return cli_fail_on(cli, dir, errno);
-    ready = poll(&p, 1, WAIT_MS);
-    (void)close(p.fd);
-    if (ready <= 0) {
-        (void)kill(pid, SIGKILL);
-        return cli_fail(cli, FAIL_UNREACHABLE, "%s does not respond, possibly because the servers are down%s", cli_quote(dir),
-                        cli_given(cli, "dry-run") ? "" : "; it will be upgraded once it responds");
-    }
-    if (waitpid(pid, &status, 0) != pid || status != 0)
-        return cli_fail(cli, FAIL_AGAIN, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
-    return report(cli, dir, o);
+    return 0;
 }
 
 static int upgrade_one(const struct cli *cli, const char *dir)
@@ -115,7 +101,15 @@ static int upgrade_one(const struct cli *cli, const char *dir)
 
     if (o == MAP_FAILED)
         return cli_fail_on(cli, dir, errno);
-    status = upgrade_in_child(cli, dir, o);
+    *o = (struct outcome){.dir = dir, .dry_run = cli_given(cli, "dry-run")};
+    status = process_run(upgrade_in_child, o, monotonic_ns() + WAIT_NS);
+    if (status < 0)
+        status = cli_fail(cli, FAIL_UNREACHABLE, "%s does not respond, possibly because the servers are down%s", cli_quote(dir),
+                          o->dry_run ? "" : "; it will be upgraded once it responds");
+    else if (status > 0)
+        status = cli_fail(cli, FAIL_AGAIN, "%s: the upgrade was interrupted; run this command again", cli_quote(dir));
+    else
+        status = report(cli, dir, o);
     (void)munmap(o, sizeof *o);
     return status;
 }
