@@ -121,50 +121,44 @@ static char *escaped(const char *text)
 {
     char *out = tc_calloc(4, strlen(text) + 1), *to = out;
 
-    for (; *text; text++) {
-        if (strchr(" \t\n\\#", *text))
-            to += snprintf(to, 5, "\\%03o", (unsigned)*text);
-        else
-            *to++ = *text;
-    }
+    for (; *text; text++)
+        to += snprintf(to, 5, strchr(" \t\n\\#", *text) ? "\\%03o" : "%c", (unsigned char)*text);
     return out;
 }
 
 /* Whether the comma-separated @list has the option that @word begins with. */
 static bool has_option(const char *list, const char *word)
 {
-    size_t n = strcspn(word, ",");
-
-    for (const char *at = list; at; at = strchr(at, ',')) {
-        at += *at == ',';
-        if (strcspn(at, ",") == n && strncmp(at, word, n) == 0)
+    FOR_EACH_WORD(list, n, ",") {
+        if (n == strcspn(word, ",") && strncmp(list, word, n) == 0)
             return true;
     }
-    return n == 0;
+    return false;
 }
 
 /* An existing entry keeps its type and options, so they must be the requested ones. Returns 0 or an exit status. */
-static int check_entry(const struct mount *m)
+static int check_entry(const struct mount *m, const struct mntent *e)
+{
+    const char *word = mount_options;
+
+    if (strcmp(e->mnt_type, "tercet") != 0 && strcmp(e->mnt_type, "fuse.tercet") != 0)
+        return cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry of type %s for %s; nothing was changed", e->mnt_type,
+                        cli_quote(m->dir));
+    FOR_EACH_WORD(word, n, ",") {
+        if (!has_option(e->mnt_opts, word))
+            return cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. Add "
+                            "the option there, unmount, and run this command again", cli_quote(m->dir), (int)n, word);
+    }
+    return 0;
+}
+
+static int check_fstab(const struct mount *m)
 {
     FILE *f = setmntent(FSTAB, "re");
-    char line[4096];
-    struct mntent e;
     int status = 0;
 
-    while (f && status == 0 && getmntent_r(f, &e, line, sizeof line)) {
-        if (strcmp(e.mnt_dir, m->dir) != 0)
-            continue;
-        if (strcmp(e.mnt_type, "tercet") != 0 && strcmp(e.mnt_type, "fuse.tercet") != 0)
-            status = cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry of type %s for %s; nothing was changed", e.mnt_type,
-                              cli_quote(m->dir));
-        for (const char *word = mount_options; word && status == 0; word = strchr(word, ',')) {
-            word += *word == ',';
-            if (!has_option(e.mnt_opts, word))
-                status = cli_fail(m->s.cli, FAIL_EXISTS, FSTAB " already has an entry for %s without the option %.*s; nothing was changed. "
-                                  "Add the option there, unmount, and run this command again", cli_quote(m->dir), (int)strcspn(word, ","),
-                                  word);
-        }
-    }
+    for (const struct mntent *e; f && status == 0 && (e = getmntent(f));)
+        status = strcmp(e->mnt_dir, m->dir) == 0 ? check_entry(m, e) : 0;
     if (f)
         (void)endmntent(f);
     return status;
@@ -214,8 +208,9 @@ static int make_dir(const struct mount *m)
         return 0;
     if (daemon_make_parents(m->dir, why, sizeof why) < 0)
         return cli_failed(m->s.cli, "%s", why);
-    return mkdir(m->dir, 0) == 0 || errno == EEXIST ? 0 : cli_fail(m->s.cli, failure_of(errno), "cannot create %s: %s", cli_quote(m->dir),
-                                                                   strerror(errno));
+    if (mkdir(m->dir, 0) < 0 && errno != EEXIST)
+        return cli_fail(m->s.cli, failure_of(errno), "cannot create %s: %s", cli_quote(m->dir), strerror(errno));
+    return 0;
 }
 
 /* Replaces @was with @text. systemd generates its mount units from the file, so it has to read it again. */
@@ -308,7 +303,7 @@ static int configure(struct mount *m)
 {
     char *was, *text, *then;
     struct mountinfo now;
-    int status = check_entry(m);
+    int status = check_fstab(m);
 
     m->mounted = mountinfo_find(m->dir, &now);
     if (status == 0 && m->mounted && strcmp(now.type, "fuse.tercet") != 0)
@@ -340,11 +335,8 @@ static char *key_of(const char *options)
 {
     const char *key = NULL;
 
-    for (const char *at = options; at; at = strchr(at, ',')) {
-        at += *at == ',';
-        if (strncmp(at, "key=", 4) == 0)
-            key = at + 4;
-    }
+    FOR_EACH_WORD(options, n, ",")
+        key = strncmp(options, "key=", 4) == 0 ? options + 4 : key;
     return key ? tc_asprintf("%.*s", (int)strcspn(key, ","), key) : NULL;
 }
 

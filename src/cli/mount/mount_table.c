@@ -35,10 +35,10 @@ size_t proc_read(const char *pid, const char *file, char *buf, size_t size)
     return n;
 }
 
-/* Appends to the text @found the mount points of @dev in the namespace of process @pid, and counts them in *@n. */
-static char *add_places(char *found, unsigned *n, const char *pid, const char *dev)
+/* Prints to @out the mount points of @dev in the namespace of process @pid, and counts them in *@n. */
+static void print_places(FILE *out, unsigned *n, const char *pid, const char *dev)
 {
-    char path[64], name[64], *more;
+    char path[64], name[64];
     struct mountinfo m;
     FILE *f;
 
@@ -49,13 +49,10 @@ static char *add_places(char *found, unsigned *n, const char *pid, const char *d
             continue;
         (void)proc_read(pid, "comm", name, sizeof(name));
         name[strcspn(name, "\n")] = '\0';
-        more = tc_asprintf("%s%s%s in process %s (%s)", found ? found : "", found ? ", " : "", cli_quote(m.dir), pid, cli_quote(name));
-        free(found);
-        found = more;
+        fprintf(out, "%s%s in process %s (%s)", *n > 1 ? ", " : "", cli_quote(m.dir), pid, cli_quote(name));
     }
     if (f)
         (void)fclose(f);
-    return found;
 }
 
 /* Each FUSE superblock has a directory here, which is removed before its device number is freed. A successor's has a new inode. */
@@ -71,41 +68,36 @@ uint64_t mounts_instance(const char *dev)
 char *mounts_elsewhere(const char *dev, uint64_t instance)
 {
     DIR *d = opendir("/proc");
-    const struct dirent *e;
-    char *found = NULL, *more, path[64], ns[64], (*seen)[64] = NULL;
+    char *found, path[64];
+    ino_t *seen = NULL; /* mount namespaces */
     unsigned n = 0, n_seen = 0;
+    size_t size;
+    FILE *out = open_memstream(&found, &size);
 
-    while (d && (e = readdir(d))) {
-        bool known = false;
-        ssize_t len;
+    ASSERT(out);
+    for (const struct dirent *e; d && (e = readdir(d));) {
+        struct stat ns;
+        bool skip;
 
-        if (!isdigit(e->d_name[0]))
-            continue;
         (void)snprintf(path, sizeof(path), "/proc/%.16s/ns/mnt", e->d_name);
-        len = readlink(path, ns, sizeof(ns) - 1);
-        if (len <= 0)
-            continue;
-        ns[len] = '\0';
-        for (unsigned i = 0; i < n_seen && !known; i++)
-            known = strcmp(seen[i], ns) == 0;
-        if (known)
+        skip = !isdigit(e->d_name[0]) || stat(path, &ns) < 0;
+        for (unsigned i = 0; i < n_seen && !skip; i++)
+            skip = seen[i] == ns.st_ino;
+        if (skip)
             continue;
         seen = tc_realloc(seen, (n_seen + 1) * sizeof(*seen));
-        memcpy(seen[n_seen++], ns, sizeof(ns));
-        found = add_places(found, &n, e->d_name, dev);
+        seen[n_seen++] = ns.st_ino;
+        print_places(out, &n, e->d_name, dev);
     }
+    if (n > NAMED_MAX)
+        fprintf(out, " and %u more", n - NAMED_MAX);
+    (void)fclose(out);
     if (d)
         (void)closedir(d);
     free(seen);
-    if (mounts_instance(dev) != instance) { /* This comes last, because the number can be reused during the search. */
-        free(found);
-        return NULL;
-    }
-    if (n <= NAMED_MAX)
-        return found;
-    more = tc_asprintf("%s and %u more", found, n - NAMED_MAX);
-    free(found);
-    return more;
+    if (n == 0 || mounts_instance(dev) != instance) /* This comes last, because the number can be reused during the search. */
+        free(TAKE(found));
+    return found;
 }
 
 /* Unlike realpath(), the kernel resolves a trailing slash without a request to the mount, even in the target of a symbolic link. */
