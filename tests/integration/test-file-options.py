@@ -89,6 +89,16 @@ def upgrade_dry_run(m):
     assert m.served_by() != daemon
 
 
+def fstab_entry(c):
+    """Only the source of the entry changes, whatever lines surround it."""
+    server, point = c.status()['members'][0]['endpoint'].removeprefix('tcp://'), c.dir + '/point'
+    lines = '\n#old:/ {0} tercet ro 0 0\n  # {0}\n\n{1}:/ {0} tercet key={2} 0 0\nnone /other tmpfs defaults 0 0\n'
+    write(c.dir + '/fstab', lines.format(point, 'old', c.key))
+    shown = subprocess.check_output(['unshare', '-m', 'sh', '-c', 'mount --bind "$0"/fstab /etc/fstab && exec "$@"', c.dir,
+                                     program('tercet'), 'mount', '--dry-run', '-o', 'key=' + c.key, server, point], text=True)
+    assert lines.format(point, server, c.key) in shown and shown.count('/other') == 1, shown
+
+
 def main():
     need_fuse()
     need_root('taking snapshots and setting quotas')
@@ -101,6 +111,7 @@ def main():
             os.mkdir(top)
             case(top)
         upgrade_dry_run(m)
+        fstab_entry(c)
 
 
 if __name__ == '__main__':

@@ -164,36 +164,31 @@ static int check_fstab(const struct mount *m)
     return status;
 }
 
-/* Returns @text with the source of the mount point's entry replaced, or with a new entry appended. Frees @text. */
-static char *fstab_with(const struct mount *m, char *text)
+/* Returns @text with the source of the mount point's entry replaced, or with a new entry appended. The caller frees the result. */
+static char *fstab_with(const struct mount *m, const char *text)
 {
-    char *dir = escaped(m->dir), *source = escaped(m->source), *out = tc_strdup("");
+    char *dir = escaped(m->dir), *source = escaped(m->source), *out;
     bool there = false;
+    size_t size;
+    FILE *f = open_memstream(&out, &size);
 
-    for (char *line = text, *end; *line; line = end) {
-        char was[PATH_MAX], at[PATH_MAX], *more;
-        int rest = 0;
+    ASSERT(f);
+    for (const char *line = text, *end; *line; line = end) {
+        const char *first = line + strspn(line, " \t"), *gap = first + strcspn(first, " \t\n"), *second = gap + strspn(gap, " \t");
+        bool ours = *first != '#' && strcspn(second, " \t\n") == strlen(dir) && strncmp(second, dir, strlen(dir)) == 0;
 
         end = line + strcspn(line, "\n");
         end += *end == '\n';
-        if (*line != '#' && sscanf(line, " %4095s %4095s%n", was, at, &rest) == 2 && strcmp(at, dir) == 0) {
-            there = true;
-            more = tc_asprintf("%s%s %s%.*s", out, source, dir, (int)(end - line - rest), line + rest);
-        } else {
-            more = tc_asprintf("%s%.*s", out, (int)(end - line), line);
-        }
-        free(out);
-        out = more;
+        if (ours)
+            fprintf(f, "%s %.*s", source, (int)(end - second), second);
+        else
+            fprintf(f, "%.*s", (int)(end - line), line);
+        there = there || ours;
     }
-    if (!there) {
-        size_t n = strlen(out);
-        char *more = tc_asprintf("%s%s%s %s tercet _netdev,nofail%s%s 0 0\n", out, n && out[n - 1] != '\n' ? "\n" : "", source, dir,
-                                 mount_options ? "," : "", mount_options ? mount_options : "");
-
-        free(out);
-        out = more;
-    }
-    free(text);
+    if (!there)
+        fprintf(f, "%s%s %s tercet _netdev,nofail%s%s 0 0\n", *text && text[strlen(text) - 1] != '\n' ? "\n" : "", source, dir,
+                mount_options ? "," : "", mount_options ? mount_options : "");
+    (void)fclose(f);
     free(dir);
     free(source);
     return out;
@@ -314,7 +309,7 @@ static int configure(struct mount *m)
     if (status != 0)
         return status;
     was = config_text_read(FSTAB);
-    text = fstab_with(m, tc_strdup(was ? was : ""));
+    text = fstab_with(m, was ? was : "");
     then = tc_asprintf("%s would be mounted", cli_quote(m->dir));
     status = m->s.dry ? setup_print_dry(&m->s, FSTAB, text, then) : install(m, &now, was, text);
     free(was);
