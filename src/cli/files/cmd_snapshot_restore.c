@@ -22,16 +22,10 @@
 struct restore {
     struct cli *cli;
     const char *name;
-    char *dir_quoted, *name_quoted;
     bool json;
     int snapshots; /* the snapshot directory of the live directory */
     struct rollback r;
 };
-
-static char *quote(const char *s)
-{
-    return text_quote(s, strlen(s));
-}
 
 /* Opens the snapshot, and verifies that it shows the live directory and nothing else. Returns the descriptor or -errno. */
 static int saved_open(const struct restore *c)
@@ -58,7 +52,7 @@ static int open_all(struct restore *c)
     free(path);
     c->r.live = open(c->r.path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (c->r.live < 0 && (errno == ENOTDIR || errno == ELOOP))
-        return cli_fail(c->cli, FAIL_REFUSED, "%s: is a symbolic link; name the directory itself", c->dir_quoted);
+        return cli_fail(c->cli, FAIL_REFUSED, "%s: is a symbolic link; name the directory itself", cli_quote(c->r.path));
     if (c->r.live < 0)
         return cli_fail_on(c->cli, c->r.path, errno);
     mount_snapdir(c->r.live, snapdir);
@@ -66,9 +60,9 @@ static int open_all(struct restore *c)
     c->r.saved = c->snapshots >= 0 && fstat(c->snapshots, &st) == 0 && ino_is_view(st.st_ino) ? saved_open(c) : -ENOENT;
     if (c->r.saved == -ENOENT)
         return cli_fail(c->cli, FAIL_NOT_FOUND, "%s is not in a snapshot called %s; see tercet snapshot list. If the directory was created "
-                        "again since, restore its parent", c->dir_quoted, c->name_quoted);
+                        "again since, restore its parent", cli_quote(c->r.path), cli_quote(c->name));
     if (c->r.saved < 0)
-        return cli_fail(c->cli, failure_of(c->r.saved), "%s: cannot open snapshot %s: %s", c->dir_quoted, c->name_quoted,
+        return cli_fail(c->cli, failure_of(c->r.saved), "%s: cannot open snapshot %s: %s", cli_quote(c->r.path), cli_quote(c->name),
                         strerror(-c->r.saved));
     return 0;
 }
@@ -82,7 +76,7 @@ static int save_present(struct restore *c)
         (void)snapshot_failed(c->cli, c->r.path, stamp, errno);
         return cli_failed(c->cli, "nothing was changed, because the present state could not be saved in a snapshot");
     }
-    command = tc_asprintf("tercet snapshot restore %s%s %s", *c->r.path == '-' ? "./" : "", c->dir_quoted, name);
+    command = tc_asprintf("tercet snapshot restore %s%s %s", *c->r.path == '-' ? "./" : "", cli_quote(c->r.path), name);
     if (c->json) {
         json_t *o = json_pack("{s:s, s:s}", "undo_snapshot", name, "undo_command", command);
 
@@ -107,7 +101,7 @@ static int may_save_present(const struct restore *c)
     if (geteuid() == 0 || (fstat(c->r.live, &st) == 0 && st.st_uid == geteuid()))
         return 0;
     return cli_fail(c->cli, FAIL_PERMISSION, "%s: nothing would be changed, because only its owner and root can save the present state in "
-                    "a snapshot", c->dir_quoted);
+                    "a snapshot", cli_quote(c->r.path));
 }
 
 static void planned(struct rollback *r, const char *action, const char *path)
@@ -164,12 +158,12 @@ static void print_text(const struct restore *c)
     for (size_t i = 0; i < r->n_problems; i++)
         (void)cli_failed(c->cli, "%s: %s", cli_quote(r->problems[i].path), r->problems[i].reason);
     if (r->refused) {
-        printf("%s %s rolled back to snapshot %s\n", c->dir_quoted, r->dry_run ? "would not be" : "was not", c->name_quoted);
+        printf("%s %s rolled back to snapshot %s\n", cli_quote(r->path), r->dry_run ? "would not be" : "was not", cli_quote(c->name));
         return;
     }
     printf("%s %s %s to snapshot %s: %" PRIu64 " restored, %" PRIu64 " deleted, %" PRIu64 " moved back, %" PRIu64 " unchanged",
-           c->dir_quoted, r->dry_run ? "would be" : "was", r->n_problems ? "only partly rolled back" : "rolled back", c->name_quoted,
-           r->restored, r->deleted, r->moved, r->unchanged);
+           cli_quote(r->path), r->dry_run ? "would be" : "was", r->n_problems ? "only partly rolled back" : "rolled back",
+           cli_quote(c->name), r->restored, r->deleted, r->moved, r->unchanged);
     if (r->n_problems)
         printf(", %zu not restored (listed above)", r->n_problems);
     putchar('\n');
@@ -180,7 +174,7 @@ static void print_notes(const struct restore *c)
     (void)fflush(stdout);
     if (c->r.top_settings_differ && !c->json)
         cli_note(c->cli, "%s itself keeps its present quota, snapshot schedule and trash retention, which differ from the snapshot's",
-                 c->dir_quoted);
+                 cli_quote(c->r.path));
     if (c->r.settings_unrecorded)
         cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules and "
                  "trash retentions of the directories that had been deleted");
@@ -188,24 +182,20 @@ static void print_notes(const struct restore *c)
 
 int snapshot_restore(struct context *x)
 {
-    struct cli *cli = x->cli;
-    const char *dir = cli->args[0], *name = cli->args[1];
-    bool dry_run = snapshot_options.dry_run, json = x->json;
-    struct restore c = {.cli = cli, .name = name, .dir_quoted = quote(dir), .name_quoted = quote(name), .json = json, .snapshots = -1,
-                        .r = {.context = x, .path = dir, .saved = -1, .live = -1, .dry_run = dry_run,
-                              .planned = planned, .changes = json && dry_run ? json_array() : NULL}};
+    bool dry_run = snapshot_options.dry_run;
+    struct restore c = {.cli = x->cli, .name = x->cli->args[1], .json = x->json, .snapshots = -1,
+                        .r = {.context = x, .path = x->cli->args[0], .saved = -1, .live = -1, .dry_run = dry_run, .planned = planned,
+                              .changes = x->json && dry_run ? json_array() : NULL}};
     int status = open_all(&c);
 
-    if (status == 0 && !dry_run)
-        status = save_present(&c);
-    else if (status == 0)
-        status = may_save_present(&c);
+    if (status == 0)
+        status = dry_run ? may_save_present(&c) : save_present(&c);
     if (status == 0) {
         if (!dry_run)
             (void)ioctl(c.r.live, TERCET_IOC_CLONES); /* A cluster that cannot clone copies the data. */
         rollback_run(&c.r);
         finish(&c);
-        (json ? print_json : print_text)(&c);
+        (c.json ? print_json : print_text)(&c);
         print_notes(&c);
         status = c.r.n_problems ? CLI_FAILED : 0;
     }
@@ -213,7 +203,5 @@ int snapshot_restore(struct context *x)
         (void)close(*fd);
     rollback_problems_clear(&c.r);
     json_decref(c.r.changes);
-    free(c.dir_quoted);
-    free(c.name_quoted);
     return status;
 }

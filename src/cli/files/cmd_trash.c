@@ -41,10 +41,8 @@ static int read_below(struct trash *t, int fd, const char *dir, struct trash_ent
 {
     int r = trash_read(fd, (struct trash_list_req){.since = t->since}, l);
 
-    if (r)
-        return trash_refused(t, dir, r);
     entries_select(t, l);
-    return 0;
+    return r ? trash_refused(t, dir, r) : 0;
 }
 
 /* @path is no existing directory. Reads the content of the newest deleted directory with that path, or the versions of the file. */
@@ -74,7 +72,7 @@ static const char *kind_of(uint32_t mode)
 
 static void print_json(const struct trash_entries *l, const char *dir)
 {
-    json_t *o = json_object(), *list = json_array();
+    json_t *list = json_array();
 
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *it = &l->items[i];
@@ -90,10 +88,7 @@ static void print_json(const struct trash_entries *l, const char *dir)
             json_object_set_new(one, "files", json_integer((json_int_t)it->files));
         json_array_append_new(list, one);
     }
-    json_object_set_new(o, "directory", json_name(dir));
-    json_object_set_new(o, "keep_seconds", json_integer((json_int_t)l->keep));
-    json_object_set_new(o, "removed", list);
-    json_print(o);
+    json_print(json_pack("{s:o, s:I, s:o}", "directory", json_name(dir), "keep_seconds", (json_int_t)l->keep, "removed", list));
 }
 
 static void print_lines(const struct trash_entries *l)
@@ -174,9 +169,8 @@ static int do_empty(struct trash *t, int n, char **dirs)
     uint64_t files = 0, bytes = 0, denied = 0, pairs[2 * DROP_PAIRS];
     struct trash_entries l = {0};
     char text[16];
-    int fd, status;
+    int fd = mount_dir_open(t->cli, dir, NULL), status;
 
-    fd = mount_dir_open(t->cli, dir, NULL);
     if (fd < 0)
         return CLI_FAILED;
     status = read_below(t, fd, dir, &l);

@@ -161,28 +161,24 @@ static int look_from(struct versions *v, int fd, const char *dir, const char *re
 /* Searches the snapshots of the ancestor directories, up to the root of the mount. */
 static void look_above(struct versions *v)
 {
-    char dir[PATH_MAX], rest[2 * PATH_MAX];
+    char dir[PATH_MAX], *whole;
     struct stat here, above;
-    char *slash;
+    bool outside = false; /* of the mount */
 
     if (!realpath(v->dir, dir) || fstat(v->fd, &here) < 0)
         return;
-    snprintf(rest, sizeof rest, "%s", v->rest);
-    while ((slash = strrchr(dir, '/')) && slash > dir) {
-        char longer[2 * PATH_MAX];
+    whole = tc_asprintf("%s/%s", dir, v->rest);
+    for (char *slash; !outside && (slash = strrchr(dir, '/')) && slash > dir;) {
         int fd;
 
-        if (snprintf(longer, sizeof longer, "%s/%s", slash + 1, rest) >= (int)sizeof longer)
-            return;
-        memcpy(rest, longer, sizeof rest);
         *slash = '\0';
         fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (fd >= 0 && fstat(fd, &above) == 0 && above.st_dev == here.st_dev)
-            (void)look_from(v, fd, dir, rest); /* Inaccessible directories are skipped. */
-        else if (fd >= 0)
-            *dir = '\0';
+        outside = fd >= 0 && (fstat(fd, &above) < 0 || above.st_dev != here.st_dev);
+        if (fd >= 0 && !outside) /* Inaccessible directories are skipped. */
+            (void)look_from(v, fd, dir, whole + (slash - dir) + 1);
         close_fd(&fd);
     }
+    free(whole);
 }
 
 /* ---- the trash and the current file ---- */
@@ -366,9 +362,10 @@ static int bring_back(struct versions *v, const char *path, const struct file_ve
         do
             asked = trash_ask_change(v->fd, &req, &res);
         while (asked == 0 && res.more);
-        if (asked)
-            r = asked == -TC_E_NOENT ? cli_fail(cli, FAIL_NOT_FOUND, "%s: that version is no longer in the trash",
-                                                cli_quote(path)) : mount_report_error(v->cli, "snapshot lists", path, asked);
+        if (asked == -TC_E_NOENT)
+            r = cli_fail(cli, FAIL_NOT_FOUND, "%s: that version is no longer in the trash", cli_quote(path));
+        else if (asked)
+            r = mount_report_error(cli, "snapshot lists", path, asked);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
         r = cli_fail(cli, FAIL_INCOMPLETE, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir),
