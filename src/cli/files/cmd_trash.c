@@ -6,17 +6,13 @@
  * with the caller's permissions. trash_keep_read(), which parses a retention, is exported for other commands.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/files/trash.h"
-#include "common/base/text.h"
-#include "common/env/resolver.h"
 
 static struct trash trash;
 static const char *since;

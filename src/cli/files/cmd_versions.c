@@ -10,7 +10,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +18,6 @@
 
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
-#include "common/env/resolver.h"
 #include "namespace/versions.h"
 
 static const char *wanted; /* the value of --restore, or NULL */

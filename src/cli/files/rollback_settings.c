@@ -9,9 +9,7 @@
  */
 #include "cli/files/rollback_int.h"
 
-#include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <time.h>
 #include <unistd.h>
 

@@ -10,7 +10,6 @@
  * Entries that were deleted before --since stay in the trash, and so does an SQLite journal whose database exists. A deleted directory
  * whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk continues.
  */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

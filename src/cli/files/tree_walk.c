@@ -2,12 +2,9 @@
 /* Walks a directory in a snapshot and its live counterpart side by side, for snapshot rollback (see tree_walk.h). */
 #include "cli/files/tree_walk.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <sys/sysmacros.h>
-#include <unistd.h>
 
 #define OPEN_LEVELS 16u /* Deeper directories are closed while the walk is below them. */
 

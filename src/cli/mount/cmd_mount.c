@@ -8,7 +8,6 @@
  * died or it has never connected, and fails otherwise. Any access to such a mount may hang, so it is probed with the timeouts of
  * mount_cluster.h.
  */
-#include <inttypes.h>
 #include <limits.h>
 #include <mntent.h>
 #include <stdio.h>

@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
 
 int mount_request_from(int fd, int source, uint16_t type, const void *req, void *res)
 {

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "common/base/base.h"
-#include "common/env/mountinfo.h"
 
 #define NAMED_MAX 5 /* the most mount points that mounts_elsewhere() lists */
 #define LINKS_MAX 40 /* the most symbolic links that the kernel follows */
