@@ -43,6 +43,14 @@ void rollback_problems_clear(struct rollback *r)
     r->n_problems = 0;
 }
 
+const char *run_path(struct run *x, const char *name)
+{
+    char *path = walk_path(&x->walk, name), *kept = pool_copy(&x->walk.pool, path, strlen(path));
+
+    free(path);
+    return kept;
+}
+
 void run_problem(struct run *x, const char *name, const char *what, int err)
 {
     if (x->walk.depth)
@@ -501,7 +509,8 @@ static void change_all(struct run *x)
 
 void rollback_run(struct rollback *r)
 {
-    struct run *x = &(struct run){.r = r, .walk.top = {[SAVED] = r->saved, [LIVE] = r->live}};
+    struct run *x = &(struct run){.r = r, .matches.limit = SIZE_MAX,
+                                  .walk = {.top = {[SAVED] = r->saved, [LIVE] = r->live}, .pool.limit = SIZE_MAX}};
 
     survey(x, LIVE);
     survey(x, SAVED);

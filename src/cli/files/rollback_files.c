@@ -22,7 +22,7 @@
 struct match {
     uint64_t saved, live;    /* @live is 0 for a file that a plan would create. */
     const struct place *dir; /* One of its names, if the snapshot has several. */
-    char *name;
+    const char *name;
     const struct quota_scope *quota;
     bool is_new;
     UT_hash_handle by_saved, by_live;
@@ -33,7 +33,7 @@ struct tracked {
     uint64_t ino;
     bool missing;            /* One of its names in the snapshot has to be restored. */
     const struct place *dir; /* The first live name that was found to be in the way. */
-    char *name, *path;
+    const char *name, *path;
     bool restored, moved; /* It is back under a name of the snapshot; by a rename. */
     bool kept;            /* This pass has found it in the way, and could not delete it yet. */
     /* A hard link cannot lead into a quota, so the file is restored first under its name with this many quotas above it. */
@@ -88,22 +88,19 @@ static struct tracked *track(struct run *x, uint64_t ino)
     struct tracked *t = tracked_find(x, ino);
 
     if (!t) {
-        t = tc_calloc(1, sizeof(*t));
+        t = pool_alloc(&x->walk.pool, sizeof(*t));
         t->ino = ino;
         HASH_ADD(hh, x->tracked, ino, sizeof(t->ino), t);
     }
     return t;
 }
 
-static void locate(struct tracked *t, const struct place *dir, const char *name, char *path)
+/* @path is NULL if @dir is the current directory, and otherwise comes from run_path(). */
+static void locate(struct run *x, struct tracked *t, const struct place *dir, const char *name, const char *path)
 {
-    char *copy = tc_strdup(name);
-
-    free(t->name);
-    free(t->path);
     t->dir = dir;
-    t->name = copy;
-    t->path = path;
+    t->name = pool_copy(&x->walk.pool, name, strlen(name));
+    t->path = path ? path : run_path(x, name);
 }
 
 static bool is_at(const struct run *x, const struct tracked *t, const char *name)
@@ -117,7 +114,7 @@ static struct tracked *in_the_way(struct run *x, const char *name, const struct 
     struct tracked *t = track(x, is->st_ino);
 
     if (!t->name)
-        locate(t, walk_here(&x->walk)->place, name, walk_path(&x->walk, name));
+        locate(x, t, walk_here(&x->walk)->place, name, NULL);
     return t->missing && !t->restored && is_at(x, t, name) ? t : NULL;
 }
 
@@ -134,7 +131,7 @@ static bool stray_make_way(struct run *x, struct tracked *t, const char *name)
     bool done = renameat2(here(x, LIVE), t->name, here(x, LIVE), spare, RENAME_NOREPLACE) == 0;
 
     if (done)
-        locate(t, t->dir, spare, walk_path(&x->walk, spare));
+        locate(x, t, t->dir, spare, NULL);
     else
         run_problem(x, t->name, "cannot rename", -errno);
     free(spare);
@@ -191,10 +188,10 @@ static void matched(struct run *x, const char *name, const struct stat *was, uin
     }
     if (was->st_nlink == 1 && !(is_new && live))
         return;
-    m = tc_calloc(1, sizeof(*m));
+    m = pool_alloc(&x->matches, sizeof(*m));
     *m = (struct match){.saved = was->st_ino, .live = live, .is_new = is_new, .dir = walk_here(&x->walk)->place,
                         .quota = walk_here(&x->walk)->quota};
-    m->name = was->st_nlink > 1 ? tc_strdup(name) : NULL;
+    m->name = was->st_nlink > 1 ? pool_copy(&x->matches, name, strlen(name)) : NULL;
     HASH_ADD(by_saved, x->by_saved, saved, sizeof(m->saved), m);
     if (live)
         HASH_ADD(by_live, x->by_live, live, sizeof(m->live), m);
@@ -205,37 +202,21 @@ static void match_drop(struct run *x, struct match *m)
     HASH_DELETE(by_saved, x->by_saved, m);
     if (m->live)
         HASH_DELETE(by_live, x->by_live, m); // NOLINT(clang-analyzer-core.NullDereference): it does not follow uthash
-    free(m->name);
-    free(m);
 }
 
 void files_forget_plan(struct run *x)
 {
-    struct match *m = x->by_saved, *next;
-
     HASH_CLEAR(by_live, x->by_live);
     HASH_CLEAR(by_saved, x->by_saved);
-    for (; m; m = next) {
-        next = m->by_saved.next;
-        free(m->name);
-        free(m);
-    }
+    wire_arena_fini(&x->matches);
     for (struct tracked *t = x->tracked; t; t = t->hh.next)
         t->restored = t->moved = false;
 }
 
 void files_free(struct run *x)
 {
-    struct tracked *t = x->tracked, *next;
-
     files_forget_plan(x);
     HASH_CLEAR(hh, x->tracked);
-    for (; t; t = next) {
-        next = t->hh.next;
-        free(t->name);
-        free(t->path);
-        free(t);
-    }
 }
 
 /* ---- comparing ---- */
@@ -320,7 +301,7 @@ static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct p
     if (is_real(x) && renameat2(from_dir, from_name, here(x, LIVE), s->name, s->stray ? RENAME_EXCHANGE : 0) < 0)
         return -errno;
     if (s->stray && is_real(x))
-        locate(s->stray, from, from_name, from_path ? tc_strdup(from_path) : walk_path(&x->walk, from_name));
+        locate(x, s->stray, from, from_name, from_path);
     if (s->stray)
         keep_stray(x, s->stray);
     s->stray = NULL;

@@ -36,6 +36,7 @@ struct run {
 
     /* rollback_files.c */
     struct match *by_saved, *by_live; /* pairs of a snapshot file and an equal live file, hashed by either inode number */
+    struct wire_arena matches;        /* their memory; everything else is in the pool of the walk */
     struct tracked *tracked; /* inodes that are in the way under one name, or missing under another */
 
     /* rollback_settings.c */
@@ -62,6 +63,8 @@ void run_problem(struct run *x, const char *name, const char *what, int err);
 void run_changed(struct run *x, const char *name, uint64_t *counter);
 /* A free name for the live entry @name, which has to make way but may survive the rollback. The caller frees it. */
 char *run_spare_name(struct run *x, const char *name);
+/* Like walk_path(), but the result lasts until the end of the rollback. */
+const char *run_path(struct run *x, const char *name);
 bool caller_owns(const struct stat *st);
 bool caller_in_group(gid_t gid);
 /* Whether the caller may create and delete entries in the current live directory. */

@@ -24,14 +24,14 @@ struct known_settings {
     uint64_t ino;
     struct dir_settings s;
     bool approximate; /* They could not be read, or the snapshot did not record them. */
-    char *quota_path; /* The quota in @s has yet to be set on the live directory, which has this path. */
+    const char *quota_path; /* The quota in @s has yet to be set on the live directory, which has this path. */
     UT_hash_handle hh;
 };
 
 struct quota_scope {
     uint64_t ino;
     struct quota_scope *parent;
-    char *path;
+    const char *path;
     bool is_above; /* @path is the top directory, and the quota is on one of its ancestors. */
     struct amount {
         uint64_t limit;   /* 0: none */
@@ -77,7 +77,7 @@ static struct known_settings *settings_of(struct run *x, int dir, uint64_t ino, 
         ask_failed(x, "cannot read the quota, snapshot schedule and trash retention", r);
         return NULL;
     }
-    k = tc_calloc(1, sizeof(*k));
+    k = pool_alloc(&x->walk.pool, sizeof(*k));
     *k = (struct known_settings){.ino = ino, .s = res.settings, .approximate = !res.has_settings || res.approximate};
     HASH_ADD(hh, x->settings, ino, sizeof(k->ino), k);
     return k;
@@ -200,8 +200,7 @@ static bool quota_lift(struct run *x, struct comparison *c)
     now->soft_bytes = then->soft_bytes;
     now->files = then->files;
     now->soft_files = then->soft_files;
-    free(c->now->quota_path);
-    c->now->quota_path = walk_path(&x->walk, NULL);
+    c->now->quota_path = run_path(x, NULL);
     return true;
 }
 
@@ -251,14 +250,13 @@ static void scope_push(struct run *x, const struct usage_item *item, const struc
 
     HASH_FIND(hh, x->quotas, &item->ino, sizeof(item->ino), q);
     if (!q) {
-        q = tc_calloc(1, sizeof(*q));
+        q = pool_alloc(&x->walk.pool, sizeof(*q));
         q->ino = item->ino;
         HASH_ADD(hh, x->quotas, ino, sizeof(q->ino), q);
     }
     if (scope_within(l->quota, q)) /* Concurrent renames must not make the chain circular. */
         return;
-    free(q->path);
-    q->path = walk_path(&x->walk, NULL);
+    q->path = run_path(x, NULL);
     q->is_above = item->up > 0;
     q->bytes = (struct amount){.limit = quota_limit_at(now, item->hard_bytes, item->soft_bytes, item->bytes_since),
                                .outside = item->bytes - MIN(item->bytes, below->bytes)};
@@ -419,19 +417,6 @@ bool settings_replaceable(struct run *x, const char *name)
 
 void settings_free(struct run *x)
 {
-    struct known_settings *k = x->settings, *next_known;
-    struct quota_scope *q = x->quotas, *next_scope;
-
     HASH_CLEAR(hh, x->settings);
     HASH_CLEAR(hh, x->quotas);
-    for (; k; k = next_known) {
-        next_known = k->hh.next;
-        free(k->quota_path);
-        free(k);
-    }
-    for (; q; q = next_scope) {
-        next_scope = q->hh.next;
-        free(q->path);
-        free(q);
-    }
 }

@@ -76,12 +76,12 @@ struct place *walk_note(struct tree_walk *w, uint64_t ino, const char *name)
     struct place *p = walk_find(w, ino);
 
     if (!p) {
-        p = tc_calloc(1, sizeof(*p));
+        p = pool_alloc(&w->pool, sizeof(*p));
         p->ino = ino;
         HASH_ADD(hh, w->places, ino, sizeof(p->ino), p);
     }
-    free(p->name);
-    p->name = tc_strdup(name);
+    if (!p->name || strcmp(p->name, name) != 0)
+        p->name = pool_copy(&w->pool, name, strlen(name));
     p->parent = w->depth ? walk_here(w)->place : NULL;
     return p;
 }
@@ -188,13 +188,7 @@ char *walk_path(const struct tree_walk *w, const char *name)
 
 void walk_fini(struct tree_walk *w)
 {
-    struct place *p = w->places, *next;
-
     HASH_CLEAR(hh, w->places);
-    for (; p; p = next) {
-        next = p->hh.next;
-        free(p->name);
-        free(p);
-    }
+    wire_arena_fini(&w->pool);
     free(w->levels);
 }

@@ -21,7 +21,7 @@ enum side { SAVED, LIVE, SIDES };
 struct place {
     uint64_t ino;
     struct place *parent; /* NULL at the top */
-    char *name;
+    const char *name;
     bool wanted;  /* The snapshot contains this very directory, possibly under another path. */
     bool counted; /* It was reported as changed. */
     struct quota_scope *quota; /* for the caller */
@@ -46,6 +46,7 @@ struct tree_walk {
     struct walk_level *levels;
     size_t depth, capacity;
     struct place *places;
+    struct wire_arena pool; /* holds the places until walk_fini(), and may be used by the caller; its limit must be SIZE_MAX */
 };
 
 struct walk_entry {
