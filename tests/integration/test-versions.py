@@ -179,7 +179,7 @@ def refusals(d):
     refused('no version is that old', f, '--restore=1999-01-01')
     refused('inside a snapshot', d + '/.snapshots/s1/thesis')
     refused('is not on a Tercet mount', '/etc/passwd')
-    refused('one file', code=2)
+    refused('missing argument', code=2)
     os.chmod(d, 0o777)
     os.chmod(f, 0o644)
     snap(d, 's5')

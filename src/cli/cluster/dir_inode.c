@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Resolves a directory on a Tercet mount for commands that query the metadata leader about it. tool_dir_inode() returns its inode number,
- * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also connects to the metadata servers, and rejects the
+ * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also connects to the cluster, and rejects the
  * directory if its mount belongs to a different cluster than those servers do. Both print the reason for a failure.
  */
 #include <errno.h>
