@@ -21,9 +21,18 @@ struct events_query {
 
 /* Returns NULL, or what is wrong with @q, which the caller frees. */
 char *events_query_check(const struct events_query *q, uint64_t now);
+
+struct events_history {
+    struct status_event_list events; /* oldest first; they point into the replies */
+    size_t total;                    /* the matching events, before the limit */
+    const char *note;                /* why events may be missing, or NULL */
+    bool persistent;
+};
 /*
- * The matching events, oldest first, from answers to STATUS_EVENTS. @q must be valid, and the caller releases the result. Returns NULL if
- * no answer has a history; see events_why_none().
+ * Merges the matching events from answers to STATUS_EVENTS. @q must be valid, and the caller frees out->events.items. Returns false if no
+ * answer has a history; see events_why_none().
  */
-json_t *events_document(const struct tool_status *s, const struct events_query *q, uint64_t now);
+bool events_merge(const struct tool_status *s, const struct events_query *q, uint64_t now, struct events_history *out);
+/* Returns a new document. */
+json_t *events_json(const struct events_history *h);
 const char *events_why_none(const struct tool_status *s);

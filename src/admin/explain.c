@@ -7,10 +7,6 @@
  */
 #include "admin/replica_walk.h"
 
-#include <string.h>
-
-#include "admin/status_documents.h"
-
 static struct explain_node *node_of(struct explain *e, uint64_t id)
 {
     for (unsigned i = 0; i < e->n_nodes; i++) {
@@ -24,37 +20,33 @@ static struct explain_node *node_of(struct explain *e, uint64_t id)
 }
 
 /* Describes one node's replica of the chunk. */
-static json_t *copy_of(struct explain *e, const struct replica_version *v, const json_t *scrub, const struct map_store *store)
+static struct replica_view copy_of(struct explain *e, const struct replica_version *v, const struct scrub_status *scrub,
+                                   const struct map_store *store)
 {
-    const json_t *s = storage_query_node(&e->c.d, store->store);
-    json_int_t verified = json_integer_value(json_array_get(json_object_get(scrub, "verified"), 0));
-    char when[32];
-    json_t *o;
+    const struct status_node *n = storage_query_node(&e->c.d, store->store);
+    struct replica_view view = replica_view_of(&e->c, store, v);
+    char when[TIME_TEXT];
 
-    o = json_pack("{s:I, s:s, s:o, s:s, s:s, s:I, s:s}", "node", (json_int_t)store->node, "endpoint", store->endpoint, "zone",
-                  json_name(json_text(s, "zone", "")), "state", json_text(s, "state", "?"), "answers",
-                  v->status == 0 ? "ok" : tc_error_name(v->status), "verified", verified, "verified_text",
-                  format_time((uint64_t)verified, when));
-    if (v->status == 0)
-        json_object_update_new(o, json_pack("{s:I, s:I, s:[I,I]}", "blocks", (json_int_t)v->blocks, "damaged", (json_int_t)v->unknown,
-                                            "version", (json_int_t)v->epoch, (json_int_t)v->seq));
-    return o;
+    view.answers = view.state;
+    view.state = status_format(&e->c.pool, "%s", n ? n->state_text : "?");
+    STATUS_SET(&view, zone, status_format(&e->c.pool, "%s", n ? n->zone : ""));
+    STATUS_SET(&view, verified, scrub->verified.n ? scrub->verified.items[0] : 0);
+    view.verified_text = status_format(&e->c.pool, "%s", format_time(view.verified, when));
+    return view;
 }
 
 /* The free space of the nodes that could take another replica of the chunk. */
 static uint64_t spare_space(const struct explain *e, const struct chunk_replicas *k)
 {
-    const json_t *s;
     uint64_t sum = 0;
-    size_t i;
 
-    json_array_foreach(json_object_get(storage_query_leader(&e->c.d), "stores"), i, s) {
-        bool spare = strcmp(json_text(s, "state", ""), "up") == 0 && strcmp(json_text(s, "admin", "in"), "in") == 0 &&
-                     !node_has_flag(s, "full") && !node_has_flag(s, "nearly_full") && !node_has_flag(s, "disk_error");
+    STATUS_FOREACH(n, storage_query_leader(&e->c.d)->nodes) {
+        bool spare = n->state == NODE_UP && n->admin == ADMIN_IN && !node_has_flag(n, NODE_FULL) && !node_has_flag(n, NODE_NEARLY_FULL) &&
+                     !node_has_flag(n, NODE_DISK_ERROR);
 
         for (unsigned v = 0; v < k->n; v++)
-            spare = spare && k->stores[v]->store != strtoull(json_text(s, "store", ""), NULL, 16);
-        sum += spare ? json_u64(s, "free", 0) : 0;
+            spare = spare && k->stores[v]->store != n->store;
+        sum += spare ? n->free : 0;
     }
     return sum;
 }
@@ -77,12 +69,13 @@ static void conclude(struct explain *e, const struct chunk_replicas *k, const st
     e->waiting += up < need;
     for (unsigned i = 0; i < k->n; i++) {
         struct explain_node *x = node_of(e, k->stores[i]->node);
+        const struct status_node *n = storage_query_node(&e->c.d, k->stores[i]->store);
         unsigned others = 0;
 
         for (unsigned o = 0; o < k->n; o++)
             others += o != i && ok[o] && v[o].epoch == be && v[o].seq == bs;
         x->chunks++;
-        x->stuck += spare <= json_u64(storage_query_node(&e->c.d, k->stores[i]->store), "used", 0);
+        x->stuck += spare <= (n ? n->used : 0);
         x->waits += up - ok[i] < need;
         x->lost += others == 0;
         x->only = x->only || k->p->n == 1;
@@ -92,17 +85,16 @@ static void conclude(struct explain *e, const struct chunk_replicas *k, const st
 static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 {
     struct explain *e = container_of(c, struct explain, c);
+    struct chunk_view chunk = {.index = k->index, .pg = k->pg, .pg_epoch = k->p->epoch, .moving = k->p->n_next > 0, .of_inode = k->of,
+                               .has = {.moving = true, .copies = true}};
     struct replica_version v[PG_VOTERS_MAX];
-    json_t *copies = json_array();
 
     for (unsigned i = 0; i < k->n; i++) {
         v[i] = replica_version_of(&k->answers[i]);
-        json_array_append_new(copies, copy_of(e, &v[i], k->scrubs[i], k->stores[i]));
+        *STATUS_APPEND(&c->pool, chunk.copies) = copy_of(e, &v[i], &k->scrubs[i], k->stores[i]);
     }
     conclude(e, k, v);
-    copies = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
-                       (json_int_t)k->p->epoch, "moving", k->p->n_next > 0, "copies", copies);
-    json_array_append_new(e->chunks, chunk_add_owner(k, copies));
+    *STATUS_APPEND(&c->pool, e->chunks) = chunk;
 }
 
 const char *explain_fate(const struct explain_node *x)
@@ -126,8 +118,9 @@ json_t *explain_json(const struct explain *e, const char *name)
         json_array_append_new(fates, json_pack("{s:I, s:I, s:I, s:I, s:s}", "node", (json_int_t)e->nodes[k].node, "chunks",
                                                (json_int_t)e->nodes[k].chunks, "waits", (json_int_t)e->nodes[k].waits, "alone",
                                                (json_int_t)e->nodes[k].lost, "text", explain_fate(&e->nodes[k])));
-    return json_pack("{s:o, s:I, s:I, s:I, s:O, s:o}", "file", json_name(name), "inode", (json_int_t)e->c.file.ino, "size",
-                     (json_int_t)e->c.file.size, "waiting", (json_int_t)e->waiting, "chunks", e->chunks, "if_died", fates);
+    return json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "file", json_name(name), "inode", (json_int_t)e->c.file.ino, "size",
+                     (json_int_t)e->c.file.size, "waiting", (json_int_t)e->waiting, "chunks",
+                     status_write_list(chunk_view_schema(), e->chunks.items, e->chunks.n), "if_died", fates);
 }
 
 struct explain *explain_new(const struct data_file *f)
@@ -135,13 +128,11 @@ struct explain *explain_new(const struct data_file *f)
     struct explain *e = tc_calloc(1, sizeof *e);
 
     e->c = (struct replica_walk){.file = *f, .scrubbed = true, .chunk = on_chunk};
-    e->chunks = json_array();
     return e;
 }
 
 void explain_free(struct explain *e)
 {
     replica_walk_fini(&e->c);
-    json_decref(e->chunks);
     free(e);
 }

@@ -50,7 +50,7 @@ static uint64_t next_attempt(struct env *env, const struct leader_wait *w, uint6
 /* The servers know their number better than the configuration, which may still name lost ones. */
 static bool has_quorum(const struct tool_status *s)
 {
-    size_t group = json_array_size(tool_last_group(s));
+    size_t group = tool_last_group(s)->n;
 
     return s->leader >= 0 || tool_status_formatted(s) > (group ? group : s->n) / 2;
 }
@@ -79,23 +79,17 @@ struct finding {
     void *arg;
 };
 
-bool leader_knows_stores(const json_t *leader, void *arg TC_UNUSED)
+bool leader_knows_stores(const struct meta_status *leader, void *arg TC_UNUSED)
 {
-    return !json_is_true(json_object_get(leader, "stores_unheard"));
-}
-
-bool leader_is_outdated(const json_t *leader)
-{
-    return strcmp(json_text(leader, "history", ""), "outdated") == 0;
+    return !leader->stores_unheard;
 }
 
 /* A server that calls itself the leader may be cut off, about to step down, or still without the cluster's state. */
 static bool usable(const struct finding *f)
 {
-    const json_t *doc = f->ret->leader < 0 ? NULL : f->ret->docs[f->ret->leader];
+    const struct meta_status *leader = tool_leader(f->ret);
 
-    return json_object_get(doc, "members") && !json_is_false(json_object_get(doc, "lease")) &&
-           (!f->search.accept || f->search.accept(doc, f->search.arg));
+    return leader->has.members && leader->lease && (!f->search.accept || f->search.accept(leader, f->search.arg));
 }
 
 /* A key that is refused in the handshake gets no answer. */
@@ -131,7 +125,7 @@ static bool leader_may_be_slow(const struct tool_status *s)
     bool named = false;
 
     for (unsigned i = 0; i < s->n; i++)
-        named = named || json_u64(s->docs[i], "leader", 0);
+        named = named || s->servers[i].leader;
     return s->leader < 0 && (named || !has_quorum(s));
 }
 
@@ -160,12 +154,18 @@ void leader_find_start(struct env *env, struct tool_members *m, const struct lea
 
 bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, env);
-    leader_find_start(env, m, search, ret, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(env, leader_find_start, env, m, search, ret);
     return ret->leader >= 0;
+}
+
+bool leader_fetch(struct env *env, struct tool_members *m, const struct leader_search *search, struct meta_status *status)
+{
+    struct tool_status s;
+
+    (void)leader_find(env, m, search, &s);
+    meta_status_copy(status, tool_leader(&s));
+    tool_status_fini(&s);
+    return status->present;
 }
 
 /* ---- sending it a request ---- */
@@ -272,12 +272,10 @@ static void on_found(void *arg)
     unsigned first = 0;
 
     if (s->leader >= 0) {
-        uint64_t term = json_u64(s->docs[s->leader], "term", 0);
-
-        if (term != ret->term)
+        if (tool_leader(s)->term != ret->term)
             a->refused_at = 0;
-        ret->term = term;
-        ret->member = (uint32_t)json_u64(s->docs[s->leader], "id", 0);
+        ret->term = tool_leader(s)->term;
+        ret->member = tool_leader(s)->id;
         first = (unsigned)s->leader;
         a->n = 1;
     } else if (tool_status_refused(s) && !a->req.search.accept) {
@@ -314,11 +312,7 @@ void leader_ask_start(struct env *env, struct tool_members *m, const struct lead
 
 int leader_ask(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, env);
-    leader_ask_start(env, m, req, ret, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(env, leader_ask_start, env, m, req, ret);
     return ret->status;
 }
 

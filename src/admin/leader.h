@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the metadata leader and sends it a request, retrying across elections and after temporary refusals. The reply tells whether an
- * unanswered attempt may have taken effect, and a request can forbid being repeated then. Two predicates on the leader's status are here
- * too.
+ * unanswered attempt may have taken effect, and a request can forbid being repeated then.
  *
  * Every command and gateway route that needs the leader waits by one rule:
  *
@@ -42,7 +41,7 @@ bool leader_wait_continues(struct leader_wait *w, struct env *env, const struct 
 
 struct leader_search {
     struct leader_limits limits;
-    bool (*accept)(const json_t *leader, void *arg); /* a further condition on its status document, or NULL */
+    bool (*accept)(const struct meta_status *leader, void *arg); /* a further condition on its status document, or NULL */
     void *arg;
 };
 
@@ -51,11 +50,10 @@ void leader_find_start(struct env *env, struct tool_members *m, const struct lea
                        void (*done)(void *arg), void *arg);
 /* The blocking form, which runs the event loop itself. Returns whether a leader was found. */
 bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
+/* The same for a caller that needs only the leader's status. It replaces @status, which is zeroed or was parsed, even on failure. */
+bool leader_fetch(struct env *env, struct tool_members *m, const struct leader_search *search, struct meta_status *status);
 /* A condition for leader_search: the leader has had the time to hear from every storage node that is up. */
-bool leader_knows_stores(const json_t *leader, void *arg);
-/* Returns true if the leader's metadata is older than what the storage nodes have seen, so that it serves nothing (PROTOCOL 17.7). */
-bool leader_is_outdated(const json_t *leader);
-#define OUTDATED_ACTION "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
+bool leader_knows_stores(const struct meta_status *leader, void *arg);
 
 /* ---- sending it a request ---- */
 

@@ -4,47 +4,31 @@
  * these functions. It builds a JSON document with each replica's newest version and number of blocks, and counts the chunks whose replicas
  * differ, are corrupt or cannot be queried. It reads no file data, and stops after 65,536 chunks.
  */
-#include <string.h>
-
 #include "admin/replica_walk.h"
-
-static json_t *replica_of(const struct rpc_answer *a, const struct map_store *store)
-{
-    struct replica_version v = replica_version_of(a);
-    json_t *o = json_pack("{s:I, s:s, s:s}", "node", (json_int_t)store->node, "endpoint", store->endpoint, "state",
-                          v.status == 0 ? "ok" : tc_error_name(v.status));
-
-    if (v.status == 0)
-        json_object_update_new(o, json_pack("{s:I, s:I, s:[I,I]}", "blocks", (json_int_t)v.blocks, "damaged", (json_int_t)v.unknown,
-                                            "version", (json_int_t)v.epoch, (json_int_t)v.seq));
-    return o;
-}
 
 static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 {
     struct locate *l = container_of(c, struct locate, c);
-    json_t *replicas = json_array(), *first = NULL;
-    bool alike = true;
+    struct chunk_view chunk = {.index = k->index, .pg = k->pg, .pg_epoch = k->p->epoch, .alike = k->n == k->p->n, .of_inode = k->of,
+                               .has = {.alike = true, .replicas = true}};
+    struct replica_version v[PG_VOTERS_MAX];
 
-    for (unsigned i = 0; i < k->p->n; i++) {
-        json_t *o = i < k->n ? replica_of(&k->answers[i], k->stores[i]) : json_pack("{s:s}", "state", "unknown store");
-
-        json_array_append_new(replicas, o);
-        first = first ? first : o;
-        alike = alike && strcmp(json_text(o, "state", ""), "ok") == 0 && json_u64(o, "damaged", 0) == 0 &&
-                json_equal(json_object_get(o, "version"), json_object_get(first, "version")) &&
-                json_equal(json_object_get(o, "blocks"), json_object_get(first, "blocks"));
+    for (unsigned i = 0; i < k->n; i++) {
+        v[i] = replica_version_of(&k->answers[i]);
+        *STATUS_APPEND(&c->pool, chunk.replicas) = replica_view_of(c, k->stores[i], &v[i]);
+        chunk.alike = chunk.alike && v[i].status == 0 && !v[i].unknown && v[i].epoch == v[0].epoch && v[i].seq == v[0].seq &&
+                      v[i].blocks == v[0].blocks;
     }
-    l->bad += !alike;
-    replicas = json_pack("{s:I, s:I, s:I, s:b, s:o}", "index", (json_int_t)k->index, "pg", (json_int_t)k->pg, "pg_epoch",
-                         (json_int_t)k->p->epoch, "alike", alike, "replicas", replicas);
-    json_array_append_new(l->chunks, chunk_add_owner(k, replicas));
+    while (chunk.replicas.n < k->p->n)
+        STATUS_APPEND(&c->pool, chunk.replicas)->state = "unknown store";
+    l->bad += !chunk.alike;
+    *STATUS_APPEND(&c->pool, l->chunks) = chunk;
 }
 
 json_t *locate_json(const struct locate *l, const char *name)
 {
-    return json_pack("{s:o, s:I, s:I, s:O}", "file", json_name(name), "inode", (json_int_t)l->c.file.ino, "size",
-                     (json_int_t)l->c.file.size, "chunks", l->chunks);
+    return json_pack("{s:o, s:I, s:I, s:o}", "file", json_name(name), "inode", (json_int_t)l->c.file.ino, "size",
+                     (json_int_t)l->c.file.size, "chunks", status_write_list(chunk_view_schema(), l->chunks.items, l->chunks.n));
 }
 
 struct locate *locate_new(const struct data_file *f)
@@ -52,13 +36,11 @@ struct locate *locate_new(const struct data_file *f)
     struct locate *l = tc_calloc(1, sizeof *l);
 
     l->c = (struct replica_walk){.file = *f, .max = 65536, .chunk = on_chunk};
-    l->chunks = json_array();
     return l;
 }
 
 void locate_free(struct locate *l)
 {
     replica_walk_fini(&l->c);
-    json_decref(l->chunks);
     free(l);
 }

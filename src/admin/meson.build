@@ -8,18 +8,18 @@ admin_lib = static_library('tc_admin', files(
   'meta_admin.c',
   'meta_servers.c',
   'metrics.c',
-  'metrics_clocks.c',
   'metrics_collect.c',
   'metrics_format.c',
   'metrics_mounts.c',
   'mount_rates.c',
   'node_admin.c',
   'replica_walk.c',
-  'report_addresses.c',
+  'report.c',
   'report_clocks.c',
   'report_headline.c',
   'report_hostnames.c',
   'report_members.c',
+  'report_print.c',
   'report_space.c',
   'report_storage.c',
   'rpc.c',
@@ -29,7 +29,9 @@ admin_lib = static_library('tc_admin', files(
   'status_documents.c',
   'storage_query.c',
   'tolerance.c',
+  'tolerance_stop.c',
+  'topology.c',
   'tradeoffs.c',
   'verify.c',
-), override_options: cold_code, dependencies: [namespace_dep, jansson_dep, xxhash_dep, sodium_dep])
-admin_dep = declare_dependency(link_with: admin_lib, dependencies: [namespace_dep, jansson_dep])
+), override_options: cold_code, dependencies: [namespace_dep, status_dep, xxhash_dep, sodium_dep])
+admin_dep = declare_dependency(link_with: admin_lib, dependencies: [namespace_dep, status_dep])

@@ -66,17 +66,17 @@ static bool done_before(const struct change *c, int status)
 static void ask(struct change *c);
 
 /* A leader gives up a transfer that takes too long, and stays. It is then asked again. */
-static bool is_successor(const json_t *leader, void *arg)
+static bool is_successor(const struct meta_status *leader, void *arg)
 {
     const struct change *c = arg;
 
-    return json_u64(leader, "term", 0) > c->reply.term || (c->body->op == META_TRANSFER && env_now(c->env) >= c->given_up_at);
+    return leader->term > c->reply.term || (c->body->op == META_TRANSFER && env_now(c->env) >= c->given_up_at);
 }
 
 static void on_successor(void *arg)
 {
     struct change *c = arg;
-    uint32_t id = c->successor.leader < 0 ? 0 : (uint32_t)json_u64(c->successor.docs[c->successor.leader], "id", 0);
+    uint32_t id = tool_leader(&c->successor)->id;
 
     tool_status_fini(&c->successor);
     if (id && c->body->op != META_TRANSFER) {
@@ -147,6 +147,8 @@ void meta_change_start(struct env *env, const struct tool_members *m, const stru
 
 /* ---- checkpoint ---- */
 
+STATUS_DEFINE(meta_checkpoint, META_CHECKPOINT)
+
 struct checkpoint {
     struct env *env;
     struct tool_members m;
@@ -158,22 +160,17 @@ struct checkpoint {
     void *arg;
 };
 
-static json_t *checkpoint_of(struct checkpoint *c, unsigned i, const struct rpc_answer *a)
+static void add_result(struct meta_checkpoint_result *ret, const char *endpoint, const struct rpc_answer *a)
 {
     struct wire_arena arena = {0};
     struct checkpoint_res res = {0};
-    int r = a->status;
-    json_t *o;
+    int r = a->status ? a->status : wire_decode(a->body, &checkpoint_res_schema, &arena, &res);
 
-    if (r == 0)
-        r = wire_decode(a->body, &checkpoint_res_schema, &arena, &res);
-    c->ret->good += r == 0;
-    o = json_pack("{s:s, s:b, s:I, s:I}", "endpoint", c->m.endpoints[i], "done", r == 0, "index", (json_int_t)res.index, "micros",
-                  (json_int_t)res.micros);
-    if (r < 0)
-        json_object_set_new(o, "error", json_string(tc_strerror(r)));
+    ret->good += r == 0;
+    *STATUS_APPEND(&ret->pool, ret->servers) = (struct meta_checkpoint){
+        .endpoint = status_format(&ret->pool, "%s", endpoint), .done = r == 0, .index = res.index, .micros = res.micros,
+        .error = r < 0 ? tc_strerror(r) : NULL};
     wire_arena_fini(&arena);
-    return o;
 }
 
 static void on_written(void *arg)
@@ -183,8 +180,7 @@ static void on_written(void *arg)
     void *done_arg = c->arg;
 
     for (unsigned i = 0, k = 0; i < c->s.n; i++)
-        json_array_append_new(c->ret->list, checkpoint_of(c, i, c->s.docs[i] ? &c->answers[k++] : &c->s.answers[i]));
-    c->ret->n = c->s.n;
+        add_result(c->ret, c->m.endpoints[i], c->s.servers[i].present ? &c->answers[k++] : &c->s.answers[i]);
     rpc_answers_fini(c->answers, c->asked);
     tool_status_fini(&c->s);
     tool_members_fini(&c->m);
@@ -200,7 +196,7 @@ static void on_alive(void *arg)
     const char **endpoints = tc_calloc(c->m.n + 1, sizeof *endpoints);
 
     for (unsigned i = 0; i < c->s.n; i++) {
-        if (c->s.docs[i])
+        if (c->s.servers[i].present)
             endpoints[c->asked++] = c->m.endpoints[i];
     }
     c->answers = tc_calloc(c->asked + 1, sizeof *c->answers);
@@ -213,7 +209,7 @@ void meta_checkpoint_start(struct env *env, const struct tool_members *m, struct
 {
     struct checkpoint *c = tc_calloc(1, sizeof *c);
 
-    *ret = (struct meta_checkpoint_result){.list = json_array()};
+    *ret = (struct meta_checkpoint_result){0};
     *c = (struct checkpoint){.env = env, .ret = ret, .done = done, .arg = arg};
     tool_members_copy(m, &c->m);
     tool_status_start(env, &c->m, ALIVE_MS, true, &c->s, on_alive, c);

@@ -38,10 +38,14 @@ void meta_change_start(struct env *env, const struct tool_members *m, const stru
  * In a checkpoint, each metadata server writes the changes in its Raft log to its database. That can take minutes, so a quick status
  * request first finds the servers that respond, and only those are asked.
  */
+#define META_CHECKPOINT(F) \
+    F(ALWAYS, text, endpoint) F(ALWAYS, flag, done) F(ALWAYS, u64, index) F(ALWAYS, u64, micros) F(OPTIONAL, text, error)
+STATUS_DECLARE(meta_checkpoint, META_CHECKPOINT)
+
 struct meta_checkpoint_result {
-    json_t *list; /* {endpoint, done, index, micros, error} for each server; the caller releases it */
-    /* The number of servers that completed the checkpoint, and of all servers. */
-    unsigned good, n;
+    struct meta_checkpoint_list servers;
+    struct status_pool pool; /* The caller ends with status_pool_fini(). */
+    unsigned good;           /* the number of servers that completed the checkpoint */
 };
 void meta_checkpoint_start(struct env *env, const struct tool_members *m, struct meta_checkpoint_result *ret, void (*done)(void *arg),
                            void *arg);

@@ -5,11 +5,8 @@
  */
 #include "admin/meta_servers.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-#include "common/base/build.h"
 #include "common/env/resolver.h"
 
 bool tool_members_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
@@ -53,66 +50,44 @@ void tool_members_fini(struct tool_members *m)
         m->config = config_free(m->config);
 }
 
-static int by_node(const void *a, const void *b)
-{
-    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
-    uint64_t n = json_u64(x, "node", 0), m = json_u64(y, "node", 0);
-    bool gone = strcmp(json_text(x, "state", ""), "replaced") == 0;
-
-    if (n != m)
-        return n < m ? -1 : 1;
-    return gone - (strcmp(json_text(y, "state", ""), "replaced") == 0);
-}
-
-/* Sorts the storage nodes by node number, because the leader lists them by their random IDs. A replaced node follows its successor. */
-static void stores_sort(json_t *stores)
-{
-    size_t n = json_array_size(stores);
-    json_t **all = tc_calloc(n + 1, sizeof *all);
-
-    for (size_t i = 0; i < n; i++)
-        all[i] = json_incref(json_array_get(stores, i));
-    qsort(all, n, sizeof *all, by_node);
-    for (size_t i = 0; i < n; i++)
-        json_array_set_new(stores, i, all[i]);
-    free(all);
-}
-
-/* Parse the document in @a's answer. Sets a->status on failure. Returns: caller drops with json_decref(). */
-static json_t *parse_status(struct rpc_answer *a)
+json_t *tool_answer_json(struct rpc_answer *a)
 {
     struct wire_arena arena = {0};
     struct status_res res;
-    json_t *doc = NULL;
-    int r;
+    json_t *json = NULL;
 
-    if (a->status < 0)
-        return NULL;
-    r = wire_decode(a->body, &status_res_schema, &arena, &res);
-    if (r == 0)
-        doc = json_loadb(res.json.p, res.json.n, 0, NULL);
-    if (!json_is_object(doc)) {
-        a->status = r < 0 ? r : -TC_E_BAD_MESSAGE;
-        json_decref(doc);
-        doc = NULL;
+    if (a->status == 0)
+        a->status = wire_decode(a->body, &status_res_schema, &arena, &res);
+    if (a->status == 0)
+        json = json_loadb(res.json.p, res.json.n, 0, NULL);
+    if (a->status == 0 && !json_is_object(json)) {
+        a->status = -TC_E_BAD_MESSAGE;
+        json_decref(TAKE(json));
     }
-    if (!json_object_get(doc, "build_commit") && strcmp(json_text(doc, "version", ""), UNNUMBERED_VERSION) == 0)
-        json_object_set_new(doc, "build_commit", json_string(json_object_get(doc, "time") ? SECOND_RELEASE_COMMIT : FIRST_RELEASE_COMMIT));
-    stores_sort(json_object_get(doc, "stores"));
     wire_arena_fini(&arena);
-    return doc;
+    return json;
 }
 
-json_t *tool_status_of(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms)
+static json_t *ask_one(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms)
 {
     const struct rpc_request req = {.type = type, .body = &(struct status_req){0}, .timeout_ms = timeout_ms, .once = true};
     struct rpc_answer answer;
-    json_t *doc;
+    json_t *json;
 
     rpc_ask(env, &endpoint, 1, &req, &answer);
-    doc = parse_status(&answer);
+    json = tool_answer_json(&answer);
     rpc_answers_fini(&answer, 1);
-    return doc;
+    return json;
+}
+
+void tool_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct meta_status *out)
+{
+    meta_status_parse(ask_one(env, endpoint, MSG_STATUS, timeout_ms), out);
+}
+
+void tool_node_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct node_status *out)
+{
+    node_status_parse(ask_one(env, endpoint, MSG_STORE_STATUS, timeout_ms), out);
 }
 
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret)
@@ -148,10 +123,12 @@ void tool_members_replace(struct tool_members *m, const char *const *endpoints, 
 /* Returns true if the reply comes from a leader that holds its leader lease. */
 static bool leads(struct rpc_answer *a)
 {
-    json_t *doc = parse_status(a);
-    bool yes = json_is_true(json_object_get(doc, "lease")) && strcmp(json_text(doc, "role", ""), "leader") == 0;
+    struct meta_status d;
+    bool yes;
 
-    json_decref(doc);
+    meta_status_parse(tool_answer_json(a), &d);
+    yes = d.lease && d.role == SERVER_LEADER;
+    status_fini(&d);
     return yes;
 }
 
@@ -177,7 +154,7 @@ unsigned tool_status_answers(const struct tool_status *s)
     unsigned n = 0;
 
     for (unsigned i = 0; i < s->n; i++)
-        n += s->docs[i] != NULL;
+        n += s->servers[i].present;
     return n;
 }
 
@@ -186,46 +163,54 @@ unsigned tool_status_formatted(const struct tool_status *s)
     unsigned n = 0;
 
     for (unsigned i = 0; i < s->n; i++)
-        n += json_is_true(json_object_get(s->docs[i], "formatted"));
+        n += s->servers[i].formatted;
     return n;
 }
 
-const json_t *tool_last_group(const struct tool_status *s)
+const struct meta_status *tool_leader(const struct tool_status *s)
 {
-    const json_t *group = NULL;
-    uint64_t newest = 0;
-
-    for (unsigned i = 0; i < s->n; i++) {
-        const json_t *g = json_object_get(s->docs[i], "group");
-        uint64_t index = MAX(json_u64(s->docs[i], "applied", 0), json_u64(s->docs[i], "group_index", 0));
-
-        if (json_array_size(g) && index >= newest) {
-            newest = index;
-            group = g;
-        }
-    }
-    return group;
+    return s->leader >= 0 && s->n ? &s->servers[s->leader] : meta_status_none();
 }
 
-/* The endpoint of server @id according to the leader, or to a follower if @id is the leader. Returns NULL if no reply gives it. */
+const struct meta_status *tool_server(const struct tool_status *s, uint32_t id)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->servers[i].has.id && s->servers[i].id == id)
+            return &s->servers[i];
+    }
+    return meta_status_none();
+}
+
+const struct status_member_list *tool_last_group(const struct tool_status *s)
+{
+    const struct meta_status *newest = meta_status_none();
+
+    for (const struct meta_status *d = s->servers; d < s->servers + s->n; d++) {
+        if (d->group.n && MAX(d->applied, d->group_index) >= MAX(newest->applied, newest->group_index))
+            newest = d;
+    }
+    return &newest->group;
+}
+
+/* The endpoint of server @id according to the leader, or to a follower if @id is the leader. It is empty if no reply gives it. */
 static const char *current_endpoint(const struct tool_status *s, uint32_t id)
 {
-    if (s->leader >= 0)
-        return json_text(json_by_id(json_object_get(s->docs[s->leader], "members"), id), "endpoint", NULL);
-    for (unsigned i = 0; i < s->n; i++) {
-        if (json_u64(s->docs[i], "leader", 0) == id)
-            return json_text(s->docs[i], "leader_endpoint", NULL);
+    const struct status_member *member = status_find_member(&tool_leader(s)->members, id);
+
+    for (unsigned i = 0; i < s->n && s->leader < 0; i++) {
+        if (s->servers[i].leader == id)
+            return s->servers[i].leader_endpoint;
     }
-    return NULL;
+    return member ? member->endpoint : "";
 }
 
 /* Drops the servers that are silent at an address that they no longer have, so that they are asked again at the new one. */
 static void status_forget_moved(struct tool_members *m, struct tool_status *s)
 {
     for (unsigned i = s->n; i-- > 0;) {
-        const char *now = s->docs[i] || !m->ids[i] ? NULL : current_endpoint(s, m->ids[i]);
+        const char *now = s->servers[i].present || !m->ids[i] ? "" : current_endpoint(s, m->ids[i]);
 
-        if (!now || strncmp(now, "tcp://", 6) != 0 || strcmp(now, m->endpoints[i]) == 0)
+        if (strncmp(now, "tcp://", 6) != 0 || strcmp(now, m->endpoints[i]) == 0)
             continue;
         rpc_answers_fini(&s->answers[i], 1);
         free(m->endpoints[i]);
@@ -233,7 +218,7 @@ static void status_forget_moved(struct tool_members *m, struct tool_status *s)
         m->n--;
         s->leader -= s->leader > (int)i;
         memmove(&s->answers[i], &s->answers[i + 1], (s->n - i) * sizeof *s->answers);
-        memmove(&s->docs[i], &s->docs[i + 1], (s->n - i) * sizeof(json_t *));
+        memmove(&s->servers[i], &s->servers[i + 1], (s->n - i) * sizeof *s->servers);
         memmove(&m->endpoints[i], &m->endpoints[i + 1], (m->n - i) * sizeof(char *));
         memmove(&m->ids[i], &m->ids[i + 1], (m->n - i) * sizeof *m->ids);
     }
@@ -242,48 +227,38 @@ static void status_forget_moved(struct tool_members *m, struct tool_status *s)
 /* Adds the servers that the replies name and @m lacks, because the configuration may be out of date. */
 static void status_learn(struct tool_members *m, const struct tool_status *s)
 {
-    const json_t *e;
-    size_t k;
+    const struct status_member_list *named = s->leader < 0 ? tool_last_group(s) : &tool_leader(s)->members;
 
     for (unsigned i = 0; i < s->n; i++) {
         if (m->ids[i] == 0)
-            m->ids[i] = (uint32_t)json_u64(s->docs[i], "id", 0);
+            m->ids[i] = s->servers[i].id;
     }
     for (unsigned i = 0; i < s->n && s->leader < 0; i++)
-        tool_members_learn(m, (uint32_t)json_u64(s->docs[i], "leader", 0), json_text(s->docs[i], "leader_endpoint", ""));
-    json_array_foreach(s->leader < 0 ? tool_last_group(s) : NULL, k, e)
-        tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
-    json_array_foreach(s->leader < 0 ? NULL : json_object_get(s->docs[s->leader], "members"), k, e)
-        tool_members_learn(m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
+        tool_members_learn(m, s->servers[i].leader, s->servers[i].leader_endpoint);
+    STATUS_FOREACH(member, *named)
+        tool_members_learn(m, member->id, member->endpoint);
 }
 
-/* Whether the server that sent @doc knows @endpoint as that of another server. */
-static bool answers_for_another(const json_t *doc, const char *endpoint)
+/* Whether the server that sent @d knows @endpoint as that of another server. */
+static bool answers_for_another(const struct meta_status *d, const char *endpoint)
 {
-    const json_t *member;
-    size_t k;
-
-    json_array_foreach(json_object_get(doc, "group"), k, member)
-    {
-        if (strcmp(json_text(member, "endpoint", ""), endpoint) == 0)
-            return json_u64(member, "id", 0) != json_u64(doc, "id", 0);
+    STATUS_FOREACH(member, d->group) {
+        if (strcmp(member->endpoint, endpoint) == 0)
+            return member->id != d->id;
     }
     return false;
 }
 
-/* Whether most servers belong to one cluster, and the one that sent @doc to another. */
-static bool is_outvoted(const struct tool_status *s, const json_t *doc)
+/* Whether most servers belong to one cluster, and the one that sent @d to another. */
+static bool is_outvoted(const struct tool_status *s, const struct meta_status *d)
 {
-    const json_t *own = json_object_get(doc, "cluster");
-
-    for (unsigned i = 0; i < s->n && own; i++) {
-        const json_t *other = json_object_get(s->docs[i], "cluster");
+    for (unsigned i = 0; i < s->n && d->has.cluster; i++) {
         unsigned votes = 0;
 
         for (unsigned k = 0; k < s->n; k++)
-            votes += json_equal(other, json_object_get(s->docs[k], "cluster")) != 0;
+            votes += s->servers[k].has.cluster && strcmp(s->servers[i].cluster, s->servers[k].cluster) == 0;
         if (2 * votes > s->n)
-            return !json_equal(own, other);
+            return strcmp(d->cluster, s->servers[i].cluster) != 0;
     }
     return false;
 }
@@ -292,12 +267,12 @@ static bool is_outvoted(const struct tool_status *s, const json_t *doc)
 static void status_drop_misdirected(const struct tool_members *m, struct tool_status *s, unsigned from)
 {
     for (unsigned i = from; i < s->n; i++) {
-        bool foreign = is_outvoted(s, s->docs[i]);
+        bool foreign = is_outvoted(s, &s->servers[i]);
 
-        if ((!foreign && !answers_for_another(s->docs[i], m->endpoints[i])) || !endpoint_has_name(m->endpoints[i]))
+        if ((!foreign && !answers_for_another(&s->servers[i], m->endpoints[i])) || !endpoint_has_name(m->endpoints[i]))
             continue;
         s->answers[i].status = foreign ? -TC_E_WRONG_CLUSTER : -TC_E_UNREACHABLE;
-        json_decref(TAKE(s->docs[i]));
+        meta_status_copy(&s->servers[i], meta_status_none());
     }
 }
 
@@ -321,21 +296,17 @@ static void on_answers(void *arg)
 {
     struct status_ask *a = arg;
     struct tool_status *ret = a->ret;
-    uint64_t term = ret->leader < 0 ? 0 : json_u64(ret->docs[ret->leader], "term", 0);
 
     for (unsigned i = a->from; i < ret->n; i++)
-        ret->docs[i] = parse_status(&ret->answers[i]);
+        meta_status_parse(tool_answer_json(&ret->answers[i]), &ret->servers[i]);
     if (a->all) /* Otherwise only the leader is wanted, under whichever name. */
         status_drop_misdirected(a->m, ret, a->from);
     for (unsigned i = a->from; i < ret->n; i++) {
-        if (ret->docs[i] && strcmp(json_text(ret->docs[i], "role", ""), "leader") == 0 &&
-            json_u64(ret->docs[i], "term", 0) >= term) {
-            term = json_u64(ret->docs[i], "term", 0);
+        if (ret->servers[i].role == SERVER_LEADER && ret->servers[i].term >= tool_leader(ret)->term)
             ret->leader = (int)i;
-        }
     }
-    if (a->m->on_leader && ret->leader >= 0 && json_is_true(json_object_get(ret->docs[ret->leader], "lease"))) {
-        a->m->on_leader(ret->docs[ret->leader]);
+    if (a->m->on_leader && tool_leader(ret)->lease) {
+        a->m->on_leader(tool_leader(ret));
         a->m->on_leader = NULL;
     }
     if (a->round < ROUNDS && (a->all || ret->leader < 0)) /* otherwise the others were not waited for */
@@ -365,8 +336,9 @@ static void status_next(struct status_ask *a)
     a->round++;
     a->from = ret->n;
     ret->answers = tc_realloc(ret->answers, m->n * sizeof *ret->answers);
-    ret->docs = tc_realloc(ret->docs, m->n * sizeof(json_t *));
-    memset(ret->docs + a->from, 0, (m->n - a->from) * sizeof(json_t *));
+    ret->servers = tc_realloc(ret->servers, m->n * sizeof *ret->servers);
+    for (unsigned i = a->from; i < m->n; i++)
+        ret->servers[i] = *meta_status_none();
     ret->n = m->n;
     rpc_start(a->env, (const char *const *)m->endpoints + a->from, m->n - a->from, &req, ret->answers + a->from, on_answers, a);
 }
@@ -384,11 +356,7 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
 
 void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, env);
-    tool_status_start(env, m, timeout_ms, true, ret, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(env, tool_status_start, env, m, timeout_ms, true, ret);
 }
 
 bool tool_status_refused(const struct tool_status *s)
@@ -409,35 +377,8 @@ const char *tool_no_leader(const struct tool_status *s)
 void tool_status_fini(struct tool_status *s)
 {
     for (unsigned i = 0; i < s->n; i++)
-        json_decref(s->docs[i]);
+        status_fini(&s->servers[i]);
     rpc_answers_fini(s->answers, s->n);
     free(s->answers);
-    free(s->docs);
-}
-
-uint64_t json_u64(const json_t *o, const char *key, uint64_t otherwise)
-{
-    const json_t *v = json_object_get(o, key);
-
-    return json_is_integer(v) && json_integer_value(v) >= 0 ? (uint64_t)json_integer_value(v) : otherwise;
-}
-
-const char *json_text(const json_t *o, const char *key, const char *otherwise)
-{
-    const json_t *v = json_object_get(o, key);
-
-    return json_is_string(v) ? json_string_value(v) : otherwise;
-}
-
-const json_t *json_by_id(const json_t *array, uint64_t id)
-{
-    const json_t *o;
-    size_t i;
-
-    json_array_foreach(array, i, o)
-    {
-        if (json_u64(o, "id", 0) == id)
-            return o;
-    }
-    return NULL;
+    free(s->servers);
 }

@@ -4,17 +4,15 @@
  *
  * The list (struct tool_members; a "member" is a metadata server) starts from --servers or the configuration, and grows when a reply names
  * a server that it lacks. A status query (struct tool_status) asks all servers once and identifies the leader. It does not wait for an
- * election; leader.h does that. A server that has moved is asked again at its new address. This header also has small accessors for JSON
- * documents, which the other administrative modules use too.
+ * election; leader.h does that. A server that has moved is asked again at its new address.
  */
 #pragma once
-
-#include <jansson.h>
 
 #include "admin/rpc.h"
 #include "common/base/json_any.h"
 #include "common/config/cli.h"
 #include "common/env/env.h"
+#include "common/status/status.h"
 
 #define TOOL_MEMBERS_MAX 32
 
@@ -26,7 +24,8 @@ struct tool_members {
     struct config *config;                /* NULL if the servers were given as a list */
     bool borrowed;                        /* `config` belongs to another list */
     uint32_t what;                        /* enum status_what that tool_status_start() asks for */
-    void (*on_leader)(const json_t *doc); /* if set, it gets the status of the first leader that is found */
+    /* If set, this gets the status of the first leader that is found. */
+    void (*on_leader)(const struct meta_status *leader);
 };
 
 /*
@@ -47,12 +46,12 @@ void tool_members_replace(struct tool_members *m, const char *const *endpoints, 
 void tool_members_learn(struct tool_members *m, uint32_t id, const char *endpoint);
 
 /*
- * The parsed replies to STATUS, indexed like the list of servers. docs[i] is NULL if server i gave no valid reply, and answers[i].status
- * then has the error. Free it with tool_status_fini().
+ * The parsed replies to STATUS, indexed like the list of servers. servers[i] is not `present` if server i gave no valid reply, and
+ * answers[i].status then has the error. Free it with tool_status_fini().
  */
 struct tool_status {
     struct rpc_answer *answers;
-    json_t **docs;
+    struct meta_status *servers;
     unsigned n;
     int leader; /* the index of the server that claims to be the leader in the highest term, or -1 */
 };
@@ -67,10 +66,17 @@ void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_m
  */
 void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* Asks one daemon for its status, with @type MSG_STATUS or MSG_STORE_STATUS, and blocks. Returns a new document, or NULL. */
-json_t *tool_status_of(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms);
-/* The membership according to the most up-to-date server, for use when there is no leader. Returns NULL if no server reports it. */
-const json_t *tool_last_group(const struct tool_status *s);
+/* These ask one daemon for its status, and block. @out is not `present` if there is no valid reply. End with status_fini(). */
+void tool_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct meta_status *out);
+void tool_node_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct node_status *out);
+/* The JSON object in a reply of type status_res, which the caller releases. Returns NULL if there is none, and a->status has the error. */
+json_t *tool_answer_json(struct rpc_answer *a);
+/* The leader's status. Without a leader it is not `present`, but it is never NULL. */
+const struct meta_status *tool_leader(const struct tool_status *s);
+/* The reply of the server with @id, in the same way. */
+const struct meta_status *tool_server(const struct tool_status *s, uint32_t id);
+/* The membership according to the most up-to-date server, for use when there is no leader. It is empty if no server reports it. */
+const struct status_member_list *tool_last_group(const struct tool_status *s);
 /* The number of servers that have replied, and of those that are formatted. */
 unsigned tool_status_answers(const struct tool_status *s);
 unsigned tool_status_formatted(const struct tool_status *s);
@@ -79,9 +85,3 @@ bool tool_status_refused(const struct tool_status *s);
 /* A message for the user that explains why @s has no leader. */
 const char *tool_no_leader(const struct tool_status *s);
 void tool_status_fini(struct tool_status *s);
-
-/* These return the value of @key in @o, or @otherwise if it is absent or has another type. @o may be NULL. */
-uint64_t json_u64(const json_t *o, const char *key, uint64_t otherwise);
-const char *json_text(const json_t *o, const char *key, const char *otherwise);
-/* Returns the object in @array whose "id" is @id, or NULL. */
-const json_t *json_by_id(const json_t *array, uint64_t id);

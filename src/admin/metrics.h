@@ -2,11 +2,6 @@
 /*
  * Collects the cluster's statistics and formats them as metrics, for `tercet metrics`, `stats`, `top` and `tradeoffs` and for the gateway.
  *
- * Collection produces one JSON document, called the facts, which the other functions read:
- *
- *   {"status": the output of tercet status --json, with "stats" in each server's status (meta/server/server_stats.c),
- *    "stores": {"NODE": the storage node's own status, with "stats" (storage/server/server_metrics.c)}}
- *
  * The output is in the Prometheus text format or in JSON. A "mount" here is any client, including a gateway, and a "member" is a metadata
  * server.
  */
@@ -21,12 +16,17 @@
 
 /* Whose replies are awaited: only the leader's, those of all metadata servers, or also those of the storage nodes. */
 enum facts_what { FACTS_LEADER, FACTS_MEMBERS, FACTS_ALL };
-/* Collects the facts, and calls @done once, never from inside this call. @done must release @facts. @m is borrowed until then. */
-void facts_start(struct env *env, const struct tool_members *m, enum facts_what what, void (*done)(void *arg, json_t *facts), void *arg);
-/* The blocking form. The caller releases the result. */
-json_t *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what);
-/* The leader's status document, or NULL if there is no leader. */
-const json_t *facts_leader(const json_t *facts);
+/* The statuses in both members include their `stats`. */
+struct facts {
+    struct report report;
+    struct node_status_list nodes; /* of the storage nodes that have responded */
+};
+/* Collects the facts, and calls @done once, never from inside this call. @done must free @facts. @m is borrowed until then. */
+void facts_start(struct env *env, const struct tool_members *m, enum facts_what what, void (*done)(void *arg, struct facts *facts),
+                 void *arg);
+/* The blocking form. */
+struct facts *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what);
+void facts_free(struct facts *facts); /* accepts NULL */
 
 /* A mount's latest statistics, as the leader has received them. */
 struct mount_facts {
@@ -38,11 +38,9 @@ struct mount_facts {
     struct mount_now now;
 };
 /* Returns an array of all *@ret_n mounts, sorted by session. The caller frees it. */
-struct mount_facts *facts_mounts(const json_t *facts, unsigned *ret_n);
+struct mount_facts *facts_mounts(const struct facts *facts, unsigned *ret_n);
 /* Gets the totals of all mounts since the current leader was elected. Returns false if the facts have none. */
-bool facts_all_mounts(const json_t *facts, struct mount_stats *ret);
-/* Parses a histogram that stats_hist_json() wrote. The result is empty if @j is NULL. */
-struct stats_hist facts_hist(const json_t *j);
+bool facts_all_mounts(const struct facts *facts, struct mount_stats *ret);
 
 /* ---- metrics_format.c: output in the Prometheus text format or as JSON ---- */
 
@@ -61,11 +59,10 @@ void metrics_document(struct metrics *m, const char *key, json_t *doc);
 /* Frees @m and returns the output, which the caller frees. */
 char *metrics_end(struct metrics *m);
 
-/* ---- metrics.c, metrics_mounts.c, metrics_clocks.c ---- */
+/* ---- metrics.c, metrics_mounts.c ---- */
 
 #define METRICS_MOUNTS_MAX 64 /* more mounts than this are reported as one sum, with mount="all" */
 
-/* Writes all of the cluster's metric families. It calls the two functions below. */
-void metrics_cluster(struct metrics *m, const json_t *facts);
-void metrics_mounts(struct metrics *m, const json_t *facts);
-void metrics_clocks(struct metrics *m, const json_t *status);
+/* Writes all of the cluster's metric families. It calls the function below. */
+void metrics_cluster(struct metrics *m, const struct facts *facts);
+void metrics_mounts(struct metrics *m, const struct facts *facts);

@@ -77,7 +77,7 @@ static void counters(struct metrics *m, const struct row *rows, unsigned n)
         metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].dirty_bytes);
 }
 
-void metrics_mounts(struct metrics *m, const json_t *facts)
+void metrics_mounts(struct metrics *m, const struct facts *facts)
 {
     struct row rows[METRICS_MOUNTS_MAX] = {0}, all = {.name = tc_strdup("all")};
     unsigned n_all, n = 0, living = 0;

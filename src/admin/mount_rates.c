@@ -41,7 +41,7 @@ static void take(struct mount_rate *m, const struct mount_facts *told, uint64_t 
     }
 }
 
-void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now)
+void mount_rates_update(struct mount_rates *f, const struct facts *facts, uint64_t now)
 {
     unsigned n;
     struct mount_facts *told = facts_mounts(facts, &n);

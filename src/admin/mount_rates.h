@@ -37,7 +37,7 @@ struct rate_sum {
 };
 
 /* Updates the rates from newly collected @facts, which must include a leader. @now is env_now(). Mounts that are gone are dropped. */
-void mount_rates_update(struct mount_rates *f, const json_t *facts, uint64_t now);
+void mount_rates_update(struct mount_rates *f, const struct facts *facts, uint64_t now);
 void mount_rates_fini(struct mount_rates *f);
 void rate_sum_add(struct rate_sum *to, const struct mount_rate *m);
 /* The mean of the histogram @h in seconds, or -1 if it is empty. */

@@ -2,9 +2,6 @@
 /* Sends administrative actions on storage nodes to the leader, words their outcome, and tracks their progress (see node_admin.h). */
 #include "admin/node_admin.h"
 
-#include <string.h>
-
-#include "admin/status_documents.h"
 #include "admin/leader.h"
 
 #define NEWCOMER_MS 2500 /* how long an empty replacement node needs to contact a new leader */
@@ -141,24 +138,23 @@ static void say(struct say *y)
     leader_ask_start(y->env, &y->m, &req, &y->reply, on_answer, y);
 }
 
-/* Checks the action against the node's administrative state: "in", "drain", "maintenance", or "" if that is unknown. */
+/* Checks the action against the node's administrative state, if that is known. */
 static void on_looked(void *arg)
 {
     struct say *y = arg;
-    const json_t *node = y->s.leader < 0 ? NULL : leader_node(y->s.docs[y->s.leader], y->body.node);
-    const char *now = json_text(node, "admin", "");
+    const struct status_node *node = status_find_node(tool_leader(&y->s), y->body.node);
+    enum admin_state now = node ? node->admin : ADMIN_STATE_UNKNOWN;
 
     if (y->s.leader < 0 && !tool_status_refused(&y->s)) {
         refuse(y->ret, y->body.node, y->verb, -TC_E_NO_QUORUM);
-    } else if (y->verb == NODE_DRAIN_STOP && *now && strcmp(now, "drain") != 0) {
+    } else if (y->verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
         y->ret->idle = true;
         y->ret->text = tc_asprintf("storage node %u is not being drained", y->body.node);
-    } else if (y->verb != NODE_DRAIN_STOP && strcmp(now, "drain") == 0) {
+    } else if (y->verb != NODE_DRAIN_STOP && now == ADMIN_DRAIN) {
         y->ret->refused = true;
         y->ret->text = tc_asprintf("storage node %u is being drained; stop the drain first with `tercet node drain %u --cancel`",
-                                   y->body.node,
-                                   y->body.node);
-    } else if (y->verb == NODE_MAINTENANCE_STOP && strcmp(now, "in") == 0) {
+                                   y->body.node, y->body.node);
+    } else if (y->verb == NODE_MAINTENANCE_STOP && now == ADMIN_IN) {
         y->ret->idle = true;
         y->ret->text = tc_asprintf("storage node %u is not in maintenance", y->body.node);
     }
@@ -186,61 +182,46 @@ void node_admin_start(struct env *env, const struct tool_members *m, uint32_t no
 
 /* ---- progress ---- */
 
-/* Counts the consecutive updates in which placement groups are stuck and nothing else is moving or waiting to move. */
-static void look_stuck(struct node_progress *p, const json_t *leader, const json_t *s)
+static void look_drain(struct node_progress *p, const struct meta_status *leader, const struct status_node *n)
 {
-    const json_t *plan = json_object_get(leader, "placement");
+    uint64_t left = n->pgs + n->coming;
 
-    p->stuck = json_u64(plan, "stuck", 0);
-    if (!p->stuck || json_u64(plan, "waiting", 0) || json_u64(s, "leaving", 0))
-        p->stuck_for = 0;
-    else
-        p->stuck_for++;
-}
-
-static void look_drain(struct node_progress *p, const json_t *leader, const json_t *s)
-{
-    uint64_t left = json_u64(s, "pgs", 0) + json_u64(s, "coming", 0);
-
-    p->off = strcmp(json_text(s, "admin", "drain"), "drain") != 0;
+    p->off = n->admin != ADMIN_DRAIN;
     if (p->off)
         return;
-    look_stuck(p, leader, s);
+    p->stuck = leader->placement.stuck;
+    p->stuck_for = p->stuck && !leader->placement.waiting && !n->leaving ? p->stuck_for + 1 : 0;
     p->fresh = true;
     if (!p->begun)
         p->first = left;
     p->begun = true;
     p->done = p->first > left ? p->first - left : 0;
     p->of = p->first;
-    p->moving = json_u64(s, "leaving", 0);
+    p->moving = n->leaving;
     p->end = left == 0;
 }
 
-static void look_add(struct node_progress *p, const json_t *leader, const json_t *s)
+static void look_add(struct node_progress *p, const struct meta_status *leader, const struct status_node *n)
 {
-    uint64_t have = json_u64(s, "pgs", 0), share = json_u64(s, "share", 0);
-
-    p->end = json_is_true(json_object_get(json_object_get(leader, "placement"), "idle"));
+    p->end = leader->placement.idle;
     p->begun = p->fresh = true;
-    p->done = p->end ? MAX(have, share) : MIN(have, share);
-    p->of = MAX(share, p->end ? have : 0);
-    p->moving = json_u64(s, "coming", 0);
+    p->done = p->end ? MAX(n->pgs, n->share) : MIN(n->pgs, n->share);
+    p->of = MAX(n->share, p->end ? n->pgs : 0);
+    p->moving = n->coming;
 }
 
 /* A replacement node is first accepted by the leader, and then rebuilt. */
-static void look_replace(struct node_progress *p, const json_t *leader, const json_t *s)
+static void look_replace(struct node_progress *p, const struct meta_status *leader, const struct status_node *n)
 {
-    uint64_t have = json_u64(s, "pgs", 0), coming = json_u64(s, "coming", 0);
-
-    p->unheard = leader_awaits_replace(leader, p->node);
+    p->unheard = status_find_problem(&leader->newcomers, p->node) != NULL;
     p->again = p->again || p->unheard;
-    if (p->unheard || (!p->begun && !coming && strcmp(json_text(s, "state", ""), "up") != 0))
+    if (p->unheard || (!p->begun && !n->coming && n->state != NODE_UP))
         return;
     p->begun = p->fresh = true;
-    p->done = have;
-    p->of = have + coming;
-    p->moving = coming;
-    p->end = coming == 0;
+    p->done = n->pgs;
+    p->of = n->pgs + n->coming;
+    p->moving = n->coming;
+    p->end = n->coming == 0;
 }
 
 bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said)
@@ -248,20 +229,20 @@ bool node_already_applied(const struct node_progress *p, const struct node_admin
     return p->again && said->refused && (said->err == -TC_E_AGAIN || said->err == -TC_E_BUSY);
 }
 
-void node_progress_update(struct node_progress *p, const json_t *leader)
+void node_progress_update(struct node_progress *p, const struct meta_status *leader)
 {
-    const json_t *s = leader_node(leader, p->node);
+    const struct status_node *n = status_find_node(leader, p->node);
 
     p->fresh = false;
-    p->gone = !s;
+    p->gone = !n;
     if (p->gone)
         return;
     if (p->verb == NODE_DRAIN)
-        look_drain(p, leader, s);
+        look_drain(p, leader, n);
     else if (p->verb == NODE_REPLACE)
-        look_replace(p, leader, s);
+        look_replace(p, leader, n);
     else
-        look_add(p, leader, s);
+        look_add(p, leader, n);
 }
 
 json_t *node_progress_json(const struct node_progress *p)

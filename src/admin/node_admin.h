@@ -53,6 +53,6 @@ struct node_progress {
 /* Returns true if a repeated request was refused only because the first one had taken effect, so the caller should keep waiting. */
 bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said);
 /* Updates @p from the leader's status document. p->end is set once the work is complete. */
-void node_progress_update(struct node_progress *p, const json_t *leader);
+void node_progress_update(struct node_progress *p, const struct meta_status *leader);
 /* Returns a new document with the keys node, done, of, moving, stuck and end. */
 json_t *node_progress_json(const struct node_progress *p);

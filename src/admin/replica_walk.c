@@ -13,6 +13,9 @@
 
 #define READ_TIMEOUT_MS 20000 /* for reading a chunk with its data */
 
+STATUS_DEFINE(replica_view, REPLICA_VIEW)
+STATUS_DEFINE(chunk_view, CHUNK_VIEW)
+
 struct replica_walk_state {
     struct replica_walk *c;
     struct chunk_replicas k;
@@ -64,7 +67,7 @@ static void on_chunk(void *arg)
     if (c->file.n_layers == 1 || !is_nothing(&w->k))
         c->chunk(c, &w->k);
     for (unsigned i = 0; i < w->k.n; i++)
-        json_decref(w->k.scrubs[i]);
+        status_fini(&w->k.scrubs[i]);
     rpc_answers_fini(w->k.answers, w->k.n);
     w->layer++;
     layer_read(w);
@@ -211,15 +214,9 @@ void replica_walk_start(struct env *env, const struct tool_members *m, struct re
 void replica_walk_fini(struct replica_walk *c)
 {
     ASSERT(!c->walk);
+    status_pool_fini(&c->pool);
     if (c->d.map)
         storage_query_fini(&c->d);
-}
-
-json_t *chunk_add_owner(const struct chunk_replicas *k, json_t *o)
-{
-    if (k->of)
-        json_object_set_new(o, "of_inode", json_integer((json_int_t)k->of));
-    return o;
 }
 
 struct replica_version replica_version_of(const struct rpc_answer *a)
@@ -244,4 +241,18 @@ struct replica_version replica_version_of(const struct rpc_answer *a)
     }
     wire_arena_fini(&arena);
     return v;
+}
+
+struct replica_view replica_view_of(struct replica_walk *c, const struct map_store *store, const struct replica_version *v)
+{
+    struct replica_view view = {.node = store->node, .endpoint = status_format(&c->pool, "%s", store->endpoint),
+                                .state = v->status == 0 ? "ok" : tc_error_name(v->status)};
+
+    if (v->status == 0) {
+        STATUS_SET(&view, blocks, v->blocks);
+        STATUS_SET(&view, damaged, v->unknown);
+        *STATUS_APPEND(&c->pool, view.version) = v->epoch;
+        *STATUS_APPEND(&c->pool, view.version) = v->seq;
+    }
+    return view;
 }

@@ -25,8 +25,20 @@ struct chunk_replicas {
     unsigned n;
     const struct map_store *stores[PG_VOTERS_MAX];
     struct rpc_answer answers[PG_VOTERS_MAX];
-    json_t *scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
+    struct scrub_status scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
 };
+
+/* The results of `explain` and `locate`. A replica has a `version` if its node has answered, and `of_inode` is chunk_replicas.of. */
+#define REPLICA_VIEW(F) \
+    F(OPTIONAL, u32, node) F(OPTIONAL, text, endpoint) F(OPTIONAL, text, zone) F(ALWAYS, text, state) F(OPTIONAL, text, answers) \
+    F(OPTIONAL, u64, verified) F(OPTIONAL, text, verified_text) F(OPTIONAL, u64, blocks) F(OPTIONAL, u64, damaged) \
+    F(OPTIONAL, numbers, version)
+STATUS_DECLARE(replica_view, REPLICA_VIEW)
+
+#define CHUNK_VIEW(F) \
+    F(ALWAYS, u32, index) F(ALWAYS, u64, pg) F(ALWAYS, u64, pg_epoch) F(OPTIONAL, flag, moving) F(OPTIONAL, flag, alike) \
+    F(OPTIONAL, list, copies, replica_view) F(OPTIONAL, list, replicas, replica_view) F(OPTIONAL, u64, of_inode)
+STATUS_DECLARE(chunk_view, CHUNK_VIEW)
 
 struct replica_walk {
     /* The caller sets these before it starts the walk. */
@@ -40,14 +52,12 @@ struct replica_walk {
     bool stop;              /* the caller sets this to end the walk after the current chunk */
     struct storage_query d; /* opened by the walk if necessary; d.why is set if that failed */
     struct replica_walk_state *walk;
+    struct status_pool pool; /* for the results of its consumer */
 };
 
 /* Starts the walk. It calls @done(arg) once, never from inside this call. Call replica_walk_fini() afterwards. */
 void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg);
 void replica_walk_fini(struct replica_walk *c);
-
-/* Adds the key "of_inode" to @o, the JSON description of @k, if the chunk belongs to another inode. Returns @o. */
-json_t *chunk_add_owner(const struct chunk_replicas *k, json_t *o);
 
 /* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
 struct replica_version {
@@ -55,13 +65,15 @@ struct replica_version {
     uint64_t blocks, unknown, epoch, seq;
 };
 struct replica_version replica_version_of(const struct rpc_answer *a);
+/* Describes the replica on @store. Its `state` is "ok" or the name of the error. */
+struct replica_view replica_view_of(struct replica_walk *c, const struct map_store *store, const struct replica_version *v);
 
 /* ---- tercet explain: where the replicas are, and what would happen if a node failed now ---- */
 
 #define EXPLAIN_NODES_MAX 1024
 struct explain {
     struct replica_walk c; /* the walk that feeds it */
-    json_t *chunks;
+    struct chunk_view_list chunks;
     struct explain_node {
         uint64_t node;
         uint64_t chunks; /* the number of chunks of which the node holds a replica */
@@ -82,6 +94,9 @@ json_t *explain_json(const struct explain *e, const char *name);
 
 /* ---- tercet verify: reads and compares all replicas of every block ---- */
 
+#define VERIFY_PROBLEM(F) F(ALWAYS, u32, chunk) F(ALWAYS, u32, block) F(ALWAYS, u64, node) F(ALWAYS, text, what)
+STATUS_DECLARE(verify_problem, VERIFY_PROBLEM)
+
 struct verify {
     struct replica_walk c; /* the walk that feeds it */
     uint64_t blocks;       /* the number of blocks whose newest version holds data or is marked as zeros */
@@ -93,7 +108,7 @@ struct verify {
     uint64_t damaged, behind, clash, unanswered, lost;
     uint32_t chunk;                  /* the chunk whose layers are being compared */
     bool covered[DATA_CHUNK_BLOCKS]; /* its blocks that an upper layer has overwritten */
-    json_t *problems;
+    struct verify_problem_list problems;
 };
 struct verify *verify_new(const struct data_file *f);
 void verify_free(struct verify *v);
@@ -105,7 +120,7 @@ json_t *verify_json(const struct verify *v, const char *name);
 
 struct locate {
     struct replica_walk c; /* the walk that feeds it */
-    json_t *chunks;
+    struct chunk_view_list chunks;
     unsigned bad; /* chunks whose replicas differ or do not answer */
 };
 struct locate *locate_new(const struct data_file *f);

@@ -2,8 +2,7 @@
 /*
  * The part of `tercet status` that checks and prints the servers' clocks. Each daemon measures its own offset (common/clock/clock_watch.h)
  * and includes it in its status; the leader relays the figures of the storage nodes. It reports clocks that are off, hosts without time
- * synchronization and unusable time servers, and builds the list `clocks` of the JSON output. report_host(), which extracts the host from
- * an endpoint, is here too. report.h has the interface.
+ * synchronization and unusable time servers, and builds the list `clocks` of the JSON output. report.h has the interface.
  *
  * Metadata servers of older releases report only their current time. Those readings are related through the local time at which each reply
  * arrived, so the comparison is accurate to within the round-trip times.
@@ -31,46 +30,17 @@ static int by_time(const void *a, const void *b)
     return x->at < y->at ? -1 : x->at > y->at;
 }
 
-/* The length of the host in an endpoint, such as "m3" in tcp://m3:7101. */
-static int host_len(const char *endpoint)
-{
-    const char *host = strstr(endpoint, "//") ? strstr(endpoint, "//") + 2 : endpoint, *end = strrchr(host, ':');
-
-    return end ? (int)(end - host) : (int)strlen(host);
-}
-
-const char *report_host(const char *endpoint, int *ret_len)
-{
-    *ret_len = host_len(endpoint);
-    return strstr(endpoint, "//") ? strstr(endpoint, "//") + 2 : endpoint;
-}
-
 /* ---- offsets that the daemons report ---- */
-
-static json_t *server_new(const char *kind, uint64_t id, const char *endpoint, const json_t *time)
-{
-    json_t *o = json_pack("{s:s, s:I, s:s}", "kind", kind, "id", (json_int_t)id, "endpoint", endpoint);
-
-    json_object_update(o, (json_t *)(uintptr_t)time); /* It is only read. */
-    return o;
-}
 
 json_t *report_clocks_json(const struct report *r)
 {
     json_t *list = json_array();
-    const json_t *s, *time;
-    size_t k;
 
-    for (unsigned i = 0; i < r->s.n; i++) {
-        time = json_object_get(r->s.docs[i], "time");
-        if (json_is_object(time))
-            json_array_append_new(list, server_new("member", report_member_id(r, i), r->m->endpoints[i], time));
-    }
-    json_array_foreach(json_object_get(r->leader, "stores"), k, s)
-    {
-        time = json_object_get(s, "time");
-        if (json_is_object(time) && strcmp(json_text(s, "state", ""), "up") == 0)
-            json_array_append_new(list, server_new("store", json_u64(s, "node", 0), json_text(s, "endpoint", "?"), time));
+    STATUS_FOREACH(c, r->clocks) {
+        json_t *o = json_pack("{s:s, s:I, s:s}", "kind", c->storage ? "store" : "member", "id", (json_int_t)c->id, "endpoint", c->endpoint);
+
+        json_object_update(o, c->time->json);
+        json_array_append_new(list, o);
     }
     return list;
 }
@@ -89,87 +59,52 @@ static const char *duration(double seconds, char out[24])
     return out;
 }
 
-static double number(const json_t *o, const char *key)
+static void check_off(struct report *r, const struct report_clock *c, const char *much, bool behind, const char *reference)
 {
-    return json_number_value(json_object_get(o, key));
-}
+    struct status_problem *p = problem_add(r, PROBLEM_CLOCK_OFFSET, c->id, "the clock of %s %u is %s %s the %s servers",
+                                           c->storage ? "storage node" : "metadata server", c->id, much, behind ? "behind" : "ahead of",
+                                           reference);
+    char host[HOST_MAX_BYTES];
 
-static const char *who(const json_t *c)
-{
-    return strcmp(json_text(c, "kind", ""), "member") == 0 ? "metadata server" : "storage node";
-}
-
-static void check_off(struct report *r, const json_t *c)
-{
-    bool servers = strcmp(json_text(c, "source", ""), "servers") == 0;
-    double offset = number(c, "offset");
-    const char *host;
-    char much[24], *cure;
-    int n;
-
-    if (!json_is_true(json_object_get(c, "off")))
-        return;
-    host = report_host(json_text(c, "endpoint", "?"), &n);
-    cure = tc_asprintf("run `timedatectl` on %.*s and enable NTP there (systemd-timesyncd or chrony)", n, host);
-    report_problem(r, SEVERITY_WARNING, cure, "the clock of %s %" PRIu64 " is %s %s %s", who(c), json_u64(c, "id", 0),
-                   duration(offset, much), offset < 0 ? "behind" : "ahead of", servers ? "the time servers" : "the other servers");
-    free(cure);
+    p->subject.kind = c->storage ? SUBJECT_STORAGE : SUBJECT_META;
+    p->cure = report_text(r, "run `timedatectl` on %s and enable NTP there (systemd-timesyncd or chrony)", report_host(c->endpoint, host));
 }
 
 /* Reports all unsynchronized hosts in one line, because virtual machines whose hypervisor sets the clock always appear so. */
-static void check_synchronized(struct report *r, const json_t *clocks)
+static void check_synchronized(struct report *r)
 {
     json_t *hosts = json_object();
-    const json_t *c;
-    size_t i;
+    char host[HOST_MAX_BYTES];
 
-    json_array_foreach(clocks, i, c)
-    {
-        char name[256];
-        int len;
-        const char *host = report_host(json_text(c, "endpoint", "?"), &len);
-
-        (void)snprintf(name, sizeof name, "%.*s", len, host);
-        if (!json_is_true(json_object_get(c, "synchronized")) && strcmp(json_text(c, "source", ""), "servers") != 0 &&
-            !json_is_true(json_object_get(c, "off")))
-            json_object_set_new(hosts, name, json_true());
+    STATUS_FOREACH(c, r->clocks) {
+        if (!c->time->synchronized && c->time->source != TIME_SERVERS && !c->time->off)
+            json_object_set_new(hosts, report_host(c->endpoint, host), json_true());
     }
     if (json_object_size(hosts))
-        report_problem(r, SEVERITY_INFO,
-                       "enable NTP (systemd-timesyncd or chrony), unless these are virtual machines whose hypervisor sets the clock",
-                       "no time synchronization (NTP) detected on %zu host%s", json_object_size(hosts), plural(json_object_size(hosts)));
+        problem_add(r, PROBLEM_CLOCK_UNSYNCHRONIZED, 0, "no time synchronization (NTP) detected on %zu host%s", json_object_size(hosts),
+                    plural(json_object_size(hosts)));
     json_decref(hosts);
 }
 
-/* Reports the configured time servers that are unusable, according to the first daemon that lists any. */
-static void check_servers(struct report *r, const json_t *clocks)
+/* Reports a configured time server that is unusable according to metadata server @id. */
+static void check_time_server(struct report *r, const struct status_ntp *s, uint32_t id)
 {
-    const json_t *c = NULL, *s, *list = NULL;
-    size_t i;
+    struct status_problem *p;
 
-    json_array_foreach(clocks, i, c)
-    {
-        list = json_object_get(c, "servers");
-        if (list)
-            break;
+    if (s->state == NTP_GOOD)
+        return;
+    if (s->state == NTP_SILENT) {
+        p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s does not respond to metadata server %u", s->name, id);
+        p->cure = "check its name in the [time] section of the configuration, and that UDP port 123 is open";
+    } else if (s->state == NTP_DISAGREES) {
+        p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s disagrees with the other time servers", s->name);
+        p->cure = "list at least three time servers in [time] and remove this one if it is wrong; do not mix servers that smear leap "
+                  "seconds with servers that do not";
+    } else {
+        p = problem_add(r, PROBLEM_TIME_SERVER_UNUSABLE, 0, "time server %s %s metadata server %u", s->name,
+                        s->state == NTP_REFUSES ? "refuses requests from" : "is unsynchronized, according to", id);
     }
-    json_array_foreach(list, i, s)
-    {
-        const char *state = json_text(s, "state", ""), *name = json_text(s, "name", "?");
-        uint64_t id = json_u64(c, "id", 0);
-
-        if (strcmp(state, "silent") == 0)
-            report_problem(r, SEVERITY_INFO, "check its name in the [time] section of the configuration, and that UDP port 123 is open",
-                           "time server %s does not respond to metadata server %" PRIu64, name, id);
-        else if (strcmp(state, "disagrees") == 0)
-            report_problem(r, SEVERITY_INFO, "list at least three time servers in [time] and remove this one if it is wrong; do not mix "
-                           "servers that smear leap seconds with servers that do not",
-                           "time server %s disagrees with the other time servers", name);
-        else if (strcmp(state, "good") != 0)
-            report_problem(r, SEVERITY_INFO, "list a different time server in the [time] section of the configuration",
-                           "time server %s %s metadata server %" PRIu64, name,
-                           strcmp(state, "refuses") == 0 ? "refuses requests from" : "is unsynchronized, according to", id);
-    }
+    p->subject.name = s->name;
 }
 
 /* ---- older servers, which report only their time ---- */
@@ -177,17 +112,10 @@ static void check_servers(struct report *r, const json_t *clocks)
 static void check_clock(struct report *r, const struct reading *c, int64_t others)
 {
     int64_t ahead = c->at - others, much = ahead < 0 ? -ahead : ahead;
-    const char *host;
-    char *cure;
-    int n;
 
-    if (much < APART_NS + c->took)
-        return;
-    host = report_host(c->endpoint, &n);
-    cure = tc_asprintf("run `timedatectl` on %.*s and enable NTP there (systemd-timesyncd or chrony)", n, host);
-    report_problem(r, SEVERITY_WARNING, cure, "the clock of metadata server %" PRIu32 " is %" PRId64 " s %s the other servers", c->id,
-                   much / (int64_t)NS_PER_S, ahead < 0 ? "behind" : "ahead of");
-    free(cure);
+    if (much >= APART_NS + c->took)
+        check_off(r, &(struct report_clock){.id = c->id, .endpoint = c->endpoint},
+                  report_text(r, "%" PRId64 " s", much / (int64_t)NS_PER_S), ahead < 0, "other");
 }
 
 static void compare(struct report *r)
@@ -197,20 +125,18 @@ static void compare(struct report *r)
     unsigned n = 0;
 
     for (unsigned i = 0; i < r->s.n; i++) {
-        uint64_t clock = json_u64(r->s.docs[i], "clock", 0);
+        uint64_t clock = r->s.servers[i].clock;
 
         if (!clock || !r->s.answers[i].came_at)
             continue;
-        told = told && json_object_get(json_object_get(r->s.docs[i], "time"), "offset");
+        told = told && r->s.servers[i].time.has.offset;
         c[n++] = (struct reading){report_member_id(r, i), (int64_t)(clock - r->s.answers[i].came_at), (int64_t)r->s.answers[i].took,
-                                  r->m->endpoints[i]};
+                                  r->m.endpoints[i]};
     }
     qsort(c, n, sizeof *c, by_time);
     if (n == 2 && !told && c[1].at - c[0].at > APART_NS + c[0].took + c[1].took) /* Either clock may be the wrong one. */
-        report_problem(r, SEVERITY_WARNING, "run `timedatectl` on both hosts and enable NTP (systemd-timesyncd or chrony)",
-                       "the clocks of metadata servers %" PRIu32 " and %" PRIu32 " differ by %" PRId64 " s, so file timestamps may be "
-                       "wrong",
-                       c[0].id, c[1].id, (c[1].at - c[0].at) / (int64_t)NS_PER_S);
+        problem_add(r, PROBLEM_CLOCK_OFFSET, 0, "the clocks of metadata servers %u and %u differ by %" PRId64 " s, so file timestamps may "
+                    "be wrong", c[0].id, c[1].id, (c[1].at - c[0].at) / (int64_t)NS_PER_S);
     for (unsigned i = 0; n > 2 && !told && i < n; i++)
         check_clock(r, &c[i], c[n / 2].at);
     free(c);
@@ -220,41 +146,48 @@ static void compare(struct report *r)
 
 void report_clocks(struct report *r)
 {
-    json_t *clocks = report_clocks_json(r);
-    const json_t *c;
-    size_t i;
+    char much[24];
 
-    json_array_foreach(clocks, i, c)
-        check_off(r, c);
+    for (unsigned i = 0; i < r->s.n; i++) {
+        if (r->s.servers[i].time.present)
+            *STATUS_APPEND(&r->pool, r->clocks) =
+                (struct report_clock){&r->s.servers[i].time, r->m.endpoints[i], report_member_id(r, i), false};
+    }
+    STATUS_FOREACH(n, r->leader->nodes) {
+        if (n->time.present && n->state == NODE_UP)
+            *STATUS_APPEND(&r->pool, r->clocks) = (struct report_clock){&n->time, n->endpoint, n->node, true};
+    }
+    STATUS_FOREACH(c, r->clocks) {
+        if (c->time->off)
+            check_off(r, c, duration(c->time->offset, much), c->time->offset < 0, c->time->source == TIME_SERVERS ? "time" : "other");
+    }
     compare(r);
-    check_servers(r, clocks);
-    check_synchronized(r, clocks);
-    json_decref(clocks);
+    STATUS_FOREACH(c, r->clocks) {
+        STATUS_FOREACH(s, c->time->servers)
+            check_time_server(r, s, c->id);
+        if (c->time->has.servers) /* They are the same for all daemons. */
+            break;
+    }
+    check_synchronized(r);
 }
 
 void report_print_clocks(const struct report *r)
 {
-    json_t *clocks = report_clocks_json(r);
-    const json_t *c;
-    size_t i;
-
-    if (json_array_size(clocks))
+    if (r->clocks.n)
         printf("\n"
                "Clocks\n"
                "  DAEMON                 OFFSET     ERROR      DRIFT       SOURCE   SYNCHRONIZED\n");
-    json_array_foreach(clocks, i, c)
-    {
+    STATUS_FOREACH(c, r->clocks) {
         char name[40], offset[24] = "-", error[24] = "-", drift[24] = "-", text[24];
+        const struct status_time *t = c->time;
 
-        snprintf(name, sizeof name, "%s %" PRIu64, who(c), json_u64(c, "id", 0));
-        if (json_object_get(c, "offset")) {
-            snprintf(offset, sizeof offset, "%c%s", number(c, "offset") < 0 ? '-' : '+', duration(number(c, "offset"), text));
-            (void)duration(number(c, "error"), error);
+        snprintf(name, sizeof name, "%s %u", c->storage ? "storage node" : "metadata server", c->id);
+        if (t->has.offset) {
+            snprintf(offset, sizeof offset, "%c%s", t->offset < 0 ? '-' : '+', duration(t->offset, text));
+            (void)duration(t->error, error);
         }
-        if (json_object_get(c, "drift"))
-            snprintf(drift, sizeof drift, "%+.1f ppm", number(c, "drift") * 1e6);
-        printf("  %-22s %-10s %-10s %-11s %-8s %s\n", name, offset, error, drift, json_text(c, "source", "?"),
-               json_is_true(json_object_get(c, "synchronized")) ? "yes" : "no");
+        if (t->has.drift)
+            snprintf(drift, sizeof drift, "%+.1f ppm", t->drift * 1e6);
+        printf("  %-22s %-10s %-10s %-11s %-8s %s\n", name, offset, error, drift, t->source_text, t->synchronized ? "yes" : "no");
     }
-    json_decref(clocks);
 }

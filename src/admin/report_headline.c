@@ -4,10 +4,6 @@
  * for the user's data and then gives the cause. The verdict is the short form: healthy, not redundant, or problems. This file also adds the
  * verdict and the fault tolerance to JSON documents. It runs no checks and prints nothing.
  */
-#include <inttypes.h>
-#include <string.h>
-
-#include "admin/leader.h"
 #include "admin/report.h"
 #include "common/auth/own_key.h"
 
@@ -28,15 +24,11 @@ static char *without_leader(const struct report *r)
 static char *daemons_down(const struct report *r)
 {
     unsigned servers = 0, nodes = 0;
-    const json_t *s;
-    size_t i;
 
     for (unsigned k = 0; k < r->s.n; k++)
-        servers += !r->s.docs[k] && report_leader_says(r, k) && !report_only_unreachable(r, k);
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s)
-    {
-        nodes += strcmp(json_text(s, "state", ""), "down") == 0;
-    }
+        servers += !r->s.servers[k].present && report_leader_says(r, k) && !report_only_unreachable(r, k);
+    STATUS_FOREACH(n, r->leader->nodes)
+        nodes += n->state == NODE_DOWN;
     if (servers && nodes)
         return tc_asprintf("%u metadata server%s and %u storage node%s are down", servers, plural(servers), nodes, plural(nodes));
     if (!servers && !nodes)
@@ -45,47 +37,37 @@ static char *daemons_down(const struct report *r)
                        servers + nodes == 1 ? " is" : "s are");
 }
 
-static bool catching_up(const json_t *leader)
-{
-    const json_t *s;
-    size_t i;
-
-    json_array_foreach(json_object_get(leader, "stores"), i, s)
-    {
-        if (json_u64(s, "behind", 0) && strcmp(json_text(s, "state", ""), "replaced") != 0)
-            return true;
-    }
-    return false;
-}
-
 char *report_headline(const struct report *r)
 {
-    const json_t *pgs = json_object_get(r->leader, "pgs");
-    uint64_t total = json_u64(pgs, "total", 0), unavailable = json_u64(pgs, "unavailable", 0);
+    const struct status_pg_counts *pgs = &r->leader->pgs;
+    bool catching_up = false;
     char *down, *line;
 
-    if (!r->leader)
+    if (!r->leader->present)
         return without_leader(r);
-    if (json_is_true(json_object_get(r->leader, "loading")))
+    if (r->leader->loading)
         return tc_strdup("Data is unavailable: a metadata dump is being loaded");
-    if (json_object_get(r->leader, "history"))
-        return tc_asprintf("Data is unavailable: %s", leader_is_outdated(r->leader) ? "the metadata is out of date"
-                                                                                     : "the leader is waiting for the storage nodes");
-    if (!total)
+    if (r->leader->history == HISTORY_STATE_OUTDATED)
+        return tc_strdup("Data is unavailable: the metadata is out of date");
+    if (r->leader->has.history)
+        return tc_strdup("Data is unavailable: the leader is waiting for the storage nodes");
+    if (!pgs->total)
         return tc_strdup("Data cannot be stored yet: the cluster is waiting for storage nodes");
+    STATUS_FOREACH(n, r->leader->nodes)
+        catching_up = catching_up || n->behind;
     down = daemons_down(r);
-    if (unavailable && unavailable == json_u64(pgs, "undersized", 0) && !down)
+    if (pgs->unavailable && pgs->unavailable == pgs->undersized && !down)
         line = tc_strdup("Data can be read, but writes are blocked: the cluster has too few storage nodes");
-    else if (unavailable)
-        line = tc_asprintf("%s is unavailable: %s", unavailable == total ? "Data" : "Some data",
+    else if (pgs->unavailable)
+        line = tc_asprintf("%s is unavailable: %s", pgs->unavailable == pgs->total ? "Data" : "Some data",
                            down ? down : "too few storage nodes respond");
-    else if (json_u64(pgs, "full", 0) && !down)
+    else if (pgs->full && !down)
         line = tc_strdup("Data can be read, but writes fail: disks are full");
-    else if (report_severity(json_array_get(r->problems, 0)) == SEVERITY_ERROR)
+    else if (r->problems.n && r->problems.items[0].severity == SEVERITY_ERROR)
         line = tc_strdup("Some reads or writes may fail: see the errors below");
-    else if (json_is_true(json_object_get(r->leader, "stores_unheard")))
+    else if (r->leader->stores_unheard)
         line = tc_strdup("A new leader is still waiting to hear from some storage nodes");
-    else if (r->unhealthy && (down || json_u64(pgs, "degraded", 0) || catching_up(r->leader)))
+    else if (r->unhealthy && (down || pgs->degraded || catching_up))
         line = tc_asprintf("All data is available, but the cluster is degraded: %s", down ? down : "some replicas are not up to date");
     else if (r->tolerance.level == TOLERANCE_AT_RISK)
         line = tc_strdup("All data is available, but the cluster may not survive the failure of a machine");
@@ -100,7 +82,7 @@ char *report_headline(const struct report *r)
 const char *report_verdict(const struct report *r)
 {
     if (r->unhealthy)
-        return json_array_size(r->problems) == 1 ? "1 PROBLEM" : "PROBLEMS";
+        return r->problems.n == 1 ? "1 PROBLEM" : "PROBLEMS";
     return r->tolerance.level == TOLERANCE_ONE_MACHINE ? "HEALTHY" : "NOT REDUNDANT";
 }
 

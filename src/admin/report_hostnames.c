@@ -11,7 +11,7 @@
 
 struct lookup {
     struct gaicb cb;
-    char host[256];
+    char host[HOST_MAX_BYTES];
 };
 
 static struct lookup *lookups; /* belongs to the resolver's threads until all are done */
@@ -43,11 +43,8 @@ void report_hosts_begin(const struct tool_members *m)
     lookups = tc_calloc(m->n + 1, sizeof *lookups);
     n_lookups = m->n;
     for (unsigned i = 0; i < m->n; i++) {
-        int n;
-        const char *host = report_host(m->endpoints[i], &n);
-
-        if (n > 0 && (size_t)n < sizeof lookups[i].host && host[0] != '[')
-            memcpy(lookups[i].host, host, (size_t)n);
+        if (*report_host(m->endpoints[i], lookups[i].host) == '[')
+            lookups[i].host[0] = '\0';
         lookups[i].cb.ar_name = lookups[i].host;
         list[i] = lookups[i].host[0] ? &lookups[i].cb : NULL;
     }

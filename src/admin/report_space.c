@@ -8,186 +8,128 @@
  * sentences literally (tests/sim/life_main.c), so each of the alternatives in a suggestion must be enough by itself.
  */
 #include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
-#include "admin/status_documents.h"
-#include "common/base/text.h"
+#include "admin/report.h"
 
 #define DISKS_NAMED 8
-#define GENERAL_ACTION "delete files, add storage nodes or install a larger disk" /* when the usable space is not known */
 
-static const json_t *capacity_of(const struct report *r)
+/* Names a disk beside node @n, with @usable bytes left after the filesystem's overhead, the node's reserved space and its journal. */
+static const char *disk_beside(struct report *r, const struct status_node *n, uint64_t usable)
 {
-    return json_object_get(r->leader, "capacity");
+    char machine[MACHINE_NAME_SIZE] = "", size[16];
+
+    if (n)
+        tolerance_machine_of(r->leader, n->endpoint, n->machine, machine);
+    (void)format_bytes(usable + usable / 10 + MIN(usable / 2 + (UINT64_C(32) << 20), UINT64_C(400) << 20), size);
+    return report_text(r, "%s to %s", size, machine);
 }
 
-/* The size of a disk with @usable bytes left after the filesystem's overhead, the node's reserved space and its journal. */
-static const char *disk_size(uint64_t usable, char out[16])
+/* For example, "add disks of at least 2.0 TiB to m1 and 1.0 TiB to m2 with `tercet join`". */
+static const char *growth_action(struct report *r, const struct status_growth *growth)
 {
-    return format_bytes(usable + usable / 10 + MIN(usable / 2 + (UINT64_C(32) << 20), UINT64_C(400) << 20), out);
-}
+    const struct status_disk *disks = growth->disks.items;
+    size_t n = growth->disks.n;
+    const char *text = n == 1 ? "add a disk of at least " : "add disks of at least ";
 
-static void print_disk(FILE *f, const json_t *leader, const json_t *beside, uint64_t usable)
-{
-    char machine[MACHINE_NAME_SIZE], size[16];
-
-    tolerance_machine_of(leader, beside, machine);
-    fprintf(f, "%s to %s", disk_size(usable, size), machine);
-}
-
-/* Prints, for example, "add disks of at least 2.0 TiB to m1 and 1.0 TiB to m2 with `tercet join`". */
-static void print_growth(FILE *f, const struct report *r, const json_t *growth)
-{
-    const json_t *disks = json_object_get(growth, "disks");
-    size_t n = json_array_size(disks);
-
-    fprintf(f, "add %s of at least ", n == 1 ? "a disk" : "disks");
-    for (size_t i = 0; i < MIN(n, (size_t)DISKS_NAMED); i++) {
-        const json_t *disk = json_array_get(disks, i);
-
-        fputs(i == 0 ? "" : i + 1 == n ? " and " : ", ", f);
-        print_disk(f, r->leader, leader_node(r->leader, json_u64(disk, "beside", 0)), json_u64(disk, "bytes", 0));
-    }
+    for (size_t i = 0; i < MIN(n, (size_t)DISKS_NAMED); i++)
+        text = report_text(r, "%s%s%s", text, i == 0 ? "" : i + 1 == n ? " and " : ", ",
+                           disk_beside(r, status_find_node(r->leader, disks[i].beside), disks[i].bytes));
     if (n > DISKS_NAMED)
-        fprintf(f, " and %zu more (listed by --json)", n - DISKS_NAMED);
-    if (json_is_true(json_object_get(growth, "new_servers")))
-        fprintf(f, " (or to %s)", n == 1 ? "a new server" : "as many new servers");
-    fputs(" with `tercet join`", f);
-}
-
-struct action {
-    char *text;
-    size_t len;
-    FILE *f;
-};
-
-static void action_begin(struct action *a)
-{
-    a->f = open_memstream(&a->text, &a->len);
-    ASSERT(a->f);
-}
-
-/* The caller frees a->text. */
-static const char *action_end(struct action *a)
-{
-    fclose(a->f);
-    return a->text;
+        text = report_text(r, "%s and %zu more (listed by --json)", text, n - DISKS_NAMED);
+    if (growth->new_servers)
+        text = report_text(r, "%s (or to %s)", text, n == 1 ? "a new server" : "as many new servers");
+    return report_text(r, "%s with `tercet join`", text);
 }
 
 /* Whether so many nodes are full or down that some write finds no quorum. */
-static bool writes_fail(const struct report *r)
+static bool writes_fail(const struct meta_status *leader)
 {
-    uint64_t n = json_u64(r->leader, "n", 0), w = json_u64(r->leader, "w", 0), full = 0;
-    const json_t *s;
-    size_t i;
+    unsigned full = 0;
 
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s) { /* An older leader does not count such groups. */
-        const char *state = json_text(s, "state", "");
-
-        full += strcmp(state, "replaced") != 0 && (node_has_flag(s, "full") || strcmp(state, "down") == 0);
-    }
-    return json_u64(json_object_get(r->leader, "pgs"), "full", full > n - MIN(n, w)) > 0;
+    if (leader->pgs.has.full)
+        return leader->pgs.full > 0;
+    STATUS_FOREACH(n, leader->nodes) /* An older leader does not count such groups. */
+        full += node_has_flag(n, NODE_FULL) || n->state == NODE_DOWN;
+    return full + leader->w > leader->n;
 }
 
-static void check_fill(struct report *r)
+static void check_fill(struct report *r, const struct status_capacity *c)
 {
-    const json_t *capacity = capacity_of(r), *growth = json_object_get(capacity, "to_relieve");
-    struct action a;
+    struct status_problem *p;
     char size[16];
 
-    if (!growth)
+    if (!c->to_relieve.present)
         return;
-    action_begin(&a);
-    print_growth(a.f, r, growth);
-    fprintf(a.f, ", or delete at least %s of files", format_bytes(json_u64(capacity, "excess", 0), size));
-    if (json_u64(json_object_get(r->leader, "snapshots"), "count", 0))
-        fputs(" and the snapshots that contain them (`tercet snapshot list --all`)", a.f);
-    report_problem(r, writes_fail(r) ? SEVERITY_ERROR : SEVERITY_WARNING, action_end(&a),
-                   "the cluster is %" PRIu64 "%% full, with %s available", json_u64(capacity, "percent_full", 0),
-                   format_bytes(json_u64(capacity, "available", 0), size));
-    free(a.text);
+    p = problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the cluster is %" PRIu64 "%% full, with %s available", c->percent_full,
+                    format_bytes(c->available, size));
+    p->severity = writes_fail(r->leader) ? SEVERITY_ERROR : SEVERITY_WARNING;
+    p->cure = report_text(r, "%s, or delete at least %s of files%s", growth_action(r, &c->to_relieve), format_bytes(c->excess, size),
+                          r->leader->snapshots.count ? " and the snapshots that contain them (`tercet snapshot list --all`)" : "");
 }
 
 /* The space that is stranded only while a node is down is no reason to buy disks. */
-static void check_stranded(struct report *r)
+static void check_stranded(struct report *r, const struct status_capacity *c)
 {
-    const json_t *capacity = capacity_of(r), *growth = json_object_get(capacity, "to_use_stranded"), *s;
-    struct action a;
+    struct status_problem *p;
     char size[16];
-    size_t i;
 
-    if (json_u64(capacity, "stranded", 0) < json_u64(capacity, "usable", 0) / 10 || !json_array_size(json_object_get(growth, "disks")))
+    if (c->stranded < c->usable / 10 || !c->to_use_stranded.disks.n)
         return;
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s) {
-        if (strcmp(json_text(s, "state", ""), "down") == 0)
+    STATUS_FOREACH(n, r->leader->nodes) {
+        if (n->state == NODE_DOWN)
             return;
     }
-    action_begin(&a);
-    fprintf(a.f, "to raise the usable capacity to %s, ", format_bytes(json_u64(growth, "usable", 0), size));
-    print_growth(a.f, r, growth);
-    report_problem(r, SEVERITY_INFO, action_end(&a), "%s of disk space is stranded, because there is no space for the other replicas",
-                   format_bytes(json_u64(capacity, "stranded", 0), size));
-    free(a.text);
+    p = problem_add(r, PROBLEM_SPACE_STRANDED, 0, "%s of disk space is stranded, because there is no space for the other replicas",
+                    format_bytes(c->stranded, size));
+    p->cure = report_text(r, "to raise the usable capacity to %s, %s", format_bytes(c->to_use_stranded.usable, size),
+                          growth_action(r, &c->to_use_stranded));
 }
 
-static void print_node_action(FILE *f, const struct report *r, const json_t *s)
+static const char *node_action(struct report *r, const struct status_node *n)
 {
-    bool inodes = node_has_flag(s, "few_files");
-    uint64_t usable = json_u64(s, "usable", 0);
+    const char *text;
     char size[16];
 
-    if (node_has_flag(s, "fast_device_low")) {
-        fprintf(f, "free up space on that device, or run `tercet node fast %" PRIu64 " DIR` on its server with a larger one",
-                json_u64(s, "node", 0));
-    } else if (!json_object_get(capacity_of(r), "usable") || strcmp(json_text(s, "state", ""), "down") == 0) {
-        fputs(GENERAL_ACTION, f);
-    } else if (strcmp(json_text(s, "admin", ""), "drain") == 0) {
-        fputs("complete its drain", f);
-    } else if (json_is_true(json_object_get(s, "crowded"))) {
-        fprintf(f, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least ",
-                format_bytes(usable, size));
-        print_disk(f, r->leader, s, usable + usable / 2);
-        fprintf(f, " and run `tercet node drain %" PRIu64 "`", json_u64(s, "node", 0));
-    } else if (json_object_get(capacity_of(r), "to_relieve")) {
-        fputs("add disks or delete files, as suggested for the cluster", f);
-    } else {
-        fputs("no action is needed; data is being moved to other nodes or dropped from the trash", f);
-        return;
-    }
-    if (inodes)
-        fputs("; give new filesystems more inodes (`mkfs.ext4 -i 16384`)", f);
+    if (node_has_flag(n, NODE_FAST_DEVICE_LOW))
+        text = report_text(r, "free up space on that device, or run `tercet node fast %u DIR` on its server with a larger one", n->node);
+    else if (!r->leader->capacity.has.usable || n->state == NODE_DOWN)
+        text = CURE_NODE_DISK;
+    else if (n->admin == ADMIN_DRAIN)
+        text = "complete its drain";
+    else if (n->crowded)
+        text = report_text(r, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least %s and run "
+                           "`tercet node drain %u`", format_bytes(n->usable, size), disk_beside(r, n, n->usable + n->usable / 2), n->node);
+    else if (r->leader->capacity.to_relieve.present)
+        text = "add disks or delete files, as suggested for the cluster";
+    else
+        return "no action is needed; data is being moved to other nodes or dropped from the trash";
+    return node_has_flag(n, NODE_FEW_FILES) ? report_text(r, "%s; give new filesystems more inodes (`mkfs.ext4 -i 16384`)", text) : text;
 }
 
-static void check_node(struct report *r, const json_t *s)
+static void check_node(struct report *r, const struct status_node *n)
 {
-    bool full = node_has_flag(s, "full"), inodes = node_has_flag(s, "few_files"), fail = full && writes_fail(r);
-    struct action a;
+    bool full = node_has_flag(n, NODE_FULL), inodes = node_has_flag(n, NODE_FEW_FILES), fail = full && writes_fail(r->leader);
+    struct status_problem *p;
 
-    if ((!full && !node_has_flag(s, "nearly_full")) || strcmp(json_text(s, "state", ""), "replaced") == 0 ||
-        (strcmp(json_text(s, "admin", ""), "drain") == 0 && !json_u64(s, "pgs", 0)))
+    if ((!full && !node_has_flag(n, NODE_NEARLY_FULL)) || (n->admin == ADMIN_DRAIN && !n->pgs))
         return;
-    action_begin(&a);
-    print_node_action(a.f, r, s);
-    if (full)
-        fputs(fail ? "; until then, writes fail with ENOSPC" : "; writes continue on the other nodes", a.f);
-    report_problem(r, fail ? SEVERITY_ERROR : SEVERITY_WARNING, action_end(&a), "the %s of storage node %" PRIu64 " (%s) %s",
-                   node_has_flag(s, "fast_device_low") ? "fast device" : "disk", json_u64(s, "node", 0), json_text(s, "endpoint", "?"),
-                   inodes ? (full ? "has no inodes left" : "has few inodes left") : (full ? "is full" : "is nearly full"));
-    free(a.text);
+    p = problem_add(r, full ? PROBLEM_NODE_FULL : PROBLEM_NODE_NEARLY_FULL, n->node, "the %s of storage node %u (%s) %s",
+                    node_has_flag(n, NODE_FAST_DEVICE_LOW) ? "fast device" : "disk", n->node, n->endpoint,
+                    inodes ? (full ? "has no inodes left" : "has few inodes left") : (full ? "is full" : "is nearly full"));
+    p->severity = fail ? SEVERITY_ERROR : SEVERITY_WARNING;
+    p->cure = report_text(r, "%s%s", node_action(r, n),
+                          fail ? "; until then, writes fail with ENOSPC" : full ? "; writes continue on the other nodes" : "");
 }
 
 void report_space(struct report *r)
 {
-    const json_t *pgs = json_object_get(r->leader, "pgs"), *s;
-    size_t i;
+    const struct status_pg_counts *pgs = &r->leader->pgs;
 
-    check_fill(r);
-    json_array_foreach(json_object_get(r->leader, "stores"), i, s)
-        check_node(r, s);
-    if (json_u64(pgs, "incomplete", 0))
-        report_problem(r, SEVERITY_WARNING, "the missing replicas are rebuilt automatically once there is space for them",
-                       "%" PRIu64 " of %" PRIu64 " placement groups are degraded (a full disk may have missed writes)",
-                       json_u64(pgs, "incomplete", 0), json_u64(pgs, "total", 0));
-    check_stranded(r);
+    check_fill(r, &r->leader->capacity);
+    STATUS_FOREACH(n, r->leader->nodes)
+        check_node(r, n);
+    if (pgs->incomplete)
+        problem_add(r, PROBLEM_PGS_INCOMPLETE, 0, "%" PRIu64 " of %" PRIu64 " placement groups are degraded (a full disk may have missed "
+                    "writes)", pgs->incomplete, pgs->total);
+    check_stranded(r, &r->leader->capacity);
 }

@@ -184,11 +184,7 @@ void rpc_wait(struct rpc_wait *w)
 void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
              struct rpc_answer *answers)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, env);
-    rpc_start(env, endpoints, n, req, answers, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(env, rpc_start, env, endpoints, n, req, answers);
 }
 
 bool rpc_any_answer(struct rpc_answer *a TC_UNUSED)

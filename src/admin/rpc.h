@@ -41,6 +41,14 @@ struct rpc_wait {
 void rpc_wait_begin(struct rpc_wait *w, struct env *env);
 void rpc_wait_done(void *w);
 void rpc_wait(struct rpc_wait *w);
+/* All of that for the function @start, whose last two parameters are `done` and `arg`. */
+#define RPC_AWAIT(env, start, ...) \
+    do { \
+        struct rpc_wait wait_; \
+        rpc_wait_begin(&wait_, env); \
+        start(__VA_ARGS__, rpc_wait_done, &wait_); \
+        rpc_wait(&wait_); \
+    } while (0)
 void rpc_pause(struct env *env, uint64_t ms);
 /* Send @req to each of @n @endpoints and wait for all answers or the timeout. Fills @answers[n]; the
  * caller ends with rpc_answers_fini(). UNREACHABLE: no connection until the deadline. */

@@ -15,7 +15,7 @@ struct scrub_servers {
     const char *endpoints[SCRUB_SERVERS_MAX];
     uint64_t nodes[SCRUB_SERVERS_MAX], stores[SCRUB_SERVERS_MAX]; /* node numbers or server IDs, and the 64-bit IDs of storage nodes */
     unsigned n, n_stores; /* the first `n_stores` are storage nodes, and the rest are metadata servers */
-    json_t *docs[SCRUB_SERVERS_MAX]; /* the latest reports; where one is NULL, statuses[] has the error */
+    struct scrub_status reports[SCRUB_SERVERS_MAX]; /* the latest ones; where one is not `present`, statuses[] has the error */
     int statuses[SCRUB_SERVERS_MAX];
 };
 

@@ -2,7 +2,6 @@
 /* Coalesces and caches the gateway's status queries to the metadata servers (see status_cache.h). */
 #include "admin/status_cache.h"
 
-#include "admin/status_documents.h"
 #include "admin/leader.h"
 
 /* One kind of query, with its cached result and its waiters. */
@@ -14,8 +13,7 @@ struct question {
     char *(*text)(struct report *r); /* builds the text for the waiters, which may be NULL */
     bool asking, changed;            /* `changed` means that the query in progress was invalidated */
     struct status_waiter *waiters;
-    struct tool_members m, m_next; /* the servers of the cached result and of the running query, which may extend its list */
-    struct report report, next;
+    struct report report, next; /* the cached result, and that of the running query */
     char *answer;
     uint64_t fresh_until;
     struct env_task give;
@@ -44,30 +42,24 @@ static void on_give(struct env_task *t)
 
 /* ---- the results ---- */
 
-static char *text_of(json_t *doc)
-{
-    char *text = json_dumps(doc, JSON_INDENT(2));
-
-    json_decref(doc);
-    return text;
-}
-
 static char *status_text(struct report *r)
 {
+    json_t *doc;
+    char *text;
+
     report_conclude(r);
-    return text_of(report_json(r));
+    doc = report_json(r);
+    text = json_dumps(doc, JSON_INDENT(2));
+    json_decref(doc);
+    return text;
 }
 
 /* Returns an empty document if there is a leader, all data has a quorum and files can be created, and otherwise NULL. */
 static char *serves_text(struct report *r)
 {
-    const json_t *leader = r->s.leader < 0 ? NULL : r->s.docs[r->s.leader], *pgs = json_object_get(leader, "pgs");
-
-    r->leader = leader;
-    r->tolerance = tolerance_of(leader, NULL);
-    return json_u64(pgs, "total", 0) > 0 && json_u64(pgs, "unavailable", 0) == 0 && !json_is_true(json_object_get(leader, "refuses_new"))
-               ? tc_strdup("{}")
-               : NULL;
+    r->leader = tool_leader(&r->s);
+    r->tolerance = tolerance_of(r->leader, NULL);
+    return r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && !r->leader->refuses_new ? tc_strdup("{}") : NULL;
 }
 
 static char *mounts_text(struct report *r)
@@ -77,21 +69,12 @@ static char *mounts_text(struct report *r)
 
 /* ---- queries ---- */
 
-static void report_fini(struct report *r, struct tool_members *m)
-{
-    json_decref(r->problems);
-    tool_status_fini(&r->s);
-    tool_members_fini(m);
-}
-
 static void on_status(void *arg)
 {
     struct question *q = arg;
 
-    report_fini(&q->report, &q->m);
-    q->m = q->m_next;
+    report_fini(&q->report);
     q->report = q->next;
-    q->report.m = &q->m;
     free(q->answer);
     q->answer = q->text(&q->report);
     q->asking = false;
@@ -113,15 +96,14 @@ static void ask(struct question *q, struct status_waiter *waiter)
         return;
     }
     q->asking = true;
-    tool_members_copy(q->watch->m, &q->m_next);
-    q->m_next.what = q->what;
-    q->next = (struct report){.m = &q->m_next, .problems = json_array()};
+    report_init(&q->next, q->watch->m);
+    q->next.m.what = q->what;
     if (q->all)
-        report_hosts_begin(&q->m_next);
+        report_hosts_begin(&q->next.m);
     if (q->patient)
-        leader_find_start(env, &q->m_next, NULL, &q->next.s, on_status, q);
+        leader_find_start(env, &q->next.m, NULL, &q->next.s, on_status, q);
     else
-        tool_status_start(env, &q->m_next, STATUS_CACHE_TIMEOUT_MS, q->all, &q->next.s, on_status, q);
+        tool_status_start(env, &q->next.m, STATUS_CACHE_TIMEOUT_MS, q->all, &q->next.s, on_status, q);
 }
 
 struct status_cache *status_cache_new(struct env *env, const struct tool_members *m)
@@ -142,7 +124,7 @@ bool status_cache_busy(const struct status_cache *w)
 
 static void question_fini(struct question *q)
 {
-    report_fini(&q->report, &q->m);
+    report_fini(&q->report);
     free(q->answer);
 }
 
@@ -198,9 +180,7 @@ void status_cache_get_mounts(struct status_cache *w, struct status_waiter *waite
     ask(&w->mounts, waiter);
 }
 
-const json_t *status_cache_mounts(const struct status_cache *w)
+const struct meta_status *status_cache_mounts(const struct status_cache *w)
 {
-    const struct tool_status *s = &w->mounts.report.s;
-
-    return s->leader < 0 ? NULL : s->docs[s->leader];
+    return tool_leader(&w->mounts.report.s);
 }

@@ -43,5 +43,5 @@ void status_cache_get_leader(struct status_cache *w, struct status_waiter *waite
 const struct report *status_cache_leader(const struct status_cache *w);
 /* Queries the leader for the list of mounts, and waits for an election if necessary. @json is NULL if there is no leader. */
 void status_cache_get_mounts(struct status_cache *w, struct status_waiter *waiter);
-/* The leader's status with that list, as input for doc_mounts(), or NULL. It is for a callback of status_cache_get_mounts(). */
-const json_t *status_cache_mounts(const struct status_cache *w);
+/* The leader's status with that list, as input for doc_mounts(), for a callback of status_cache_get_mounts(). */
+const struct meta_status *status_cache_mounts(const struct status_cache *w);

@@ -2,10 +2,6 @@
 /* Sends requests to the storage nodes and keeps track of which ones are not worth waiting for (see storage_query.h). */
 #include "admin/storage_query.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
-
 #include "admin/leader.h"
 
 #define MEMBER_SILENT_MS 2000
@@ -30,16 +26,16 @@ struct data_layer data_layer_of(const struct base *b)
 
 /* ---- the cached status ---- */
 
-const json_t *storage_query_leader(const struct storage_query *d)
+const struct meta_status *storage_query_leader(const struct storage_query *d)
 {
-    return d->status.docs[d->status.leader];
+    return tool_leader(&d->status);
 }
 
 bool storage_query_meta_silent(const struct storage_query *d, uint32_t id)
 {
-    const json_t *m = json_by_id(json_object_get(storage_query_leader(d), "members"), id);
+    const struct status_member *m = status_find_member(&storage_query_leader(d)->members, id);
 
-    return !m || json_u64(m, "silent_ms", 0) > MEMBER_SILENT_MS;
+    return !m || m->silent_ms > MEMBER_SILENT_MS;
 }
 
 unsigned storage_query_replicas(const struct storage_query *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX])
@@ -59,29 +55,20 @@ unsigned storage_query_replicas(const struct storage_query *d, const struct map_
     return n;
 }
 
-const json_t *storage_query_node(const struct storage_query *d, uint64_t store)
+const struct status_node *storage_query_node(const struct storage_query *d, uint64_t store)
 {
-    const json_t *s;
-    char id[17];
-    size_t i;
-
-    snprintf(id, sizeof id, "%016llx", (unsigned long long)store);
-    json_array_foreach(json_object_get(storage_query_leader(d), "stores"), i, s)
-    {
-        if (!strcmp(json_text(s, "store", ""), id))
-            return s;
+    STATUS_FOREACH(n, storage_query_leader(d)->stores) {
+        if (n->store == store)
+            return n;
     }
     return NULL;
 }
 
-uint64_t node_store_id(const json_t *store)
-{
-    return strtoull(json_text(store, "store", "0"), NULL, 16);
-}
-
 bool storage_query_is_down(const struct storage_query *d, uint64_t store)
 {
-    return store && !strcmp(json_text(storage_query_node(d, store), "state", ""), "down");
+    const struct status_node *n = storage_query_node(d, store);
+
+    return n && n->state == NODE_DOWN;
 }
 
 static bool *mute_of(const struct storage_query *d, uint64_t store)
@@ -120,14 +107,12 @@ struct opening {
 
 static int take_map(struct storage_query *d, const struct rpc_answer *a)
 {
-    const char *hex = json_text(storage_query_leader(d), "cluster", "");
     struct wire_arena arena = {0};
     struct cluster_map msg;
-    uint8_t cluster[16] = {0};
+    uint8_t cluster[16];
     int r = a->status;
 
-    for (size_t i = 0; i < 16 && strlen(hex) == 32; i++)
-        sscanf(hex + 2 * i, "%2hhx", &cluster[i]);
+    (void)status_cluster_id(storage_query_leader(d), cluster);
     d->tag = map_cluster_tag(cluster);
     if (r == 0)
         r = wire_decode(a->body, &cluster_map_schema, &arena, &msg);
@@ -218,7 +203,7 @@ static void on_looked(void *arg)
     struct storage_query *d = k->d;
 
     d->looked = env_now(d->env);
-    if (k->now.leader >= 0 && leader_knows_stores(k->now.docs[k->now.leader], NULL)) {
+    if (k->now.leader >= 0 && !tool_leader(&k->now)->stores_unheard) {
         tool_status_fini(&d->status);
         d->status = k->now;
     } else {
@@ -412,7 +397,7 @@ void storage_query_seek(struct storage_query *d, const struct data_file *f, uint
 struct scrub_ask {
     struct rpc_answer *a;
     unsigned n;
-    json_t **docs;
+    struct scrub_status *reports;
     int *statuses;
     void (*done)(void *arg);
     void *arg;
@@ -425,18 +410,8 @@ static void on_scrub(void *arg)
     void *done_arg = k->arg;
 
     for (unsigned i = 0; i < k->n; i++) {
-        struct wire_arena arena = {0};
-        struct status_res res;
-
-        k->docs[i] = NULL;
+        scrub_status_parse(tool_answer_json(&k->a[i]), &k->reports[i]);
         k->statuses[i] = k->a[i].status;
-        if (k->statuses[i] == 0)
-            k->statuses[i] = wire_decode(k->a[i].body, &status_res_schema, &arena, &res);
-        if (k->statuses[i] == 0)
-            k->docs[i] = json_loadb(res.json.p, res.json.n, 0, NULL);
-        if (k->statuses[i] == 0 && !k->docs[i])
-            k->statuses[i] = -TC_E_BAD_MESSAGE;
-        wire_arena_fini(&arena);
     }
     rpc_answers_fini(k->a, k->n);
     free(k->a);
@@ -445,12 +420,13 @@ static void on_scrub(void *arg)
 }
 
 void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
-                         const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses,
+                         const struct scrub_req *req, uint64_t timeout_ms, struct scrub_status *reports, int *statuses,
                          void (*done)(void *arg), void *arg)
 {
     struct scrub_ask *k = tc_calloc(1, sizeof *k);
     struct rpc_request r = {.type = MSG_SCRUB, .cluster = d->tag, .body = req, .timeout_ms = timeout_ms, .stores = stores};
 
-    *k = (struct scrub_ask){.a = tc_calloc(n + 1, sizeof *k->a), .n = n, .docs = docs, .statuses = statuses, .done = done, .arg = arg};
+    *k = (struct scrub_ask){.a = tc_calloc(n + 1, sizeof *k->a), .n = n, .reports = reports, .statuses = statuses,
+                            .done = done, .arg = arg};
     storage_query_send(d, endpoints, n, &r, k->a, on_scrub, k);
 }

@@ -52,14 +52,12 @@ struct data_layer data_layer_of(const struct base *b);
 void storage_query_open(struct env *env, const struct tool_members *m, struct storage_query *d, void (*done)(void *arg), void *arg);
 void storage_query_fini(struct storage_query *d);
 
-/* The leader's status document. It is borrowed, and the next request may replace it. */
-const json_t *storage_query_leader(const struct storage_query *d);
+/* The leader's status. It is borrowed, and the next request may replace it. */
+const struct meta_status *storage_query_leader(const struct storage_query *d);
 /* Returns true if the leader has not heard from metadata server @id for two seconds, or does not list it. */
 bool storage_query_meta_silent(const struct storage_query *d, uint32_t id);
-/* The node's entry in the leader's status document, or NULL. */
-const json_t *storage_query_node(const struct storage_query *d, uint64_t store);
-/* Reads the storage node's ID from such an entry. */
-uint64_t node_store_id(const json_t *store);
+/* The node's entry in the leader's status, or NULL. */
+const struct status_node *storage_query_node(const struct storage_query *d, uint64_t store);
 /* Returns true if the leader reports the node as down. */
 bool storage_query_is_down(const struct storage_query *d, uint64_t store);
 /* Returns true if this host has found the node, or any node, to be unreachable. */
@@ -86,9 +84,9 @@ void storage_query_probe(struct storage_query *d, bool later, void (*done)(void 
 void storage_query_seek(struct storage_query *d, const struct data_file *f, uint32_t from, uint32_t *ret, void (*done)(void *arg),
                         void *arg);
 /*
- * Sends a SCRUB request to @n servers at once. @stores has their IDs, with 0 for a metadata server. Each docs[i] receives a report that the
- * caller releases, or NULL with the error in statuses[i].
+ * Sends a SCRUB request to @n servers at once. @stores has their IDs, with 0 for a metadata server. Each reports[i] must be ended with
+ * status_fini(). If it is not `present`, statuses[i] has the error.
  */
 void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
-                         const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses,
+                         const struct scrub_req *req, uint64_t timeout_ms, struct scrub_status *reports, int *statuses,
                          void (*done)(void *arg), void *arg);

@@ -3,169 +3,169 @@
 #include "admin/tradeoffs.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "admin/mount_rates.h"
 
 #define MEASURE "to collect samples, run `tercet tradeoffs --measure`, which writes and reads a hidden 64 MiB file for up to 5 s"
 
+#define VALUE(F) F(ALWAYS, text, is) F(OPTIONAL, real, seconds) F(OPTIONAL, real, p99) F(OPTIONAL, u64, samples) F(OPTIONAL, real, ratio)
+STATUS_DECLARE(tradeoff_value, VALUE)
+STATUS_DEFINE(tradeoff_value, VALUE)
+
+#define CHOICE(F) \
+    F(ALWAYS, text, choice) F(ALWAYS, text, now) F(ALWAYS, text, changed_by) F(ALWAYS, text, measured_by) F(ALWAYS, u64, samples) \
+    F(ALWAYS, real, period) F(ALWAYS, flag, enough) F(ALWAYS, text, said) F(ALWAYS, list, values, tradeoff_value)
+STATUS_DECLARE(tradeoff, CHOICE)
+STATUS_DEFINE(tradeoff, CHOICE)
+
 struct sums {
-    const json_t *facts, *leader;
+    const struct facts *facts;
     unsigned n, w, r; /* the replication factor, write quorum and read quorum */
     struct mount_stats mounts;
     double period; /* the seconds that `mounts` covers */
-    json_t *choices;
+    struct tradeoff_list choices;
+    const char *cure;
+    struct status_pool pool;
 };
 
-/* Adds a row to the report. Takes ownership of the text @said and of @values, which may be NULL. */
-static void add(struct sums *s, const char *choice, const char *now, const char *changed_by, const char *measured_by, uint64_t samples,
-                double period, char *said, json_t *values)
-{
-    bool enough = samples >= TRADEOFFS_SAMPLES;
-    char *few = tc_asprintf("too few samples: %" PRIu64 " of %u", samples, TRADEOFFS_SAMPLES);
+#define TEXT(s, ...) status_format(&(s)->pool, __VA_ARGS__)
 
-    json_array_append_new(s->choices,
-                          json_pack("{s:s,s:s,s:s,s:s,s:I,s:f,s:b,s:s,s:o}", "choice", choice, "now", now, "changed_by", changed_by,
-                                    "measured_by", measured_by, "samples", (json_int_t)samples, "period", period, "enough", enough, "said",
-                                    enough ? said : few, "values", values && enough ? json_incref(values) : json_array()));
-    json_decref(values);
-    free(said);
-    free(few);
+/* Adds a row to the report, without its figures if it has too few samples. */
+static void add(struct sums *s, struct tradeoff c)
+{
+    c.enough = c.samples >= TRADEOFFS_SAMPLES;
+    if (!c.enough) {
+        c.said = TEXT(s, "too few samples: %" PRIu64 " of %u", c.samples, TRADEOFFS_SAMPLES);
+        c.values.n = 0;
+        s->cure = MEASURE;
+    }
+    *STATUS_APPEND(&s->pool, s->choices) = c;
 }
 
-static char *ms(double seconds)
+static struct tradeoff_value *add_seconds(struct sums *s, struct tradeoff *c, const char *is, double seconds)
 {
-    return seconds < 0.00995 ? tc_asprintf("%.2f ms", seconds * 1000) : tc_asprintf("%.0f ms", seconds * 1000);
+    struct tradeoff_value *v = STATUS_APPEND(&s->pool, c->values);
+
+    *v = (struct tradeoff_value){.is = is, .seconds = seconds, .has.seconds = true};
+    return v;
 }
 
-/* ---- write quorum ---- */
+static void add_ratio(struct sums *s, struct tradeoff *c, const char *is, double ratio)
+{
+    *STATUS_APPEND(&s->pool, c->values) = (struct tradeoff_value){.is = is, .ratio = ratio, .has.ratio = true};
+}
+
+static const char *ms(struct sums *s, double seconds)
+{
+    return TEXT(s, "%.*f ms", seconds < 0.00995 ? 2 : 0, seconds * 1000);
+}
+
+static double mean_of(const struct stats_hist *h)
+{
+    return MAX(mean_seconds_of(h), 0.0);
+}
+
+/* ---- quorums ---- */
 
 /* Describes what a write quorum of @w means for safety and availability. */
-static char *meaning_of_w(const struct sums *s, unsigned w)
+static const char *meaning_of_w(struct sums *s, unsigned w)
 {
     if (2 * w <= s->n)
-        return tc_strdup(w == 1 ? "but one disk failure could lose data"
-                                : "but without a majority, two writers could miss each other's writes");
+        return w == 1 ? "but one disk failure could lose data" : "but without a majority, two writers could miss each other's writes";
     if (w == s->n)
-        return tc_strdup(s->n == 1 ? "with no redundancy" : "but writes block while any node is down");
-    return tc_asprintf("and writes continue with %u node%s down", s->n - w, plural(s->n - w));
+        return s->n == 1 ? "with no redundancy" : "but writes block while any node is down";
+    return TEXT(s, "and writes continue with %u node%s down", s->n - w, plural(s->n - w));
 }
 
 /*
  * Clients stop waiting for a replica half a second after the quorum, so the mean may cover only the faster writes. Returns a remark if more
  * than 5% are missing, and otherwise an empty string.
  */
-static char *missing(const struct sums *s, unsigned w)
+static const char *missing(struct sums *s, unsigned w)
 {
     uint64_t n = stats_count(&s->mounts.acks[w - 1]), all = stats_count(&s->mounts.acks[0]);
 
     if (n == 0 || n * 20 >= all * 19)
-        return tc_strdup("");
-    return tc_asprintf(" (in %" PRIu64 " of %" PRIu64 " writes; the others lagged the quorum by more than 0.5 s)", n, all);
+        return "";
+    return TEXT(s, " (in %" PRIu64 " of %" PRIu64 " writes; the others lagged the quorum by more than 0.5 s)", n, all);
 }
 
 static void choice_w(struct sums *s)
 {
-    json_t *values = json_array();
-    char *said = tc_strdup(""), now[24];
+    struct tradeoff c = {.choice = "Write quorum", .now = TEXT(s, "W = %u", s->w), .changed_by = "tercet replicas N --write=W",
+                         .measured_by = "write_ack_seconds", .period = s->period, .said = ""};
 
     for (unsigned w = 1; w <= MIN(s->n, (unsigned)MOUNT_ANSWERS); w++) {
         const struct stats_hist *h = &s->mounts.acks[w - 1];
-        double mean = mean_seconds_of(h);
-        char *meaning = meaning_of_w(s, w), *time = mean < 0 ? tc_strdup("not observed") : ms(mean), *is = tc_asprintf("W = %u", w);
-        char *some = missing(s, w);
-        char *more = tc_asprintf("%s%s%u replica%s: %s%s, %s", said, *said ? "; " : "", w, plural(w), time, some, meaning);
+        struct tradeoff_value *v;
 
-        if (mean >= 0)
-            json_array_append_new(values, json_pack("{s:s,s:f,s:f,s:I}", "is", is, "seconds", mean,
-                                                    "p99", (double)stats_quantile(h, 990) / (double)NS_PER_S,
-                                                    "samples", (json_int_t)stats_count(h)));
-        free(said);
-        free(meaning);
-        free(some);
-        free(time);
-        free(is);
-        said = more;
+        c.said = TEXT(s, "%s%s%u replica%s: %s%s, %s", c.said, w > 1 ? "; " : "", w, plural(w),
+                      stats_count(h) ? ms(s, mean_of(h)) : "not observed", missing(s, w), meaning_of_w(s, w));
+        c.samples = w == s->w ? stats_count(h) : c.samples;
+        if (!stats_count(h))
+            continue;
+        v = add_seconds(s, &c, TEXT(s, "W = %u", w), mean_of(h));
+        STATUS_SET(v, p99, (double)stats_quantile(h, 990) / (double)NS_PER_S);
+        v->samples = stats_count(h);
     }
-    snprintf(now, sizeof now, "W = %u", s->w);
-    add(s, "Write quorum", now, "tercet replicas N --write=W", "write_ack_seconds",
-        s->w >= 1 && s->w <= MOUNT_ANSWERS ? stats_count(&s->mounts.acks[s->w - 1]) : 0, s->period, said, values);
+    add(s, c);
 }
-
-/* ---- read quorum ---- */
 
 static void choice_r(struct sums *s)
 {
-    double mean = mean_seconds_of(&s->mounts.confirm);
-    char now[24], *time = ms(MAX(mean, 0.0));
-    char *said = tc_asprintf("a read waits %s for other replicas to confirm that its data is current; R = 1 would avoid that, but requires "
-                             "W = %u", time, s->n);
+    struct tradeoff c = {.choice = "Read quorum", .now = TEXT(s, "R = %u", s->r), .changed_by = "tercet replicas N --read=R",
+                         .measured_by = "read_vote_seconds", .samples = stats_count(&s->mounts.confirm), .period = s->period};
+    double mean = mean_of(&s->mounts.confirm);
 
-    snprintf(now, sizeof now, "R = %u", s->r);
-    add(s, "Read quorum", now, "tercet replicas N --read=R", "read_vote_seconds", stats_count(&s->mounts.confirm),
-        s->period, said, json_pack("[{s:s,s:f}]", "is", "R = 1 saves", "seconds", MAX(mean, 0.0)));
-    free(time);
+    c.said = TEXT(s, "a read waits %s for other replicas to confirm that its data is current; R = 1 would avoid that, but requires W = %u",
+                  ms(s, mean), s->n);
+    add_seconds(s, &c, "R = 1 saves", mean);
+    add(s, c);
 }
 
-/* ---- replication factor ---- */
+/* ---- storage nodes ---- */
 
 static void choice_n(struct sums *s)
 {
-    json_t *stores = json_object_get(s->facts, "stores"), *e;
-    uint64_t copied = 0, most = 0, used = 0, bytes = json_u64(s->leader, "bytes", 0);
-    double speed = 0, period = 0; /* `speed` is in chunks per second, summed over all nodes */
-    char now[24], a[16], b[16], *said;
-    const char *node;
+    struct tradeoff c = {.choice = "Replication factor", .now = TEXT(s, "N = %u", s->n), .changed_by = "tercet replicas N",
+                         .measured_by = "chunks copied between storage nodes"};
+    uint64_t most = 0, used = 0, bytes = s->facts->report.leader->bytes;
+    double speed = 0, rebuild; /* `speed` is in chunks per second, summed over all nodes */
+    char a[16], b[16];
 
-    json_object_foreach(stores, node, e)
-    {
-        const json_t *stats = json_object_get(e, "stats");
-        double took = (double)json_u64(stats, "copying_ns", 0) / (double)NS_PER_S;
+    STATUS_FOREACH(n, s->facts->nodes) {
+        double took = (double)n->stats.copying_ns / (double)NS_PER_S;
 
-        used += json_u64(e, "used", 0);
-        most = MAX(most, json_u64(e, "chunks", 0));
-        copied += json_u64(stats, "copied_chunks", 0);
-        speed += took > 0 ? (double)json_u64(stats, "copied_chunks", 0) / took : 0;
-        period = MAX(period, took);
+        used += n->used;
+        most = MAX(most, n->chunks);
+        speed += took > 0 ? (double)n->stats.copied_chunks / took : 0;
+        c.samples += n->stats.copied_chunks;
+        c.period = MAX(c.period, took);
     }
-    said = tc_asprintf("%s of file data uses %s of disk space. At the rate measured, rebuilding the %" PRIu64 " chunks of a failed storage "
-                       "node would take %.1f minutes", format_bytes(bytes, a), format_bytes(used, b), most,
-                       speed > 0 ? (double)most / speed / 60 : 0.0);
-    snprintf(now, sizeof now, "N = %u", s->n);
-    add(s, "Replication factor", now, "tercet replicas N", "chunks copied between storage nodes",
-        copied, period, said,
-        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "disk bytes per byte of data", "ratio", bytes ? (double)used / (double)bytes : 0.0, "is",
-                  "time to rebuild a storage node", "seconds", speed > 0 ? (double)most / speed : 0.0));
+    rebuild = speed > 0 ? (double)most / speed : 0;
+    c.said = TEXT(s, "%s of file data uses %s of disk space. At the rate measured, rebuilding the %" PRIu64 " chunks of a failed storage "
+                  "node would take %.1f minutes", format_bytes(bytes, a), format_bytes(used, b), most, rebuild / 60);
+    add_ratio(s, &c, "disk bytes per byte of data", bytes ? (double)used / (double)bytes : 0);
+    add_seconds(s, &c, "time to rebuild a storage node", rebuild);
+    add(s, c);
 }
-
-/* ---- fsync ---- */
 
 static void choice_fsync(struct sums *s)
 {
-    json_t *stores = json_object_get(s->facts, "stores"), *e;
+    struct tradeoff c = {.choice = "fsync on storage nodes", .now = "every write is synced",
+                         .changed_by = "cannot be turned off, because it protects acknowledged data from a power loss",
+                         .measured_by = "write_ack_seconds, sync_seconds", .period = s->period};
     const struct stats_hist *acks = s->w >= 1 && s->w <= MOUNT_ANSWERS ? &s->mounts.acks[s->w - 1] : &s->mounts.acks[0];
-    double ack = mean_seconds_of(acks), sync, period = s->period;
     struct stats_hist syncs = {0};
-    char *whole, *disk;
-    const char *node;
 
-    json_object_foreach(stores, node, e)
-    {
-        struct stats_hist h = facts_hist(json_object_get(json_object_get(e, "stats"), "sync_seconds"));
-
-        stats_merge(&syncs, &h, sizeof h);
-    }
-    sync = MAX(mean_seconds_of(&syncs), 0.0);
-    whole = ms(MAX(ack, 0.0));
-    disk = ms(sync);
-    add(s, "fsync on storage nodes", "every write is synced", "cannot be turned off, because it protects acknowledged data from a power "
-        "loss",
-        "write_ack_seconds, sync_seconds", MIN(stats_count(acks), stats_count(&syncs)), period,
-        tc_asprintf("a write takes %s, of which %s is spent writing and syncing the journal", whole, disk),
-        json_pack("[{s:s,s:f},{s:s,s:f}]", "is", "write latency", "seconds", MAX(ack, 0.0), "is", "journal sync", "seconds", sync));
-    free(whole);
-    free(disk);
+    STATUS_FOREACH(n, s->facts->nodes)
+        stats_merge(&syncs, &n->stats.sync_seconds, sizeof syncs);
+    c.samples = MIN(stats_count(acks), stats_count(&syncs));
+    c.said = TEXT(s, "a write takes %s, of which %s is spent writing and syncing the journal", ms(s, mean_of(acks)),
+                  ms(s, mean_of(&syncs)));
+    add_seconds(s, &c, "write latency", mean_of(acks));
+    add_seconds(s, &c, "journal sync", mean_of(&syncs));
+    add(s, c);
 }
 
 /* ---- mount options ---- */
@@ -173,92 +173,87 @@ static void choice_fsync(struct sums *s)
 static void choice_locks(struct sums *s)
 {
     const struct stats_hist *h = &s->mounts.seconds[MOUNT_KIND_LOCK];
-    char *mean = ms(MAX(mean_seconds_of(h), 0.0));
+    struct tradeoff c = {.choice = "locks=mount", .now = "locks are cluster-wide", .changed_by = "mount option",
+                         .measured_by = "mount_op_seconds{op=\"lock\"}", .samples = stats_count(h), .period = s->period};
 
-    add(s, "locks=mount", "locks are cluster-wide", "mount option", "mount_op_seconds{op=\"lock\"}", stats_count(h),
-        s->period,
-        tc_asprintf("acquiring a lock takes %s, including any wait for its holder. With locks=mount, no server is contacted, but a lock "
-                    "applies only to that mount", mean),
-        json_pack("[{s:s,s:f}]", "is", "lock latency", "seconds", MAX(mean_seconds_of(h), 0.0)));
-    free(mean);
+    c.said = TEXT(s, "acquiring a lock takes %s, including any wait for its holder. With locks=mount, no server is contacted, but a lock "
+                  "applies only to that mount", ms(s, mean_of(h)));
+    add_seconds(s, &c, "lock latency", mean_of(h));
+    add(s, c);
 }
 
 static void choice_reads(struct sums *s)
 {
-    const json_t *members = json_object_get(json_object_get(s->facts, "status"), "members"), *e;
-    uint64_t all = 0, leader = 0;
-    double period = 0, share;
-    size_t i;
+    struct tradeoff c = {.choice = "reads=anywhere", .now = "the leader serves metadata reads", .changed_by = "mount option",
+                         .measured_by = "member_requests_total{kind=\"read\"}"};
+    const struct report *r = &s->facts->report;
+    double share;
 
-    json_array_foreach(members, i, e)
-    {
-        const json_t *status = json_object_get(e, "status"), *stats = json_object_get(status, "stats");
-        uint64_t reads = json_u64(json_object_get(stats, "requests"), "read", 0);
-
-        all += reads;
-        leader += status == s->leader ? reads : 0;
-        period = MAX(period, (double)json_u64(stats, "running_ns", 0) / (double)NS_PER_S);
+    for (const struct meta_status *d = r->s.servers; d < r->s.servers + r->s.n; d++) {
+        c.samples += d->stats.requests.read;
+        c.period = MAX(c.period, (double)d->stats.running_ns / (double)NS_PER_S);
     }
-    share = all ? (double)leader / (double)all : 0;
-    add(s, "reads=anywhere", "the leader serves metadata reads", "mount option", "member_requests_total{kind=\"read\"}", all, period,
-        tc_asprintf("the leader served %.0f %% of the metadata reads. With reads=anywhere, a mount sends half of its reads to followers, "
-                    "and does not cache their results", share * 100),
-        json_pack("[{s:s,s:f}]", "is", "the leader's share", "ratio", share));
+    share = c.samples ? (double)r->leader->stats.requests.read / (double)c.samples : 0;
+    c.said = TEXT(s, "the leader served %.0f %% of the metadata reads. With reads=anywhere, a mount sends half of its reads to followers, "
+                  "and does not cache their results", share * 100);
+    add_ratio(s, &c, "the leader's share", share);
+    add(s, c);
 }
 
-json_t *tradeoffs_json(const json_t *facts, const struct mount_stats *measured, double seconds)
-{
-    struct sums s = {.facts = facts, .leader = facts_leader(facts), .choices = json_array()};
-    bool few = false;
-    const json_t *c;
-    size_t i;
+/* ---- the report ---- */
 
-    s.n = (unsigned)json_u64(s.leader, "n", 0);
-    s.w = (unsigned)json_u64(s.leader, "w", 0);
-    s.r = (unsigned)json_u64(s.leader, "r", 0);
-    s.period = measured ? seconds : (double)json_u64(json_object_get(s.leader, "stats"), "leads_ns", 0) / (double)NS_PER_S;
+static void sums_init(struct sums *s, const struct facts *facts, const struct mount_stats *measured, double seconds)
+{
+    const struct meta_status *leader = facts->report.leader;
+
+    *s = (struct sums){.facts = facts, .n = leader->n, .w = leader->w, .r = leader->r, .cure = ""};
+    s->period = measured ? seconds : (double)leader->stats.leads_ns / (double)NS_PER_S;
     if (measured)
-        s.mounts = *measured;
-    else if (!facts_all_mounts(facts, &s.mounts))
-        s.mounts = (struct mount_stats){0};
-    if (s.leader) {
-        choice_w(&s);
-        choice_r(&s);
-        choice_n(&s);
-        choice_fsync(&s);
-        choice_locks(&s);
-        choice_reads(&s);
+        s->mounts = *measured;
+    else if (!facts_all_mounts(facts, &s->mounts))
+        s->mounts = (struct mount_stats){0};
+    if (!leader->present) {
+        s->cure = "no metadata leader responds; see `tercet status`";
+        return;
     }
-    json_array_foreach(s.choices, i, c)
-        few = few || !json_is_true(json_object_get(c, "enough"));
-    return json_pack("{s:b,s:o,s:s}", "leader", s.leader != NULL, "choices", s.choices, "cure",
-                     !s.leader ? "no metadata leader responds; see `tercet status`" : few && !measured ? MEASURE : "");
+    choice_w(s);
+    choice_r(s);
+    choice_n(s);
+    choice_fsync(s);
+    choice_locks(s);
+    choice_reads(s);
+    if (measured)
+        s->cure = "";
 }
 
-static char *period_text(double s)
+json_t *tradeoffs_json(const struct facts *facts, const struct mount_stats *measured, double seconds)
 {
-    return s < 120 ? tc_asprintf("%.0f s", s) : s < 7200 ? tc_asprintf("%.0f min", s / 60) : tc_asprintf("%.0f h", s / 3600);
+    struct sums s;
+    json_t *doc;
+
+    sums_init(&s, facts, measured, seconds);
+    doc = json_pack("{s:b,s:o,s:s}", "leader", facts->report.leader->present, "choices",
+                    status_write_list(tradeoff_schema(), s.choices.items, s.choices.n), "cure", s.cure);
+    status_pool_fini(&s.pool);
+    return doc;
 }
 
-char *tradeoffs_text(const json_t *doc)
+static const char *period_text(struct sums *s, double t)
 {
-    char *text = NULL;
-    const json_t *c;
-    size_t i, len;
-    FILE *f = open_memstream(&text, &len);
+    return t < 120 ? TEXT(s, "%.0f s", t) : t < 7200 ? TEXT(s, "%.0f min", t / 60) : TEXT(s, "%.0f h", t / 3600);
+}
 
-    ASSERT(f);
-    json_array_foreach(json_object_get(doc, "choices"), i, c)
-    {
-        char *period = period_text(json_real_value(json_object_get(c, "period")));
+char *tradeoffs_text(const struct facts *facts, const struct mount_stats *measured, double seconds)
+{
+    const char *rows = "";
+    struct sums s;
+    char *text;
 
-        fprintf(f, "%s (%s; %s)\n    %s\n", json_text(c, "choice", ""), json_text(c, "now", ""), json_text(c, "changed_by", ""),
-                json_text(c, "said", ""));
-        fprintf(f, "    measured: %s, %" PRIu64 " samples in %s\n\n", json_text(c, "measured_by", ""), json_u64(c, "samples", 0), period);
-        free(period);
-    }
-    if (*json_text(doc, "cure", ""))
-        fprintf(f, "%s\n", json_text(doc, "cure", ""));
-    fclose(f);
+    sums_init(&s, facts, measured, seconds);
+    STATUS_FOREACH(c, s.choices)
+        rows = TEXT(&s, "%s%s (%s; %s)\n    %s\n    measured: %s, %" PRIu64 " samples in %s\n\n", rows, c->choice, c->now, c->changed_by,
+                    c->said, c->measured_by, c->samples, period_text(&s, c->period));
+    text = tc_asprintf("%s%s%s", rows, s.cure, *s.cure ? "\n" : "");
+    status_pool_fini(&s.pool);
     return text;
 }

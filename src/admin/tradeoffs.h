@@ -17,6 +17,6 @@
  *
  *   {"leader", "choices": [{choice, now, changed_by, measured_by, samples, period, enough, said, values: [{is, ...}]}], "cure"}
  */
-json_t *tradeoffs_json(const json_t *facts, const struct mount_stats *measured, double seconds);
-/* Formats that document as text, which the caller frees. */
-char *tradeoffs_text(const json_t *doc);
+json_t *tradeoffs_json(const struct facts *facts, const struct mount_stats *measured, double seconds);
+/* The same report as text, which the caller frees. */
+char *tradeoffs_text(const struct facts *facts, const struct mount_stats *measured, double seconds);

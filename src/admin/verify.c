@@ -22,11 +22,12 @@ struct copy { /* one node's replica of a chunk */
     uint64_t epoch[DATA_CHUNK_BLOCKS], seq[DATA_CHUNK_BLOCKS], sum[DATA_CHUNK_BLOCKS];
 };
 
+STATUS_DEFINE(verify_problem, VERIFY_PROBLEM)
+
 static void problem(struct verify *v, uint32_t chunk, uint32_t block, uint64_t node, const char *what)
 {
-    if (json_array_size(v->problems) < PROBLEMS_MAX)
-        json_array_append_new(v->problems, json_pack("{s:I, s:I, s:I, s:s}", "chunk", (json_int_t)chunk, "block",
-                                                     (json_int_t)block, "node", (json_int_t)node, "what", what));
+    if (v->problems.n < PROBLEMS_MAX)
+        *STATUS_APPEND(&v->c.pool, v->problems) = (struct verify_problem){.chunk = chunk, .block = block, .node = node, .what = what};
 }
 
 static int copy_decode(const struct rpc_answer *a, struct copy *c)
@@ -163,10 +164,11 @@ bool verify_ok(const struct verify *v)
 
 json_t *verify_json(const struct verify *v, const char *name)
 {
-    return json_pack("{s:o, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:O}", "file", json_name(name), "alike", verify_ok(v),
+    return json_pack("{s:o, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "file", json_name(name), "alike", verify_ok(v),
                      "size", (json_int_t)v->c.file.size, "chunks", (json_int_t)v->c.file.chunks, "blocks", (json_int_t)v->blocks,
                      "copies_read", (json_int_t)v->read, "damaged", (json_int_t)v->damaged, "behind", (json_int_t)v->behind, "clash",
-                     (json_int_t)v->clash, "unanswered", (json_int_t)v->unanswered, "lost", (json_int_t)v->lost, "problems", v->problems);
+                     (json_int_t)v->clash, "unanswered", (json_int_t)v->unanswered, "lost", (json_int_t)v->lost, "problems",
+                     status_write_list(verify_problem_schema(), v->problems.items, v->problems.n));
 }
 
 struct verify *verify_new(const struct data_file *f)
@@ -174,13 +176,11 @@ struct verify *verify_new(const struct data_file *f)
     struct verify *v = tc_calloc(1, sizeof *v);
 
     v->c = (struct replica_walk){.file = *f, .data = true, .chunk = on_chunk};
-    v->problems = json_array();
     return v;
 }
 
 void verify_free(struct verify *v)
 {
     replica_walk_fini(&v->c);
-    json_decref(v->problems);
     free(v);
 }

@@ -22,18 +22,14 @@
 
 static struct server_set named; /* A command talks to one cluster. */
 
-static void remember(const json_t *leader)
+static void remember(const struct meta_status *leader)
 {
-    const char *id = json_text(leader, "cluster", "");
     struct known_servers now = {0};
-    const json_t *member;
     char why[600];
-    size_t i, len = 0;
 
-    json_array_foreach(json_object_get(leader, "members"), i, member)
-        server_set_add(&now.servers, json_text(member, "endpoint", ""));
-    if (now.servers.n > 0 && sodium_hex2bin(now.cluster, sizeof now.cluster, id, strlen(id), NULL, &len, NULL) == 0 &&
-        len == sizeof now.cluster)
+    STATUS_FOREACH(member, leader->members)
+        server_set_add(&now.servers, member->endpoint);
+    if (now.servers.n > 0 && status_cluster_id(leader, now.cluster))
         (void)!known_servers_write(&named, &now, why, sizeof why); /* The command does not depend on it. */
 }
 

@@ -29,6 +29,8 @@ void life_delete(struct life_story *l, uint64_t bytes);
 
 /* Returns what `tercet status --json` would print, with the leader's document added as `cluster`. The caller drops it. */
 json_t *life_status(struct life_story *l);
+/* Whether an item of its `problems` is an error or a warning. */
+bool life_is_serious(const json_t *problem);
 /* Follows the suggestions until the verdict is HEALTHY, and fails the run if that takes too long or too many actions. */
 void life_follow_advice(struct life_story *l);
 

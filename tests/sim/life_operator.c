@@ -42,26 +42,35 @@ static void name_servers(const struct life_story *l, json_t *leader)
 
 json_t *life_status(struct life_story *l)
 {
-    struct report r = {.m = &l->members, .problems = json_array()};
+    struct report r;
     json_t *doc;
 
     if (l->c->failed)
         return NULL;
     answered = false;
-    tool_status_start(l->observer, &l->members, 500, true, &r.s, on_answers, NULL);
+    report_init(&r, &l->members);
+    tool_status_start(l->observer, &r.m, 500, true, &r.s, on_answers, NULL);
     if (!cluster_run(l->c, sim_now(l->c->s) + 10 * NS_PER_S, is_answered)) {
         cluster_fail(l->c, "status does not return");
         return NULL;
     }
-    if (r.s.leader >= 0)
-        name_servers(l, r.s.docs[r.s.leader]);
+    if (r.s.leader >= 0) {
+        name_servers(l, tool_leader(&r.s)->json);
+        meta_status_copy(&r.s.servers[r.s.leader], tool_leader(&r.s));
+    }
+    tool_members_fini(&l->members);
+    tool_members_copy(&r.m, &l->members); /* The replies may have named further servers. */
     report_conclude(&r);
     doc = report_json(&r);
-    if (r.leader)
-        json_object_set(doc, "cluster", r.s.docs[r.s.leader]);
-    json_decref(r.problems);
-    tool_status_fini(&r.s);
+    if (r.leader->present)
+        json_object_set(doc, "cluster", r.leader->json);
+    report_fini(&r);
     return doc;
+}
+
+bool life_is_serious(const json_t *problem)
+{
+    return strcmp(json_text(problem, "severity", ""), "info") != 0;
 }
 
 /* Returns the text that follows @words, or NULL. */
@@ -144,7 +153,7 @@ static bool act_on_first(struct life_story *l, const json_t *problems)
     size_t i;
 
     json_array_foreach(problems, i, p) {
-        if (report_severity(p) > SEVERITY_INFO && act(l, json_text(p, "what", ""), json_text(p, "cure", "")))
+        if (life_is_serious(p) && act(l, json_text(p, "what", ""), json_text(p, "cure", "")))
             return true;
     }
     return false;
@@ -152,15 +161,17 @@ static bool act_on_first(struct life_story *l, const json_t *problems)
 
 static void log_status(struct life_story *l, const json_t *status)
 {
+    struct meta_status leader;
     const json_t *item;
     size_t i;
 
-    json_array_foreach(json_object_get(json_object_get(status, "cluster"), "stores"), i, item)
-        cluster_log(l->c, "status: node %" PRIu64 " %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64,
-                    json_u64(item, "node", 0), node_state(item), json_u64(item, "used", 0) / MIB, json_u64(item, "free", 0) / MIB,
-                    json_u64(item, "usable", 0) / MIB, json_u64(item, "pgs", 0), json_u64(item, "coming", 0));
+    meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
+    STATUS_FOREACH(n, leader.stores)
+        cluster_log(l->c, "status: node %u %s used=%" PRIu64 " free=%" PRIu64 " usable=%" PRIu64 " pgs=%" PRIu64 "+%" PRIu64,
+                    n->node, node_state(n), n->used / MIB, n->free / MIB, n->usable / MIB, n->pgs, n->coming);
+    status_fini(&leader);
     json_array_foreach(json_object_get(status, "problems"), i, item) {
-        if (report_severity(item) > SEVERITY_INFO)
+        if (life_is_serious(item))
             cluster_log(l->c, "status: %s: %s", json_text(item, "what", ""), json_text(item, "cure", ""));
     }
 }

@@ -104,7 +104,7 @@ static void diagnose_and_repair(struct life_story *l, const char *cause, const c
 
         cluster_log(l->c, "status: %s: %s", what, advice);
         check_problem(l, what, advice);
-        named = named || (report_severity(p) > SEVERITY_INFO && strstr(what, cause) && strstr(advice, remedy));
+        named = named || (life_is_serious(p) && strstr(what, cause) && strstr(advice, remedy));
     }
     json_decref(status);
     if (!named)

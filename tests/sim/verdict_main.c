@@ -152,10 +152,11 @@ static void rename_hosts(json_t *daemons)
 
 static bool ok_to_stop(const struct report *r, unsigned machine, uint64_t since)
 {
-    json_t *targets = json_pack("[o]", json_sprintf("machine%u", machine));
-    bool early;
+    char name[32];
+    const char *target = name;
 
-    return json_is_true(json_object_get(tolerance_ok_to_stop(&r->s, targets, since, &early), "ok"));
+    snprintf(name, sizeof name, "machine%u", machine);
+    return tolerance_ok_to_stop(&r->s, &(struct status_texts){&target, 1}, since).ok;
 }
 
 /* The partitions of the nemesis separate whole groups, so they always affect the leader's links too. */
@@ -180,8 +181,7 @@ static void cut_between_followers(struct cluster *c)
 static enum outcome sample(struct cluster *c, bool cut_links)
 {
     struct env *env = sim_node_boot(sim_node_new(c->s, "observer"));
-    struct tool_members m = {0};
-    struct report r = {.m = &m, .problems = json_array()};
+    struct report r = {0};
     uint64_t since = env_now(env);
     enum outcome outcome = NOT_STOPPABLE;
     bool healthy;
@@ -194,14 +194,15 @@ static enum outcome sample(struct cluster *c, bool cut_links)
     c->stopping = false;
     for (unsigned i = 0; i < c->n_members; i++) {
         if (c->members[i].in)
-            tool_members_add(&m, c->members[i].id, c->members[i].endpoint);
+            tool_members_add(&r.m, c->members[i].id, c->members[i].endpoint);
     }
-    tool_status_start(env, &m, 500, true, &r.s, on_answers, NULL);
+    tool_status_start(env, &r.m, 500, true, &r.s, on_answers, NULL);
     if (!cluster_run(c, sim_now(c->s) + PROBE_NS, answered))
         return WRONG;
     if (r.s.leader >= 0) {
-        rename_hosts(json_object_get(r.s.docs[r.s.leader], "members"));
-        rename_hosts(json_object_get(r.s.docs[r.s.leader], "stores"));
+        rename_hosts(json_object_get(tool_leader(&r.s)->json, "members"));
+        rename_hosts(json_object_get(tool_leader(&r.s)->json, "stores"));
+        meta_status_copy(&r.s.servers[r.s.leader], tool_leader(&r.s));
     }
     report_conclude(&r);
     healthy = strcmp(report_verdict(&r), "HEALTHY") == 0;

@@ -12,8 +12,6 @@
 #include "admin/mount_rates.h"
 #include "admin/tradeoffs.h"
 
-#define HIST "[0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0]"
-
 /* A mount that has written @written bytes and synced @syncs times, by its own clock at @at seconds. */
 static json_t *mount(uint64_t session, const char *name, uint64_t at, uint64_t written, uint64_t syncs)
 {
@@ -32,36 +30,39 @@ static json_t *mount(uint64_t session, const char *name, uint64_t at, uint64_t w
 }
 
 /* Takes @mounts. */
-static json_t *facts(json_t *mounts, const struct mount_stats *sum, unsigned n_stores)
+static struct facts *facts(json_t *mounts, const struct mount_stats *sum, unsigned n_stores)
 {
+    struct facts *f = tc_calloc(1, sizeof *f);
+    struct report *r = &f->report;
     struct mount_now none = {0};
-    char *all = stats_encode(sum, &none), node[16];
-    json_t *list = json_array(), *stores = json_object(), *f;
+    char *all = stats_encode(sum, &none);
+    json_t *list = json_array();
 
+    report_init(r, &(struct tool_members){0});
     for (unsigned i = 1; i <= n_stores; i++) {
-        snprintf(node, sizeof node, "%u", i);
         json_array_append_new(list, json_pack("{s:i,s:s,s:s,s:i,s:i,s:i}", "node", (int)i, "state", "up", "zone", "a\"b\\c\ne", "capacity", 100,
                                               "free", 50, "used", 40));
-        json_object_set_new(stores, node, json_pack("{s:i,s:i,s:{s:{s:o,s:o},s:o,s:i,s:I}}", "used", 40, "chunks", 600, "stats",
-                                                    "request_seconds", "read", json_loads(HIST, 0, NULL), "write",
-                                                    json_loads(HIST, 0, NULL), "sync_seconds", json_loads(HIST, 0, NULL),
-                                                    "copied_chunks", 300, "copying_ns", (json_int_t)(60 * NS_PER_S)));
+        *STATUS_APPEND(&r->pool, f->nodes) = (struct node_status){
+            .node = i, .used = 40, .chunks = 600, .stats = {.present = true, .copied_chunks = 300, .copying_ns = 60 * NS_PER_S}};
     }
-    f = json_pack("{s:{s:b,s:[],s:i,s:[{s:i,s:b,s:{s:i,s:s,s:i,s:i,s:i,s:i,s:o,s:{s:o,s:s,s:I}}}]},s:o}", "status", "healthy", 1, "problems",
-                  "leader", 1, "members", "id", 1, "answers", 1, "status", "id", 1, "version", "0", "n", 3, "w", 2, "r", 2, "bytes", 40,
-                  "stores", list, "stats", "mounts", mounts, "all", all, "leads_ns", (json_int_t)(60 * NS_PER_S), "stores", stores);
-    ck_assert_ptr_nonnull(f);
+    tool_members_add(&r->m, 1, "tcp://m1:7101");
+    r->s = (struct tool_status){.answers = tc_calloc(1, sizeof *r->s.answers), .servers = tc_calloc(1, sizeof *r->s.servers), .n = 1};
+    meta_status_parse(json_pack("{s:i,s:s,s:i,s:i,s:i,s:i,s:o,s:{s:o,s:s,s:I}}", "id", 1, "version", "0", "n", 3, "w", 2, "r", 2, "bytes", 40,
+                                "stores", list, "stats", "mounts", mounts, "all", all, "leads_ns", (json_int_t)(60 * NS_PER_S)),
+                      r->s.servers);
+    r->leader = tool_leader(&r->s);
+    ck_assert(r->leader->present);
     free(all);
     return f;
 }
 
 /* Takes @f. */
-static char *text_of(json_t *f)
+static char *text_of(struct facts *f)
 {
     struct metrics *m = metrics_new(false);
 
     metrics_cluster(m, f);
-    json_decref(f);
+    facts_free(f);
     return metrics_end(m);
 }
 
@@ -111,10 +112,10 @@ static struct rate_sum flow_now(struct mount_rates *f, uint64_t second, json_t *
 {
     struct mount_stats none = {0};
     struct rate_sum sum = {0};
-    json_t *all = facts(mounts, &none, 1);
+    struct facts *all = facts(mounts, &none, 1);
 
     mount_rates_update(f, all, second * NS_PER_S);
-    json_decref(all);
+    facts_free(all);
     for (unsigned i = 0; i < f->n; i++)
         rate_sum_add(&sum, &f->mounts[i]);
     return sum;
@@ -142,7 +143,7 @@ END_TEST
 START_TEST(said)
 {
     struct mount_stats s = {0};
-    json_t *f, *doc;
+    struct facts *f;
     char *text;
 
     for (unsigned i = 0; i < 199; i++) {
@@ -150,26 +151,22 @@ START_TEST(said)
             stats_add(&s.acks[k], (k + 1) * NS_PER_MS);
     }
     f = facts(json_array(), &s, 3);
-    doc = tradeoffs_json(f, NULL, 0);
-    text = tradeoffs_text(doc);
+    text = tradeoffs_text(f, NULL, 0);
     ck_assert_ptr_nonnull(strstr(text, "too few samples: 199 of 200\n    measured: write_ack_seconds, 199 samples in 60 s\n"));
     ck_assert_ptr_nonnull(strstr(text, "--measure"));
     ck_assert_ptr_null(strstr(text, "replicas: 2"));
     /* 300 chunks a minute in each of 3 stores: 600 are done in 40 s */
     ck_assert_ptr_nonnull(strstr(text, "600 chunks of a failed storage node would take 0.7 minutes"));
     free(text);
-    json_decref(doc);
     for (unsigned k = 0; k < MOUNT_ANSWERS; k++)
         stats_add(&s.acks[k], (k + 1) * NS_PER_MS);
-    doc = tradeoffs_json(f, &s, 5);
-    text = tradeoffs_text(doc);
+    text = tradeoffs_text(f, &s, 5);
     ck_assert_ptr_nonnull(strstr(text, "1 replica: 1.00 ms, but one disk failure could lose data; 2 replicas: 2.00 ms, "
                                        "and writes continue with 1 node "
                                        "down; 3 replicas: 3.00 ms, but writes block while any node is down\n"));
     ck_assert_ptr_nonnull(strstr(text, "200 samples in 5 s"));
     free(text);
-    json_decref(doc);
-    json_decref(f);
+    facts_free(f);
 }
 END_TEST
 

@@ -6,10 +6,14 @@
 #include "admin/tolerance.h"
 
 /* Three metadata servers, of which the first leads, and four storage nodes, of which the last holds nothing. */
+#define SERVER "'endpoint':'tcp://m1:7101', 'learner':false, 'match':9, 'silent_ms':0, 'state':'replicate', 'behind_ms':0"
+#define NODE "'endpoint':'tcp://m1:7201', 'zone':'', 'state':'up', 'admin':'in', 'silent_ms':0, 'behind':0, 'flags':[], 'coming':0," \
+             " 'scrub':{'unrepaired':0}, 'mute_to':0, 'reached':true"
 static const char healthy[] =
-    "{'id':1, 'last':9, 'n':3, 'w':2, 'r':2, 'pgs':{'total':8}, 'replica_sets':[[8, 1,2,3]],"
-    " 'members':[{'id':1, 'match':9}, {'id':2, 'match':9, 'links':[]}, {'id':3, 'match':9, 'links':[]}],"
-    " 'stores':[{'node':1, 'state':'up'}, {'node':2, 'state':'up'}, {'node':3, 'state':'up'}, {'node':4, 'state':'up', 'pgs':0}]}";
+    "{'version':'0.3.0', 'id':1, 'last':9, 'n':3, 'w':2, 'r':2, 'pgs':{'total':8, 'unavailable':0}, 'replica_sets':[[8, 1,2,3]],"
+    " 'members':[{'id':1, " SERVER "}, {'id':2, 'links':[], " SERVER "}, {'id':3, 'links':[], " SERVER "}], 'unreachable':[],"
+    " 'stores':[{'node':1, 'pgs':8, " NODE "}, {'node':2, 'pgs':8, " NODE "}, {'node':3, 'pgs':8, " NODE "},"
+    " {'node':4, 'pgs':0, " NODE "}]}";
 
 static const struct {
     const char *list; /* @change applies to item @id of this list, or to the whole document if this is NULL */
@@ -20,8 +24,9 @@ static const struct {
 } cases[] = {
     {NULL, 0, "{}", ".......", NULL},
     {NULL, 0, "{'history':'unverified'}", "xxxxxxx", "resume service"},
+    {NULL, 0, "{'replica_sets':[[7, 1,2,3]]}", "xxxxxxx", "incomplete"},
     {NULL, 0, "{'loading':true}", "xxxxxxx", "resume service"},
-    {NULL, 0, "{'pgs':{'total':0}, 'replica_sets':[]}", "...xxxx", "other storage nodes"},
+    {NULL, 0, "{'pgs':{'total':0, 'unavailable':0}, 'replica_sets':[]}", "...xxxx", "other storage nodes"},
     {NULL, 0, "{'unreachable':[{'node':2}]}", "....x..", "cannot be reached"},
     {NULL, 0, "{'replica_sets':[[8, 1,2,3, 1,2,4]]}", ".......", NULL},
     {NULL, 0, "{'replica_sets':[[8, 1,2,0, 1,2,4]]}", "......x", "rebuild"},
@@ -63,34 +68,47 @@ static json_t *parse(const char *text)
 START_TEST(blames)
 {
     json_t *leader = parse(healthy);
+    struct meta_status status;
     char blamed[8] = "";
 
     json_object_update_new(cases[_i].list ? json_array_get(json_object_get(leader, cases[_i].list), cases[_i].id - 1) : leader,
                            parse(cases[_i].change));
+    meta_status_parse(leader, &status);
     for (unsigned i = 0; i < 7; i++) {
-        const char *fault = tolerance_fault(leader, i >= 3, i >= 3 ? i - 2 : i + 1, 500);
+        const char *fault = tolerance_fault(&status, i >= 3, i >= 3 ? i - 2 : i + 1, 500);
 
         blamed[i] = fault ? 'x' : '.';
         ck_assert_msg(!fault || (cases[_i].words && strstr(fault, cases[_i].words)), "daemon %u %s", i, fault);
     }
     ck_assert_str_eq(blamed, cases[_i].blamed);
-    json_decref(leader);
+    status_fini(&status);
 }
 END_TEST
+
+static const char *machine_fault(const json_t *leader, bool storage, uint64_t id)
+{
+    struct meta_status status;
+    const char *fault;
+
+    meta_status_parse(json_deep_copy(leader), &status);
+    fault = tolerance_machine_fault(&status, storage, id);
+    status_fini(&status);
+    return fault;
+}
 
 START_TEST(blames_the_machine)
 {
     json_t *leader = parse(healthy), *nodes = json_object_get(leader, "stores");
 
     json_object_update_new(json_array_get(nodes, 2), parse("{'behind':1}"));
-    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 2)); /* Without endpoints, there is only one machine. */
+    ck_assert_ptr_null(machine_fault(leader, false, 2)); /* There is only one machine so far. */
     json_object_update_new(json_array_get(nodes, 2), parse("{'endpoint':'tcp://m2:7201'}"));
     json_object_update_new(json_array_get(json_object_get(leader, "members"), 1), parse("{'endpoint':'tcp://m2:7101'}"));
-    ck_assert_ptr_nonnull(tolerance_machine_fault(leader, false, 2));
-    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 3));
-    ck_assert_ptr_null(tolerance_machine_fault(leader, true, 2));
+    ck_assert_ptr_nonnull(machine_fault(leader, false, 2));
+    ck_assert_ptr_null(machine_fault(leader, false, 3));
+    ck_assert_ptr_null(machine_fault(leader, true, 2));
     json_object_update_new(json_array_get(nodes, 2), parse("{'state':'down', 'pgs':0}"));
-    ck_assert_ptr_null(tolerance_machine_fault(leader, false, 2));
+    ck_assert_ptr_null(machine_fault(leader, false, 2));
     json_decref(leader);
 }
 END_TEST

@@ -4,94 +4,72 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "admin/scrub.h"
 #include "cli/cluster/data.h"
 
-#define DAEMONS_MAX 1024
 #define POLL_US 250000
 #define POLLS_MAX 2400 /* ten minutes */
 
-struct clean {
-    struct context *d;
-    struct {
-        const char *kind, *endpoint;
-        uint64_t id, store;
-    } who[DAEMONS_MAX];
-    unsigned n;
-};
+static struct scrub_servers servers;
 
-static void add(struct clean *c, const char *kind, uint64_t id, uint64_t store, const char *endpoint)
+static bool is_node(unsigned at)
 {
-    if (c->n < DAEMONS_MAX) {
-        c->who[c->n].kind = kind;
-        c->who[c->n].id = id;
-        c->who[c->n].store = store;
-        c->who[c->n++].endpoint = endpoint;
-    }
+    return at < servers.n_stores;
 }
 
-static void add_all(struct clean *c)
+static const char *label(unsigned at)
 {
-    const json_t *s;
-    size_t i;
-
-    for (unsigned m = 0; m < c->d->query.members.n; m++) {
-        if (!storage_query_meta_silent(&c->d->query, c->d->query.members.ids[m]))
-            add(c, "member", c->d->query.members.ids[m], 0, c->d->query.members.endpoints[m]);
-    }
-    json_array_foreach(json_object_get(storage_query_leader(&c->d->query), "stores"), i, s)
-    {
-        const struct map_store *store = map_store(c->d->query.map, node_store_id(s)); /* the status is replaced when it is asked for again */
-
-        if (store && strcmp(json_text(s, "state", ""), "up") == 0)
-            add(c, "node", json_u64(s, "node", 0), store->store, store->endpoint);
-    }
+    return is_node(at) ? "storage node" : "metadata server";
 }
 
-/* NULL: it does not answer. */
-static json_t *ask(struct clean *c, unsigned at, uint32_t action)
+/* A storage node that is not up is left to `tercet status`. */
+static bool is_up(const struct context *c, unsigned at)
+{
+    const struct status_node *n = storage_query_node(&c->query, servers.stores[at]);
+
+    return !is_node(at) || (n && n->state == NODE_UP);
+}
+
+/* The report is not `present` if the daemon does not answer. */
+static const struct scrub_status *ask(struct context *c, unsigned at, uint32_t action)
 {
     struct scrub_req req = {.action = action};
-    json_t *doc = NULL;
-    int status;
 
-    tool_scrub_ask(c->d, &c->who[at].endpoint, &c->who[at].store, 1, &req, DATA_TIMEOUT_MS, &doc, &status);
-    return doc;
+    status_fini(&servers.reports[at]);
+    RPC_AWAIT(c->env, storage_query_scrub, &c->query, &servers.endpoints[at], &servers.stores[at], 1, &req, DATA_TIMEOUT_MS,
+              &servers.reports[at], &servers.statuses[at]);
+    return &servers.reports[at];
 }
 
-static const char *label(const struct clean *c, unsigned at)
-{
-    return strcmp(c->who[at].kind, "member") == 0 ? "metadata server" : "storage node";
-}
-
-static int show(struct clean *c)
+static int show(struct context *c)
 {
     json_t *list = json_array();
     bool none = true;
     int status = 0;
 
-    for (unsigned i = 0; i < c->n; i++) {
-        json_t *doc = ask(c, i, SCRUB_REPORT);
-        uint64_t n = json_u64(doc, "aside", 0), bytes = json_u64(doc, "aside_bytes", 0);
+    for (unsigned k = 0; k < servers.n; k++) {
+        unsigned i = (k + servers.n_stores) % servers.n; /* The metadata servers come first. */
+        const char *kind = is_node(i) ? "node" : "member";
+        const struct scrub_status *r;
         char text[16];
 
-        status = doc ? status : 1;
-        none = none && doc && n == 0;
-        if (c->d->json)
-            json_array_append_new(list, json_pack("{s:s, s:I, s:b, s:I, s:I}", "kind", c->who[i].kind, "id",
-                                                  (json_int_t)c->who[i].id, "answers", doc != NULL, "aside", (json_int_t)n,
-                                                  "bytes", (json_int_t)bytes));
-        else if (!doc)
-            printf("%s %" PRIu64 " does not respond\n", label(c, i), c->who[i].id);
-        else if (n)
+        if (!is_up(c, i))
+            continue;
+        r = ask(c, i, SCRUB_REPORT);
+        status = r->present ? status : 1;
+        none = none && r->present && r->aside == 0;
+        if (c->json)
+            json_array_append_new(list, json_pack("{s:s, s:I, s:b, s:I, s:I}", "kind", kind, "id", (json_int_t)servers.nodes[i], "answers",
+                                                  r->present, "aside", (json_int_t)r->aside, "bytes", (json_int_t)r->aside_bytes));
+        else if (!r->present)
+            printf("%s %" PRIu64 " does not respond\n", label(i), servers.nodes[i]);
+        else if (r->aside)
             printf("%s %" PRIu64 " has quarantined %s of corrupt files (directories: %" PRIu64 "); to delete them, run `tercet clean %s "
-                   "%" PRIu64 "`\n",
-                   label(c, i), c->who[i].id, format_bytes(bytes, text), n, c->who[i].kind, c->who[i].id);
-        json_decref(doc);
+                   "%" PRIu64 "`\n", label(i), servers.nodes[i], format_bytes(r->aside_bytes, text), r->aside, kind, servers.nodes[i]);
     }
-    if (c->d->json)
+    if (c->json)
         json_print(json_incref(list));
     else if (none)
         printf("There are no quarantined files.\n");
@@ -99,42 +77,39 @@ static int show(struct clean *c)
     return status;
 }
 
-/* It is removed in the background there; watch until nothing is left. */
-static int clean(struct clean *c, unsigned at)
+/* The daemon deletes the files in the background, so this polls until it has finished. */
+static int clean(struct context *c)
 {
-    json_t *doc = ask(c, at, SCRUB_CLEAN);
-    int status = 1;
+    const struct scrub_status *r;
+    unsigned at = 0;
 
-    for (unsigned i = 0; doc && i < POLLS_MAX && json_is_true(json_object_get(doc, "cleaning")); i++) {
-        json_decref(doc);
+    while (at < servers.n && !(is_node(at) == c->daemon.storage && servers.nodes[at] == c->daemon.id && is_up(c, at)))
+        at++;
+    if (at == servers.n)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s %u is not running or does not exist", c->daemon.storage ? "node" : "member",
+                        c->daemon.id);
+    r = ask(c, at, SCRUB_CLEAN);
+    for (unsigned i = 0; i < POLLS_MAX && r->cleaning; i++) {
         usleep(POLL_US);
-        doc = ask(c, at, SCRUB_REPORT);
+        r = ask(c, at, SCRUB_REPORT);
     }
-    if (!doc)
-        (void)cli_fail(c->d->cli, FAIL_UNREACHABLE, "%s %" PRIu64 " does not respond", label(c, at), c->who[at].id);
-    else if (json_u64(doc, "aside", 0))
-        (void)cli_failed(c->d->cli, "%s %" PRIu64 " could not delete all of its quarantined files; see its log",
-                         label(c, at), c->who[at].id);
-    else
-        status = 0;
-    json_decref(doc);
-    return status;
+    if (!r->present)
+        return cli_fail(c->cli, FAIL_UNREACHABLE, "%s %u does not respond", label(at), c->daemon.id);
+    if (r->aside)
+        return cli_fail(c->cli, FAIL_INCOMPLETE, "%s %u could not delete all of its quarantined files; see its log", label(at),
+                        c->daemon.id);
+    return 0;
 }
 
-static int run(struct context *context)
+static int run(struct context *c)
 {
-    struct clean c = {.d = context};
-    const char *kind = context->daemon.storage ? "node" : "member";
+    int status;
 
-    tool_stores_probe(context, false);
-    add_all(&c);
-    if (!context->daemon.id)
-        return show(&c);
-    for (unsigned at = 0; at < c.n; at++) {
-        if (strcmp(c.who[at].kind, kind) == 0 && c.who[at].id == context->daemon.id)
-            return clean(&c, at);
-    }
-    return cli_fail(context->cli, FAIL_NOT_FOUND, "%s %" PRIu32 " is not running or does not exist", kind, context->daemon.id);
+    tool_stores_probe(c, false);
+    scrub_servers_init(&servers, &c->query, 0, true);
+    status = c->daemon.id ? clean(c) : show(c);
+    scrub_servers_fini(&servers);
+    return status;
 }
 
 const struct family clean_command = {

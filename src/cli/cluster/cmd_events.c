@@ -10,31 +10,21 @@
 #include "admin/events.h"
 #include "cli/tercet.h"
 
-static void print_event(const json_t *e)
+static void print_events(const struct events_history *h, bool filtered)
 {
-    const char *text = json_text(e, "text", "");
-    uint64_t omitted = json_u64(e, "omitted", 0);
     char when[TIME_TEXT];
 
-    printf("%s  %-7s  ", format_time(json_u64(e, "time", 0), when), cli_quote(json_text(e, "severity", "")));
-    printf("%-10s  %s", cli_quote(json_text(e, "type", "")), cli_printable(text));
-    if (omitted)
-        printf(" (%" PRIu64 " similar event%s omitted)", omitted, plural(omitted));
-    putchar('\n');
-}
-
-static void print_events(const json_t *doc, bool filtered)
-{
-    const json_t *list = json_object_get(doc, "events"), *e;
-    const char *note = json_text(doc, "note", NULL);
-    size_t i;
-
-    json_array_foreach(list, i, e)
-        print_event(e);
-    if (json_array_size(list) == 0)
+    STATUS_FOREACH(e, h->events) {
+        printf("%s  %-7s  ", format_time(e->time, when), cli_quote(e->severity_text));
+        printf("%-10s  %s", cli_quote(e->type), cli_printable(e->text));
+        if (e->omitted)
+            printf(" (%" PRIu64 " similar event%s omitted)", e->omitted, plural(e->omitted));
+        putchar('\n');
+    }
+    if (h->events.n == 0)
         printf(filtered ? "No events match.\n" : "No events have been recorded.\n");
-    if (note)
-        printf("Note: %s.\n", note);
+    if (h->note)
+        printf("Note: %s.\n", h->note);
 }
 
 static struct events_query query;
@@ -57,19 +47,18 @@ static int check(struct context *c)
 static int run(struct context *c)
 {
     struct tool_status s;
-    json_t *doc;
+    struct events_history h;
     int status = 0;
 
     c->members.what = STATUS_EVENTS;
     tool_status_ask(c->env, &c->members, EVENTS_TIMEOUT_MS, &s);
-    doc = events_document(&s, &query, env_realtime(c->env));
-    if (!doc)
+    if (!events_merge(&s, &query, env_realtime(c->env), &h))
         status = cli_fail(c->cli, FAIL_UNREACHABLE, "cannot read the event history: %s", events_why_none(&s));
     else if (c->json)
-        json_print(TAKE(doc));
+        json_print(events_json(&h));
     else
-        print_events(doc, query.since || query.until || query.types || query.severity || query.node);
-    json_decref(doc);
+        print_events(&h, query.since || query.until || query.types || query.severity || query.node);
+    free(h.events.items);
     tool_status_fini(&s);
     return status;
 }

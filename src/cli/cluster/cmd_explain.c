@@ -6,37 +6,26 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "admin/report.h"
 #include "cli/cluster/data.h"
 
 static void print_human(const struct explain *e, const char *path)
 {
-    const json_t *c, *r;
     char bytes[16];
-    size_t i, j;
 
     printf("%s: inode %" PRIu64 ", %s, %" PRIu32 " chunk%s of up to 1 MiB, replication factor %u\n", cli_quote(path), e->c.file.ino,
            format_bytes(e->c.file.size, bytes), e->c.file.chunks, plural(e->c.file.chunks), e->c.d.map->n);
-    json_array_foreach(e->chunks, i, c)
-    {
-        int width = report_column_width(json_object_get(c, "copies"), "endpoint", 26);
+    STATUS_FOREACH(c, e->chunks) {
+        int width;
 
-        printf("  chunk %" PRIu64 ": placement group %" PRIu64 "%s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
-               json_is_true(json_object_get(c, "moving")) ? ", being moved" : "");
-        tool_print_whose(c);
-        json_array_foreach(json_object_get(c, "copies"), j, r)
-        {
-            const json_t *v = json_object_get(r, "version");
-
-            printf("    storage node %-4" PRIu64 " %-*s ", json_u64(r, "node", 0), width, json_text(r, "endpoint", "?"));
-            if (!v) {
-                printf("%s\n", tool_no_answer(json_text(r, "answers", "?"), json_text(r, "state", "?")));
-                continue;
-            }
-            printf("%-8s %3" PRIu64 " block%s, version (%lld,%lld)%s; last scrubbed: %s\n", json_text(r, "state", "?"),
-                   json_u64(r, "blocks", 0), plural(json_u64(r, "blocks", 0)), (long long)json_integer_value(json_array_get(v, 0)),
-                   (long long)json_integer_value(json_array_get(v, 1)), json_u64(r, "damaged", 0) ? ", CORRUPT blocks" : "",
-                   json_text(r, "verified_text", "never"));
+        printf("  chunk %u: placement group %" PRIu64 "%s", c->index, c->pg, c->moving ? ", being moved" : "");
+        width = tool_print_chunk(c, &c->copies, 26);
+        STATUS_FOREACH(r, c->copies) {
+            printf("    storage node %-4u %-*s ", r->node, width, r->endpoint);
+            if (r->version.n)
+                printf("%-8s %3" PRIu64 " block%s, version (%" PRIu64 ",%" PRIu64 ")%s; last scrubbed: %s\n", r->state, r->blocks,
+                       plural(r->blocks), r->version.items[0], r->version.items[1], r->damaged ? ", CORRUPT blocks" : "", r->verified_text);
+            else
+                printf("%s\n", tool_no_answer(r->answers, r->state));
         }
     }
     tool_print_mute(&e->c.d);

@@ -6,37 +6,25 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "admin/report.h"
 #include "cli/cluster/data.h"
 
 static void print_human(const struct locate *l, const char *path)
 {
-    const json_t *c, *r;
-    size_t i, j;
-
     printf("%s: inode %" PRIu64 ", %" PRIu64 " byte%s, %zu chunk%s, %u with outdated or unavailable replicas\n", cli_quote(path),
-           l->c.file.ino, l->c.file.size, plural(l->c.file.size), json_array_size(l->chunks), plural(json_array_size(l->chunks)), l->bad);
-    json_array_foreach(l->chunks, i, c)
-    {
-        int width = report_column_width(json_object_get(c, "replicas"), "endpoint", 28);
+           l->c.file.ino, l->c.file.size, plural(l->c.file.size), l->chunks.n, plural(l->chunks.n), l->bad);
+    STATUS_FOREACH(c, l->chunks) {
+        int width;
 
-        printf("  chunk %-6" PRIu64 " placement group %-5" PRIu64 " %s", json_u64(c, "index", 0), json_u64(c, "pg", 0),
-               json_is_true(json_object_get(c, "alike")) ? "in sync" : "OUT OF SYNC");
-        tool_print_whose(c);
-        json_array_foreach(json_object_get(c, "replicas"), j, r)
-        {
-            const json_t *v = json_object_get(r, "version");
-
-            printf("    storage node %-4" PRIu64 " %-*s ", json_u64(r, "node", 0), width, json_text(r, "endpoint", "?"));
-            if (!v) {
-                printf("%s\n", tool_no_answer(json_text(r, "state", "?"), ""));
-                continue;
-            }
-            printf("%-12s %3" PRIu64 " block%s, version (%lld,%lld)\n", json_text(r, "state", "?"),
-                   json_u64(r, "blocks", 0), plural(json_u64(r, "blocks", 0)), (long long)json_integer_value(json_array_get(v, 0)),
-                   (long long)json_integer_value(json_array_get(v, 1)));
+        printf("  chunk %-6u placement group %-5" PRIu64 " %s", c->index, c->pg, c->alike ? "in sync" : "OUT OF SYNC");
+        width = tool_print_chunk(c, &c->replicas, 28);
+        STATUS_FOREACH(r, c->replicas) {
+            printf("    storage node %-4u %-*s ", r->node, width, r->endpoint ? r->endpoint : "?");
+            if (r->version.n)
+                printf("%-12s %3" PRIu64 " block%s, version (%" PRIu64 ",%" PRIu64 ")\n", r->state, r->blocks, plural(r->blocks),
+                       r->version.items[0], r->version.items[1]);
+            else
+                printf("%s\n", tool_no_answer(r->state, ""));
         }
     }
     tool_print_mute(&l->c.d);

@@ -47,12 +47,9 @@ static int no_leader(const struct context *c)
 static int change(const struct context *c, const struct meta_change_req *body)
 {
     struct meta_change_result result;
-    struct rpc_wait w;
     int status;
 
-    rpc_wait_begin(&w, c->env);
-    meta_change_start(c->env, &c->members, body, &result, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(c->env, meta_change_start, c->env, &c->members, body, &result);
     if (result.end == META_CHANGE_NO_LEADER)
         status = no_leader(c);
     else if (result.end == META_CHANGE_NO_ANSWER)
@@ -72,21 +69,20 @@ static int change(const struct context *c, const struct meta_change_req *body)
 /* Clients follow the recorded address, so the server must respond there first. Repeating the command changes nothing. */
 static int move(struct context *c, const struct meta_change_req *body, const char *endpoint)
 {
-    const json_t *listed;
-    json_t *own;
+    const struct status_member *listed;
+    struct meta_status own;
     bool there;
 
     if (!leader_find(c->env, &c->members, NULL, &c->reply.found))
         return no_leader(c);
-    listed = json_by_id(json_object_get(context_leader(c), "group"), body->member);
+    listed = status_find_member(&context_leader(c)->group, body->member);
     if (!listed)
         return say(c, body->member, "there is no such metadata server; see `tercet meta list`");
-    if (strcmp(json_text(listed, "endpoint", ""), endpoint) == 0)
+    if (strcmp(listed->endpoint, endpoint) == 0)
         return say(c, body->member, NULL);
-    own = tool_status_of(c->env, endpoint, MSG_STATUS, MOVE_ANSWER_MS);
-    there = json_u64(own, "id", 0) == body->member &&
-            json_equal(json_object_get(own, "cluster"), json_object_get(context_leader(c), "cluster"));
-    json_decref(own);
+    tool_status_of(c->env, endpoint, MOVE_ANSWER_MS, &own);
+    there = own.id == body->member && strcmp(own.cluster, context_leader(c)->cluster) == 0;
+    status_fini(&own);
     return there ? change(c, body) : say(c, body->member, "that metadata server does not respond at the new address; start it there first");
 }
 
@@ -111,19 +107,18 @@ static int request(struct context *c)
 
 static int list(struct context *c)
 {
-    struct report r = {.m = &c->members, .problems = json_array()};
+    struct report r;
 
-    tool_status_ask(c->env, &c->members, timeout_ms, &r.s);
-    r.leader = r.s.leader < 0 ? NULL : r.s.docs[r.s.leader];
-    report_members(&r);
+    report_init(&r, &c->members);
+    tool_status_ask(c->env, &r.m, timeout_ms, &r.s);
+    report_conclude_servers(&r);
     if (c->json) {
         json_print(doc_members(&r));
     } else {
         report_print_members(&r);
         report_print_problems(&r);
     }
-    json_decref(r.problems);
-    tool_status_fini(&r.s);
+    report_fini(&r);
     return r.unhealthy ? 1 : 0;
 }
 

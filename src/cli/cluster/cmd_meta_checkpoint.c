@@ -9,27 +9,18 @@
 int meta_checkpoint(struct context *x)
 {
     struct meta_checkpoint_result c;
-    struct rpc_wait w;
-    json_t *o;
-    size_t i;
 
-    rpc_wait_begin(&w, x->env);
-    meta_checkpoint_start(x->env, &x->members, &c, rpc_wait_done, &w);
-    rpc_wait(&w);
-    json_array_foreach(c.list, i, o)
-    {
-        const char *endpoint = json_text(o, "endpoint", "?"), *error = json_text(o, "error", NULL);
-
+    RPC_AWAIT(x->env, meta_checkpoint_start, x->env, &x->members, &c);
+    for (struct meta_checkpoint *s = c.servers.items; s < c.servers.items + c.servers.n; s++) {
         if (x->json)
-            json_object_del(o, "error"); /* programs know it without */
-        else if (error)
-            (void)cli_fail(x->cli, FAIL_INCOMPLETE, "%s: checkpoint failed: %s", endpoint, error);
+            s->error = NULL; /* programs know it without */
+        else if (s->error)
+            (void)cli_fail(x->cli, FAIL_INCOMPLETE, "%s: checkpoint failed: %s", s->endpoint, s->error);
         else
-            printf("%s: checkpoint written up to log entry %" PRIu64 " (%" PRIu64 " ms)\n", endpoint, json_u64(o, "index", 0),
-                   json_u64(o, "micros", 0) / 1000);
+            printf("%s: checkpoint written up to log entry %" PRIu64 " (%" PRIu64 " ms)\n", s->endpoint, s->index, s->micros / 1000);
     }
     if (x->json)
-        json_print(json_incref(c.list));
-    json_decref(c.list);
-    return c.good == c.n ? CLI_OK : CLI_FAILED;
+        json_print(status_write_list(meta_checkpoint_schema(), c.servers.items, c.servers.n));
+    status_pool_fini(&c.pool);
+    return c.good == c.servers.n ? CLI_OK : CLI_FAILED;
 }

@@ -9,24 +9,11 @@
 #include "admin/metrics.h"
 #include "cli/tercet.h"
 
-static bool any_answers(const json_t *facts)
-{
-    const json_t *m;
-    size_t i;
-
-    json_array_foreach(json_object_get(json_object_get(facts, "status"), "members"), i, m)
-    {
-        if (json_is_true(json_object_get(m, "answers")))
-            return true;
-    }
-    return false;
-}
-
 static int run(struct context *c)
 {
-    json_t *facts = facts_ask(c->env, &c->members, FACTS_ALL);
+    struct facts *facts = facts_ask(c->env, &c->members, FACTS_ALL);
     struct metrics *out = metrics_new(c->json);
-    int status = any_answers(facts) ? CLI_OK : CLI_FAILED;
+    int status = tool_status_answers(&facts->report.s) ? CLI_OK : CLI_FAILED;
     char *text;
 
     metrics_cluster(out, facts);
@@ -34,7 +21,7 @@ static int run(struct context *c)
     json_output_disable();
     printf("%s%s", text, c->json ? "\n" : "");
     free(text);
-    json_decref(facts);
+    facts_free(facts);
     return status;
 }
 

@@ -26,8 +26,7 @@ static int show(struct context *c)
 {
     int status = context_find_leader(c);
 
-    /* Older releases are always synchronous. */
-    return status ? status : print(c, strcmp(json_text(context_leader(c), "names", "synced"), "behind") == 0);
+    return status ? status : print(c, context_leader(c)->names == METADATA_ASYNCHRONOUS);
 }
 
 static int change(struct context *c, bool behind)

@@ -32,36 +32,31 @@ static struct node_fast fast;
 
 /* ---- list ---------------------------------------------------------------------------------------- */
 
-static void list_human(const json_t *leader)
+static void list_human(const struct meta_status *leader)
 {
-    int width = report_column_width(json_object_get(leader, "stores"), "endpoint", 26);
-    int zone_width = report_column_width(json_object_get(leader, "stores"), "zone", 10);
-    const json_t *s;
-    json_t *same;
-    size_t i;
+    struct report same = {.leader = leader};
+    int width = 26, zone_width = 10;
 
+    STATUS_FOREACH(n, leader->stores) {
+        width = report_widen(width, n->endpoint);
+        zone_width = report_widen(zone_width, n->zone);
+    }
     printf("%-5s %-*s %-12s %-*s %10s %10s %6s %7s  %s\n", "NODE", width, "ADDRESS", "STATE", zone_width, "ZONE", "CAPACITY", "USED",
            "PGS", "MOVING", "HEARTBEAT");
-    json_array_foreach(json_object_get(leader, "stores"), i, s)
-    {
-        uint64_t silent = json_u64(s, "silent_ms", UINT64_MAX);
-        const char *zone = json_text(s, "zone", "");
+    STATUS_FOREACH(n, leader->stores) {
         char capacity[16], used[16], moving[32], heard[32] = "-";
 
-        snprintf(moving, sizeof moving, "+%" PRIu64 "-%" PRIu64, json_u64(s, "coming", 0), json_u64(s, "leaving", 0));
-        if (silent < SILENT_MS_MAX)
-            snprintf(heard, sizeof heard, "%.1f s ago", (double)silent / 1000);
-        printf("%-5" PRIu64 " %-*s %-12s %-*s %10s %10s %6" PRIu64 " %7s  %s\n", json_u64(s, "node", 0),
-               width, json_text(s, "endpoint", "?"), node_state(s), zone_width, *zone ? cli_quote(zone) : "-",
-               format_bytes(json_u64(s, "capacity", 0), capacity), node_has_reported(s) ? format_bytes(json_u64(s, "used", 0), used) : "-",
-               json_u64(s, "pgs", 0), moving, heard);
+        snprintf(moving, sizeof moving, "+%" PRIu64 "-%" PRIu64, n->coming, n->leaving);
+        if (node_has_reported(n))
+            snprintf(heard, sizeof heard, "%.1f s ago", (double)n->silent_ms / 1000);
+        printf("%-5u %-*s %-12s %-*s %10s %10s %6" PRIu64 " %7s  %s\n", n->node, width, n->endpoint, node_state(n), zone_width,
+               *n->zone ? cli_quote(n->zone) : "-", format_bytes(n->capacity, capacity),
+               node_has_reported(n) ? format_bytes(n->used, used) : "-", n->pgs, moving, heard);
     }
-    same = same_address(json_object_get(leader, "stores"));
-    json_array_foreach(same, i, s)
-    {
-        printf("%s\n  -> %s\n", json_text(s, "what", ""), json_text(s, "cure", ""));
-    }
-    json_decref(same);
+    json_decref(report_same_address(&same));
+    STATUS_FOREACH(p, same.problems)
+        printf("%s\n  -> %s\n", p->what, p->cure);
+    report_fini(&same);
 }
 
 static int list(struct context *c)
@@ -81,12 +76,9 @@ static int list(struct context *c)
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
     struct node_admin_result said;
-    struct rpc_wait w;
     int status = 0;
 
-    rpc_wait_begin(&w, c->x->env);
-    node_admin_start(c->x->env, &c->x->members, c->node, verb, &said, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(c->x->env, node_admin_start, c->x->env, &c->x->members, c->node, verb, &said);
     c->error = said.error;
     if (p && node_already_applied(p, &said)) {
         free(said.text);
@@ -122,7 +114,7 @@ static void show(struct node_cmd *c, const struct node_progress *p)
 }
 
 /* One look. True: that was the last, *ret_status is the exit status. */
-static bool look(struct node_cmd *c, struct node_progress *p, const json_t *leader, int *ret_status)
+static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_status *leader, int *ret_status)
 {
     node_progress_update(p, leader);
     if (p->gone) {
@@ -163,7 +155,7 @@ static int watch(struct node_cmd *c, enum node_action verb)
         if (!leader_find(c->x->env, &c->x->members, &search, &s))
             status = cli_fail(c->x->cli, FAIL_NO_LEADER, "the metadata cluster has lost its leader; the operation resumes automatically "
                               "once a new one is elected");
-        ended = status || look(c, &p, s.docs[s.leader], &status);
+        ended = status || look(c, &p, tool_leader(&s), &status);
         tool_status_fini(&s);
     }
     return status;

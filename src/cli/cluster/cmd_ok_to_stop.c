@@ -23,15 +23,13 @@
 static void add_address(json_t *addresses, const struct sockaddr *address)
 {
     socklen_t size = address->sa_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
-    char text[NI_MAXHOST], machine[MACHINE_NAME_SIZE], *endpoint;
+    char text[NI_MAXHOST], machine[MACHINE_NAME_SIZE];
 
     if ((address->sa_family != AF_INET && address->sa_family != AF_INET6) ||
         getnameinfo(address, size, text, sizeof text, NULL, 0, NI_NUMERICHOST) != 0)
         return;
-    endpoint = tc_asprintf("tcp://%s:0", text);
-    tolerance_machine(endpoint, machine);
+    tolerance_machine_named(text, machine);
     json_object_set_new(addresses, machine, json_true());
-    free(endpoint);
 }
 
 static bool intersect(json_t *a, const json_t *b)
@@ -73,111 +71,90 @@ static json_t *addresses_of(json_t *cache, const char *host)
     return addresses;
 }
 
-/* Appends every machine of the cluster that shares an address with @name to @targets, or else @name itself. */
-static void add_target(json_t *targets, json_t *cache, const json_t *leader, const char *name)
+struct question {
+    struct context *c;
+    json_t *addresses; /* the cache of addresses_of() */
+    struct status_texts targets;
+    struct status_pool pool;
+};
+
+/* Adds every machine of the cluster that shares an address with @name to the targets, or else @name itself. */
+static void add_target(struct question *q, const struct meta_status *leader, const char *name)
 {
-    static const char *const lists[] = {"members", "stores"};
-    size_t before = json_array_size(targets), i;
+    size_t before = q->targets.n;
     char machine[MACHINE_NAME_SIZE];
     struct daemon_name named;
-    const json_t *daemon;
 
     if (daemon_name_parse(name, DAEMON_ANY, &named)) {
-        json_array_append_new(targets, json_sprintf("%s.%u", named.storage ? "storage" : "meta", named.id));
+        *STATUS_APPEND(&q->pool, q->targets) = status_format(&q->pool, "%s.%u", named.storage ? "storage" : "meta", named.id);
         return;
     }
-    for (size_t k = 0; k < ARRAY_SIZE(lists); k++) {
-        json_array_foreach(json_object_get(leader, lists[k]), i, daemon)
-        {
-            tolerance_machine(json_text(daemon, "endpoint", ""), machine);
-            if (strcmp(json_text(daemon, "state", ""), "replaced") != 0 &&
-                intersect(addresses_of(cache, machine), addresses_of(cache, name)))
-                json_array_append_new(targets, json_name(machine));
-        }
+    STATUS_FOREACH(d, leader->daemons) {
+        tolerance_machine(d->endpoint, machine);
+        if (intersect(addresses_of(q->addresses, machine), addresses_of(q->addresses, name)))
+            *STATUS_APPEND(&q->pool, q->targets) = status_format(&q->pool, "%s", machine);
     }
-    if (json_array_size(targets) == before)
-        json_array_append_new(targets, json_name(name));
+    if (q->targets.n == before)
+        *STATUS_APPEND(&q->pool, q->targets) = name;
 }
 
 /* ---- asking ---- */
 
-static json_t *ask_once(struct env *env, struct tool_members *m, const struct cli *cli, json_t *cache, uint64_t since, bool *ret_early)
+static struct stop_answer ask_once(struct question *q, uint64_t since)
 {
-    json_t *targets = json_array(), *answer;
+    const struct cli *cli = q->c->cli;
+    struct stop_answer answer;
     struct tool_status s;
-    const json_t *leader;
 
-    tool_status_ask(env, m, STATUS_TIMEOUT_MS, &s);
-    leader = s.leader < 0 ? NULL : s.docs[s.leader];
-    for (int i = 0; i < cli->n_args; i++)
-        add_target(targets, cache, leader, cli->args[i]);
-    if (cli->n_args == 0)
-        add_target(targets, cache, leader, "localhost");
-    answer = tolerance_ok_to_stop(&s, targets, since, ret_early);
-    json_decref(targets);
+    tool_status_ask(q->c->env, &q->c->members, STATUS_TIMEOUT_MS, &s);
+    for (int i = 0; i < MAX(cli->n_args, 1); i++)
+        add_target(q, tool_leader(&s), cli->n_args ? cli->args[i] : "localhost");
+    answer = tolerance_ok_to_stop(&s, &q->targets, since);
+    q->targets.n = 0;
+    status_pool_fini(&q->pool);
     tool_status_fini(&s);
     return answer;
 }
 
-static void print_list(const json_t *list, const char *before, const char *between)
+static int report(const struct context *c, const struct stop_answer *answer)
 {
-    const json_t *item;
-    size_t i;
-
-    json_array_foreach(list, i, item)
-        printf("%s%s", i ? between : before, json_string_value(item));
-}
-
-static int report(const struct cli *cli, json_t *answer, bool json)
-{
-    const char *unknown = json_string_value(json_array_get(json_object_get(answer, "unknown"), 0));
-    bool ok = json_is_true(json_object_get(answer, "ok"));
-
-    if (json)
-        json_print(json_incref(answer));
-    if (unknown)
-        return cli_fail(cli, FAIL_NOT_FOUND, "%s matches no server or daemon of this cluster; `tercet status` lists their addresses",
-                        cli->n_args ? cli_quote(unknown) : "this host");
-    if (!json) {
-        printf("It is %ssafe to stop", ok ? "" : "not ");
-        print_list(json_object_get(answer, "daemons"), " ", ", ");
-        printf(ok ? ". The filesystem stays available." : " now:");
-        print_list(json_object_get(answer, "reasons"), "\n  - ", "\n  - ");
+    if (c->json)
+        json_print(status_write(stop_answer_schema(), answer, STATUS_ALWAYS));
+    if (answer->unknown.n)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s matches no server or daemon of this cluster; `tercet status` lists their addresses",
+                        c->cli->n_args ? cli_quote(answer->unknown.items[0]) : "this host");
+    if (!c->json) {
+        printf("It is %ssafe to stop", answer->ok ? "" : "not ");
+        STATUS_FOREACH(daemon, answer->daemons)
+            printf("%s %s", daemon == answer->daemons.items ? "" : ",", *daemon);
+        printf(answer->ok ? ". The filesystem stays available." : " now:");
+        STATUS_FOREACH(reason, answer->reasons)
+            printf("\n  - %s", *reason);
         putchar('\n');
     }
-    return ok ? CLI_OK : CLI_FAILED;
-}
-
-/* Returns the last answer. While it waits, each answer rests on heartbeats that arrived after the previous refusal. */
-static json_t *ask(struct env *env, struct tool_members *m, const struct cli *cli, uint64_t wait_s)
-{
-    uint64_t began = env_now(env), since = began;
-    json_t *cache = json_object(), *answer;
-
-    for (;;) {
-        bool early;
-
-        answer = ask_once(env, m, cli, cache, since, &early);
-        if (json_is_true(json_object_get(answer, "ok")) || json_array_size(json_object_get(answer, "unknown")) ||
-            json_is_true(json_object_get(answer, "permanent")) || (!early && (env_now(env) - began) / NS_PER_S >= wait_s))
-            break;
-        json_decref(answer);
-        since = early ? since : env_now(env);
-        rpc_pause(env, early ? EARLY_RETRY_MS : WAIT_RETRY_MS);
-    }
-    json_decref(cache);
-    return answer;
+    return answer->ok ? CLI_OK : CLI_FAILED;
 }
 
 static bool waits;
 static uint64_t timeout_s;
 
+/* While it waits, each answer rests on heartbeats that arrived after the previous refusal. */
 static int run(struct context *c)
 {
-    json_t *answer = ask(c->env, &c->members, c->cli, waits && !timeout_s ? UINT64_MAX : timeout_s);
-    int status = report(c->cli, answer, c->json);
+    uint64_t began = env_now(c->env), since = began, wait_s = waits && !timeout_s ? UINT64_MAX : timeout_s;
+    struct question q = {.c = c, .addresses = json_object()};
+    struct stop_answer answer = ask_once(&q, since);
+    int status;
 
-    json_decref(answer);
+    while (!answer.ok && !answer.unknown.n && !answer.permanent && (answer.early || (env_now(c->env) - began) / NS_PER_S < wait_s)) {
+        since = answer.early ? since : env_now(c->env);
+        rpc_pause(c->env, answer.early ? EARLY_RETRY_MS : WAIT_RETRY_MS);
+        status_fini(&answer);
+        answer = ask_once(&q, since);
+    }
+    status = report(c, &answer);
+    status_fini(&answer);
+    json_decref(q.addresses);
     return status;
 }
 

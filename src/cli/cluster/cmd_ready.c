@@ -30,8 +30,9 @@ struct check {
     struct tool_members *servers;
     bool storage;
     uint64_t id;
-    json_t *own;     /* the daemon's own status, once step 2 has succeeded */
-    uint64_t own_at; /* when that arrived */
+    struct meta_status server; /* The daemon's own status is one of these, once step 2 has succeeded. */
+    struct node_status node;
+    uint64_t own_at; /* when that arrived, or 0 */
 };
 
 struct verdict {
@@ -52,43 +53,47 @@ static struct verdict without_leader(const struct tool_status *s)
     return (struct verdict){"is waiting for the metadata cluster to elect a leader", true};
 }
 
-static bool same_text(const json_t *a, const json_t *b, const char *key)
+/* Fetches the daemon's own status unless step 2 has succeeded, and compares it with what the leader says. */
+static struct verdict judge_own(struct check *c, const struct meta_status *leader)
 {
-    return strcmp(json_text(a, key, ""), json_text(b, key, "")) == 0;
-}
+    const struct status_member *member = status_find_member(&leader->members, c->id);
+    const struct status_node *node = status_find_node(leader, c->id);
 
-/* Compares the daemon's own status with @item, which is what the leader lists for it. */
-static struct verdict judge_own(const struct check *c, const json_t *leader, const json_t *item)
-{
-    const json_t *own = c->own;
-
-    if (!own)
+    ASSERT(c->storage ? node != NULL : member != NULL);
+    if (!c->own_at && c->storage)
+        tool_node_status_of(c->env, node->endpoint, ANSWER_MS, &c->node);
+    else if (!c->own_at)
+        tool_status_of(c->env, member->endpoint, ANSWER_MS, &c->server);
+    c->own_at = c->own_at ? c->own_at : env_now(c->env);
+    if (!c->node.present && !c->server.present)
         return (struct verdict){.fault = "does not respond at its address"};
-    if (c->storage ? !same_text(own, item, "store") : json_u64(own, "id", 0) != c->id || !same_text(own, leader, "cluster"))
+    if (c->storage ? c->node.store != node->store : c->server.id != c->id || strcmp(c->server.cluster, leader->cluster) != 0)
         return (struct verdict){.fault = "does not respond at its address, where a daemon with other data is running"};
     if (c->storage)
-        return (struct verdict){json_is_true(json_object_get(own, "registered")) ? NULL : "has not registered with the leader", true};
-    if (json_u64(own, "leader", 0) != json_u64(leader, "id", 0) || json_u64(own, "term", 0) != json_u64(leader, "term", 0))
+        return (struct verdict){c->node.registered ? NULL : "has not registered with the leader", true};
+    if (c->server.leader != leader->id || c->server.term != leader->term)
         return (struct verdict){"does not follow the current leader", true};
-    return (struct verdict){.fault = tolerance_own_fault(leader, own)};
+    return (struct verdict){.fault = tolerance_own_fault(leader, &c->server)};
 }
 
-static struct verdict judge(struct check *c, const json_t *leader, uint64_t asked_at)
+static void forget_own(struct check *c)
 {
-    const json_t *item = c->storage ? leader_node(leader, c->id) : json_by_id(json_object_get(leader, "members"), c->id);
-    struct verdict v = {tolerance_fault(leader, c->storage, c->id, UINT64_MAX), c->storage && !leader_knows_stores(leader, NULL)};
+    status_fini(&c->server);
+    status_fini(&c->node);
+    c->own_at = 0;
+}
+
+static struct verdict judge(struct check *c, const struct meta_status *leader, uint64_t asked_at)
+{
+    struct verdict v = {tolerance_fault(leader, c->storage, c->id, UINT64_MAX), c->storage && leader->stores_unheard};
 
     if (!v.fault && whole_machine)
-        v = (struct verdict){tolerance_machine_fault(leader, c->storage, c->id), !leader_knows_stores(leader, NULL)};
+        v = (struct verdict){tolerance_machine_fault(leader, c->storage, c->id), leader->stores_unheard};
     if (v.fault)
         return v;
-    if (!c->own) {
-        c->own = tool_status_of(c->env, json_text(item, "endpoint", ""), c->storage ? MSG_STORE_STATUS : MSG_STATUS, ANSWER_MS);
-        c->own_at = env_now(c->env);
-    }
-    v = judge_own(c, leader, item);
+    v = judge_own(c, leader);
     if (v.fault) {
-        json_decref(TAKE(c->own));
+        forget_own(c);
         return v;
     }
     if (asked_at < c->own_at)
@@ -99,16 +104,11 @@ static struct verdict judge(struct check *c, const json_t *leader, uint64_t aske
 static struct verdict ask_once(struct check *c)
 {
     uint64_t asked_at = env_now(c->env);
-    const json_t *leader;
     struct tool_status s;
-    struct rpc_wait w;
     struct verdict v;
 
-    rpc_wait_begin(&w, c->env);
-    tool_status_start(c->env, c->servers, ANSWER_MS, false, &s, rpc_wait_done, &w);
-    rpc_wait(&w);
-    leader = s.leader < 0 ? NULL : s.docs[s.leader];
-    v = json_is_true(json_object_get(leader, "lease")) ? judge(c, leader, asked_at) : without_leader(&s);
+    RPC_AWAIT(c->env, tool_status_start, c->env, c->servers, ANSWER_MS, false, &s);
+    v = tool_leader(&s)->lease ? judge(c, tool_leader(&s), asked_at) : without_leader(&s);
     tool_status_fini(&s);
     return v;
 }
@@ -119,11 +119,11 @@ static const char *ask(struct check *c)
     uint64_t until = env_now(c->env) + PATIENCE_MS * NS_PER_MS;
     struct verdict v = ask_once(c);
 
-    for (bool first = c->own != NULL; v.fault && v.transient && (first || env_now(c->env) < until); first = false) {
+    for (bool first = c->own_at != 0; v.fault && v.transient && (first || env_now(c->env) < until); first = false) {
         rpc_pause(c->env, PAUSE_MS);
         v = ask_once(c);
     }
-    json_decref(TAKE(c->own));
+    forget_own(c);
     return v.fault;
 }
 

@@ -11,7 +11,6 @@
  * the command is run again. The files are listed before the nodes are abandoned, while the missing quorum still preserves their state.
  */
 #include <inttypes.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -49,13 +48,13 @@ struct recover {
 
 /* ---- the metadata cluster ---- */
 
-static const json_t *own_status(const struct recover *r, const struct tool_status *s)
+static const struct meta_status *own_status(const struct recover *r, const struct tool_status *s)
 {
     for (unsigned i = 0; r->own && i < s->n; i++) {
-        if (r->m.ids[i] == r->own->id && json_is_true(json_object_get(s->docs[i], "formatted")))
-            return s->docs[i];
+        if (r->m.ids[i] == r->own->id && s->servers[i].formatted)
+            return &s->servers[i];
     }
-    return NULL;
+    return meta_status_none();
 }
 
 static bool own_responds(const struct recover *r)
@@ -71,36 +70,34 @@ static bool own_responds(const struct recover *r)
     return responds;
 }
 
-static bool more_recent(const json_t *a, const json_t *b)
+static bool more_recent(const struct meta_status *a, const struct meta_status *b)
 {
-    uint64_t x = json_u64(a, "term", 0), y = json_u64(b, "term", 0);
-
-    return x != y ? x > y : json_u64(a, "last", 0) > json_u64(b, "last", 0);
+    return a->term != b->term ? a->term > b->term : a->last > b->last;
 }
 
 static bool is_outdated(const struct tool_status *s)
 {
-    return s->leader >= 0 && leader_is_outdated(s->docs[s->leader]);
+    return tool_leader(s)->history == HISTORY_STATE_OUTDATED;
 }
 
 /* Without a leader that serves requests, this host's metadata server must be the only one that responds. */
-static int survivor_check(const struct recover *r, const struct tool_status *s, const json_t *own)
+static int survivor_check(const struct recover *r, const struct tool_status *s, const struct meta_status *own)
 {
     const struct cli *cli = r->s.cli;
     uint32_t other = 0, best = 0, up = 0;
-    const json_t *newest = own;
+    const struct meta_status *newest = own;
 
     for (unsigned i = 0; i < s->n; i++) {
-        if (!json_is_true(json_object_get(s->docs[i], "formatted")))
+        if (!s->servers[i].formatted)
             continue;
         up++;
-        other = s->docs[i] == own ? other : r->m.ids[i];
-        if (!newest || more_recent(s->docs[i], newest)) {
-            newest = s->docs[i];
+        other = &s->servers[i] == own ? other : r->m.ids[i];
+        if (!newest->present || more_recent(&s->servers[i], newest)) {
+            newest = &s->servers[i];
             best = r->m.ids[i];
         }
     }
-    if (!is_outdated(s) && (s->leader >= 0 || json_u64(own, "leader", 0) || (other && 2 * up > s->n)))
+    if (!is_outdated(s) && (s->leader >= 0 || own->leader || (other && 2 * up > s->n)))
         return cli_failed(cli, "%u of %u metadata servers respond, but no leader serves requests yet; see `tercet status`, then run this "
                           "command again", up, s->n);
     if (best)
@@ -108,7 +105,7 @@ static int survivor_check(const struct recover *r, const struct tool_status *s, 
     if (!r->own)
         return cli_failed(cli, "no metadata server responds, and this host has none; run this command on a host whose metadata server "
                           "survived, or name it with --id. If all are lost, see the backup and recovery guide");
-    if (!own)
+    if (!own->present)
         return cli_failed(cli, "metadata server %" PRIu32 " on this host does not respond, or has no data; start it with `systemctl start "
                           "tercet-meta@%" PRIu32 "`, then run this command again", r->own->id, r->own->id);
     if (other)
@@ -136,12 +133,11 @@ static int assess_saved(struct recover *r, uint64_t cluster)
 
 static int assess_survivor(struct recover *r, const struct tool_status *s)
 {
-    const json_t *own = own_status(r, s);
+    const struct meta_status *own = own_status(r, s);
     int status = survivor_check(r, s, own);
     uint8_t cluster[16] = {0};
 
     if (status == 0 && r->own) {
-        const char *hex = json_text(own, "cluster", "");
         json_t *abandoned = json_array();
 
         for (unsigned i = 0; i < r->m.n; i++) {
@@ -151,7 +147,7 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
         json_decref(r->metadata);
         r->metadata = json_pack("{s:I,s:o}", "survivor", (json_int_t)r->own->id, "abandoned", abandoned);
         snprintf(r->endpoint, sizeof r->endpoint, "%s", r->own->endpoint);
-        (void)!sodium_hex2bin(cluster, sizeof cluster, hex, strlen(hex), NULL, NULL, NULL);
+        (void)status_cluster_id(own, cluster);
         r->map = stores_newest_map(r->s.env, r->m.config, map_cluster_tag(cluster));
         status = assess_saved(r, map_cluster_tag(cluster));
     }
@@ -223,19 +219,14 @@ static int assess_metadata(struct recover *r)
 /* ---- the storage nodes ---- */
 
 /* Another node at the same address, such as one on a new disk, does not count. A refusal does, because it may be the node's own. */
-static bool node_responds(const struct map_store *node, const struct rpc_answer *answer)
+static bool node_responds(const struct map_store *node, struct rpc_answer *answer)
 {
-    struct wire_arena arena = {0};
-    struct status_res res;
-    bool same = answer->frame != NULL;
+    struct node_status own;
+    bool same;
 
-    if (answer->status == 0 && wire_decode(answer->body, &status_res_schema, &arena, &res) == 0) {
-        json_t *doc = json_loadb(res.json.p, res.json.n, 0, NULL);
-
-        same = !doc || strtoull(json_text(doc, "store", ""), NULL, 16) == node->store;
-        json_decref(doc);
-    }
-    wire_arena_fini(&arena);
+    node_status_parse(tool_answer_json(answer), &own);
+    same = own.present ? own.store == node->store : answer->frame != NULL;
+    status_fini(&own);
     return same;
 }
 

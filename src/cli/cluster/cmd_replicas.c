@@ -28,8 +28,8 @@ struct replicas_cmd {
     bool dry_run, wait, yes;
     uint64_t write, read;
     struct replication to;
-    json_t *leader; /* its latest status document */
-    json_t *plan;   /* its assessment of the change, or NULL */
+    struct meta_status leader;    /* its latest status */
+    struct replication_plan plan; /* its assessment of the change, if that is `present` */
 };
 
 static struct replicas_cmd state = {.write = UNSET, .read = UNSET};
@@ -40,32 +40,14 @@ static int look(struct replicas_cmd *c)
 {
     int status = context_find_leader(c->x);
 
-    if (status == 0) {
-        json_decref(c->leader);
-        c->leader = json_incref((json_t *)context_leader(c->x));
-    }
+    if (status == 0)
+        meta_status_copy(&c->leader, context_leader(c->x));
     return status;
 }
 
 static struct replication current(const struct replicas_cmd *c)
 {
-    return (struct replication){(uint32_t)json_u64(c->leader, "n", 0), (uint32_t)json_u64(c->leader, "w", 0),
-                                (uint32_t)json_u64(c->leader, "r", 0)};
-}
-
-static const json_t *progress(const struct replicas_cmd *c)
-{
-    return json_object_get(c->leader, "replication");
-}
-
-static uint64_t groups_left(const struct replicas_cmd *c)
-{
-    return json_u64(progress(c), "pgs_left", 0);
-}
-
-static uint64_t groups(const struct replicas_cmd *c)
-{
-    return json_u64(c->leader, "pg_count", 0);
+    return (struct replication){c->leader.n, c->leader.w, c->leader.r};
 }
 
 static uint32_t failures_tolerated(struct replication q)
@@ -82,7 +64,7 @@ static uint32_t voters_wanted(struct replication q)
 
 static void print_server_advice(const struct replicas_cmd *c, struct replication q)
 {
-    uint32_t have = leader_voters(c->leader), want = voters_wanted(q);
+    uint32_t have = leader_voters(&c->leader), want = voters_wanted(q);
 
     if (have < want)
         printf("The metadata needs %" PRIu32 " servers to tolerate as many failures as the file data, but has %" PRIu32 ". On %" PRIu32
@@ -90,12 +72,11 @@ static void print_server_advice(const struct replicas_cmd *c, struct replication
                want > SERVERS_USUAL ? " --metadata" : "");
 }
 
-static void print_bytes(const struct replicas_cmd *c, const char *label, const char *key)
+static void print_bytes(const char *label, bool known, uint64_t bytes)
 {
-    uint64_t bytes = json_u64(c->plan, key, UNSET);
     char text[16];
 
-    printf("%-20s %s\n", label, bytes == UNSET ? "-" : format_bytes(bytes, text));
+    printf("%-20s %s\n", label, known ? format_bytes(bytes, text) : "-");
 }
 
 static void print_plan(const struct replicas_cmd *c)
@@ -106,10 +87,10 @@ static void print_plan(const struct replicas_cmd *c)
     printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Write quorum:", from.w, c->to.w);
     printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Read quorum:", from.r, c->to.r);
     printf("%-20s %" PRIu32 " -> %" PRIu32 "\n", "Failures tolerated:", failures_tolerated(from), failures_tolerated(c->to));
-    print_bytes(c, "File data:", "data_bytes");
-    print_bytes(c, "Replicas to copy:", "copy_bytes");
-    print_bytes(c, "Replicas to delete:", "delete_bytes");
-    print_bytes(c, "Resulting capacity:", "capacity_bytes");
+    print_bytes("File data:", c->plan.has.data_bytes, c->plan.data_bytes);
+    print_bytes("Replicas to copy:", c->plan.has.copy_bytes, c->plan.copy_bytes);
+    print_bytes("Replicas to delete:", c->plan.has.delete_bytes, c->plan.delete_bytes);
+    print_bytes("Resulting capacity:", c->plan.has.capacity_bytes, c->plan.capacity_bytes);
     fflush(stdout);
 }
 
@@ -118,15 +99,14 @@ static void print_state(const struct replicas_cmd *c)
     struct replication q = current(c);
 
     printf("The replication factor is %s%" PRIu32 ", with a write quorum of %" PRIu32 " and a read quorum of %" PRIu32 ".\n",
-           json_is_true(json_object_get(progress(c), "changing")) ? "changing to " : "", q.n, q.w, q.r);
-    if (groups_left(c))
+           c->leader.replication.changing ? "changing to " : "", q.n, q.w, q.r);
+    if (c->leader.replication.pgs_left)
         printf("%" PRIu64 " of %" PRIu64 " placement groups are complete. Follow the progress with `tercet replicas --wait`.\n",
-               groups(c) - groups_left(c), groups(c));
-    if (json_text(progress(c), "obstacle", NULL))
-        printf("The change may not finish while %s.\n", json_text(progress(c), "obstacle", ""));
-    if (!c->plan && json_u64(progress(c), "suggested", 0))
-        printf("There are enough servers to tolerate the failure of one: run `tercet replicas %" PRIu64 "`.\n",
-               json_u64(progress(c), "suggested", 0));
+               c->leader.pg_count - c->leader.replication.pgs_left, c->leader.pg_count);
+    if (c->leader.replication.has.obstacle)
+        printf("The change may not finish while %s.\n", c->leader.replication.obstacle);
+    if (!c->plan.present && c->leader.replication.suggested)
+        printf("There are enough servers to tolerate the failure of one: run `tercet replicas %u`.\n", c->leader.replication.suggested);
     print_server_advice(c, q);
 }
 
@@ -138,12 +118,12 @@ static json_t *quorums_json(struct replication q)
 
 static void print_json(const struct replicas_cmd *c, int status)
 {
+    const struct status_replication *r = &c->leader.replication;
     json_t *doc = quorums_json(current(c));
 
-    json_object_update_new(doc, json_pack("{s:i,s:b,s:I,s:I,s:s?,s:O*}", "metadata_servers", (int)leader_voters(c->leader), "changing",
-                                          json_is_true(json_object_get(progress(c), "changing")), "pgs", (json_int_t)groups(c), "pgs_left",
-                                          (json_int_t)groups_left(c), "obstacle", json_text(progress(c), "obstacle", NULL), "plan",
-                                          c->plan));
+    json_object_update_new(doc, json_pack("{s:i,s:b,s:I,s:I,s:s?,s:O*}", "metadata_servers", (int)leader_voters(&c->leader), "changing",
+                                          r->changing, "pgs", (json_int_t)c->leader.pg_count, "pgs_left", (json_int_t)r->pgs_left,
+                                          "obstacle", r->has.obstacle ? r->obstacle : NULL, "plan", c->plan.json));
     if (status != 0)
         json_object_update_new(doc, json_pack("{s:b,s:s}", "ok", false, "error", "failed"));
     json_print(doc);
@@ -155,13 +135,11 @@ static void print_json(const struct replicas_cmd *c, int status)
 static int ask(struct replicas_cmd *c, bool dry_run)
 {
     const struct replication_req body = {.to = c->to, .has_to = true, .dry_run = dry_run};
-    struct status_res res;
     int r = context_ask(c->x, &(struct leader_request){.type = MSG_REPLICATION, .body = &body}, NULL);
 
     if (r == 0 && dry_run) {
-        if (wire_decode(c->x->reply.answer.body, &status_res_schema, &c->x->arena, &res) == 0)
-            c->plan = json_loadb(res.json.p, res.json.n, 0, NULL);
-        r = json_object_update_new(c->plan, quorums_json(c->to)) == 0 ? 0 : -TC_E_BAD_MESSAGE;
+        (void)status_parse(replication_plan_schema(), tool_answer_json(&c->x->reply.answer), &c->plan.pool, &c->plan);
+        r = json_object_update_new(c->plan.json, quorums_json(c->to)) == 0 ? 0 : -TC_E_BAD_MESSAGE;
     }
     if (r == 0)
         return 0;
@@ -177,12 +155,10 @@ static int ask(struct replicas_cmd *c, bool dry_run)
 static int check_plan(const struct replicas_cmd *c)
 {
     struct replication from = current(c);
-    const json_t *refusal;
     int status = 0;
-    size_t i;
 
-    json_array_foreach(json_object_get(c->plan, "refusals"), i, refusal)
-        status = cli_fail(c->x->cli, FAIL_REFUSED, "%s. Nothing was changed", json_text(refusal, "text", "the leader refused"));
+    STATUS_FOREACH(refusal, c->plan.refusals)
+        status = cli_fail(c->x->cli, FAIL_REFUSED, "%s. Nothing was changed", refusal->text);
     if (status != 0 || c->yes || c->dry_run)
         return status;
     if (c->to.n < from.n)
@@ -200,7 +176,7 @@ static int change(struct replicas_cmd *c)
 
     if (!c->dry_run && replication_equal(c->to, current(c)))
         return 0;
-    if (!progress(c))
+    if (!c->leader.replication.present)
         return cli_fail(c->x->cli, FAIL_TOO_OLD, "the metadata servers run an older version; upgrade them first. Nothing was changed");
     status = ask(c, true);
     if (status != 0)
@@ -219,13 +195,14 @@ static int await_groups(struct replicas_cmd *c)
     char told[128] = "";
     int status = 0;
 
-    while (status == 0 && groups_left(c) && replication_equal(c->to, current(c))) {
-        const char *obstacle = json_text(progress(c), "obstacle", "");
+    while (status == 0 && c->leader.replication.pgs_left && replication_equal(c->to, current(c))) {
+        const char *obstacle = c->leader.replication.obstacle;
 
         if (obstacle[0] && strcmp(obstacle, told) != 0)
             cli_note(c->x->cli, "the change may not finish while %s; see `tercet status`", obstacle);
         snprintf(told, sizeof told, "%s", obstacle);
-        progress_show("%" PRIu64 " of %" PRIu64 " placement groups are complete", groups(c) - groups_left(c), groups(c));
+        progress_show("%" PRIu64 " of %" PRIu64 " placement groups are complete", c->leader.pg_count - c->leader.replication.pgs_left,
+                      c->leader.pg_count);
         rpc_pause(c->x->env, POLL_MS);
         status = look(c);
     }
@@ -258,8 +235,8 @@ static int run(struct context *context)
     } else if (status == 0) {
         print_state(c);
     }
-    json_decref(c->leader);
-    json_decref(c->plan);
+    status_fini(&c->leader);
+    status_fini(&c->plan);
     return status;
 }
 

@@ -22,56 +22,40 @@ static bool state_is(const json_t *report, const char *state)
     return strcmp(json_text(report, "state", ""), state) == 0;
 }
 
-/* The leader's account of the comparison, and in @endpoint its address. */
-static json_t *state_ask(struct env *env, struct tool_members *m, char *endpoint, size_t size)
+/* Waits for as long as the comparison makes progress, and returns the leader's last answers in @s. */
+static void comparison_await(struct env *env, struct tool_members *m, struct tool_status *s)
 {
-    struct tool_status s;
-    json_t *report;
+    uint64_t steps = UINT64_MAX, progress_at = 0;
 
-    if (leader_find(env, m, NULL, &s)) {
-        report = json_deep_copy(json_object_get(s.docs[s.leader], "salvage"));
-        report = report ? report : json_pack("{s:s}", "state", "none");
-        json_object_del(report, "problems");
-        snprintf(endpoint, size, "%s", m->endpoints[s.leader]);
-    } else {
-        report = json_pack("{s:s,s:s}", "state", "unknown", "blocked", tool_no_leader(&s));
-    }
-    tool_status_fini(&s);
-    return report;
-}
+    while (leader_find(env, m, NULL, s)) {
+        const struct status_salvage *now = &tool_leader(s)->salvage;
 
-/* Waits for as long as the comparison makes progress. */
-static json_t *state_await(struct env *env, struct tool_members *m, char *endpoint, size_t size)
-{
-    uint64_t steps = UINT64_MAX, progress_at = env_now(env);
-
-    for (;;) {
-        json_t *report = state_ask(env, m, endpoint, size);
-
-        if (json_u64(report, "steps", 0) != steps)
+        if (now->steps != steps)
             progress_at = env_now(env);
-        steps = json_u64(report, "steps", 0);
-        json_object_del(report, "steps");
-        if (!state_is(report, "comparing") || env_now(env) - progress_at > (json_object_get(report, "blocked") ? BLOCKED_NS : STALLED_NS))
-            return report;
-        json_decref(report);
+        steps = now->steps;
+        if (now->state != RESTORE_COMPARING || env_now(env) - progress_at > (now->has.blocked ? BLOCKED_NS : STALLED_NS))
+            return;
+        tool_status_fini(s);
         rpc_pause(env, POLL_MS);
     }
 }
 
 json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m)
 {
-    char endpoint[256] = "";
-    json_t *report = state_await(env, m, endpoint, sizeof endpoint);
-    uint64_t deleted = json_u64(report, "deleted_files", 0);
-    bool findings = deleted || json_u64(report, "files", 0) || json_u64(report, "saved", 0);
+    const struct status_salvage *found;
+    struct tool_status s;
+    json_t *report;
 
-    json_object_set_new(report, "files", json_array());
-    json_object_set_new(report, "deleted_files", json_integer(0));
-    json_object_del(report, "saved");
-    if (findings && salvage_list_files(cli, env, endpoint, report) != 0)
+    comparison_await(env, m, &s);
+    found = &tool_leader(&s)->salvage;
+    report = json_pack("{s:s,s:s*,s:[],s:i}", "state", s.leader < 0 ? "unknown" : found->present ? found->state_text : "none", "blocked",
+                       s.leader < 0 ? tool_no_leader(&s) : NULL, "files", "deleted_files", 0);
+    STATUS_PASS_ON(report, found, generation);
+    STATUS_PASS_ON(report, found, blocked);
+    if ((found->deleted_files || found->files || found->saved) && salvage_list_files(cli, env, m->endpoints[s.leader], report) != 0)
         json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));
-    json_object_set_new(report, "deleted_files", json_integer((json_int_t)(deleted + json_u64(report, "deleted_files", 0))));
+    json_object_set_new(report, "deleted_files", json_integer((json_int_t)(found->deleted_files + json_u64(report, "deleted_files", 0))));
+    tool_status_fini(&s);
     return report;
 }
 

@@ -52,36 +52,33 @@ static bool any_silent(const struct scrub *c)
     return any;
 }
 
-static void print_member(const struct scrub *c, unsigned i, const json_t *doc, int status)
+static void print_member(const struct scrub *c, unsigned i, const struct scrub_status *r, int status)
 {
-    uint64_t found = json_u64(doc, "found", 0);
     char when[TIME_TEXT];
 
-    if (!doc)
+    if (!r->present)
         printf("metadata server %" PRIu64 " is not responding: %s\n", c->s.nodes[i], tc_strerror(status));
     else
         printf("metadata server %" PRIu64 ": %s; %" PRIu64 " corrupt file%s found since it started%s; last checked: %s\n", c->s.nodes[i],
-               json_is_true(json_object_get(doc, "running")) ? "checking its files" : "idle", found, plural(found),
-               json_u64(doc, "unrepaired", 0) ? ", and its database is NOT REPAIRED" : "", format_time(json_u64(doc, "ended", 0), when));
+               r->running ? "checking its files" : "idle", r->found, plural(r->found),
+               r->unrepaired ? ", and its database is NOT REPAIRED" : "", format_time(r->ended, when));
 }
 
-static void print_store(const struct scrub *c, unsigned i, const json_t *doc, int status)
+static void print_store(const struct scrub *c, unsigned i, const struct scrub_status *r, int status)
 {
-    uint64_t chunks = json_u64(doc, "chunks", 0), unrepaired = json_u64(doc, "unrepaired", 0);
     char when[TIME_TEXT], bytes[16];
 
-    if (!doc) {
+    if (!r->present) {
         printf("storage node %" PRIu64 " is not responding%s: %s\n", c->s.nodes[i],
                storage_query_is_unreachable(&c->d->query, c->s.stores[i]) ? " to this host" : "", tc_strerror(status));
         return;
     }
     printf("storage node %" PRIu64 ": %s; read %s in %" PRIu64 " chunk%s; last complete scrub: %s\n", c->s.nodes[i],
-           json_is_true(json_object_get(doc, "running")) ? "scrubbing" : "idle", format_bytes(json_u64(doc, "bytes", 0), bytes), chunks,
-           plural(chunks), format_time(json_u64(doc, "ended", 0), when));
-    printf("  corrupt blocks in all scrubs and reads: %" PRIu64 " found, %" PRIu64 " repaired\n", json_u64(doc, "found", 0),
-           json_u64(doc, "repaired", 0));
-    if (unrepaired)
-        printf("  %" PRIu64 " chunk%s CANNOT BE REPAIRED at the moment\n", unrepaired, plural(unrepaired));
+           r->running ? "scrubbing" : "idle", format_bytes(r->bytes, bytes), r->chunks,
+           plural(r->chunks), format_time(r->ended, when));
+    printf("  corrupt blocks in all scrubs and reads: %" PRIu64 " found, %" PRIu64 " repaired\n", r->found, r->repaired);
+    if (r->unrepaired)
+        printf("  %" PRIu64 " chunk%s CANNOT BE REPAIRED at the moment\n", r->unrepaired, plural(r->unrepaired));
 }
 
 static int print_all(const struct scrub *c)
@@ -90,7 +87,7 @@ static int print_all(const struct scrub *c)
     int status = 0;
 
     for (unsigned i = 0; i < s->n; i++) {
-        if ((i < s->n_stores && s->statuses[i] < 0) || json_u64(s->docs[i], "unrepaired", 0))
+        if ((i < s->n_stores && s->statuses[i] < 0) || s->reports[i].unrepaired)
             status = 1;
     }
     if (c->d->json) {
@@ -98,19 +95,15 @@ static int print_all(const struct scrub *c)
         return status;
     }
     for (unsigned i = s->n_stores; i < s->n; i++)
-        print_member(c, i, s->docs[i], s->statuses[i]);
+        print_member(c, i, &s->reports[i], s->statuses[i]);
     for (unsigned i = 0; i < s->n_stores; i++)
-        print_store(c, i, s->docs[i], s->statuses[i]);
+        print_store(c, i, &s->reports[i], s->statuses[i]);
     return status;
 }
 
 static void ask(struct scrub *c, const struct scrub_req *req)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, c->d->env);
-    scrub_servers_ask(&c->s, req, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(c->d->env, scrub_servers_ask, &c->s, req);
 }
 
 static int scrub_stores(struct scrub *c)
@@ -136,12 +129,12 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     struct scrub_servers *s = &c->s;
     uint64_t unknown = 0;
 
-    tool_scrub_ask(c->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->docs, s->statuses);
+    RPC_AWAIT(c->d->env, storage_query_scrub, s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
     for (unsigned i = 0; i < s->n; i++) {
-        unknown += json_u64(s->docs[i], "unknown", 0);
+        unknown += s->reports[i].unknown;
         if (first) {
-            c->blocks += json_u64(s->docs[i], "read_blocks", 0);
-            c->found += json_u64(s->docs[i], "read_damaged", 0);
+            c->blocks += s->reports[i].read_blocks;
+            c->found += s->reports[i].read_damaged;
             c->failed += s->statuses[i] < 0;
         }
     }

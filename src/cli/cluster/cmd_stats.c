@@ -33,18 +33,16 @@ struct stats {
 
 static const enum mount_kind shown[] = {MOUNT_KIND_LOOKUP, MOUNT_KIND_READ, MOUNT_KIND_WRITE, MOUNT_KIND_SYNC};
 
-static uint64_t behind(const json_t *leader)
+static uint64_t behind(const struct meta_status *leader)
 {
-    const json_t *s;
     uint64_t n = 0;
-    size_t i;
 
-    json_array_foreach(json_object_get(leader, "stores"), i, s)
-        n += strcmp(json_text(s, "state", ""), "replaced") == 0 ? 0 : node_chunks_behind(s);
+    STATUS_FOREACH(s, leader->nodes)
+        n += node_chunks_behind(s);
     return n;
 }
 
-static void print_json(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
+static void print_json(const struct stats *s, const struct rate_sum *sum, const struct meta_status *leader)
 {
     json_t *o = json_pack("{s:f,s:b}", "time", (double)env_realtime(s->c->env) / (double)NS_PER_S, "leader", leader != NULL);
     json_t *latency = json_object();
@@ -66,7 +64,7 @@ static void print_json(const struct stats *s, const struct rate_sum *sum, const 
     json_print_progress(o, JSON_COMPACT);
 }
 
-static void print_line(const struct stats *s, const struct rate_sum *sum, const json_t *leader)
+static void print_line(const struct stats *s, const struct rate_sum *sum, const struct meta_status *leader)
 {
     char at[TIME_TEXT], a[CELL], b[CELL];
 
@@ -98,10 +96,10 @@ static bool is_early(struct stats *s)
     return true;
 }
 
-static void on_facts(void *arg, json_t *facts)
+static void on_facts(void *arg, struct facts *facts)
 {
     struct stats *s = arg;
-    const json_t *leader = facts_leader(facts);
+    const struct meta_status *leader = facts->report.leader->present ? facts->report.leader : NULL;
     struct rate_sum sum = {0};
 
     s->asking = false;
@@ -122,7 +120,7 @@ static void on_facts(void *arg, json_t *facts)
         if (ferror(stdout) || s->n == s->count)
             os_env_stop(s->c->env, s->failures ? CLI_FAILED : CLI_OK);
     }
-    json_decref(facts);
+    facts_free(facts);
 }
 
 static void on_timer(struct env_timer *t)

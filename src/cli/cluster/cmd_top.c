@@ -36,7 +36,7 @@ struct top {
     char sort;
     bool typing, json;
     char filter[64]; /* part of a mount's name */
-    json_t *facts;   /* the latest ones */
+    struct facts *facts; /* the latest ones */
     struct env_timer timer;
     struct mount_rates flow;
     unsigned rows, columns, row; /* `rows` is 0 if there is no limit */
@@ -92,23 +92,20 @@ static void row_end(struct top *t)
     t->row++;
 }
 
-static void put_head(struct top *t, const json_t *leader, const struct rate_sum *all)
+static void put_head(struct top *t, const struct meta_status *leader, const struct rate_sum *all)
 {
-    const json_t *problems = json_object_get(leader, "problems"), *p; /* only those that the leader itself reports */
     char at[TIME_TEXT], a[CELL], b[CELL];
-    size_t i;
 
     printf("%s  ", format_time_of_day(env_realtime(t->env), at));
-    cell_print(json_text(leader, "name", leader ? "" : "no metadata leader responds; see `tercet status`"), leader ? 16 : 50);
-    if (leader)
+    cell_print(leader->present ? leader->name : "no metadata leader responds; see `tercet status`", leader->present ? 16 : 50);
+    if (leader->present)
         printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mount%s", cell_bytes(all->read, a), cell_bytes(all->written, b),
                all->ops, all->errors, all->mounts, plural(all->mounts));
     row_end(t);
-    json_array_foreach(problems, i, p)
-    {
-        if (strcmp(json_text(p, "severity", ""), "info") == 0 || !row(t) || i > 4)
+    STATUS_FOREACH(p, leader->problems) { /* only those that the leader itself reports */
+        if (p->severity == SEVERITY_INFO || !row(t) || p > leader->problems.items + 4)
             continue;
-        cell_print(json_text(p, "what", ""), t->columns ? t->columns - 1 : 120);
+        cell_print(p->what, t->columns ? t->columns - 1 : 120);
         row_end(t);
     }
 }
@@ -175,33 +172,29 @@ static void put_operations(struct top *t, const struct mount_rate *m)
     }
 }
 
-static void put_stores(struct top *t, const json_t *leader)
+static void put_stores(struct top *t, const struct meta_status *leader)
 {
     char a[CELL], b[CELL];
-    const json_t *s;
-    size_t i;
 
-    if (!leader || !row(t))
+    if (!leader->present || !row(t))
         return;
     row_end(t);
     if (!row(t))
         return;
     printf("%-5s %-8s %-12s %8s %8s %10s %10s", "NODE", "STATE", "ZONE", "USED", "FREE", "BACKLOG", "CORRUPT");
     row_end(t);
-    json_array_foreach(json_object_get(leader, "stores"), i, s)
-    {
-        if (strcmp(json_text(s, "state", ""), "replaced") == 0 || !row(t))
+    STATUS_FOREACH(s, leader->nodes) {
+        if (!row(t))
             continue;
-        printf("%-5" PRIu64 " %-8s ", json_u64(s, "node", 0), json_text(s, "state", "?"));
-        cell_print(json_text(s, "zone", ""), 12);
+        printf("%-5u %-8s ", s->node, s->state_text);
+        cell_print(s->zone, 12);
         if (!node_has_reported(s)) {
             printf(" %8s %8s %10s %10s", "-", "-", "-", "-");
             row_end(t);
             continue;
         }
-        printf(" %8s %8s %10" PRIu64 " %10" PRIu64, cell_bytes((double)json_u64(s, "used", 0), a),
-               cell_bytes((double)json_u64(s, "free", 0), b), node_chunks_behind(s),
-               json_u64(json_object_get(s, "scrub"), "unrepaired", 0));
+        printf(" %8s %8s %10" PRIu64 " %10" PRIu64, cell_bytes((double)s->used, a),
+               cell_bytes((double)s->free, b), node_chunks_behind(s), s->scrub.unrepaired);
         row_end(t);
     }
 }
@@ -220,7 +213,7 @@ static void put_keys(const struct top *t)
 
 static void draw(struct top *t)
 {
-    const json_t *leader = facts_leader(t->facts);
+    const struct meta_status *leader = t->facts->report.leader;
     struct line *lines = tc_calloc(t->flow.n + 1, sizeof *lines);
     struct rate_sum all = {0};
     unsigned n = 0;
@@ -288,35 +281,35 @@ static json_t *mount_json(const struct mount_rate *m)
 
 static void print_sample(const struct top *t)
 {
-    const json_t *leader = facts_leader(t->facts);
-    json_t *mounts = json_array(), *nodes = json_object_get(leader, "stores"), *sample;
+    const struct meta_status *leader = t->facts->report.leader;
+    json_t *mounts = json_array(), *sample;
 
-    for (unsigned i = 0; leader && i < t->flow.n; i++) {
+    for (unsigned i = 0; leader->present && i < t->flow.n; i++) {
         if (strstr(t->flow.mounts[i].name, t->filter))
             json_array_append_new(mounts, mount_json(&t->flow.mounts[i]));
     }
-    sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->env) / (double)NS_PER_S, "leader", leader != NULL, "mounts",
-                       mounts, "nodes", nodes ? json_incref(nodes) : json_array());
+    sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->env) / (double)NS_PER_S, "leader", leader->present, "mounts",
+                       mounts, "nodes", doc_stores(leader));
     json_print_progress(sample, JSON_COMPACT);
 }
 
 /* ---- the loop ---- */
 
-static void on_facts(void *arg, json_t *facts)
+static void on_facts(void *arg, struct facts *facts)
 {
     struct top *t = arg;
 
     t->asking = false;
-    json_decref(t->facts);
+    facts_free(t->facts);
     t->facts = facts;
-    if (facts_leader(facts))
+    if (facts->report.leader->present)
         mount_rates_update(&t->flow, facts, env_now(t->env));
     if (t->json)
         print_sample(t);
     else
         draw(t);
     if (ferror(stdout) || ++t->n == t->count)
-        os_env_stop(t->env, facts_leader(facts) ? CLI_OK : CLI_FAILED);
+        os_env_stop(t->env, facts->report.leader->present ? CLI_OK : CLI_FAILED);
 }
 
 static void on_timer(struct env_timer *timer)
@@ -390,7 +383,7 @@ static int run(struct context *c)
     on_timer(&t.timer);
     status = os_env_run(t.env);
     terminal_end();
-    json_decref(t.facts);
+    facts_free(t.facts);
     mount_rates_fini(&t.flow);
     return status;
 }

@@ -71,23 +71,23 @@ static int measure(const struct tool_members *members, struct measuring *m)
     return m->status;
 }
 
-/* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller releases them. */
-static json_t *facts_with_leader(struct env *env, struct tool_members *members)
+/* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller frees them. */
+static struct facts *facts_with_leader(struct env *env, struct tool_members *members)
 {
     const struct leader_search search = {.limits.until = leader_deadline(env, members)};
 
     for (;;) {
-        json_t *facts = facts_ask(env, members, FACTS_ALL);
+        struct facts *facts = facts_ask(env, members, FACTS_ALL);
         struct tool_status s;
         bool found;
 
-        if (facts_leader(facts) || env_now(env) >= search.limits.until)
+        if (facts->report.leader->present || env_now(env) >= search.limits.until)
             return facts;
         found = leader_find(env, members, &search, &s);
         tool_status_fini(&s);
         if (!found)
             return facts;
-        json_decref(facts);
+        facts_free(facts);
     }
 }
 
@@ -97,23 +97,22 @@ int tradeoffs_run(struct context *c)
 {
     struct measuring m = {.env = c->env};
     int status, r = tradeoffs_measure ? measure(&c->members, &m) : 0;
-    json_t *facts, *doc;
+    const struct mount_stats *measured = tradeoffs_measure ? &m.counted : NULL;
+    struct facts *facts;
 
     if (r < 0)
         return cli_fail(c->cli, failure_of(r), "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
     facts = facts_with_leader(c->env, &c->members);
-    doc = tradeoffs_json(facts, tradeoffs_measure ? &m.counted : NULL, m.seconds);
-    status = json_is_true(json_object_get(doc, "leader")) ? CLI_OK : CLI_FAILED;
+    status = facts->report.leader->present ? CLI_OK : CLI_FAILED;
     if (c->json) {
-        json_print(json_incref(doc));
+        json_print(tradeoffs_json(facts, measured, m.seconds));
     } else {
-        char *text = tradeoffs_text(doc);
+        char *text = tradeoffs_text(facts, measured, m.seconds);
 
         fputs(text, stdout);
         free(text);
     }
-    json_decref(doc);
-    json_decref(facts);
+    facts_free(facts);
     return status;
 }
 

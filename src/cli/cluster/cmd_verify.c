@@ -23,20 +23,17 @@ static const char *describe(const char *what)
 static int finish(const struct verify *v, const char *path, bool json)
 {
     bool same = verify_same(v), ok = verify_ok(v);
-    const json_t *p;
-    size_t i;
 
     if (json) {
         json_print(verify_json(v, path));
         return ok ? 0 : 1;
     }
-    json_array_foreach(v->problems, i, p)
-    {
-        if (i < 20)
-            printf("  chunk %" PRIu64 " block %" PRIu64 " on storage node %" PRIu64 ": %s\n", json_u64(p, "chunk", 0),
-                   json_u64(p, "block", 0), json_u64(p, "node", 0), describe(json_text(p, "what", "?")));
+    for (size_t i = 0; i < MIN(v->problems.n, (size_t)20); i++) {
+        const struct verify_problem *p = &v->problems.items[i];
+
+        printf("  chunk %u block %u on storage node %" PRIu64 ": %s\n", p->chunk, p->block, p->node, describe(p->what));
     }
-    if (json_array_size(v->problems) > 20)
+    if (v->problems.n > 20)
         printf("  ... and more; use --json to list them\n");
     tool_print_mute(&v->c.d);
     printf("%s: %s\n", cli_quote(path),

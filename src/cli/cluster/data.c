@@ -5,45 +5,26 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/report.h"
+
 void tool_replica_walk(struct context *d, struct replica_walk *c)
 {
-    struct rpc_wait w;
-
     c->d = d->query;
     d->query = (struct storage_query){0};
-    rpc_wait_begin(&w, d->env);
-    replica_walk_start(d->env, &d->members, c, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(d->env, replica_walk_start, d->env, &d->members, c);
 }
 
 void tool_stores_probe(struct context *d, bool later)
 {
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, d->env);
-    storage_query_probe(&d->query, later, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(d->env, storage_query_probe, &d->query, later);
 }
 
 uint32_t tool_chunk_from(struct context *d, const struct data_file *f, uint32_t from)
 {
-    struct rpc_wait w;
     uint32_t at;
 
-    rpc_wait_begin(&w, d->env);
-    storage_query_seek(&d->query, f, from, &at, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(d->env, storage_query_seek, &d->query, f, from, &at);
     return at;
-}
-
-void tool_scrub_ask(struct context *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
-                    const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses)
-{
-    struct rpc_wait w;
-
-    rpc_wait_begin(&w, d->env);
-    storage_query_scrub(&d->query, endpoints, stores, n, req, timeout_ms, docs, statuses, rpc_wait_done, &w);
-    rpc_wait(&w);
 }
 
 const char *tool_no_answer(const char *error, const char *state)
@@ -68,15 +49,12 @@ int tool_too_old(struct cli *cli, const char *what, const char *dir)
 {
     struct context c = {.cli = cli, .command = &(struct subcommand){0}};
     int r = 0;
-    const json_t *p;
-    size_t i;
 
     cli->cluster_path = dir;
     if (context_connect(&c, NEEDS_MAP) == 0) {
-        json_array_foreach(json_object_get(storage_query_leader(&c.query), "problems"), i, p)
-        {
-            if (strstr(json_text(p, "what", ""), "older version"))
-                r = cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: %s", what, json_text(p, "what", ""));
+        STATUS_FOREACH(p, storage_query_leader(&c.query)->problems) {
+            if (p->code == PROBLEM_SERVER_OLD_VERSION || p->code == PROBLEM_NODE_OLD_VERSION || p->code == PROBLEM_CLIENT_OLD_VERSION)
+                r = cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: %s", what, p->what);
         }
     }
     context_close(&c);
@@ -84,9 +62,12 @@ int tool_too_old(struct cli *cli, const char *what, const char *dir)
                             what);
 }
 
-void tool_print_whose(const json_t *chunk)
+int tool_print_chunk(const struct chunk_view *chunk, const struct replica_view_list *replicas, int width)
 {
-    if (json_u64(chunk, "of_inode", 0))
-        printf(", shared with inode %llu", (unsigned long long)json_u64(chunk, "of_inode", 0));
+    if (chunk->of_inode)
+        printf(", shared with inode %" PRIu64, chunk->of_inode);
     putchar('\n');
+    STATUS_FOREACH(r, *replicas)
+        width = r->endpoint ? report_widen(width, r->endpoint) : width;
+    return width;
 }

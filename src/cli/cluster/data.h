@@ -23,12 +23,10 @@ TC_MUST_CHECK int tool_file_open(const struct context *d, const char *path, stru
 /* The same for the subcommand's argument, after connecting to the cluster that it is on. */
 TC_MUST_CHECK int tool_argument_open(struct context *c, struct data_file *f);
 
-/* storage_query_probe(), storage_query_seek(), storage_query_scrub(), waited for. */
+/* storage_query_probe() and storage_query_seek(), waited for. */
 void tool_stores_probe(struct context *d, bool later);
 uint32_t tool_chunk_from(struct context *d, const struct data_file *f, uint32_t from);
-void tool_scrub_ask(struct context *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
-                    const struct scrub_req *req, uint64_t timeout_ms, json_t **docs, int *statuses);
 /* Says which server is too old for @what, as status does; @dir is on a mount of the cluster. Returns an exit status. */
 int tool_too_old(struct cli *cli, const char *what, const char *dir);
-/* Ends the line about a chunk. */
-void tool_print_whose(const json_t *chunk);
+/* Ends the line about a chunk, and returns the width of a column that fits the addresses of its @replicas and is at least @width. */
+int tool_print_chunk(const struct chunk_view *chunk, const struct replica_view_list *replicas, int width);

@@ -34,7 +34,6 @@ static bool is_other_cluster(struct context *c, const char *dir)
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct tercet_cluster mounted = {0};
     struct tool_status status;
-    struct rpc_wait w;
     bool other = false;
 
     if (fd >= 0) {
@@ -43,11 +42,9 @@ static bool is_other_cluster(struct context *c, const char *dir)
     }
     if (!*mounted.id)
         return false;
-    rpc_wait_begin(&w, c->env);
-    tool_status_start(c->env, &c->members, CLUSTER_CHECK_MS, false, &status, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(c->env, tool_status_start, c->env, &c->members, CLUSTER_CHECK_MS, false, &status);
     for (unsigned i = 0; i < status.n && !other; i++)
-        other = mount_of_other_cluster(c->cli, dir, mounted.id, json_text(status.docs[i], "cluster", ""));
+        other = mount_of_other_cluster(c->cli, dir, mounted.id, status.servers[i].cluster);
     tool_status_fini(&status);
     return other;
 }

@@ -143,7 +143,7 @@ int tool_file_open(const struct context *d, const char *path, struct data_file *
     else if (!S_ISREG(l->st.st_mode))
         (void)cli_failed(cli, "%s is not a regular file", cli_quote(path));
     else
-        ok = !mount_of_other_cluster(cli, path, l->cluster.id, json_text(storage_query_leader(&d->query), "cluster", ""));
+        ok = !mount_of_other_cluster(cli, path, l->cluster.id, storage_query_leader(&d->query)->cluster);
     if (ok && !over)
         cli_note(cli, "%s: the latest writes could not be flushed within %d s and are not included below", cli_quote(path),
                  MOUNT_WAIT_S);

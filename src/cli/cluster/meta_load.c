@@ -207,12 +207,12 @@ void dump_input_fini(struct dump_input *in)
 /* ---- the metadata servers ---- */
 
 /* Returns true if a metadata server was formatted for loading this dump and has nothing else, because the load was interrupted. */
-static bool genesis_of_this(const struct cli *cli, const struct tool_members *m, const json_t *doc, const struct dump_input *in)
+static bool genesis_of_this(const struct cli *cli, const struct tool_members *m, const struct meta_status *server,
+                            const struct dump_input *in)
 {
-    const char *begun = json_text(doc, "genesis", NULL);
     struct wire_arena arena = {0};
     struct genesis g;
-    bool same = begun && format_genesis_begun(cli, m, begun, &arena, &g) == 0 && g.loading &&
+    bool same = server->has.genesis && format_genesis_begun(cli, m, server->genesis, &arena, &g) == 0 && g.loading &&
                 memcmp(g.cluster.p, in->head.genesis.cluster.p, 16) == 0;
 
     wire_arena_fini(&arena);
@@ -242,16 +242,15 @@ int load_check(const struct cli *cli, struct env *env, struct tool_members *m, c
     tool_status_ask(env, m, TOOL_TIMEOUT_MS, &s);
     *ret_begun = false;
     for (unsigned i = 0; i < s.n; i++)
-        *ret_begun = *ret_begun || (s.docs[i] && json_is_true(json_object_get(s.docs[i], "loading")) &&
-                                    strcmp(json_text(s.docs[i], "cluster", ""), hex) == 0);
+        *ret_begun = *ret_begun || (s.servers[i].loading && strcmp(s.servers[i].cluster, hex) == 0);
     for (unsigned i = 0; i < s.n && status == 0 && !*ret_begun; i++) {
-        if (!s.docs[i])
+        if (!s.servers[i].present)
             status = format_member_silent(cli, m, &s, i);
-        else if (!json_is_false(json_object_get(s.docs[i], "formatted")) && !genesis_of_this(cli, m, s.docs[i], in))
+        else if (!status_is_blank(&s.servers[i]) && !genesis_of_this(cli, m, &s.servers[i], in))
             status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A dump can "
                                 "only be loaded into unformatted servers: move their data directories aside and restart them with empty "
                                 "ones",
-                                m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
+                                m->ids[i], m->endpoints[i], s.servers[i].cluster);
     }
     tool_status_fini(&s);
     return status ? status : others_check(cli, env, m, in);
@@ -296,9 +295,9 @@ static int piece_send(struct env *env, struct tool_members *m, const struct load
     return r;
 }
 
-static bool serves_dump(const json_t *leader, void *arg)
+static bool serves_dump(const struct meta_status *leader, void *arg)
 {
-    return !json_is_true(json_object_get(leader, "loading")) && leader_knows_stores(leader, arg);
+    return !leader->loading && leader_knows_stores(leader, arg);
 }
 
 /* The leader that took the dump steps down for a higher term (PROTOCOL 1.10), so an election follows every load. */

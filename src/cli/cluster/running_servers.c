@@ -6,7 +6,6 @@
 #include "cli/cluster/running_servers.h"
 
 #include <inttypes.h>
-#include <sodium.h>
 #include <string.h>
 
 #include "common/auth/own_key.h"
@@ -82,7 +81,7 @@ void running_fini(struct running *r)
 {
     for (unsigned i = 0; i < r->n; i++) {
         free(r->all[i].endpoint);
-        json_decref(r->all[i].status);
+        status_fini(&r->all[i].status);
     }
     free(r->all);
     *r = (struct running){0};
@@ -98,36 +97,27 @@ static bool is_this_cluster(struct running *r, const uint8_t cluster[16])
 }
 
 /* A server that has only been formatted for a load, or is in the middle of one, has no metadata yet. */
-static bool holds_metadata(struct running *r, const json_t *status)
+static bool holds_metadata(struct running *r, const struct meta_status *status)
 {
-    const char *hex = json_text(status, "cluster", "");
     uint8_t cluster[16];
-    size_t len = 0;
 
-    return json_is_true(json_object_get(status, "formatted")) && !json_is_true(json_object_get(status, "loading")) &&
-           !json_object_get(status, "genesis") && sodium_hex2bin(cluster, sizeof cluster, hex, strlen(hex), NULL, &len, NULL) == 0 &&
-           len == sizeof cluster && is_this_cluster(r, cluster);
+    return status->formatted && !status->loading && !status->has.genesis && status_cluster_id(status, cluster) &&
+           is_this_cluster(r, cluster);
 }
 
-static void take_status(struct running *r, unsigned at, const struct rpc_answer *a)
+static void take_status(struct running *r, unsigned at, struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
-    struct status_res res;
-    json_t *status = NULL;
-    const json_t *e;
-    size_t k;
+    struct meta_status status;
 
-    if (a->status == 0 && wire_decode(a->body, &status_res_schema, &arena, &res) == 0)
-        status = json_loadb(res.json.p, res.json.n, 0, NULL);
-    wire_arena_fini(&arena);
-    if (!holds_metadata(r, status)) {
-        json_decref(status);
+    meta_status_parse(tool_answer_json(a), &status);
+    if (!holds_metadata(r, &status)) {
+        status_fini(&status);
         return;
     }
     r->all[at].status = status;
-    running_add_server(r, json_text(status, "leader_endpoint", NULL));
-    json_array_foreach(json_object_get(status, "group"), k, e)
-        running_add_server(r, json_text(e, "endpoint", NULL));
+    running_add_server(r, status.leader_endpoint);
+    STATUS_FOREACH(member, status.group)
+        running_add_server(r, member->endpoint);
 }
 
 static void take_map(struct running *r, const struct rpc_answer *a)
@@ -208,7 +198,7 @@ static bool is_among(const struct tool_members *m, const char *endpoint)
 static const struct running_address *server_find(const struct running *r, uint64_t id)
 {
     for (unsigned i = 0; i < r->n; i++) {
-        if (r->all[i].status && json_u64(r->all[i].status, "id", 0) == id)
+        if (r->all[i].status.present && r->all[i].status.id == id)
             return &r->all[i];
     }
     return NULL;
@@ -216,12 +206,12 @@ static const struct running_address *server_find(const struct running *r, uint64
 
 static bool is_distinct(const struct running *r, const struct running_address *a)
 {
-    return a->status && server_find(r, json_u64(a->status, "id", 0)) == a;
+    return a->status.present && server_find(r, a->status.id) == a;
 }
 
 static bool leads(const struct running_address *a)
 {
-    return strcmp(json_text(a->status, "role", ""), "leader") == 0;
+    return a->status.role == SERVER_LEADER;
 }
 
 bool running_learn(const struct running *r, struct tool_members *m)
@@ -230,7 +220,7 @@ bool running_learn(const struct running *r, struct tool_members *m)
 
     for (const struct running_address *a = r->all; a < r->all + r->n && m->n < TOOL_MEMBERS_MAX; a++) {
         if (is_distinct(r, a) && !is_among(m, a->endpoint))
-            tool_members_add(m, (uint32_t)json_u64(a->status, "id", 0), a->endpoint);
+            tool_members_add(m, a->status.id, a->endpoint);
     }
     return m->n > before;
 }
@@ -242,10 +232,10 @@ int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *
     running_search(r, cli, env);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
         if (leads(a))
-            return cli_failed(cli, "the cluster is running: metadata server %" PRIu64 " at %s is the leader, so there is nothing to "
-                              "recover; nothing was changed", json_u64(a->status, "id", 0), a->endpoint);
+            return cli_failed(cli, "the cluster is running: metadata server %u at %s is the leader, so there is nothing to "
+                              "recover; nothing was changed", a->status.id, a->endpoint);
         up += is_distinct(r, a);
-        n_servers = MAX(n_servers, (unsigned)json_array_size(json_object_get(a->status, "group")));
+        n_servers = MAX(n_servers, (unsigned)a->status.group.n);
     }
     if (2 * up > n_servers)
         return cli_failed(cli, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See `tercet "
@@ -259,16 +249,16 @@ int running_refuse_others(struct running *r, const struct cli *cli, struct env *
 
     running_search(r, cli, env);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
-        if (a->status && !is_among(into, a->endpoint) && (!other || leads(a)))
+        if (a->status.present && !is_among(into, a->endpoint) && (!other || leads(a)))
             other = a;
     }
     if (other && leads(other))
-        return cli_failed(cli, "the cluster is running: metadata server %" PRIu64 " at %s is the leader; nothing was changed. Restoring "
+        return cli_failed(cli, "the cluster is running: metadata server %u at %s is the leader; nothing was changed. Restoring "
                           "the metadata beside it would start a second cluster. To go back to an older state, first stop all of its "
-                          "metadata servers", json_u64(other->status, "id", 0), other->endpoint);
+                          "metadata servers", other->status.id, other->endpoint);
     if (other)
-        return cli_failed(cli, "metadata server %" PRIu64 " at %s still has this cluster's metadata; nothing was changed. Start the other "
+        return cli_failed(cli, "metadata server %u at %s still has this cluster's metadata; nothing was changed. Start the other "
                           "metadata servers or, if they are lost, run `tercet recover` there. To go back to an older state instead, "
-                          "first stop it", json_u64(other->status, "id", 0), other->endpoint);
+                          "first stop it", other->status.id, other->endpoint);
     return 0;
 }

@@ -16,7 +16,7 @@
 struct running_address {
     char *endpoint;
     bool meta;
-    json_t *status; /* of a metadata server that holds this cluster's metadata, or NULL */
+    struct meta_status status; /* `present` for a metadata server that holds this cluster's metadata */
 };
 
 /* The state of a search. Initialize it with zeros, and free it with running_fini(). */

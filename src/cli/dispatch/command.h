@@ -151,7 +151,7 @@ const char *context_reason(int err);
 int context_failed(const struct context *c, const char *what, int err);
 /* Finds the leader, whose status context_leader() then returns until the next request. */
 TC_MUST_CHECK int context_find_leader(struct context *c);
-const json_t *context_leader(const struct context *c);
+const struct meta_status *context_leader(const struct context *c);
 
 /* ---- help.c ---- */
 

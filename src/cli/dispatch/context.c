@@ -5,7 +5,6 @@
 
 int context_connect(struct context *c, enum needs needs)
 {
-    struct rpc_wait w;
     int status = 0;
 
     if (needs < NEEDS_CONFIG)
@@ -21,9 +20,7 @@ int context_connect(struct context *c, enum needs needs)
         return cli_failed(c->cli, "cannot initialize the event loop");
     if (needs < NEEDS_MAP || c->query.map)
         return 0;
-    rpc_wait_begin(&w, c->env);
-    storage_query_open(c->env, &c->members, &c->query, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(c->env, storage_query_open, c->env, &c->members, &c->query);
     return c->query.why ? cli_fail(c->cli, FAIL_NO_LEADER, "%s", c->query.why) : 0;
 }
 
@@ -87,8 +84,8 @@ int context_find_leader(struct context *c)
     return cli_fail(c->cli, FAIL_NO_LEADER, "%s", tool_no_leader(&c->reply.found));
 }
 
-const json_t *context_leader(const struct context *c)
+const struct meta_status *context_leader(const struct context *c)
 {
     ASSERT(c->reply.found.n > 0 && c->reply.found.leader >= 0);
-    return c->reply.found.docs[c->reply.found.leader];
+    return tool_leader(&c->reply.found);
 }

@@ -82,15 +82,12 @@ static int find_members(struct mount *m)
 
     for (bool again = true; status == 0 && again;) {
         struct tool_status t;
-        const json_t *e;
-        size_t k;
 
         again = false;
         (void)leader_find(m->s.env, &list, SETUP_FIRST_CONTACT, &t);
-        json_array_foreach(t.leader < 0 ? NULL : json_object_get(t.docs[t.leader], "members"), k, e)
-            source = source_with(source, wire_str_of(json_text(e, "endpoint", "tcp://?")));
-        for (unsigned n = 0; n < t.n; n++)
-            answers = answers || t.docs[n];
+        STATUS_FOREACH(e, tool_leader(&t)->members)
+            source = source_with(source, wire_str_of(e->has.endpoint ? e->endpoint : "tcp://?"));
+        answers = answers || tool_status_answers(&t);
         by_map = !answers && own_key()->n > 0 && tool_status_refused(&t);
         tool_status_fini(&t);
         if (by_map) {

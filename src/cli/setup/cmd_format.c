@@ -27,7 +27,7 @@ static const char *retention;
 static bool anyone_serves(const struct tool_status *s)
 {
     for (unsigned i = 0; i < s->n; i++) {
-        if (json_is_true(json_object_get(s->docs[i], "formatted")) && !json_is_true(json_object_get(s->docs[i], "loading")))
+        if (s->servers[i].formatted && !s->servers[i].loading)
             return true;
     }
     return false;
@@ -53,25 +53,25 @@ int format_check_members(const struct cli *cli, struct env *env, struct tool_mem
         *ret_begun = NULL;
     tool_status_ask(env, m, TOOL_TIMEOUT_MS, &s);
     for (unsigned i = 0; i < s.n && status == 0; i++) {
-        const json_t *formatted = json_object_get(s.docs[i], "formatted");
-        const char *begun = ret_begun ? json_text(s.docs[i], "genesis", NULL) : NULL;
+        const struct meta_status *d = &s.servers[i];
+        const char *begun = ret_begun && d->has.genesis ? d->genesis : NULL;
 
-        if (!s.docs[i])
+        if (!d->present)
             status = format_member_silent(cli, m, &s, i);
         else if (begun && *ret_begun && strcmp(begun, *ret_begun) != 0)
             status = cli_fail(cli, FAIL_REFUSED, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs to "
                               "%s); nothing was changed. If they hold no files yet, stop them all, rename their data directories, start "
-                              "them and format again", m->ids[i], json_text(s.docs[i], "cluster", "?"));
-        else if (json_is_true(json_object_get(s.docs[i], "loading")) && !anyone_serves(&s))
+                              "them and format again", m->ids[i], d->cluster);
+        else if (d->loading && !anyone_serves(&s))
             status = cli_fail(cli, FAIL_REFUSED, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, to "
                               "create an empty filesystem instead, stop the metadata servers, rename their data directories and start them "
                               "again");
-        else if (!json_is_false(formatted) && !begun)
+        else if (!status_is_blank(d) && !begun)
             status = cli_fail(cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was "
-                              "changed", m->ids[i], m->endpoints[i], json_text(s.docs[i], "cluster", "?"));
-        else if (json_u64(s.docs[i], "id", m->ids[i]) != m->ids[i])
-            status = cli_fail(cli, FAIL_CONFIG, "%s identifies itself as meta.%" PRIu64 ", not meta.%" PRIu32 "; nothing was changed. "
-                              "Check the configuration", m->endpoints[i], json_u64(s.docs[i], "id", 0), m->ids[i]);
+                              "changed", m->ids[i], m->endpoints[i], d->cluster);
+        else if (d->id != m->ids[i])
+            status = cli_fail(cli, FAIL_CONFIG, "%s identifies itself as meta.%" PRIu32 ", not meta.%" PRIu32 "; nothing was changed. "
+                              "Check the configuration", m->endpoints[i], d->id, m->ids[i]);
         else if (begun && !*ret_begun)
             *ret_begun = tc_strdup(begun);
     }
@@ -153,7 +153,7 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
     uint64_t end = env_now(env) + (wait_s ? MIN(wait_s, WAIT_MAX_S) * NS_PER_S : TOOL_TIMEOUT_MS * NS_PER_MS);
 
     for (uint64_t ask_ms = ASK_MS;; ask_ms = MIN(ask_ms + ASK_MS, (uint64_t)ASK_MAX_MS)) {
-        const json_t *there = NULL;
+        const struct meta_status *there = NULL;
         struct tool_status s;
         unsigned silent;
         bool late, all_answer, misdirected = false;
@@ -161,20 +161,21 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
         tool_status_ask(env, m, MIN(ask_ms, MAX((end - MIN(end, env_now(env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
         silent = s.n;
         for (unsigned i = s.n; i-- > 0;) {
-            if (!s.docs[i])
+            const struct meta_status *d = &s.servers[i];
+
+            if (!d->present)
                 silent = i;
-            else if (json_u64(s.docs[i], "id", m->ids[i]) != m->ids[i] && endpoint_has_name(m->endpoints[i]))
+            else if (d->id != m->ids[i] && endpoint_has_name(m->endpoints[i]))
                 misdirected = true; /* DNS may be late. If this lasts, format_check_members() reports it. */
-            else if (json_is_true(json_object_get(s.docs[i], "formatted")) && !json_object_get(s.docs[i], "genesis") &&
-                     !json_is_true(json_object_get(s.docs[i], "loading")))
-                there = s.docs[i];
+            else if (d->formatted && !d->has.genesis && !d->loading)
+                there = d;
         }
         late = env_now(env) >= end;
         if (there && if_needed) {
             if (json)
-                print_json(m->config->cluster.name, json_text(there, "cluster", "?"), false);
+                print_json(m->config->cluster.name, there->cluster, false);
             else
-                printf("The cluster (%s) is already formatted; nothing was changed.\n", json_text(there, "cluster", "?"));
+                printf("The cluster (%s) is already formatted; nothing was changed.\n", there->cluster);
             *ret_status = 0;
         } else if (silent < s.n && late) {
             *ret_status = format_member_silent(cli, m, &s, silent);

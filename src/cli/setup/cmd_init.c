@@ -124,37 +124,36 @@ static int prepare(struct init *i)
     return status;
 }
 
-/* Returns the status document of this host's metadata server, or NULL if it does not respond. The caller releases it. */
-static json_t *ask(const struct init *i)
+/* Replaces @doc with the status of the leader, or else of this host's metadata server. Returns whether there is one. */
+static bool ask(const struct init *i, struct meta_status *doc)
 {
     struct tool_members m = {0};
     struct tool_status t;
-    json_t *doc;
 
     tool_members_add(&m, 1, i->meta);
     tool_status_ask(i->s.env, &m, 1000, &t);
-    doc = t.leader >= 0 ? json_incref(t.docs[t.leader]) : json_incref(t.docs[0]);
+    meta_status_copy(doc, &t.servers[MAX(t.leader, 0)]);
     tool_status_fini(&t);
     tool_members_fini(&m);
-    return doc;
+    return doc->present;
 }
 
 static int format(const struct init *i)
 {
     const char *words[] = {"format", "--json", "--join", own_key()->n == 0 && i->plaintext ? "--plaintext" : NULL, NULL};
     uint64_t until = env_now(i->s.env) + TOOL_TIMEOUT_MS * NS_PER_MS;
-    json_t *doc;
+    struct meta_status doc = {0};
     int status = 0;
 
-    while (!(doc = ask(i)) && env_now(i->s.env) < until) /* it has only just been started */
+    while (!ask(i, &doc) && env_now(i->s.env) < until) /* it has only just been started */
         setup_pause(&i->s, 100);
-    if (!doc)
+    if (!doc.present)
         status = cli_fail(i->s.cli, FAIL_UNREACHABLE, "the metadata server at %s does not respond; check its log, then run this command "
                           "again", i->meta);
-    else if (!json_is_true(json_object_get(doc, "formatted")) || json_object_get(doc, "genesis"))
+    else if (!doc.formatted || doc.has.genesis)
         status = setup_tercet(&i->s, words, true) == 0 ? 0 : cli_failed(i->s.cli, "cannot format the cluster; fix the error above, then "
                                                                         "run this command again");
-    json_decref(doc);
+    status_fini(&doc);
     return status;
 }
 
@@ -167,21 +166,15 @@ static int await(const struct init *i, bool *ret_alone)
     uint64_t since = env_now(i->s.env);
 
     while (env_now(i->s.env) - since < AWAIT_NS) {
-        json_t *doc = ask(i), *st;
+        struct meta_status doc = {0};
         bool up = false;
-        size_t n;
 
-        *ret_alone = json_u64(doc, "leader", 0) == 0 && json_array_size(json_object_get(doc, "group")) > 1;
-        if (*ret_alone && env_now(i->s.env) - since > ALONE_NS) {
-            json_decref(doc);
-            return 0;
-        }
-
-        json_array_foreach(json_object_get(doc, "stores"), n, st)
-            up = up || (strcmp(json_text(st, "endpoint", ""), i->storage) == 0 && setup_store_up(&i->s, st, since));
-        up = up && (i->copies > 1 || json_u64(json_object_get(doc, "pgs"), "total", 0) > 0);
-        json_decref(doc);
-        if (up)
+        *ret_alone = ask(i, &doc) && doc.leader == 0 && doc.group.n > 1;
+        STATUS_FOREACH(st, doc.stores)
+            up = up || (strcmp(st->endpoint, i->storage) == 0 && setup_store_up(&i->s, st, since));
+        up = up && (i->copies > 1 || doc.pgs.total > 0);
+        status_fini(&doc);
+        if (up || (*ret_alone && env_now(i->s.env) - since > ALONE_NS))
             return 0;
         setup_pause(&i->s, 200);
     }

@@ -51,7 +51,7 @@ static int give_back(struct join *j)
 static int add_member(struct join *j, bool *ret_again)
 {
     uint64_t since = env_now(j->s.env);
-    const json_t *m;
+    const struct status_member *m;
     struct meta_change_result c;
 
     if (!j->meta)
@@ -61,8 +61,8 @@ static int add_member(struct join *j, bool *ret_again)
 
         if (status != 0)
             return status;
-        m = json_by_id(json_object_get(j->doc, "members"), j->meta);
-        if (m && strcmp(json_text(m, "endpoint", ""), j->meta_endpoint) == 0) {
+        m = status_find_member(&j->doc.members, j->meta);
+        if (m && strcmp(m->endpoint, j->meta_endpoint) == 0) {
             setup_unmark(&j->s, "meta", j->meta);
             return 0;
         }
@@ -70,7 +70,7 @@ static int add_member(struct join *j, bool *ret_again)
             j->meta = 0;
             return 0;
         }
-        if (m || json_array_size(json_object_get(j->doc, "members")) >= join_meta_servers_max(j)) {
+        if (m || j->doc.members.n >= join_meta_servers_max(j)) {
             *ret_again = true;
             return give_back(j);
         }
@@ -88,22 +88,23 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
     uint64_t since = env_now(j->s.env);
 
     while (env_now(j->s.env) - since < AWAIT_NS) {
-        const json_t *st, *wait;
+        const struct status_problem *wait;
+        const struct status_node *st;
         int status = join_fetch_status(j);
 
         if (status != 0)
             return status;
-        st = join_by_node(json_object_get(j->doc, "stores"), d->node);
-        wait = join_by_node(json_object_get(j->doc, "newcomers"), d->node);
+        st = status_find_node(&j->doc, d->node);
+        wait = status_find_problem(&j->doc.newcomers, d->node);
         if (wait && j->replace && (j->s.system_disk || !setup_on_system_disk(d->dir)))
             replace_request(j, d->node, NODE_REPLACE);
         else if (wait && env_now(j->s.env) - since > UNMOUNTED_NS)
-            return cli_fail(j->s.cli, FAIL_REFUSED, "%s: %s", json_text(wait, "what", "?"), json_text(wait, "cure", "see `tercet status`"));
+            return cli_fail(j->s.cli, FAIL_REFUSED, "%s: %s", wait->what, wait->cure);
         if (join_taken(j, d->node, d->endpoint)) {
             *ret_again = true;
             return 0;
         }
-        if (st && strcmp(json_text(st, "endpoint", ""), d->endpoint) == 0 && setup_store_up(&j->s, st, since)) {
+        if (st && strcmp(st->endpoint, d->endpoint) == 0 && setup_store_up(&j->s, st, since)) {
             setup_unmark(&j->s, "storage", d->node);
             return 0;
         }
@@ -116,7 +117,7 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
 /* The number of metadata servers that should vote: three once there are three, and five if five were requested and have joined. */
 static unsigned voters_wanted(const struct join *j)
 {
-    size_t n = json_array_size(json_object_get(j->doc, "members"));
+    size_t n = j->doc.members.n;
 
     if (j->replace && n >= SETUP_META_SERVERS)
         return (unsigned)(n - 1) | 1;
@@ -130,17 +131,15 @@ static int promote(struct join *j)
 
     while (env_now(j->s.env) - since < AWAIT_NS) {
         struct meta_change_result c;
-        const json_t *m;
         uint32_t next = 0;
-        size_t k;
         int status = join_fetch_status(j);
 
         if (status != 0)
             return status;
-        json_array_foreach(json_object_get(j->doc, "members"), k, m)
-            if (json_is_true(json_object_get(m, "standby")) && (!next || json_u64(m, "id", 0) == j->meta))
-                next = (uint32_t)json_u64(m, "id", 0);
-        if (!next || leader_voters(j->doc) >= voters_wanted(j))
+        STATUS_FOREACH(m, j->doc.members)
+            if (m->standby && (!next || m->id == j->meta))
+                next = m->id;
+        if (!next || leader_voters(&j->doc) >= voters_wanted(j))
             return 0;
         c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
         if (cli_keep(c.text) && *c.text)
@@ -213,13 +212,10 @@ static int tell_plan(const struct join *j)
 /* With one replica, a further server adds capacity but no safety. This is said before its disks receive any data. */
 static void tell_unreplicated(const struct join *j)
 {
-    const json_t *st;
-    size_t k;
-
-    if (j->s.json || j->replace || json_u64(j->doc, "n", 3) != 1 || !join_adds_empty_disk(j))
+    if (j->s.json || j->replace || j->doc.n != 1 || !join_adds_empty_disk(j))
         return;
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        if (setup_endpoint_at(json_text(st, "endpoint", ""), j->own))
+    STATUS_FOREACH(st, j->doc.stores)
+        if (setup_endpoint_at(st->endpoint, j->own))
             return;
     printf("Warning: this cluster keeps one replica, and joining does not change that. Part of the data moves to this host, so the\n"
            "failure of any server then makes files unavailable. With three servers, `tercet replicas 3` makes the cluster redundant.\n");
@@ -229,8 +225,8 @@ static void tell_unreplicated(const struct join *j)
 static void tell_json(const struct join *j, uint64_t missing, const struct tolerance *verdict)
 {
     bool ready = !missing && verdict->level >= TOLERANCE_NOT_REDUNDANT;
-    json_t *o = json_pack("{s:o,s:b,s:I,s:I,s:I}", "name", json_name(json_text(j->doc, "name", "")), "ready", ready, "missing",
-                          (json_int_t)missing, "copies", (json_int_t)json_u64(j->doc, "n", 3), "voters", (json_int_t)leader_voters(j->doc));
+    json_t *o = json_pack("{s:o,s:b,s:I,s:I,s:I}", "name", json_name(j->doc.name), "ready", ready, "missing",
+                          (json_int_t)missing, "copies", (json_int_t)j->doc.n, "voters", (json_int_t)leader_voters(&j->doc));
     json_t *disks = json_array();
 
     json_object_set_new(o, "verdict", json_string(tolerance_name(verdict->level)));
@@ -264,18 +260,13 @@ static bool tell_down(const struct join *j)
 {
     json_t *hosts = json_object(), *value;
     char host[HOST_MAX_BYTES];
-    const char *port, *name;
-    const json_t *e;
-    size_t k;
+    const char *name;
     bool any;
 
-    json_array_foreach(json_object_get(j->doc, "members"), k, e)
-        if (json_u64(e, "silent_ms", 0) > SETUP_SILENT_MS && json_u64(e, "id", 0) != j->meta &&
-            endpoint_split(json_text(e, "endpoint", ""), host, &port) == 0)
-            json_object_set_new(hosts, host, json_true());
-    json_array_foreach(json_object_get(j->doc, "stores"), k, e)
-        if (strcmp(json_text(e, "state", ""), "down") == 0 && endpoint_split(json_text(e, "endpoint", ""), host, &port) == 0)
-            json_object_set_new(hosts, host, json_true());
+    STATUS_FOREACH(d, j->doc.daemons) {
+        if (d->node ? d->node->state == NODE_DOWN : d->silent_ms > SETUP_SILENT_MS && d->id != j->meta)
+            json_object_set_new(hosts, report_host(d->endpoint, host), json_true());
+    }
     json_object_foreach(hosts, name, value)
         printf("Warning: the cluster has daemons at %s that are down. If that server is permanently lost, run this on its successor:\n"
                "    tercet join %s %s--replace=%s\n", cli_quote(name), j->host, j->replace ? "DIR " : "", cli_quote(name));
@@ -288,28 +279,24 @@ static bool tell_down(const struct join *j)
 static void tell_zones(const struct join *j, const struct tolerance *verdict)
 {
     struct host_addresses address;
-    const json_t *st;
-    size_t k;
 
     if (verdict->zone_at_risk)
         printf("Warning: %s.\n", verdict->text);
-    json_array_foreach(strcmp(j->zone, j->own) == 0 && j->n_disks ? json_object_get(j->doc, "stores") : NULL, k, st) {
-        const char *zone = json_text(st, "zone", "");
-
-        if (!*zone || host_is_numeric(zone, &address) || strcmp(json_text(st, "state", ""), "replaced") == 0)
+    STATUS_FOREACH(st, j->doc.nodes) {
+        if (strcmp(j->zone, j->own) != 0 || !j->n_disks || !*st->zone || host_is_numeric(st->zone, &address))
             continue;
         printf("Warning: other servers are in named zones such as %s, but this one is a zone of its own. If it shares a rack with\n"
-               "any of them, set `zone` for its storage nodes in %s and restart them.\n", cli_quote(zone), cli_quote(j->s.conf));
+               "any of them, set `zone` for its storage nodes in %s and restart them.\n", cli_quote(st->zone), cli_quote(j->s.conf));
         return;
     }
 }
 
 static void tell_text(const struct join *j, uint64_t missing, const struct tolerance *verdict)
 {
-    const size_t members = json_array_size(json_object_get(j->doc, "members"));
+    const size_t members = j->doc.members.n;
     bool down;
 
-    printf("This host is part of cluster %s%s", cli_quote(json_text(j->doc, "name", "?")), j->meta || j->n_disks ? ":" : "");
+    printf("This host is part of cluster %s%s", cli_quote(j->doc.name), j->meta || j->n_disks ? ":" : "");
     if (j->meta)
         printf(" metadata server %" PRIu32 "%s", j->meta, j->n_disks ? "," : "");
     for (unsigned i = 0; i < j->n_disks; i++)
@@ -332,14 +319,14 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
         printf("%s any one server can fail without interrupting the filesystem.\n",
                down ? "Redundancy is still reduced, but" : "Redundancy is restored:");
     else if (verdict->level == TOLERANCE_ONE_MACHINE)
-        printf("The cluster is ready, with a replication factor of %" PRIu64 " and %u metadata server%s.%s", json_u64(j->doc, "n", 3),
-               leader_voters(j->doc), plural(leader_voters(j->doc)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
+        printf("The cluster is ready, with a replication factor of %u and %u metadata server%s.%s", j->doc.n,
+               leader_voters(&j->doc), plural(leader_voters(&j->doc)), own_key()->n > 0 ? "\n" : " On each client, run:\n");
     else
         setup_print_risk(verdict);
-    if (json_u64(json_object_get(j->doc, "replication"), "suggested", 0))
+    if (j->doc.replication.suggested)
         printf("There are now enough servers to keep the data available when one fails. To replicate it, run:\n"
-               "    tercet replicas %" PRIu64 "\n", json_u64(json_object_get(j->doc, "replication"), "suggested", 0));
-    else if (json_u64(j->doc, "n", 3) == 1)
+               "    tercet replicas %u\n", j->doc.replication.suggested);
+    else if (j->doc.n == 1)
         printf("Each disk holds the only replica of part of the data. Once there are three servers, run `tercet replicas 3`.\n");
     if (missing || j->replace || verdict->level == TOLERANCE_UNAVAILABLE)
         return;
@@ -350,24 +337,22 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
 
 static int tell(struct join *j)
 {
-    uint64_t n = json_u64(j->doc, "n", 3), since = env_now(j->s.env), missing;
+    uint64_t n = j->doc.n, since = env_now(j->s.env), missing;
     struct tolerance verdict;
-    const json_t *st;
     unsigned up = 0;
-    size_t k;
 
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        up += strcmp(json_text(st, "state", ""), "up") == 0;
-    while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !join_pg_count(j)) {
+    STATUS_FOREACH(st, j->doc.stores)
+        up += st->state == NODE_UP;
+    while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !j->doc.pgs.total) {
         setup_pause(&j->s, AWAIT_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
-    if (!join_pg_count(j) && up >= n)
+    if (!j->doc.pgs.total && up >= n)
         return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the cluster has not created its placement groups; check `tercet status`, then run this "
                         "command again");
-    missing = join_pg_count(j) ? 0 : n - up;
-    verdict = missing ? tolerance_of(j->doc, NULL) : setup_verdict(&j->s, &j->m);
+    missing = j->doc.pgs.total ? 0 : n - up;
+    verdict = missing ? tolerance_of(&j->doc, NULL) : setup_verdict(&j->s, &j->m);
     if (!missing && join_fetch_status(j) != 0)
         return CLI_FAILED;
     if (j->s.json)

@@ -12,64 +12,50 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 
 struct leave {
     struct setup s;
     struct config *conf;
-    json_t *doc; /* the leader's status document */
+    struct meta_status doc; /* the leader's status */
 };
 
 static int look(struct leave *l)
 {
     struct tool_members m = {0};
-    struct tool_status t;
-    const json_t *e;
-    size_t k;
 
     for (uint32_t i = 0; i < l->conf->n_metas; i++)
         tool_members_add(&m, l->conf->metas[i].id, l->conf->metas[i].endpoint);
     /* The configuration lags behind the cluster, and may list only the server that has just been removed. */
-    json_array_foreach(json_object_get(l->doc, "members"), k, e)
-        if (json_text(e, "endpoint", NULL))
-            tool_members_learn(&m, (uint32_t)json_u64(e, "id", 0), json_text(e, "endpoint", ""));
-    l->doc = (json_decref(l->doc), NULL);
-    if (leader_find(l->s.env, &m, NULL, &t))
-        l->doc = json_incref(t.docs[t.leader]);
-    tool_status_fini(&t);
+    STATUS_FOREACH(e, l->doc.members)
+        tool_members_learn(&m, e->id, e->endpoint);
+    (void)leader_fetch(l->s.env, &m, NULL, &l->doc);
     tool_members_fini(&m);
-    return l->doc ? 0 : cli_fail(l->s.cli, FAIL_NO_LEADER, "the metadata leader does not respond; check `tercet status`, then run this "
-                                 "command again");
+    if (l->doc.present)
+        return 0;
+    return cli_fail(l->s.cli, FAIL_NO_LEADER, "the metadata leader does not respond; check `tercet status`, then run this command again");
 }
 
 /* Returns true if the cluster has node @n registered at the same endpoint. */
 static bool has_node(const struct leave *l, const struct config_node *n)
 {
-    const json_t *st;
-    size_t k;
+    const struct status_node *st = status_find_node(&l->doc, n->id);
 
-    json_array_foreach(json_object_get(l->doc, "stores"), k, st)
-        if (json_u64(st, "node", 0) == n->id && strcmp(json_text(st, "endpoint", ""), n->endpoint) == 0 &&
-            strcmp(json_text(st, "state", ""), "replaced") != 0)
-            return true;
-    return false;
+    return st && strcmp(st->endpoint, n->endpoint) == 0;
 }
 
-static bool takes_data(const json_t *st)
+static bool takes_data(const struct status_node *st)
 {
-    return strcmp(json_text(st, "state", ""), "up") == 0 && strcmp(json_text(st, "admin", "in"), "in") == 0;
+    return st->state == NODE_UP && st->admin == ADMIN_IN;
 }
 
-/* Returns true if an earlier entry of @stores accepts data and is on the same host as entry @k. */
-static bool host_counted(const json_t *stores, size_t k)
+/* Returns true if a node before @st accepts data and is on the same host. */
+static bool host_counted(const struct leave *l, const struct status_node *st)
 {
-    const char *endpoint = json_text(json_array_get(stores, k), "endpoint", "");
-    const char *port = strrchr(endpoint, ':');
-    size_t n = port ? (size_t)(port - endpoint) + 1 : 0;
-
-    for (size_t i = 0; i < k; i++)
-        if (takes_data(json_array_get(stores, i)) && strncmp(json_text(json_array_get(stores, i), "endpoint", ""), endpoint, n) == 0)
+    for (const struct status_node *other = l->doc.stores.items; other < st; other++)
+        if (takes_data(other) && endpoint_same_host(other->endpoint, st->endpoint))
             return true;
     return false;
 }
@@ -77,35 +63,31 @@ static bool host_counted(const json_t *stores, size_t k)
 /* Returns true if all daemons of the cluster are on this host. */
 static bool is_last(const struct leave *l)
 {
-    const json_t *e;
     bool others = false;
-    size_t k;
 
-    json_array_foreach(json_object_get(l->doc, "stores"), k, e)
-        others = others || !setup_endpoint_local(json_text(e, "endpoint", ""));
-    json_array_foreach(json_object_get(l->doc, "members"), k, e)
-        others = others || !setup_endpoint_local(json_text(e, "endpoint", ""));
+    STATUS_FOREACH(e, l->doc.stores)
+        others = others || !setup_endpoint_local(e->endpoint);
+    STATUS_FOREACH(e, l->doc.members)
+        others = others || !setup_endpoint_local(e->endpoint);
     return !others;
 }
 
 static bool has_data(const struct leave *l)
 {
-    return json_u64(json_object_get(l->doc, "pgs"), "total", 0) > 0 || json_u64(l->doc, "inodes", 2) > 1;
+    return l->doc.pgs.total > 0 || !l->doc.has.inodes || l->doc.inodes > 1;
 }
 
 /* Fails unless enough other hosts remain for the replication factor. */
 static int check_others(const struct leave *l)
 {
-    const json_t *stores = json_object_get(l->doc, "stores"), *st;
-    uint64_t n = json_u64(l->doc, "n", 3);
+    uint64_t n = l->doc.n;
     unsigned up = 0, own = 0;
-    size_t k;
 
-    json_array_foreach(stores, k, st) {
-        bool here = setup_endpoint_local(json_text(st, "endpoint", ""));
+    STATUS_FOREACH(st, l->doc.stores) {
+        bool here = setup_endpoint_local(st->endpoint);
 
         own += here;
-        up += !here && takes_data(st) && !host_counted(stores, k);
+        up += !here && takes_data(st) && !host_counted(l, st);
     }
     if (!own || up >= n || !has_data(l))
         return 0;
@@ -174,12 +156,12 @@ static int leave_group(struct leave *l, bool last)
 
     for (uint32_t i = 0; i < l->conf->n_metas && status == 0; i++) {
         const struct config_node *n = &l->conf->metas[i];
-        const json_t *m = json_by_id(json_object_get(l->doc, "members"), n->id);
+        const struct status_member *m = status_find_member(&l->doc.members, n->id);
 
         if (!setup_endpoint_local(n->endpoint))
             continue;
-        if (m && !last && strcmp(json_text(m, "endpoint", ""), n->endpoint) == 0) {
-            if (json_u64(l->doc, "leader", 0) == n->id)
+        if (m && !last && strcmp(m->endpoint, n->endpoint) == 0) {
+            if (l->doc.leader == n->id)
                 status = verb(l, "meta", "transfer", 0);
             if (status == 0)
                 status = verb(l, "meta", "remove", n->id);
@@ -222,9 +204,8 @@ static int tell_dry(const struct leave *l)
 
 static void tell(const struct leave *l, const char *aside, bool last)
 {
-    const json_t *list = json_object_get(l->doc, "members");
-    unsigned members = (unsigned)json_array_size(list);
-    const char *other = json_text(json_array_get(list, 0), "endpoint", "tcp://HOST") + strlen("tcp://");
+    unsigned members = (unsigned)l->doc.members.n;
+    char other[HOST_MAX_BYTES];
 
     if (l->s.json) {
         json_print(json_pack("{s:b,s:s,s:I}", "left", 1, "configuration", aside, "members", (json_int_t)(last ? 0 : members)));
@@ -238,8 +219,8 @@ static void tell(const struct leave *l, const char *aside, bool last)
     if (members < SETUP_META_SERVERS && !last)
         printf("Only %u metadata server%s, so the cluster cannot tolerate the failure of one. To add another, run this on a server that "
                "has none:\n"
-               "    tercet join %.*s\n", members, members == 1 ? " remains" : "s remain",
-               (int)strcspn(other, *other == '[' ? "]" : ":") + (*other == '['), other);
+               "    tercet join %s\n", members, members == 1 ? " remains" : "s remain",
+               members ? report_host(l->doc.members.items[0].endpoint, other) : "HOST");
 }
 
 static int run(struct leave *l)

@@ -46,13 +46,13 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
     struct tool_status s;
     int status;
 
-    if (leader_find(r->s.env, survivors, NULL, &s) && leader_is_outdated(s.docs[s.leader])) {
+    if (leader_find(r->s.env, survivors, NULL, &s) && tool_leader(&s)->history == HISTORY_STATE_OUTDATED) {
         status = cli_fail(r->s.cli, FAIL_REFUSED, "the metadata servers are running, but their metadata is out of date; nothing was "
-                          "changed. To bring it up to date, " OUTDATED_ACTION);
+                          "changed. To bring it up to date, " CURE_OUTDATED);
     } else if (s.leader >= 0) {
         if (!r->s.json && !r->s.dry)
             printf("The cluster is running, so no backup is restored. This host's disks rejoin it.\n");
-        status = rebuild_rejoin(r, s.docs[s.leader], survivors->endpoints[s.leader]);
+        status = rebuild_rejoin(r, tool_leader(&s), survivors->endpoints[s.leader]);
         if (status == 0 && r->s.json && !r->s.dry)
             json_print(json_pack("{s:s}", "state", "rejoined"));
     } else {
@@ -210,17 +210,15 @@ static int placement_take(const struct rebuild *r, struct dump_input *in)
 }
 
 /* A node that the newest map no longer lists is never admitted, so it is not waited for. */
-static bool nodes_are_up(const json_t *leader, void *arg)
+static bool nodes_are_up(const struct meta_status *leader, void *arg)
 {
     const struct rebuild *r = arg;
 
     for (uint32_t i = 0; i < r->n_nodes; i++) {
         bool up = !map_store_there(r->newest, r->nodes[i].store);
-        const json_t *st;
-        size_t k;
 
-        json_array_foreach(json_object_get(leader, "stores"), k, st)
-            up = up || (strcmp(json_text(st, "endpoint", ""), r->nodes[i].endpoint) == 0 && strcmp(json_text(st, "state", ""), "up") == 0);
+        STATUS_FOREACH(st, leader->stores)
+            up = up || (strcmp(st->endpoint, r->nodes[i].endpoint) == 0 && st->state == NODE_UP);
         if (!up)
             return false;
     }

@@ -40,7 +40,6 @@ struct move {
     unsigned n_daemons;
     struct tool_members m;
     struct tool_status found; /* before anything was changed */
-    const json_t *leader;     /* in @found; NULL: there was none */
 };
 
 static bool changes(const struct move *v)
@@ -123,8 +122,7 @@ static int find_cluster(struct move *v)
     }
     for (uint32_t i = 0; i < v->conf->n_metas; i++)
         tool_members_learn(&v->m, v->conf->metas[i].id, v->conf->metas[i].endpoint);
-    if (leader_find(v->s.env, &v->m, &(struct leader_search){.limits = {env_now(v->s.env) + 10 * NS_PER_S, ASK_MS}}, &v->found))
-        v->leader = v->found.docs[v->found.leader];
+    (void)leader_find(v->s.env, &v->m, &(struct leader_search){.limits = {env_now(v->s.env) + 10 * NS_PER_S, ASK_MS}}, &v->found);
     return 0;
 }
 
@@ -137,7 +135,7 @@ static int choose_address(struct move *v, const char *given)
     if (given)
         setup_address_text(given, v->address);
     for (unsigned i = 0; i < v->found.n && !v->address[0]; i++)
-        if (v->found.docs[i])
+        if (v->found.servers[i].present)
             (void)setup_address_towards(v->m.endpoints[i], v->address);
     if (!v->address[0])
         status = setup_default_address(&v->s, v->address);
@@ -167,12 +165,9 @@ static bool is_own(const struct move *v, bool meta, uint64_t id)
 /* Another server may be listed at the new address because the two have swapped theirs. It is then silent there. */
 static int check_unused(const struct move *v)
 {
-    const json_t *e;
-    size_t k;
-
-    json_array_foreach(json_object_get(v->leader, "members"), k, e)
-        if (setup_endpoint_at(json_text(e, "endpoint", ""), v->address) && !is_own(v, true, json_u64(e, "id", 0)) &&
-            setup_server_at(&v->s, json_text(e, "endpoint", "")) == json_u64(e, "id", 0))
+    STATUS_FOREACH(e, tool_leader(&v->found)->members)
+        if (setup_endpoint_at(e->endpoint, v->address) && !is_own(v, true, e->id) &&
+            setup_server_at(&v->s, e->endpoint) == e->id)
             return cli_fail(v->s.cli, FAIL_EXISTS, "the cluster has another server at %s; nothing was changed. Change that server's "
                             "address first", v->address);
     return 0;
@@ -184,7 +179,7 @@ static int check_restart(const struct move *v)
     struct tolerance verdict;
     struct tool_members m;
 
-    if (!v->leader || !setup_endpoint_local(v->daemons[0].node->endpoint))
+    if (v->found.leader < 0 || !setup_endpoint_local(v->daemons[0].node->endpoint))
         return 0;
     for (unsigned i = 0; i < v->n_daemons; i++) {
         char own[64];
@@ -214,7 +209,7 @@ static int check(const struct move *v)
             return cli_fail(v->s.cli, FAIL_REFUSED, "metadata server %" PRIu32 " still responds at %s, so this host is a copy of a running "
                             "server; nothing was changed. Do not start its daemons", d->node->id, d->node->endpoint);
         if (!d->node->listen)
-            status = setup_port_check(&v->s, d->endpoint, v->leader ? v->m.endpoints[v->found.leader] : NULL);
+            status = setup_port_check(&v->s, d->endpoint, v->found.leader >= 0 ? v->m.endpoints[v->found.leader] : NULL);
     }
     return status == SETUP_AGAIN ? cli_fail(v->s.cli, FAIL_AGAIN, "the leader stopped responding; nothing was changed. Run this command "
                                             "again")
@@ -284,11 +279,11 @@ static void rewrite(struct move *v, const struct config *conf)
     }
     if (changes(v) && !is_valid(v, v->text, err, sizeof err))
         rewrite_displaced(v, conf);
-    for (unsigned i = 0; i < v->found.n && (changes(v) || !v->leader); i++) { /* the other servers may have moved too */
-        const struct config_node *known = config_meta(conf, (uint32_t)json_u64(v->found.docs[i], "id", 0));
-        const char *endpoint = json_text(v->found.docs[i], "endpoint", NULL);
+    for (unsigned i = 0; i < v->found.n && (changes(v) || v->found.leader < 0); i++) { /* the other servers may have moved too */
+        const struct config_node *known = config_meta(conf, v->found.servers[i].id);
+        const char *endpoint = v->found.servers[i].endpoint;
 
-        if (known && endpoint && config_endpoint_ok(endpoint) && !is_own(v, true, known->id) &&
+        if (known && config_endpoint_ok(endpoint) && !is_own(v, true, known->id) &&
             strcmp(known->endpoint, v->m.endpoints[i]) != 0 && strcmp(known->endpoint, endpoint) != 0)
             rewrite_other(v, known, endpoint);
     }
@@ -330,12 +325,12 @@ static int restart(struct move *v)
 }
 
 /* Whether the cluster lists metadata server @id at @endpoint. If not, the leader is asked to, and *@why has its objection. */
-static bool record(struct move *v, const json_t *leader, uint32_t id, const char *endpoint, char **why)
+static bool record(struct move *v, const struct meta_status *leader, uint32_t id, const char *endpoint, char **why)
 {
-    const json_t *listed = json_by_id(json_object_get(leader, "group"), id);
+    const struct status_member *listed = status_find_member(&leader->group, id);
     struct meta_change_result c;
 
-    if (!listed || strcmp(json_text(listed, "endpoint", ""), endpoint) == 0)
+    if (!listed || strcmp(listed->endpoint, endpoint) == 0)
         return true;
     c = setup_change(&v->s, &v->m, META_MOVE, id, endpoint);
     if (c.text) {
@@ -348,37 +343,35 @@ static bool record(struct move *v, const json_t *leader, uint32_t id, const char
 
 /* Servers that moved while there was no quorum could not record their own address, and the leader does not always notice.
  * Every move is requested, because one may have to wait for another that frees its address. */
-static bool record_others(struct move *v, const json_t *leader, char **why)
+static bool record_others(struct move *v, const struct meta_status *leader, char **why)
 {
     bool recorded = true;
-    const json_t *m;
-    size_t k;
 
-    json_array_foreach(json_object_get(leader, "members"), k, m) {
-        uint32_t id = (uint32_t)json_u64(m, "id", 0);
-        const char *listed = json_text(json_by_id(json_object_get(leader, "group"), id), "endpoint", "");
-        const char *actual = json_text(id == json_u64(leader, "id", 0) ? leader : m, "endpoint", listed);
+    STATUS_FOREACH(m, leader->members) {
+        const struct status_member *listed = status_find_member(&leader->group, m->id);
+        const char *actual = m->id == leader->id ? leader->endpoint : m->endpoint;
 
-        if (!is_own(v, true, id) && *listed && strcmp(listed, actual) != 0 && setup_server_at(&v->s, listed) != id &&
-            setup_server_at(&v->s, actual) == id)
-            recorded = record(v, leader, id, actual, why) && recorded;
+        if (!is_own(v, true, m->id) && listed && *actual && strcmp(listed->endpoint, actual) != 0 &&
+            setup_server_at(&v->s, listed->endpoint) != m->id && setup_server_at(&v->s, actual) == m->id)
+            recorded = record(v, leader, m->id, actual, why) && recorded;
     }
     return recorded;
 }
 
-static bool is_back(struct move *v, const json_t *leader, uint64_t since, char **why)
+static bool is_back(struct move *v, const struct meta_status *leader, uint64_t since, char **why)
 {
     bool back = record_others(v, leader, why);
 
     for (unsigned i = 0; i < v->n_daemons; i++) {
         const struct own_daemon *d = &v->daemons[i];
-        const json_t *st = leader_node(leader, d->node->id), *m = json_by_id(json_object_get(leader, "members"), d->node->id);
+        const struct status_node *st = status_find_node(leader, d->node->id);
+        const struct status_member *m = status_find_member(&leader->members, d->node->id);
 
         if (d->meta)
             back = record(v, leader, d->node->id, d->endpoint, why) && back &&
-                   json_u64(m, "silent_ms", 0) <= (env_now(v->s.env) - since) / NS_PER_MS;
+                   (!m || m->silent_ms <= (env_now(v->s.env) - since) / NS_PER_MS);
         else
-            back = back && strcmp(json_text(st, "endpoint", ""), d->endpoint) == 0 && setup_store_up(&v->s, st, since);
+            back = back && st && strcmp(st->endpoint, d->endpoint) == 0 && setup_store_up(&v->s, st, since);
     }
     return back;
 }
@@ -414,7 +407,7 @@ static int await(struct move *v)
             status = cli_fail(v->s.cli, FAIL_NO_LEADER, "this host's daemons now run at %s, but the cluster has no quorum yet. If other "
                               "servers have changed their address too, run `tercet set-address --servers=%s` on each of them. Otherwise "
                               "start the servers that are down, and run this command again", v->address, v->address);
-        else if (is_back(v, t.docs[t.leader], since, &why))
+        else if (is_back(v, tool_leader(&t), since, &why))
             status = 0;
         else if (env_now(v->s.env) - since > AWAIT_NS)
             status = cli_fail(v->s.cli, FAIL_INCOMPLETE, "the cluster does not use the new address yet%s%s. Check `tercet status`, then "

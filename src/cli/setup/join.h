@@ -32,7 +32,7 @@ struct join {
     bool metadata;
     char own[64];
     struct tool_members m;
-    json_t *doc; /* the leader's status document */
+    struct meta_status doc; /* the leader's status */
     char leader[256];
     char *was, *text; /* the current text of the configuration (NULL if none), and the planned one */
     struct config *conf; /* the planned configuration, parsed */
@@ -50,9 +50,6 @@ int join_plan(struct join *j);
 
 /* The number of metadata servers up to which a joining host adds one. */
 unsigned join_meta_servers_max(const struct join *j);
-/* The entry for storage node @node in a list of the status document, or NULL. Entries of replaced nodes are ignored. */
-const json_t *join_by_node(const json_t *list, uint32_t node);
-uint64_t join_pg_count(const struct join *j); /* the number of placement groups; 0 until enough servers have joined */
 /* Returns true if another host has registered the number that this host chose provisionally for @node. */
 bool join_taken(const struct join *j, uint32_t node, const char *endpoint);
 bool join_adds_empty_disk(const struct join *j);
@@ -62,7 +59,7 @@ bool join_adds_empty_disk(const struct join *j);
 int replace_find(struct join *j);  /* before the plan: sets j->old */
 int replace_check(struct join *j); /* after the plan: is the host really lost, and can its data be rebuilt? */
 /* The lost host's metadata server, if it has to be removed; otherwise NULL. */
-const json_t *replace_member(const struct join *j);
+const struct status_member *replace_member(const struct join *j);
 /* A storage node of the lost host that j->conf has no successor for, or 0. */
 uint32_t replace_next_node(const struct join *j);
 /* The storage node of the lost host whose data is in @dir, or 0. */

@@ -24,16 +24,14 @@ int join_fetch_status(struct join *j)
     bool blank = false, answers = false;
     struct tool_status t;
 
-    j->doc = (json_decref(j->doc), NULL);
-    while (env_now(j->s.env) - began < LEADER_NS && !j->doc) { /* the other machines may still be starting */
+    status_fini(&j->doc);
+    while (env_now(j->s.env) - began < LEADER_NS && !j->doc.present) { /* the other machines may still be starting */
         if (leader_find(j->s.env, &j->m, SETUP_FIRST_CONTACT, &t)) {
-            j->doc = json_incref(t.docs[t.leader]);
+            meta_status_copy(&j->doc, tool_leader(&t));
             snprintf(j->leader, sizeof j->leader, "%s", j->m.endpoints[t.leader]);
         }
-        for (unsigned k = 0; k < t.n; k++) {
-            answers = answers || t.docs[k];
-            blank = blank || json_is_false(json_object_get(t.docs[k], "formatted"));
-        }
+        answers = answers || tool_status_answers(&t);
+        blank = blank || tool_status_formatted(&t) < tool_status_answers(&t);
         tool_status_fini(&t);
         if (!answers && own_key_refusal()) {
             own_key_refused("");
@@ -48,30 +46,14 @@ int join_fetch_status(struct join *j)
         }
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);
-        if (!j->doc)
+        if (!j->doc.present)
             setup_pause(&j->s, 250);
     }
-    if (j->doc)
+    if (j->doc.present)
         return 0;
     return cli_failed(j->s.cli, blank ? "the cluster at %s is not formatted yet; let `tercet init` finish there first" :
                                         "the cluster at %s has no metadata leader; start its other servers, then run this command again",
                                         j->host);
-}
-
-const json_t *join_by_node(const json_t *list, uint32_t node)
-{
-    const json_t *e;
-    size_t k;
-
-    json_array_foreach(list, k, e)
-        if (json_u64(e, "node", 0) == node && strcmp(json_text(e, "state", ""), "replaced") != 0)
-            return e;
-    return NULL;
-}
-
-uint64_t join_pg_count(const struct join *j)
-{
-    return json_u64(json_object_get(j->doc, "pgs"), "total", 0);
 }
 
 /* ---- the plan ---- */
@@ -89,7 +71,7 @@ unsigned join_meta_servers_max(const struct join *j)
     if (replace_member(j)) /* its successor is added before it is removed */
         return CONFIG_METAS_MAX;
     /* Five replicas tolerate two failures only if the metadata cluster does too. */
-    return j->metadata || json_u64(j->doc, "n", 3) >= SETUP_META_SERVERS_MAX ? SETUP_META_SERVERS_MAX : SETUP_META_SERVERS;
+    return j->metadata || j->doc.n >= SETUP_META_SERVERS_MAX ? SETUP_META_SERVERS_MAX : SETUP_META_SERVERS;
 }
 
 static int conf_read(struct join *j)
@@ -133,11 +115,9 @@ static int check_own_config(const struct join *j)
 /* Starts from the existing configuration or a new one, and updates its list of metadata servers from the leader's status. */
 static int plan_members(struct join *j)
 {
-    const json_t *members = json_object_get(j->doc, "members"), *m;
     struct config_member list[CONFIG_METAS_MAX];
     uint32_t n = 0;
     bool known;
-    size_t k;
 
     free(j->text);
     free(j->was);
@@ -150,23 +130,22 @@ static int plan_members(struct join *j)
     } else {
         j->text = tc_asprintf(CONFIG_MANAGED_MARK " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
                               "# See tercet.conf(5) for all settings.\n"
-                              "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n",
-                              json_text(j->doc, "name", "tercet"), json_u64(j->doc, "n", 3),
-                              json_u64(j->doc, "w", 2), json_u64(j->doc, "r", 2));
+                              "[cluster]\nname = \"%s\"\nn = %u\nw = %u\nr = %u\n", j->doc.name, j->doc.n, j->doc.w, j->doc.r);
         j->conf = config_new();
     }
     for (uint32_t i = 0; i < j->conf->n_metas; i++) {
-        m = json_by_id(members, j->conf->metas[i].id);
-        known = known || (m && strcmp(json_text(m, "endpoint", ""), j->conf->metas[i].endpoint) == 0);
+        const struct status_member *m = status_find_member(&j->doc.members, j->conf->metas[i].id);
+
+        known = known || (m && strcmp(m->endpoint, j->conf->metas[i].endpoint) == 0);
     }
     if (!known)
         return cli_failed(j->s.cli, "%s belongs to a different cluster than %s; nothing was changed. Run `tercet leave` to leave that "
                           "cluster first, or move the file away if the cluster no longer exists", cli_quote(j->s.conf), j->host);
-    json_array_foreach(members, k, m) {
+    STATUS_FOREACH(m, j->doc.members) {
         if (n == CONFIG_METAS_MAX)
             break;
-        list[n].id = (uint32_t)json_u64(m, "id", 0);
-        snprintf(list[n++].endpoint, sizeof list[0].endpoint, "%s", json_text(m, "endpoint", ""));
+        list[n].id = m->id;
+        snprintf(list[n++].endpoint, sizeof list[0].endpoint, "%s", m->endpoint);
     }
     j->text = config_text_members(j->text, j->conf, list, n, j->own, j->s.state);
     return j->was ? conf_read(j) : 0; /* A new file is not valid until it has a storage node. */
@@ -175,7 +154,6 @@ static int plan_members(struct join *j)
 /* Decides whether this host runs a metadata server: it does if it has one already, or if the cluster has too few. */
 static int plan_meta(struct join *j)
 {
-    const json_t *members = json_object_get(j->doc, "members");
     uint32_t top = 0;
     char *data;
 
@@ -190,7 +168,7 @@ static int plan_meta(struct join *j)
             snprintf(j->meta_endpoint, sizeof j->meta_endpoint, "%s", c->endpoint);
         }
     }
-    if (j->meta || json_array_size(members) >= join_meta_servers_max(j))
+    if (j->meta || j->doc.members.n >= join_meta_servers_max(j))
         return 0;
     if (setup_sandbox_check(&j->s, j->s.state) != 0)
         return CLI_FAILED;
@@ -208,8 +186,6 @@ static int plan_zone(struct join *j)
 {
     const char *zone = j->zone_option;
     struct host_addresses address;
-    const json_t *st;
-    size_t k;
 
     for (uint32_t i = 0; i < j->conf->n_storages; i++) {
         const struct config_node *c = &j->conf->storages[i];
@@ -220,11 +196,9 @@ static int plan_zone(struct join *j)
             return CLI_FAILED;
         zone = zone ? zone : c->zone;
     }
-    json_array_foreach(j->replace ? json_object_get(j->doc, "stores") : NULL, k, st) {
-        const char *old = json_text(st, "zone", "");
-
-        if (!zone && *old && !host_is_numeric(old, &address) && setup_endpoint_at(json_text(st, "endpoint", ""), j->old))
-            zone = old;
+    STATUS_FOREACH(st, j->doc.stores) {
+        if (j->replace && !zone && *st->zone && !host_is_numeric(st->zone, &address) && setup_endpoint_at(st->endpoint, j->old))
+            zone = st->zone;
     }
     snprintf(j->zone, sizeof j->zone, "%s", zone && *zone ? zone : j->own);
     return 0;
@@ -240,9 +214,9 @@ static bool port_used(const struct join *j, const char *endpoint)
 
 bool join_taken(const struct join *j, uint32_t node, const char *endpoint)
 {
-    const json_t *st = join_by_node(json_object_get(j->doc, "stores"), node);
+    const struct status_node *st = status_find_node(&j->doc, node);
 
-    return st && strcmp(json_text(st, "endpoint", ""), endpoint) != 0 && setup_marked(&j->s, "storage", node);
+    return st && strcmp(st->endpoint, endpoint) != 0 && setup_marked(&j->s, "storage", node);
 }
 
 /* A disk that has been used brings its fast device with it. */
@@ -259,9 +233,7 @@ static int plan_fast(struct join *j, const struct disk *d)
 
 static int plan_disk(struct join *j, struct disk *d)
 {
-    const json_t *st;
     uint32_t top = 0;
-    size_t k;
 
     for (uint32_t i = 0; i < j->conf->n_storages; i++) {
         const struct config_node *c = &j->conf->storages[i];
@@ -275,8 +247,8 @@ static int plan_disk(struct join *j, struct disk *d)
             return setup_fast_agrees(&j->s, c);
         d->before = c->id;
     }
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        top = MAX(top, (uint32_t)json_u64(st, "node", 0));
+    STATUS_FOREACH(st, j->doc.stores)
+        top = MAX(top, st->node);
     d->node = d->before ? 0 : replace_node_in(j, d->dir);
     d->fresh = !d->before && !d->node;
     if (d->fresh)
@@ -299,7 +271,7 @@ static int plan_disk(struct join *j, struct disk *d)
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)
         return cli_failed(j->s.cli, "the path %s contains characters that a configuration file cannot hold; nothing was changed",
                           cli_quote(d->dir));
-    if (d->fresh && setup_disk_not_ours(&j->s, j->doc, d->dir, j->host) != 0)
+    if (d->fresh && setup_disk_not_ours(&j->s, &j->doc, d->dir, j->host) != 0)
         return CLI_FAILED;
     if ((d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0) != 0)
         return CLI_FAILED;
@@ -309,21 +281,19 @@ static int plan_disk(struct join *j, struct disk *d)
 /* Allows only one node per host until the placement groups exist, because otherwise two replicas could land on the same host. */
 static int check_spread(const struct join *j)
 {
-    const json_t *st;
     unsigned here = 0;
-    size_t k;
 
     for (unsigned i = 0; i < j->n_disks; i++)
         here += j->disks[i].fresh && !j->disks[i].inherited;
-    if (here == 0 || join_pg_count(j) || json_u64(j->doc, "n", 1) == 1)
+    if (here == 0 || j->doc.pgs.total || j->doc.n == 1)
         return 0;
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        here += setup_endpoint_at(json_text(st, "endpoint", ""), j->own);
+    STATUS_FOREACH(st, j->doc.stores)
+        here += setup_endpoint_at(st->endpoint, j->own);
     if (here <= 1)
         return 0;
-    return cli_failed(j->s.cli, "each server can add only one disk until %" PRIu64 " servers have joined, so that replicas are placed on "
+    return cli_failed(j->s.cli, "each server can add only one disk until %u servers have joined, so that replicas are placed on "
                       "different servers; nothing was changed. Join the other servers first, then add the remaining disks",
-                      json_u64(j->doc, "n", 1));
+                      j->doc.n);
 }
 
 int join_plan(struct join *j)

@@ -24,21 +24,12 @@
 #define PROGRESS_NS (10 * NS_PER_S)
 #define POLL_MS 500
 
-static bool is_at(const json_t *daemon, const char *host)
-{
-    return setup_endpoint_at(json_text(daemon, "endpoint", ""), host) && strcmp(json_text(daemon, "state", ""), "replaced") != 0;
-}
-
 static bool has_daemons_at(const struct join *j, const char *host)
 {
-    const json_t *e;
     bool found = false;
-    size_t k;
 
-    json_array_foreach(json_object_get(j->doc, "members"), k, e)
-        found = found || is_at(e, host);
-    json_array_foreach(json_object_get(j->doc, "stores"), k, e)
-        found = found || is_at(e, host);
+    STATUS_FOREACH(d, j->doc.daemons)
+        found = found || setup_endpoint_at(d->endpoint, host);
     return found;
 }
 
@@ -61,59 +52,51 @@ static void resolve(struct join *j)
     }
 }
 
-const json_t *replace_member(const struct join *j)
+const struct status_member *replace_member(const struct join *j)
 {
-    const json_t *m;
-    size_t k;
-
-    json_array_foreach(j->replace && strcmp(j->old, j->own) != 0 ? json_object_get(j->doc, "members") : NULL, k, m)
-        if (is_at(m, j->old))
+    STATUS_FOREACH(m, j->doc.members)
+        if (j->replace && strcmp(j->old, j->own) != 0 && setup_endpoint_at(m->endpoint, j->old))
             return m;
     return NULL;
 }
 
 /* A storage node of the lost host whose ID this host has not taken over. */
-static bool is_left(const struct join *j, const json_t *store)
+static bool is_left(const struct join *j, const struct status_node *store)
 {
-    const struct config_node *own = config_storage(j->conf, (uint32_t)json_u64(store, "node", 0));
+    const struct config_node *own = config_storage(j->conf, store->node);
 
-    return j->replace && is_at(store, j->old) && !(own && setup_endpoint_at(own->endpoint, j->own));
+    return j->replace && setup_endpoint_at(store->endpoint, j->old) && !(own && setup_endpoint_at(own->endpoint, j->own));
 }
 
 uint32_t replace_next_node(const struct join *j)
 {
-    const json_t *st;
-    size_t k;
-
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+    STATUS_FOREACH(st, j->doc.nodes)
         if (is_left(j, st))
-            return (uint32_t)json_u64(st, "node", 0);
+            return st->node;
     return 0;
 }
 
 uint32_t replace_node_in(const struct join *j, const char *dir)
 {
     struct disk_info disk;
-    const json_t *st;
-    char id[17];
-    size_t k;
+    uint64_t store;
 
     if (!j->replace || disk_info_read(vfs_posix(), dir, &disk) < 0)
         return 0;
-    snprintf(id, sizeof id, "%016" PRIx64, disk.store);
+    store = disk.store;
     disk_info_fini(&disk);
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        if (is_left(j, st) && strcmp(json_text(st, "store", ""), id) == 0)
-            return (uint32_t)json_u64(st, "node", 0);
+    STATUS_FOREACH(st, j->doc.nodes)
+        if (is_left(j, st) && st->store == store)
+            return st->node;
     return 0;
 }
 
 /* ---- checks ---- */
 
-static bool is_inherited(const struct join *j, const json_t *store)
+static bool is_inherited(const struct join *j, const struct status_node *store)
 {
     for (unsigned i = 0; i < j->n_disks; i++)
-        if (j->disks[i].inherited && j->disks[i].node == json_u64(store, "node", 0))
+        if (j->disks[i].inherited && j->disks[i].node == store->node)
             return true;
     return false;
 }
@@ -122,29 +105,22 @@ static bool is_inherited(const struct join *j, const json_t *store)
  * leader has not heard from every follower yet. */
 static const char *still_running(const struct join *j)
 {
-    const json_t *m = replace_member(j), *st;
-    const char *endpoint = json_text(m, "endpoint", NULL);
-    size_t k;
+    const struct status_member *m = replace_member(j);
 
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
-        if ((is_left(j, st) || is_inherited(j, st)) && strcmp(json_text(st, "state", ""), "down") != 0)
-            return json_text(st, "endpoint", "");
-    if (m && (json_u64(m, "silent_ms", 0) < SETUP_SILENT_MS || setup_server_at(&j->s, endpoint) == json_u64(m, "id", 0)))
-        return endpoint;
-    return NULL;
+    STATUS_FOREACH(st, j->doc.stores)
+        if (((st->state != NODE_REPLACED && is_left(j, st)) || is_inherited(j, st)) && st->state != NODE_DOWN)
+            return st->endpoint;
+    return m && (m->silent_ms < SETUP_SILENT_MS || setup_server_at(&j->s, m->endpoint) == m->id) ? m->endpoint : NULL;
 }
 
 int replace_find(struct join *j)
 {
-    const json_t *st;
-    size_t k;
-
     resolve(j);
     if (has_daemons_at(j, j->old))
         return 0;
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+    STATUS_FOREACH(st, j->doc.nodes)
         for (unsigned i = 0; i < MAX(j->n_disks, 1u); i++)
-            if (is_at(st, j->own) && (j->n_disks == 0 || setup_holds_node(j->disks[i].dir)))
+            if (setup_endpoint_at(st->endpoint, j->own) && (j->n_disks == 0 || setup_holds_node(j->disks[i].dir)))
                 return 0; /* an earlier run got this far */
     return cli_failed(j->s.cli, "the cluster has no server at %s; nothing was changed. Give --replace the address that `tercet node list` "
                       "shows for the lost host", cli_quote(j->replace));
@@ -156,16 +132,13 @@ static unsigned hosts_left(const struct join *j, bool *ret_fewer)
     json_t *hosts = json_object();
     char host[HOST_MAX_BYTES];
     bool lost = false, listed;
-    const char *port;
-    const json_t *st;
     unsigned n;
-    size_t k;
 
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st) {
-        if (is_at(st, j->old))
+    STATUS_FOREACH(st, j->doc.nodes) {
+        if (setup_endpoint_at(st->endpoint, j->old))
             lost = true;
-        else if (endpoint_split(json_text(st, "endpoint", ""), host, &port) == 0 && is_at(st, host))
-            json_object_set_new(hosts, host, json_true());
+        else
+            json_object_set_new(hosts, report_host(st->endpoint, host), json_true());
     }
     listed = json_object_get(hosts, j->own) != NULL;
     n = (unsigned)json_object_size(hosts) + (!listed && j->n_disks);
@@ -177,13 +150,13 @@ static unsigned hosts_left(const struct join *j, bool *ret_fewer)
 /* A server cannot stand in for another in addition to itself. The successor of an interrupted run does not vote yet. */
 static int check_successor(const struct join *j)
 {
-    const json_t *own = json_by_id(json_object_get(j->doc, "members"), j->meta);
-    uint64_t n = json_u64(j->doc, "n", 3);
+    const struct status_member *own = status_find_member(&j->doc.members, j->meta);
+    uint64_t n = j->doc.n;
     bool fewer;
 
     if (strcmp(j->old, j->own) == 0)
         return 0;
-    if (replace_member(j) && own && !json_is_true(json_object_get(own, "learner")) && leader_voters(j->doc) % 2 == 1)
+    if (replace_member(j) && own && !own->learner && leader_voters(&j->doc) % 2 == 1)
         return cli_failed(j->s.cli, "this host already runs metadata server %" PRIu32 ", so it cannot take the place of %s too; nothing "
                           "was changed. Run this command on the new server", j->meta, cli_quote(j->replace));
     if (hosts_left(j, &fewer) < n && fewer)
@@ -199,7 +172,7 @@ int replace_check(struct join *j)
 
     if (check_successor(j) != 0)
         return CLI_FAILED;
-    while ((running = still_running(j)) || !leader_knows_stores(j->doc, NULL)) {
+    while ((running = still_running(j)) || j->doc.stores_unheard) {
         if (running && env_now(j->s.env) - since > DYING_NS)
             return cli_failed(j->s.cli, "%s is still running at %s; nothing was changed. To retire a working server, join this host "
                               "without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
@@ -207,7 +180,7 @@ int replace_check(struct join *j)
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
-    unavailable = json_u64(json_object_get(j->doc, "pgs"), "unavailable", 0);
+    unavailable = j->doc.pgs.unavailable;
     if (unavailable && join_adds_empty_disk(j))
         return cli_failed(j->s.cli, "%" PRIu64 " placement groups have no quorum, so their data cannot be rebuilt; nothing was changed. "
                           "Keep the old disks, and start the other servers that are down. If those are lost too, see `tercet recover "
@@ -217,26 +190,25 @@ int replace_check(struct join *j)
 
 json_t *replace_steps(const struct join *j)
 {
-    const json_t *m = replace_member(j), *st;
+    const struct status_member *m = replace_member(j);
     json_t *steps = json_array();
-    size_t k;
 
     if (j->meta_fresh)
         json_array_append_new(steps, json_sprintf("add metadata server %" PRIu32 " on this host", j->meta));
     else if (j->meta && !j->was)
         json_array_append_new(steps, json_sprintf("rebuild metadata server %" PRIu32 " on this host", j->meta));
     if (m)
-        json_array_append_new(steps, json_sprintf("remove metadata server %" PRIu64, json_u64(m, "id", 0)));
+        json_array_append_new(steps, json_sprintf("remove metadata server %u", m->id));
     for (unsigned i = 0; i < j->n_disks; i++) {
         const struct disk *d = &j->disks[i];
         const char *verb = !d->fresh ? "start" : d->inherited ? "rebuild" : "add";
 
         json_array_append_new(steps, json_sprintf("%s storage node %" PRIu32 " on %s", verb, d->node, cli_quote(d->dir)));
     }
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+    STATUS_FOREACH(st, j->doc.nodes)
         if (is_left(j, st))
-            json_array_append_new(steps, json_sprintf("rebuild the data of storage node %" PRIu64 " on the other nodes, and remove it",
-                                                      json_u64(st, "node", 0)));
+            json_array_append_new(steps, json_sprintf("rebuild the data of storage node %u on the other nodes, and remove it",
+                                                      st->node));
     return steps;
 }
 
@@ -245,11 +217,11 @@ json_t *replace_steps(const struct join *j)
 int replace_remove_member(struct join *j)
 {
     uint64_t since = env_now(j->s.env);
-    const json_t *m;
+    const struct status_member *m;
     int status = 0;
 
     while (status == 0 && (m = replace_member(j))) {
-        uint32_t id = (uint32_t)json_u64(m, "id", 0);
+        uint32_t id = m->id;
         struct meta_change_result c = setup_change(&j->s, &j->m, META_REMOVE, id, "");
 
         if (c.end != META_CHANGE_DONE && env_now(j->s.env) - since > STALLED_NS)
@@ -267,11 +239,8 @@ int replace_remove_member(struct join *j)
 void replace_request(struct join *j, uint32_t node, enum node_action verb)
 {
     struct node_admin_result said;
-    struct rpc_wait w;
 
-    rpc_wait_begin(&w, j->s.env);
-    node_admin_start(j->s.env, &j->m, node, verb, &said, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(j->s.env, node_admin_start, j->s.env, &j->m, node, verb, &said);
     if (!said.refused) {
         free(said.text);
         return;
@@ -286,24 +255,23 @@ struct rebuild {
 };
 
 /* Asks for whatever the storage node needs next, and adds its remaining work to @r. */
-static void advance_node(struct join *j, const json_t *st, struct rebuild *r)
+static void advance_node(struct join *j, const struct status_node *st, struct rebuild *r)
 {
-    uint32_t node = (uint32_t)json_u64(st, "node", 0);
-    const char *admin = json_text(st, "admin", "in");
-    uint64_t coming = json_u64(st, "coming", 0), held = json_u64(st, "pgs", 0) + coming;
+    uint32_t node = st->node;
+    uint64_t coming = st->coming, held = st->pgs + coming;
 
     if (is_left(j, st)) {
-        if (held == 0 || strcmp(admin, "drain") != 0)
+        if (held == 0 || st->admin != ADMIN_DRAIN)
             replace_request(j, node, held ? NODE_DRAIN : NODE_REMOVE);
         r->groups += held;
-        r->moving = r->moving || json_u64(st, "leaving", 0) > 0;
+        r->moving = r->moving || st->leaving > 0;
         r->done = false;
         return;
     }
     for (unsigned i = 0; i < j->n_disks; i++) {
-        bool up = strcmp(json_text(st, "state", ""), "up") == 0, in = strcmp(admin, "in") == 0;
+        bool up = st->state == NODE_UP, in = st->admin == ADMIN_IN;
 
-        if (j->disks[i].node != node || !is_at(st, j->own))
+        if (j->disks[i].node != node || !setup_endpoint_at(st->endpoint, j->own))
             continue;
         if (!in) /* it has inherited the old node's maintenance or drain */
             replace_request(j, node, NODE_ADD);
@@ -315,15 +283,14 @@ static void advance_node(struct join *j, const json_t *st, struct rebuild *r)
 
 static struct rebuild advance(struct join *j)
 {
-    const json_t *m = json_by_id(json_object_get(j->doc, "members"), j->meta), *st;
+    const struct status_member *m = status_find_member(&j->doc.members, j->meta);
     struct rebuild r = {.done = true};
-    size_t k;
 
-    if (json_is_true(json_object_get(m, "learner")) && !json_is_true(json_object_get(m, "standby")))
-        r = (struct rebuild){.moving = json_u64(m, "silent_ms", 0) < SETUP_SILENT_MS};
-    json_array_foreach(json_object_get(j->doc, "stores"), k, st)
+    if (m && m->learner && !m->standby)
+        r = (struct rebuild){.moving = m->silent_ms < SETUP_SILENT_MS};
+    STATUS_FOREACH(st, j->doc.nodes)
         advance_node(j, st, &r);
-    r.moving = r.moving && json_u64(json_object_get(j->doc, "pgs"), "unavailable", 0) == 0;
+    r.moving = r.moving && j->doc.pgs.unavailable == 0;
     return r;
 }
 

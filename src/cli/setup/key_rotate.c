@@ -50,19 +50,13 @@ enum step { STEP_ACCEPT, STEP_USE, STEP_RETIRE };
 
 /* ---- the servers ---- */
 
-static void servers_add(struct rotation *r, const json_t *list, const char *kind, const char *id)
+static void servers_add(struct rotation *r, const struct meta_status *leader)
 {
-    const json_t *e;
-    size_t k;
+    STATUS_FOREACH(d, leader->daemons) {
+        char *name = tc_asprintf("%s %u (%s)", d->node ? "storage node" : "metadata server", d->id, d->endpoint);
 
-    json_array_foreach(list, k, e) {
-        const char *endpoint = json_text(e, "endpoint", "");
-
-        if (strcmp(json_text(e, "state", ""), "replaced") == 0)
-            continue;
         r->servers = tc_realloc(r->servers, (r->n + 1) * sizeof(*r->servers));
-        r->servers[r->n++] = (struct server){.name = cli_keep(tc_asprintf("%s %" PRIu64 " (%s)", kind, json_u64(e, id, 0), endpoint)),
-                                             .endpoint = cli_keep(tc_strdup(endpoint))};
+        r->servers[r->n++] = (struct server){.name = cli_keep(name), .endpoint = cli_keep(tc_strdup(d->endpoint))};
     }
 }
 
@@ -150,8 +144,7 @@ static int servers_survey(struct rotation *r)
         return status;
     r->n = 0;
     r->leader = cli_keep(tc_strdup(r->c->members.endpoints[r->c->reply.found.leader]));
-    servers_add(r, json_object_get(context_leader(r->c), "members"), "metadata server", "id");
-    servers_add(r, json_object_get(context_leader(r->c), "stores"), "storage node", "node");
+    servers_add(r, context_leader(r->c));
     answers = tc_calloc(r->n, sizeof(*answers));
     servers_ask(r, r->servers, r->n, &(struct secrets_req){.file.n = 0}, answers);
     for (unsigned i = 0; i < r->n && status == 0; i++)

@@ -82,12 +82,11 @@ static const char *destination(const struct move *m)
 /* Whether the leader has heard the node since @since. With @sound, it must not report a failed disk either. */
 static bool is_up(struct move *m, uint64_t since, bool sound)
 {
-    struct tool_status t;
-    const json_t *leader = leader_find(m->s->env, &m->members, NULL, &t) ? t.docs[t.leader] : NULL;
-    const json_t *store = join_by_node(json_object_get(leader, "stores"), m->node->id);
-    bool up = store && setup_store_up(m->s, store, since) && !(sound && node_has_flag(store, "disk_error"));
+    struct meta_status leader = {0};
+    const struct status_node *n = leader_fetch(m->s->env, &m->members, NULL, &leader) ? status_find_node(&leader, m->node->id) : NULL;
+    bool up = n && setup_store_up(m->s, n, since) && !(sound && node_has_flag(n, NODE_DISK_ERROR));
 
-    tool_status_fini(&t);
+    status_fini(&leader);
     return up;
 }
 

@@ -60,7 +60,7 @@ int rebuild_look(struct rebuild *r, const char *hosts, char *const *dirs, uint32
 /* Writes the configuration, and starts the storage nodes and an unformatted metadata server. */
 int rebuild_prepare(struct rebuild *r);
 /* The cluster is running, and @leader is its status document: this host's disks rejoin it under their old node numbers. */
-int rebuild_rejoin(struct rebuild *r, const json_t *leader, const char *endpoint);
+int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const char *endpoint);
 bool rebuild_wrote_config(const struct rebuild *r);
 
 /* ---- rebuild_survey.c: nothing here changes anything ---- */

@@ -297,29 +297,27 @@ int rebuild_prepare(struct rebuild *r)
 
 static bool is_blank(const struct rebuild *r, const char *endpoint)
 {
-    struct tool_members m = {0};
-    struct tool_status t;
+    struct meta_status status;
     bool blank;
 
-    tool_members_add(&m, 0, endpoint);
-    tool_status_ask(r->s.env, &m, REBUILD_ASK_MS, &t);
-    blank = json_is_false(json_object_get(t.docs[0], "formatted"));
-    tool_status_fini(&t);
-    tool_members_fini(&m);
+    tool_status_of(r->s.env, endpoint, REBUILD_ASK_MS, &status);
+    blank = status_is_blank(&status);
+    status_fini(&status);
     return blank;
 }
 
 /* An earlier run may have prepared this host for a rebuild while the cluster was out of reach. The metadata servers that it planned then
  * are not the cluster's. Returns the one among them that runs here, or NULL. */
-static const struct config_node *text_drop_planned(const struct rebuild *r, char **text, const struct config *old, const json_t *leader)
+static const struct config_node *text_drop_planned(const struct rebuild *r, char **text, const struct config *old,
+                                                   const struct meta_status *leader)
 {
     const struct config_node *own = NULL;
 
     for (const struct config_node *c = old->metas; c < old->metas + old->n_metas; c++) {
-        const json_t *m = json_by_id(json_object_get(leader, "members"), c->id);
+        const struct status_member *m = status_find_member(&leader->members, c->id);
         bool here = setup_endpoint_local(c->endpoint);
 
-        if (strcmp(json_text(m, "endpoint", ""), c->endpoint) == 0)
+        if (m && strcmp(m->endpoint, c->endpoint) == 0)
             continue;
         if (here && (setup_marked(&r->s, "meta", c->id) || !is_blank(r, c->endpoint)))
             continue;
@@ -329,17 +327,14 @@ static const struct config_node *text_drop_planned(const struct rebuild *r, char
     return own;
 }
 
-static char *text_with_members(const struct rebuild *r, char *text, const json_t *leader)
+static char *text_with_members(const struct rebuild *r, char *text, const struct meta_status *leader)
 {
-    const json_t *m;
-    size_t k;
-
-    json_array_foreach(json_object_get(leader, "members"), k, m) {
+    STATUS_FOREACH(m, leader->members) {
         char head[32];
 
-        snprintf(head, sizeof head, "\n[meta.%" PRIu64 "]", json_u64(m, "id", 0));
+        snprintf(head, sizeof head, "\n[meta.%u]", m->id);
         if (!strstr(text, head))
-            text = text_with_meta(r, text, (uint32_t)json_u64(m, "id", 0), json_text(m, "endpoint", ""));
+            text = text_with_meta(r, text, m->id, m->endpoint);
     }
     return text;
 }
@@ -367,10 +362,10 @@ static int run_join(const struct rebuild *r, const char *endpoint)
                                         "again");
 }
 
-int rebuild_rejoin(struct rebuild *r, const json_t *leader, const char *endpoint)
+int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const char *endpoint)
 {
     char *was = config_text_read(r->s.conf);
-    char *text = was ? tc_strdup(was) : text_begin(r, wire_str_of(json_text(leader, "name", "tercet")));
+    char *text = was ? tc_strdup(was) : text_begin(r, wire_str_of(leader->name));
     struct config *old = NULL, *c = NULL;
     int status = was ? text_parse(r, was, &old) : 0;
     const struct config_node *planned = NULL;

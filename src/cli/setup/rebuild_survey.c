@@ -94,7 +94,7 @@ static void metas_check(struct rebuild *r)
     tool_members_copy(&r->metas, &metas);
     tool_status_ask(r->s.env, &metas, REBUILD_ASK_MS, &s);
     for (uint32_t i = 0; i < r->metas.n; i++)
-        r->hosts[i].ready = r->hosts[i].ready && json_u64(s.docs[i], "id", 0) == i + 1;
+        r->hosts[i].ready = r->hosts[i].ready && s.servers[i].id == i + 1;
     tool_status_fini(&s);
     tool_members_fini(&metas);
 }

@@ -113,14 +113,14 @@ void setup_pause(const struct setup *s, uint64_t ms);
 /*
  * Returns true if the status entry @store is up and has sent a heartbeat after @since. A node that was just stopped is still listed as up.
  */
-bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since);
+bool setup_store_up(const struct setup *s, const struct status_node *store, uint64_t since);
 
 /* ---- setup_disk.c: read-only checks of used disks against @leader, the status of the running cluster's leader ---- */
 
 /* Refuses the disk of @store in @dir if the cluster no longer has that node, or if it runs on another host. */
-int setup_disk_may_rejoin(const struct setup *s, const json_t *leader, const char *dir, uint64_t store);
+int setup_disk_may_rejoin(const struct setup *s, const struct meta_status *leader, const char *dir, uint64_t store);
 /* Refuses @dir as the place for a new node if it belongs to this cluster, and says how it can rejoin through @host. */
-int setup_disk_not_ours(const struct setup *s, const json_t *leader, const char *dir, const char *host);
+int setup_disk_not_ours(const struct setup *s, const struct meta_status *leader, const char *dir, const char *host);
 
 /* ---- setup_fast.c: nothing here changes a file; each returns 0, or an exit status after printing the reason ---- */
 

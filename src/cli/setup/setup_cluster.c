@@ -18,11 +18,8 @@ struct meta_change_result setup_change(const struct setup *s, const struct tool_
 {
     struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
     struct meta_change_result c = {0};
-    struct rpc_wait w;
 
-    rpc_wait_begin(&w, s->env);
-    meta_change_start(s->env, m, &body, &c, rpc_wait_done, &w);
-    rpc_wait(&w);
+    RPC_AWAIT(s->env, meta_change_start, s->env, m, &body, &c);
     return c;
 }
 
@@ -34,7 +31,7 @@ uint32_t setup_server_at(const struct setup *s, const char *endpoint)
 
     tool_members_add(&m, 0, endpoint);
     tool_status_ask(s->env, &m, PROBE_MS, &t);
-    id = (uint32_t)json_u64(t.docs[0], "id", 0);
+    id = t.servers[0].id;
     tool_status_fini(&t);
     tool_members_fini(&m);
     return id;
@@ -46,8 +43,10 @@ struct tolerance setup_verdict(const struct setup *s, struct tool_members *m)
 
     for (;;) {
         struct tool_status t;
-        struct tolerance verdict = tolerance_of(leader_find(s->env, m, SETUP_FIRST_CONTACT, &t) ? t.docs[t.leader] : NULL, NULL);
+        struct tolerance verdict;
 
+        (void)leader_find(s->env, m, SETUP_FIRST_CONTACT, &t);
+        verdict = tolerance_of(tool_leader(&t), NULL);
         tool_status_fini(&t);
         if (verdict.level >= TOLERANCE_NOT_REDUNDANT || env_now(s->env) - since > (verdict.settling ? SETTLING_NS : UNSETTLED_NS))
             return verdict;

@@ -547,10 +547,9 @@ void setup_pause(const struct setup *s, uint64_t ms)
     rpc_pause(s->env, ms);
 }
 
-bool setup_store_up(const struct setup *s, const json_t *store, uint64_t since)
+bool setup_store_up(const struct setup *s, const struct status_node *store, uint64_t since)
 {
-    return strcmp(json_text(store, "state", ""), "up") == 0 &&
-           json_u64(store, "silent_ms", UINT32_MAX) * NS_PER_MS < env_now(s->env) - since;
+    return store->state == NODE_UP && store->has.silent_ms && store->silent_ms * NS_PER_MS < env_now(s->env) - since;
 }
 
 /* Asks the metadata server at @member to connect back to @own. Returns false if it stops responding, so that the test has no result. */

@@ -2,7 +2,7 @@
 /*
  * Makes JSON values from arbitrary bytes and from timestamps. JSON strings must be UTF-8, and jansson returns NULL for anything else, which
  * makes json_pack() lose the whole object. The names of files, hosts, zones and clusters can contain any bytes, so they must enter a
- * document through these functions.
+ * document through these functions. The two readers at the end are for documents that have no field table (common/status/table.h).
  */
 #pragma once
 
@@ -37,4 +37,19 @@ static inline json_t *json_time(uint64_t ns)
     struct tm tm;
 
     return gmtime_r(&t, &tm) && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &tm) ? json_string(text) : json_null();
+}
+
+/* These return the value of @key in @o, or @otherwise if it is absent or has another type. @o may be NULL. */
+static inline uint64_t json_u64(const json_t *o, const char *key, uint64_t otherwise)
+{
+    const json_t *v = json_object_get(o, key);
+
+    return json_is_integer(v) && json_integer_value(v) >= 0 ? (uint64_t)json_integer_value(v) : otherwise;
+}
+
+static inline const char *json_text(const json_t *o, const char *key, const char *otherwise)
+{
+    const json_t *v = json_object_get(o, key);
+
+    return json_is_string(v) ? json_string_value(v) : otherwise;
 }

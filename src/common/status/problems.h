@@ -101,7 +101,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_DRAINED, "node_drained", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_SYSTEM_DISK, "node_system_disk", STORAGE, INFO, \
       "if it should have a dedicated disk, drain the node, mount the disk and restart the node") \
-    P(PROBLEM_NODE_OLD_VERSION, "node_old_version", STORAGE, INFO, "upgrade or start it; older versions do not preserve data for snapshots") \
+    P(PROBLEM_NODE_OLD_VERSION, "node_old_version", STORAGE, INFO, \
+      "upgrade or start it; older versions do not preserve data for snapshots") \
     /* Redundancy and capacity. */ \
     P(PROBLEM_AT_RISK, "at_risk", CLUSTER, WARNING, NULL) \
     P(PROBLEM_TOO_FEW_NODES, "too_few_nodes", CLUSTER, ERROR, "start the storage nodes that are listed in the configuration") \
@@ -122,7 +123,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_CLIENT_SILENT, "client_silent", CLIENT, INFO, \
       "no action is needed: other clients can take over its files, and its session expires after 7 days. A client that is only " \
       "suspended keeps its unwritten data") \
-    P(PROBLEM_CLIENT_FENCED, "client_fenced", CLIENT, INFO, "stop its applications, and then unmount it and mount it again, or restart it") \
+    P(PROBLEM_CLIENT_FENCED, "client_fenced", CLIENT, INFO, \
+      "stop its applications, and then unmount it and mount it again, or restart it") \
     P(PROBLEM_CLIENT_OLD_VERSION, "client_old_version", CLIENT, INFO, NULL) \
     P(PROBLEM_FILES_UNCLEAN, "files_unclean", CLUSTER, INFO, \
       "no action is needed; the replicas are reconciled in the background, and read-write mounts can use the files in the meantime") \

@@ -56,6 +56,8 @@ STATUS_DEFINE(status_latencies, STATUS_LATENCIES)
 STATUS_DEFINE(status_storage_stats, STATUS_STORAGE_STATS)
 STATUS_DEFINE(node_status, NODE_STATUS)
 STATUS_DEFINE(scrub_status, SCRUB_STATUS)
+STATUS_DEFINE(replication_refusal, REPLICATION_REFUSAL)
+STATUS_DEFINE(replication_plan, REPLICATION_PLAN)
 
 /* ---- replica sets ---- */
 

@@ -9,6 +9,8 @@
  */
 #pragma once
 
+#include <string.h>
+
 #include "common/status/problems.h"
 #include "common/wire/map.h"
 
@@ -62,7 +64,7 @@ STATUS_DECLARE(status_member, STATUS_MEMBER_VIEW)
 STATUS_ENUM(node_state, NODE_STATE_UNKNOWN, NODE_STATES)
 
 #define ADMIN_STATES(W) W(ADMIN_IN, "in") W(ADMIN_DRAIN, "drain") W(ADMIN_MAINTENANCE, "maintenance")
-STATUS_ENUM(admin_state, ADMIN_UNKNOWN, ADMIN_STATES)
+STATUS_ENUM(admin_state, ADMIN_STATE_UNKNOWN, ADMIN_STATES)
 
 /* An older command does not count on a node with a flag that it does not know, so a harmless fact needs a field of its own. */
 #define NODE_FLAGS(W) \
@@ -273,10 +275,16 @@ struct status_daemon {
 
 /* A whole document owns its `json` and its pool, and may be moved by assignment. `invalid` is the key of a malformed field, or NULL. */
 #define STATUS_DOCUMENT struct status_pool pool; const char *invalid;
-#define status_fini(document) (json_decref(TAKE((document)->json)), status_pool_fini(&(document)->pool))
+/* Releases a document, which is zeroed afterwards. */
+#define status_fini(document) \
+    (json_decref((document)->json), status_pool_fini(&(document)->pool), (void)memset(document, 0, sizeof *(document)))
+
+/* The releases whose leaders differ in the fields that they always send. */
+enum status_release { STATUS_RELEASE_0_1, STATUS_RELEASE_0_2, STATUS_RELEASE_0_3 /* or later */ };
 
 /* The parser sorts `stores` by node number, and derives the members below. */
 STATUS_DECLARE(meta_status, META_STATUS, STATUS_DOCUMENT
+               enum status_release release;
                struct status_node_list nodes;                      /* `stores` without those that were replaced */
                struct STATUS_LIST_OF(struct status_daemon) daemons; /* `members`, followed by `nodes` */
                struct STATUS_LIST_OF(struct status_set) sets;)
@@ -310,6 +318,16 @@ STATUS_DECLARE(node_status, NODE_STATUS, STATUS_DOCUMENT)
     F(STORAGE, u64, behind) F(STORAGE, real, speed) F(STORAGE, numbers, verified)
 STATUS_DECLARE(scrub_status, SCRUB_STATUS, STATUS_DOCUMENT)
 
+/* ---- the leader's reply to a dry run of REPLICATION; `capacity_bytes` is null, and so absent, if it is not known ---- */
+
+#define REPLICATION_REFUSAL(F) F(ALWAYS, text, reason) F(ALWAYS, text, text)
+STATUS_DECLARE(replication_refusal, REPLICATION_REFUSAL)
+
+#define REPLICATION_PLAN(F) \
+    F(ALWAYS, u64, data_bytes) F(ALWAYS, u64, copy_bytes) F(ALWAYS, u64, delete_bytes) F(OPTIONAL, u64, capacity_bytes) \
+    F(ALWAYS, list, refusals, replication_refusal)
+STATUS_DECLARE(replication_plan, REPLICATION_PLAN, STATUS_DOCUMENT)
+
 /* NOLINTEND(clang-analyzer-optin.performance.Padding) */
 
 /* ---- parsing ---- */
@@ -333,6 +351,12 @@ const struct status_node *status_find_store(const struct meta_status *leader, ui
 const struct status_problem *status_find_problem(const struct status_problem_list *list, uint64_t node);
 /* Decodes the cluster ID. Returns false, and zeroes @out, if @status has none. */
 bool status_cluster_id(const struct meta_status *status, uint8_t out[16]);
+
+/* Whether a metadata server says that it is not formatted. One that has not replied, or does not say, is not taken to be blank. */
+static inline bool status_is_blank(const struct meta_status *status)
+{
+    return status->has.formatted && !status->formatted;
+}
 
 static inline bool node_has_flag(const struct status_node *n, enum node_flag flag)
 {

@@ -59,9 +59,13 @@ struct status_numbers STATUS_LIST_OF(uint64_t);
 #define STATUS_APPEND(pool, list) \
     ((list).items = status_grow(pool, (list).items, (list).n, sizeof *(list).items), &(list).items[(list).n++])
 void *status_grow(struct status_pool *pool, void *items, size_t n, size_t size);
-#define STATUS_FOREACH(item, list) for (const typeof(*(list).items) *item = (list).items; (list).n && item < (list).items + (list).n; item++)
+#define STATUS_FOREACH(item, list) \
+    for (const typeof(*(list).items) *item = (list).items; (list).n && item < (list).items + (list).n; item++)
 /* Sets an optional field, so that it is written even if it is zero. */
 #define STATUS_SET(object, field, value) ((object)->has.field = true, (object)->field = (value))
+/* Copies a field of a parsed object, if it has it, to the JSON object @to as it was received. */
+#define STATUS_PASS_ON(to, object, field) \
+    ((void)((object)->has.field && json_object_set(to, #field, json_object_get((object)->json, #field))))
 #define STATUS_BIT(value) (1u << (value))
 
 /* ---- enumerations: W(CONSTANT, "word") for each value, after the one for unknown words ---- */

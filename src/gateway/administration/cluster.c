@@ -89,23 +89,24 @@ static void add_flow(json_t *o, const struct mount_rate *m)
                                         "dirty_bytes", (json_int_t)sum.dirty_bytes));
 }
 
+static void extend_mount(json_t *item, uint64_t session, void *arg)
+{
+    const struct gateway *g = arg;
+
+    add_flow(item, flow_of(metrics_cache_rates(g->counted), session));
+}
+
 static void on_mounts(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
-    const json_t *leader = status_cache_mounts(q->g->watch);
-    json_t *doc, *m;
-    size_t i;
+    const struct meta_status *leader = status_cache_mounts(q->g->watch);
 
     if (!still_wanted(q))
         return;
-    if (!leader) {
+    if (leader->present)
+        exchange_json(q->x, 200, doc_mounts(leader, extend_mount, q->g));
+    else
         no_leader(q->x);
-        return;
-    }
-    doc = doc_mounts(leader);
-    json_array_foreach(json_object_get(doc, "mounts"), i, m)
-        add_flow(m, flow_of(metrics_cache_rates(q->g->counted), json_u64(m, "session", 0)));
-    exchange_json(q->x, 200, doc);
 }
 
 static void on_again(struct env_timer *t)
@@ -174,15 +175,15 @@ static void on_serves_s3(struct status_waiter *w, const char *json)
 }
 
 /* The names in ?hosts=, which is a comma-separated list. */
-static json_t *hosts_of(const struct exchange *x)
+static struct status_texts hosts_of(const struct exchange *x, struct status_pool *pool)
 {
     const char *list = exchange_argument(x, "hosts");
-    json_t *hosts = json_array();
+    struct status_texts hosts = {0};
 
     for (; list && *list; list += *list == ',') {
         size_t n = strcspn(list, ",");
 
-        json_array_append_new(hosts, json_any(list, n));
+        *STATUS_APPEND(pool, hosts) = status_keep(pool, text_to_utf8(list, n));
         list += n;
     }
     return hosts;
@@ -191,22 +192,25 @@ static json_t *hosts_of(const struct exchange *x)
 static void on_ok_to_stop(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
-    json_t *hosts = q->x ? hosts_of(q->x) : NULL;
-    bool early = false;
-    json_t *answer = q->x ? tolerance_ok_to_stop(&status_cache_report(q->g->watch)->s, hosts, q->began, &early) : NULL;
-    const char *unknown = json_string_value(json_array_get(json_object_get(answer, "unknown"), 0));
+    struct status_pool pool = {0};
+    struct stop_answer answer = {0};
 
-    if (early) {
+    if (q->x) {
+        struct status_texts hosts = hosts_of(q->x, &pool);
+
+        answer = tolerance_ok_to_stop(&status_cache_report(q->g->watch)->s, &hosts, q->began);
+    }
+    if (answer.early) {
         env_timer_set(q->g->env, &q->again, env_now(q->g->env) + AGAIN_NS);
     } else if (still_wanted(q)) {
-        if (unknown)
+        if (answer.unknown.n)
             exchange_error(q->x, 400, "bad_parameter", "use the hosts of the endpoints in /api/v1/status, meta.ID or storage.ID",
-                           "%s matches no server or daemon of this cluster", unknown);
+                           "%s matches no server or daemon of this cluster", answer.unknown.items[0]);
         else
-            exchange_json(q->x, json_is_true(json_object_get(answer, "ok")) ? 200 : 409, json_incref(answer));
+            exchange_json(q->x, answer.ok ? 200 : 409, status_write(stop_answer_schema(), &answer, STATUS_ALWAYS));
     }
-    json_decref(answer);
-    json_decref(hosts);
+    status_fini(&answer);
+    status_pool_fini(&pool);
 }
 
 static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_waiter *w, const char *json),
@@ -227,17 +231,17 @@ static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_
 
 static json_t *nodes(struct gateway *g TC_UNUSED, const struct report *r)
 {
-    return r->leader ? doc_nodes(r->leader) : NULL;
+    return r->leader->present ? doc_nodes(r->leader) : NULL;
 }
 
 static json_t *members(struct gateway *g TC_UNUSED, const struct report *r)
 {
-    struct report own = {.m = r->m, .s = r->s, .leader = r->leader, .problems = json_array()};
+    struct report own = {.m = r->m, .s = r->s}; /* It borrows both. */
     json_t *o;
 
-    report_members(&own);
+    report_conclude_servers(&own);
     o = doc_members(&own);
-    json_decref(own.problems);
+    status_pool_fini(&own.pool);
     return o;
 }
 
@@ -248,7 +252,7 @@ static json_t *health(struct gateway *g, const struct report *r)
 
 static json_t *repair(struct gateway *g TC_UNUSED, const struct report *r)
 {
-    return r->leader ? doc_repair(r->leader) : NULL;
+    return r->leader->present ? doc_repair(r->leader) : NULL;
 }
 
 static json_t *clocks(struct gateway *g TC_UNUSED, const struct report *r)
@@ -262,13 +266,12 @@ static json_t *checkpoint(struct gateway *g TC_UNUSED, const struct report *r)
     json_t *list = json_array();
 
     for (unsigned i = 0; i < r->s.n; i++) {
-        const json_t *d = r->s.docs[i];
+        const struct meta_status *d = &r->s.servers[i];
 
-        if (d)
-            json_array_append_new(list, json_pack("{s:I, s:s, s:I, s:I, s:I}", "id", (json_int_t)json_u64(d, "id", 0), "endpoint",
-                                                  r->m->endpoints[i], "index", (json_int_t)json_u64(d, "checkpoint", 0), "applied",
-                                                  (json_int_t)json_u64(d, "applied", 0), "log_bytes",
-                                                  (json_int_t)json_u64(d, "log_bytes", 0)));
+        if (d->present)
+            json_array_append_new(list, json_pack("{s:I, s:s, s:I, s:I, s:I}", "id", (json_int_t)d->id, "endpoint",
+                                                  r->m.endpoints[i], "index", (json_int_t)d->checkpoint, "applied",
+                                                  (json_int_t)d->applied, "log_bytes", (json_int_t)d->log_bytes));
     }
     return json_pack("{s:o}", "members", list);
 }
@@ -276,11 +279,12 @@ static json_t *checkpoint(struct gateway *g TC_UNUSED, const struct report *r)
 /* The document of the compatibility route /status, which adds "is_leader" to each metadata server. */
 static json_t *old_status(struct gateway *g TC_UNUSED, const struct report *r)
 {
-    json_t *o = report_json(r), *m;
+    json_t *o = report_json(r), *list = report_members_json(r), *m;
     size_t i;
 
-    json_array_foreach(json_object_get(o, "members"), i, m)
+    json_array_foreach(list, i, m)
         json_object_set_new(m, "is_leader", json_boolean((int)i == r->s.leader));
+    json_object_set_new(o, "members", list);
     return o;
 }
 

@@ -116,10 +116,10 @@ static void node_say(struct node_act *a)
 static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
-    const json_t *s = leader_node(status_cache_leader(a->g->watch)->leader, a->progress.node);
+    const struct status_node *n = status_find_node(status_cache_leader(a->g->watch)->leader, a->progress.node);
 
-    a->progress.first = json_u64(s, "pgs", 0) + json_u64(s, "coming", 0);
-    a->progress.begun = s != NULL;
+    a->progress.first = n ? n->pgs + n->coming : 0;
+    a->progress.begun = n != NULL;
     a->waiter.fn = on_look;
     node_say(a);
 }
@@ -142,7 +142,7 @@ static void on_look(struct status_waiter *w, const char *json TC_UNUSED)
     const struct report *r = status_cache_leader(a->g->watch);
     struct node_progress *p = &a->progress;
 
-    if (r->leader)
+    if (r->leader->present)
         node_progress_update(p, r->leader);
     if (a->stopped) {
         node_end(a, "stopped monitoring; the operation continues in the background");
@@ -319,8 +319,10 @@ struct checkpoint_act {
 static void on_checkpoint(void *arg)
 {
     struct checkpoint_act *a = arg;
+    json_t *members = status_write_list(meta_checkpoint_schema(), a->c.servers.items, a->c.servers.n);
 
-    job_end(a->job, a->c.good ? 200 : 503, json_pack("{s:b, s:o}", "complete", a->c.good == a->c.n, "members", a->c.list));
+    job_end(a->job, a->c.good ? 200 : 503, json_pack("{s:b, s:o}", "complete", a->c.good == a->c.servers.n, "members", members));
+    status_pool_fini(&a->c.pool);
     free(a);
 }
 

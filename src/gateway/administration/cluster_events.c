@@ -37,12 +37,13 @@ static void on_over(void *op)
 static void on_status(void *arg)
 {
     struct events_request *r = arg;
-    json_t *doc = r->x ? events_document(&r->status, &r->query, env_realtime(r->g->env)) : NULL;
+    struct events_history h = {0};
 
-    if (doc)
-        exchange_json(r->x, 200, doc);
+    if (r->x && events_merge(&r->status, &r->query, env_realtime(r->g->env), &h))
+        exchange_json(r->x, 200, events_json(&h));
     else if (r->x)
         exchange_error(r->x, 503, "unavailable", "/api/v1/status lists the cluster's problems", "%s", events_why_none(&r->status));
+    free(h.events.items);
     r->g->events_requests--;
     tool_status_fini(&r->status);
     tool_members_fini(&r->members);

@@ -73,20 +73,20 @@ static struct behind behind_of(const struct scrub_servers *s)
     struct behind b = {.stores = json_array()};
 
     for (unsigned i = 0; i < s->n_stores; i++) {
-        const json_t *doc = s->docs[i];
+        const struct scrub_status *report = &s->reports[i];
         json_t *o = json_pack("{s:I}", "node", (json_int_t)s->nodes[i]);
 
-        if (!doc) {
+        if (!report->present) {
             b.silent++;
             json_object_set_new(o, "error", json_string(tc_strerror(s->statuses[i])));
-        } else if (!json_object_get(doc, "behind")) {
+        } else if (!report->has.behind) {
             json_object_set_new(o, "message",
                                 json_string("this node runs an older release, which compares its replicas automatically every 10 minutes"));
         } else {
-            json_object_set(o, "behind", json_object_get(doc, "behind"));
-            json_object_set(o, "speed", json_object_get(doc, "speed"));
-            b.chunks += json_u64(doc, "behind", 0);
-            b.speed += json_number_value(json_object_get(doc, "speed"));
+            STATUS_PASS_ON(o, report, behind);
+            STATUS_PASS_ON(o, report, speed);
+            b.chunks += report->behind;
+            b.speed += report->speed;
         }
         json_array_append_new(b.stores, o);
     }
@@ -105,14 +105,14 @@ static json_t *behind_json(const struct behind *b)
 
 static json_t *recovery_json(const struct store_act *a)
 {
-    const json_t *leader = storage_query_leader(&a->d), *pgs = json_object_get(leader, "pgs");
+    const struct meta_status *leader = storage_query_leader(&a->d);
     struct behind b = behind_of(a->s);
     json_t *o = behind_json(&b);
-    json_int_t moving = (json_int_t)json_u64(pgs, "moving", 0), lacking = (json_int_t)json_u64(pgs, "degraded", 0),
-               unavailable = (json_int_t)json_u64(pgs, "unavailable", 0), unclean = (json_int_t)json_u64(leader, "unclean", 0);
+    json_int_t moving = (json_int_t)leader->pgs.moving, lacking = (json_int_t)leader->pgs.degraded,
+               unavailable = (json_int_t)leader->pgs.unavailable, unclean = (json_int_t)leader->unclean;
 
     json_object_set_new(o, "recovering", json_boolean(b.chunks || moving || lacking || unavailable || unclean));
-    json_object_set_new(o, "groups", json_pack("{s:I, s:I, s:I, s:I}", "total", (json_int_t)json_u64(pgs, "total", 0), "moving", moving,
+    json_object_set_new(o, "groups", json_pack("{s:I, s:I, s:I, s:I}", "total", (json_int_t)leader->pgs.total, "moving", moving,
                                                "lacking_a_copy", lacking, "without_quorum", unavailable));
     json_object_set_new(o, "unclean_files", json_integer(unclean));
     return o;
@@ -206,16 +206,16 @@ static void on_said(void *arg)
 }
 
 /* Returns true if the node is up and has its data. Otherwise it fails the job. */
-static bool may_recover(struct store_act *a, const json_t *node)
+static bool may_recover(struct store_act *a, const struct status_node *node)
 {
     unsigned n = (unsigned)a->node;
 
-    if (leader_awaits_replace(storage_query_leader(&a->d), n))
+    if (status_find_problem(&storage_query_leader(&a->d)->newcomers, n))
         job_failed(a->job, 409, "is_empty", "if its disk is lost, replace it with POST /api/v1/nodes/N/replace",
                    "node %u was started with an empty data directory", n);
-    else if (strcmp(json_text(node, "state", ""), "up") != 0)
+    else if (!node || node->state != NODE_UP)
         job_failed(a->job, 409, "is_down", "start tercet-storage on its host, with an empty data directory if the disk is lost",
-                   "node %u (%s) is down, and the gateway cannot start it", n, json_text(node, "endpoint", "?"));
+                   "node %u (%s) is down, and the gateway cannot start it", n, node ? node->endpoint : "?");
     else
         return true;
     return false;
@@ -223,18 +223,17 @@ static bool may_recover(struct store_act *a, const json_t *node)
 
 static void recover(struct store_act *a)
 {
-    const json_t *node = leader_node(storage_query_leader(&a->d), a->node);
-    const char *admin = json_text(node, "admin", "in");
+    const struct status_node *node = status_find_node(storage_query_leader(&a->d), a->node);
 
     if (!may_recover(a, node)) {
         act_free(a);
         return;
     }
-    if (strcmp(admin, "in") == 0)
+    if (node->admin == ADMIN_IN)
         ask(a, SCRUB_COMPARE);
     else
         node_admin_start(a->g->env, status_cache_servers(a->g->watch), (uint32_t)a->node,
-                         strcmp(admin, "drain") == 0 ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
+                         node->admin == ADMIN_DRAIN ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
 }
 
 /* ---- starting a job ---- */

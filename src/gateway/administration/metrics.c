@@ -22,7 +22,7 @@ struct metrics_cache {
     const struct tool_members *m;
     struct metrics_waiter *waiters;
     bool asking;
-    json_t *facts;
+    struct facts *facts;
     uint64_t fresh_until;
     struct env_task give;
     struct history *history;
@@ -44,11 +44,11 @@ static void on_give(struct env_task *t)
     give(container_of(t, struct metrics_cache, give));
 }
 
-static void on_facts(void *arg, json_t *facts)
+static void on_facts(void *arg, struct facts *facts)
 {
     struct metrics_cache *c = arg;
 
-    json_decref(c->facts);
+    facts_free(c->facts);
     c->facts = facts;
     c->asking = false;
     c->fresh_until = env_now(c->env) + FRESH_NS;
@@ -73,7 +73,7 @@ bool metrics_cache_stop(struct metrics_cache *c)
 void metrics_cache_free(struct metrics_cache *c)
 {
     if (c) {
-        json_decref(c->facts);
+        facts_free(c->facts);
         history_free(c->history);
     }
     free(c);
@@ -105,7 +105,7 @@ struct question {
     struct gateway *g;
     struct exchange *x; /* NULL once the exchange has ended */
     struct metrics_waiter waiter;
-    char *(*answer)(const struct question *q, const json_t *facts); /* builds the response, which the caller frees */
+    char *(*answer)(const struct question *q, const struct facts *facts); /* builds the response, which the caller frees */
     const char *type;
     bool json, answered, measured;
     struct mount_stats load; /* the statistics of the benchmark */
@@ -121,7 +121,7 @@ static void on_over(void *op)
         free(q);
 }
 
-static void on_counted(struct metrics_waiter *w, const json_t *facts)
+static void on_counted(struct metrics_waiter *w, const struct facts *facts)
 {
     struct question *q = container_of(w, struct question, waiter);
     char *text;
@@ -137,8 +137,8 @@ static void on_counted(struct metrics_waiter *w, const json_t *facts)
     free(text);
 }
 
-static struct question *question_new(struct gateway *g, struct exchange *x, char *(*answer)(const struct question *q, const json_t *facts),
-                                     const char *type)
+static struct question *question_new(struct gateway *g, struct exchange *x,
+                                     char *(*answer)(const struct question *q, const struct facts *facts), const char *type)
 {
     static const struct exchange_ops ops = {.over = on_over};
     struct question *q = tc_calloc(1, sizeof *q);
@@ -190,7 +190,7 @@ static void add_load(struct metrics *m, const struct gateway *g)
     add_per_port(m, g, http->stalled, s3->stalled);
 }
 
-static char *say_metrics(const struct question *q, const json_t *facts)
+static char *say_metrics(const struct question *q, const struct facts *facts)
 {
     struct metrics *m = metrics_new(q->json);
 
@@ -212,7 +212,7 @@ static void get_metrics(struct gateway *g, struct exchange *x, const struct exch
     metrics_cache_get(g->counted, &q->waiter);
 }
 
-static char *say_tradeoffs(const struct question *q, const json_t *facts)
+static char *say_tradeoffs(const struct question *q, const struct facts *facts)
 {
     json_t *doc = tradeoffs_json(facts, q->measured ? &q->load : NULL, q->seconds);
     char *text = json_dumps(doc, JSON_INDENT(2));

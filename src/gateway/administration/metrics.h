@@ -18,7 +18,7 @@ struct mount_rates;
 
 /* A caller that waits for the facts. Set @fn, and keep the struct alive until @fn has been called. @fn only borrows @facts. */
 struct metrics_waiter {
-    void (*fn)(struct metrics_waiter *w, const json_t *facts);
+    void (*fn)(struct metrics_waiter *w, const struct facts *facts);
     struct metrics_waiter *next;
 };
 

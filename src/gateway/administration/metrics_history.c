@@ -72,13 +72,11 @@ static void day_add(struct history *h)
 }
 
 /* Adds to @sum the syncs that the server @name has made since its previous report. */
-static void journal_take(struct history *h, const char *name, const json_t *told, struct stats_hist *sum)
+static void journal_take(struct history *h, const char *name, const struct stats_hist *told, struct stats_hist *sum)
 {
-    struct stats_hist now = facts_hist(told), fresh = now;
+    struct stats_hist now = *told, fresh = now;
     struct journal_seen *j = NULL;
 
-    if (!told)
-        return;
     for (unsigned i = 0; i < h->n_journals && !j; i++)
         j = strcmp(h->journals[i].name, name) == 0 ? &h->journals[i] : NULL;
     if (j) {
@@ -93,22 +91,22 @@ static void journal_take(struct history *h, const char *name, const json_t *told
     j->last = now;
 }
 
-static struct stats_hist syncs(struct history *h, const json_t *facts)
+static struct stats_hist syncs(struct history *h, const struct facts *facts)
 {
-    const json_t *members = json_object_get(json_object_get(facts, "status"), "members"), *e;
+    const struct tool_status *s = &facts->report.s;
     struct stats_hist sum = {0};
-    const char *node;
     char name[32];
-    json_t *s;
-    size_t i;
 
-    json_array_foreach(members, i, e)
-    {
-        snprintf(name, sizeof name, "meta-%" PRIu64, json_u64(e, "id", 0));
-        journal_take(h, name, json_object_get(json_object_get(json_object_get(e, "status"), "stats"), "sync_seconds"), &sum);
+    for (const struct meta_status *d = s->servers; d < s->servers + s->n; d++) {
+        snprintf(name, sizeof name, "meta-%u", d->id);
+        if (d->stats.present)
+            journal_take(h, name, &d->stats.sync_seconds, &sum);
     }
-    json_object_foreach(json_object_get(facts, "stores"), node, s)
-        journal_take(h, node, json_object_get(json_object_get(s, "stats"), "sync_seconds"), &sum);
+    STATUS_FOREACH(n, facts->nodes) {
+        snprintf(name, sizeof name, "storage-%u", n->node);
+        if (n->stats.present)
+            journal_take(h, name, &n->stats.sync_seconds, &sum);
+    }
     return sum;
 }
 
@@ -119,19 +117,19 @@ static void add_point(struct history *h, const float *point)
         day_add(h);
 }
 
-static void on_facts(struct metrics_waiter *w, const json_t *facts)
+static void on_facts(struct metrics_waiter *w, const struct facts *facts)
 {
     struct history *h = container_of(w, struct history, waiter);
-    const json_t *leader = facts_leader(facts);
+    const struct meta_status *leader = facts->report.leader;
     struct stats_hist sync = syncs(h, facts);
-    uint64_t quorum = json_u64(leader, "w", 0);
+    uint64_t quorum = leader->w;
     struct rate_sum sum = {0};
     float point[SERIES];
 
     h->asking = false;
     for (unsigned s = 0; s < SERIES; s++)
         point[s] = -1;
-    if (leader) {
+    if (leader->present) {
         mount_rates_update(&h->flow, facts, env_now(h->env));
         for (unsigned i = 0; i < h->flow.n; i++)
             rate_sum_add(&sum, &h->flow.mounts[i]);

@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Runs the checks of `tercet status`, and builds its JSON document (see report.h). The checks of the cluster as a whole and of its clients
+ * are here, and the other report_*.c files have the rest.
+ */
+#include "admin/report.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/text.h"
+
+#define MOUNT_ASLEEP_MS 3600000u /* a client that is silent for longer is not reported, unless it was writing */
+
+void report_init(struct report *r, const struct tool_members *m)
+{
+    *r = (struct report){.s.leader = -1, .leader = meta_status_none()};
+    tool_members_copy(m, &r->m);
+}
+
+void report_fini(struct report *r)
+{
+    status_pool_fini(&r->pool);
+    tool_status_fini(&r->s);
+    tool_members_fini(&r->m);
+}
+
+/* ---- wording ---- */
+
+const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES])
+{
+    const char *port;
+
+    if (endpoint_split(endpoint, out, &port) < 0)
+        snprintf(out, HOST_MAX_BYTES, "%s", endpoint);
+    return out;
+}
+
+/* Whether the leader hears any daemon on @machine. */
+static bool machine_responds(const struct meta_status *leader, const char *machine)
+{
+    char name[MACHINE_NAME_SIZE];
+
+    STATUS_FOREACH(d, leader->daemons) {
+        tolerance_machine(d->endpoint, name);
+        if (strcmp(name, machine) == 0 && (d->node ? d->node->state == NODE_UP : tolerance_server_heard(leader, d->member)))
+            return true;
+    }
+    return false;
+}
+
+const char *report_look_at(struct report *r, const char *daemon, uint32_t id, const char *endpoint)
+{
+    char machine[MACHINE_NAME_SIZE], host[HOST_MAX_BYTES];
+    const char *lost = "";
+
+    tolerance_machine(endpoint, machine);
+    if (r->leader->present && strcmp(machine, "localhost") != 0 && !machine_responds(r->leader, machine))
+        lost = report_text(r, ". If that server is permanently lost, run `tercet join HOST DIR... --replace=%s` on its replacement. If "
+                           "only its address has changed, run `tercet set-address` on it", machine);
+    return report_text(r, "on %s, check `systemctl status %s@%u` and `journalctl -u %s@%u -n 20`; without systemd, start it with `%s "
+                       "--config=%s --id=%u`%s", report_host(endpoint, host), daemon, id, daemon, id, daemon,
+                       r->m.config ? r->m.config->path : "FILE", id, lost);
+}
+
+/* ---- checks ---- */
+
+void report_relay(struct report *r, const struct status_problem_list *list)
+{
+    STATUS_FOREACH(p, *list)
+        *STATUS_APPEND(&r->pool, r->problems) = (struct status_problem){
+            .severity = p->severity == SEVERITY_INFO ? SEVERITY_INFO : SEVERITY_WARNING, .what = p->what, .cure = p->cure,
+            .code = p->code, .code_text = p->code_text, .subject = p->subject};
+}
+
+static const char *quoted(struct report *r, const char *name)
+{
+    return status_keep(&r->pool, text_quote(name, strlen(name)));
+}
+
+static void check_clients(struct report *r)
+{
+    STATUS_FOREACH(c, r->leader->silent_sessions) {
+        if ((c->writing || c->silent_ms <= MOUNT_ASLEEP_MS) && !c->locked_out) /* That is reported with the cluster key. */
+            problem_add(r, PROBLEM_CLIENT_SILENT, 0, "client %s has not responded for %" PRIu64 " s; it had %" PRIu64 " files open for "
+                        "writing", quoted(r, c->client), c->silent_ms / 1000, c->writing)->subject.name = c->client;
+    }
+    STATUS_FOREACH(name, r->leader->fenced_clients)
+        problem_add(r, PROBLEM_CLIENT_FENCED, 0, "client %s is read-only because it was evicted or has lost a lock", quoted(r, *name))
+            ->subject.name = *name;
+}
+
+static void check_cluster(struct report *r)
+{
+    const struct meta_status *leader = r->leader;
+
+    report_space(r);
+    report_storage(r);
+    if (r->tolerance.level == TOLERANCE_AT_RISK)
+        problem_add(r, PROBLEM_AT_RISK, 0, "%s", r->tolerance.text)->cure = r->tolerance.action;
+    check_clients(r);
+    report_relay(r, &leader->quotas_over);
+    report_relay(r, &leader->snapshots.problems);
+    report_relay(r, &leader->backup.problems);
+    report_relay(r, &leader->replication.problems);
+    report_relay(r, &leader->salvage.problems);
+    report_relay(r, &leader->cluster_key.problems);
+    if (leader->open_to_all)
+        problem_add(r, PROBLEM_AUTH_DISABLED, 0, "authentication is disabled: anyone who can reach the cluster's ports can read and modify "
+                    "all data");
+}
+
+/* Problems of the same severity keep the order in which they were found. */
+static void sort_problems(struct report *r)
+{
+    struct status_problem_list found = r->problems;
+
+    r->problems = (struct status_problem_list){0};
+    for (enum severity severity = SEVERITY_ERROR; severity >= SEVERITY_INFO; severity--) {
+        STATUS_FOREACH(p, found) {
+            if (p->severity == severity)
+                *STATUS_APPEND(&r->pool, r->problems) = *p;
+        }
+    }
+    ASSERT(r->problems.n == found.n);
+    r->unhealthy = found.n && r->problems.items[0].severity > SEVERITY_INFO;
+}
+
+void report_conclude_servers(struct report *r)
+{
+    r->leader = tool_leader(&r->s);
+    report_members(r);
+    sort_problems(r);
+}
+
+/* A leader that doubts its history takes no heartbeats, so what it says about the storage nodes means nothing. */
+void report_conclude(struct report *r)
+{
+    report_conclude_servers(r);
+    r->tolerance = tolerance_of(r->leader, &r->s);
+    if (r->leader->history == HISTORY_STATE_OUTDATED)
+        problem_add(r, PROBLEM_METADATA_OUTDATED, 0, "the metadata is out of date: the storage nodes have seen later changes, as after a "
+                    "system disk was restored from an image. Nothing is served until it has been recovered");
+    else if (r->leader->has.history)
+        problem_add(r, PROBLEM_METADATA_UNVERIFIED, 0, "the metadata servers have restarted, and are waiting to compare their metadata "
+                    "with the storage nodes");
+    else if (r->leader->present)
+        check_cluster(r);
+    sort_problems(r);
+}
+
+/* ---- JSON ---- */
+
+json_t *report_problems_json(const struct report *r)
+{
+    return status_write_list(status_problem_schema(), r->problems.items, r->problems.n);
+}
+
+/* A server's status is passed on as it was received, so that the keys of a newer release are not lost. */
+json_t *report_members_json(const struct report *r)
+{
+    json_t *members = json_array();
+
+    for (unsigned i = 0; i < r->s.n; i++) {
+        json_t *status = json_copy(r->s.servers[i].json);
+
+        json_object_del(status, "replica_sets"); /* thousands of lines in a large cluster */
+        json_array_append_new(members, json_pack("{s:I, s:s, s:b, s:o*, s:s*}", "id", (json_int_t)report_member_id(r, i), "endpoint",
+                                                 r->m.endpoints[i], "answers", status != NULL, "status", status, "error",
+                                                 status ? NULL : tc_strerror(r->s.answers[i].status)));
+    }
+    return members;
+}
+
+json_t *report_json(const struct report *r)
+{
+    json_t *o = json_object();
+
+    report_add_verdict(r, o);
+    json_object_update_new(o, json_pack("{s:o, s:o?, s:o, s:o}", "problems", report_problems_json(r), "leader",
+                                        r->leader->present ? json_integer(r->leader->id) : NULL, "members", report_members_json(r),
+                                        "clocks", report_clocks_json(r)));
+    return o;
+}
