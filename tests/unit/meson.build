@@ -53,6 +53,9 @@ foreach name, deps : unit_tests
     protocol: 'tap', suite: 'unit', timeout: 180, env: sim_dep in deps ? sim_env : unit_env)
 endforeach
 
+test('test-status', executable('test-status', 'test-status.c', dependencies: [check_dep, admin_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env + {'TC_GOLDEN_DIR': meson.project_source_root() / 'tests' / 'golden'})
+
 # random content for any message
 wire_gen_lib = static_library('wire_gen', 'wire-gen.c', include_directories: tests_inc, dependencies: [common_dep])
 test('test-wire',
