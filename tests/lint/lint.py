@@ -71,6 +71,20 @@ IMPURE = re.compile(r'(?<![\w.>])(time|clock_gettime|gettimeofday|rand|random|sr
                     r'|fdatasync|getpid)\(')
 BANNED = re.compile(r'(?<![\w.>])(sprintf|vsprintf|gets|strtok|alloca|system|popen|tmpnam|mktemp|strncat)\(')
 
+# Status documents are read through the structs of src/common/status, so that a misspelled key is a compile error. Only these files, which
+# handle other JSON or use objects as sets, may look up a key. Even they may not do so in the member `json` of a parsed struct.
+KEY_READ = re.compile(r'\b(json_(u64|text|object_getn?|unpack\w*))\(([^,]*)')
+KEY_READERS = (
+    'src/common/base/json_any.h', 'src/common/status/',
+    'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
+    'src/cli/cluster/cmd_recover.c', 'src/cli/cluster/cmd_salvage.c', 'src/cli/cluster/recover_report.c',  # the saved report
+    'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/server/server_uptime.c',  # sets
+    'src/meta/server/server_replication.c',  # the assessment of a change
+    'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
+    'src/gateway/administration/cluster_files.c',
+    'src/csi/controller/command.c',  # the output of commands
+)
+
 LINE_MAX = 140  # the style asks for 100; this is where it hurts
 FILE_MAX = 1000
 
@@ -159,6 +173,13 @@ def check_lookups(path, code):
         m = DIRECT_LOOKUP.search(line)
         if m:
             complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses src/pathfs')
+
+
+def check_key_reads(path, code):
+    for n, line in enumerate(code.split('\n'), 1):
+        for m in KEY_READ.finditer(line):
+            if not path.startswith(KEY_READERS) or (re.search(r'(\.|->)json$', m.group(3)) and not path.startswith('src/common/')):
+                complain('layers', f'{path}:{n}', f'{m.group(1)}() reads JSON by key; use a field table (common/status/table.h)')
 
 
 def check_purity(path, code):
@@ -256,6 +277,7 @@ def main():
             if path.startswith('src/client/'):
                 check_client_parts(path, text)
             check_lookups(path, code)
+            check_key_reads(path, code)
             check_purity(path, code)
         check_form(path, text, code)
     check_client_calls()
