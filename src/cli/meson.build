@@ -43,7 +43,6 @@ cli_sources = files(
   'dispatch/dispatch.c',
   'dispatch/help.c',
   'dispatch/table.c',
-  'files/cluster_query.c',
   'files/cmd_clone.c',
   'files/cmd_quota.c',
   'files/cmd_snapshot.c',

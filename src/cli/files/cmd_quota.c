@@ -13,8 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cli/cluster/data.h"
-#include "cli/files/cluster_query.h"
+#include "cli/files/cmd_usage.h"
 #include "common/auth/own_key.h"
 
 static struct {
@@ -22,8 +21,11 @@ static struct {
 } given;
 
 struct quota_list {
-    struct cluster_query source;
-    json_t *quotas; /* those that have been listed */
+    struct context *c;
+    const char *dir; /* as given; NULL for the whole cluster */
+    char *real;      /* its canonical path, and its status */
+    struct stat st;
+    json_t *quotas;  /* those that have been listed */
 };
 
 /* ---- set, remove ---- */
@@ -55,7 +57,7 @@ static int change_failed(const struct context *c, int err)
         return cli_fail(c->cli, FAIL_KEY, "changing a quota requires an admin key, and %s is not one. On a server, run 'tercet key add "
                         "NAME --admin > admin.key', copy that file here and add --key=admin.key", cli_quote(own_key_path()));
     default:
-        return usage_query_failed(c, c->cli->args[0], err);
+        return usage_failed(c, c->cli->args[0], err);
     }
 }
 
@@ -157,7 +159,7 @@ static void list_item(struct quota_list *l, const struct usage_item *i, const ch
     char used[16], soft[16], hard[16], files[32], soft_files[32], hard_files[32], from[TIME_TEXT], to[TIME_TEXT];
 
     json_array_append_new(l->quotas, item_json(i, path));
-    if (l->source.c->json)
+    if (l->c->json)
         return;
     if (json_array_size(l->quotas) == 1)
         printf(row, "USED", "SOFT", "HARD", "FILES", "SOFT FILES", "HARD FILES", "DIRECTORY");
@@ -171,57 +173,57 @@ static void list_item(struct quota_list *l, const struct usage_item *i, const ch
                format_time(since + QUOTA_GRACE_NS, to));
 }
 
-static bool has_inode(const char *path, dev_t dev, uint64_t ino)
+static bool has_inode(const struct quota_list *l, const char *path, uint64_t ino)
 {
     struct stat st;
 
-    return lstat(path, &st) == 0 && st.st_dev == dev && st.st_ino == ino;
+    return lstat(path, &st) == 0 && st.st_dev == l->st.st_dev && st.st_ino == ino;
 }
 
-/* The quotas on @dir, a canonical path, and on its parents, outermost first. */
-static int list_above(struct quota_list *l, const char *dir, dev_t dev)
+/* The quotas on the directory and on its parents, outermost first. */
+static int list_above(struct quota_list *l)
 {
     struct usage_res res = {0};
-    int r = cluster_query_usage(&l->source, &(struct usage_req){.ino = l->source.ino, .above = true}, &res);
+    int r = usage_ask(l->c, l->dir, &(struct usage_req){.ino = l->st.st_ino, .above = true}, &res);
 
     if (r == 0 && !res.above)
-        return cli_fail(l->source.c->cli, FAIL_REFUSED, "cannot list the quotas of one directory from inside a container, or with a "
+        return cli_fail(l->c->cli, FAIL_REFUSED, "cannot list the quotas of one directory from inside a container, or with a "
                         "metadata leader of an older version; use df, or tercet quota list without a directory");
     for (uint32_t k = r == 0 ? res.items.n : 0; k > 1; k--) {
         const struct usage_item *i = &res.items.items[k - 1];
-        char *path = tc_strdup(dir), *slash;
+        char *path = tc_strdup(l->real), *slash;
 
         for (uint32_t up = 0; up < i->up && (slash = strrchr(path, '/')); up++)
             *slash = '\0';
-        list_item(l, i, has_inode(path, dev, i->ino) ? path : NULL);
+        list_item(l, i, has_inode(l, path, i->ino) ? path : NULL);
         free(path);
     }
     return r;
 }
 
 /* The mount may start anywhere in the cluster, so each tail of the quota's path is tried. The caller frees the result, if any. */
-static char *path_below(const char *dir, dev_t dev, const struct usage_item *i)
+static char *path_below(const struct quota_list *l, const struct usage_item *i)
 {
     for (uint32_t at = 0; at + 1 < i->path.n; at++) {
-        char *path = i->path.p[at] == '/' ? tc_asprintf("%s%.*s", dir, (int)(i->path.n - at), i->path.p + at) : NULL;
+        char *path = i->path.p[at] == '/' ? tc_asprintf("%s%.*s", l->real, (int)(i->path.n - at), i->path.p + at) : NULL;
 
-        if (path && has_inode(path, dev, i->ino))
+        if (path && has_inode(l, path, i->ino))
             return path;
         free(path);
     }
     return NULL;
 }
 
-/* All quotas of the cluster, or with @dir those below it. */
-static int list_all(struct quota_list *l, const char *dir, dev_t dev)
+/* All quotas of the cluster, or those below the directory. */
+static int list_all(struct quota_list *l)
 {
     struct usage_req req = {.quotas = true};
     struct usage_res res = {0};
     int r;
 
-    while ((r = cluster_query_usage(&l->source, &req, &res)) == 0 && res.items.n) {
+    while ((r = usage_ask(l->c, l->dir, &req, &res)) == 0 && res.items.n) {
         for (const struct usage_item *i = res.items.items; i < res.items.items + res.items.n; i++) {
-            char *path = dir ? path_below(dir, dev, i) : tc_asprintf("%.*s", (int)i->path.n, i->path.p);
+            char *path = l->dir ? path_below(l, i) : tc_asprintf("%.*s", (int)i->path.n, i->path.p);
 
             if (path)
                 list_item(l, i, path);
@@ -230,36 +232,33 @@ static int list_all(struct quota_list *l, const char *dir, dev_t dev)
         }
     }
     if (r == 0 && res.counting)
-        cli_note(l->source.c->cli, "quotas are not enforced until the initial count of the cluster is complete");
+        cli_note(l->c->cli, "quotas are not enforced until the initial count of the cluster is complete");
     return r;
 }
 
 static int list(struct context *c)
 {
     const char *dir = c->cli->n_args ? c->cli->args[0] : NULL;
-    struct quota_list l = {.quotas = json_array()};
-    char *real = dir ? realpath(dir, NULL) : NULL;
-    int r = cluster_query_open(&l.source, c, dir);
-    struct stat st = {0};
+    struct quota_list l = {.c = c, .dir = dir, .real = dir ? realpath(dir, NULL) : NULL, .quotas = json_array()};
+    int r = dir ? tool_dir_inode(c->cli, dir, &(uint64_t){0}) : 0;
 
     if (r == 0 && dir)
-        r = real && stat(real, &st) == 0 ? list_above(&l, real, st.st_dev) : tc_error_from_errno(errno);
+        r = l.real && stat(l.real, &l.st) == 0 ? list_above(&l) : cli_fail_on(c->cli, dir, errno);
     if (r == 0) {
-        r = l.source.fd < 0 ? list_all(&l, real, st.st_dev) : -TC_E_PERM;
+        r = c->env || !dir ? list_all(&l) : -TC_E_PERM; /* A mount does not list them. */
         if (r == -TC_E_PERM && dir) {
             cli_note(c->cli, "quotas on subdirectories are listed only for root, with a key for the whole cluster");
             r = 0;
         }
     }
     if (r)
-        r = usage_query_failed(c, dir, r);
+        r = usage_failed(c, dir, r);
     else if (c->json)
         json_print(json_incref(l.quotas));
     else if (json_array_size(l.quotas) == 0)
         printf("No quotas %s%s.\n", dir ? "apply to " : "are set", dir ? cli_quote(dir) : "");
-    cluster_query_close(&l.source);
     json_decref(l.quotas);
-    free(real);
+    free(l.real);
     return r;
 }
 

@@ -3,10 +3,38 @@
  * tercet usage DIR...: prints the total apparent size and the number of files and directories below each directory, as text or JSON. The
  * metadata leader maintains these totals (PROTOCOL 15.1), so the time does not depend on the size of the tree.
  */
+#include "cli/files/cmd_usage.h"
+
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
-#include "cli/files/cluster_query.h"
+#include "cli/mount/mount_request.h"
+
+int usage_ask(struct context *c, const char *dir, const struct usage_req *req, struct usage_res *res)
+{
+    bool through_mount = dir && !c->env && geteuid() != 0 && !c->servers && !c->cli->key && !c->cli->config_given;
+    int fd = through_mount ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    int r = fd < 0 ? 1 : mount_request(fd, MSG_USAGE, req, res);
+
+    close_fd(&fd);
+    if (r != 1) /* Mounts of earlier releases do not pass this request on. */
+        return r;
+    r = c->env ? 0 : tool_dir_open(c, dir, &(uint64_t){0});
+    return r ? r : context_ask(c, &(struct leader_request){.type = MSG_USAGE, .body = req}, res);
+}
+
+int usage_failed(const struct context *c, const char *dir, int err)
+{
+    if (err > 0)
+        return err;
+    if (err == -TC_E_NOENT && dir)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "%s: the directory is being deleted", cli_quote(dir));
+    if (err == -TC_E_PERM && !c->env) /* The mount has refused, so no key is involved. */
+        return cli_fail_on(c->cli, dir, err);
+    return context_failed(c, dir ? cli_quote(dir) : "cannot list the quotas", err);
+}
 
 /* With --json, the result is appended to @list. */
 static void show(const struct context *c, const char *dir, const struct usage_res *res, json_t *list)
@@ -36,19 +64,19 @@ static void show(const struct context *c, const char *dir, const struct usage_re
 
 static int usage_of(struct context *c, const char *dir, json_t *list)
 {
-    struct cluster_query s;
+    struct usage_req req = {0};
     struct usage_res res = {0};
-    int r = cluster_query_open(&s, c, dir);
+    int r = tool_dir_inode(c->cli, dir, &req.ino);
 
     if (r == 0)
-        r = cluster_query_usage(&s, &(struct usage_req){.ino = s.ino}, &res);
+        r = usage_ask(c, dir, &req, &res);
     if (r == 0)
         r = res.items.n == 1 ? tc_error_from_wire(res.items.items[0].status) : -TC_E_BAD_MESSAGE;
     if (r == 0)
         show(c, dir, &res, list);
     else
-        r = usage_query_failed(c, dir, r);
-    cluster_query_close(&s);
+        r = usage_failed(c, dir, r);
+    context_close(c); /* The next directory may be on another cluster. */
     return r;
 }
 
