@@ -24,8 +24,8 @@ static const char *wanted; /* the value of --restore, or NULL */
 
 /* Where a version is. The file itself has no id, and has a snapshot only once an identical one is folded into it. */
 struct place {
-    char *path, *snapshot; /* its path in a snapshot, and that snapshot's name */
-    uint64_t dir, id;      /* in the trash */
+    const char *path, *snapshot; /* its path in a snapshot, and that snapshot's name */
+    uint64_t dir, id;            /* in the trash */
 };
 
 struct versions {
@@ -38,6 +38,7 @@ struct versions {
     bool knows_keep;            /* false if the caller may not read the directory's trash */
     struct file_version *list;
     size_t n;
+    struct wire_arena places;
     uint32_t seen[4096]; /* the numbers of the snapshots in which a version was found */
     uint32_t n_seen;
     bool is_snapshot; /* a snapshot has the wanted name, whether or not it contains the file */
@@ -50,7 +51,7 @@ static uint64_t ns_of(struct timespec t)
 
 static void add(struct versions *v, struct file_version one, struct place where)
 {
-    struct place *it = tc_malloc(sizeof *it);
+    struct place *it = pool_alloc(&v->places, sizeof *it);
 
     *it = where;
     one.it = it;
@@ -58,24 +59,14 @@ static void add(struct versions *v, struct file_version one, struct place where)
     v->list[v->n++] = one;
 }
 
-static void drop(void *arg)
-{
-    struct place *it = arg;
-
-    free(it->path);
-    free(it->snapshot);
-    free(it);
-}
-
 static void merge(void *newer, void *older)
 {
     struct place *it = newer, *was = older;
 
     if (!it->snapshot) {
-        it->path = TAKE(was->path);
-        it->snapshot = TAKE(was->snapshot);
+        it->path = was->path;
+        it->snapshot = was->snapshot;
     }
-    drop(was);
 }
 
 static struct file_version version_of(const struct stat *st, uint64_t at)
@@ -137,12 +128,12 @@ static void look_into(struct versions *v, const char *dir, const char *rest, con
 
     if (wanted && strlen(wanted) == it->name.n && memcmp(wanted, it->name.p, it->name.n) == 0)
         v->is_snapshot = true;
-    if (!*v->snapdir || lstat(path, &st) < 0 || S_ISDIR(st.st_mode) || !ino_is_view(st.st_ino)) {
-        free(path);
-        return;
+    if (*v->snapdir && lstat(path, &st) == 0 && !S_ISDIR(st.st_mode) && ino_is_view(st.st_ino)) {
+        v->seen[v->n_seen++] = it->k;
+        add(v, version_of(&st, it->made), (struct place){.path = pool_copy(&v->places, path, strlen(path)),
+                                                         .snapshot = pool_copy(&v->places, it->name.p, it->name.n)});
     }
-    v->seen[v->n_seen++] = it->k;
-    add(v, version_of(&st, it->made), (struct place){.path = path, .snapshot = tc_asprintf("%.*s", (int)it->name.n, it->name.p)});
+    free(path);
 }
 
 static int look_from(struct versions *v, int fd, const char *dir, const char *rest)
@@ -449,11 +440,10 @@ static int list_or_restore(struct versions *v, const char *path, bool json)
 
 static int run(struct context *c)
 {
-    struct versions v = {.cli = c->cli, .fd = -1};
+    struct versions v = {.cli = c->cli, .fd = -1, .places.limit = SIZE_MAX};
     int status = list_or_restore(&v, c->cli->args[0], c->json);
 
-    for (size_t i = 0; i < v.n; i++)
-        drop(v.list[i].it);
+    wire_arena_fini(&v.places);
     free(v.list);
     close_fd(&v.fd);
     return status;
