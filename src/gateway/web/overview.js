@@ -12,11 +12,11 @@ const ORDER = ['error', 'warning', 'info'], SEVERITY = {error: 'Error', warning:
 
 /** @param {Problem} p */
 function problem(p) {
-  const node = p.what.match(/\bstorage node (\d+)/i);
+  const node = p.subject.kind === 'storage' ? p.subject.id : undefined;
   return h('li', {class: `problem ${p.severity}`}, icon(p.severity),
     h('div', null, h('p', {class: 'what'}, h('span', {class: 'unseen'}, `${SEVERITY[p.severity]}: `), withCommands(sentence(p.what))),
       h('p', {class: 'cure'}, withCommands(sentence(p.cure)))),
-    node && h('a', {class: 'button quiet', href: `#/servers/${node[1]}`, 'aria-label': `Details of storage node ${node[1]}`}, 'Details'));
+    node ? h('a', {class: 'button quiet', href: `#/servers/${node}`, 'aria-label': `Details of storage node ${node}`}, 'Details') : null);
 }
 
 /** @param {Capacity} capacity @returns {Figure} */

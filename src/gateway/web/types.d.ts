@@ -51,7 +51,9 @@ interface Status {
   leader: number | null, verdict: string, members: MetaServer[], problems: Problem[], tolerance: {level: string, summary: string},
   clocks?: {kind: string, id: number, offset: number | null, error: number, off: boolean, synchronized: boolean, source: string}[],
 }
-interface Problem {severity: 'error' | 'warning' | 'info', what: string, cure: string}
+interface Problem {
+  severity: 'error' | 'warning' | 'info', what: string, cure: string, code: string, subject: {kind: string, id?: number, name?: string},
+}
 type MetaServer = {id: number, endpoint: string} & ({answers: true, status: Leader} | {answers: false, status?: undefined, error: string});
 
 /** The status of a metadata server. Only the leader reports the members that follow `group`. */
