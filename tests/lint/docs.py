@@ -89,6 +89,15 @@ def check_feature_level() -> list[str]:
     return [f'docs/guide/upgrading.md: the table of feature levels must say "{level}, at which new clusters start"']
 
 
+def check_problem_codes() -> list[str]:
+    """The reference must list exactly the codes that the source defines, each once."""
+    defined = re.findall(r'P\(PROBLEM_\w+, "(\w+)"', '\n'.join(read('src/common/status/problems.h')))
+    section = '\n'.join(read('docs/reference/status.md')).partition('\n## Problems\n')[2].partition('\n## ')[0]
+    listed = [code for cell in re.findall(r'^\| (`[^|]+) \|', section, re.M) for code in re.findall(r'`(\w+)`', cell)]
+    return [f'docs/reference/status.md: {code} is listed {listed.count(code)} and defined {defined.count(code)} times'
+            for code in sorted({*defined, *listed}) if listed.count(code) != 1 or defined.count(code) != 1]
+
+
 def main() -> int:
     pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True) +
                                    glob.glob('tests/**/*.md', recursive=True))
@@ -97,7 +106,7 @@ def main() -> int:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
-        bad += check_length() + check_feature_level()
+        bad += check_length() + check_feature_level() + check_problem_codes()
         for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
