@@ -66,7 +66,7 @@ static const struct cli_option options[] = {
 
 static const struct subcommand subcommands[] = {
     {.words = "", .args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run},
-    {.words = "--tradeoffs", .options = "measure", .needs = NEEDS_CLUSTER, .run = tradeoffs_run},
+    {.words = "--tradeoffs", .options = "measure", .needs = NEEDS_CLUSTER, .changes = true, .run = tradeoffs_run},
     {0},
 };
 

@@ -130,5 +130,5 @@ const struct family tradeoffs_command = {
     .examples = "tercet tradeoffs                        # from the workload of the current mounts\n"
                 "tercet tradeoffs --measure              # on an idle cluster",
     .options = options,
-    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .run = tradeoffs_run),
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_CLUSTER, .changes = true, .run = tradeoffs_run),
 };
