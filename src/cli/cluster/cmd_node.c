@@ -211,7 +211,7 @@ static const struct cli_option options[] = {
 #define CHANGE(action) .needs = NEEDS_CLUSTER, .changes = true, .run = change, .op = (action)
 
 static const struct subcommand subcommands[] = {
-    {"list", NULL, "show each node's state, zone, space, placement groups and last heartbeat", .tolerates = "no-wait",
+    {"list", NULL, "show each node's state, zone, space, placement groups and last heartbeat", .tolerates = "no-wait cancel",
      .needs = NEEDS_CLUSTER, .run = list},
     {"add", "NODE", "put a running node into service and follow the rebalancing", "no-wait", CHANGE(NODE_ADD)},
     {"drain", "NODE", "move all data off a node; files remain available", "cancel no-wait", CHANGE(NODE_DRAIN)},
