@@ -17,6 +17,15 @@
 #include "cli/mirror/destination.h"
 #include "cli/mirror/skipped.h"
 
+/* The name of an item in state/held or state/new. It is valid until the next call. */
+static const char *number_of(uint32_t index)
+{
+    static char number[16];
+
+    (void)snprintf(number, sizeof(number), "%u", index);
+    return number;
+}
+
 static bool leaves(const struct plan *p, uint32_t index)
 {
     const struct item *it = &p->items[index];
@@ -37,27 +46,23 @@ static int holder_of(void *arg, uint32_t index)
 {
     const struct destination *d = arg;
     int dir = leaves(&d->plan, index) ? d->held : item_is_staged_top(&d->plan, index) ? d->fresh : -1;
-    char number[16];
     struct stat st;
 
-    if (dir < 0)
+    if (dir < 0 || (fstatat(dir, number_of(index), &st, AT_SYMLINK_NOFOLLOW) < 0 && errno == ENOENT))
         return -1;
-    (void)snprintf(number, sizeof(number), "%u", index);
-    return fstatat(dir, number, &st, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT ? dir : -1; /* Another error recurs in the caller. */
+    return dir; /* Another error recurs in the caller. */
 }
 
 static int detach(struct destination *d, struct plan_tree *t)
 {
     for (uint32_t i = 0; i < d->plan.n; i++) {
         const struct item_place *from = &d->plan.items[i].at[OLD];
-        char number[16];
         int dir;
 
         if (!leaves(&d->plan, i) || holder_of(d, i) >= 0)
             continue;
-        (void)snprintf(number, sizeof(number), "%u", i);
         dir = plan_tree_dir(t, from->dir);
-        if (dir < 0 || renameat(dir, from->name, d->held, number) < 0)
+        if (dir < 0 || renameat(dir, from->name, d->held, number_of(i)) < 0)
             return plan_fail(&d->plan, i, "move");
     }
     return 0;
@@ -67,16 +72,14 @@ static int attach(struct destination *d, struct plan_tree *t, uint32_t index)
 {
     const struct item_place *to = &d->plan.items[index].at[NEW];
     int holder = to->name ? holder_of(d, index) : -1, dir;
-    char number[16];
 
     skipped_inherit(&d->plan, index);
     if (holder < 0 || (d->plan.items[index].skip & SKIP_MISSING))
         return 0;
-    (void)snprintf(number, sizeof(number), "%u", index);
     dir = plan_tree_dir(t, to->dir);
     if (dir < 0)
         return -1;
-    return renameat(holder, number, dir, to->name) < 0 ? skip_or_fail(d, index, SKIP_MISSING) : 0;
+    return renameat(holder, number_of(index), dir, to->name) < 0 ? skip_or_fail(d, index, SKIP_MISSING) : 0;
 }
 
 static int add_link(struct destination *d, struct plan_tree *t, uint32_t index)
@@ -212,10 +215,9 @@ static int displace_item(struct destination *d, struct plan_tree *aside, uint32_
 {
     const struct item_place *from = &d->plan.items[index].at[OLD];
     int dir = plan_tree_dir(aside, from->dir);
-    char number[16];
 
-    (void)snprintf(number, sizeof(number), "%u", index);
-    if (dir < 0 || (is_parent ? mkdirat(dir, from->name, 0700) < 0 && errno != EEXIST : renameat(d->held, number, dir, from->name) < 0))
+    if (dir < 0 || (is_parent ? mkdirat(dir, from->name, 0700) < 0 && errno != EEXIST
+                              : renameat(d->held, number_of(index), dir, from->name) < 0))
         return -1;
     return d->sync == SYNC_EACH_FILE ? sync_at(dir, ".") : 0;
 }

@@ -96,23 +96,19 @@ static int read_keep(struct mirror_cmd *c, uint64_t *value)
     const char *text = c->keep ? c->keep : "";
     struct parsed number = parse_number(text);
     size_t n = strlen(text);
-    char *meant = NULL, note[DURATION_NOTE];
-    int status;
+    const char *meant = "";
+    char note[DURATION_NOTE];
 
     if (!number.error && number.value < 86400 && number.value % 3600 != 0)
-        meant = tc_asprintf("%llud", (unsigned long long)number.value);
+        meant = cli_keep(tc_asprintf("%llud", (unsigned long long)number.value));
     else if (n > 1 && text[n - 1] == 'M' && strspn(text, "0123456789. ") == n - 1)
-        meant = tc_asprintf("%.*smonths", (int)n - 1, text);
-    number = parse_duration(meant ? meant : "", NS_PER_S);
-    if (number.error || number.value == 0) {
-        status = read_seconds(c, "--keep", c->keep, "off", value);
-    } else {
-        cli_note(c->cli, "%s", duration_note("--keep=", text, (struct parsed){.value = number.value, .ambiguous = true}, NS_PER_S, note));
-        *value = number.value;
-        status = 0;
-    }
-    free(meant);
-    return status;
+        meant = cli_keep(tc_asprintf("%.*smonths", (int)n - 1, text));
+    number = parse_duration(meant, NS_PER_S);
+    if (number.error || number.value == 0)
+        return read_seconds(c, "--keep", c->keep, "off", value);
+    cli_note(c->cli, "%s", duration_note("--keep=", text, (struct parsed){.value = number.value, .ambiguous = true}, NS_PER_S, note));
+    *value = number.value;
+    return 0;
 }
 
 /* ---- add ---- */

@@ -94,6 +94,11 @@ static const struct source_snapshot *find(const struct source *s, struct frame_s
     return NULL;
 }
 
+static const char *path_of(const struct source *s, const struct source_snapshot *snapshot)
+{
+    return cli_keep(tc_asprintf("%s/%s", s->snapdir, snapshot->name));
+}
+
 bool source_has(const struct source *s, struct frame_snapshot id)
 {
     return find(s, id);
@@ -122,13 +127,10 @@ int source_keep_only(struct source *s, struct frame_snapshot one, struct frame_s
     int r = 0;
 
     for (size_t i = 0; i < s->n; i++) {
-        char *path = tc_asprintf("%s/%s", s->snapdir, s->snapshots[i].name);
-
         if (same_snapshot(s->snapshots[i].id, one) || same_snapshot(s->snapshots[i].id, other))
             s->snapshots[kept++] = s->snapshots[i];
-        else if (unlinkat(s->dir, path, AT_REMOVEDIR) < 0 && errno != ENOENT)
+        else if (unlinkat(s->dir, path_of(s, &s->snapshots[i]), AT_REMOVEDIR) < 0 && errno != ENOENT)
             r = mirror_fail_errno("cannot delete the snapshot %s", cli_quote(s->snapshots[i].name));
-        free(path);
     }
     s->n = kept;
     return r;
@@ -137,15 +139,12 @@ int source_keep_only(struct source *s, struct frame_snapshot one, struct frame_s
 int source_enter(const struct source *s, struct frame_snapshot id)
 {
     const struct source_snapshot *snapshot = find(s, id);
-    char *path = snapshot ? tc_asprintf("%s/%s", s->snapdir, snapshot->name) : NULL;
-    int fd = path ? openat(s->dir, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    int fd = -1;
 
-    if (!path)
-        errno = ENOENT;
-    if (fd < 0)
-        (void)mirror_fail_errno("cannot open a snapshot of %s", cli_quote(s->mirror->source));
-    free(path);
-    return fd;
+    errno = ENOENT;
+    if (snapshot)
+        fd = openat(s->dir, path_of(s, snapshot), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return fd < 0 ? mirror_fail_errno("cannot open a snapshot of %s", cli_quote(s->mirror->source)) : fd;
 }
 
 /* ---- starting the receiver ---- */

@@ -20,7 +20,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cli/json_output.h"
 #include "cli/mount/mount_path.h"
 #include "cli/setup/s3_key_options.h"
 #include "cli/tercet.h"
@@ -32,7 +31,6 @@
 #define LISTEN "127.0.0.1:7480"
 #define ACCESS_KEY_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._@-"
 #define RESERVED_CHARACTER "a user name cannot contain : or begin with #"
-#define OWNER_SIZE 24
 #define DIRECTORY_WIDTH 20
 #define PASSWORD_SIZE 512
 #define PASSWORD_SHORT 8 /* a password with fewer bytes gets a warning */
@@ -98,10 +96,7 @@ static int load(struct gateway_cmd *c)
 /* Serializes changes. It locks the directory, so that no lock file is needed. */
 static int lock(struct gateway_cmd *c)
 {
-    char *copy = tc_strdup(c->users);
-
-    c->lock = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    free(copy);
+    c->lock = open(dirname(cli_keep(tc_strdup(c->users))), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (c->lock < 0 || flock(c->lock, LOCK_EX) < 0)
         return cli_fail(c->cli, failure_of(errno), "cannot lock the directory of %s: %s", c->users, strerror(errno));
     return 0;
@@ -119,7 +114,7 @@ static void set_owner(const struct gateway_cmd *c, int fd)
 /* Rewrites the file atomically, replacing the user's line with @line or appending it. NULL deletes it. Returns 0 or an exit status. */
 static int store(struct gateway_cmd *c, const char *line)
 {
-    char *path = tc_asprintf("%s.%d", c->path, (int)getpid());
+    const char *path = cli_keep(tc_asprintf("%s.%d", c->path, (int)getpid()));
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), status;
     FILE *f = fd < 0 ? NULL : fdopen(fd, "w");
     bool good = f != NULL, encoded;
@@ -145,7 +140,6 @@ static int store(struct gateway_cmd *c, const char *line)
         (void)fclose(f);
     if (!good && fd >= 0)
         (void)unlink(path);
-    free(path);
     return status;
 }
 
@@ -204,11 +198,9 @@ static int read_owner(struct gateway_cmd *c)
 }
 
 /* "UID:GID", or "" if @u is NULL or not mapped. */
-static void owner_text(const struct user *u, char out[OWNER_SIZE])
+static const char *owner_text(const struct user *u)
 {
-    out[0] = '\0';
-    if (u && u->mapped)
-        snprintf(out, OWNER_SIZE, "%" PRIu32 ":%" PRIu32, u->uid, u->gid);
+    return u && u->mapped ? cli_keep(tc_asprintf("%" PRIu32 ":%" PRIu32, u->uid, u->gid)) : "";
 }
 
 /* Other commands take paths on a mount, so it is an easy mistake to give one here. */
@@ -233,61 +225,49 @@ static void warn_of_mount(const struct gateway_cmd *c, const char *dir)
     }
 }
 
-/* The user's line: @old with the changes that the options ask for. Returns: caller frees. */
-static char *line_of(const struct gateway_cmd *c, const struct user *old, const char *fields)
+/* The user's line: @old with the changes that the options ask for. */
+static const char *line_of(const struct gateway_cmd *c, const struct user *old, const char *fields)
 {
-    char *dir = c->directory ? tc_strdup(c->directory) : old ? path_text(&old->root) : tc_strdup("/"), *line, owner[OWNER_SIZE];
-    const char *role = c->role ? c->role : role_name(old ? old->role : ROLE_READ);
+    const char *dir = c->directory ? c->directory : old ? cli_keep(path_text(&old->root)) : "/";
+    const char *role = c->role ? c->role : role_name(old ? old->role : ROLE_READ), *owner = owner_text(c->uid ? &c->owner : old);
     bool confined = *dir && strcmp(dir, "/") != 0;
     bool literal = confined && strpbrk(dir, " \t") && dir[strlen(dir) - 1] != '/'; /* a final slash says that the blanks are intended */
 
-    owner_text(c->uid ? &c->owner : old, owner);
-    line = tc_asprintf("%s:%s%s%s%s%s%s", fields, role, *owner ? ":" : "", owner, confined ? ":" : "", confined ? dir : "",
-                       literal ? "/" : "");
-    free(dir);
-    return line;
+    return cli_keep(tc_asprintf("%s:%s%s%s%s%s%s", fields, role, *owner ? ":" : "", owner, confined ? ":" : "", confined ? dir : "",
+                                literal ? "/" : ""));
 }
 
 static void print_user(const struct user *u, bool is_new)
 {
-    char *dir = path_text(&u->root), *buckets = s3_key_buckets_text(u), owner[OWNER_SIZE];
+    const char *dir = cli_keep(path_text(&u->root)), *buckets = cli_keep(s3_key_buckets_text(u)), *owner = owner_text(u);
 
-    owner_text(u, owner);
     fprintf(stderr, "%s %s: role %s, directory %s%s%s%s%s\n", is_new ? "Added" : "Updated", cli_quote(u->name), role_name(u->role),
             cli_quote(dir), *buckets ? ", only the buckets " : "", buckets, *owner ? ", new files owned by " : "", owner);
-    free(buckets);
-    free(dir);
 }
 
-/* Adds or replaces the user's line. Takes @fields, which are NAME:HASH. Returns 0 or an exit status. */
-static int put_fields(struct gateway_cmd *c, const struct user *old, char *fields)
+/* Adds or replaces the user's line. @fields are NAME:HASH. Returns 0 or an exit status. */
+static int put_fields(struct gateway_cmd *c, const struct user *old, const char *fields)
 {
-    char *line = line_of(c, old, fields), *lines = old && old->comment ? tc_asprintf("%s\n%s", old->comment, line) : tc_strdup(line);
+    const char *line = line_of(c, old, fields);
     struct users *one = strpbrk(line, "\r\n") ? NULL : users_parse(line, strlen(line), NULL, on_wrong, c->cli);
     int status = CLI_USAGE;
 
     if (!one)
         (void)cli_usage_error(c->cli, "a user name or directory cannot contain a line break");
     else if (one->n > 0)
-        status = store(c, lines);
+        status = store(c, old && old->comment ? cli_keep(tc_asprintf("%s\n%s", old->comment, line)) : line);
     if (status == 0 && !c->json)
         print_user(one->list[0], !old);
     if (status == 0 && c->directory)
         warn_of_mount(c, c->directory);
     users_free(one);
-    free(lines);
-    free(line);
-    free(fields);
     return status;
 }
 
 /* The same for a password or token. Takes @hash. */
 static int put(struct gateway_cmd *c, const struct user *old, char *hash)
 {
-    char *fields = tc_asprintf("%s:%s", c->name, hash);
-
-    free(hash);
-    return put_fields(c, old, fields);
+    return put_fields(c, old, cli_keep(tc_asprintf("%s:%s", c->name, cli_keep(hash))));
 }
 
 static void say(struct gateway_cmd *c, const char *key, const char *value)
@@ -404,7 +384,7 @@ static int do_s3key(struct gateway_cmd *c)
         secret = made = s3_secret_new(random);
     }
     if (status == 0)
-        status = put_fields(c, old, s3_key_fields(c->name, secret, limits));
+        status = put_fields(c, old, cli_keep(s3_key_fields(c->name, secret, limits)));
     if (status == 0 && c->json)
         json_print(json_pack("{s:s, s:s, s:s*}", "name", c->name, "access_key_id", c->name, "secret_access_key", made));
     else if (status == 0 && made)
@@ -445,26 +425,22 @@ static int do_link(struct gateway_cmd *c)
 {
     const struct user *u = users_find(c->all, c->name);
     const char *at = c->url ? c->url : cli_keep(url_of(c->config ? &c->config->gateway : NULL));
-    char *key, *url;
-    struct timespec ts;
-    uint64_t now;
+    const char *key, *url;
+    struct timespec now;
 
-    (void)clock_gettime(CLOCK_REALTIME, &ts);
-    now = (uint64_t)ts.tv_sec * NS_PER_S + (uint64_t)ts.tv_nsec;
     if (!u)
         return no_such_user(c);
     if (hash_s3_secret(u->hash))
         return cli_fail(c->cli, FAIL_REFUSED, "%s is an S3 key, which cannot log in to the dashboard", cli_quote(c->name));
     if (c->st.st_mode & S_IROTH)
         return cli_fail(c->cli, FAIL_REFUSED, "cannot sign a link because %s is world-readable; run chmod o= %s", c->path, c->path);
-    key = session_new(u, SESSION_LINK, now + SESSION_LINK_NS);
-    url = tc_asprintf("%.*s/login?key=%s", (int)(strlen(at) - (*at && at[strlen(at) - 1] == '/')), at, key);
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    key = cli_keep(session_new(u, SESSION_LINK, (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec + SESSION_LINK_NS));
+    url = cli_keep(tc_asprintf("%.*s/login?key=%s", (int)(strlen(at) - (*at && at[strlen(at) - 1] == '/')), at, key));
     if (c->json)
         say(c, "url", url);
     else
         printf("%s\n", url);
-    free(url);
-    free(key);
     return 0;
 }
 
@@ -488,11 +464,10 @@ static int do_list(struct gateway_cmd *c)
         printf("%-20s %-6s %-9s %-12s %-*s%s\n", "NAME", "ROLE", "LOGIN", "UID:GID", width, "DIRECTORY", width ? " BUCKETS" : "");
     for (unsigned i = 0; i < c->all->n; i++) {
         const struct user *u = c->all->list[i];
-        char *dir = path_text(&u->root), *buckets = s3_key_buckets_text(u), owner[OWNER_SIZE];
+        const char *dir = cli_keep(path_text(&u->root)), *buckets = cli_keep(s3_key_buckets_text(u)), *owner = owner_text(u);
         const char *unlimited = !width ? "" : hash_s3_secret(u->hash) ? "*" : "-";
         const char *by = hash_is_token(u->hash) ? "token" : hash_s3_secret(u->hash) ? "s3" : "password";
 
-        owner_text(u, owner);
         if (c->json)
             json_array_append_new(doc, json_pack("{s:o, s:s, s:s, s:o}", "name", json_name(u->name), "role", role_name(u->role), "by", by,
                                                  "directory", json_name(dir)));
@@ -503,8 +478,6 @@ static int do_list(struct gateway_cmd *c)
             json_object_update_new(json_array_get(doc, i), json_pack("{s:I, s:I}", "uid", (json_int_t)u->uid, "gid", (json_int_t)u->gid));
         if (c->json && u->n_buckets > 0)
             json_object_set_new(json_array_get(doc, i), "buckets", buckets_json(u));
-        free(buckets);
-        free(dir);
     }
     if (c->json)
         json_print(json_incref(doc));

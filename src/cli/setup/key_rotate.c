@@ -294,12 +294,12 @@ static bool run_with_key(const char *const *argv, const struct keys_answer *a)
 static void client_install(const struct rotation *r, const struct key_info *k)
 {
     const char *address = r->leader + strlen("tcp://");
-    char *name = tc_asprintf("%.*s", (int)k->name.n, k->name.p), *leader = text_quote(address, strlen(address));
+    const char *name = cli_keep(tc_asprintf("%.*s", (int)k->name.n, k->name.p)), *leader = cli_keep(text_quote(address, strlen(address)));
     char *remote = tc_asprintf("f=" KEYFILE_PATH "; grep -qs '^tercet-client %" PRIu64 "[.]' $f || { echo $f does not hold this key >&2; "
                                "exit 1; }; umask 077; cp -p $f $f.new && cat >$f.new && grep -q ^tercet-client $f.new && sync $f.new && "
                                "mv $f.new $f && sync $(dirname $f) && { tercet status --key=$f --servers=%s >/dev/null 2>&1; true; }",
                                k->id, leader);
-    char *script = tc_asprintf("exec %s \"$@\"", r->ssh);
+    const char *script = cli_keep(tc_asprintf("exec %s \"$@\"", r->ssh));
     struct keys_answer a;
 
     if (key_ask(r->c, &(struct key_admin_req){.op = KEY_RENEW, .name = k->name}, &a) != 0 || a.res.value.n != ENV_KEY_BYTES ||
@@ -308,10 +308,7 @@ static void client_install(const struct rotation *r, const struct key_info *k)
     else if (!r->c->json)
         printf("Installed a renewed key on %s.\n", cli_quote(name));
     keys_answer_fini(&a);
-    free(name);
-    free(leader);
     free(remote);
-    free(script);
 }
 
 static void clients_install(const struct rotation *r, const struct keys_answer *a)
