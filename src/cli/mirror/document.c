@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/input.h"
 #include "common/config/cli.h"
@@ -13,14 +14,24 @@
 #define EXACT_REAL_MAX 9007199254740992.0 /* 2^53 */
 #define DOCUMENT_MAX (64u << 20)          /* several times the largest settings.json, which an editor may have indented */
 
+/* A receiver may run with little memory, so only a pipe, whose length is unknown, gets the largest buffer. */
+static size_t buffer_size(int fd)
+{
+    struct stat st = {.st_mode = S_IFREG};
+
+    (void)fstat(fd, &st);
+    return S_ISREG(st.st_mode) ? MIN((size_t)st.st_size + 1, (size_t)DOCUMENT_MAX) : DOCUMENT_MAX;
+}
+
 json_t *document_read(int dir, const char *name, const char *shown)
 {
     int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
     int error = file ? 0 : errno;
     const char *why = strerror(error);
-    char *text = tc_malloc(DOCUMENT_MAX);
-    int r = file ? input_read(file, text, DOCUMENT_MAX, &why) : 0;
+    size_t size = buffer_size(fd);
+    char *text = tc_malloc(size);
+    int r = file ? input_read(file, text, size, &why) : 0;
     json_error_t syntax = {0};
     json_t *doc = file && r == 0 ? json_loads(text, JSON_REJECT_DUPLICATES, &syntax) : NULL;
 
