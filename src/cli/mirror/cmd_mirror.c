@@ -36,11 +36,6 @@ static int failed(struct mirror_cmd *c)
     return cli_fail(c->cli, mirror_failure(), "%s%s%s", c->mirror.name ? c->mirror.name : "", c->mirror.name ? ": " : "", mirror_error());
 }
 
-static void note_waiting(const char *name TC_UNUSED)
-{
-    mirror_note("waiting for another run or verification to finish");
-}
-
 static bool has_timers(const struct mirror_cmd *c)
 {
     return c->store.is_system && !c->no_systemd && access("/run/systemd/system", F_OK) == 0;
@@ -51,7 +46,7 @@ static int lock_and_load(struct mirror_cmd *c)
 {
     const char *name = c->mirror.name;
 
-    if (mirrors_has(&c->store, name) && mirrors_lock(&c->store, name, note_waiting) < 0)
+    if (mirrors_has(&c->store, name) && mirrors_lock(&c->store, name) < 0)
         return -1;
     return mirrors_load(&c->store, name, &c->mirror);
 }
@@ -205,7 +200,7 @@ static int add_mirror(struct mirror_cmd *c, uint32_t without)
     bool needs_repair;
     int r;
 
-    if (mirrors_lock(&c->store, c->mirror.name, note_waiting) < 0 || check_definition(c) < 0)
+    if (mirrors_lock(&c->store, c->mirror.name) < 0 || check_definition(c) < 0)
         return -1;
     r = sender_open(&s, &c->mirror, c->take_over ? HELLO_TAKE_OVER : HELLO_ADD, without);
     if (r == 0 && (try_source(&s) < 0 || mirrors_save(&c->store, &c->mirror) < 0)) {
@@ -503,7 +498,7 @@ static int do_finish(struct mirror_cmd *c)
 
 static int do_settings(struct context *c)
 {
-    return settings_restore(c->cli, &(struct settings_restore){c->cli->args[0], c->cli->args[1], c->servers, command.own_keys});
+    return settings_restore(c, command.own_keys);
 }
 
 /* ---- the command ---- */

@@ -6,6 +6,7 @@
 #include "cli/mirror/mirrors.h"
 
 #include <fcntl.h>
+#include <libgen.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -26,16 +27,16 @@ void mirrors_open(struct mirror_store *s, const char *config_path)
     s->results = tc_strdup(s->is_system ? SETUP_STATE "/mirrors" : s->definitions);
 }
 
+static const char *path_of(const char *dir, const char *name, const char *suffix)
+{
+    return cli_keep(tc_asprintf("%s/%s%s", dir, name, suffix));
+}
+
 static int open_created(const char *path)
 {
-    char *parent = tc_strdup(path), *slash = strrchr(parent, '/');
     int fd;
 
-    if (slash && slash != parent) {
-        *slash = '\0';
-        (void)mkdir(parent, 0755);
-    }
-    free(parent);
+    (void)mkdir(dirname(cli_keep(tc_strdup(path))), 0755);
     fd = mkdir(path, 0700) < 0 && errno != EEXIST ? -1 : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd < 0 ? mirror_fail_errno("cannot open %s", cli_quote(path)) : fd;
 }
@@ -43,36 +44,31 @@ static int open_created(const char *path)
 /* Takes @doc. */
 static int save_in(const char *path, const char *name, const char *suffix, json_t *doc)
 {
-    char *file = tc_asprintf("%s%s", name, suffix);
+    const char *file = cli_keep(tc_asprintf("%s%s", name, suffix));
     int dir = open_created(path), r = dir < 0 ? -1 : json_save(dir, file, json_incref(doc));
 
     json_decref(doc);
     close_fd(&dir);
-    free(file);
     return r;
 }
 
 static int delete_in(const char *dir, const char *name, const char *suffix)
 {
-    char *path = tc_asprintf("%s/%s%s", dir, name, suffix);
-    int r = unlink(path) < 0 && errno != ENOENT ? mirror_fail_errno("cannot delete %s", cli_quote(path)) : 0;
+    const char *path = path_of(dir, name, suffix);
 
-    free(path);
-    return r;
+    return unlink(path) < 0 && errno != ENOENT ? mirror_fail_errno("cannot delete %s", cli_quote(path)) : 0;
 }
 
-int mirrors_lock(struct mirror_store *s, const char *name, void (*waiting)(const char *name))
+int mirrors_lock(struct mirror_store *s, const char *name)
 {
-    char *file = tc_asprintf("%s.lock", name);
     int dir = open_created(s->results);
 
-    s->lock = dir < 0 ? -1 : openat(dir, file, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    s->lock = dir < 0 ? -1 : open(path_of(s->results, name, ".lock"), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     close_fd(&dir);
-    free(file);
     if (s->lock >= 0 && flock(s->lock, LOCK_EX | LOCK_NB) == 0)
         return 0;
     if (s->lock >= 0 && errno == EWOULDBLOCK)
-        waiting(name);
+        mirror_note("waiting for another run or verification to finish");
     return s->lock < 0 || flock(s->lock, LOCK_EX) < 0 ? mirror_fail_errno("cannot lock the mirror") : 0;
 }
 
@@ -99,11 +95,7 @@ int mirrors_list(const struct mirror_store *s, struct listing *ret)
 
 bool mirrors_has(const struct mirror_store *s, const char *name)
 {
-    char *path = tc_asprintf("%s/%s" SUFFIX, s->definitions, name);
-    bool found = access(path, F_OK) == 0 || errno != ENOENT;
-
-    free(path);
-    return found;
+    return access(path_of(s->definitions, name, SUFFIX), F_OK) == 0 || errno != ENOENT;
 }
 
 int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *ret)
@@ -118,7 +110,7 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
         {.key = "after", .type = FIELD_TEXT},
         {0},
     };
-    char *path = tc_asprintf("%s/%s" SUFFIX, s->definitions, name);
+    const char *path = path_of(s->definitions, name, SUFFIX);
     json_t *doc = document_read(AT_FDCWD, path, path);
     int r = doc               ? document_check(doc, fields, path, true)
             : errno == ENOENT ? mirror_fail("this host has no such mirror; see tercet mirror status")
@@ -134,7 +126,6 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
     ret->keep_s = json_u64(doc, "keep_s", 0);
     if (r == 0 && (input_has_variable(ret->source) || input_has_variable(ret->destination)))
         fprintf(stderr, "tercet mirror: warning: %s: variables are not expanded in the source and the destination\n", cli_quote(path));
-    free(path);
     return r;
 }
 
@@ -155,10 +146,8 @@ int mirrors_delete(const struct mirror_store *s, const char *name)
 /* Only the command writes this file. If it is lost, the cluster still has the faults. */
 json_t *mirrors_results(const struct mirror_store *s, const char *name)
 {
-    char *path = tc_asprintf("%s/%s.last", s->results, name);
-    json_t *doc = json_load_file(path, 0, NULL);
+    json_t *doc = json_load_file(path_of(s->results, name, ".last"), 0, NULL);
 
-    free(path);
     if (json_is_object(doc))
         return doc;
     json_decref(doc);
@@ -190,8 +179,8 @@ static int write_interval(const char *directory, uint64_t interval_s)
 
 int timers_set(const char *name, uint64_t interval_s)
 {
-    char *run = tc_asprintf("tercet-mirror@%s.timer", name), *verify = tc_asprintf("tercet-mirror-verify@%s.timer", name);
-    char *directory = tc_asprintf("/etc/systemd/system/%s.d", run);
+    const char *run = cli_keep(tc_asprintf("tercet-mirror@%s.timer", name)), *directory = path_of("/etc/systemd/system", run, ".d");
+    const char *verify = cli_keep(tc_asprintf("tercet-mirror-verify@%s.timer", name));
     const char *verb = interval_s ? "enable" : "disable";
     const char *const reload[] = {"systemctl", "daemon-reload", NULL};
     const char *const change[] = {"systemctl", "--quiet", verb, "--now", run, verify, NULL};
@@ -203,8 +192,5 @@ int timers_set(const char *name, uint64_t interval_s)
                         verify);
     if (r == 0 && !interval_s && delete_in(directory, "interval", ".conf") == 0)
         (void)rmdir(directory);
-    free(run);
-    free(verify);
-    free(directory);
     return r;
 }

@@ -24,8 +24,8 @@ struct mirror_store {
 
 /* The store, and a lock in it, last until the process exits. */
 void mirrors_open(struct mirror_store *s, const char *config_path);
-/* Waits until no other command on this host works on the mirror. */
-TC_MUST_CHECK int mirrors_lock(struct mirror_store *s, const char *name, void (*waiting)(const char *name));
+/* Waits, with a note, until no other command on this host works on the mirror. */
+TC_MUST_CHECK int mirrors_lock(struct mirror_store *s, const char *name);
 /* Lists the names of the mirrors. The caller ends with listing_free(). */
 TC_MUST_CHECK int mirrors_list(const struct mirror_store *s, struct listing *ret);
 bool mirrors_has(const struct mirror_store *s, const char *name);

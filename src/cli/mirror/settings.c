@@ -120,8 +120,8 @@ static const struct field settings_fields[] = {
 };
 
 struct restorer {
-    const struct settings_restore *r;
-    struct context context;
+    struct context *context;
+    bool own_keys;
     int top;
     char *in_cluster; /* the path of the top from the root of the filesystem; only for --own-keys */
 };
@@ -160,7 +160,7 @@ static int create_with_own_keys(struct restorer *t, const char *path)
     else if (ioctl(parent, TERCET_IOC_SYNC) < 0)
         r = mirror_fail_errno("cannot sync its parent");
     else
-        r = share_get(t->context.env, &t->context.members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
+        r = share_get(t->context->env, &t->context->members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
     if (r == 0)
         printf("Created %s; give its clients a new key with: tercet key add NAME --dir=%s\n", cli_quote(full), cli_quote(full));
     close_fd(&parent);
@@ -179,7 +179,7 @@ static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
                             .bytes = json_u64(q, "hard_bytes", 0), .soft_bytes = json_u64(q, "soft_bytes", 0),
                             .files = json_u64(q, "hard_files", 0), .soft_files = json_u64(q, "soft_files", 0)};
 
-    return refused("quota", context_ask(&t->context, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
+    return refused("quota", context_ask(t->context, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
 }
 
 static int restore_schedule(int fd, const json_t *schedule)
@@ -242,10 +242,10 @@ static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
     json_array_foreach(list, i, o) {
         char *path;
 
-        if (t->r->own_keys && !json_is_true(json_object_get(o, "own_keys")))
+        if (t->own_keys && !json_is_true(json_object_get(o, "own_keys")))
             continue;
         path = path_decode(json_text(o, "path", ""));
-        if ((t->r->own_keys ? create_with_own_keys(t, path) : restore_directory(t, path, o)) == 0) {
+        if ((t->own_keys ? create_with_own_keys(t, path) : restore_directory(t, path, o)) == 0) {
             done++;
         } else {
             failed++;
@@ -254,39 +254,38 @@ static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
         mirror_error_clear();
         free(path);
     }
-    if (!t->r->own_keys)
+    if (!t->own_keys)
         printf("Restored the settings of %zu of %zu directories\n", done, done + failed);
     else if (done + failed == 0)
         printf("No directory had its own keys\n");
     return failed ? CLI_FAILED : CLI_OK;
 }
 
-int settings_restore(struct cli *cli, const struct settings_restore *r)
+int settings_restore(struct context *c, bool own_keys)
 {
-    json_t *doc = document_read(AT_FDCWD, r->file, r->file);
-    struct restorer t = {.r = r, .context = {.cli = cli, .command = &(struct subcommand){0}, .servers = r->servers}, .top = -1};
+    const char *file = c->cli->args[0], *dir = c->cli->args[1];
+    json_t *doc = document_read(AT_FDCWD, file, file);
+    struct restorer t = {.context = c, .own_keys = own_keys};
     int status;
 
     if (!doc && errno == ENOENT)
-        return cli_failed(cli, "%s: %s", cli_quote(r->file), strerror(ENOENT));
+        return cli_fail_on(c->cli, file, ENOENT);
     if (doc && (!json_object_get(doc, "directories") || json_u64(doc, "format", 0) > SETTINGS_FORMAT))
-        (void)mirror_fail("%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(r->file));
-    if (*mirror_error() || document_check(doc, settings_fields, r->file, true) < 0) {
+        (void)mirror_fail("%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(file));
+    if (*mirror_error() || document_check(doc, settings_fields, file, true) < 0) {
         json_decref(doc);
-        return cli_failed(cli, "%s", mirror_error());
+        return cli_failed(c->cli, "%s", mirror_error());
     }
-    status = tool_dir_open(&t.context, r->dir, &(uint64_t){0});
-    t.top = status == 0 ? mount_dir_open(cli, r->dir, NULL) : -1;
-    t.in_cluster = t.top >= 0 && r->own_keys ? path_in_cluster(r->dir) : NULL;
+    status = tool_dir_open(c, dir, &(uint64_t){0});
+    t.top = status == 0 ? mount_dir_open(c->cli, dir, NULL) : -1;
+    t.in_cluster = t.top >= 0 && own_keys ? cli_keep(path_in_cluster(dir)) : NULL;
     if (t.top < 0)
         status = status ? status : CLI_FAILED;
-    else if (r->own_keys && !t.in_cluster)
-        status = cli_failed(cli, "%s must be on a mount of the whole filesystem", cli_quote(r->dir));
+    else if (own_keys && !t.in_cluster)
+        status = cli_failed(c->cli, "%s must be on a mount of the whole filesystem", cli_quote(dir));
     else
-        status = restore_all(cli, &t, json_object_get(doc, "directories"));
-    context_close(&t.context);
+        status = restore_all(c->cli, &t, json_object_get(doc, "directories"));
     close_fd(&t.top);
-    free(t.in_cluster);
     json_decref(doc);
     return status;
 }

@@ -8,14 +8,13 @@
  */
 #pragma once
 
-#include "common/config/cli.h"
+#include "cli/dispatch/command.h"
 
 /* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail(). */
 char *settings_collect(int top);
 
-struct settings_restore {
-    const char *file, *dir, *servers;
-    bool own_keys; /* only create the directories that have their own keys, which must precede the files */
-};
-/* Returns an exit status. */
-int settings_restore(struct cli *cli, const struct settings_restore *r);
+/*
+ * Carries out `tercet mirror settings FILE DIR`, and returns an exit status. With @own_keys, it only creates the directories that have
+ * their own keys, which must precede the files.
+ */
+int settings_restore(struct context *c, bool own_keys);
