@@ -111,7 +111,7 @@ int snapshot_diff(struct context *c)
     req.top[OLD] = open_snapshot(cli, dir, cli->args[1]);
     req.top[NEW] = req.top[OLD] < 0 ? -1 : open_snapshot(cli, dir, cli->args[2]);
     if (req.top[NEW] >= 0)
-        status = diff_compute(&req, &plan, &facts) < 0 ? cli_failed(cli, "%s: %s", cli_quote(dir), mirror_error()) : CLI_OK;
+        status = diff_compute(&req, &plan, &facts) < 0 ? cli_fail(cli, mirror_failure(), "%s: %s", cli_quote(dir), mirror_error()) : 0;
     if (req.top[NEW] >= 0 && status == CLI_OK) {
         print_changes(&plan, &facts, c->json);
         if (facts.hidden)

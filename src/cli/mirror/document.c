@@ -38,11 +38,11 @@ json_t *document_read(int dir, const char *name, const char *shown)
     if (error || r < 0) {
         error = error ? error : ferror(file) ? EIO : EBADMSG;
         if (error != ENOENT)
-            (void)mirror_fail("cannot read %s: %s", cli_quote(shown), why);
+            (void)mirror_fail_as(error == EBADMSG ? FAIL_CONFIG : failure_of(error), "cannot read %s: %s", cli_quote(shown), why);
     } else if (!json_is_object(doc)) {
         error = EBADMSG;
-        (void)mirror_fail("%s, line %d: %s", cli_quote(shown), doc ? 1 : syntax.line,
-                          doc ? "expected an object in braces" : cli_printable(syntax.text));
+        (void)mirror_fail_as(FAIL_CONFIG, "%s, line %d: %s", cli_quote(shown), doc ? 1 : syntax.line,
+                             doc ? "expected an object in braces" : cli_printable(syntax.text));
         json_decref(TAKE(doc));
     }
     if (file)
@@ -76,7 +76,7 @@ static int invalid(const struct checker *c, const char *path, const json_t *valu
 {
     char *text = json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT | JSON_ENSURE_ASCII);
 
-    (void)mirror_fail("%s: invalid %s %.60s: expected %s", cli_quote(c->shown), path, text ? text : "", expected);
+    (void)mirror_fail_as(FAIL_CONFIG, "%s: invalid %s %.60s: expected %s", cli_quote(c->shown), path, text ? text : "", expected);
     free(text);
     return -1;
 }
@@ -106,7 +106,7 @@ static int check_field(const struct checker *c, json_t *object, const struct fie
     int r = 0;
 
     if (!value)
-        return f->required ? mirror_fail("%s: %s is missing", cli_quote(c->shown), path) : 0;
+        return f->required ? mirror_fail_as(FAIL_CONFIG, "%s: %s is missing", cli_quote(c->shown), path) : 0;
     if (json_is_null(value) && !f->required && (f->type == FIELD_TEXT || f->type == FIELD_OBJECT))
         return json_object_del(object, f->key);
     switch (f->type) {

@@ -113,7 +113,7 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
     const char *path = path_of(s->definitions, name, SUFFIX);
     json_t *doc = document_read(AT_FDCWD, path, path);
     int r = doc               ? document_check(doc, fields, path, true)
-            : errno == ENOENT ? mirror_fail("this host has no such mirror; see tercet mirror status")
+            : errno == ENOENT ? mirror_fail_as(FAIL_NOT_FOUND, "this host has no such mirror; see tercet mirror status")
                               : -1;
 
     *ret = (struct mirror){.name = name, .doc = doc};

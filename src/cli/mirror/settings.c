@@ -83,7 +83,7 @@ char *settings_collect(int top)
 
     json_decref(doc);
     if (text && strlen(text) > SETTINGS_BYTES_MAX) {
-        (void)mirror_fail("the settings of the directories exceed 8 MiB; mirror the subdirectories separately");
+        (void)mirror_fail_as(FAIL_LIMIT, "the settings of the directories exceed 8 MiB; mirror the subdirectories separately");
         free(TAKE(text));
     }
     return text;
@@ -170,7 +170,7 @@ static int create_with_own_keys(struct restorer *t, const char *path)
 
 static int refused(const char *what, int r)
 {
-    return r == 0 ? 0 : mirror_fail("cannot set the %s: %s", what, mount_strerror(r));
+    return r == 0 ? 0 : mirror_fail_as(failure_of(r == 1 ? errno : r), "cannot set the %s: %s", what, mount_strerror(r));
 }
 
 static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
@@ -202,7 +202,7 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     struct trash_res res;
 
     if (fd < 0 || fstat(fd, &st) < 0 || fstat(t->top, &top) < 0 || st.st_dev != top.st_dev) {
-        r = fd < 0 ? mirror_fail_errno("cannot open it") : mirror_fail("it is on another filesystem");
+        r = fd < 0 ? mirror_fail_errno("cannot open it") : mirror_fail_as(FAIL_REFUSED, "it is on another filesystem");
         close_fd(&fd);
         return r;
     }
@@ -213,8 +213,8 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     if (json_object_get(o, "trash_keep_seconds"))
         r |= refused("trash retention", mount_request(fd, MSG_TRASH, &keep, &res));
     if (json_is_true(json_object_get(o, "own_keys")) && !ino_share(st.st_ino))
-        r = mirror_fail("it had its own keys, but is an ordinary directory now; delete it, run this command with --own-keys, and copy its "
-                        "files again");
+        r = mirror_fail_as(FAIL_REFUSED, "it had its own keys, but is an ordinary directory now; delete it, run this command with "
+                           "--own-keys, and copy its files again");
     close_fd(&fd);
     return r;
 }
@@ -249,7 +249,7 @@ static int restore_all(struct cli *cli, struct restorer *t, const json_t *list)
             done++;
         } else {
             failed++;
-            (void)cli_failed(cli, "%s: %s", cli_quote(path), mirror_error());
+            (void)cli_fail(cli, mirror_failure(), "%s: %s", cli_quote(path), mirror_error());
         }
         mirror_error_clear();
         free(path);
@@ -271,10 +271,10 @@ int settings_restore(struct context *c, bool own_keys)
     if (!doc && errno == ENOENT)
         return cli_fail_on(c->cli, file, ENOENT);
     if (doc && (!json_object_get(doc, "directories") || json_u64(doc, "format", 0) > SETTINGS_FORMAT))
-        (void)mirror_fail("%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(file));
+        (void)mirror_fail_as(FAIL_CONFIG, "%s is not the settings.json of a mirror, or was written by a newer version", cli_quote(file));
     if (*mirror_error() || document_check(doc, settings_fields, file, true) < 0) {
         json_decref(doc);
-        return cli_failed(c->cli, "%s", mirror_error());
+        return cli_fail(c->cli, mirror_failure(), "%s", mirror_error());
     }
     status = tool_dir_open(c, dir, &(uint64_t){0});
     t.top = status == 0 ? mount_dir_open(c->cli, dir, NULL) : -1;
@@ -282,7 +282,7 @@ int settings_restore(struct context *c, bool own_keys)
     if (t.top < 0)
         status = status ? status : CLI_FAILED;
     else if (own_keys && !t.in_cluster)
-        status = cli_failed(c->cli, "%s must be on a mount of the whole filesystem", cli_quote(dir));
+        status = cli_fail(c->cli, FAIL_REFUSED, "%s must be on a mount of the whole filesystem", cli_quote(dir));
     else
         status = restore_all(c->cli, &t, json_object_get(doc, "directories"));
     close_fd(&t.top);
