@@ -48,7 +48,7 @@ def main():
             behind(c, always)
             synced(c, never)
         r = c.tercet('names', 'sometimes', check=False)
-        assert r.returncode == 2 and 'expected behind (asynchronous metadata), synced' in r.stdout, r.stdout
+        assert r.returncode == 2 and 'usage: tercet names [async|sync]' in r.stdout, r.stdout
         r = subprocess.run([program('tercet-fuse'), '-o', 'names=never', '--config=' + c.conf, m.path], stderr=subprocess.PIPE, text=True)
         assert r.returncode == 2 and 'invalid option names=never: expected async or behind' in r.stderr, r.stderr
     return 0
