@@ -92,6 +92,7 @@ default_tests = [
   'clocks',
   'command-line',
   'edited-files',
+  'command-table',
   'errors',
   'quickstart-keys',
   'quickstart-users',
