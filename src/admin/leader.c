@@ -105,8 +105,6 @@ static bool locked_out(const struct finding *f)
 static void on_round(void *arg)
 {
     struct finding *f = arg;
-    void (*done)(void *arg) = f->done;
-    void *done_arg = f->arg;
 
     if (!usable(f)) {
         if (!locked_out(f) && leader_wait_continues(&f->wait, f->env, f->ret)) {
@@ -115,8 +113,7 @@ static void on_round(void *arg)
         }
         f->ret->leader = -1;
     }
-    free(f);
-    done(done_arg);
+    RPC_FINISH(f);
 }
 
 /* Could a longer round have found the leader? */
@@ -187,12 +184,9 @@ struct asking {
 static void finish(struct asking *a)
 {
     struct leader_reply *ret = a->ret;
-    void (*done)(void *arg) = a->done;
-    void *arg = a->arg;
 
     ret->status = ret->answered ? ret->answer.status : ret->in_doubt ? -TC_E_DEADLINE : -TC_E_UNREACHABLE;
-    free(a);
-    done(arg);
+    RPC_FINISH(a);
 }
 
 static void learn_leader(struct tool_members *m, const struct rpc_answer *a)

@@ -31,15 +31,11 @@ struct change {
 
 static void finish(struct change *c, enum meta_change_end end)
 {
-    void (*done)(void *arg) = c->done;
-    void *arg = c->arg;
-
     c->ret->end = end;
     c->ret->status = c->reply.status;
     leader_reply_fini(&c->reply);
     tool_members_fini(&c->m);
-    free(c);
-    done(arg);
+    RPC_FINISH(c);
 }
 
 /* The leader's answer as text. Returns: caller frees. */
@@ -176,8 +172,6 @@ static void add_result(struct meta_checkpoint_result *ret, const char *endpoint,
 static void on_written(void *arg)
 {
     struct checkpoint *c = arg;
-    void (*done)(void *arg) = c->done;
-    void *done_arg = c->arg;
 
     for (unsigned i = 0, k = 0; i < c->s.n; i++)
         add_result(c->ret, c->m.endpoints[i], c->s.servers[i].present ? &c->answers[k++] : &c->s.answers[i]);
@@ -185,8 +179,7 @@ static void on_written(void *arg)
     tool_status_fini(&c->s);
     tool_members_fini(&c->m);
     free(c->answers);
-    free(c);
-    done(done_arg);
+    RPC_FINISH(c);
 }
 
 static void on_alive(void *arg)

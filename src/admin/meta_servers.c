@@ -326,11 +326,7 @@ static void status_next(struct status_ask *a)
     bool wanted = a->all ? a->round <= ROUNDS : a->round < ROUNDS && ret->leader < 0;
 
     if (ret->n == m->n || !wanted) {
-        void (*done)(void *arg) = a->done;
-        void *arg = a->arg;
-
-        free(a);
-        done(arg);
+        RPC_FINISH(a);
         return;
     }
     a->round++;

@@ -106,12 +106,8 @@ static uint32_t admin_of(enum node_action verb)
 
 static void finish(struct say *y)
 {
-    void (*done)(void *arg) = y->done;
-    void *arg = y->arg;
-
     tool_members_fini(&y->m);
-    free(y);
-    done(arg);
+    RPC_FINISH(y);
 }
 
 static void on_answer(void *arg)

@@ -36,12 +36,8 @@ struct replica_walk_state {
 
 static void end(struct replica_walk_state *w)
 {
-    void (*done)(void *arg) = w->done;
-    void *arg = w->arg;
-
     w->c->walk = NULL;
-    free(w);
-    done(arg);
+    RPC_FINISH(w);
 }
 
 static void next(struct replica_walk_state *w);

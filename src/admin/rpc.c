@@ -121,8 +121,6 @@ static struct buf *frame_for(const struct rpc_request *req, unsigned i, uint64_t
 static void on_end(struct env_task *t)
 {
     struct rpc *rpc = container_of(t, struct rpc, end);
-    void (*done)(void *arg) = rpc->done;
-    void *arg = rpc->arg;
 
     env_timer_cancel(rpc->env, &rpc->retry);
     env_timer_cancel(rpc->env, &rpc->deadline);
@@ -131,8 +129,7 @@ static void on_end(struct env_task *t)
         buf_unref(rpc->peers[i].frame);
     }
     free(rpc->peers);
-    free(rpc);
-    done(arg);
+    RPC_FINISH(rpc);
 }
 
 void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
@@ -160,6 +157,24 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
     if (n == 0)
         env_defer(env, &rpc->end);
     send_all(&rpc->retry);
+}
+
+void rpc_finish(void *op, void (*done)(void *arg), void *arg)
+{
+    free(op);
+    done(arg);
+}
+
+int rpc_apply_map(const struct rpc_answer *a, struct map *map)
+{
+    struct wire_arena arena = {0};
+    struct cluster_map msg;
+    int r = a->status ? a->status : wire_decode(a->body, &cluster_map_schema, &arena, &msg);
+
+    if (r == 0)
+        r = map_apply(map, &msg);
+    wire_arena_fini(&arena);
+    return r;
 }
 
 void rpc_wait_begin(struct rpc_wait *w, struct env *env)

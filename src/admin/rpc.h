@@ -6,7 +6,7 @@
 #pragma once
 
 #include "common/env/env.h"
-#include "common/wire/schema.h"
+#include "common/wire/map.h"
 
 struct rpc_answer {
     int status;            /* 0, the server's error, or UNREACHABLE or DEADLINE */
@@ -33,6 +33,9 @@ struct rpc_request {
  * @answers[n] belongs to the call until then; the caller ends with rpc_answers_fini(). The rest is borrowed for the call. */
 void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
                struct rpc_answer *answers, void (*done)(void *arg), void *arg);
+/* Ends an asynchronous operation: frees @op, and then calls its member `done` with its member `arg`. */
+#define RPC_FINISH(op) rpc_finish(op, (op)->done, (op)->arg)
+void rpc_finish(void *op, void (*done)(void *arg), void *arg);
 /* For a program that is not in the loop: begin, start something that calls rpc_wait_done(&w) at its end, then rpc_wait(). */
 struct rpc_wait {
     struct env *env;
@@ -54,6 +57,8 @@ void rpc_pause(struct env *env, uint64_t ms);
  * caller ends with rpc_answers_fini(). UNREACHABLE: no connection until the deadline. */
 void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
              struct rpc_answer *answers);
+/* Applies the cluster map in @a, a reply to MAP_GET, to @map. Returns 0, or the error of the request or of the map. */
+int rpc_apply_map(const struct rpc_answer *a, struct map *map);
 /* For rpc_request.enough: the first successful answer ends the wait. */
 bool rpc_any_answer(struct rpc_answer *a);
 void rpc_answers_fini(struct rpc_answer *answers, unsigned n);

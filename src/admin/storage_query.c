@@ -107,18 +107,11 @@ struct opening {
 
 static int take_map(struct storage_query *d, const struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
-    struct cluster_map msg;
+    int r = rpc_apply_map(a, d->map);
     uint8_t cluster[16];
-    int r = a->status;
 
     (void)status_cluster_id(storage_query_leader(d), cluster);
     d->tag = map_cluster_tag(cluster);
-    if (r == 0)
-        r = wire_decode(a->body, &cluster_map_schema, &arena, &msg);
-    if (r == 0)
-        r = map_apply(d->map, &msg);
-    wire_arena_fini(&arena);
     return r == 0 && !d->map->pgs ? -TC_E_NO_MAP : r;
 }
 
@@ -126,8 +119,6 @@ static void on_map(void *arg)
 {
     struct opening *o = arg;
     struct storage_query *d = o->d;
-    void (*done)(void *arg) = o->done;
-    void *done_arg = o->arg;
     int r;
 
     d->looked = env_now(d->env);
@@ -138,8 +129,7 @@ static void on_map(void *arg)
     else if ((r = take_map(d, &o->reply.answer)) < 0)
         d->why = tc_asprintf("cannot get the cluster map: %s", tc_strerror(r));
     leader_reply_fini(&o->reply);
-    free(o);
-    done(done_arg);
+    RPC_FINISH(o);
 }
 
 void storage_query_open(struct env *env, const struct tool_members *m, struct storage_query *d, void (*done)(void *arg), void *arg)
@@ -184,14 +174,10 @@ struct ask {
 
 static void ask_end(struct ask *k)
 {
-    void (*done)(void *arg) = k->done;
-    void *arg = k->arg;
-
     free(k->up);
     free(k->ids);
     free(k->a);
-    free(k);
-    done(arg);
+    RPC_FINISH(k);
 }
 
 static void ask_up(struct ask *k);
@@ -320,15 +306,11 @@ static struct all *all_new(struct storage_query *d, void (*done)(void *arg), voi
 
 static void all_end(struct all *w)
 {
-    void (*done)(void *arg) = w->done;
-    void *arg = w->arg;
-
     rpc_answers_fini(w->a, w->d->map->n_stores);
     free(w->endpoints);
     free(w->ids);
     free(w->a);
-    free(w);
-    done(arg);
+    RPC_FINISH(w);
 }
 
 static void on_probed(void *arg)
@@ -406,8 +388,6 @@ struct scrub_ask {
 static void on_scrub(void *arg)
 {
     struct scrub_ask *k = arg;
-    void (*done)(void *arg) = k->done;
-    void *done_arg = k->arg;
 
     for (unsigned i = 0; i < k->n; i++) {
         scrub_status_parse(tool_answer_json(&k->a[i]), &k->reports[i]);
@@ -415,8 +395,7 @@ static void on_scrub(void *arg)
     }
     rpc_answers_fini(k->a, k->n);
     free(k->a);
-    free(k);
-    done(done_arg);
+    RPC_FINISH(k);
 }
 
 void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,

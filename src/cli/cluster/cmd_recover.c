@@ -157,14 +157,11 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
 static void leader_map(struct recover *r)
 {
     struct leader_request req = {.type = MSG_MAP_GET, .body = &(struct map_get_req){0}};
-    struct wire_arena arena = {0};
     struct leader_reply reply;
-    struct cluster_map msg;
 
     r->map = map_new();
-    if (leader_ask(r->s.env, &r->m, &req, &reply) == 0 && wire_decode(reply.answer.body, &cluster_map_schema, &arena, &msg) == 0)
-        (void)!map_apply(r->map, &msg); /* otherwise it stays empty */
-    wire_arena_fini(&arena);
+    if (leader_ask(r->s.env, &r->m, &req, &reply) == 0)
+        (void)rpc_apply_map(&reply.answer, r->map); /* otherwise it stays empty */
     leader_reply_fini(&reply);
 }
 

@@ -51,16 +51,6 @@ static void add(struct search *s, const char *endpoint)
     s->all[s->n++] = (struct asked){.endpoint = tc_strdup(endpoint)};
 }
 
-static bool take(struct search *s, const struct rpc_answer *a)
-{
-    struct wire_arena arena = {0};
-    struct cluster_map msg;
-    bool good = a->status == 0 && wire_decode(a->body, &cluster_map_schema, &arena, &msg) == 0 && map_apply(s->newest, &msg) == 0;
-
-    wire_arena_fini(&arena);
-    return good;
-}
-
 /* Queries the nodes that have not been asked yet. A newer map may name further nodes, which may have a newer map still. */
 static void ask_new(struct search *s)
 {
@@ -73,7 +63,7 @@ static void ask_new(struct search *s)
         endpoints[i] = s->all[s->n_asked + i].endpoint;
     rpc_ask(s->env, endpoints, n, &req, answers);
     for (unsigned i = 0; i < n; i++)
-        s->all[s->n_asked++].has_map = take(s, &answers[i]);
+        s->all[s->n_asked++].has_map = rpc_apply_map(&answers[i], s->newest) == 0;
     for (uint32_t i = 0; i < s->newest->n_stores; i++) {
         if (s->newest->stores[i].state != STORE_REPLACED)
             add(s, s->newest->stores[i].endpoint);

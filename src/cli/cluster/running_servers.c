@@ -122,15 +122,11 @@ static void take_status(struct running *r, unsigned at, struct rpc_answer *a)
 
 static void take_map(struct running *r, const struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
     struct map *map = map_new();
-    struct cluster_map msg;
 
-    if (a->status == 0 && wire_decode(a->body, &cluster_map_schema, &arena, &msg) == 0 && map_apply(map, &msg) == 0 && map->epoch &&
-        is_this_cluster(r, map->cluster))
+    if (rpc_apply_map(a, map) == 0 && map->epoch && is_this_cluster(r, map->cluster))
         running_add_map(r, map);
     map_free(map);
-    wire_arena_fini(&arena);
 }
 
 struct round {

@@ -191,15 +191,12 @@ static int await_up(struct move *m)
 
     while (!is_up(m, since, false)) {
         struct node_admin_result said;
-        struct rpc_wait w;
 
         if (env_now(m->s->env) - since > AWAIT_NS)
             return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check "
                             "`tercet status`", m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
-            rpc_wait_begin(&w, m->s->env);
-            node_admin_start(m->s->env, &m->members, m->node->id, NODE_REPLACE, &said, rpc_wait_done, &w);
-            rpc_wait(&w);
+            RPC_AWAIT(m->s->env, node_admin_start, m->s->env, &m->members, m->node->id, NODE_REPLACE, &said);
             free(said.text);
         }
         setup_pause(m->s, POLL_MS);
