@@ -30,13 +30,8 @@ bool tool_members_open(struct cli *cli, const char *servers, struct tool_members
     }
     if (!cli_config(cli, &m->config, ret_status))
         return false;
-    m->n = m->config->n_metas;
-    m->endpoints = tc_calloc(m->n, sizeof(char *));
-    m->ids = tc_calloc(m->n, sizeof *m->ids);
-    for (unsigned i = 0; i < m->n; i++) {
-        m->endpoints[i] = tc_strdup(m->config->metas[i].endpoint);
-        m->ids[i] = m->config->metas[i].id;
-    }
+    for (unsigned i = 0; i < m->config->n_metas; i++)
+        tool_members_add(m, m->config->metas[i].id, m->config->metas[i].endpoint);
     return true;
 }
 

@@ -96,3 +96,15 @@ double mean_seconds_of(const struct stats_hist *h)
 
     return n ? (double)h->sum / (double)n / (double)NS_PER_S : -1;
 }
+
+json_t *rate_latency_json(const struct rate_sum *sum)
+{
+    json_t *latency = json_object();
+
+    for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
+        double mean = mean_seconds_of(&sum->fresh.seconds[k]);
+
+        json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
+    }
+    return latency;
+}

@@ -42,3 +42,5 @@ void mount_rates_fini(struct mount_rates *f);
 void rate_sum_add(struct rate_sum *to, const struct mount_rate *m);
 /* The mean of the histogram @h in seconds, or -1 if it is empty. */
 double mean_seconds_of(const struct stats_hist *h);
+/* Returns a new object with the mean latency of each kind of operation in seconds, or null where there was none. */
+json_t *rate_latency_json(const struct rate_sum *sum);

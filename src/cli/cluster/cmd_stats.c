@@ -45,22 +45,12 @@ static uint64_t behind(const struct meta_status *leader)
 static void print_json(const struct stats *s, const struct rate_sum *sum, const struct meta_status *leader)
 {
     json_t *o = json_pack("{s:f,s:b}", "time", (double)env_realtime(s->c->env) / (double)NS_PER_S, "leader", leader != NULL);
-    json_t *latency = json_object();
 
-    for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
-        double mean = mean_seconds_of(&sum->fresh.seconds[k]);
-
-        json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
-    }
-    if (leader) {
-        json_t *more = json_pack("{s:I,s:f,s:f,s:f,s:f,s:I,s:I,s:o}", "mounts", (json_int_t)sum->mounts, "read", sum->read, "written",
-                                 sum->written, "operations", sum->ops, "errors", sum->errors, "dirty_bytes", (json_int_t)sum->dirty_bytes,
-                                 "behind_chunks", (json_int_t)behind(leader), "latency", json_incref(latency));
-
-        json_object_update(o, more);
-        json_decref(more);
-    }
-    json_decref(latency);
+    if (leader)
+        json_object_update_new(o, json_pack("{s:I,s:f,s:f,s:f,s:f,s:I,s:I,s:o}", "mounts", (json_int_t)sum->mounts, "read", sum->read,
+                                            "written", sum->written, "operations", sum->ops, "errors", sum->errors, "dirty_bytes",
+                                            (json_int_t)sum->dirty_bytes, "behind_chunks", (json_int_t)behind(leader), "latency",
+                                            rate_latency_json(sum)));
     json_print_progress(o, JSON_COMPACT);
 }
 

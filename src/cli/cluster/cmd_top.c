@@ -265,18 +265,12 @@ static json_t *rate_json(const struct mount_rate *m, double rate)
 
 static json_t *mount_json(const struct mount_rate *m)
 {
-    json_t *latency = json_object();
     struct rate_sum sum = {0};
 
     rate_sum_add(&sum, m);
-    for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
-        double mean = mean_seconds_of(&sum.fresh.seconds[k]);
-
-        json_object_set_new(latency, mount_kind_names[k], mean < 0 ? json_null() : json_real(mean));
-    }
     return json_pack("{s:o,s:b,s:o,s:o,s:o,s:o,s:I,s:o}", "name", json_name(m->name), "silent", m->silent, "read", rate_json(m, sum.read),
                      "written", rate_json(m, sum.written), "operations", rate_json(m, sum.ops), "errors", rate_json(m, sum.errors),
-                     "dirty_bytes", (json_int_t)sum.dirty_bytes, "latency", latency);
+                     "dirty_bytes", (json_int_t)sum.dirty_bytes, "latency", rate_latency_json(&sum));
 }
 
 static void print_sample(const struct top *t)
