@@ -79,7 +79,6 @@ KEY_READERS = (
     'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
     'src/cli/cluster/cmd_recover.c', 'src/cli/cluster/cmd_salvage.c', 'src/cli/cluster/recover_report.c',  # the saved report
     'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/server/server_uptime.c',  # sets
-    'src/meta/server/server_replication.c',  # the assessment of a change
     'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
     'src/gateway/administration/cluster_files.c',
     'src/csi/controller/command.c',  # the output of commands

@@ -88,13 +88,12 @@ static bool clients_unheard(struct meta_server *s)
 
 /* ---- a request ---- */
 
-static void refuse(json_t *refusals, const char *reason, json_t *text)
-{
-    json_array_append_new(refusals, json_pack("{s:s,s:o}", "reason", reason, "text", text));
-}
+#define refuse(plan, why, ...) \
+    (*STATUS_APPEND(&(plan)->pool, (plan)->refusals) = \
+         (struct replication_refusal){.reason = (why), .text = status_format(&(plan)->pool, __VA_ARGS__)})
 
 /* A change that is in progress can always be reversed, because that is one way to let older programs work again. */
-static void check_versions(struct meta_server *s, json_t *refusals)
+static void check_versions(struct meta_server *s, struct replication_plan *plan)
 {
     uint32_t n, server = level_lacked_by(s, LEVEL_REPLICATION);
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
@@ -104,35 +103,34 @@ static void check_versions(struct meta_server *s, json_t *refusals)
     if (fsm_unconverted(s->fsm))
         return;
     if (server)
-        refuse(refusals, "version", json_sprintf("metadata server %" PRIu32 " is down or runs an older version; start or upgrade it",
-                                                 server));
+        refuse(plan, "version", "metadata server %" PRIu32 " is down or runs an older version; start or upgrade it",
+               server);
     for (uint32_t i = 0; i < n; i++) {
         if (st[i].state != STORE_REPLACED && store_up(s, st[i].store) && store_find_health(s, st[i].store)->level < LEVEL_REPLICATION)
-            refuse(refusals, "version", json_sprintf("storage node %" PRIu32 " runs an older version; upgrade it", st[i].node));
+            refuse(plan, "version", "storage node %" PRIu32 " runs an older version; upgrade it", st[i].node);
     }
     name = older_client(s);
     client = name ? text_quote(name, strlen(name)) : NULL;
     if (client)
-        refuse(refusals, "clients", json_sprintf("client %s runs an older version and would be blocked during the change; upgrade or "
-                                                 "unmount it", client));
+        refuse(plan, "clients", "client %s runs an older version and would be blocked during the change; upgrade or "
+               "unmount it", client);
     free(client);
 }
 
-static void check_zones(const struct survey *v, uint32_t n, json_t *refusals)
+static void check_zones(const struct survey *v, uint32_t n, struct replication_plan *plan)
 {
     if (v->most && n > v->most && v->zones < n)
-        refuse(refusals, "zones", json_sprintf("%" PRIu32 " replicas need storage nodes in %" PRIu32 " zones, but only %" PRIu32 " %s a "
-                                               "node in service; add servers with `tercet join`, or bring back the missing nodes", n, n,
-                                               v->zones, v->zones == 1 ? "has" : "have"));
+        refuse(plan, "zones", "%" PRIu32 " replicas need storage nodes in %" PRIu32 " zones, but only %" PRIu32 " %s a "
+               "node in service; add servers with `tercet join`, or bring back the missing nodes", n, n,
+               v->zones, v->zones == 1 ? "has" : "have");
 }
 
 /* The reply to a dry run. */
-static json_t *assess(struct meta_server *s, const struct survey *v, struct replication to)
+static void assess(struct meta_server *s, const struct survey *v, struct replication to, struct replication_plan *plan)
 {
     uint64_t data = capacity_stored(s), added = 0, dropped = 0;
     double per_group = (double)data / fsm_genesis(s->fsm)->pg_count;
     uint64_t capacity = placement_capacity(v->nodes, v->n_nodes, to.n);
-    json_t *refusals = json_array();
     const struct map_pg *pg;
     char a[16], b[16];
 
@@ -141,17 +139,18 @@ static json_t *assess(struct meta_server *s, const struct survey *v, struct repl
         dropped += pg->n - MIN(to.n, (uint32_t)pg->n);
     }
     if (!replication_equal(to, fsm_replication(s->fsm))) {
-        check_versions(s, refusals);
-        if (!json_array_size(refusals))
-            check_zones(v, to.n, refusals);
+        check_versions(s, plan);
+        if (!plan->refusals.n)
+            check_zones(v, to.n, plan);
         if (to.n > fsm_replication(s->fsm).n && added && v->n_nodes >= to.n && (double)data > FILL_MAX * (double)capacity)
-            refuse(refusals, "space", json_sprintf("%s of data would fill more than %.0f%% of the %s that fit with %" PRIu32 " replicas; "
-                                                   "add disks or delete files", format_bytes(data, a), 100 * FILL_MAX,
-                                                   format_bytes(capacity, b), to.n));
+            refuse(plan, "space", "%s of data would fill more than %.0f%% of the %s that fit with %" PRIu32 " replicas; "
+                   "add disks or delete files", format_bytes(data, a), 100 * FILL_MAX,
+                   format_bytes(capacity, b), to.n);
     }
-    return json_pack("{s:I,s:I,s:I,s:o,s:o}", "data_bytes", (json_int_t)data, "copy_bytes", (json_int_t)(per_group * (double)added),
-                     "delete_bytes", (json_int_t)(per_group * (double)dropped),
-                     "capacity_bytes", capacity ? json_integer((json_int_t)capacity) : json_null(), "refusals", refusals);
+    plan->data_bytes = data;
+    plan->copy_bytes = (uint64_t)(per_group * (double)added);
+    plan->delete_bytes = (uint64_t)(per_group * (double)dropped);
+    plan->capacity_bytes = capacity;
 }
 
 static void change_applied(struct meta_server *s, int status)
@@ -182,25 +181,30 @@ void replication_request(struct meta_server *s, const struct request *q)
     const struct replication_req *req = q->msg;
     int r = !replication_valid(req->to) ? -TC_E_INVAL : stores_unheard(s) || clients_unheard(s) ? -TC_E_AGAIN : 0;
     struct survey v;
-    json_t *plan;
+    struct replication_plan plan = {0};
 
     if (r < 0 || (!req->dry_run && replication_equal(req->to, fsm_replication(s->fsm)))) {
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
         return;
     }
     v = survey_take(s);
-    plan = assess(s, &v, req->to);
+    assess(s, &v, req->to, &plan);
     if (req->dry_run) {
-        char *text = json_dumps(plan, JSON_COMPACT);
+        json_t *json = status_write(replication_plan_schema(), &plan, STATUS_ALWAYS);
+        char *text;
 
+        if (!plan.capacity_bytes)
+            json_object_set_new(json, "capacity_bytes", json_null());
+        text = json_dumps(json, JSON_COMPACT);
+        json_decref(json);
         server_reply(s, q->peer, q->id, q->type, 0, &status_res_schema, &(struct status_res){.json = wire_str_of(text)});
         free(text);
-    } else if (json_array_size(json_object_get(plan, "refusals"))) {
+    } else if (plan.refusals.n) {
         server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
     } else {
         change_propose(s, q);
     }
-    json_decref(plan);
+    status_fini(&plan);
     free(v.nodes);
 }
 
