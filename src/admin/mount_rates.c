@@ -2,8 +2,6 @@
 /* Computes per-mount rates from successive reports of cumulative counters (see mount_rates.h). */
 #include "admin/mount_rates.h"
 
-#include <string.h>
-
 #define FORGET_NS (12 * NS_PER_S) /* a rate expires after this time; mounts report every 5 s */
 
 static struct mount_rate *find(const struct mount_rates *f, uint64_t session)

@@ -5,7 +5,6 @@
  * process. report.h has the interface.
  */
 #include <netdb.h>
-#include <string.h>
 
 #include "admin/report.h"
 

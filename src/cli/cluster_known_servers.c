@@ -6,9 +6,6 @@
  * A recorded server is used only if it answers with the recorded cluster ID. None of this applies on a host that runs one of the cluster's
  * daemons, because they keep its configuration up to date.
  */
-#include <sodium.h>
-#include <string.h>
-
 #include "cli/setup/setup.h"
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"

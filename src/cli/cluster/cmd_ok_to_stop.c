@@ -9,7 +9,6 @@
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "admin/tolerance.h"
 #include "cli/tercet.h"

@@ -8,7 +8,6 @@
 #include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "admin/scrub.h"

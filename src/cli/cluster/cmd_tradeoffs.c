@@ -5,7 +5,6 @@
  * connects as a client and runs a short benchmark, and uses that workload instead.
  */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "admin/tradeoffs.h"
