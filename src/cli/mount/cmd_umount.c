@@ -152,7 +152,8 @@ static int run(struct context *c)
 
 static const struct cli_option options[] = {
     {.name = "lazy", .letter = 'l', .text = "detach now, even if files are open", .flag = &lazy},
-    {.name = "force", .letter = 'f', .text = "abort system calls that are blocked on the mount", .flag = &force},
+    {.name = "force", .letter = 'f', .text = "skip the initial flush, and as root, abort system calls that are blocked on the mount",
+     .flag = &force},
     {.name = "timeout", .value = "SECONDS", .text = "how long to wait for written data to be flushed", .by_default = "60",
      .number = &timeout_s, .unit_ns = NS_PER_S},
     {0},
