@@ -2,7 +2,6 @@
 /* Makes sure that a command that is run with --json prints JSON, also when it fails or has only plain text to show (see json_output.h). */
 #include "cli/json_output.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,15 +17,8 @@ static struct {
     size_t format;
 } out;
 
-/* A section header of a configuration file starts with a bracket too. */
-static bool starts_document(const char *data, size_t n)
-{
-    return data[0] == '{' || (data[0] == '[' && (n == 1 || !isalpha((unsigned char)data[1])));
-}
-
 static ssize_t on_write(void *cookie TC_UNUSED, const char *data, size_t n)
 {
-    out.passing = out.passing || (!out.text && n > 0 && starts_document(data, n));
     if (out.passing)
         return fwrite(data, 1, n, out.real) == n && fflush(out.real) == 0 ? (ssize_t)n : 0;
     out.text = tc_realloc(out.text, out.n_text + n + 1);

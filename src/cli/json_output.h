@@ -13,7 +13,7 @@
 
 /* Starts watching standard output if the command line has --json. */
 void json_output_begin(int argc, char **argv);
-/* The command writes binary data to standard output, so nothing may be added to it. */
+/* The command writes its result to standard output itself, so nothing may be added to it. */
 void json_output_disable(void);
 /* Completes the output of a command that ended with @status. */
 void json_output_end(int status);
