@@ -28,8 +28,8 @@ def trash_ids(top):
     secret = '--id=%d' % ids['secret']
     assert listed(secret) == {'secret': ids['secret']}
     assert not document('trash', 'list', top + '/thesis', secret)['removed']
-    for refused in (['empty', top, '--id=0'], ['empty', top, '--to=yesterday'], ['list', top, '--to=yesterday'],
-                    ['keep', top, 'off', secret], ['keep', top, 'off', '--since=1h']):
+    for refused in (['empty', top, '--id=0'], ['empty', top, '--to=yesterday'], ['keep', top, 'off', secret],
+                    ['keep', top, 'off', '--since=1h']):
         tercet('trash', *refused, status=2)
     assert document('trash', 'empty', top + '/below', secret, status=1)['code'] == 'not_found'
     assert listed() == ids
@@ -43,7 +43,7 @@ def trash_ids(top):
 def quota_limits(top):
     tercet('quota', 'set', top, '--bytes=1M', '--files=10')
     tercet('quota', 'remove', top, '--files=0', status=2)
-    tercet('quota', 'list', top, '--bytes=2M', status=2)
+    tercet('quota', 'list', top, '--bytes=2M')
     assert [(q['hard_bytes'], q['hard_files']) for q in document('quota', 'list', top)] == [(1 << 20, 10)]
 
 

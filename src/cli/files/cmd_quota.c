@@ -275,7 +275,8 @@ static const struct cli_option options[] = {
 static const struct subcommand subcommands[] = {
     {"set", "DIR", "change the given limits and keep the others; 0 or none removes a limit", "* servers", .needs = NEEDS_MOUNT,
      .changes = true, .run = change},
-    {"list", "[DIR]", "show all quotas, or those on DIR, above it and below it", "servers", .needs = NEEDS_MOUNT, .run = list},
+    {"list", "[DIR]", "show all quotas, or those on DIR, above it and below it", "servers", "bytes soft files soft-files",
+     .needs = NEEDS_MOUNT, .run = list},
     {"remove", "DIR", "remove all limits from DIR", "servers", .needs = NEEDS_MOUNT, .changes = true, .run = change},
     {0},
 };

@@ -280,13 +280,14 @@ static const struct cli_option options[] = {
 #define RUN(op_) .needs = NEEDS_MOUNT, .run = run, .op = (op_)
 
 static const struct subcommand subcommands[] = {
-    {"list", "[PATH]", "show what was deleted in a directory and below it, or what a deleted directory contains", "since id", RUN(LIST)},
+    {"list", "[PATH]", "show what was deleted in a directory and below it, or what a deleted directory contains", "since id", "to",
+     RUN(LIST)},
     {"restore", "PATH...", "restore a file, or the newest version of everything that was deleted in a directory", "*", RUN(RESTORE),
      .changes = true},
     {"empty", "[DIR]", "permanently delete everything in the trash of DIR and its subdirectories", "since id", RUN(EMPTY),
      .changes = true},
     {"keep", "DIR [RETENTION]", "show or set the retention: a duration such as 7d, off, or inherit (from the parent directory)",
-     RUN(KEEP), .changes = true},
+     .tolerates = "to", RUN(KEEP), .changes = true},
     {0},
 };
 
