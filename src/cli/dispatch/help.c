@@ -5,6 +5,8 @@
 
 #include "cli/dispatch/command.h"
 
+#define COLUMN_MAX 30 /* A longer synopsis does not widen the list of subcommands. */
+
 /* Whether the help on the subcommand @word includes @k. An empty word stands for the whole family. */
 static bool is_shown(const struct subcommand *k, const char *word)
 {
@@ -54,23 +56,26 @@ static void print_subcommands(const struct family *f, const char *word)
     if (listed)
         printf("usage: tercet %s SUBCOMMAND [OPTION...]%s\n", f->name, family_needs(f) >= NEEDS_CLUSTER ? " [PATH]" : "");
     for (const struct subcommand *k = f->commands; k->words; k++) {
+        int length = (int)(strlen(k->words) + (k->args ? strlen(k->args) : 0));
         char *usage = command_usage(f, k);
 
         if (!listed && is_shown(k, word)) {
             printf("%6s %s [OPTION...]\n", lead, usage);
             lead = "";
         }
-        width = MAX(width, (int)(strlen(k->words) + (k->args ? strlen(k->args) : 0)));
+        width = length < COLUMN_MAX ? MAX(width, length) : width;
         path = path || (is_shown(k, word) && command_takes_path(k));
         free(usage);
     }
     printf("\n%s\n", f->summary);
     for (const struct subcommand *k = f->commands; k->words; k++) {
         if (k->brief && is_shown(k, word))
-            printf("  %s %-*s  %s\n", k->words, *word ? 0 : width - (int)strlen(k->words), k->args ? k->args : "", k->brief);
+            printf("  %s %-*s  %s\n", k->words, *word ? 0 : MAX(width - (int)strlen(k->words), 0), k->args ? k->args : "", k->brief);
     }
     if (f->notes)
         printf("%s\n", f->notes);
+    if (!*word && f->synonyms)
+        printf("Synonyms: %s\n", f->synonyms);
     if (path)
         printf("PATH is any path on a Tercet mount, and selects its cluster.\n");
 }
