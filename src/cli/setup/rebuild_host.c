@@ -91,7 +91,7 @@ static int host_resolve(struct rebuild *r, struct rebuild_host *h)
 
 static int hosts_resolve(struct rebuild *r, const char *list)
 {
-    char *rest = r->host_names = tc_strdup(list);
+    char *rest = r->host_names = tc_strdup(list), given[64];
     int status = 0;
 
     r->self = UINT32_MAX;
@@ -106,6 +106,11 @@ static int hosts_resolve(struct rebuild *r, const char *list)
     }
     if (status == 0 && r->self == UINT32_MAX)
         return cli_usage_error(r->s.cli, "this host is not among %s; list every host that has a data disk", cli_quote(list));
+    if (status == 0 && r->address)
+        setup_address_text(r->address, given);
+    if (status == 0 && r->address && strcmp(given, r->hosts[r->self].address) != 0)
+        return cli_usage_error(r->s.cli, "--address contradicts the list of hosts, in which this host has the address %s",
+                               r->hosts[r->self].address);
     return status ? status : setup_address_check(&r->s, r->hosts[r->self].address);
 }
 
