@@ -123,7 +123,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
         append(v, "%s", link.text);
         v->settling = !link.down;
         v->action = link.down ? "repair the network between them, and do not stop any machine until then"
-                           : "this normally takes about a second; do not stop any machine until then";
+                              : "this normally takes about a second; do not stop any machine until then";
     } else if (c->metadata && voters < 3) {
         append(v, "only %s", voters == 1 ? "one metadata server votes" : "two metadata servers vote");
         v->action = "run `tercet join HOST` on servers that have no metadata server until there are three, or use `tercet meta add` and "

@@ -238,6 +238,7 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
         t->replaced += n->state == NODE_REPLACED && n->pgs + n->coming > 0;
     if (leader->has.replica_sets)
         t->sets = tc_calloc(leader->sets.n + 1, sizeof *t->sets);
+    ASSERT(t->sets || leader->sets.n == 0);
     STATUS_FOREACH(from, leader->sets) {
         struct set *set = &t->sets[t->n_sets++];
 
@@ -381,7 +382,7 @@ struct outage topology_outage(const struct topology *t)
     o.stops_metadata = 2 * o.voters_left <= o.voters || o.divided;
     if (!t->sets && worst_loss(t) + t->quorum > t->n)
         o.pgs = t->leader->pgs.total;
-    for (size_t i = 0; i < t->n_sets; i++) {
+    for (size_t i = 0; t->sets && i < t->n_sets; i++) {
         if (!topology_has_quorum(t, &t->sets[i].current) || !topology_has_quorum(t, &t->sets[i].next))
             o.pgs += t->sets[i].pgs;
     }

@@ -51,6 +51,7 @@ void status_pool_fini(struct status_pool *pool);
 void *status_keep(struct status_pool *pool, void *block);
 #define status_format(pool, ...) ((const char *)status_keep(pool, tc_asprintf(__VA_ARGS__)))
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): these arguments are types and declared names. */
 #define STATUS_LIST_OF(type) { type *items; size_t n; }
 struct status_texts STATUS_LIST_OF(const char *);
 struct status_numbers STATUS_LIST_OF(uint64_t);
@@ -78,6 +79,7 @@ void *status_grow(struct status_pool *pool, void *items, size_t n, size_t size);
 #define STATUS_ENUM_DEFINE(name, WORDS) \
     _Static_assert(sizeof(enum name) == sizeof(unsigned), "the codec accesses it as an unsigned int"); \
     const char *const name##_words[] = {"unknown", WORDS(STATUS_ENUM_WORD) NULL};
+/* NOLINTEND(bugprone-macro-parentheses) */
 /* The value of @word among the @words of an enumeration, or 0. */
 unsigned status_word_value(const char *const *words, const char *word);
 

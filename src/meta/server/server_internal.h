@@ -24,7 +24,8 @@
  *   server_stats.c      what is counted
  *   server_delegation.c       directories that a session has to itself
  *   server_writeback.c     batches of names written behind, and what has to follow them (PROTOCOL 11)
- *   server_status.c     STATUS, FORMAT
+ *   server_status.c     STATUS, with server_status_leader.c
+ *   server_format.c     FORMAT
  *   server_clock.c      how right the clocks of this member and of the stores are
  *
  * Everything that only a leader's memory holds is in struct lead, which lives from the moment this member's own
