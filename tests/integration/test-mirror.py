@@ -276,6 +276,7 @@ def reports_lag(c):
     wait_until('a warning', lambda: any('mirror slow of /slow has no complete copy yet' in p['what'] for p in c.problems()), 60)
     c.run('slow')
     wait_until('a warning', lambda: any('mirror slow of /slow is ' in p['what'] and p['severity'] == 'warning' for p in c.problems()), 60)
+    assert ('mirror_late', {'kind': 'mirror', 'name': 'slow'}) in [(p['code'], p['subject']) for p in c.problems()]
     assert reported(c, 'slow')['late'] and reported(c, 'slow')['copied'] and reported(c, 'slow')['lag_s'] >= 3
     assert 'tercet_mirror_late{mirror="slow",directory="/slow"} 1' in c.tercet('metrics').stdout
     assert 'behind (late)' in c.tercet('status', check=False).stdout

@@ -177,6 +177,8 @@ def files(c: Cluster, top: str) -> None:
     os.mkdir(q + '/e')
     c.tercet('quota', 'set', q, '--bytes=1G', '--soft-files=2')
     wait_until('a warning', lambda: any('/q' in p['what'] for p in c.problems()), 20, 0.3)
+    named = [p for p in c.problems() if p['code'].startswith('quota_')]
+    assert named and all(p['subject']['kind'] == 'directory' and p['subject']['name'] in p['what'] for p in named), named
     c.tercet('quota', 'remove', q)
     os.mkdir(q + '/f')
     assert quotas(c) == {}
