@@ -19,7 +19,7 @@ static bool sure, as_dumped;
 
 /* ---- a change ---- */
 
-static int say(const struct context *c, uint32_t member, const char *refused)
+static int say(const struct context *c, uint32_t member, int err, const char *refused)
 {
     static const char *const done[] = {
         [META_ADD] = "was added as a learner; once it has caught up, make it a voter with `tercet meta promote`",
@@ -36,7 +36,7 @@ static int say(const struct context *c, uint32_t member, const char *refused)
         printf("The upgrade is finalized. Metadata servers of earlier versions can no longer join this cluster.\n");
     else if (!refused)
         printf("Metadata server %" PRIu32 " %s.\n", member, done[c->command->op]);
-    return refused ? cli_fail(c->cli, FAIL_REFUSED, "refused: %s", refused) : 0;
+    return refused ? cli_fail(c->cli, refusal_failure(err), "refused: %s", refused) : 0;
 }
 
 static int no_leader(const struct context *c)
@@ -59,9 +59,9 @@ static int change(const struct context *c, const struct meta_change_req *body)
         status = cli_fail(c->cli, FAIL_NO_LEADER, "no other server took over as leader within %d s; see `tercet status`",
                           META_SUCCESSOR_MS / 1000);
     else if (body->op == META_UPGRADE && result.status == -TC_E_INVAL)
-        status = say(c, 0, "the leader runs an older version; upgrade all metadata servers first");
+        status = say(c, 0, -TC_E_VERSION, "the leader runs an older version; upgrade all metadata servers first");
     else
-        status = say(c, result.member, result.text);
+        status = say(c, result.member, result.status, result.text);
     free(result.text);
     return status;
 }
@@ -77,13 +77,14 @@ static int move(struct context *c, const struct meta_change_req *body, const cha
         return no_leader(c);
     listed = status_find_member(&context_leader(c)->group, body->member);
     if (!listed)
-        return say(c, body->member, "there is no such metadata server; see `tercet meta list`");
+        return say(c, body->member, -TC_E_NOENT, "there is no such metadata server; see `tercet meta list`");
     if (strcmp(listed->endpoint, endpoint) == 0)
-        return say(c, body->member, NULL);
+        return say(c, body->member, 0, NULL);
     tool_status_of(c->env, endpoint, MOVE_ANSWER_MS, &own);
     there = own.id == body->member && strcmp(own.cluster, context_leader(c)->cluster) == 0;
     status_fini(&own);
-    return there ? change(c, body) : say(c, body->member, "that metadata server does not respond at the new address; start it there first");
+    return there ? change(c, body) : say(c, body->member, 0,
+                                         "that metadata server does not respond at the new address; start it there first");
 }
 
 static int request(struct context *c)

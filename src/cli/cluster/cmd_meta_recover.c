@@ -60,12 +60,13 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         r = fsm_open(kv, &fsm);
     if (r < 0) {
         kv_close(kv);
-        return cli_failed(cli, "%s: this server's database is corrupt or incomplete: %s; nothing was changed",
-                          cli_quote(dir), tc_strerror(r));
+        return cli_fail(cli, FAIL_CORRUPT, "%s: this server's database is corrupt or incomplete: %s; nothing was changed", cli_quote(dir),
+                        tc_strerror(r));
     }
     g = fsm_genesis(fsm);
     if (g && !config_name_is(config, g->name.p, g->name.n))
-        status = cli_failed(cli, "%s belongs to cluster %s; nothing was changed", cli_quote(dir), cli_quote_n(g->name.p, g->name.n));
+        status = cli_fail(cli, FAIL_CONFIG, "%s belongs to cluster %s; nothing was changed", cli_quote(dir),
+                          cli_quote_n(g->name.p, g->name.n));
     *ret_applied = fsm_applied(fsm);
     if (status == 0)
         status = quorum_is_lost(cli, env, config, s, fsm);
@@ -128,7 +129,7 @@ static int newer_state_adopt(const struct cli *cli, struct env *env, const struc
     *r = replica_close(*r);
     if (err == 0)
         err = replica_open(env, rc, why, sizeof why, r);
-    return err < 0 ? cli_failed(cli, "cannot write to %s: %s", cli_quote(rc->dir), why[0] ? why : tc_strerror(err)) : 0;
+    return err < 0 ? cli_fail(cli, failure_of(err), "cannot write to %s: %s", cli_quote(rc->dir), why[0] ? why : tc_strerror(err)) : 0;
 }
 
 struct written {
@@ -193,16 +194,16 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     int status, err = replica_open(env, &rc, why, sizeof why, &r);
 
     if (err < 0)
-        return cli_failed(cli, "%s", why[0] ? why : tc_strerror(err));
+        return cli_fail(cli, failure_of(err), "%s", why[0] ? why : tc_strerror(err));
     replica_get_status(r, &s);
     ahead.cluster = s.cluster;
     if (!s.formatted)
-        status = cli_failed(cli, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
+        status = cli_fail(cli, FAIL_REFUSED, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
     else
         status = store_look(cli, env, config, node->data, replica_kv_path(r), &s, &applied, &ahead);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
-        status = cli_failed(cli, "%s: the log and the database are inconsistent with each other; nothing was changed",
-                            cli_quote(node->data));
+        status = cli_fail(cli, FAIL_CORRUPT, "%s: the log and the database are inconsistent with each other; nothing was changed",
+                          cli_quote(node->data));
     path = tc_asprintf("%s/replay", node->data);
     if (status == 0)
         status = newer_state_make(cli, env, config, node->data, path, r, &ahead, &newer);
@@ -226,7 +227,7 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     if (status == 0) {
         err = recover_write(env, r, &ahead, LEVEL_SAFEGUARDS);
         if (err < 0)
-            status = cli_failed(cli, "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
+            status = cli_fail(cli, failure_of(err), "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
         else if (mode != WRITE)
             printf("\n"
                    "Recovery is complete. Start `tercet-meta --id=%" PRIu32 "`, which becomes the leader. Then restore redundancy: start "
@@ -251,9 +252,9 @@ static int recover_locked(const struct cli *cli, struct env *env, const struct c
     if (r < 0 && quorum_is_lost(cli, env, config, NULL, NULL) != 0)
         return CLI_FAILED;
     if (r == -TC_E_LOCKED_DIR)
-        return cli_failed(cli, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
+        return cli_fail(cli, FAIL_REFUSED, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
     if (r < 0)
-        return cli_failed(cli, "%s: %s", node->data, tc_strerror(r));
+        return cli_fail(cli, failure_of(r), "%s: %s", node->data, tc_strerror(r));
     status = recover_open(cli, env, config, node, mode, placement);
     vfs_close(lock);
     return status;

@@ -85,7 +85,7 @@ static int say(struct node_cmd *c, enum node_action verb, const struct node_prog
         return 0;
     }
     if (said.refused)
-        status = cli_fail(c->x->cli, FAIL_REFUSED, "%s", said.text);
+        status = cli_fail(c->x->cli, refusal_failure(said.err), "%s", said.text);
     else if (said.text && !c->x->json)
         printf("%s\n", said.text);
     free(said.text);
@@ -118,13 +118,13 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
 {
     node_progress_update(p, leader);
     if (p->gone) {
-        *ret_status = cli_failed(c->x->cli, "storage node %u was removed or replaced during the operation", c->node);
+        *ret_status = cli_fail(c->x->cli, FAIL_INCOMPLETE, "storage node %u was removed or replaced during the operation", c->node);
         return true;
     }
     if (p->off) {
         if (c->drawn)
             putchar('\n');
-        *ret_status = cli_failed(c->x->cli, "the drain of storage node %u was canceled by another command", c->node);
+        *ret_status = cli_fail(c->x->cli, FAIL_INCOMPLETE, "the drain of storage node %u was canceled by another command", c->node);
         return true;
     }
     if (p->unheard) {

@@ -98,20 +98,21 @@ static int survivor_check(const struct recover *r, const struct tool_status *s, 
         }
     }
     if (!is_outdated(s) && (s->leader >= 0 || own->leader || (other && 2 * up > s->n)))
-        return cli_failed(cli, "%u of %u metadata servers respond, but no leader serves requests yet; see `tercet status`, then run this "
-                          "command again", up, s->n);
+        return cli_fail(cli, FAIL_AGAIN, "%u of %u metadata servers respond, but no leader serves requests yet; see `tercet status`, then "
+                        "run this command again", up, s->n);
     if (best)
-        return cli_failed(cli, "metadata server %" PRIu32 " is the most recent of those that respond; run this command on its host", best);
+        return cli_fail(cli, FAIL_REFUSED, "metadata server %" PRIu32 " is the most recent of those that respond; run this command on its "
+                        "host", best);
     if (!r->own)
-        return cli_failed(cli, "no metadata server responds, and this host has none; run this command on a host whose metadata server "
-                          "survived, or name it with --id. If all are lost, see the backup and recovery guide");
+        return cli_fail(cli, FAIL_UNREACHABLE, "no metadata server responds, and this host has none; run this command on a host whose "
+                        "metadata server survived, or name it with --id. If all are lost, see the backup and recovery guide");
     if (!own->present)
-        return cli_failed(cli, "metadata server %" PRIu32 " on this host does not respond, or has no data; start it with `systemctl start "
-                          "tercet-meta@%" PRIu32 "`, then run this command again", r->own->id, r->own->id);
+        return cli_fail(cli, FAIL_UNREACHABLE, "metadata server %" PRIu32 " on this host does not respond, or has no data; start it with "
+                        "`systemctl start tercet-meta@%" PRIu32 "`, then run this command again", r->own->id, r->own->id);
     if (other)
-        return cli_failed(cli, "metadata server %" PRIu32 " would be abandoned, but still responds. It is not more recent than this one, "
-                          "so stop it with `systemctl stop tercet-meta@%" PRIu32 "` on its host, then run this command again",
-                          other, other);
+        return cli_fail(cli, FAIL_REFUSED, "metadata server %" PRIu32 " would be abandoned, but still responds. It is not more recent than "
+                        "this one, so stop it with `systemctl stop tercet-meta@%" PRIu32 "` on its host, then run this command again",
+                        other, other);
     return 0;
 }
 
@@ -280,16 +281,17 @@ static int named_check(const struct recover *r)
         found += named;
         up += !lost;
         if (named && !lost)
-            return cli_failed(cli, "storage node %" PRIu32 " still responds at %s, so it cannot be abandoned; run `tercet recover` without "
-                              "--lost to see what is needed now", st->node, st->endpoint);
+            return cli_fail(cli, FAIL_REFUSED, "storage node %" PRIu32 " still responds at %s, so it cannot be abandoned; run `tercet "
+                            "recover` without --lost to see what is needed now", st->node, st->endpoint);
         if (lost && !named && r->without_quorum && (r->sure || r->n_named))
-            return cli_failed(cli, "storage node %" PRIu32 " at %s does not respond; start it, or add it to --lost if it is permanently "
-                              "lost", st->node, st->endpoint);
+            return cli_fail(cli, FAIL_UNREACHABLE, "storage node %" PRIu32 " at %s does not respond; start it, or add it to --lost if it "
+                            "is permanently lost", st->node, st->endpoint);
     }
     if (!up)
-        return cli_failed(cli, "no storage node responds; start the surviving ones, then run this command again");
+        return cli_fail(cli, FAIL_UNREACHABLE, "no storage node responds; start the surviving ones, then run this command again");
     if (found < r->n_named && r->without_quorum)
-        return cli_failed(cli, "--lost names a storage node that is not in the cluster; run `tercet recover` without it to see their IDs");
+        return cli_fail(cli, FAIL_NOT_FOUND, "--lost names a storage node that is not in the cluster; run `tercet recover` without it to "
+                        "see their IDs");
     return 0;
 }
 
@@ -313,7 +315,8 @@ static int assess(struct recover *r)
     if (status != 0)
         return status;
     if (!r->map || !r->map->pgs)
-        return cli_failed(r->s.cli, "cannot get the cluster map; start the surviving storage nodes, then run this command again");
+        return cli_fail(r->s.cli, FAIL_UNREACHABLE, "cannot get the cluster map; start the surviving storage nodes, then run this command "
+                        "again");
     find_lost(r);
     r->risks = tc_calloc(r->map->pg_count, 1);
     for (uint32_t i = 0; i < r->map->pg_count; i++) {
@@ -430,8 +433,8 @@ static int recover_metadata(struct recover *r)
     if (status != 0 || started != 0)
         return CLI_FAILED;
     if (!await_leader(r, (struct leader_limits){env_now(r->s.env) + RESTART_MS * NS_PER_MS, RESTART_MS}))
-        return cli_failed(r->s.cli, "metadata server %" PRIu32 " has not become the leader; check its log, then run this command again",
-                          r->own->id);
+        return cli_fail(r->s.cli, FAIL_NO_LEADER, "metadata server %" PRIu32 " has not become the leader; check its log, then run this "
+                        "command again", r->own->id);
     return 0;
 }
 
@@ -444,11 +447,13 @@ static int abandon_nodes(struct recover *r)
 
     leader_reply_fini(&reply);
     if (err == -TC_E_BUSY)
-        return cli_failed(r->s.cli, "one of the storage nodes still sends heartbeats, so none was abandoned; see `tercet status`");
+        return cli_fail(r->s.cli, FAIL_REFUSED, "one of the storage nodes still sends heartbeats, so none was abandoned; see `tercet "
+                        "status`");
     if (err == -TC_E_VERSION)
-        return cli_failed(r->s.cli, "a server runs an older version, or a metadata server is down; restart the daemons with this version, "
-                          "remove lost metadata servers with `tercet meta remove`, then run this command again");
-    return err < 0 ? cli_failed(r->s.cli, "cannot abandon the storage nodes: %s; run this command again", tc_strerror(err)) : 0;
+        return cli_fail(r->s.cli, FAIL_TOO_OLD, "a server runs an older version, or a metadata server is down; restart the daemons with "
+                        "this version, remove lost metadata servers with `tercet meta remove`, then run this command again");
+    return err < 0 ? cli_fail(r->s.cli, failure_of(err), "cannot abandon the storage nodes: %s; run this command again",
+                              tc_strerror(err)) : 0;
 }
 
 static int report_renew(struct recover *r, json_t **report)
@@ -574,7 +579,7 @@ static int find_own(struct recover *r)
     const struct config *c = r->m.config;
 
     if (!c)
-        return cli_failed(r->s.cli, "this host is not a server of the cluster; run this command on one");
+        return cli_fail(r->s.cli, FAIL_CONFIG, "this host is not a server of the cluster; run this command on one");
     for (uint32_t i = 0; i < c->n_metas && !r->own; i++) {
         if (r->id ? c->metas[i].id == r->id : setup_endpoint_local(c->metas[i].endpoint))
             r->own = &c->metas[i];

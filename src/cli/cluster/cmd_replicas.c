@@ -208,7 +208,7 @@ static int await_groups(struct replicas_cmd *c)
     }
     progress_end();
     if (status == 0 && !replication_equal(c->to, current(c)))
-        return cli_failed(c->x->cli, "another change has replaced this one; see `tercet replicas`");
+        return cli_fail(c->x->cli, FAIL_INCOMPLETE, "another change has replaced this one; see `tercet replicas`");
     return status;
 }
 

@@ -247,10 +247,9 @@ int load_check(const struct cli *cli, struct env *env, struct tool_members *m, c
         if (!s.servers[i].present)
             status = format_member_silent(cli, m, &s, i);
         else if (!status_is_blank(&s.servers[i]) && !genesis_of_this(cli, m, &s.servers[i], in))
-            status = cli_failed(cli, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A dump can "
-                                "only be loaded into unformatted servers: move their data directories aside and restart them with empty "
-                                "ones",
-                                m->ids[i], m->endpoints[i], s.servers[i].cluster);
+            status = cli_fail(cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A "
+                              "dump can only be loaded into unformatted servers: move their data directories aside and restart them with "
+                              "empty ones", m->ids[i], m->endpoints[i], s.servers[i].cluster);
     }
     tool_status_fini(&s);
     return status ? status : others_check(cli, env, m, in);
@@ -308,7 +307,7 @@ static int load_await(const struct cli *cli, struct env *env, struct tool_member
     int status = 0;
 
     if (!leader_find(env, m, &search, &s))
-        status = cli_failed(cli, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
+        status = cli_fail(cli, FAIL_NO_LEADER, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
     tool_status_fini(&s);
     return status;
 }
@@ -361,11 +360,11 @@ int load_run(const struct cli *cli, struct env *env, struct tool_members *m, str
         return status;
     r = rows_send(env, m, in);
     if (r == -TC_E_INVAL)
-        return cli_failed(cli, "the metadata servers hold part of a different dump. Resume the command that was loading it, or restart "
-                          "the metadata servers with empty data directories");
+        return cli_fail(cli, FAIL_REFUSED, "the metadata servers hold part of a different dump. Resume the command that was loading it, or "
+                        "restart the metadata servers with empty data directories");
     if (r < 0)
-        return cli_failed(cli, "loading was interrupted: %s. Clients are blocked until it is complete; run the same command again",
-                          tc_strerror(r));
+        return cli_fail(cli, FAIL_INCOMPLETE, "loading was interrupted: %s. Clients are blocked until it is complete; run the same command "
+                        "again", tc_strerror(r));
     return load_await(cli, env, m);
 }
 
@@ -399,7 +398,8 @@ static int newest_take(const struct cli *cli, struct env *env, const struct conf
     at = saved_newest(&saved).last;
     if (status == 0 && at.time > dumped.time && !backup_is_same(&at, &dumped)) {
         if (!mkdtemp(dir)) {
-            status = cli_failed(cli, "cannot create %s: %s; set TMPDIR to another directory", cli_quote(dir), strerror(errno));
+            status = cli_fail(cli, failure_of(errno), "cannot create %s: %s; set TMPDIR to another directory", cli_quote(dir),
+                              strerror(errno));
         } else {
             status = newer_take(&saved, dir, in);
             (void)!vfs_tree_remove(env_vfs(env), dir);
@@ -427,13 +427,13 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
     int status = 0;
 
     if (!f)
-        return cli_failed(cli, "%s: %s", cli_quote(file), strerror(errno));
+        return cli_fail(cli, failure_of(errno), "%s: %s", cli_quote(file), strerror(errno));
     why = dump_input_open(f, &in);
     if (why)
-        status = cli_failed(cli, "%s: %s; nothing was changed", cli_quote(file), why);
+        status = cli_fail(cli, FAIL_CORRUPT, "%s: %s; nothing was changed", cli_quote(file), why);
     else if (!config_name_is(m->config, g->name.p, g->name.n))
-        status = cli_failed(cli, "%s is a dump of cluster %s, but the configuration is for cluster %s; nothing was changed",
-                            cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(m->config->cluster.name));
+        status = cli_fail(cli, FAIL_CONFIG, "%s is a dump of cluster %s, but the configuration is for cluster %s; nothing was changed",
+                          cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(m->config->cluster.name));
     if (status == 0)
         status = load_check(cli, env, m, &in, &begun);
     if (status == 0 && !as_dumped)

@@ -130,16 +130,16 @@ static int explain(const struct cli *cli, const struct restore_plan *plan)
 {
     switch (plan->refusal) {
     case RESTORE_NO_NODES:
-        return cli_failed(cli, "no storage node responds with a cluster map, so the data cannot be located" UNCHANGED "Start the storage "
-                          "nodes first. If they are all lost, see --placement in the backup and recovery guide");
+        return cli_fail(cli, FAIL_UNREACHABLE, "no storage node responds with a cluster map, so the data cannot be located" UNCHANGED
+                        "Start the storage nodes first. If they are all lost, see --placement in the backup and recovery guide");
     case RESTORE_TOO_FEW_NODES:
-        return cli_failed(cli, "data may have moved between storage nodes, and too few of them respond to locate the data" UNCHANGED
-                          "Start the storage nodes, including node %u. If they are lost, see --placement in the backup and recovery guide",
-                          plan->node);
+        return cli_fail(cli, FAIL_UNREACHABLE, "data may have moved between storage nodes, and too few of them respond to locate the "
+                        "data" UNCHANGED "Start the storage nodes, including node %u. If they are lost, see --placement in the backup and "
+                        "recovery guide", plan->node);
     case RESTORE_EARLIER_RESTORE:
-        return cli_failed(cli, "the storage nodes use a cluster map from an earlier restore, which does not include node %u" UNCHANGED
-                          "If that node was removed or replaced, use --placement=nodes; if it still holds data, use --placement=own",
-                          plan->node);
+        return cli_fail(cli, FAIL_REFUSED, "the storage nodes use a cluster map from an earlier restore, which does not include node "
+                        "%u" UNCHANGED "If that node was removed or replaced, use --placement=nodes; if it still holds data, use "
+                        "--placement=own", plan->node);
     case RESTORE_ALLOWED:
         break;
     }

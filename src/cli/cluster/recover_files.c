@@ -195,8 +195,10 @@ static int list_files(const struct cli *cli, struct env *env, const char *endpoi
         json_object_set_new(report, "known_until", json_time(res.clock));
     listing_fini(&l);
     if (r == -TC_E_BAD_MESSAGE)
-        return cli_failed(cli, "the metadata server at %s runs an older version; restart it, then run this command again", endpoint);
-    return r < 0 ? cli_failed(cli, "cannot list the files at risk on the metadata server at %s: %s", endpoint, tc_strerror(r)) : 0;
+        return cli_fail(cli, FAIL_TOO_OLD, "the metadata server at %s runs an older version; restart it, then run this command again",
+                        endpoint);
+    return r < 0 ? cli_fail(cli, failure_of(r), "cannot list the files at risk on the metadata server at %s: %s", endpoint,
+                            tc_strerror(r)) : 0;
 }
 
 int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report)

@@ -65,7 +65,8 @@ int recover_report_save(const struct cli *cli, const char *dir, const json_t *re
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (status == 0 && (fd < 0 || !write_synced(temporary, report) || !keep_earlier(dir, path) || rename(temporary, path) < 0 || fsync(fd)))
-        status = cli_failed(cli, "cannot write %s: %s. Fix that, then run this command again", cli_quote(path), strerror(errno));
+        status = cli_fail(cli, failure_of(errno), "cannot write %s: %s. Fix that, then run this command again", cli_quote(path),
+                          strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     free(temporary);

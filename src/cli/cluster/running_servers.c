@@ -227,14 +227,14 @@ int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *
     running_search(r, cli, env);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
         if (leads(a))
-            return cli_failed(cli, "the cluster is running: metadata server %u at %s is the leader, so there is nothing to "
-                              "recover; nothing was changed", a->status.id, a->endpoint);
+            return cli_fail(cli, FAIL_REFUSED, "the cluster is running: metadata server %u at %s is the leader, so there is nothing to "
+                            "recover; nothing was changed", a->status.id, a->endpoint);
         up += is_distinct(r, a);
         n_servers = MAX(n_servers, (unsigned)a->status.group.n);
     }
     if (2 * up > n_servers)
-        return cli_failed(cli, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See `tercet "
-                          "status`", up, MAX(up, n_servers));
+        return cli_fail(cli, FAIL_REFUSED, "%u of %u metadata servers respond, which is enough to elect a leader; nothing was changed. See "
+                        "`tercet status`", up, MAX(up, n_servers));
     return 0;
 }
 
@@ -248,12 +248,12 @@ int running_refuse_others(struct running *r, const struct cli *cli, struct env *
             other = a;
     }
     if (other && leads(other))
-        return cli_failed(cli, "the cluster is running: metadata server %u at %s is the leader; nothing was changed. Restoring "
-                          "the metadata beside it would start a second cluster. To go back to an older state, first stop all of its "
-                          "metadata servers", other->status.id, other->endpoint);
+        return cli_fail(cli, FAIL_REFUSED, "the cluster is running: metadata server %u at %s is the leader; nothing was changed. Restoring "
+                        "the metadata beside it would start a second cluster. To go back to an older state, first stop all of its metadata "
+                        "servers", other->status.id, other->endpoint);
     if (other)
-        return cli_failed(cli, "metadata server %u at %s still has this cluster's metadata; nothing was changed. Start the other "
-                          "metadata servers or, if they are lost, run `tercet recover` there. To go back to an older state instead, "
-                          "first stop it", other->status.id, other->endpoint);
+        return cli_fail(cli, FAIL_REFUSED, "metadata server %u at %s still has this cluster's metadata; nothing was changed. Start the "
+                        "other metadata servers or, if they are lost, run `tercet recover` there. To go back to an older state instead, "
+                        "first stop it", other->status.id, other->endpoint);
     return 0;
 }

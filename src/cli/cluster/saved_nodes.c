@@ -73,7 +73,8 @@ int saved_ask_node(struct saved_metadata *s, const char *endpoint)
     wire_arena_fini(&arena);
     if (err == 0 || err == -TC_E_BAD_MESSAGE)
         return 0;
-    return cli_failed(s->cli, "cannot list the metadata backups on %s: %s; nothing was changed", cli_quote(endpoint), tc_strerror(err));
+    return cli_fail(s->cli, failure_of(err), "cannot list the metadata backups on %s: %s; nothing was changed", cli_quote(endpoint),
+                    tc_strerror(err));
 }
 
 void saved_metadata_fini(struct saved_metadata *s)
@@ -124,7 +125,7 @@ int saved_temporary(const struct cli *cli, const char *dir, FILE **ret)
 
     *ret = fd < 0 || unlink(path) < 0 ? NULL : fdopen(fd, "w+");
     free(path);
-    return *ret ? 0 : cli_failed(cli, "cannot create a temporary file in %s: %s", cli_quote(dir), strerror(errno));
+    return *ret ? 0 : cli_fail(cli, failure_of(errno), "cannot create a temporary file in %s: %s", cli_quote(dir), strerror(errno));
 }
 
 /* Only a defect of the copy itself, which is returned in *@ret_why, justifies falling back to an older backup. */
@@ -141,10 +142,10 @@ static int download(const struct saved_metadata *s, const struct saved_backup *b
             return 0;
         }
         if (err < 0)
-            return cli_failed(s->cli, "cannot read the backup from %s: %s; run this command again", s->nodes[backup->node].endpoint,
-                              tc_strerror(err));
+            return cli_fail(s->cli, FAIL_AGAIN, "cannot read the backup from %s: %s; run this command again",
+                            s->nodes[backup->node].endpoint, tc_strerror(err));
         if (!written)
-            return cli_failed(s->cli, "cannot save a copy of the backup in %s: %s", cli_quote(dir), strerror(errno));
+            return cli_fail(s->cli, failure_of(errno), "cannot save a copy of the backup in %s: %s", cli_quote(dir), strerror(errno));
     }
     return fseek(f, 0, SEEK_SET) == 0 ? 0 : cli_failed(s->cli, "cannot read the copy of the backup: %s", strerror(errno));
 }

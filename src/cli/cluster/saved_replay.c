@@ -56,11 +56,12 @@ static int segment_replay(const struct saved_metadata *s, uint32_t node, const s
         buf_unref(piece);
     }
     if (err < 0 && !is_defect(err))
-        status = cli_failed(s->cli, "cannot read the metadata log from %s: %s; run this command again", s->nodes[node].endpoint,
-                            tc_strerror(err));
+        status = cli_fail(s->cli, FAIL_AGAIN, "cannot read the metadata log from %s: %s; run this command again", s->nodes[node].endpoint,
+                          tc_strerror(err));
     err = status == 0 ? fsm_replay(fsm, slice_of(whole->data, whole->len)) : 0;
     buf_unref(whole);
-    return err < 0 ? cli_failed(s->cli, "cannot replay the metadata log: %s; nothing was changed", tc_strerror(err)) : status;
+    return err < 0 ? cli_fail(s->cli, failure_of(err), "cannot replay the metadata log: %s; nothing was changed",
+                              tc_strerror(err)) : status;
 }
 
 static int logs_check(const struct saved_metadata *s)
@@ -71,8 +72,8 @@ static int logs_check(const struct saved_metadata *s)
         if (is_defect(node->log_status))
             cli_note(s->cli, "skipping the metadata log on %s: %s", cli_quote(node->name), tc_strerror(node->log_status));
         else if (node->log_status < 0)
-            return cli_failed(s->cli, "cannot list the metadata log on %s: %s; run this command again", cli_quote(node->name),
-                              tc_strerror(node->log_status));
+            return cli_fail(s->cli, FAIL_AGAIN, "cannot list the metadata log on %s: %s; run this command again", cli_quote(node->name),
+                            tc_strerror(node->log_status));
     }
     return 0;
 }
@@ -117,7 +118,8 @@ static int replay_into(const struct saved_metadata *s, struct dump_input *in, co
         err = dump ? dump_write_kv(dump, fsm, kv) : kv_flush(kv);
     fsm_close(fsm);
     kv_close(kv);
-    return err < 0 ? cli_failed(s->cli, "cannot assemble the metadata in %s: %s; nothing was changed", cli_quote(kv_path), tc_strerror(err))
+    return err < 0 ? cli_fail(s->cli, failure_of(err), "cannot assemble the metadata in %s: %s; nothing was changed", cli_quote(kv_path),
+                              tc_strerror(err))
                    : status;
 }
 

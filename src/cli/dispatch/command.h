@@ -147,6 +147,8 @@ bool level_may_rise(int status);
 /* The code and the explanation for an error of context_ask(). */
 enum failure context_failure(int err);
 const char *context_reason(int err);
+/* The code for a change of the membership that has failed with @err, or 0. */
+enum failure refusal_failure(int err);
 /* Reports why context_ask() failed with @err, after the words @what, such as "cannot list the clients". */
 int context_failed(const struct context *c, const char *what, int err);
 /* Finds the leader, whose status context_leader() then returns until the next request. */

@@ -57,6 +57,13 @@ enum failure context_failure(int err)
     return err == -TC_E_BAD_MESSAGE ? FAIL_TOO_OLD : err == -TC_E_PERM ? FAIL_KEY : failure_of(err);
 }
 
+enum failure refusal_failure(int err)
+{
+    enum failure code = context_failure(err);
+
+    return code == FAIL_NO_LEADER || code == FAIL_KEY || code == FAIL_TOO_OLD || code == FAIL_NOT_FOUND ? code : FAIL_REFUSED;
+}
+
 const char *context_reason(int err)
 {
     switch (context_failure(err)) {

@@ -39,10 +39,9 @@ int join_fetch_status(struct join *j)
                 began = env_now(j->s.env);
                 continue;
             }
-            return cli_failed(j->s.cli, "joining %s requires the cluster key, and %s is missing or does not match; nothing was changed. "
-                              "Copy the key first:\n"
-                              "    mkdir -p /etc/tercet; scp -p %s:/etc/tercet/key /etc/tercet/",
-                              j->host, cli_quote(own_key_path()), j->host);
+            return cli_fail(j->s.cli, FAIL_KEY, "joining %s requires the cluster key, and %s is missing or does not match; nothing was "
+                            "changed. Copy the key first:\n    mkdir -p /etc/tercet; scp -p %s:/etc/tercet/key /etc/tercet/", j->host,
+                            cli_quote(own_key_path()), j->host);
         }
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);
@@ -51,9 +50,8 @@ int join_fetch_status(struct join *j)
     }
     if (j->doc.present)
         return 0;
-    return cli_failed(j->s.cli, blank ? "the cluster at %s is not formatted yet; let `tercet init` finish there first" :
-                                        "the cluster at %s has no metadata leader; start its other servers, then run this command again",
-                                        j->host);
+    return cli_fail(j->s.cli, FAIL_NO_LEADER, blank ? "the cluster at %s is not formatted yet; let `tercet init` finish there first" :
+                    "the cluster at %s has no metadata leader; start its other servers, then run this command again", j->host);
 }
 
 /* ---- the plan ---- */
@@ -79,7 +77,8 @@ static int conf_read(struct join *j)
     char err[600];
 
     j->conf = config_free(j->conf);
-    return config_parse(j->text, j->s.conf, &j->conf, err, sizeof err) < 0 ? cli_failed(j->s.cli, "%s; nothing was changed", err) : 0;
+    return config_parse(j->text, j->s.conf, &j->conf, err, sizeof err) < 0 ? cli_fail(j->s.cli, FAIL_CONFIG, "%s; nothing was changed",
+            err) : 0;
 }
 
 static void conf_add(struct join *j, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
@@ -104,10 +103,10 @@ static int check_own_config(const struct join *j)
         const struct config_node *c = &j->conf->storages[i];
 
         if (is_elsewhere(c->endpoint))
-            return cli_failed(j->s.cli, "%s is the configuration of the server at %s, which is not this host's address; nothing was "
-                              "changed. If this host is a clone of that server, disable its daemons, delete that file and %s, and join "
-                              "with an empty disk. If its address has changed, run `tercet set-address`", cli_quote(j->s.conf),
-                              c->endpoint, cli_quote(j->s.state));
+            return cli_fail(j->s.cli, FAIL_CONFIG, "%s is the configuration of the server at %s, which is not this host's address; nothing "
+                            "was changed. If this host is a clone of that server, disable its daemons, delete that file and %s, and join "
+                            "with an empty disk. If its address has changed, run `tercet set-address`", cli_quote(j->s.conf), c->endpoint,
+                            cli_quote(j->s.state));
     }
     return 0;
 }
@@ -139,8 +138,8 @@ static int plan_members(struct join *j)
         known = known || (m && strcmp(m->endpoint, j->conf->metas[i].endpoint) == 0);
     }
     if (!known)
-        return cli_failed(j->s.cli, "%s belongs to a different cluster than %s; nothing was changed. Run `tercet leave` to leave that "
-                          "cluster first, or move the file away if the cluster no longer exists", cli_quote(j->s.conf), j->host);
+        return cli_fail(j->s.cli, FAIL_CONFIG, "%s belongs to a different cluster than %s; nothing was changed. Run `tercet leave` to "
+                        "leave that cluster first, or move the file away if the cluster no longer exists", cli_quote(j->s.conf), j->host);
     STATUS_FOREACH(m, j->doc.members) {
         if (n == CONFIG_METAS_MAX)
             break;
@@ -269,8 +268,8 @@ static int plan_disk(struct join *j, struct disk *d)
     if (conf_read(j) != 0)
         return CLI_FAILED;
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)
-        return cli_failed(j->s.cli, "the path %s contains characters that a configuration file cannot hold; nothing was changed",
-                          cli_quote(d->dir));
+        return cli_fail(j->s.cli, FAIL_REFUSED, "the path %s contains characters that a configuration file cannot hold; nothing was "
+                        "changed", cli_quote(d->dir));
     if (d->fresh && setup_disk_not_ours(&j->s, &j->doc, d->dir, j->host) != 0)
         return CLI_FAILED;
     if ((d->fresh ? setup_disk_check(&j->s, d->dir) : d->inherited ? setup_sandbox_check(&j->s, d->dir) : 0) != 0)
@@ -291,9 +290,8 @@ static int check_spread(const struct join *j)
         here += setup_endpoint_at(st->endpoint, j->own);
     if (here <= 1)
         return 0;
-    return cli_failed(j->s.cli, "each server can add only one disk until %u servers have joined, so that replicas are placed on "
-                      "different servers; nothing was changed. Join the other servers first, then add the remaining disks",
-                      j->doc.n);
+    return cli_fail(j->s.cli, FAIL_REFUSED, "each server can add only one disk until %u servers have joined, so that replicas are placed "
+                    "on different servers; nothing was changed. Join the other servers first, then add the remaining disks", j->doc.n);
 }
 
 int join_plan(struct join *j)

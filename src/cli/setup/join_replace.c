@@ -122,8 +122,8 @@ int replace_find(struct join *j)
         for (unsigned i = 0; i < MAX(j->n_disks, 1u); i++)
             if (setup_endpoint_at(st->endpoint, j->own) && (j->n_disks == 0 || setup_holds_node(j->disks[i].dir)))
                 return 0; /* an earlier run got this far */
-    return cli_failed(j->s.cli, "the cluster has no server at %s; nothing was changed. Give --replace the address that `tercet node list` "
-                      "shows for the lost host", cli_quote(j->replace));
+    return cli_fail(j->s.cli, FAIL_NOT_FOUND, "the cluster has no server at %s; nothing was changed. Give --replace the address that "
+                    "`tercet node list` shows for the lost host", cli_quote(j->replace));
 }
 
 /* The hosts with storage nodes once the lost one is gone. This host counts if it has or gets a disk. */
@@ -157,11 +157,12 @@ static int check_successor(const struct join *j)
     if (strcmp(j->old, j->own) == 0)
         return 0;
     if (replace_member(j) && own && !own->learner && leader_voters(&j->doc) % 2 == 1)
-        return cli_failed(j->s.cli, "this host already runs metadata server %" PRIu32 ", so it cannot take the place of %s too; nothing "
-                          "was changed. Run this command on the new server", j->meta, cli_quote(j->replace));
+        return cli_fail(j->s.cli, FAIL_REFUSED, "this host already runs metadata server %" PRIu32 ", so it cannot take the place of %s "
+                        "too; nothing was changed. Run this command on the new server", j->meta, cli_quote(j->replace));
     if (hosts_left(j, &fewer) < n && fewer)
-        return cli_failed(j->s.cli, "without %s, the cluster would have too few servers for %" PRIu64 " replicas, so its data cannot be "
-                          "rebuilt here; nothing was changed. Run this command on a new server, with a disk", cli_quote(j->replace), n);
+        return cli_fail(j->s.cli, FAIL_REFUSED, "without %s, the cluster would have too few servers for %" PRIu64 " replicas, so its data "
+                        "cannot be rebuilt here; nothing was changed. Run this command on a new server, with a disk", cli_quote(j->replace),
+                        n);
     return 0;
 }
 
@@ -174,17 +175,17 @@ int replace_check(struct join *j)
         return CLI_FAILED;
     while ((running = still_running(j)) || j->doc.stores_unheard) {
         if (running && env_now(j->s.env) - since > DYING_NS)
-            return cli_failed(j->s.cli, "%s is still running at %s; nothing was changed. To retire a working server, join this host "
-                              "without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
+            return cli_fail(j->s.cli, FAIL_REFUSED, "%s is still running at %s; nothing was changed. To retire a working server, join this "
+                            "host without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
         setup_pause(&j->s, POLL_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
     unavailable = j->doc.pgs.unavailable;
     if (unavailable && join_adds_empty_disk(j))
-        return cli_failed(j->s.cli, "%" PRIu64 " placement groups have no quorum, so their data cannot be rebuilt; nothing was changed. "
-                          "Keep the old disks, and start the other servers that are down. If those are lost too, see `tercet recover "
-                          "--help`", unavailable);
+        return cli_fail(j->s.cli, FAIL_REFUSED, "%" PRIu64 " placement groups have no quorum, so their data cannot be rebuilt; nothing was "
+                        "changed. Keep the old disks, and start the other servers that are down. If those are lost too, see `tercet "
+                        "recover --help`", unavailable);
     return 0;
 }
 
@@ -225,8 +226,8 @@ int replace_remove_member(struct join *j)
         struct meta_change_result c = setup_change(&j->s, &j->m, META_REMOVE, id, "");
 
         if (c.end != META_CHANGE_DONE && env_now(j->s.env) - since > STALLED_NS)
-            status = cli_failed(j->s.cli, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then run this command "
-                                "again", id, c.text ? c.text : "the leader does not respond");
+            status = cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then "
+                              "run this command again", id, c.text ? c.text : "the leader does not respond");
         else if (c.end != META_CHANGE_DONE)
             setup_pause(&j->s, POLL_MS);
         free(c.text);
@@ -311,8 +312,8 @@ int replace_await(struct join *j)
         if (r.moving)
             moved_at = now;
         if (now - moved_at > STALLED_NS)
-            return cli_failed(j->s.cli, "the rebuild has stalled with %" PRIu64 " placement groups to go%s%s. Check `tercet status`, then "
-                              "run this command again", r.groups, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
+            return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the rebuild has stalled with %" PRIu64 " placement groups to go%s%s. Check `tercet "
+                            "status`, then run this command again", r.groups, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
         if (r.groups && !j->s.json && (!told_at || now - told_at > PROGRESS_NS)) {
             printf("Rebuilding: %" PRIu64 " placement group%s to go.%s\n", r.groups, plural(r.groups),
                    told_at ? "" : " If you interrupt this command, run it again to finish.");

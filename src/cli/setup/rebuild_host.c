@@ -29,25 +29,27 @@ static int disk_read(struct rebuild *r, const char *dir)
     int err;
 
     if (!realpath(dir, d->dir))
-        return cli_failed(cli, "%s: %s" UNCHANGED ". Mount the data disk there", cli_quote(dir), strerror(errno));
+        return cli_fail(cli, failure_of(errno), "%s: %s" UNCHANGED ". Mount the data disk there", cli_quote(dir), strerror(errno));
     err = disk_info_read(vfs_posix(), d->dir, &d->info);
     if (err == -TC_E_NOENT)
-        return cli_failed(cli, "%s is not the data directory of a storage node" UNCHANGED ". Check that the disk is mounted. If this "
-                          "host's disk is lost, rebuild without this host and add it afterwards with `tercet join`", cli_quote(d->dir));
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s is not the data directory of a storage node" UNCHANGED ". Check that the disk is mounted. "
+                        "If this host's disk is lost, rebuild without this host and add it afterwards with `tercet join`",
+                        cli_quote(d->dir));
     if (err < 0)
-        return cli_failed(cli, "cannot read the storage node's identity in %s: %s" UNCHANGED ". Keep the disk, and rebuild without it",
-                          cli_quote(d->dir), tc_strerror(err));
+        return cli_fail(cli, FAIL_CORRUPT, "cannot read the storage node's identity in %s: %s" UNCHANGED ". Keep the disk, and rebuild "
+                        "without it", cli_quote(d->dir), tc_strerror(err));
     r->n_disks++;
     r->own_map = r->disks[0].info.map;
     if (!d->info.node)
-        return cli_failed(cli, "%s belongs to a storage node that was removed from its cluster" UNCHANGED ". Rebuild without it",
-                          cli_quote(d->dir));
+        return cli_fail(cli, FAIL_REFUSED, "%s belongs to a storage node that was removed from its cluster" UNCHANGED ". Rebuild without "
+                        "it", cli_quote(d->dir));
     for (const struct rebuild_disk *other = r->disks; other < d; other++) {
         if (memcmp(other->info.map->cluster, d->info.map->cluster, sizeof d->info.map->cluster) != 0)
-            return cli_failed(cli, "%s and %s belong to different clusters" UNCHANGED, cli_quote(other->dir), cli_quote(d->dir));
+            return cli_fail(cli, FAIL_REFUSED, "%s and %s belong to different clusters" UNCHANGED, cli_quote(other->dir),
+                            cli_quote(d->dir));
         if (other->info.node == d->info.node)
-            return cli_failed(cli, "%s and %s both hold storage node %" PRIu32 UNCHANGED ". Give only the one that was in use last",
-                              cli_quote(other->dir), cli_quote(d->dir), d->info.node);
+            return cli_fail(cli, FAIL_REFUSED, "%s and %s both hold storage node %" PRIu32 UNCHANGED ". Give only the one that was in use "
+                            "last", cli_quote(other->dir), cli_quote(d->dir), d->info.node);
     }
     return setup_sandbox_check(&r->s, d->dir) != 0 ? CLI_FAILED : setup_fast_find(&r->s, d->dir, d->fast);
 }
@@ -68,8 +70,8 @@ static int host_resolve(struct rebuild *r, struct rebuild_host *h)
     if (!host_is_numeric(h->address, &found))
         resolver_resolve_all(&h->name, 1, RESOLVE_MS, &found);
     if (found.err || !found.n)
-        return cli_failed(r->s.cli, "%s: %s" UNCHANGED ". Give host names or IP addresses, without ports", cli_quote(h->name),
-                          resolver_error(&found));
+        return cli_fail(r->s.cli, FAIL_UNREACHABLE, "%s: %s" UNCHANGED ". Give host names or IP addresses, without ports",
+                        cli_quote(h->name), resolver_error(&found));
     if (!host_is_loopback(&found))
         snprintf(h->address, sizeof h->address, "%s", found.list[0].text);
     else if (r->address)
@@ -121,9 +123,9 @@ int rebuild_look(struct rebuild *r, const char *hosts, char *const *dirs, uint32
     for (uint32_t i = 0; i < n_dirs && status == 0; i++)
         status = disk_read(r, dirs[i]);
     if (status == 0 && own_key()->n == 0 && r->own_map->keys.list.plaintext != PLAINTEXT_EVERYWHERE)
-        return cli_failed(r->s.cli, "this cluster requires its key, but %s is missing" UNCHANGED ". Copy the cluster key there. If it is "
-                          "lost, run `tercet key new` on one host and copy that file to the others; each client then needs `tercet key "
-                          "renew`", cli_quote(own_key_path()));
+        return cli_fail(r->s.cli, FAIL_KEY, "this cluster requires its key, but %s is missing" UNCHANGED ". Copy the cluster key there. If "
+                        "it is lost, run `tercet key new` on one host and copy that file to the others; each client then needs `tercet key "
+                        "renew`", cli_quote(own_key_path()));
     return status ? status : hosts_resolve(r, hosts);
 }
 
@@ -177,7 +179,7 @@ static int text_parse(const struct rebuild *r, const char *text, struct config *
     char err[600];
 
     if (config_parse(text, r->s.conf, ret, err, sizeof err) < 0)
-        return cli_failed(r->s.cli, "%s" UNCHANGED, err);
+        return cli_fail(r->s.cli, FAIL_CONFIG, "%s" UNCHANGED, err);
     return 0;
 }
 
@@ -188,11 +190,11 @@ static int text_check_disks(const struct rebuild *r, const struct config *c)
         const struct config_node *node = config_storage(c, d->info.node);
 
         if (!node || strcmp(node->data, d->dir) != 0)
-            return cli_failed(r->s.cli, "%s holds storage node %" PRIu32 ", but %s would have %s for that node" UNCHANGED,
-                              cli_quote(d->dir), d->info.node, cli_quote(r->s.conf), cli_quote(node ? node->data : ""));
+            return cli_fail(r->s.cli, FAIL_CONFIG, "%s holds storage node %" PRIu32 ", but %s would have %s for that node" UNCHANGED,
+                            cli_quote(d->dir), d->info.node, cli_quote(r->s.conf), cli_quote(node ? node->data : ""));
         if (strcmp(node->fast ? node->fast : "", d->fast) != 0)
-            return cli_failed(r->s.cli, "the journal and index of storage node %" PRIu32 " are in %s, but %s would name another place"
-                              UNCHANGED, d->info.node, cli_quote(d->fast[0] ? d->fast : d->dir), cli_quote(r->s.conf));
+            return cli_fail(r->s.cli, FAIL_CONFIG, "the journal and index of storage node %" PRIu32 " are in %s, but %s would name another "
+                            "place" UNCHANGED, d->info.node, cli_quote(d->fast[0] ? d->fast : d->dir), cli_quote(r->s.conf));
     }
     return 0;
 }
@@ -201,7 +203,8 @@ static int text_write(const struct rebuild *r, const char *was, const char *text
 {
     int status = setup_write(&r->s, r->s.conf, was, text);
 
-    return status == SETUP_AGAIN ? cli_failed(r->s.cli, "%s was changed by another process; run this command again", cli_quote(r->s.conf))
+    return status == SETUP_AGAIN ? cli_fail(r->s.cli, FAIL_AGAIN, "%s was changed by another process; run this command again",
+                                            cli_quote(r->s.conf))
                                  : status;
 }
 
@@ -255,8 +258,8 @@ static int configure(struct rebuild *r, const char *was, const struct config *ol
     int status;
 
     if (!text)
-        return cli_failed(r->s.cli, "found no metadata backup on this host's disks" UNCHANGED ". Run this command on the other hosts "
-                          "first, and then here again. If no disk has a backup, see `tercet meta load --help`");
+        return cli_fail(r->s.cli, FAIL_NOT_FOUND, "found no metadata backup on this host's disks" UNCHANGED ". Run this command on the "
+                        "other hosts first, and then here again. If no disk has a backup, see `tercet meta load --help`");
     for (uint32_t i = 0; i < r->metas.n; i++)
         text = text_with_meta(r, text, r->metas.ids[i], r->metas.endpoints[i]);
     for (uint32_t i = 0; i < r->n_disks; i++)
@@ -283,8 +286,8 @@ int rebuild_prepare(struct rebuild *r)
     int status = setup_sandbox_check(&r->s, r->s.state);
 
     if (status == 0 && was && !rebuild_wrote_config(r))
-        status = cli_failed(r->s.cli, "%s exists" UNCHANGED ". If the metadata of every server is lost, stop and disable this host's "
-                            "daemons, move that file away, and run this command again", cli_quote(r->s.conf));
+        status = cli_fail(r->s.cli, FAIL_EXISTS, "%s exists" UNCHANGED ". If the metadata of every server is lost, stop and disable this "
+                          "host's daemons, move that file away, and run this command again", cli_quote(r->s.conf));
     if (status == 0 && was)
         status = text_parse(r, was, &old);
     if (status == 0)

@@ -30,9 +30,9 @@ static bool runs_at(const struct setup *s, const char *endpoint, uint64_t store)
 
 static int refuse_copy(const struct setup *s, const char *dir, const struct status_node *node)
 {
-    return cli_failed(s->cli, "%s is a copy of storage node %u, which is running at %s" UNCHANGED "To add this disk as a new "
-                      "node, erase it and run `tercet join`. To move the node to it, first stop the original", cli_quote(dir), node->node,
-                      node->endpoint);
+    return cli_fail(s->cli, FAIL_REFUSED, "%s is a copy of storage node %u, which is running at %s" UNCHANGED "To add this disk as a new "
+                    "node, erase it and run `tercet join`. To move the node to it, first stop the original", cli_quote(dir), node->node,
+                    node->endpoint);
 }
 
 int setup_disk_may_rejoin(const struct setup *s, const struct meta_status *leader, const char *dir, uint64_t store)
@@ -40,8 +40,8 @@ int setup_disk_may_rejoin(const struct setup *s, const struct meta_status *leade
     const struct status_node *node = status_find_store(leader, store);
 
     if (!node)
-        return cli_failed(s->cli, "the cluster is running, and has removed or replaced the storage node in %s" UNCHANGED "Keep that disk "
-                          "until `tercet status` is healthy, and join this host with an empty one", cli_quote(dir));
+        return cli_fail(s->cli, FAIL_REFUSED, "the cluster is running, and has removed or replaced the storage node in %s" UNCHANGED
+                        "Keep that disk until `tercet status` is healthy, and join this host with an empty one", cli_quote(dir));
     return !setup_endpoint_local(node->endpoint) && runs_at(s, node->endpoint, store) ? refuse_copy(s, dir, node) : 0;
 }
 
@@ -65,8 +65,8 @@ int setup_disk_not_ours(const struct setup *s, const struct meta_status *leader,
     if (runs_at(s, node->endpoint, store))
         return refuse_copy(s, dir, node);
     (void)report_host(node->endpoint, old);
-    return cli_failed(s->cli, "%s holds storage node %u of this cluster, which last ran at %s" UNCHANGED "If that server is lost "
-                      "or was reinstalled, run `tercet join %s %s --replace=%s`. If only the disk has moved, run `tercet rebuild "
-                      "$(hostname) %s`. Either way, it rejoins with its data", cli_quote(dir), node->node, old, host,
-                      cli_quote(dir), cli_quote(old), cli_quote(dir));
+    return cli_fail(s->cli, FAIL_REFUSED, "%s holds storage node %u of this cluster, which last ran at %s" UNCHANGED "If that server is "
+                    "lost or was reinstalled, run `tercet join %s %s --replace=%s`. If only the disk has moved, run `tercet rebuild "
+                    "$(hostname) %s`. Either way, it rejoins with its data", cli_quote(dir), node->node, old, host, cli_quote(dir),
+                    cli_quote(old), cli_quote(dir));
 }
