@@ -53,7 +53,7 @@ int arguments_read(struct context *c, const struct family *f)
     if (word_listed(at, "NODE") || word_listed(at, "SERVER") || word_listed(at, "DAEMON"))
         daemon_names_join(cli);
     FOR_EACH_WORD(at, n, " ") {
-        least += *at != '[' || at[n - 1] != ']'; /* [HOST:]DEST is not optional. */
+        least += *at != '[' || !strchr("].", at[n - 1]); /* [HOST:]DEST is not optional. */
         most = memmem(at, n, "...", 3) ? INT_MAX : most + 1;
     }
     if (cli->n_args > 0 && last_selects_cluster(c, most))
