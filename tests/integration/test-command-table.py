@@ -155,6 +155,9 @@ def one_name_for_each_thing(m1):
         for way in ('--servers=m2', '/mnt/t'):
             m1.sh('TERCET_CONFIG=/etc/tercet/none tercet %s %s' % (line, way))
     assert 'tct_' in m1.sh('tercet --uid 1000 --role read gateway token early; tercet gateway remove early')
+    for words in ('node 2', '2'):
+        assert m1.sh('mkdir -p /run/here/node.2; cd /run/here; tercet scrub --stop ' + words).count('storage node') == 1
+    m1.sh('cd /mnt; tercet explain --tradeoffs t; tercet events --node=0')
     assert 'Scrubbed' not in m1.sh('tercet scrub --stop /mnt/t')
 
 
@@ -163,7 +166,7 @@ def failures_have_codes(m1):
                                ('verify /etc/hosts', 1, 'not_tercet'), ('verify /mnt/t/none', 1, 'not_found'),
                                ('node list --key=none', 1, 'unauthorized'), ('snapshot create %s old' % D, 1, 'exists'),
                                ('replicas 1', 1, 'confirmation_required'), ('node remove 2', 1, 'refused'),
-                               ('meta promote 9', 1, 'refused'), ('umount /srv', 1, 'not_tercet')):
+                               ('node drain 9', 1, 'not_found'), ('umount /srv', 1, 'not_tercet')):
         doc = json.loads(m1.sh('tercet %s --json 2>/dev/null' % line, status))
         assert doc['code'] == code and doc['message'], (line, doc)
 

@@ -52,7 +52,7 @@ def bad_arguments(host):
                              ('3 /tmp', 'cannot hold data'), ('3 /srv/disk1', 'need at least'), ('3 "/srv/ssd/a #b"', 'special characters'),
                              ('2 /srv/ssd', 'not on this host'), ('3 /srv/ssd --rebuild', 'has not lost')):
         refuses(host, 'tercet node fast ' + arguments, words)
-    refuses(host, 'tercet node fast 3', 'a directory or none', 2)
+    refuses(host, 'tercet node fast 3', 'NODE DIR|none', 2)
     refuses(host, 'tercet node drain 3 --dry-run', 'only to fast', 2)
     refuses(host, 'tercet node fast 3 /srv/ssd --dry-run', 'fast = /srv/ssd', 0)
     refuses(host, 'tercet join m1 /srv/disk1 --fast=/srv/ssd', 'tercet node fast 3')

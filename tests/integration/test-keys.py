@@ -135,8 +135,8 @@ def mistakes(c):
     refused(c, 'cannot be combined', 'key', 'new', '--replace', '--beside')
     secret = read(c.dir + '/key')
     refused(c, 'cannot be none', 'key', 'new', '--key=none')
-    refused(c, 'unexpected argument', 'key', 'new', '--replace', c.dir + '/other.key')
-    refused(c, '--servers applies only to', 'key', 'new', '--replace', '--servers=127.0.0.1')
+    refused(c, 'neither --servers nor a path', 'key', 'new', '--replace', c.dir + '/other.key')
+    refused(c, 'neither --servers nor a path', 'key', 'new', '--replace', '--servers=127.0.0.1')
     assert 'is valid' in c.tercet('key', 'new', '--replace', '--check-config').stdout and read(c.dir + '/key') == secret
     refused(c, 'addresses such as', 'key', 'add', 'x', '--from=')
     refused(c, 'there is no key nobody', 'key', 'revoke', 'nobody')

@@ -6,6 +6,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "admin/events.h"
 #include "cli/tercet.h"
@@ -38,7 +39,7 @@ static int check(struct context *c)
     free(wrong);
     (void)cli_time_warn(c->cli, query.since);
     (void)cli_time_warn(c->cli, query.until);
-    if (status == 0 && node)
+    if (status == 0 && node && strcmp(node, "0") != 0) /* 0 means any node. */
         status = daemon_name_read(c->cli, node, DAEMON_STORAGE, &c->daemon);
     query.node = c->daemon.id;
     return status;

@@ -595,7 +595,7 @@ static const char *lost_nodes, *survivor;
 static int start(struct context *c)
 {
     struct recover *r = &state;
-    int status = survivor ? daemon_name_read(c->cli, survivor, DAEMON_META, &c->daemon) : 0;
+    int status = survivor && strcmp(survivor, "0") != 0 ? daemon_name_read(c->cli, survivor, DAEMON_META, &c->daemon) : 0;
 
     r->s.cli = c->cli;
     r->s.json = c->json;

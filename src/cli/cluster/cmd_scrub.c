@@ -226,6 +226,14 @@ static int read_rate(const struct cli *cli, const char *text, uint64_t *ret)
     return status;
 }
 
+/* A file takes precedence over a daemon with the same name. */
+static bool is_path(const char *word)
+{
+    struct daemon_name name;
+
+    return access(word, F_OK) == 0 || !(daemon_name_parse(word, DAEMON_STORAGE, &name) || daemon_name_parse(word, DAEMON_META, &name));
+}
+
 static int run(struct context *context)
 {
     struct scrub c = {.d = context};
@@ -235,7 +243,7 @@ static int run(struct context *context)
 
     if (rate && read_rate(cli, rate, &c.rate) != 0)
         return CLI_USAGE;
-    if (cli->n_args && (!daemon_name_parse(cli->args[0], DAEMON_ANY, &(struct daemon_name){0}) || access(cli->args[0], F_OK) == 0))
+    if (cli->n_args && !context->daemon.id && is_path(cli->args[0]))
         cli->cluster_path = cli->args[0];
     else if (cli->n_args && daemon_name_read(cli, cli->args[0], DAEMON_STORAGE, &node) != 0)
         return CLI_USAGE;

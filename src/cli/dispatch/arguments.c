@@ -23,7 +23,8 @@ static bool last_selects_cluster(const struct context *c, int most)
 
     if (!command_takes_path(k) || (word_listed(k->args, "FILE") && c->cli->n_args <= most))
         return false;
-    return (!*k->words && !k->args) || strcmp(last, ".") == 0 || strcmp(last, "..") == 0 || (strchr(last, '/') && !strstr(last, "://"));
+    return (!command_has_word(k) && !k->args) || strcmp(last, ".") == 0 || strcmp(last, "..") == 0 ||
+           (strchr(last, '/') && !strstr(last, "://"));
 }
 
 /* Reads *@arg, whose description is @form. */
@@ -51,7 +52,7 @@ int arguments_read(struct context *c, const struct family *f)
     int least = 0, most = 0, status = 0, i = 0;
 
     if (word_listed(at, "NODE") || word_listed(at, "SERVER") || word_listed(at, "DAEMON"))
-        daemon_names_join(cli);
+        daemon_names_join(cli, &c->daemon);
     FOR_EACH_WORD(at, n, " ") {
         least += *at != '[' || !strchr("].", at[n - 1]); /* [HOST:]DEST is not optional. */
         most = memmem(at, n, "...", 3) ? INT_MAX : most + 1;

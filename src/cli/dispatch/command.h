@@ -130,8 +130,8 @@ enum daemon_kind { DAEMON_ANY, DAEMON_STORAGE, DAEMON_META };
 bool daemon_name_parse(const char *text, enum daemon_kind kind, struct daemon_name *ret);
 /* The same, but it returns 0, or CLI_USAGE after printing the reason. */
 TC_MUST_CHECK int daemon_name_read(const struct cli *cli, const char *text, enum daemon_kind kind, struct daemon_name *ret);
-/* Joins each name of two words among the arguments, such as `node 1`, into one. */
-void daemon_names_join(struct cli *cli);
+/* Joins each name of two words among the arguments, such as `node 1`, into one. *@ret_last is set if there is any. */
+void daemon_names_join(struct cli *cli, struct daemon_name *ret_last);
 
 /* ---- context.c: each function returns 0, or an exit status after printing the reason, unless its comment says otherwise ---- */
 

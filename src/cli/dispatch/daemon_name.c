@@ -37,13 +37,13 @@ int daemon_name_read(const struct cli *cli, const char *text, enum daemon_kind k
     return daemon_name_parse(text, kind, ret) ? 0 : cli_usage_error(cli, "invalid ID %s: expected %s", cli_quote(text), expected[kind]);
 }
 
-void daemon_names_join(struct cli *cli)
+void daemon_names_join(struct cli *cli, struct daemon_name *ret_last)
 {
     int kept = 0;
 
     for (int i = 0; i < cli->n_args; i++) {
         char *pair = tc_asprintf("%s.%s", cli->args[i], i + 1 < cli->n_args ? cli->args[i + 1] : "");
-        bool joined = daemon_name_parse(pair, DAEMON_ANY, &(struct daemon_name){0});
+        bool joined = daemon_name_parse(pair, DAEMON_ANY, ret_last);
 
         cli->args[kept++] = joined ? cli_keep(TAKE(pair)) : cli->args[i];
         i += joined;

@@ -110,6 +110,8 @@ static int create(struct context *c)
     struct config *config = NULL;
     char err[1024];
 
+    if (c->cli->n_args && !strchr(c->cli->args[0], '/') && c->cli->args[0][0] != '.')
+        return cli_usage_error(c->cli, "unexpected argument %s; to name a client key, use `tercet key add`", cli_quote(c->cli->args[0]));
     if (path && strcmp(path, KEYFILE_NONE) == 0)
         return cli_usage_error(c->cli, "--key names the file that is to hold the new key, so it cannot be " KEYFILE_NONE);
     if (!path && access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0)
@@ -406,6 +408,9 @@ static int list(struct context *c)
 
 static int check(struct context *c)
 {
+    /* The releases ignored the cluster that `key new` was given, which is harmless unless an existing key is changed. */
+    if ((given.replace || given.beside) && (c->servers || c->cli->n_args))
+        return cli_usage_error(c->cli, "--replace and --beside change this host's key file, so they take neither --servers nor a path");
     if (given.from && !given.from[0])
         return cli_usage_error(c->cli, "--from is empty; give addresses such as 10.0.3.0/24,10.0.4.7, or omit it to allow any address");
     if (given.ssh && !given.ssh[0])
@@ -468,8 +473,8 @@ static const struct cli_option options[] = {
 #define CHANGE(run_) .needs = NEEDS_CLUSTER, .changes = true, .check = check, .run = (run_)
 
 static const struct subcommand subcommands[] = {
-    {"new", NULL, "create the cluster key file on this server", "replace beside", .needs = NEEDS_FILES, .changes = true, .check = check,
-     .run = create},
+    {"new", "[PATH]", "create the cluster key file on this server", "replace beside", "servers", .needs = NEEDS_FILES, .changes = true,
+     .check = check, .run = create},
     {"add", "NAME", "create a client key and print its key file to standard output", "read-only admin from dir", CHANGE(add)},
     {"list", NULL, "show the keys, their permissions and the clients that use them", .needs = NEEDS_CLUSTER, .run = list},
     {"revoke", "NAME", "invalidate a client key and disconnect its clients", CHANGE(revoke_key)},
