@@ -65,7 +65,8 @@ static int check_options(const struct context *c, const struct family *f)
             if (o->requires && !cli_given(cli, o->requires))
                 return cli_usage_error(cli, "--%s requires --%s", o->name, o->requires);
         } else if (word_listed(k->tolerates, o->name)) {
-            cli_note(cli, "--%s has no effect on %s", o->name, *k->words ? k->words : f->name);
+            if (!c->json) /* A program may read both output streams as its document. */
+                cli_note(cli, "--%s has no effect on %s", o->name, *k->words ? k->words : f->name);
         } else {
             users = family_obeying(f, o->name);
             (void)cli_usage_error(cli, "--%s applies only to %s", o->name, users);
