@@ -140,8 +140,12 @@ int tool_check_config(struct cli *cli)
 {
     struct config *config = NULL;
     int status = CLI_OK;
+    char err[256];
 
-    if (cli_config(cli, &config, &status))
+    if (config_load(cli->config_path, &config, err, sizeof err) == 0 && config->n_unresolved > 0)
+        status = cli_fail(cli, FAIL_CONFIG, "%s", config->unresolved[0].error);
+    config = config_free(config);
+    if (status == CLI_OK && cli_config(cli, &config, &status))
         config_free(config);
     return status;
 }

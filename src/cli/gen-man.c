@@ -19,6 +19,7 @@ int main(void)
           "lines. Lines that start with # or ; are comments. Unknown sections and keys are errors.\n"
           "In every value, ${NAME} stands for an environment variable, which must be set in each program that needs the value,\n"
           "unless a default is given as ${NAME:\\-DEFAULT}. Write $${ for a literal ${.\n"
+          "If a disk's path depends on a variable of the daemon's unit, order that unit after the mount with RequiresMountsFor=.\n"
           "Run any Tercet program with\n.B \\-\\-check\\-config\nto validate the file.\n"
           ".PP\n"
           "Sizes take the suffixes K, M, G, T and P, as in 512M or 1.5T. All of them are powers of 1024, even when written as GB.\n"

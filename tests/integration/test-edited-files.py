@@ -62,7 +62,9 @@ def variables(top):
     config = configuration(top, '[gateway]\nusers = %s/${TC_USERS}\n' % top)
     for variable, command in (('META', ['tercet-meta', '--id=1']), ('ONE', ['tercet-storage', '--id=1']), ('USERS', ['tercet-gateway']),
                               ('USERS', ['tercet-gateway', '--check-config']), ('USERS', ['tercet', 'gateway', 'token', 'anna']),
-                              ('ONE', ['tercet-storage', '--id=1', '--check-config'])):
+                              ('ONE', ['tercet-storage', '--id=1', '--check-config']), ('META', ['tercet', 'status', '--check-config']),
+                              ('META', ['tercet', 'leave', '--dry-run', '--no-systemd']),
+                              ('META', ['tercet', 'meta', 'recover', '--id=1'])):
         status, said = run(*command, config)
         assert status != 0 and 'variable TC_%s is not set' % variable in said, (command, status, said)
     assert os.listdir(top) == ['tercet.conf']

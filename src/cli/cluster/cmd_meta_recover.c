@@ -271,5 +271,7 @@ int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m,
 
     if (!node)
         return cli_usage_error(cli, "recover requires --id=N, where [meta.N] is a section of %s", cli_quote(cli->config_path));
+    if (config_unresolved(m->config, "meta", id, NULL))
+        return cli_fail(cli, FAIL_CONFIG, "%s", config_unresolved(m->config, "meta", id, NULL));
     return recover_locked(cli, env, m->config, node, sure ? SHOW_AND_WRITE : SHOW, placement);
 }

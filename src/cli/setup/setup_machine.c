@@ -40,6 +40,19 @@ void setup_print_clients(const char *host)
     printf("    tercet mount %s /mnt/tercet\n", host);
 }
 
+/* The commands plan with the paths and zones of this host's daemons, so they need the same variables as those. */
+static int check_resolved(const struct setup *s, const struct config *c)
+{
+    for (uint32_t i = 0; i < c->n_metas + c->n_storages; i++) {
+        const struct config_node *node = i < c->n_metas ? &c->metas[i] : &c->storages[i - c->n_metas];
+        const char *error = config_unresolved(c, i < c->n_metas ? "meta" : "storage", node->id, NULL);
+
+        if (error && (endpoint_is_loopback(node->endpoint) || setup_endpoint_local(node->endpoint)))
+            return cli_fail(s->cli, FAIL_CONFIG, "%s; nothing was changed", error);
+    }
+    return 0;
+}
+
 /* Loads the key that this host's daemons use, or would use. */
 static int key_open(struct setup *s)
 {
@@ -49,8 +62,8 @@ static int key_open(struct setup *s)
 
     if (s->cli->config && config_load(s->conf, &config, err, sizeof err) < 0)
         config = NULL; /* It does not exist yet, or the command reports the error later. */
-    if (cli_key(s->cli, config, &status))
-        status = 0;
+    if (cli_key(s->cli, config, &status) && config)
+        status = check_resolved(s, config);
     config_free(config);
     return status;
 }
