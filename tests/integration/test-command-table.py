@@ -178,6 +178,7 @@ def main():
         prepare(lan)
         one_name_for_each_thing(lan.machines[0])
         failures_have_codes(lan.machines[0])
+        assert 'name = "a$${b}"' in lan.machines[4].sh("tercet init --dry-run --name='a${b}' /srv/disk1")
         assert 'contradicts' in lan.machines[3].sh('tercet rebuild m1,10.202.0.4 /srv/disk1 --dry-run --address=10.202.0.77', 2)
         before = state(lan)
         for family in TABLE:

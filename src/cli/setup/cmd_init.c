@@ -65,10 +65,7 @@ static int make_key(const struct init *i)
 static char *conf_text(const struct init *i)
 {
     char *data = tc_asprintf("%s/meta-1", i->s.state);
-    char *text = tc_asprintf(CONFIG_MANAGED_MARK " init. Tercet updates the [meta.N] sections as long as this line is present.\n"
-                             "# See tercet.conf(5) for all settings.\n"
-                             "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n",
-                             i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
+    char *text = config_text_begin("init", i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
 
     text = config_text_add_node(text, "meta", 1, i->meta, data, NULL);
     text = config_text_add_node(text, "storage", 1, i->storage, i->dir, i->zone ? i->zone : i->own);

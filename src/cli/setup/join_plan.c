@@ -127,9 +127,7 @@ static int plan_members(struct join *j)
         if (conf_read(j) != 0 || check_own_config(j) != 0)
             return CLI_FAILED;
     } else {
-        j->text = tc_asprintf(CONFIG_MANAGED_MARK " join. Tercet updates the [meta.N] sections as long as this line is present.\n"
-                              "# See tercet.conf(5) for all settings.\n"
-                              "[cluster]\nname = \"%s\"\nn = %u\nw = %u\nr = %u\n", j->doc.name, j->doc.n, j->doc.w, j->doc.r);
+        j->text = config_text_begin("join", j->doc.name, j->doc.n, j->doc.w, j->doc.r);
         j->conf = config_new();
     }
     for (uint32_t i = 0; i < j->conf->n_metas; i++) {

@@ -142,10 +142,8 @@ bool rebuild_wrote_config(const struct rebuild *r)
 
 static char *text_begin(const struct rebuild *r, struct wire_str name)
 {
-    return tc_asprintf(HEADING " Tercet updates the [meta.N] sections as long as this line is present.\n"
-                       "# See tercet.conf(5) for all settings.\n"
-                       "[cluster]\nname = \"%.*s\"\nn = %" PRIu32 "\nw = %" PRIu32 "\nr = %" PRIu32 "\n",
-                       (int)name.n, name.n ? name.p : "", r->own_map->n, r->own_map->w, r->own_map->r);
+    return config_text_begin("rebuild", cli_keep(tc_asprintf("%.*s", (int)name.n, name.n ? name.p : "")), r->own_map->n, r->own_map->w,
+                             r->own_map->r);
 }
 
 static char *text_with_meta(const struct rebuild *r, char *text, uint32_t id, const char *endpoint)

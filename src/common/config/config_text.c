@@ -141,6 +141,17 @@ char *config_text_remove_node(char *text, const char *kind, uint32_t id)
     return out;
 }
 
+char *config_text_begin(const char *command, const char *name, uint64_t n, uint64_t w, uint64_t r)
+{
+    char *escaped = config_escape(name);
+    char *text = tc_asprintf(CONFIG_MANAGED_MARK " %s. Tercet updates the [meta.N] sections as long as this line is present.\n"
+                             "# See tercet.conf(5) for all settings.\n"
+                             "[cluster]\nname = \"%s\"\nn = %" PRIu64 "\nw = %" PRIu64 "\nr = %" PRIu64 "\n", command, escaped, n, w, r);
+
+    free(escaped);
+    return text;
+}
+
 char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
 {
     size_t n = strlen(text);

@@ -29,6 +29,8 @@ TC_MUST_CHECK int config_text_replace(const char *path, const char *was, const c
 /* The same, but returns CONFIG without writing anything if @text is not a valid configuration. */
 TC_MUST_CHECK int config_text_commit(const char *path, const char *was, const char *text, char *why, size_t why_size);
 
+/* The beginning of the file that `tercet @command` writes. The caller frees it. */
+char *config_text_begin(const char *command, const char *name, uint64_t n, uint64_t w, uint64_t r);
 /* Each of the following functions consumes @text and returns the edited text, which the caller frees. Paths and zones are literal. */
 char *config_text_remove_node(char *text, const char *kind, uint32_t id); /* removes [@kind.@id] */
 char *config_text_add_node(char *text, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone);
