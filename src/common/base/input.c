@@ -67,7 +67,8 @@ const char *input_read_line(FILE *f, char *out, size_t size)
 bool input_has_variable(const char *value)
 {
     for (const char *s = value; (s = strchr(s, '$')); s++) {
-        if (s[1] == '{' || s[1] == '(' || s[1] == '_' || (s[1] >= 'A' && s[1] <= 'Z'))
+        if (s[1] == '{' || s[1] == '(' || s[1] == '_' || (s[1] >= 'A' && s[1] <= 'Z') ||
+            (s[1] >= 'a' && s[1] <= 'z' && s > value && s[-1] == '/'))
             return true;
     }
     return false;

@@ -86,6 +86,8 @@ static const char *secret_warning(const char *secret)
 
     if (secret[0] == ' ' || secret[len - 1] == ' ')
         return "the leading or trailing space is part of the secret";
+    if (strcasestr(secret, "secret_access_key"))
+        return "the name of the setting is part of the secret";
     if (memchr(secret, '_', name) && secret[name] == '=' && secret[name + 1] && secret[name + 1] != '=')
         return "the name before the equals sign is part of the secret";
     if (secret[0] == '{' && secret[len - 1] == '}')
