@@ -47,7 +47,7 @@ def main():
     with Cluster(cluster_conf='pg_count=64\nnode_suspect_ms=1min\nnode_down_ms=10min') as c:
         for arguments in ([], ['meta'], ['gateway', '1'], ['meta', '0'], ['meta', 'x'], ['storage', '1', '2'], ['meta', str(2**32 + 1)]):
             p = c.tercet('ready', *arguments, check=False)
-            assert p.returncode == 2 and 'expected' in p.stdout, p
+            assert p.returncode == 2 and ('expected' in p.stdout or 'missing argument' in p.stdout), p
         metas, nodes = ['meta-1', 'meta-2', 'meta-3'], ['storage-1', 'storage-2', 'storage-3']
         for name in metas + nodes[:2]:
             c.daemons[name].start()

@@ -30,13 +30,16 @@ static int say(const struct context *c, uint32_t member, int err, const char *re
     };
 
     if (c->json)
-        json_print_line(json_pack("{s:s, s:I, s:b, s:s*}", "verb", c->command->words, "member", (json_int_t)member, "done", !refused,
-                                  "refused", refused));
-    else if (!refused && c->command->op == META_UPGRADE)
+        json_print_line(json_pack("{s:s, s:I, s:b, s:s*, s:s*, s:s*}", "verb", c->command->words, "member", (json_int_t)member, "done",
+                                  !refused, "refused", refused, "code", refused ? failure_name(refusal_failure(err)) : NULL, "message",
+                                  refused));
+    else if (refused)
+        (void)cli_failed(c->cli, "refused: %s", refused);
+    else if (c->command->op == META_UPGRADE)
         printf("The upgrade is finalized. Metadata servers of earlier versions can no longer join this cluster.\n");
-    else if (!refused)
+    else
         printf("Metadata server %" PRIu32 " %s.\n", member, done[c->command->op]);
-    return refused ? cli_fail(c->cli, refusal_failure(err), "refused: %s", refused) : 0;
+    return refused ? CLI_FAILED : CLI_OK;
 }
 
 static int no_leader(const struct context *c)

@@ -102,7 +102,7 @@ int tradeoffs_run(struct context *c)
     if (r < 0)
         return cli_fail(c->cli, failure_of(r), "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
     facts = facts_with_leader(c->env, &c->members);
-    status = facts->report.leader->present ? CLI_OK : context_failed(c, "cannot estimate", -TC_E_UNREACHABLE);
+    status = facts->report.leader->present ? CLI_OK : CLI_FAILED;
     if (c->json) {
         json_print(tradeoffs_json(facts, measured, m.seconds));
     } else {
