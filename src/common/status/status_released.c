@@ -81,11 +81,11 @@ static void add_codes(struct meta_status *s, struct status_problem_list *list, e
 
 void status_complete_released(struct meta_status *s)
 {
-    s->release = strcmp(s->version, UNNUMBERED_VERSION) == 0 ? STATUS_RELEASE_0_1
-                 : strcmp(s->version, "0.2.0") == 0          ? STATUS_RELEASE_0_2
-                                                             : STATUS_RELEASE_0_3;
+    s->release = strverscmp(s->version, "0.2.0") < 0 ? STATUS_RELEASE_0_1
+                 : strcmp(s->version, "0.2.0") == 0  ? STATUS_RELEASE_0_2
+                                                     : STATUS_RELEASE_0_3;
     /* Two releases call themselves 0.1.0. The commit is also added to the JSON, which is passed on to the user. */
-    if (!s->has.build_commit && s->release == STATUS_RELEASE_0_1) {
+    if (!s->has.build_commit && strcmp(s->version, UNNUMBERED_VERSION) == 0) {
         STATUS_SET(s, build_commit, s->has.time ? SECOND_RELEASE_COMMIT : FIRST_RELEASE_COMMIT);
         json_object_set_new(s->json, "build_commit", json_string(s->build_commit));
     }
