@@ -89,7 +89,8 @@ static bool usable(const struct finding *f)
 {
     const struct meta_status *leader = tool_leader(f->ret);
 
-    return leader->has.members && leader->lease && (!f->search.accept || f->search.accept(leader, f->search.arg));
+    return leader->has.members && (leader->lease || !leader->has.lease) &&
+           (!f->search.accept || f->search.accept(leader, f->search.arg));
 }
 
 /* A key that is refused in the handshake gets no answer. */
