@@ -53,11 +53,12 @@ const MALFORMED = new Set(['bad_after', 'bad_archive', 'bad_argument', 'bad_dept
   'bad_metadata', 'bad_method', 'bad_overwrite', 'bad_parameter', 'bad_time', 'bad_type', 'bad_version', 'body', 'content_encoding',
   'digest', 'no_form', 'no_header', 'no_length', 'part', 'repeated_header', 'too_long', 'transfer_encoding', 'version']);
 // The gateway's suggested action is shown for these codes. The empty code is that of the dashboard's own errors.
-const ADVICE_FOR_ALL = new Set(['', 'beside', 'busy', 'changed', 'device', 'foreign_host', 'full', 'in_use', 'link_loop', 'link_outside',
+const ADVICE_FOR_ALL = new Set(['', 'beside', 'changed', 'device', 'foreign_host', 'full', 'in_use', 'link_loop', 'link_outside',
   'no_file', 'no_parent', 'no_quota', 'no_snapshot', 'no_snapshots', 'no_users', 'other_tree', 'overloaded', 'overwritten', 'quota',
-  'quota_limit', 'snapshot_limit', 'snapshot_policy', 'stopped', 'too_deep', 'too_few', 'too_large', 'too_many']);
+  'quota_limit', 'snapshot_limit', 'stopped', 'too_deep', 'too_few', 'too_large', 'too_many']);
 // For these, it needs access to the servers.
-const ADVICE_FOR_OPERATORS = new Set(['failed', 'forbidden', 'has_snapshots', 'is_down', 'nobody_waits', 'old_link', 'too_old']);
+const ADVICE_FOR_OPERATORS = new Set(['busy', 'failed', 'forbidden', 'has_snapshots', 'is_down', 'nobody_waits', 'old_link',
+  'snapshot_policy', 'too_old']);
 // For these, it names a route of the API, which the Servers page replaces.
 const SEE_SERVERS = new Set(['called_off', 'gone', 'is_drained', 'is_empty', 'no_answer', 'no_node', 'refused']);
 
