@@ -22,7 +22,8 @@ def troff(text: str) -> str:
     """Escapes @text for troff, so that no line is taken for a request and no hyphen becomes a line break."""
     text = text.replace('\\', '\\e').replace('-', '\\-')
     text = re.sub(r'`([^`]*)`', r'\\fB\1\\fR', text)
-    return re.sub(r"^([.'])", r'\\&\1', text, flags=re.M)
+    text = re.sub(r"^([.'])", r'\\&\1', text, flags=re.M)
+    return re.sub(r'^( .*\n)', r'\1.br\n', text, flags=re.M)  # An indented line is an item of a list.
 
 
 def synopsis(text: str) -> str:
