@@ -11,6 +11,7 @@
 
 #include "common/base/text.h"
 
+#define IDS_NAMED 10
 #define MOUNT_ASLEEP_MS 3600000u /* a client that is silent for longer is not reported, unless it was writing */
 
 void report_init(struct report *r, const struct tool_members *m)
@@ -35,6 +36,15 @@ const char *report_host(const char *endpoint, char out[HOST_MAX_BYTES])
     if (endpoint_split(endpoint, out, &port) < 0)
         snprintf(out, HOST_MAX_BYTES, "%s", endpoint);
     return out;
+}
+
+const char *report_ids(struct report *r, const struct status_numbers *ids, const char *before_last)
+{
+    const char *text = "";
+
+    for (size_t i = 0; i < MIN(ids->n, (size_t)IDS_NAMED); i++)
+        text = report_text(r, "%s%s%" PRIu64, text, i == 0 ? "" : i + 1 == ids->n ? before_last : ", ", ids->items[i]);
+    return ids->n > IDS_NAMED ? report_text(r, "%s and %zu more", text, ids->n - IDS_NAMED) : text;
 }
 
 /* Whether the leader hears any daemon on @machine. */

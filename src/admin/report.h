@@ -22,6 +22,7 @@ struct report {
     const struct meta_status *leader;    /* never NULL, but not `present` if there is no leader */
     struct status_problem_list problems; /* the most severe first */
     struct STATUS_LIST_OF(struct report_clock) clocks;
+    const char *cannot_catch_up; /* the suggested action that all nodes that are behind share, once it has been needed */
     struct status_pool pool;
     bool unhealthy; /* there is an error or a warning */
     struct tolerance tolerance;
@@ -44,6 +45,8 @@ json_t *report_problems_json(const struct report *r);
 void report_relay(struct report *r, const struct status_problem_list *list);
 /* Formats a suggested action, which @r owns. */
 #define report_text(r, ...) status_format(&(r)->pool, __VA_ARGS__)
+/* Lists IDs as "1, 2, 3", with @before_last as the last separator. A long list ends with "and 20 more". */
+const char *report_ids(struct report *r, const struct status_numbers *ids, const char *before_last);
 /* What to do about a daemon that does not respond. */
 const char *report_look_at(struct report *r, const char *daemon, uint32_t id, const char *endpoint);
 /* Copies the host of @endpoint, or all of it if it is malformed, to @out, and returns that. */

@@ -217,18 +217,15 @@ static struct census take_census(const struct report *r)
 /* There is no leader, and some servers are empty although others have the cluster. */
 static void report_blank(struct report *r)
 {
-    const char *who = "";
-    unsigned n = 0;
-    uint32_t id = 0;
+    struct status_numbers ids = {0};
 
     for (unsigned i = 0; i < r->s.n; i++) {
-        if (r->s.servers[i].present && !r->s.servers[i].formatted) {
-            id = report_member_id(r, i);
-            who = report_text(r, "%s%s%u", who, n++ ? ", " : "", id);
-        }
+        if (r->s.servers[i].present && !r->s.servers[i].formatted)
+            *STATUS_APPEND(&r->pool, ids) = report_member_id(r, i);
     }
-    problem_add(r, PROBLEM_SERVER_EMPTY, n == 1 ? id : 0, "no leader: metadata server%s %s %s; are the disks mounted?", plural(n), who,
-                n > 1 ? "have empty data directories" : "has an empty data directory")
+    problem_add(r, PROBLEM_SERVER_EMPTY, ids.n == 1 ? (uint32_t)ids.items[0] : 0,
+                "no leader: metadata server%s %s %s; are the disks mounted?", plural(ids.n), report_ids(r, &ids, ", "),
+                ids.n > 1 ? "have empty data directories" : "has an empty data directory")
         ->cure = "mount the disks and restart those servers; only if the disks are permanently lost, use `tercet meta recover`";
 }
 

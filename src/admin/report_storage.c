@@ -39,12 +39,26 @@ static void check_aside(struct report *r, const struct status_node *n)
         p->severity = SEVERITY_WARNING;
 }
 
+/* Names the nodes that are down, or returns @otherwise if there are none. */
+static const char *cannot_catch_up(struct report *r, const char *otherwise)
+{
+    struct status_numbers down = {0};
+
+    if (r->cannot_catch_up)
+        return r->cannot_catch_up;
+    STATUS_FOREACH(n, r->leader->nodes) {
+        if (n->state == NODE_DOWN)
+            *STATUS_APPEND(&r->pool, down) = n->node;
+    }
+    r->cannot_catch_up = down.n ? report_text(r, "it cannot catch up completely until storage node%s %s %s back up", plural(down.n),
+                                              report_ids(r, &down, ", "), down.n > 1 ? "are" : "is") : otherwise;
+    return r->cannot_catch_up;
+}
+
 static void check_behind(struct report *r, const struct status_node *n)
 {
     uint64_t chunks = node_chunks_behind(n);
     struct status_problem *p;
-    const char *down = "";
-    unsigned n_down = 0;
 
     if (n->behind_groups)
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement group%s left to "
@@ -53,15 +67,10 @@ static void check_behind(struct report *r, const struct status_node *n)
     else /* older releases report only the sum */
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement groups and "
                         "chunks left to check", n->node, n->endpoint, n->behind);
-    STATUS_FOREACH(other, r->leader->nodes) {
-        if (other->state == NODE_DOWN)
-            down = report_text(r, "%s%s%u", down, n_down++ ? ", " : "", other->node);
-    }
     if (node_has_flag(n, NODE_NEARLY_FULL))
         p->cure = "it may need more free space to finish";
-    else if (n_down && r->leader->pgs.unavailable)
-        p->cure = report_text(r, "it cannot catch up completely until storage node%s %s %s back up", plural(n_down), down,
-                              n_down > 1 ? "are" : "is");
+    else if (r->leader->pgs.unavailable)
+        p->cure = cannot_catch_up(r, p->cure);
 }
 
 /* Reports a node that is in maintenance, being drained or drained. */
@@ -117,7 +126,7 @@ json_t *report_same_address(struct report *r)
     STATUS_FOREACH(n, r->leader->nodes) {
         const struct status_node *first = NULL, *last = NULL;
         const struct status_problem *p;
-        const char *who = "";
+        struct status_numbers ids = {0};
         json_t *nodes;
 
         STATUS_FOREACH(other, r->leader->nodes) {
@@ -130,11 +139,11 @@ json_t *report_same_address(struct report *r)
         for (const struct status_node *other = first; other <= last; other++) {
             if (strcmp(other->endpoint, n->endpoint) != 0)
                 continue;
-            who = report_text(r, "%s%s%u", who, other == first ? "" : other == last ? " and " : ", ", other->node);
+            *STATUS_APPEND(&r->pool, ids) = other->node;
             json_array_append_new(nodes, json_integer(other->node));
         }
         p = problem_add(r, PROBLEM_NODE_SAME_ADDRESS, n->node, "storage nodes %s are registered at the same address (%s), so only one of "
-                        "them can be reached", who, n->endpoint);
+                        "them can be reached", report_ids(r, &ids, " and "), n->endpoint);
         json_array_append_new(list, json_pack("{s:s, s:o, s:s, s:s}", "endpoint", n->endpoint, "nodes", nodes, "what", p->what, "cure",
                                               p->cure));
     }

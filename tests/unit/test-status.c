@@ -283,6 +283,39 @@ START_TEST(older_server)
 }
 END_TEST
 
+/* ---- problems ---- */
+
+static const struct status_problem *problem_with(const struct facts *f, enum problem_code code)
+{
+    STATUS_FOREACH(p, f->report.problems) {
+        if (p->code == code)
+            return p;
+    }
+    ck_abort_msg("%s is not reported", problem_code_words[code]);
+    return NULL;
+}
+
+START_TEST(many_nodes_down)
+{
+    json_t *recording = load("0.4.0-healthy"), *leader = leader_reply(recording), *stores = json_object_get(leader, "stores");
+    struct facts *f;
+
+    for (int id = 101; id <= 400; id++) {
+        json_t *node = json_deep_copy(json_array_get(stores, 0));
+
+        json_object_update_new(node, json_pack("{s:i, s:s, s:i}", "node", id, "state", id <= 200 ? "down" : "up", "behind", id > 200));
+        json_array_append_new(stores, node);
+    }
+    json_object_set_new(json_object_get(leader, "pgs"), "unavailable", json_integer(1));
+    f = replay(recording);
+    ck_assert_ptr_nonnull(strstr(problem_with(f, PROBLEM_NODE_CATCHING_UP)->cure, " 109, 110 and 90 more are back up"));
+    ck_assert_ptr_nonnull(strstr(problem_with(f, PROBLEM_NODE_SAME_ADDRESS)->what, " and 291 more are registered"));
+    ck_assert_uint_lt(f->report.pool.n, 2000);
+    facts_free(f);
+    json_decref(recording);
+}
+END_TEST
+
 /* ---- a damaged status never permits a stop ---- */
 
 /* Each of these values forbids a stop if every item of the list has it. */
@@ -373,6 +406,7 @@ int main(void)
     tcase_add_loop_test(tc, derived_documents, 0, (int)ARRAY_SIZE(recordings));
     tcase_add_test(tc, newer_server);
     tcase_add_loop_test(tc, older_server, 0, (int)ARRAY_SIZE(released_texts));
+    tcase_add_test(tc, many_nodes_down);
     tcase_add_loop_test(tc, hidden_fault, 0, (int)ARRAY_SIZE(faults));
     tcase_add_loop_test(tc, damaged_field, 0, 3);
     suite_add_tcase(s, tc);
