@@ -107,8 +107,12 @@ static void check_cluster(struct report *r)
 
     report_space(r);
     report_storage(r);
-    if (r->tolerance.level == TOLERANCE_AT_RISK)
-        problem_add(r, PROBLEM_AT_RISK, 0, "%s", r->tolerance.text)->cure = r->tolerance.action;
+    if (r->tolerance.level == TOLERANCE_AT_RISK) {
+        struct status_problem *p = problem_add(r, PROBLEM_AT_RISK, r->tolerance.node, "%s", r->tolerance.text);
+
+        p->cure = r->tolerance.action;
+        p->subject.kind = r->tolerance.node ? SUBJECT_STORAGE : SUBJECT_CLUSTER;
+    }
     check_clients(r);
     report_relay(r, &leader->quotas_over);
     report_relay(r, &leader->snapshots.problems);

@@ -115,6 +115,7 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     }
     if (worst) {
         append(v, "%s %u %s", daemon_kind(worst), worst->id, worst->fault);
+        v->node = worst->node ? worst->id : 0;
         v->settling = worst->fault == fault_catching_up || t->leader->stores_unheard;
         v->action = v->settling ? "do not stop any machine until it has caught up" : "repair that first, and do not stop any other machine";
     } else if (c->divided) {

@@ -31,6 +31,7 @@ struct tolerance {
     bool zone_at_risk; /* any one machine can fail, but not every zone of several machines; the text names it */
     char text[512];   /* for people: a clause without a full stop */
     const char *action; /* the suggested action, or "" */
+    uint32_t node;      /* the storage node that the text names as the cause, or 0 */
 };
 
 struct tolerance tolerance_of(const struct meta_status *leader, const struct tool_status *answers);

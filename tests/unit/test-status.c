@@ -267,6 +267,7 @@ static const struct {
     {"mirror off of /d has no complete copy yet, 3 h after it was added", "off", PROBLEM_MIRROR_LATE, 0},
     {"the scheduled snapshot of /d is late by 7 minutes", NULL, PROBLEM_SCHEDULE_LATE, 0},
     {"the replication factor is changing to 3: 1 of 16 placement groups are converted", NULL, PROBLEM_REPLICATION_CHANGING, 0},
+    {"the change of the replication factor may not finish while storage node 4 is down", NULL, PROBLEM_REPLICATION_BLOCKED, 4},
     {"the rotation of the cluster key is not finished, so the old secret is still valid", NULL, PROBLEM_KEY_ROTATING, 0},
     {"something else", NULL, PROBLEM_OTHER, 0},
 };
@@ -311,6 +312,20 @@ START_TEST(many_nodes_down)
     ck_assert_ptr_nonnull(strstr(problem_with(f, PROBLEM_NODE_CATCHING_UP)->cure, " 109, 110 and 90 more are back up"));
     ck_assert_ptr_nonnull(strstr(problem_with(f, PROBLEM_NODE_SAME_ADDRESS)->what, " and 291 more are registered"));
     ck_assert_uint_lt(f->report.pool.n, 2000);
+    facts_free(f);
+    json_decref(recording);
+}
+END_TEST
+
+START_TEST(node_at_risk)
+{
+    json_t *recording = load("0.4.0-healthy"), *node = json_array_get(json_object_get(leader_reply(recording), "stores"), 1);
+    struct facts *f;
+
+    json_object_set_new(node, "state", json_string("down"));
+    f = replay(recording);
+    ck_assert_int_eq(problem_with(f, PROBLEM_AT_RISK)->subject.kind, SUBJECT_STORAGE);
+    ck_assert_uint_eq(problem_with(f, PROBLEM_AT_RISK)->subject.id, json_u64(node, "node", 0));
     facts_free(f);
     json_decref(recording);
 }
@@ -407,6 +422,7 @@ int main(void)
     tcase_add_test(tc, newer_server);
     tcase_add_loop_test(tc, older_server, 0, (int)ARRAY_SIZE(released_texts));
     tcase_add_test(tc, many_nodes_down);
+    tcase_add_test(tc, node_at_risk);
     tcase_add_loop_test(tc, hidden_fault, 0, (int)ARRAY_SIZE(faults));
     tcase_add_loop_test(tc, damaged_field, 0, 3);
     suite_add_tcase(s, tc);

@@ -115,7 +115,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_PGS_MOVING, "pgs_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
     P(PROBLEM_REPLICATION_LOW, "replication_low", CLUSTER, INFO, "keep three replicas with `tercet replicas 3`") \
     P(PROBLEM_REPLICATION_CHANGING, "replication_changing", CLUSTER, INFO, "follow the progress with `tercet replicas --wait`") \
-    P(PROBLEM_REPLICATION_BLOCKED, "replication_blocked", CLUSTER, WARNING, \
+    P(PROBLEM_REPLICATION_BLOCKED, "replication_blocked", STORAGE, WARNING, \
       "repair that node, or go back to the previous replication factor with `tercet replicas`") \
     P(PROBLEM_CLUSTER_FULL, "cluster_full", CLUSTER, WARNING, NULL) \
     P(PROBLEM_SPACE_STRANDED, "space_stranded", CLUSTER, INFO, NULL) \

@@ -31,7 +31,7 @@ static const struct {
     {"snapshots hold about", PROBLEM_SNAPSHOT_SPACE, NULL},
     {", holds about", PROBLEM_SNAPSHOT_SPACE, NULL},
     {"the replication factor is changing", PROBLEM_REPLICATION_CHANGING, NULL},
-    {"the replication factor may not finish", PROBLEM_REPLICATION_BLOCKED, NULL},
+    {"", PROBLEM_REPLICATION_BLOCKED, "the change of the replication factor may not finish while storage node "},
     {"the replication factor is", PROBLEM_REPLICATION_LOW, NULL},
     {"was retired", PROBLEM_KEY_RETIRED, NULL},
     {"the cluster key is", PROBLEM_KEY_ROTATING, NULL},

@@ -210,8 +210,8 @@ void replication_request(struct meta_server *s, const struct request *q)
 
 /* ---- status ---- */
 
-/* What may keep the change from finishing, or NULL. */
-static const char *obstacle(struct meta_server *s, struct meta_status *d)
+/* Reports the first storage node that may keep the change from finishing. */
+static void status_obstacle(struct meta_server *s, struct meta_status *d)
 {
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
@@ -227,10 +227,13 @@ static const char *obstacle(struct meta_server *s, struct meta_status *d)
             why = "is low on space";
         if (!why && h->unrepaired)
             why = "has corrupt chunks";
-        if (why)
-            return status_format(&d->pool, "storage node %" PRIu32 " %s", st[i].node, why);
+        if (!why)
+            continue;
+        d->replication.obstacle = status_format(&d->pool, "storage node %" PRIu32 " %s", st[i].node, why);
+        problem_add(d, PROBLEM_REPLICATION_BLOCKED, st[i].node, "the change of the replication factor may not finish while %s",
+                    d->replication.obstacle);
+        return;
     }
-    return NULL;
 }
 
 static void status_changing(struct meta_server *s, struct meta_status *d, uint32_t left)
@@ -241,10 +244,7 @@ static void status_changing(struct meta_server *s, struct meta_status *d, uint32
 
     problem_add(d, PROBLEM_REPLICATION_CHANGING, 0, "the replication factor is changing to %" PRIu32 ": %" PRIu32 " of %" PRIu32 " "
                 "placement groups are converted", g->n, g->pg_count - left, g->pg_count);
-    d->replication.obstacle = obstacle(s, d);
-    if (d->replication.obstacle)
-        problem_add(d, PROBLEM_REPLICATION_BLOCKED, 0, "the change of the replication factor may not finish while %s",
-                    d->replication.obstacle);
+    status_obstacle(s, d);
     client = older_client(s);
     if (!client)
         return;
