@@ -263,6 +263,7 @@ static const struct {
     {"metadata server 3 runs an older version of Tercet, or is down", NULL, PROBLEM_SERVER_OLD_VERSION, 3},
     {"storage node 12 runs an older version of Tercet, or is down", NULL, PROBLEM_NODE_OLD_VERSION, 12},
     {"client a:/mnt runs an older version that does not support quotas", "a:/mnt", PROBLEM_CLIENT_OLD_VERSION, 0},
+    {"client 'a:/my mnt' runs an older version, and cannot read or write", NULL, PROBLEM_CLIENT_OLD_VERSION, 0},
     {"mirror off of /d may be incomplete or out of date: its last run failed", "off", PROBLEM_MIRROR_RUN_FAILED, 0},
     {"mirror off of /d has no complete copy yet, 3 h after it was added", "off", PROBLEM_MIRROR_LATE, 0},
     {"the scheduled snapshot of /d is late by 7 minutes", NULL, PROBLEM_SCHEDULE_LATE, 0},

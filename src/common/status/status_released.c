@@ -55,7 +55,7 @@ static void recognize(struct status_pool *pool, struct status_problem *p)
         subject = p->what + skip;
         if (skip && (p->subject.kind == SUBJECT_META || p->subject.kind == SUBJECT_STORAGE))
             p->subject.id = (uint32_t)strtoul(subject, NULL, 10);
-        else if (skip)
+        else if (skip && !strchr("'\"", *subject)) /* A name in quotes is not the real one. */
             p->subject.name = status_format(pool, "%.*s", (int)strcspn(subject, " "), subject);
         return;
     }

@@ -286,15 +286,17 @@ static void quota_problem(struct meta_server *s, struct meta_status *d, const st
                 (q->files_now && q->used.files + q->used.dirs >= q->files_now);
     char path[PATH_ROOM], *quoted;
     struct status_problem *p;
+    bool has_path;
 
     if (!full && !since)
         return;
-    if (fsm_path_of(s->fsm, q->dir, path, sizeof(path)) < 0)
+    has_path = fsm_path_of(s->fsm, q->dir, path, sizeof(path)) == 0;
+    if (!has_path)
         snprintf(path, sizeof(path), "inode %llu", (unsigned long long)q->dir);
     quoted = text_quote(path, strlen(path));
     p = problem_add(d, full ? PROBLEM_QUOTA_FULL : PROBLEM_QUOTA_SOFT, 0, full ? "the quota of %s is full" : "%s is over its soft limit",
                     quoted);
-    p->subject.name = status_format(&d->pool, "%s", path);
+    p->subject.name = has_path ? status_format(&d->pool, "%s", path) : NULL;
     STATUS_SET(p, since, since / NS_PER_S);
     STATUS_SET(p, full, full);
     free(quoted);

@@ -60,10 +60,12 @@ void mirrors_status(struct meta_server *s, struct meta_status *d)
     for (const struct fsm_mirror *m = mirrors; m < mirrors + n; m++) {
         struct status_mirror *o = STATUS_APPEND(&d->pool, d->snapshots.mirrors);
         uint64_t lag_s = (MAX(now, m->made) - m->made) / NS_PER_S;
+        const char *quoted = status_keep(&d->pool, survey_path_quoted(s, m->dir));
 
         *o = (struct status_mirror){.name = m->name.mirror, .directory = survey_path(s, d, m->dir), .interval_s = m->name.interval_s,
                                     .lag_s = lag_s, .copied = !m->name.added, .late = mirror_is_late(lag_s, m->name.interval_s),
                                     .run_failed = m->faults & MIRROR_RUN_FAILED, .verify_failed = m->faults & MIRROR_UNVERIFIED};
-        add_problems(d, o, status_keep(&d->pool, survey_path_quoted(s, m->dir)));
+        o->directory = o->directory ? o->directory : quoted;
+        add_problems(d, o, quoted);
     }
 }

@@ -38,5 +38,5 @@ void schedule_problems(struct meta_server *s, struct meta_status *d);
 void survey_tick(struct meta_server *s, uint64_t now);
 /* Returns the quoted path of @dir, for messages. The caller frees it. */
 char *survey_path_quoted(struct meta_server *s, uint64_t dir);
-/* The same path without quotes, for the status document @d, which owns it. */
+/* The same path without quotes, for the status document @d, which owns it. Returns NULL if the path is not known. */
 const char *survey_path(struct meta_server *s, struct meta_status *d, uint64_t dir);

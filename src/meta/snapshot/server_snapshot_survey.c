@@ -144,7 +144,7 @@ const char *survey_path(struct meta_server *s, struct meta_status *d, uint64_t d
 {
     char path[PATH_MAX];
 
-    return status_keep(&d->pool, fsm_path_of(s->fsm, dir, path, sizeof(path)) == 0 ? tc_strdup(path) : survey_path_quoted(s, dir));
+    return fsm_path_of(s->fsm, dir, path, sizeof(path)) == 0 ? status_format(&d->pool, "%s", path) : NULL;
 }
 
 void survey_log(struct meta_server *s, const struct snapshot_req *req)
