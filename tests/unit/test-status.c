@@ -270,6 +270,7 @@ static const struct {
     {"the replication factor is changing to 3: 1 of 16 placement groups are converted", NULL, PROBLEM_REPLICATION_CHANGING, 0},
     {"the change of the replication factor may not finish while storage node 4 is down", NULL, PROBLEM_REPLICATION_BLOCKED, 4},
     {"the rotation of the cluster key is not finished, so the old secret is still valid", NULL, PROBLEM_KEY_ROTATING, 0},
+    {"metadata server 3 has no leader: a majority of the metadata servers does not respond", NULL, PROBLEM_NO_QUORUM, 0},
     {"something else", NULL, PROBLEM_OTHER, 0},
 };
 

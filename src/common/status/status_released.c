@@ -33,6 +33,7 @@ static const struct {
     {"the replication factor is changing", PROBLEM_REPLICATION_CHANGING, NULL},
     {"", PROBLEM_REPLICATION_BLOCKED, "the change of the replication factor may not finish while storage node "},
     {"the replication factor is", PROBLEM_REPLICATION_LOW, NULL},
+    {"has no leader: a majority", PROBLEM_NO_QUORUM, NULL},
     {"was retired", PROBLEM_KEY_RETIRED, NULL},
     {"the cluster key is", PROBLEM_KEY_ROTATING, NULL},
 };

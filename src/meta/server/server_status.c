@@ -170,7 +170,7 @@ static void add_problems(struct meta_server *s, struct meta_status *d, const str
     if (!r->formatted) {
         problem_add(d, PROBLEM_SERVER_EMPTY, d->id, "metadata server %u is not formatted", d->id);
     } else if (!r->leader) {
-        p = problem_add(d, PROBLEM_NO_LEADER, 0, "metadata server %u has no leader: a majority of the metadata servers does not respond",
+        p = problem_add(d, PROBLEM_NO_QUORUM, 0, "metadata server %u has no leader: a majority of the metadata servers does not respond",
                         d->id);
         p->cure = "start the other metadata servers, or repair the network between them, until a majority is reachable";
     }
