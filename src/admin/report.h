@@ -77,7 +77,7 @@ bool report_refused(const struct report *r);
 /* ---- report_storage.c, report_space.c, report_clocks.c ---- */
 
 void report_storage(struct report *r);
-/* Storage nodes that are registered at one address. It lists them as problems, and returns a new list of {endpoint, nodes, what, cure}. */
+/* Storage nodes that are registered at one address. It adds the problems, and returns a new list of them with `endpoint` and `nodes`. */
 json_t *report_same_address(struct report *r);
 void report_space(struct report *r);
 void report_clocks(struct report *r);

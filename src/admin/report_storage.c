@@ -127,7 +127,7 @@ json_t *report_same_address(struct report *r)
         const struct status_node *first = NULL, *last = NULL;
         const struct status_problem *p;
         struct status_numbers ids = {0};
-        json_t *nodes;
+        json_t *nodes, *item;
 
         STATUS_FOREACH(other, r->leader->nodes) {
             last = strcmp(other->endpoint, n->endpoint) == 0 ? other : last;
@@ -144,8 +144,9 @@ json_t *report_same_address(struct report *r)
         }
         p = problem_add(r, PROBLEM_NODE_SAME_ADDRESS, n->node, "storage nodes %s are registered at the same address (%s), so only one of "
                         "them can be reached", report_ids(r, &ids, " and "), n->endpoint);
-        json_array_append_new(list, json_pack("{s:s, s:o, s:s, s:s}", "endpoint", n->endpoint, "nodes", nodes, "what", p->what, "cure",
-                                              p->cure));
+        item = status_write(status_problem_schema(), p, STATUS_ALWAYS);
+        json_object_update_new(item, json_pack("{s:s, s:o}", "endpoint", n->endpoint, "nodes", nodes));
+        json_array_append_new(list, item);
     }
     return list;
 }
