@@ -7,11 +7,8 @@
 /* One kind of query, with its cached result and its waiters. */
 struct question {
     struct status_cache *watch;
-    bool all;                        /* wait for all metadata servers, and not only for the leader */
-    bool patient;                    /* wait for an election if there is no leader */
-    uint32_t what;                   /* enum status_what */
-    char *(*text)(struct report *r); /* builds the text for the waiters, which may be NULL */
-    bool asking, changed;            /* `changed` means that the query in progress was invalidated */
+    enum status_query query;
+    bool asking, changed; /* `changed` means that the query in progress was invalidated */
     struct status_waiter *waiters;
     struct report report, next; /* the cached result, and that of the running query */
     char *answer;
@@ -22,22 +19,19 @@ struct question {
 struct status_cache {
     struct env *env;
     const struct tool_members *m;
-    struct question status, serves, mounts;
+    struct question questions[STATUS_QUERIES];
 };
 
-static void give(struct question *q)
+static void give(struct env_task *t)
 {
+    struct question *q = container_of(t, struct question, give);
     struct status_waiter *w = TAKE(q->waiters), *next;
 
     for (; w; w = next) {
         next = w->next;
+        w->report = &q->report;
         w->fn(w, q->answer);
     }
-}
-
-static void on_give(struct env_task *t)
-{
-    give(container_of(t, struct question, give));
 }
 
 /* ---- the results ---- */
@@ -62,11 +56,6 @@ static char *serves_text(struct report *r)
     return r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && !r->leader->refuses_new ? tc_strdup("{}") : NULL;
 }
 
-static char *mounts_text(struct report *r)
-{
-    return r->s.leader < 0 ? NULL : tc_strdup("{}");
-}
-
 /* ---- queries ---- */
 
 static void on_status(void *arg)
@@ -75,17 +64,19 @@ static void on_status(void *arg)
 
     report_fini(&q->report);
     q->report = q->next;
-    free(q->answer);
-    q->answer = q->text(&q->report);
+    free(TAKE(q->answer));
+    if (q->query != QUERY_MOUNTS)
+        q->answer = q->query == QUERY_ALL ? status_text(&q->report) : serves_text(&q->report);
     q->asking = false;
     q->fresh_until = q->changed ? 0 : env_now(q->watch->env) + STATUS_CACHE_FRESH_MS * NS_PER_MS;
     q->changed = false;
-    give(q);
+    give(&q->give);
 }
 
-static void ask(struct question *q, struct status_waiter *waiter)
+void status_cache_get(struct status_cache *w, enum status_query query, struct status_waiter *waiter)
 {
-    struct env *env = q->watch->env;
+    struct question *q = &w->questions[query];
+    struct env *env = w->env;
 
     waiter->next = q->waiters;
     q->waiters = waiter;
@@ -96,14 +87,14 @@ static void ask(struct question *q, struct status_waiter *waiter)
         return;
     }
     q->asking = true;
-    report_init(&q->next, q->watch->m);
-    q->next.m.what = q->what;
-    if (q->all)
+    report_init(&q->next, w->m);
+    q->next.m.what = query == QUERY_MOUNTS ? STATUS_MOUNTS : 0;
+    if (query == QUERY_ALL)
         report_hosts_begin(&q->next.m);
-    if (q->patient)
+    if (query == QUERY_MOUNTS)
         leader_find_start(env, &q->next.m, NULL, &q->next.s, on_status, q);
     else
-        tool_status_start(env, &q->next.m, STATUS_CACHE_TIMEOUT_MS, q->all, &q->next.s, on_status, q);
+        tool_status_start(env, &q->next.m, STATUS_CACHE_TIMEOUT_MS, query == QUERY_ALL, &q->next.s, on_status, q);
 }
 
 struct status_cache *status_cache_new(struct env *env, const struct tool_members *m)
@@ -111,29 +102,21 @@ struct status_cache *status_cache_new(struct env *env, const struct tool_members
     struct status_cache *w = tc_calloc(1, sizeof *w);
 
     *w = (struct status_cache){.env = env, .m = m};
-    w->status = (struct question){.watch = w, .all = true, .text = status_text, .give.fn = on_give};
-    w->serves = (struct question){.watch = w, .text = serves_text, .give.fn = on_give};
-    w->mounts = (struct question){.watch = w, .patient = true, .what = STATUS_MOUNTS, .text = mounts_text, .give.fn = on_give};
+    for (enum status_query query = 0; query < STATUS_QUERIES; query++)
+        w->questions[query] = (struct question){.watch = w, .query = query, .give.fn = give};
     return w;
 }
 
 bool status_cache_busy(const struct status_cache *w)
 {
-    return w->status.asking || w->serves.asking || w->mounts.asking;
-}
-
-static void question_fini(struct question *q)
-{
-    report_fini(&q->report);
-    free(q->answer);
+    return w->questions[QUERY_ALL].asking || w->questions[QUERY_LEADER].asking || w->questions[QUERY_MOUNTS].asking;
 }
 
 void status_cache_free(struct status_cache *w)
 {
-    if (w) {
-        question_fini(&w->status);
-        question_fini(&w->serves);
-        question_fini(&w->mounts);
+    for (unsigned i = 0; w && i < STATUS_QUERIES; i++) {
+        report_fini(&w->questions[i].report);
+        free(w->questions[i].answer);
     }
     free(w);
 }
@@ -143,44 +126,10 @@ const struct tool_members *status_cache_servers(const struct status_cache *w)
     return w->m;
 }
 
-void status_cache_get(struct status_cache *w, struct status_waiter *waiter)
-{
-    ask(&w->status, waiter);
-}
-
-static void forget(struct question *q)
-{
-    q->fresh_until = 0;
-    q->changed = q->asking;
-}
-
 void status_cache_invalidate(struct status_cache *w)
 {
-    forget(&w->status);
-    forget(&w->serves);
-}
-
-const struct report *status_cache_leader(const struct status_cache *w)
-{
-    return &w->serves.report;
-}
-
-const struct report *status_cache_report(const struct status_cache *w)
-{
-    return &w->status.report;
-}
-
-void status_cache_get_leader(struct status_cache *w, struct status_waiter *waiter)
-{
-    ask(&w->serves, waiter);
-}
-
-void status_cache_get_mounts(struct status_cache *w, struct status_waiter *waiter)
-{
-    ask(&w->mounts, waiter);
-}
-
-const struct meta_status *status_cache_mounts(const struct status_cache *w)
-{
-    return tool_leader(&w->mounts.report.s);
+    for (struct question *q = &w->questions[QUERY_ALL]; q <= &w->questions[QUERY_LEADER]; q++) {
+        q->fresh_until = 0;
+        q->changed = q->asking;
+    }
 }

@@ -21,7 +21,7 @@ struct question {
     struct gateway *g;
     struct exchange *x; /* NULL once the exchange has ended */
     struct status_waiter waiter;
-    void (*watch)(struct status_cache *w, struct status_waiter *waiter); /* the query to the status cache */
+    enum status_query query;
     json_t *(*doc)(struct gateway *g, const struct report *r); /* returns NULL if it needs a leader and there is none */
     struct leader_wait wait; /* limits the wait for an election */
     struct env_timer again;
@@ -99,7 +99,7 @@ static void extend_mount(json_t *item, uint64_t session, void *arg)
 static void on_mounts(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
-    const struct meta_status *leader = status_cache_mounts(q->g->watch);
+    const struct meta_status *leader = tool_leader(&w->report->s);
 
     if (!still_wanted(q))
         return;
@@ -114,14 +114,14 @@ static void on_again(struct env_timer *t)
     struct question *q = container_of(t, struct question, again);
 
     status_cache_invalidate(q->g->watch);
-    q->watch(q->g->watch, &q->waiter);
+    status_cache_get(q->g->watch, q->query, &q->waiter);
 }
 
 static void on_doc(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct question *q = container_of(w, struct question, waiter);
     uint64_t now = env_now(q->g->env);
-    const struct report *r = q->watch == status_cache_get_leader ? status_cache_leader(q->g->watch) : status_cache_report(q->g->watch);
+    const struct report *r = w->report;
     json_t *doc = q->x ? q->doc(q->g, r) : NULL;
 
     if (q->x && !doc && leader_wait_continues(&q->wait, q->g->env, &r->s)) { /* An election is in progress. */
@@ -161,7 +161,7 @@ static void answer_health(struct status_waiter *w, bool has_leader, bool s3_only
 
     if (still_wanted(q))
         say_serves(q->x, has_leader && g->files.fs.client && !files_evicted(&g->files),
-                   status_cache_leader(g->watch)->tolerance.level == TOLERANCE_ONE_MACHINE, full_port(g, s3_only));
+                   w->report->tolerance.level == TOLERANCE_ONE_MACHINE, full_port(g, s3_only));
 }
 
 static void on_serves(struct status_waiter *w, const char *json)
@@ -198,7 +198,7 @@ static void on_ok_to_stop(struct status_waiter *w, const char *json TC_UNUSED)
     if (q->x) {
         struct status_texts hosts = hosts_of(q->x, &pool);
 
-        answer = tolerance_ok_to_stop(&status_cache_report(q->g->watch)->s, &hosts, q->began);
+        answer = tolerance_ok_to_stop(&w->report->s, &hosts, q->began);
     }
     if (answer.early) {
         env_timer_set(q->g->env, &q->again, env_now(q->g->env) + AGAIN_NS);
@@ -213,18 +213,17 @@ static void on_ok_to_stop(struct status_waiter *w, const char *json TC_UNUSED)
     status_pool_fini(&pool);
 }
 
-static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_waiter *w, const char *json),
-                void (*watch)(struct status_cache *w, struct status_waiter *waiter),
+static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_waiter *w, const char *json), enum status_query query,
                 json_t *(*doc)(struct gateway *g, const struct report *r))
 {
     static const struct exchange_ops ops = {.over = on_over};
     struct question *q = tc_calloc(1, sizeof *q);
 
-    *q = (struct question){.g = g, .x = x, .waiter.fn = fn, .watch = watch, .doc = doc, .again.fn = on_again,
+    *q = (struct question){.g = g, .x = x, .waiter.fn = fn, .query = query, .doc = doc, .again.fn = on_again,
                            .began = env_now(g->env),
                            .wait = leader_wait_begin(g->env, status_cache_servers(g->watch), (struct leader_limits){0})};
     exchange_own(x, &ops, q);
-    watch(g->watch, &q->waiter);
+    status_cache_get(g->watch, query, &q->waiter);
 }
 
 /* ---- documents ---- */
@@ -295,7 +294,7 @@ static void check_health(struct gateway *g, struct exchange *x, bool s3_only)
     if (files_limits(&g->files) & KEY_ONE_DIR) /* A key for one directory may not query the cluster's status. */
         say_serves(x, tc_client_is_heard(g->files.fs.client), false, full_port(g, s3_only));
     else
-        ask(g, x, s3_only ? on_serves_s3 : on_serves, status_cache_get_leader, NULL);
+        ask(g, x, s3_only ? on_serves_s3 : on_serves, QUERY_LEADER, NULL);
 }
 
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -310,7 +309,7 @@ void cluster_get_s3_health(struct gateway *g, struct exchange *x, const struct e
 
 static void get_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_text, status_cache_get, NULL);
+    ask(g, x, on_text, QUERY_ALL, NULL);
 }
 
 static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -320,47 +319,47 @@ static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct e
     if (!hosts || !*hosts)
         exchange_error(x, 400, "bad_parameter", "add ?hosts=HOST,...", "the parameter ?hosts is missing");
     else
-        ask(g, x, on_ok_to_stop, status_cache_get, NULL);
+        ask(g, x, on_ok_to_stop, QUERY_ALL, NULL);
 }
 
 static void get_mounts(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_mounts, status_cache_get_mounts, NULL);
+    ask(g, x, on_mounts, QUERY_MOUNTS, NULL);
 }
 
 static void get_nodes(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get_leader, nodes);
+    ask(g, x, on_doc, QUERY_LEADER, nodes);
 }
 
 static void get_members(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get, members);
+    ask(g, x, on_doc, QUERY_ALL, members);
 }
 
 static void get_health_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get, health);
+    ask(g, x, on_doc, QUERY_ALL, health);
 }
 
 static void get_repair(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get_leader, repair);
+    ask(g, x, on_doc, QUERY_LEADER, repair);
 }
 
 static void get_checkpoint(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get, checkpoint);
+    ask(g, x, on_doc, QUERY_ALL, checkpoint);
 }
 
 static void get_time(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get, clocks);
+    ask(g, x, on_doc, QUERY_ALL, clocks);
 }
 
 static void get_old_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, status_cache_get, old_status);
+    ask(g, x, on_doc, QUERY_ALL, old_status);
 }
 
 const struct route cluster_routes[] = {

@@ -116,7 +116,7 @@ static void node_say(struct node_act *a)
 static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
-    const struct status_node *n = status_find_node(status_cache_leader(a->g->watch)->leader, a->progress.node);
+    const struct status_node *n = status_find_node(w->report->leader, a->progress.node);
 
     a->progress.first = n ? n->pgs + n->coming : 0;
     a->progress.begun = n != NULL;
@@ -139,7 +139,7 @@ static json_t *node_progress(const struct node_act *a)
 static void on_look(struct status_waiter *w, const char *json TC_UNUSED)
 {
     struct node_act *a = container_of(w, struct node_act, waiter);
-    const struct report *r = status_cache_leader(a->g->watch);
+    const struct report *r = w->report;
     struct node_progress *p = &a->progress;
 
     if (r->leader->present)
@@ -166,7 +166,7 @@ static void on_timer(struct env_timer *t)
 {
     struct node_act *a = container_of(t, struct node_act, timer);
 
-    status_cache_get_leader(a->g->watch, &a->waiter);
+    status_cache_get(a->g->watch, QUERY_LEADER, &a->waiter);
 }
 
 static void on_said(void *arg)
@@ -218,7 +218,7 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
         free(a);
     } else if (a->progress.verb == NODE_DRAIN) {
         a->waiter.fn = on_before;
-        status_cache_get_leader(g->watch, &a->waiter);
+        status_cache_get(g->watch, QUERY_LEADER, &a->waiter);
     } else {
         node_say(a);
     }
