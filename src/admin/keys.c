@@ -36,7 +36,7 @@ static uint64_t ask(const struct keys_call *c, const struct key_admin_req *body,
         ret->end = r < 0 ? KEYS_REFUSED : KEYS_DONE;
         ret->answer = reply.answer;
         reply.answer = (struct rpc_answer){0};
-        if (ret->answer.body.len && wire_decode(ret->answer.body, &key_admin_res_schema, &ret->arena, &ret->res) < 0)
+        if (ret->answer.body.len && wire_decode(ret->answer.body, &key_admin_res_schema, &ret->answer.arena, &ret->res) < 0)
             ret->res = (struct key_admin_res){0};
     }
     leader_reply_fini(&reply);
@@ -125,6 +125,5 @@ void keys_answer_fini(struct keys_answer *a)
     if (a->answer.frame) /* No one else refers to the frame. */
         sodium_memzero(a->answer.frame->data, a->answer.frame->len);
     rpc_answers_fini(&a->answer, 1);
-    wire_arena_fini(&a->arena);
     sodium_memzero(a, sizeof *a);
 }

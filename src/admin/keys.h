@@ -22,7 +22,6 @@ struct keys_answer {
     int status;
     struct key_admin_res res; /* points into the members below */
     struct rpc_answer answer;
-    struct wire_arena arena;
     uint8_t derived[ENV_KEY_BYTES];
     char text[1024];
 };

@@ -190,18 +190,16 @@ static void finish(struct asking *a)
     RPC_FINISH(a);
 }
 
-static void learn_leader(struct tool_members *m, const struct rpc_answer *a)
+static void learn_leader(struct tool_members *m, struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
     struct leader_msg who;
 
-    if (wire_decode(a->body, &leader_msg_schema, &arena, &who) == 0 && who.endpoint.n) {
+    if (wire_decode(a->body, &leader_msg_schema, &a->arena, &who) == 0 && who.endpoint.n) {
         char *endpoint = tc_asprintf("%.*s", (int)who.endpoint.n, who.endpoint.p);
 
         tool_members_learn(m, who.leader, endpoint);
         free(endpoint);
     }
-    wire_arena_fini(&arena);
 }
 
 /* Moves the leader's answer, if there is one, into the reply. Returns how many servers answered at all. */

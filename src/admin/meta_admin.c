@@ -38,17 +38,14 @@ static void finish(struct change *c, enum meta_change_end end)
     RPC_FINISH(c);
 }
 
-/* The leader's answer as text. Returns: caller frees. */
-static char *answer_text(const struct rpc_answer *a)
+/* The leader's refusal as text, which the caller frees. */
+static char *answer_text(struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
     struct meta_change_res res;
-    char *text = NULL;
 
-    if (a->frame && a->body.len && wire_decode(a->body, &meta_change_res_schema, &arena, &res) == 0 && res.text.n)
-        text = tc_asprintf("%.*s", (int)res.text.n, res.text.p);
-    wire_arena_fini(&arena);
-    return text ? text : tc_strdup(tc_strerror(a->status));
+    if (a->body.len && wire_decode(a->body, &meta_change_res_schema, &a->arena, &res) == 0 && res.text.n)
+        return tc_asprintf("%.*s", (int)res.text.n, res.text.p);
+    return tc_strdup(tc_strerror(a->status));
 }
 
 /* Returns true if @status is the error that a leader returns for a change that has already been made. */
@@ -156,17 +153,15 @@ struct checkpoint {
     void *arg;
 };
 
-static void add_result(struct meta_checkpoint_result *ret, const char *endpoint, const struct rpc_answer *a)
+static void add_result(struct meta_checkpoint_result *ret, const char *endpoint, struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
     struct checkpoint_res res = {0};
-    int r = a->status ? a->status : wire_decode(a->body, &checkpoint_res_schema, &arena, &res);
+    int r = rpc_decode(a, &checkpoint_res_schema, &res);
 
     ret->good += r == 0;
     *STATUS_APPEND(&ret->pool, ret->servers) = (struct meta_checkpoint){
         .endpoint = status_format(&ret->pool, "%s", endpoint), .done = r == 0, .index = res.index, .micros = res.micros,
         .error = r < 0 ? tc_strerror(r) : NULL};
-    wire_arena_fini(&arena);
 }
 
 static void on_written(void *arg)

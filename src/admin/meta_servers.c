@@ -47,19 +47,16 @@ void tool_members_fini(struct tool_members *m)
 
 json_t *tool_answer_json(struct rpc_answer *a)
 {
-    struct wire_arena arena = {0};
     struct status_res res;
     json_t *json = NULL;
 
-    if (a->status == 0)
-        a->status = wire_decode(a->body, &status_res_schema, &arena, &res);
+    a->status = rpc_decode(a, &status_res_schema, &res);
     if (a->status == 0)
         json = json_loadb(res.json.p, res.json.n, 0, NULL);
     if (a->status == 0 && !json_is_object(json)) {
         a->status = -TC_E_BAD_MESSAGE;
         json_decref(TAKE(json));
     }
-    wire_arena_fini(&arena);
     return json;
 }
 

@@ -165,6 +165,11 @@ void rpc_finish(void *op, void (*done)(void *arg), void *arg)
     done(arg);
 }
 
+int rpc_decode(struct rpc_answer *a, const struct wire_schema *schema, void *out)
+{
+    return a->status ? a->status : wire_decode(a->body, schema, &a->arena, out);
+}
+
 int rpc_apply_map(const struct rpc_answer *a, struct map *map)
 {
     struct wire_arena arena = {0};
@@ -212,6 +217,7 @@ void rpc_answers_fini(struct rpc_answer *answers, unsigned n)
     for (unsigned i = 0; i < n; i++) {
         answers[i].frame = buf_unref(answers[i].frame);
         answers[i].payload = buf_unref(answers[i].payload);
+        wire_arena_fini(&answers[i].arena);
     }
 }
 

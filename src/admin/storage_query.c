@@ -340,14 +340,12 @@ static void on_sought(void *arg)
     uint32_t index = (uint32_t)w->body.seek.to;
 
     for (unsigned i = 0; i < w->d->map->n_stores; i++) {
-        struct wire_arena arena = {0};
         struct chunk_seek_res res = {0};
 
-        if (w->a[i].status < 0 || wire_decode(w->a[i].body, &chunk_seek_res_schema, &arena, &res) < 0)
+        if (rpc_decode(&w->a[i], &chunk_seek_res_schema, &res) < 0)
             silent++;
         else if (res.found)
             index = MIN(index, res.index);
-        wire_arena_fini(&arena);
     }
     /* If fewer nodes than a write quorum are silent, every acknowledged write is on a node that replied. */
     *w->ret = silent < map_least_write_quorum(w->d->map) ? MAX(index, w->from) : w->from;
