@@ -87,13 +87,10 @@ static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
     struct explain *e = container_of(c, struct explain, c);
     struct chunk_view chunk = {.index = k->index, .pg = k->pg, .pg_epoch = k->p->epoch, .moving = k->p->n_next > 0, .of_inode = k->of,
                                .has = {.moving = true, .copies = true}};
-    struct replica_version v[PG_VOTERS_MAX];
 
-    for (unsigned i = 0; i < k->n; i++) {
-        v[i] = replica_version_of(&k->answers[i]);
-        *STATUS_APPEND(&c->pool, chunk.copies) = copy_of(e, &v[i], &k->scrubs[i], k->stores[i]);
-    }
-    conclude(e, k, v);
+    for (unsigned i = 0; i < k->n; i++)
+        *STATUS_APPEND(&c->pool, chunk.copies) = copy_of(e, &k->versions[i], &k->scrubs[i], k->stores[i]);
+    conclude(e, k, k->versions);
     *STATUS_APPEND(&c->pool, e->chunks) = chunk;
 }
 

@@ -11,10 +11,9 @@ static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
     struct locate *l = container_of(c, struct locate, c);
     struct chunk_view chunk = {.index = k->index, .pg = k->pg, .pg_epoch = k->p->epoch, .alike = k->n == k->p->n, .of_inode = k->of,
                                .has = {.alike = true, .replicas = true}};
-    struct replica_version v[PG_VOTERS_MAX];
+    const struct replica_version *v = k->versions;
 
     for (unsigned i = 0; i < k->n; i++) {
-        v[i] = replica_version_of(&k->answers[i]);
         *STATUS_APPEND(&c->pool, chunk.replicas) = replica_view_of(c, k->stores[i], &v[i]);
         chunk.alike = chunk.alike && v[i].status == 0 && !v[i].unknown && v[i].epoch == v[0].epoch && v[i].seq == v[0].seq &&
                       v[i].blocks == v[0].blocks;

@@ -34,22 +34,34 @@ struct replica_walk_state {
     void *arg;
 };
 
-static void end(struct replica_walk_state *w)
-{
-    w->c->walk = NULL;
-    RPC_FINISH(w);
-}
+static void next(void *arg);
+static void layer_read(void *arg);
 
-static void next(struct replica_walk_state *w);
-static void layer_read(struct replica_walk_state *w);
+static struct replica_version version_of(struct rpc_answer *a)
+{
+    struct replica_version v = {0};
+
+    v.status = rpc_decode(a, &read_res_schema, &v.res);
+    if (v.status == 0)
+        v.status = v.res.items.n == 1 ? tc_error_from_wire(v.res.items.items[0].status) : -TC_E_BAD_MESSAGE;
+    for (uint32_t i = 0; v.status == 0 && i < v.res.items.items[0].runs.n; i++) {
+        const struct version_run *run = &v.res.items.items[0].runs.items[i];
+
+        v.blocks += run->kind == RUN_DATA ? run->count : 0;
+        v.unknown += run->kind == RUN_UNKNOWN ? run->count : 0;
+        if (run->vepoch > v.epoch || (run->vepoch == v.epoch && run->vseq > v.seq)) {
+            v.epoch = run->vepoch;
+            v.seq = run->vseq;
+        }
+    }
+    return v;
+}
 
 /* Returns true if every replica confirms that this layer has no blocks in the chunk. */
 static bool is_nothing(const struct chunk_replicas *k)
 {
-    for (unsigned i = 0; i < k->n; i++) {
-        struct replica_version v = replica_version_of(&k->answers[i]);
-
-        if (v.status || v.epoch || v.unknown)
+    for (const struct replica_version *v = k->versions; v < k->versions + k->n; v++) {
+        if (v->status || v->epoch || v->unknown)
             return false;
     }
     return true;
@@ -83,11 +95,6 @@ static void on_read(void *arg)
     storage_query_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
 }
 
-static void on_probed_again(void *arg)
-{
-    layer_read(arg);
-}
-
 static void on_new_map(void *arg)
 {
     struct replica_walk_state *w = arg;
@@ -101,24 +108,27 @@ static void on_new_map(void *arg)
     rpc_answers_fini(w->k.answers, w->k.n);
     storage_query_fini(d);
     *d = w->fresh;
-    storage_query_probe(d, true, on_probed_again, w);
+    storage_query_probe(d, true, layer_read, w);
 }
 
 static void on_answers(void *arg)
 {
     struct replica_walk_state *w = arg;
+    bool stale = false;
 
     for (unsigned i = 0; i < w->k.n; i++) {
-        if (replica_version_of(&w->k.answers[i]).status == -TC_E_STALE_EPOCH) {
-            storage_query_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
-            return;
-        }
+        w->k.versions[i] = version_of(&w->k.answers[i]);
+        stale = stale || w->k.versions[i].status == -TC_E_STALE_EPOCH;
     }
-    on_read(w);
+    if (stale)
+        storage_query_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
+    else
+        on_read(w);
 }
 
-static void layer_read(struct replica_walk_state *w)
+static void layer_read(void *arg)
 {
+    struct replica_walk_state *w = arg;
     struct replica_walk *c = w->c;
     struct storage_query *d = &c->d;
     struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &w->read, .stores = w->ids,
@@ -162,17 +172,18 @@ static void on_sought(void *arg)
     c->at = w->first;
     w->layer = 0;
     if (c->at >= c->file.chunks)
-        end(w);
+        RPC_FINISH(w);
     else
         layer_read(w);
 }
 
-static void next(struct replica_walk_state *w)
+static void next(void *arg)
 {
+    struct replica_walk_state *w = arg;
     struct replica_walk *c = w->c;
 
     if (c->stop || c->at >= c->file.chunks || (c->max && c->n >= c->max)) {
-        end(w);
+        RPC_FINISH(w);
         return;
     }
     w->layer = 0;
@@ -180,19 +191,14 @@ static void next(struct replica_walk_state *w)
     on_sought(w);
 }
 
-static void on_probed(void *arg)
-{
-    next(arg);
-}
-
 static void on_open(void *arg)
 {
     struct replica_walk_state *w = arg;
 
     if (w->c->d.why)
-        end(w);
+        RPC_FINISH(w);
     else
-        storage_query_probe(&w->c->d, true, on_probed, w);
+        storage_query_probe(&w->c->d, true, next, w);
 }
 
 void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg)
@@ -200,7 +206,6 @@ void replica_walk_start(struct env *env, const struct tool_members *m, struct re
     struct replica_walk_state *w = tc_calloc(1, sizeof *w);
 
     *w = (struct replica_walk_state){.c = c, .done = done, .arg = arg};
-    c->walk = w;
     if (c->d.map)
         on_open(w);
     else
@@ -209,34 +214,9 @@ void replica_walk_start(struct env *env, const struct tool_members *m, struct re
 
 void replica_walk_fini(struct replica_walk *c)
 {
-    ASSERT(!c->walk);
     status_pool_fini(&c->pool);
     if (c->d.map)
         storage_query_fini(&c->d);
-}
-
-struct replica_version replica_version_of(const struct rpc_answer *a)
-{
-    struct replica_version v = {.status = a->status};
-    struct wire_arena arena = {0};
-    struct read_res res = {0};
-
-    if (v.status == 0)
-        v.status = wire_decode(a->body, &read_res_schema, &arena, &res);
-    if (v.status == 0)
-        v.status = res.items.n == 1 ? tc_error_from_wire(res.items.items[0].status) : -TC_E_BAD_MESSAGE;
-    for (uint32_t i = 0; v.status == 0 && i < res.items.items[0].runs.n; i++) {
-        const struct version_run *run = &res.items.items[0].runs.items[i];
-
-        v.blocks += run->kind == RUN_DATA ? run->count : 0;
-        v.unknown += run->kind == RUN_UNKNOWN ? run->count : 0;
-        if (run->vepoch > v.epoch || (run->vepoch == v.epoch && run->vseq > v.seq)) {
-            v.epoch = run->vepoch;
-            v.seq = run->vseq;
-        }
-    }
-    wire_arena_fini(&arena);
-    return v;
 }
 
 struct replica_view replica_view_of(struct replica_walk *c, const struct map_store *store, const struct replica_version *v)

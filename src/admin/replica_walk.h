@@ -12,6 +12,13 @@
 
 #include "admin/storage_query.h"
 
+/* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
+struct replica_version {
+    int status; /* 0, or the error that the request failed with */
+    uint64_t blocks, unknown, epoch, seq;
+    struct read_res res; /* the decoded reply, which has one item if @status is 0 */
+};
+
 /*
  * One chunk, with the replies to READ from the @n nodes of its placement group that are in the cluster map. It is valid only during the
  * callback.
@@ -25,6 +32,7 @@ struct chunk_replicas {
     unsigned n;
     const struct map_store *stores[PG_VOTERS_MAX];
     struct rpc_answer answers[PG_VOTERS_MAX];
+    struct replica_version versions[PG_VOTERS_MAX];
     struct scrub_status scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
 };
 
@@ -51,7 +59,6 @@ struct replica_walk {
     uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
     bool stop;              /* the caller sets this to end the walk after the current chunk */
     struct storage_query d; /* opened by the walk if necessary; d.why is set if that failed */
-    struct replica_walk_state *walk;
     struct status_pool pool; /* for the results of its consumer */
 };
 
@@ -59,12 +66,6 @@ struct replica_walk {
 void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg);
 void replica_walk_fini(struct replica_walk *c);
 
-/* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
-struct replica_version {
-    int status; /* 0, or the error that the request failed with */
-    uint64_t blocks, unknown, epoch, seq;
-};
-struct replica_version replica_version_of(const struct rpc_answer *a);
 /* Describes the replica on @store. Its `state` is "ok" or the name of the error. */
 struct replica_view replica_view_of(struct replica_walk *c, const struct map_store *store, const struct replica_version *v);
 

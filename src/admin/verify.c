@@ -30,44 +30,32 @@ static void problem(struct verify *v, uint32_t chunk, uint32_t block, uint64_t n
         *STATUS_APPEND(&v->c.pool, v->problems) = (struct verify_problem){.chunk = chunk, .block = block, .node = node, .what = what};
 }
 
-static int copy_decode(const struct rpc_answer *a, struct copy *c)
+static int copy_decode(const struct read_res *res, const struct buf *payload, struct copy *c)
 {
-    struct wire_arena arena = {0};
-    struct read_res res = {0};
+    const struct wire_bin *s = &res->items.items[0].sums;
     size_t sums = 0, data = 0;
     uint32_t at = 0;
-    int r = wire_decode(a->body, &read_res_schema, &arena, &res);
 
-    if (r == 0)
-        r = res.items.n == 1 ? tc_error_from_wire(res.items.items[0].status) : -TC_E_BAD_MESSAGE;
-    for (uint32_t i = 0; r == 0 && i < res.items.items[0].runs.n; i++) {
-        const struct version_run *run = &res.items.items[0].runs.items[i];
-        const struct wire_bin *s = &res.items.items[0].sums;
-
-        for (uint32_t k = 0; k < run->count && r == 0; k++, at++) {
-            if (at >= DATA_CHUNK_BLOCKS || run->kind > RUN_UNKNOWN) {
-                r = -TC_E_BAD_MESSAGE;
-                break;
-            }
+    STATUS_FOREACH(run, res->items.items[0].runs) {
+        for (uint32_t k = 0; k < run->count; k++, at++) {
+            if (at >= DATA_CHUNK_BLOCKS || run->kind > RUN_UNKNOWN)
+                return -TC_E_BAD_MESSAGE;
             c->kind[at] = (uint8_t)run->kind;
             c->epoch[at] = run->vepoch;
             c->seq[at] = run->vseq;
             if (run->kind != RUN_DATA)
                 continue;
-            if (sums + 8 > s->n || !a->payload || data + BLOCK_SIZE > a->payload->len) {
-                r = -TC_E_BAD_MESSAGE;
-                break;
-            }
+            if (sums + 8 > s->n || !payload || data + BLOCK_SIZE > payload->len)
+                return -TC_E_BAD_MESSAGE;
             memcpy(&c->sum[at], s->p + sums, 8);
             c->sum[at] = le64toh(c->sum[at]);
-            if (block_sum(a->payload->data + data) != c->sum[at])
+            if (block_sum(payload->data + data) != c->sum[at])
                 c->kind[at] = RUN_UNKNOWN;
             sums += 8;
             data += BLOCK_SIZE;
         }
     }
-    wire_arena_fini(&arena);
-    return r;
+    return 0;
 }
 
 static bool newer(const struct copy *a, const struct copy *b, uint32_t i)
@@ -131,7 +119,7 @@ static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
 
     for (unsigned i = 0; i < k->n; i++) {
-        c[i].status = k->answers[i].status == 0 ? copy_decode(&k->answers[i], &c[i]) : k->answers[i].status;
+        c[i].status = k->versions[i].status ? k->versions[i].status : copy_decode(&k->versions[i].res, k->answers[i].payload, &c[i]);
         if (c[i].status == 0)
             continue;
         v->unanswered++;
