@@ -120,16 +120,7 @@ json_t *explain_json(const struct explain *e, const char *name)
                      status_write_list(chunk_view_schema(), e->chunks.items, e->chunks.n), "if_died", fates);
 }
 
-struct explain *explain_new(const struct data_file *f)
+void explain_init(struct explain *e, const struct data_file *f)
 {
-    struct explain *e = tc_calloc(1, sizeof *e);
-
-    e->c = (struct replica_walk){.file = *f, .scrubbed = true, .chunk = on_chunk};
-    return e;
-}
-
-void explain_free(struct explain *e)
-{
-    replica_walk_fini(&e->c);
-    free(e);
+    *e = (struct explain){.c = {.file = *f, .scrubbed = true, .chunk = on_chunk}};
 }

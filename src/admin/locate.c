@@ -30,16 +30,7 @@ json_t *locate_json(const struct locate *l, const char *name)
                      (json_int_t)l->c.file.size, "chunks", status_write_list(chunk_view_schema(), l->chunks.items, l->chunks.n));
 }
 
-struct locate *locate_new(const struct data_file *f)
+void locate_init(struct locate *l, const struct data_file *f)
 {
-    struct locate *l = tc_calloc(1, sizeof *l);
-
-    l->c = (struct replica_walk){.file = *f, .max = 65536, .chunk = on_chunk};
-    return l;
-}
-
-void locate_free(struct locate *l)
-{
-    replica_walk_fini(&l->c);
-    free(l);
+    *l = (struct locate){.c = {.file = *f, .max = 65536, .chunk = on_chunk}};
 }

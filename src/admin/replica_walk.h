@@ -5,8 +5,8 @@
  * The walk visits the file's chunks in order, skipping holes where it can. For each chunk it sends a READ to every storage node that should
  * hold a replica, and passes all replies to a callback. A clone is walked layer by layer: first its own blocks, and then those that it
  * shares with its sources. The READ returns block versions, and the data only on request. The three consumers, which are declared below and
- * implemented in explain.c, verify.c and locate.c, embed a walk and interpret the replies: create one with its _new() function, run
- * replica_walk_start() on its member `c`, and then take the result.
+ * implemented in explain.c, verify.c and locate.c, embed a walk and interpret the replies: set one up with its _init() function, run
+ * replica_walk_start() on its member `c`, take the result, and end with replica_walk_fini().
  */
 #pragma once
 
@@ -86,8 +86,7 @@ struct explain {
     unsigned n_nodes;
     uint64_t waiting; /* the number of chunks that have no quorum now */
 };
-struct explain *explain_new(const struct data_file *f);
-void explain_free(struct explain *e);
+void explain_init(struct explain *e, const struct data_file *f);
 /* Describes for the user what would happen to the file if node @x failed. */
 const char *explain_fate(const struct explain_node *x);
 /* Returns a new document with the result. @name is the file's path as it should be shown. */
@@ -111,8 +110,7 @@ struct verify {
     bool covered[DATA_CHUNK_BLOCKS]; /* its blocks that an upper layer has overwritten */
     struct verify_problem_list problems;
 };
-struct verify *verify_new(const struct data_file *f);
-void verify_free(struct verify *v);
+void verify_init(struct verify *v, const struct data_file *f);
 bool verify_same(const struct verify *v); /* the replicas that could be read are intact and identical */
 bool verify_ok(const struct verify *v);   /* in addition, all replicas could be read */
 json_t *verify_json(const struct verify *v, const char *name);
@@ -124,6 +122,5 @@ struct locate {
     struct chunk_view_list chunks;
     unsigned bad; /* chunks whose replicas differ or do not answer */
 };
-struct locate *locate_new(const struct data_file *f);
-void locate_free(struct locate *l);
+void locate_init(struct locate *l, const struct data_file *f);
 json_t *locate_json(const struct locate *l, const char *name);

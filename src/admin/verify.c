@@ -159,16 +159,7 @@ json_t *verify_json(const struct verify *v, const char *name)
                      status_write_list(verify_problem_schema(), v->problems.items, v->problems.n));
 }
 
-struct verify *verify_new(const struct data_file *f)
+void verify_init(struct verify *v, const struct data_file *f)
 {
-    struct verify *v = tc_calloc(1, sizeof *v);
-
-    v->c = (struct replica_walk){.file = *f, .data = true, .chunk = on_chunk};
-    return v;
-}
-
-void verify_free(struct verify *v)
-{
-    replica_walk_fini(&v->c);
-    free(v);
+    *v = (struct verify){.c = {.file = *f, .data = true, .chunk = on_chunk}};
 }

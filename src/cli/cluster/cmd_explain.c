@@ -40,19 +40,19 @@ static void print_human(const struct explain *e, const char *path)
 static int run(struct context *c)
 {
     struct data_file f;
-    struct explain *e;
+    struct explain e;
     int status = tool_argument_open(c, &f);
 
     if (status != 0)
         return status;
-    e = explain_new(&f);
-    tool_replica_walk(c, &e->c);
+    explain_init(&e, &f);
+    tool_replica_walk(c, &e.c);
     if (c->json)
-        json_print(explain_json(e, c->cli->args[0]));
+        json_print(explain_json(&e, c->cli->args[0]));
     else
-        print_human(e, c->cli->args[0]);
-    status = e->waiting ? CLI_FAILED : CLI_OK;
-    explain_free(e);
+        print_human(&e, c->cli->args[0]);
+    status = e.waiting ? CLI_FAILED : CLI_OK;
+    replica_walk_fini(&e.c);
     return status;
 }
 

@@ -33,19 +33,19 @@ static void print_human(const struct locate *l, const char *path)
 static int run(struct context *c)
 {
     struct data_file f;
-    struct locate *l;
+    struct locate l;
     int status = tool_argument_open(c, &f);
 
     if (status != 0)
         return status;
-    l = locate_new(&f);
-    tool_replica_walk(c, &l->c);
+    locate_init(&l, &f);
+    tool_replica_walk(c, &l.c);
     if (c->json)
-        json_print(locate_json(l, c->cli->args[0]));
+        json_print(locate_json(&l, c->cli->args[0]));
     else
-        print_human(l, c->cli->args[0]);
-    status = l->bad > 0 ? CLI_FAILED : CLI_OK;
-    locate_free(l);
+        print_human(&l, c->cli->args[0]);
+    status = l.bad > 0 ? CLI_FAILED : CLI_OK;
+    replica_walk_fini(&l.c);
     return status;
 }
 

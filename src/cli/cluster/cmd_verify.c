@@ -50,15 +50,15 @@ static int finish(const struct verify *v, const char *path, bool json)
 static int run(struct context *c)
 {
     struct data_file f;
-    struct verify *v;
+    struct verify v;
     int status = tool_argument_open(c, &f);
 
     if (status != 0)
         return status;
-    v = verify_new(&f);
-    tool_replica_walk(c, &v->c);
-    status = finish(v, c->cli->args[0], c->json);
-    verify_free(v);
+    verify_init(&v, &f);
+    tool_replica_walk(c, &v.c);
+    status = finish(&v, c->cli->args[0], c->json);
+    replica_walk_fini(&v.c);
     return status;
 }
 

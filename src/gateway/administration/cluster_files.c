@@ -26,8 +26,11 @@ struct look {
     struct path path;
     char *name; /* the file's path, for messages */
     struct user *user;
-    struct explain *explain; /* one of the two */
-    struct verify *verify;
+    union {
+        struct explain explain;
+        struct verify verify;
+    };
+    struct replica_walk *walk; /* of one of the two, once it has started */
     uint32_t from;
     bool verifies, stopped;
     struct data_file file;
@@ -37,19 +40,12 @@ struct look {
 static void look_free(struct look *l)
 {
     env_timer_cancel(l->g->env, &l->progress);
-    if (l->explain)
-        explain_free(l->explain);
-    if (l->verify)
-        verify_free(l->verify);
+    if (l->walk)
+        replica_walk_fini(l->walk);
     path_fini(&l->path);
     user_unref(l->user);
     free(l->name);
     free(l);
-}
-
-static struct replica_walk *copies_of(struct look *l)
-{
-    return l->verifies ? &l->verify->c : &l->explain->c;
 }
 
 /* ---- the end ---- */
@@ -57,8 +53,8 @@ static struct replica_walk *copies_of(struct look *l)
 /* A large file has more chunks than fit into one response, so "next" says where to continue. */
 static json_t *explain_doc(const struct look *l)
 {
-    const struct replica_walk *c = &l->explain->c;
-    json_t *o = explain_json(l->explain, l->name);
+    const struct replica_walk *c = &l->explain.c;
+    json_t *o = explain_json(&l->explain, l->name);
 
     json_object_set_new(o, "next", c->at < c->file.chunks ? json_integer((json_int_t)c->at) : json_null());
     return o;
@@ -67,7 +63,7 @@ static json_t *explain_doc(const struct look *l)
 static void on_done(void *arg)
 {
     struct look *l = arg;
-    const char *why = copies_of(l)->d.why;
+    const char *why = l->walk->d.why;
 
     l->g->verifying -= l->verifies;
     if (why)
@@ -75,14 +71,14 @@ static void on_done(void *arg)
     else if (l->stopped)
         job_failed(l->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
     else
-        job_end(l->job, 200, l->verifies ? verify_json(l->verify, l->name) : explain_doc(l));
+        job_end(l->job, 200, l->verifies ? verify_json(&l->verify, l->name) : explain_doc(l));
     look_free(l);
 }
 
 static void on_progress(struct env_timer *t)
 {
     struct look *l = container_of(t, struct look, progress);
-    const struct replica_walk *c = copies_of(l);
+    const struct replica_walk *c = l->walk;
 
     job_progress(l->job, json_pack("{s:I, s:I}", "done", (json_int_t)c->at, "of", (json_int_t)c->file.chunks));
     env_timer_set(l->g->env, t, env_now(l->g->env) + NS_PER_S);
@@ -93,8 +89,8 @@ static void on_stop(void *arg)
     struct look *l = arg;
 
     l->stopped = true;
-    if (l->explain || l->verify)
-        copies_of(l)->stop = true;
+    if (l->walk)
+        l->walk->stop = true;
 }
 
 static void on_turn(struct env_timer *t)
@@ -112,14 +108,15 @@ static void on_turn(struct env_timer *t)
         return;
     }
     if (l->verifies) {
-        l->verify = verify_new(&l->file);
+        verify_init(&l->verify, &l->file);
         g->verifying++;
     } else {
-        l->explain = explain_new(&l->file);
-        l->explain->c.max = EXPLAIN_CHUNKS_MAX;
-        l->explain->c.at = l->from;
+        explain_init(&l->explain, &l->file);
+        l->explain.c.max = EXPLAIN_CHUNKS_MAX;
+        l->explain.c.at = l->from;
     }
-    replica_walk_start(g->env, status_cache_servers(g->watch), copies_of(l), on_done, l);
+    l->walk = l->verifies ? &l->verify.c : &l->explain.c;
+    replica_walk_start(g->env, status_cache_servers(g->watch), l->walk, on_done, l);
     env_timer_set(g->env, &l->progress, env_now(g->env) + NS_PER_S);
 }
 
