@@ -147,8 +147,7 @@ struct checkpoint {
     struct tool_members m;
     struct tool_status s;
     struct meta_checkpoint_result *ret;
-    struct rpc_answer *answers; /* from the servers that responded to the status request */
-    unsigned asked;
+    struct rpc_answer *answers;
     void (*done)(void *arg);
     void *arg;
 };
@@ -168,9 +167,9 @@ static void on_written(void *arg)
 {
     struct checkpoint *c = arg;
 
-    for (unsigned i = 0, k = 0; i < c->s.n; i++)
-        add_result(c->ret, c->m.endpoints[i], c->s.servers[i].present ? &c->answers[k++] : &c->s.answers[i]);
-    rpc_answers_fini(c->answers, c->asked);
+    for (unsigned i = 0; i < c->s.n; i++)
+        add_result(c->ret, c->m.endpoints[i], c->s.servers[i].present ? &c->answers[i] : &c->s.answers[i]);
+    rpc_answers_fini(c->answers, c->s.n);
     tool_status_fini(&c->s);
     tool_members_fini(&c->m);
     free(c->answers);
@@ -183,12 +182,10 @@ static void on_alive(void *arg)
     struct rpc_request req = {.type = MSG_CHECKPOINT, .body = &(struct empty_msg){0}, .timeout_ms = CHECKPOINT_MS};
     const char **endpoints = tc_calloc(c->m.n + 1, sizeof *endpoints);
 
-    for (unsigned i = 0; i < c->s.n; i++) {
-        if (c->s.servers[i].present)
-            endpoints[c->asked++] = c->m.endpoints[i];
-    }
-    c->answers = tc_calloc(c->asked + 1, sizeof *c->answers);
-    rpc_start(c->env, endpoints, c->asked, &req, c->answers, on_written, c);
+    for (unsigned i = 0; i < c->s.n; i++)
+        endpoints[i] = c->s.servers[i].present ? c->m.endpoints[i] : NULL;
+    c->answers = tc_calloc(c->s.n + 1, sizeof *c->answers);
+    rpc_start(c->env, endpoints, c->s.n, &req, c->answers, on_written, c);
     free(endpoints);
 }
 

@@ -7,8 +7,6 @@
 
 #define RETRY_MS 10
 
-struct rpc;
-
 struct rpc_peer {
     struct rpc *rpc;
     struct net_port *port;
@@ -16,7 +14,7 @@ struct rpc_peer {
     struct buf *frame; /* of the request */
     uint64_t id;
     uint64_t sent_at;
-    bool sent, done;
+    bool done;
 };
 
 struct rpc {
@@ -37,7 +35,6 @@ static void peer_done(struct rpc_peer *p, int status)
         return;
     p->done = true;
     p->answer->status = status;
-    p->answer->sent = p->sent;
     if (status == -TC_E_PERM) /* servers do not look at users: it is about keys */
         own_key_refused(NULL);
     if (++p->rpc->n_done == p->rpc->n)
@@ -76,10 +73,10 @@ static void send_all(struct env_timer *t)
     for (unsigned i = 0; i < rpc->n; i++) {
         struct rpc_peer *p = &rpc->peers[i];
 
-        if (p->sent || p->done)
+        if (p->answer->sent || p->done)
             continue;
         p->sent_at = env_now(rpc->env);
-        p->sent = env_send(p->port, 0, buf_ref(p->frame), NULL) == 0;
+        p->answer->sent = env_send(p->port, 0, buf_ref(p->frame), NULL) == 0;
     }
     env_timer_set(rpc->env, t, env_now(rpc->env) + RETRY_MS * NS_PER_MS);
 }
@@ -93,7 +90,7 @@ static void on_deadline(struct env_timer *t)
         struct rpc_peer *p = &rpc->peers[i];
 
         if (!p->done && rpc->once)
-            peer_done(p, p->sent ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
+            peer_done(p, p->answer->sent ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
         else if (!p->done)
             peer_done(p, env_send(p->port, 0, buf_ref(p->frame), NULL) < 0 ? -TC_E_UNREACHABLE
                                                                               : -TC_E_DEADLINE);
@@ -143,12 +140,11 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
     rpc->peers = tc_calloc(n + 1, sizeof *rpc->peers);
     env_timer_set(env, &rpc->deadline, env_now(env) + req->timeout_ms * NS_PER_MS);
     for (unsigned i = 0; i < n; i++) {
+        int r;
+
         answers[i] = (struct rpc_answer){0};
         rpc->peers[i] = (struct rpc_peer){.rpc = rpc, .answer = &answers[i], .id = id, .frame = frame_for(req, i, id)};
-    }
-    for (unsigned i = 0; i < n; i++) {
-        int r = env_connect(env, endpoints[i], on_reply, &rpc->peers[i], &rpc->peers[i].port);
-
+        r = endpoints[i] ? env_connect(env, endpoints[i], on_reply, &rpc->peers[i], &rpc->peers[i].port) : -TC_E_UNREACHABLE;
         if (r < 0)
             peer_done(&rpc->peers[i], r);
         else

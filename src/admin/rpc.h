@@ -31,7 +31,8 @@ struct rpc_request {
 };
 
 /* Send @req to each of @n @endpoints; @done(arg) follows once, never from inside this call, when all have answered or at the timeout.
- * @answers[n] belongs to the call until then; the caller ends with rpc_answers_fini(). The rest is borrowed for the call. */
+ * @answers[n] belongs to the call until then; the caller ends with rpc_answers_fini(). The rest is borrowed for the call.
+ * An endpoint that is NULL is skipped, and its answer is UNREACHABLE. */
 void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
                struct rpc_answer *answers, void (*done)(void *arg), void *arg);
 /* Ends an asynchronous operation: frees @op, and then calls its member `done` with its member `arg`. */

@@ -161,24 +161,14 @@ void storage_query_fini(struct storage_query *d)
 struct ask {
     struct storage_query *d;
     const char *const *endpoints;
-    unsigned n, n_up;
+    unsigned n;
     struct rpc_request req;
-    struct rpc_answer *answers, *a; /* for all targets, and for those to which the request is sent */
-    const char **up;
-    uint64_t *ids;
+    struct rpc_answer *answers;
     struct tool_status now;
     bool asked;
     void (*done)(void *arg);
     void *arg;
 };
-
-static void ask_end(struct ask *k)
-{
-    free(k->up);
-    free(k->ids);
-    free(k->a);
-    RPC_FINISH(k);
-}
 
 static void ask_up(struct ask *k);
 
@@ -196,7 +186,7 @@ static void on_looked(void *arg)
         tool_status_fini(&k->now);
     }
     if (k->asked)
-        ask_end(k);
+        RPC_FINISH(k);
     else
         ask_up(k);
 }
@@ -206,51 +196,40 @@ static void look_again(struct ask *k)
     tool_status_start(k->d->env, &k->d->members, DATA_LEADER_MS, false, &k->now, on_looked, k);
 }
 
-/* Marks a node that did not respond as unreachable, so that later requests do not wait for it. */
-static void mute_learn(struct storage_query *d, uint64_t store, const struct rpc_answer *a)
-{
-    bool *mute = mute_of(d, store);
-
-    if (mute && d->mute_later && !a->frame && (a->status == -TC_E_DEADLINE || a->status == -TC_E_UNREACHABLE))
-        *mute = true;
-}
-
 static void on_answers(void *arg)
 {
     struct ask *k = arg;
     bool silent = false;
 
-    for (unsigned i = k->n, at = k->n_up; i-- > 0;) {
-        if (k->answers[i].status != 0)
+    for (unsigned i = 0; i < k->n; i++) {
+        struct rpc_answer *a = &k->answers[i];
+        bool *mute = mute_of(k->d, k->req.stores[i]);
+
+        if (storage_query_is_down(k->d, k->req.stores[i]))
             continue;
-        k->answers[i] = k->a[--at];
-        mute_learn(k->d, k->req.stores[i], &k->answers[i]);
-        silent = silent || k->answers[i].status == -TC_E_DEADLINE;
+        silent = silent || a->status == -TC_E_DEADLINE;
+        if (mute && *mute)
+            a->status = -TC_E_DEADLINE;
+        else if (mute && k->d->mute_later && !a->frame && (a->status == -TC_E_DEADLINE || a->status == -TC_E_UNREACHABLE))
+            *mute = true; /* Later requests do not wait for it. */
     }
     k->asked = true;
     if (silent)
         look_again(k);
     else
-        ask_end(k);
+        RPC_FINISH(k);
 }
 
 static void ask_up(struct ask *k)
 {
-    struct rpc_request req = k->req;
+    const char **up = tc_calloc(k->n + 1, sizeof *up);
 
     for (unsigned i = 0; i < k->n; i++) {
-        uint64_t store = k->req.stores[i];
-
-        k->answers[i] = (struct rpc_answer){.status = storage_query_is_down(k->d, store)   ? -TC_E_UNREACHABLE
-                                                      : storage_query_is_unreachable(k->d, store) ? -TC_E_DEADLINE
-                                                                                     : 0};
-        if (k->answers[i].status == 0) {
-            k->ids[k->n_up] = store;
-            k->up[k->n_up++] = k->endpoints[i];
-        }
+        if (!storage_query_is_down(k->d, k->req.stores[i]) && !storage_query_is_unreachable(k->d, k->req.stores[i]))
+            up[i] = k->endpoints[i];
     }
-    req.stores = k->ids;
-    rpc_start(k->d->env, k->up, k->n_up, &req, k->a, on_answers, k);
+    rpc_start(k->d->env, up, k->n, &k->req, k->answers, on_answers, k);
+    free(up);
 }
 
 void storage_query_send(struct storage_query *d, const char *const *endpoints, unsigned n, const struct rpc_request *req,
@@ -260,9 +239,6 @@ void storage_query_send(struct storage_query *d, const char *const *endpoints, u
     bool old = env_now(d->env) - d->looked > LOOK_NS, down = false;
 
     *k = (struct ask){.d = d, .endpoints = endpoints, .n = n, .req = *req, .answers = answers, .done = done, .arg = arg};
-    k->up = tc_calloc(n + 1, sizeof *k->up);
-    k->ids = tc_calloc(n + 1, sizeof *k->ids);
-    k->a = tc_calloc(n + 1, sizeof *k->a);
     for (unsigned i = 0; i < n && old; i++)
         down = down || storage_query_is_down(d, req->stores[i]);
     if (down)
