@@ -88,21 +88,10 @@ struct say {
     void *arg;
 };
 
-static uint32_t admin_of(enum node_action verb)
-{
-    switch (verb) {
-    case NODE_DRAIN:
-        return STORE_DRAIN;
-    case NODE_REPLACE:
-        return STORE_REPLACE;
-    case NODE_REMOVE:
-        return STORE_REMOVE;
-    case NODE_MAINTENANCE:
-        return STORE_MAINTENANCE;
-    default:
-        return STORE_IN;
-    }
-}
+static const uint32_t admin_of[] = {
+    [NODE_ADD] = STORE_IN,        [NODE_DRAIN] = STORE_DRAIN,             [NODE_DRAIN_STOP] = STORE_IN, [NODE_REPLACE] = STORE_REPLACE,
+    [NODE_REMOVE] = STORE_REMOVE, [NODE_MAINTENANCE] = STORE_MAINTENANCE, [NODE_MAINTENANCE_STOP] = STORE_IN,
+};
 
 static void finish(struct say *y)
 {
@@ -167,7 +156,7 @@ void node_admin_start(struct env *env, const struct tool_members *m, uint32_t no
     struct say *y = tc_calloc(1, sizeof *y);
 
     *ret = (struct node_admin_result){0};
-    *y = (struct say){.env = env, .verb = verb, .body = {.node = node, .admin = admin_of(verb)}, .ret = ret, .done = done, .arg = arg};
+    *y = (struct say){.env = env, .verb = verb, .body = {.node = node, .admin = admin_of[verb]}, .ret = ret, .done = done, .arg = arg};
     tool_members_copy(m, &y->m);
     y->search.limits.until = leader_deadline(env, m);
     if (verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)

@@ -108,15 +108,6 @@ static void check_time_server(struct report *r, const struct status_ntp *s, uint
 
 /* ---- older servers, which report only their time ---- */
 
-static void check_clock(struct report *r, const struct reading *c, int64_t others)
-{
-    int64_t ahead = c->at - others, much = ahead < 0 ? -ahead : ahead;
-
-    if (much >= APART_NS + c->took)
-        check_off(r, &(struct report_clock){.id = c->id, .endpoint = c->endpoint},
-                  report_text(r, "%" PRId64 " s", much / (int64_t)NS_PER_S), ahead < 0, "other");
-}
-
 static void compare(struct report *r)
 {
     struct reading *c = tc_calloc(r->s.n + 1, sizeof *c);
@@ -136,8 +127,13 @@ static void compare(struct report *r)
     if (n == 2 && !told && c[1].at - c[0].at > APART_NS + c[0].took + c[1].took) /* Either clock may be the wrong one. */
         problem_add(r, PROBLEM_CLOCK_OFFSET, 0, "the clocks of metadata servers %u and %u differ by %" PRId64 " s, so file timestamps may "
                     "be wrong", c[0].id, c[1].id, (c[1].at - c[0].at) / (int64_t)NS_PER_S);
-    for (unsigned i = 0; n > 2 && !told && i < n; i++)
-        check_clock(r, &c[i], c[n / 2].at);
+    for (unsigned i = 0; n > 2 && !told && i < n; i++) {
+        int64_t much = imaxabs(c[i].at - c[n / 2].at);
+
+        if (much >= APART_NS + c[i].took)
+            check_off(r, &(struct report_clock){.id = c[i].id, .endpoint = c[i].endpoint},
+                      report_text(r, "%" PRId64 " s", much / (int64_t)NS_PER_S), c[i].at < c[n / 2].at, "other");
+    }
     free(c);
 }
 

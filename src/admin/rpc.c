@@ -86,14 +86,10 @@ static void on_deadline(struct env_timer *t)
 {
     struct rpc *rpc = container_of(t, struct rpc, deadline);
 
-    for (unsigned i = 0; i < rpc->n; i++) {
-        struct rpc_peer *p = &rpc->peers[i];
+    for (struct rpc_peer *p = rpc->peers; p < rpc->peers + rpc->n; p++) {
+        bool reached = rpc->once || p->done ? p->answer->sent : env_send(p->port, 0, buf_ref(p->frame), NULL) >= 0;
 
-        if (!p->done && rpc->once)
-            peer_done(p, p->answer->sent ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
-        else if (!p->done)
-            peer_done(p, env_send(p->port, 0, buf_ref(p->frame), NULL) < 0 ? -TC_E_UNREACHABLE
-                                                                              : -TC_E_DEADLINE);
+        peer_done(p, reached ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
     }
 }
 

@@ -2,36 +2,29 @@
 /* Sends scrub requests to a set of storage nodes and metadata servers, and summarizes their reports (see scrub.h). */
 #include "admin/scrub.h"
 
-static void stores_add(struct scrub_servers *s, uint64_t only)
-{
-    STATUS_FOREACH(n, storage_query_leader(s->d)->nodes) {
-        const struct map_store *store = map_store(s->d->map, n->store); /* outlives the status, which a request may replace */
+#define MEMBER_SILENT_MS 2000
 
-        if ((only && n->node != only) || !store || s->n == SCRUB_SERVERS_MAX)
+void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members)
+{
+    *s = (struct scrub_servers){.d = d};
+    STATUS_FOREACH(n, storage_query_leader(d)->nodes) {
+        const struct map_store *store = map_store(d->map, n->store); /* outlives the status, which a request may replace */
+
+        if ((node && n->node != node) || !store || s->n == SCRUB_SERVERS_MAX)
             continue;
         s->nodes[s->n] = n->node;
         s->stores[s->n] = store->store;
         s->endpoints[s->n++] = store->endpoint;
     }
     s->n_stores = s->n;
-}
+    for (unsigned i = 0; members && i < d->members.n && s->n < SCRUB_SERVERS_MAX; i++) {
+        const struct status_member *m = status_find_member(&storage_query_leader(d)->members, d->members.ids[i]);
 
-static void members_add(struct scrub_servers *s)
-{
-    for (unsigned i = 0; i < s->d->members.n && s->n < SCRUB_SERVERS_MAX; i++) {
-        if (storage_query_meta_silent(s->d, s->d->members.ids[i]))
+        if (!m || m->silent_ms > MEMBER_SILENT_MS)
             continue; /* `tercet status` reports it. */
-        s->nodes[s->n] = s->d->members.ids[i];
-        s->endpoints[s->n++] = s->d->members.endpoints[i];
+        s->nodes[s->n] = m->id;
+        s->endpoints[s->n++] = d->members.endpoints[i];
     }
-}
-
-void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members)
-{
-    *s = (struct scrub_servers){.d = d};
-    stores_add(s, node);
-    if (members)
-        members_add(s);
 }
 
 void scrub_servers_fini(struct scrub_servers *s)

@@ -4,7 +4,6 @@
 
 #include "admin/leader.h"
 
-#define MEMBER_SILENT_MS 2000
 #define PROBE_MS 2000            /* how long a node has to respond to the probe */
 #define WALK_MAX 64              /* files of up to this many chunks are not searched for holes */
 #define LOOK_NS (2 * NS_PER_S)   /* the age at which the status is refreshed before a node is skipped as down */
@@ -29,13 +28,6 @@ struct data_layer data_layer_of(const struct base *b)
 const struct meta_status *storage_query_leader(const struct storage_query *d)
 {
     return tool_leader(&d->status);
-}
-
-bool storage_query_meta_silent(const struct storage_query *d, uint32_t id)
-{
-    const struct status_member *m = status_find_member(&storage_query_leader(d)->members, id);
-
-    return !m || m->silent_ms > MEMBER_SILENT_MS;
 }
 
 unsigned storage_query_replicas(const struct storage_query *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX])

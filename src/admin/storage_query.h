@@ -54,8 +54,6 @@ void storage_query_fini(struct storage_query *d);
 
 /* The leader's status. It is borrowed, and the next request may replace it. */
 const struct meta_status *storage_query_leader(const struct storage_query *d);
-/* Returns true if the leader has not heard from metadata server @id for two seconds, or does not list it. */
-bool storage_query_meta_silent(const struct storage_query *d, uint32_t id);
 /* The node's entry in the leader's status, or NULL. */
 const struct status_node *storage_query_node(const struct storage_query *d, uint64_t store);
 /* Returns true if the leader reports the node as down. */
