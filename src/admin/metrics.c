@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/mount_rates.h"
 #include "admin/status_documents.h"
 
 #define ID_SIZE 24
@@ -220,19 +221,16 @@ static json_t *summary(const struct meta_status *leader, const struct facts *fac
 {
     uint64_t ops = 0, errors = 0;
     json_t *mean = json_object();
-    struct mount_stats s;
+    struct mount_stats s = {0};
 
-    if (!facts_all_mounts(facts, &s))
-        s = (struct mount_stats){0};
+    (void)facts_all_mounts(facts, &s);
     for (unsigned i = 0; i < MOUNT_OP_N; i++) {
         ops += s.ops[i];
         errors += s.errors[i];
     }
     for (unsigned k = 0; k < MOUNT_KIND_N; k++) {
-        uint64_t n = stats_count(&s.seconds[k]);
-
-        if (n)
-            json_object_set_new(mean, mount_kind_names[k], json_real((double)s.seconds[k].sum / (double)n / (double)NS_PER_S));
+        if (stats_count(&s.seconds[k]))
+            json_object_set_new(mean, mount_kind_names[k], json_real(mean_seconds_of(&s.seconds[k])));
     }
     return json_pack("{s:I,s:I,s:f,s:o,s:{s:I,s:I,s:I,s:f}}", "operations", (json_int_t)ops, "errors", (json_int_t)errors, "success_ratio",
                      ops ? 1 - (double)errors / (double)ops : 1.0, "mean_seconds", mean, "replication", "n",

@@ -21,9 +21,9 @@ struct facts {
     struct report report;
     struct node_status_list nodes; /* of the storage nodes that have responded */
 };
-/* Collects the facts, and calls @done once, never from inside this call. @done must free @facts. @m is borrowed until then. */
-void facts_start(struct env *env, const struct tool_members *m, enum facts_what what, void (*done)(void *arg, struct facts *facts),
-                 void *arg);
+/* Fills the facts that it returns, and then calls @done, never from inside this call. @done owns @facts. @m is borrowed until then. */
+struct facts *facts_start(struct env *env, const struct tool_members *m, enum facts_what what,
+                          void (*done)(void *arg, struct facts *facts), void *arg);
 /* The blocking form. */
 struct facts *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what);
 void facts_free(struct facts *facts); /* accepts NULL */
@@ -39,7 +39,7 @@ struct mount_facts {
 };
 /* Returns an array of all *@ret_n mounts, sorted by session. The caller frees it. */
 struct mount_facts *facts_mounts(const struct facts *facts, unsigned *ret_n);
-/* Gets the totals of all mounts since the current leader was elected. Returns false if the facts have none. */
+/* Gets the totals of all mounts since the current leader was elected. Returns false, and leaves @ret as it is, if there are none. */
 bool facts_all_mounts(const struct facts *facts, struct mount_stats *ret);
 
 /* ---- metrics_format.c: output in the Prometheus text format or as JSON ---- */

@@ -54,8 +54,8 @@ static void on_members(void *arg)
     rpc_start(a->env, endpoints.items, (unsigned)endpoints.n, &req, a->answers, on_stores, a);
 }
 
-void facts_start(struct env *env, const struct tool_members *m, enum facts_what what, void (*done)(void *arg, struct facts *facts),
-                 void *arg)
+struct facts *facts_start(struct env *env, const struct tool_members *m, enum facts_what what,
+                          void (*done)(void *arg, struct facts *facts), void *arg)
 {
     struct ask *a = tc_calloc(1, sizeof *a);
     struct report *r;
@@ -66,29 +66,21 @@ void facts_start(struct env *env, const struct tool_members *m, enum facts_what 
     r->m.what = STATUS_STATS;
     r->m.on_leader = NULL;
     tool_status_start(env, &r->m, FACTS_TIMEOUT_MS, what != FACTS_LEADER, &r->s, on_members, a);
+    return a->facts;
 }
 
-struct waiting {
-    struct rpc_wait wait;
-    struct facts *facts;
-};
-
-static void on_facts(void *arg, struct facts *facts)
+static void on_facts(void *wait, struct facts *facts TC_UNUSED)
 {
-    struct waiting *w = arg;
-
-    w->facts = facts;
-    rpc_wait_done(&w->wait);
+    rpc_wait_done(wait);
 }
 
 struct facts *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what)
 {
-    struct waiting w = {0};
+    struct rpc_wait wait = {.env = env};
+    struct facts *facts = facts_start(env, m, what, on_facts, &wait);
 
-    rpc_wait_begin(&w.wait, env);
-    facts_start(env, m, what, on_facts, &w);
-    rpc_wait(&w.wait);
-    return w.facts;
+    rpc_wait(&wait);
+    return facts;
 }
 
 void facts_free(struct facts *facts)

@@ -71,11 +71,13 @@ static void put_escaped(FILE *f, const char *s)
     }
 }
 
-/* @le is the bound of a histogram bucket, which is added as a last label, or NULL. */
-static void put_labels(FILE *f, const char *const *labels, const char *le)
+/* Writes a sample up to its value. @le is the bound of a histogram bucket, which is added as a last label, or NULL. */
+static void put_series(struct metrics *m, const char *suffix, const char *const *labels, const char *le)
 {
     const char *before = "{";
+    FILE *f = m->text;
 
+    fprintf(f, "tercet_%s%s", m->name, suffix);
     for (; *labels; labels += 2) {
         fprintf(f, "%s%s=\"", before, labels[0]);
         put_escaped(f, labels[1]);
@@ -104,8 +106,7 @@ void metrics_value(struct metrics *m, const char *const *labels, double value)
         json_array_append_new(m->samples, json_pack("{s:o,s:f}", "labels", json_labels(labels), "value", value));
         return;
     }
-    fprintf(m->text, "tercet_%s", m->name);
-    put_labels(m->text, labels, NULL);
+    put_series(m, "", labels, NULL);
     fprintf(m->text, " %.17g\n", value);
 }
 
@@ -132,8 +133,7 @@ void metrics_hist(struct metrics *m, const char *const *labels, const struct sta
         below += h->n[i];
         bound_text(i, le);
         if (m->text) {
-            fprintf(m->text, "tercet_%s_bucket", m->name);
-            put_labels(m->text, labels, le);
+            put_series(m, "_bucket", labels, le);
             fprintf(m->text, " %llu\n", (unsigned long long)below);
         } else {
             json_object_set_new(buckets, le, json_integer((json_int_t)below));
@@ -144,12 +144,11 @@ void metrics_hist(struct metrics *m, const char *const *labels, const struct sta
                                                     sum, "mean", n ? sum / (double)n : 0.0, "buckets", buckets));
         return;
     }
-    fprintf(m->text, "tercet_%s_bucket", m->name);
-    put_labels(m->text, labels, "+Inf");
-    fprintf(m->text, " %llu\ntercet_%s_sum", (unsigned long long)n, m->name);
-    put_labels(m->text, labels, NULL);
-    fprintf(m->text, " %.9f\ntercet_%s_count", sum, m->name);
-    put_labels(m->text, labels, NULL);
+    put_series(m, "_bucket", labels, "+Inf");
+    fprintf(m->text, " %llu\n", (unsigned long long)n);
+    put_series(m, "_sum", labels, NULL);
+    fprintf(m->text, " %.9f\n", sum);
+    put_series(m, "_count", labels, NULL);
     fprintf(m->text, " %llu\n", (unsigned long long)n);
 }
 

@@ -14,19 +14,19 @@
 
 /* One value of the label `mount`, with its statistics. */
 struct row {
-    char *name;
+    const char *name;
     const struct mount_stats *stats;
     uint64_t dirty_bytes;
 };
 
 /* Two mounts can have the same name, for example on hosts with the same host name. The later one gets its session ID appended. */
-static char *row_name(const struct row *rows, unsigned n, const struct mount_facts *f)
+static const char *row_name(struct status_pool *pool, const struct row *rows, unsigned n, const struct mount_facts *f)
 {
     for (unsigned i = 0; i < n; i++) {
         if (strcmp(rows[i].name, f->name) == 0)
-            return tc_asprintf("%s #%" PRIu64, f->name, f->session);
+            return status_format(pool, "%s #%" PRIu64, f->name, f->session);
     }
-    return tc_strdup(f->name);
+    return f->name;
 }
 
 static void by_op(struct metrics *m, const struct row *rows, unsigned n, bool errors)
@@ -79,30 +79,24 @@ static void counters(struct metrics *m, const struct row *rows, unsigned n)
 
 void metrics_mounts(struct metrics *m, const struct facts *facts)
 {
-    struct row rows[METRICS_MOUNTS_MAX] = {0}, all = {.name = tc_strdup("all")};
-    unsigned n_all, n = 0, living = 0;
+    struct row rows[METRICS_MOUNTS_MAX] = {0};
+    unsigned n_all, n = 0;
     struct mount_facts *mounts = facts_mounts(facts, &n_all);
+    struct status_pool pool = {0};
     struct mount_stats sum;
+    uint64_t dirty_bytes = 0;
 
-    for (unsigned i = 0; i < n_all; i++) {
-        if (mounts[i].silent || !mounts[i].told)
+    for (const struct mount_facts *f = mounts; f < mounts + n_all; f++) {
+        if (f->silent || !f->told)
             continue;
-        living++;
-        all.dirty_bytes += mounts[i].now.dirty_bytes;
-        if (n == METRICS_MOUNTS_MAX)
-            continue;
-        rows[n].name = row_name(rows, n, &mounts[i]);
-        rows[n].stats = &mounts[i].stats;
-        rows[n++].dirty_bytes = mounts[i].now.dirty_bytes;
+        dirty_bytes += f->now.dirty_bytes;
+        if (n < METRICS_MOUNTS_MAX)
+            rows[n] = (struct row){row_name(&pool, rows, n, f), &f->stats, f->now.dirty_bytes};
+        n++;
     }
-    if (living > METRICS_MOUNTS_MAX) {
-        for (unsigned i = 0; i < n; i++)
-            free(rows[i].name);
+    if (n > METRICS_MOUNTS_MAX) {
         n = facts_all_mounts(facts, &sum);
-        all.stats = &sum;
-        rows[0] = all;
-    } else {
-        free(all.name);
+        rows[0] = (struct row){"all", &sum, dirty_bytes};
     }
     metrics_family(m, "mount_op_seconds", METRIC_HISTOGRAM, "Latency of filesystem operations as seen by applications, by type.");
     for (unsigned i = 0; i < n; i++) {
@@ -114,7 +108,6 @@ void metrics_mounts(struct metrics *m, const struct facts *facts)
     counters(m, rows, n);
     by_answer(m, rows, n, false);
     by_answer(m, rows, n, true);
-    for (unsigned i = 0; i < n; i++)
-        free(rows[i].name);
+    status_pool_fini(&pool);
     free(mounts);
 }

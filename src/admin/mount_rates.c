@@ -4,23 +4,6 @@
 
 #define FORGET_NS (12 * NS_PER_S) /* a rate expires after this time; mounts report every 5 s */
 
-static struct mount_rate *find(const struct mount_rates *f, uint64_t session)
-{
-    unsigned from = 0, to = f->n;
-
-    while (from < to) {
-        unsigned mid = from + (to - from) / 2;
-
-        if (f->mounts[mid].session == session)
-            return &f->mounts[mid];
-        if (f->mounts[mid].session < session)
-            from = mid + 1;
-        else
-            to = mid;
-    }
-    return NULL;
-}
-
 static void take(struct mount_rate *m, const struct mount_facts *told, uint64_t now)
 {
     bool first = !m->heard_at;
@@ -45,12 +28,12 @@ void mount_rates_update(struct mount_rates *f, const struct facts *facts, uint64
     struct mount_facts *told = facts_mounts(facts, &n);
     struct mount_rate *mounts = tc_calloc(n + 1, sizeof *mounts);
 
-    for (unsigned i = 0; i < n; i++) {
-        struct mount_rate *old = find(f, told[i].session);
-
-        if (old) {
-            mounts[i] = *old;
-            old->name = NULL; /* The new array owns the name now. */
+    for (unsigned i = 0, old = 0; i < n; i++) {
+        while (old < f->n && f->mounts[old].session < told[i].session) /* Both arrays are sorted by session. */
+            old++;
+        if (old < f->n && f->mounts[old].session == told[i].session) {
+            mounts[i] = f->mounts[old];
+            f->mounts[old].name = NULL; /* The new array owns the name now. */
         } else {
             mounts[i] = (struct mount_rate){.session = told[i].session, .name = tc_strdup(told[i].name)};
         }

@@ -210,8 +210,8 @@ static void sums_init(struct sums *s, const struct facts *facts, const struct mo
     s->period = measured ? seconds : (double)leader->stats.leads_ns / (double)NS_PER_S;
     if (measured)
         s->mounts = *measured;
-    else if (!facts_all_mounts(facts, &s->mounts))
-        s->mounts = (struct mount_stats){0};
+    else
+        (void)facts_all_mounts(facts, &s->mounts);
     if (!leader->present) {
         s->cure = "no metadata leader responds; see `tercet status`";
         return;
