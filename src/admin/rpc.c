@@ -174,11 +174,6 @@ int rpc_apply_map(const struct rpc_answer *a, struct map *map)
     return r;
 }
 
-void rpc_wait_begin(struct rpc_wait *w, struct env *env)
-{
-    *w = (struct rpc_wait){.env = env};
-}
-
 void rpc_wait_done(void *arg)
 {
     struct rpc_wait *w = arg;
@@ -227,9 +222,8 @@ static void on_pause(struct env_timer *t)
 
 void rpc_pause(struct env *env, uint64_t ms)
 {
-    struct pause p = {.timer.fn = on_pause};
+    struct pause p = {.timer.fn = on_pause, .wait.env = env};
 
-    rpc_wait_begin(&p.wait, env);
     env_timer_set(env, &p.timer, env_now(env) + ms * NS_PER_MS);
     rpc_wait(&p.wait);
 }

@@ -38,19 +38,17 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
 /* Ends an asynchronous operation: frees @op, and then calls its member `done` with its member `arg`. */
 #define RPC_FINISH(op) rpc_finish(op, (op)->done, (op)->arg)
 void rpc_finish(void *op, void (*done)(void *arg), void *arg);
-/* For a program that is not in the loop: begin, start something that calls rpc_wait_done(&w) at its end, then rpc_wait(). */
+/* For a program that is not in the loop: set `env`, start something that calls rpc_wait_done(&w) at its end, then rpc_wait(). */
 struct rpc_wait {
     struct env *env;
     bool done;
 };
-void rpc_wait_begin(struct rpc_wait *w, struct env *env);
 void rpc_wait_done(void *w);
 void rpc_wait(struct rpc_wait *w);
 /* All of that for the function @start, whose last two parameters are `done` and `arg`. */
-#define RPC_AWAIT(env, start, ...) \
+#define RPC_AWAIT(env_, start, ...) \
     do { \
-        struct rpc_wait wait_; \
-        rpc_wait_begin(&wait_, env); \
+        struct rpc_wait wait_ = {.env = (env_)}; \
         start(__VA_ARGS__, rpc_wait_done, &wait_); \
         rpc_wait(&wait_); \
     } while (0)

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds or creates a share (see shares.h) in the way that a client would: it opens a session on the path, and if the path does not exist,
+ * Finds or creates a share (see keys.h) in the way that a client would: it opens a session on the path, and if the path does not exist,
  * opens one on the parent and sends MAKE. Because this is an ordinary operation, clients that cache the parent directory are notified.
  */
-#include "admin/shares.h"
+#include "admin/keys.h"
 
 #include <stdio.h>
 #include <sys/stat.h>

@@ -47,7 +47,7 @@ static int ask(uint16_t type, const void *msg, struct buf *payload, void *ret)
 {
     struct question q = {.call.done = answered};
 
-    rpc_wait_begin(&q.wait, env);
+    q.wait = (struct rpc_wait){.env = env};
     rpc_call(node, &q.call, type, schema_of(type, WIRE_REQUEST), msg, payload, timeout);
     rpc_wait(&q.wait);
     return q.status == 0 && ret ? wire_decode(q.body, schema_of(type, WIRE_REPLY), &arena, ret) : q.status;

@@ -149,7 +149,7 @@ static void ask_new(struct running *r, struct env *env)
     struct rpc_answer *answers = tc_calloc(n, sizeof(*answers));
     struct round round = {.pending = n};
 
-    rpc_wait_begin(&round.wait, env);
+    round.wait = (struct rpc_wait){.env = env};
     for (unsigned i = 0; i < n; i++)
         rpc_start(env, (const char *const *)&r->all[from + i].endpoint, 1, r->all[from + i].meta ? &status : &map, &answers[i], on_answer,
                   &round);

@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "admin/shares.h"
+#include "admin/keys.h"
 #include "cli/cluster/data.h"
 #include "cli/mirror/diff.h"
 #include "cli/mirror/document.h"

@@ -21,7 +21,7 @@
 
 #include <sodium.h>
 
-#include "admin/shares.h"
+#include "admin/keys.h"
 #include "common/auth/own_key.h"
 #include "common/env/vfs.h"
 
