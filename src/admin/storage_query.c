@@ -158,9 +158,26 @@ struct ask {
     struct rpc_answer *answers;
     struct tool_status now;
     bool asked;
+    struct status_pool pool;
+    /* For the requests that this file makes itself. */
+    void (*take)(struct ask *k); /* interprets the answers, which are then released */
+    bool later;                  /* for storage_query_probe() */
+    uint32_t *found;             /* for storage_query_seek() */
+    struct scrub_status *reports;
+    int *statuses;
     void (*done)(void *arg);
     void *arg;
 };
+
+static void ask_end(struct ask *k)
+{
+    if (k->take) {
+        k->take(k);
+        rpc_answers_fini(k->answers, k->n);
+    }
+    status_pool_fini(&k->pool);
+    RPC_FINISH(k);
+}
 
 static void ask_up(struct ask *k);
 
@@ -178,7 +195,7 @@ static void on_looked(void *arg)
         tool_status_fini(&k->now);
     }
     if (k->asked)
-        RPC_FINISH(k);
+        ask_end(k);
     else
         ask_up(k);
 }
@@ -209,7 +226,7 @@ static void on_answers(void *arg)
     if (silent)
         look_again(k);
     else
-        RPC_FINISH(k);
+        ask_end(k);
 }
 
 static void ask_up(struct ask *k)
@@ -224,154 +241,110 @@ static void ask_up(struct ask *k)
     free(up);
 }
 
-void storage_query_send(struct storage_query *d, const char *const *endpoints, unsigned n, const struct rpc_request *req,
-                        struct rpc_answer *answers, void (*done)(void *arg), void *arg)
+/* Starts the request that @init describes. */
+static void ask_start(const struct ask *init)
 {
-    struct ask *k = tc_calloc(1, sizeof *k);
-    bool old = env_now(d->env) - d->looked > LOOK_NS, down = false;
+    struct ask *k = memcpy(tc_malloc(sizeof *k), init, sizeof *k);
+    bool old = env_now(k->d->env) - k->d->looked > LOOK_NS, down = false;
 
-    *k = (struct ask){.d = d, .endpoints = endpoints, .n = n, .req = *req, .answers = answers, .done = done, .arg = arg};
-    for (unsigned i = 0; i < n && old; i++)
-        down = down || storage_query_is_down(d, req->stores[i]);
+    if (k->take)
+        k->answers = status_keep(&k->pool, tc_calloc(k->n + 1, sizeof *k->answers));
+    for (unsigned i = 0; i < k->n && old; i++)
+        down = down || storage_query_is_down(k->d, k->req.stores[i]);
     if (down)
         look_again(k);
     else
         ask_up(k);
 }
 
+void storage_query_send(struct storage_query *d, const char *const *endpoints, unsigned n, const struct rpc_request *req,
+                        struct rpc_answer *answers, void (*done)(void *arg), void *arg)
+{
+    ask_start(&(struct ask){.d = d, .endpoints = endpoints, .n = n, .req = *req, .answers = answers, .done = done, .arg = arg});
+}
+
 /* ---- requests to every node in the map ---- */
 
-struct all {
-    struct storage_query *d;
-    const char **endpoints;
-    uint64_t *ids;
-    struct rpc_answer *a;
-    union {
-        struct map_get_req get;
-        struct chunk_seek_req seek;
-    } body;
-    bool later;          /* for storage_query_probe() */
-    uint32_t from, *ret; /* for storage_query_seek() */
-    void (*done)(void *arg);
-    void *arg;
-};
-
-static struct all *all_new(struct storage_query *d, void (*done)(void *arg), void *arg)
+/* Completes @k with the nodes and with a copy of the request's @body, and starts it. */
+static void ask_all(struct ask *k, const void *body, size_t size)
 {
-    struct all *w = tc_calloc(1, sizeof *w);
-    unsigned n = d->map->n_stores;
+    const struct map *map = k->d->map;
+    const char **endpoints = status_keep(&k->pool, tc_calloc(map->n_stores + 1, sizeof *endpoints));
+    uint64_t *stores = status_keep(&k->pool, tc_calloc(map->n_stores + 1, sizeof *stores));
 
-    *w = (struct all){.d = d, .done = done, .arg = arg};
-    w->endpoints = tc_calloc(n + 1, sizeof *w->endpoints);
-    w->ids = tc_calloc(n + 1, sizeof *w->ids);
-    w->a = tc_calloc(n + 1, sizeof *w->a);
-    for (unsigned i = 0; i < n; i++) {
-        w->ids[i] = d->map->stores[i].store;
-        w->endpoints[i] = d->map->stores[i].endpoint;
+    for (k->n = 0; k->n < map->n_stores; k->n++) {
+        stores[k->n] = map->stores[k->n].store;
+        endpoints[k->n] = map->stores[k->n].endpoint;
     }
-    return w;
+    k->endpoints = endpoints;
+    k->req.stores = stores;
+    k->req.body = status_keep(&k->pool, memcpy(tc_malloc(size), body, size));
+    ask_start(k);
 }
 
-static void all_end(struct all *w)
+static void take_probe(struct ask *k)
 {
-    rpc_answers_fini(w->a, w->d->map->n_stores);
-    free(w->endpoints);
-    free(w->ids);
-    free(w->a);
-    RPC_FINISH(w);
-}
-
-static void on_probed(void *arg)
-{
-    struct all *w = arg;
-
-    w->d->mute_later = w->later;
-    all_end(w);
+    k->d->mute_later = k->later;
 }
 
 void storage_query_probe(struct storage_query *d, bool later, void (*done)(void *arg), void *arg)
 {
-    struct all *w = all_new(d, done, arg);
-    struct rpc_request req = {.type = MSG_MAP_GET, .cluster = d->tag, .body = &w->body, .timeout_ms = PROBE_MS, .stores = w->ids};
+    struct map_get_req body = {.have = d->map->epoch}; /* Every node answers this from memory. */
+    struct rpc_request req = {.type = MSG_MAP_GET, .cluster = d->tag, .timeout_ms = PROBE_MS};
 
-    w->later = later;
-    w->body.get.have = d->map->epoch; /* Every node answers this from memory. */
     d->mute = tc_calloc(d->map->n_stores + 1, sizeof *d->mute);
     d->mute_later = true;
-    storage_query_send(d, w->endpoints, d->map->n_stores, &req, w->a, on_probed, w);
+    ask_all(&(struct ask){.d = d, .req = req, .take = take_probe, .later = later, .done = done, .arg = arg}, &body, sizeof body);
 }
 
-static void on_sought(void *arg)
+static void take_seek(struct ask *k)
 {
-    struct all *w = arg;
+    const struct chunk_seek_req *body = k->req.body;
+    uint32_t index = (uint32_t)body->to;
     unsigned silent = 0;
-    uint32_t index = (uint32_t)w->body.seek.to;
 
-    for (unsigned i = 0; i < w->d->map->n_stores; i++) {
+    for (unsigned i = 0; i < k->n; i++) {
         struct chunk_seek_res res = {0};
 
-        if (rpc_decode(&w->a[i], &chunk_seek_res_schema, &res) < 0)
+        if (rpc_decode(&k->answers[i], &chunk_seek_res_schema, &res) < 0)
             silent++;
         else if (res.found)
             index = MIN(index, res.index);
     }
     /* If fewer nodes than a write quorum are silent, every acknowledged write is on a node that replied. */
-    *w->ret = silent < map_least_write_quorum(w->d->map) ? MAX(index, w->from) : w->from;
-    all_end(w);
+    if (silent < map_least_write_quorum(k->d->map))
+        *k->found = MAX(index, *k->found);
 }
 
 void storage_query_seek(struct storage_query *d, const struct data_file *f, uint32_t from, uint32_t *ret, void (*done)(void *arg),
                         void *arg)
 {
-    struct all *w;
+    struct chunk_seek_req body = {.barrier = d->map->epoch, .ino = f->ino, .from = from, .to = f->chunks};
     struct rpc_request req = {.type = MSG_CHUNK_SEEK, .cluster = d->tag, .timeout_ms = DATA_TIMEOUT_MS};
 
     *ret = from;
-    if (f->chunks <= WALK_MAX || from >= f->chunks) {
+    if (f->chunks <= WALK_MAX || from >= f->chunks)
         rpc_start(d->env, NULL, 0, &req, NULL, done, arg); /* only defers @done */
-        return;
-    }
-    w = all_new(d, done, arg);
-    w->from = from;
-    w->ret = ret;
-    w->body.seek = (struct chunk_seek_req){.barrier = d->map->epoch, .ino = f->ino, .from = from, .to = f->chunks};
-    req.body = &w->body;
-    req.stores = w->ids;
-    storage_query_send(d, w->endpoints, d->map->n_stores, &req, w->a, on_sought, w);
+    else
+        ask_all(&(struct ask){.d = d, .req = req, .take = take_seek, .found = ret, .done = done, .arg = arg}, &body, sizeof body);
 }
 
 /* ---- scrub ---- */
 
-struct scrub_ask {
-    struct rpc_answer *a;
-    unsigned n;
-    struct scrub_status *reports;
-    int *statuses;
-    void (*done)(void *arg);
-    void *arg;
-};
-
-static void on_scrub(void *arg)
+static void take_scrub(struct ask *k)
 {
-    struct scrub_ask *k = arg;
-
     for (unsigned i = 0; i < k->n; i++) {
-        scrub_status_parse(tool_answer_json(&k->a[i]), &k->reports[i]);
-        k->statuses[i] = k->a[i].status;
+        scrub_status_parse(tool_answer_json(&k->answers[i]), &k->reports[i]);
+        k->statuses[i] = k->answers[i].status;
     }
-    rpc_answers_fini(k->a, k->n);
-    free(k->a);
-    RPC_FINISH(k);
 }
 
 void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
                          const struct scrub_req *req, uint64_t timeout_ms, struct scrub_status *reports, int *statuses,
                          void (*done)(void *arg), void *arg)
 {
-    struct scrub_ask *k = tc_calloc(1, sizeof *k);
     struct rpc_request r = {.type = MSG_SCRUB, .cluster = d->tag, .body = req, .timeout_ms = timeout_ms, .stores = stores};
 
-    *k = (struct scrub_ask){.a = tc_calloc(n + 1, sizeof *k->a), .n = n, .reports = reports, .statuses = statuses,
-                            .done = done, .arg = arg};
-    storage_query_send(d, endpoints, n, &r, k->a, on_scrub, k);
+    ask_start(&(struct ask){.d = d, .endpoints = endpoints, .n = n, .req = r, .take = take_scrub, .reports = reports, .statuses = statuses,
+                            .done = done, .arg = arg});
 }
