@@ -117,21 +117,14 @@ static void on_round(void *arg)
     RPC_FINISH(f);
 }
 
-/* Could a longer round have found the leader? */
-static bool leader_may_be_slow(const struct tool_status *s)
-{
-    bool named = false;
-
-    for (unsigned i = 0; i < s->n; i++)
-        named = named || s->servers[i].leader;
-    return s->leader < 0 && (named || !has_quorum(s));
-}
-
 static void on_next_round(struct env_timer *t)
 {
     struct finding *f = container_of(t, struct finding, pause);
+    bool named = false;
 
-    if (leader_may_be_slow(f->ret))
+    for (unsigned i = 0; i < f->ret->n; i++)
+        named = named || f->ret->servers[i].leader;
+    if (f->ret->leader < 0 && (named || !has_quorum(f->ret))) /* A longer round might have found the leader. */
         f->round = MIN(f->round + 1, (unsigned)ARRAY_SIZE(round_ms) - 1);
     tool_status_fini(f->ret);
     tool_status_start(f->env, f->m, round_ms[f->round], false, f->ret, on_round, f);

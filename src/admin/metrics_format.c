@@ -5,7 +5,6 @@
  * prefix "tercet_". The JSON format can also carry other documents. metrics.h has the interface.
  */
 #include <stdio.h>
-#include <string.h>
 
 #include "admin/metrics.h"
 

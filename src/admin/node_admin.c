@@ -78,7 +78,6 @@ static char *said(uint32_t node, enum node_action verb)
 struct say {
     struct env *env;
     struct tool_members m;
-    struct tool_status s; /* the status that was fetched first */
     enum node_action verb;
     struct node_admin_req body;
     struct leader_search search;
@@ -127,10 +126,10 @@ static void say(struct say *y)
 static void on_looked(void *arg)
 {
     struct say *y = arg;
-    const struct status_node *node = status_find_node(tool_leader(&y->s), y->body.node);
+    const struct status_node *node = status_find_node(tool_leader(&y->reply.found), y->body.node);
     enum admin_state now = node ? node->admin : ADMIN_STATE_UNKNOWN;
 
-    if (y->s.leader < 0 && !tool_status_refused(&y->s)) {
+    if (y->reply.found.leader < 0 && !tool_status_refused(&y->reply.found)) {
         refuse(y->ret, y->body.node, y->verb, -TC_E_NO_QUORUM);
     } else if (y->verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
         y->ret->idle = true;
@@ -143,7 +142,7 @@ static void on_looked(void *arg)
         y->ret->idle = true;
         y->ret->text = tc_asprintf("storage node %u is not in maintenance", y->body.node);
     }
-    tool_status_fini(&y->s);
+    tool_status_fini(&y->reply.found);
     if (y->ret->text)
         finish(y);
     else
@@ -160,7 +159,7 @@ void node_admin_start(struct env *env, const struct tool_members *m, uint32_t no
     tool_members_copy(m, &y->m);
     y->search.limits.until = leader_deadline(env, m);
     if (verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)
-        leader_find_start(env, &y->m, &y->search, &y->s, on_looked, y);
+        leader_find_start(env, &y->m, &y->search, &y->reply.found, on_looked, y);
     else
         say(y);
 }

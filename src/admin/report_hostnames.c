@@ -16,28 +16,19 @@ struct lookup {
 static struct lookup *lookups; /* belongs to the resolver's threads until all are done */
 static unsigned n_lookups;
 
-/* Frees the previous lookups. Returns false if some are still running; they then serve for this report too. */
-static bool drop_lookups(void)
+void report_hosts_begin(const struct tool_members *m)
 {
+    struct gaicb **list;
+
     for (unsigned i = 0; i < n_lookups; i++) {
         if (lookups[i].host[0] && gai_error(&lookups[i].cb) == EAI_INPROGRESS)
-            return false;
+            return; /* The previous lookups are still running, and serve for this report too. */
     }
     for (unsigned i = 0; i < n_lookups; i++) {
         if (lookups[i].cb.ar_result)
             freeaddrinfo(lookups[i].cb.ar_result);
     }
-    free(TAKE(lookups));
-    n_lookups = 0;
-    return true;
-}
-
-void report_hosts_begin(const struct tool_members *m)
-{
-    struct gaicb **list;
-
-    if (!drop_lookups())
-        return;
+    free(lookups);
     list = tc_calloc(m->n + 1, sizeof(struct gaicb *));
     lookups = tc_calloc(m->n + 1, sizeof *lookups);
     n_lookups = m->n;

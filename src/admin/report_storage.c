@@ -124,24 +124,21 @@ json_t *report_same_address(struct report *r)
     json_t *list = json_array();
 
     STATUS_FOREACH(n, r->leader->nodes) {
-        const struct status_node *first = NULL, *last = NULL;
-        const struct status_problem *p;
         struct status_numbers ids = {0};
+        const struct status_problem *p;
         json_t *nodes, *item;
 
         STATUS_FOREACH(other, r->leader->nodes) {
-            last = strcmp(other->endpoint, n->endpoint) == 0 ? other : last;
-            first = first ? first : last;
+            if (strcmp(other->endpoint, n->endpoint) == 0 && (ids.n || other == n))
+                *STATUS_APPEND(&r->pool, ids) = other->node;
+            else if (strcmp(other->endpoint, n->endpoint) == 0)
+                break; /* It was reported with that node. */
         }
-        if (first != n || last == n || !*n->endpoint)
+        if (ids.n < 2 || !*n->endpoint)
             continue;
         nodes = json_array();
-        for (const struct status_node *other = first; other <= last; other++) {
-            if (strcmp(other->endpoint, n->endpoint) != 0)
-                continue;
-            *STATUS_APPEND(&r->pool, ids) = other->node;
-            json_array_append_new(nodes, json_integer(other->node));
-        }
+        STATUS_FOREACH(id, ids)
+            json_array_append_new(nodes, json_integer((json_int_t)*id));
         p = problem_add(r, PROBLEM_NODE_SAME_ADDRESS, n->node, "storage nodes %s are registered at the same address (%s), so only one of "
                         "them can be reached", report_ids(r, &ids, " and "), n->endpoint);
         item = status_write(status_problem_schema(), p, STATUS_ALWAYS);

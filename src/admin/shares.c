@@ -17,7 +17,6 @@ struct share {
     uint64_t session, seq;
     uint32_t incarnation;
     uint64_t root;
-    struct wire_arena arena;
 };
 
 static bool may_pass(int status)
@@ -25,7 +24,7 @@ static bool may_pass(int status)
     return status == -TC_E_BACKPRESSURE || status == -TC_E_CROSSED;
 }
 
-/* The session makes each of these requests take effect once, however often it is sent. */
+/* The session makes each of these requests take effect once, however often it is sent. Only the numbers in @res stay valid. */
 static int ask(struct share *s, uint16_t type, const void *body, const struct wire_schema *schema, void *res)
 {
     struct leader_request req = {.type = type, .body = body, .transient = may_pass};
@@ -33,7 +32,7 @@ static int ask(struct share *s, uint16_t type, const void *body, const struct wi
     int r = leader_ask(s->env, s->m, &req, &reply);
 
     if (r == 0 && schema)
-        r = wire_decode(reply.answer.body, schema, &s->arena, res);
+        r = rpc_decode(&reply.answer, schema, res);
     leader_reply_fini(&reply);
     return r;
 }
@@ -122,7 +121,6 @@ int share_get(struct env *env, struct tool_members *m, const char *path, uint64_
         r = failed(r, text, size, path, path);
     }
     *ret_root = s.root;
-    wire_arena_fini(&s.arena);
     free(above);
     return r;
 }
