@@ -70,16 +70,6 @@ static void add_matching(struct status_event_list *to, const struct status_event
     }
 }
 
-static const char *note_of(const struct tool_status *s, bool persistent)
-{
-    if (!persistent)
-        return "the upgrade is not finalized, so events are kept only in memory, and a metadata server forgets its events when it "
-               "restarts; `tercet meta upgrade` enables the persistent history";
-    if (s->leader < 0)
-        return "the metadata cluster has no leader, so recent events may be missing, and storage nodes are not being monitored";
-    return NULL;
-}
-
 bool events_merge(const struct tool_status *s, const struct events_query *q, uint64_t now, struct events_history *out)
 {
     struct status_event_list *all = &out->events;
@@ -100,7 +90,11 @@ bool events_merge(const struct tool_status *s, const struct events_query *q, uin
     }
     all->n = q->limit ? MIN(q->limit, out->total) : out->total;
     memmove(all->items, all->items + (out->total - all->n), all->n * sizeof *all->items);
-    out->note = note_of(s, out->persistent);
+    if (!out->persistent)
+        out->note = "the upgrade is not finalized, so events are kept only in memory, and a metadata server forgets its events when it "
+                    "restarts; `tercet meta upgrade` enables the persistent history";
+    else if (s->leader < 0)
+        out->note = "the metadata cluster has no leader, so recent events may be missing, and storage nodes are not being monitored";
     return true;
 }
 

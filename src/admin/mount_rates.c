@@ -31,12 +31,10 @@ void mount_rates_update(struct mount_rates *f, const struct facts *facts, uint64
     for (unsigned i = 0, old = 0; i < n; i++) {
         while (old < f->n && f->mounts[old].session < told[i].session) /* Both arrays are sorted by session. */
             old++;
-        if (old < f->n && f->mounts[old].session == told[i].session) {
+        if (old < f->n && f->mounts[old].session == told[i].session)
             mounts[i] = f->mounts[old];
-            f->mounts[old].name = NULL; /* The new array owns the name now. */
-        } else {
-            mounts[i] = (struct mount_rate){.session = told[i].session, .name = tc_strdup(told[i].name)};
-        }
+        mounts[i].session = told[i].session;
+        mounts[i].name = tc_strdup(told[i].name);
         mounts[i].silent = told[i].silent;
         mounts[i].silent_ms = told[i].silent_ms;
         take(&mounts[i], &told[i], now);

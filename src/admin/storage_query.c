@@ -79,15 +79,6 @@ bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store)
     return mute && *mute;
 }
 
-bool storage_query_any_unreachable(const struct storage_query *d)
-{
-    for (unsigned i = 0; d->mute && i < d->map->n_stores; i++) {
-        if (d->mute[i])
-            return true;
-    }
-    return false;
-}
-
 /* ---- opening ---- */
 
 struct opening {
@@ -97,29 +88,22 @@ struct opening {
     void *arg;
 };
 
-static int take_map(struct storage_query *d, const struct rpc_answer *a)
-{
-    int r = rpc_apply_map(a, d->map);
-    uint8_t cluster[16];
-
-    (void)status_cluster_id(storage_query_leader(d), cluster);
-    d->tag = map_cluster_tag(cluster);
-    return r == 0 && !d->map->pgs ? -TC_E_NO_MAP : r;
-}
-
 static void on_map(void *arg)
 {
     struct opening *o = arg;
     struct storage_query *d = o->d;
+    uint8_t cluster[16];
     int r;
 
     d->looked = env_now(d->env);
     d->status = o->reply.found;
     o->reply.found = (struct tool_status){.leader = -1};
+    (void)status_cluster_id(storage_query_leader(d), cluster);
+    d->tag = map_cluster_tag(cluster);
     if (!o->reply.answered)
         d->why = tc_strdup(tool_no_leader(&d->status));
-    else if ((r = take_map(d, &o->reply.answer)) < 0)
-        d->why = tc_asprintf("cannot get the cluster map: %s", tc_strerror(r));
+    else if ((r = rpc_apply_map(&o->reply.answer, d->map)) < 0 || !d->map->pgs)
+        d->why = tc_asprintf("cannot get the cluster map: %s", tc_strerror(r < 0 ? r : -TC_E_NO_MAP));
     leader_reply_fini(&o->reply);
     RPC_FINISH(o);
 }
@@ -220,7 +204,7 @@ static void on_answers(void *arg)
         if (mute && *mute)
             a->status = -TC_E_DEADLINE;
         else if (mute && k->d->mute_later && !a->frame && (a->status == -TC_E_DEADLINE || a->status == -TC_E_UNREACHABLE))
-            *mute = true; /* Later requests do not wait for it. */
+            *mute = k->d->any_mute = true; /* Later requests do not wait for it. */
     }
     k->asked = true;
     if (silent)
@@ -294,6 +278,7 @@ void storage_query_probe(struct storage_query *d, bool later, void (*done)(void 
 
     d->mute = tc_calloc(d->map->n_stores + 1, sizeof *d->mute);
     d->mute_later = true;
+    d->any_mute = false;
     ask_all(&(struct ask){.d = d, .req = req, .take = take_probe, .later = later, .done = done, .arg = arg}, &body, sizeof body);
 }
 

@@ -28,6 +28,7 @@ struct storage_query {
     struct map *map;
     uint64_t tag;    /* identifies the cluster in requests */
     bool *mute;      /* for each node in the map, whether this host cannot reach it; NULL before storage_query_probe() */
+    bool any_mute;   /* `mute` is set for some node */
     bool mute_later; /* a node that stops responding is still added to `mute` */
     char *why;       /* why storage_query_open() failed, or NULL */
 };
@@ -58,9 +59,8 @@ const struct meta_status *storage_query_leader(const struct storage_query *d);
 const struct status_node *storage_query_node(const struct storage_query *d, uint64_t store);
 /* Returns true if the leader reports the node as down. */
 bool storage_query_is_down(const struct storage_query *d, uint64_t store);
-/* Returns true if this host has found the node, or any node, to be unreachable. */
+/* Returns true if this host has found the node to be unreachable. */
 bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store);
-bool storage_query_any_unreachable(const struct storage_query *d);
 /* Fills @ret with the nodes in the map that hold the replicas of @pg, sorted by node number, and returns their count. */
 unsigned storage_query_replicas(const struct storage_query *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX]);
 

@@ -31,7 +31,7 @@ static void print_human(const struct explain *e, const char *path)
     tool_print_mute(&e->c.d);
     if (e->waiting)
         printf("Unavailable: no quorum for %" PRIu64 " chunk%s%s, so reads and writes there block\n", e->waiting, plural(e->waiting),
-               storage_query_any_unreachable(&e->c.d) ? " as seen from this host" : "");
+               e->c.d.any_mute ? " as seen from this host" : "");
     for (unsigned k = 0; k < e->n_nodes; k++)
         printf("If storage node %" PRIu64 " (%" PRIu64 " chunk%s) failed now: %s\n", e->nodes[k].node, e->nodes[k].chunks,
                plural(e->nodes[k].chunks), explain_fate(&e->nodes[k]));
