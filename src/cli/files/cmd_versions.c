@@ -402,11 +402,14 @@ static int restore(struct versions *v, const char *path, bool json)
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
     if (!there || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
-    if (r == 0 && json)
-        json_print_line(json_pack("{s:f}", "restored", (double)((one->at + NS_PER_MS / 2) / NS_PER_MS) / 1e3));
-    else if (r == 0)
+    if (r == 0 && json) {
+        uint64_t ms = (one->at + NS_PER_MS / 2) / NS_PER_MS;
+
+        json_print_line(json_pack("{s:f}", "restored", (double)ms / 1e3));
+    } else if (r == 0) {
         printf("Restored %s to its version of %s%s\n", cli_quote(path), format_time(one->at, at),
                there && v->keep ? "; the replaced version is in the trash" : "");
+    }
     return r;
 }
 
