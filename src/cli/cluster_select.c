@@ -10,7 +10,7 @@
  * --key always names the key. Otherwise this machine's own key is preferred to that of the mount, because a server's key allows more
  * than the key of a mount on that server. It must be readable, and its configuration must name the mount's servers or they must accept it.
  *
- * tool_cluster_open() makes this choice, and unless --servers is given, lets cluster_known_servers.c follow servers that have moved.
+ * tool_cluster_select() makes this choice. Unless --servers is given, cluster_known_servers.c then follows servers that have moved.
  * tool_check_config() implements --check-config for commands that otherwise need no configuration.
  */
 #include <errno.h>
@@ -125,15 +125,6 @@ bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_membe
     if (*ret_status)
         return false;
     return named || err || !mount.servers[0] ? tool_members_open(cli, servers, m, ret_status) : open_mount(cli, &mount, m, ret_status);
-}
-
-bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
-{
-    if (!tool_cluster_select(cli, servers, m, ret_status))
-        return false;
-    if (!servers)
-        tool_cluster_follow(m);
-    return true;
 }
 
 int tool_check_config(struct cli *cli)

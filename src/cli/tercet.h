@@ -16,8 +16,6 @@
  * Returns false after printing the reason; exit with *@ret_status then. The caller ends with tool_members_fini().
  */
 TC_MUST_CHECK bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
-/* The same, followed by tool_cluster_follow() unless @servers is given. */
-TC_MUST_CHECK bool tool_cluster_open(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 /* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
 void tool_cluster_follow(struct tool_members *m);
 /* cluster_select.c: carries out --check-config. Returns the exit status. */
@@ -37,9 +35,9 @@ int stores_map_for_restore(const struct cli *cli, struct env *env, const struct 
 /* The newest map that the storage nodes have, which is empty if none responds. The caller ends with map_free(). */
 struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster);
 /* cmd_meta_recover.c. Returns an exit status. */
-int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement);
+int meta_recover(const struct context *c, bool sure, enum placement placement);
 /* The same for `tercet recover`, which has made the checks, shown the plan and stopped the server. */
-int meta_recover_stopped(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node);
+int meta_recover_stopped(const struct context *c, const struct config_node *node);
 
 /* cmd_key.c: a key file, which only its owner can read. @anew: it may be there already. 0, or an exit status: what is wrong is said. */
 int key_write(const struct cli *cli, const char *path, const char *text, bool anew);
@@ -48,13 +46,10 @@ int key_write(const struct cli *cli, const char *path, const char *text, bool an
 #define TRASH_DEFAULT 86400u /* of new filesystems */
 TC_MUST_CHECK int trash_keep_read(const struct cli *cli, const char *text, uint64_t *ret_seconds);
 
-/* cmd_format.c: who is to speak without a key in the new cluster of @c (enum plaintext). 0, or an exit status: that must be said. */
-int format_plaintext(const struct cli *cli, const struct config *c, bool plaintext, uint32_t *ret);
-/* cmd_format.c: steps of making a group. Return 0 or an exit status; what is wrong is said. */
-int format_check_members(const struct cli *cli, struct env *env, struct tool_members *m, char **ret_begun);
-int format_genesis_begun(const struct cli *cli, const struct tool_members *m, const char *hex, struct wire_arena *arena,
-                         struct genesis *g);
-/* Says that member @i did not tell its state. Returns the exit status. */
-int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i);
-int format_send(const struct cli *cli, struct env *env, struct tool_members *m, const struct genesis *g);
-int format_wait_leader(const struct cli *cli, struct env *env, struct tool_members *m);
+/* cmd_format.c: the steps that `tercet meta load` shares. Each returns 0, or an exit status after printing the reason. */
+/* Decodes the genesis that a server reports in @hex, which must list the servers of @c. The strings of @g are in c->arena. */
+int format_genesis_begun(struct context *c, const char *hex, struct genesis *g);
+/* Reports that server @i did not respond. */
+int format_member_silent(struct context *c, const struct tool_status *s, unsigned i);
+/* Formats the servers of @c with @g, and waits for a leader. If @g lists no servers, it gets those. */
+int format_servers(struct context *c, struct genesis g);

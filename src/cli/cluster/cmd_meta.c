@@ -76,7 +76,7 @@ static int move(struct context *c, const struct meta_change_req *body, const cha
     struct meta_status own;
     bool there;
 
-    if (!leader_find(c->env, &c->members, NULL, &c->reply.found))
+    if (!context_search(c, NULL))
         return no_leader(c);
     listed = status_find_member(&context_leader(c)->group, body->member);
     if (!listed)
@@ -142,12 +142,12 @@ static int check_restore(struct context *c)
 
 static int load(struct context *c)
 {
-    return meta_load_file(c->cli, c->env, &c->members, c->cli->args[0], placement_chosen(), as_dumped);
+    return meta_load_file(c, c->cli->args[0], placement_chosen(), as_dumped);
 }
 
 static int recover(struct context *c)
 {
-    return meta_recover(c->cli, c->env, &c->members, c->daemon.id, sure, placement_chosen());
+    return meta_recover(c, sure, placement_chosen());
 }
 
 static const struct cli_option options[] = {

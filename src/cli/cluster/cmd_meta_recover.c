@@ -18,8 +18,7 @@
 #include "meta/replica/replica.h"
 
 /* Refuses if the cluster has a quorum. @s and @fsm, which may both be NULL, are the survivor's own knowledge of it. */
-static int quorum_is_lost(const struct cli *cli, struct env *env, const struct config *config, const struct replica_status *s,
-                          const struct fsm *fsm)
+static int quorum_is_lost(const struct context *c, const struct replica_status *s, const struct fsm *fsm)
 {
     struct running running = {.cluster = s ? s->cluster : 0};
     uint32_t n_members = 0, n_stores = 0;
@@ -27,11 +26,11 @@ static int quorum_is_lost(const struct cli *cli, struct env *env, const struct c
     const struct fsm_store *stores = fsm ? fsm_stores(fsm, &n_stores) : NULL;
     int status;
 
-    running_add_config(&running, config);
+    running_add_config(&running, c->members.config);
     running_add_state(&running, members, n_members, stores, n_stores);
     for (unsigned i = 0; s && i < s->n_peers; i++)
         running_add_server(&running, s->peers[i].endpoint);
-    status = running_refuse_quorum(&running, cli, env, config->n_metas);
+    status = running_refuse_quorum(&running, c->cli, c->env, c->members.config->n_metas);
     running_fini(&running);
     return status;
 }
@@ -48,7 +47,7 @@ struct ahead {
 };
 
 /* The store behind the log: is it whole, of which cluster, how far? */
-static int store_look(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
+static int store_look(const struct context *c, const char *dir, const char *path,
                       const struct replica_status *s, uint64_t *ret_applied, struct ahead *ahead)
 {
     const struct genesis *g;
@@ -60,16 +59,16 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         r = fsm_open(kv, &fsm);
     if (r < 0) {
         kv_close(kv);
-        return cli_fail(cli, FAIL_CORRUPT, "%s: this server's database is corrupt or incomplete: %s; nothing was changed", cli_quote(dir),
-                        tc_strerror(r));
+        return cli_fail(c->cli, FAIL_CORRUPT, "%s: this server's database is corrupt or incomplete: %s; nothing was changed",
+                        cli_quote(dir), tc_strerror(r));
     }
     g = fsm_genesis(fsm);
-    if (g && !config_name_is(config, g->name.p, g->name.n))
-        status = cli_fail(cli, FAIL_CONFIG, "%s belongs to cluster %s; nothing was changed", cli_quote(dir),
+    if (g && !config_name_is(c->members.config, g->name.p, g->name.n))
+        status = cli_fail(c->cli, FAIL_CONFIG, "%s belongs to cluster %s; nothing was changed", cli_quote(dir),
                           cli_quote_n(g->name.p, g->name.n));
     *ret_applied = fsm_applied(fsm);
     if (status == 0)
-        status = quorum_is_lost(cli, env, config, s, fsm);
+        status = quorum_is_lost(c, s, fsm);
     if (status == 0) { /* The database is still empty if the server has never written a checkpoint. */
         struct older_state o = {.cluster = ahead->cluster, .map_epoch = fsm_map_epoch(fsm), .placement = ahead->placement};
 
@@ -77,9 +76,9 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
         o.replicas = fsm_fewest_replicas(fsm);
         ahead->term_floor = fsm_term_floor(fsm);
         buf_unref(ahead->map);
-        status = stores_map_for_restore(cli, env, config, &o, &ahead->map);
+        status = stores_map_for_restore(c->cli, c->env, c->members.config, &o, &ahead->map);
         ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
-        ahead->age = g ? env_realtime(env) - MIN(env_realtime(env), fsm_clock(fsm)) : 0;
+        ahead->age = g ? env_realtime(c->env) - MIN(env_realtime(c->env), fsm_clock(fsm)) : 0;
         ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);
     }
     fsm_close(fsm);
@@ -91,15 +90,15 @@ static int store_look(const struct cli *cli, struct env *env, const struct confi
  * If the storage nodes can make a state with entries that this server lacks, it is put into a database at @path, and *@ret_at is its
  * position (PROTOCOL 17.8). The server's database may not show its last restore yet, but the leap in its term does.
  */
-static int newer_state_make(const struct cli *cli, struct env *env, const struct config *config, const char *dir, const char *path,
+static int newer_state_make(const struct context *c, const char *dir, const char *path,
                             const struct replica *r, const struct ahead *ahead, struct backup_info *ret_at)
 {
     uint64_t term = replica_term_at(r, replica_last(r)), floor = MAX(ahead->term_floor, term - MIN(term, (uint64_t)MAP_LEAP / 2));
-    struct saved_metadata saved = {.cli = cli, .env = env, .cluster = ahead->cluster};
+    struct saved_metadata saved = {.cli = c->cli, .env = c->env, .cluster = ahead->cluster};
     const struct saved_backup *backup = NULL;
     struct backup_info at = {0};
     struct dump_input in = {0};
-    int status = saved_survey(&saved, config, NULL);
+    int status = saved_survey(&saved, c->members.config, NULL);
     struct shipped_log newest = saved_newest(&saved);
 
     if (status == 0 && replica_lacks(r, floor, &newest.last, newest.sum)) {
@@ -110,7 +109,7 @@ static int newer_state_make(const struct cli *cli, struct env *env, const struct
             *ret_at = at;
             saved_note_gap(&saved, &at);
         } else if (status == 0) {
-            cli_note(cli, "the storage nodes know of changes that this server lacks, but they cannot be restored, because a backup or a "
+            cli_note(c->cli, "the storage nodes know of changes that this server lacks, but they cannot be restored, because a backup or a "
                      "part of the log is corrupt or on a missing disk");
         }
     }
@@ -120,7 +119,7 @@ static int newer_state_make(const struct cli *cli, struct env *env, const struct
 }
 
 /* Reopens *@r with the database at @path in the place of its own. */
-static int newer_state_adopt(const struct cli *cli, struct env *env, const struct replica_config *rc, const char *path,
+static int newer_state_adopt(const struct context *c, const struct replica_config *rc, const char *path,
                              const struct backup_info *at, struct replica **r)
 {
     char why[512] = "";
@@ -128,8 +127,8 @@ static int newer_state_adopt(const struct cli *cli, struct env *env, const struc
 
     *r = replica_close(*r);
     if (err == 0)
-        err = replica_open(env, rc, why, sizeof why, r);
-    return err < 0 ? cli_fail(cli, failure_of(err), "cannot write to %s: %s", cli_quote(rc->dir), why[0] ? why : tc_strerror(err)) : 0;
+        err = replica_open(c->env, rc, why, sizeof why, r);
+    return err < 0 ? cli_fail(c->cli, failure_of(err), "cannot write to %s: %s", cli_quote(rc->dir), why[0] ? why : tc_strerror(err)) : 0;
 }
 
 struct written {
@@ -179,8 +178,7 @@ static void say_what(const struct replica_status *s, uint32_t id, const char *di
 
 enum mode { SHOW, SHOW_AND_WRITE, WRITE /* for `tercet recover` */ };
 
-static int recover_open(const struct cli *cli, struct env *env, const struct config *config,
-                        const struct config_node *node, enum mode mode, enum placement placement)
+static int recover_open(const struct context *c, const struct config_node *node, enum mode mode, enum placement placement)
 {
     static const struct replica_ops none;
     struct replica_peer self = {node->id, node->endpoint};
@@ -191,43 +189,43 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     struct backup_info newer = {0};
     uint64_t applied = 0, ignored = 0;
     char why[512] = "", when[TIME_TEXT], *path;
-    int status, err = replica_open(env, &rc, why, sizeof why, &r);
+    int status, err = replica_open(c->env, &rc, why, sizeof why, &r);
 
     if (err < 0)
-        return cli_fail(cli, failure_of(err), "%s", why[0] ? why : tc_strerror(err));
+        return cli_fail(c->cli, failure_of(err), "%s", why[0] ? why : tc_strerror(err));
     replica_get_status(r, &s);
     ahead.cluster = s.cluster;
     if (!s.formatted)
-        status = cli_fail(cli, FAIL_REFUSED, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
+        status = cli_fail(c->cli, FAIL_REFUSED, "%s: this metadata server was never formatted; nothing was changed", cli_quote(node->data));
     else
-        status = store_look(cli, env, config, node->data, replica_kv_path(r), &s, &applied, &ahead);
+        status = store_look(c, node->data, replica_kv_path(r), &s, &applied, &ahead);
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
-        status = cli_fail(cli, FAIL_CORRUPT, "%s: the log and the database are inconsistent with each other; nothing was changed",
+        status = cli_fail(c->cli, FAIL_CORRUPT, "%s: the log and the database are inconsistent with each other; nothing was changed",
                           cli_quote(node->data));
     path = tc_asprintf("%s/replay", node->data);
     if (status == 0)
-        status = newer_state_make(cli, env, config, node->data, path, r, &ahead, &newer);
+        status = newer_state_make(c, node->data, path, r, &ahead, &newer);
     if (status == 0 && newer.index)
-        status = store_look(cli, env, config, node->data, path, &s, &ignored, &ahead);
+        status = store_look(c, node->data, path, &s, &ignored, &ahead);
     if (status == 0 && newer.index)
-        cli_note(cli, "the backup and the log on the storage nodes are newer than this server, so the recovery continues from their state "
-                 "of %s (log entry %" PRIu64 ")", format_time(newer.time, when), newer.index);
+        cli_note(c->cli, "the backup and the log on the storage nodes are newer than this server, so the recovery continues from their "
+                 "state of %s (log entry %" PRIu64 ")", format_time(newer.time, when), newer.index);
     if (status == 0 && !ahead.knows_deletions)
-        cli_note(cli, "the cluster is below feature level 19, so snapshots that were deleted after this server's last update reappear "
+        cli_note(c->cli, "the cluster is below feature level 19, so snapshots that were deleted after this server's last update reappear "
                  "with the wrong content; delete them again after the recovery");
     if (status == 0 && mode != WRITE) {
         say_what(&s, node->id, node->data, applied);
         if (mode == SHOW)
-            status = cli_fail(cli, FAIL_UNCONFIRMED, "nothing was changed. To proceed, add --yes-i-lose-data");
+            status = cli_fail(c->cli, FAIL_UNCONFIRMED, "nothing was changed. To proceed, add --yes-i-lose-data");
     }
     if (status == 0 && newer.index)
-        status = newer_state_adopt(cli, env, &rc, path, &newer, &r);
-    (void)!vfs_tree_remove(env_vfs(env), path); /* If this fails, the next run tries again. */
+        status = newer_state_adopt(c, &rc, path, &newer, &r);
+    (void)!vfs_tree_remove(env_vfs(c->env), path); /* If this fails, the next run tries again. */
     free(path);
     if (status == 0) {
-        err = recover_write(env, r, &ahead, LEVEL_SAFEGUARDS);
+        err = recover_write(c->env, r, &ahead, LEVEL_SAFEGUARDS);
         if (err < 0)
-            status = cli_fail(cli, failure_of(err), "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
+            status = cli_fail(c->cli, failure_of(err), "cannot write to %s: %s", cli_quote(node->data), tc_strerror(err));
         else if (mode != WRITE)
             printf("\n"
                    "Recovery is complete. Start `tercet-meta --id=%" PRIu32 "`, which becomes the leader. Then restore redundancy: start "
@@ -241,37 +239,36 @@ static int recover_open(const struct cli *cli, struct env *env, const struct con
     return status;
 }
 
-static int recover_locked(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node,
-                          enum mode mode, enum placement placement)
+static int recover_locked(const struct context *c, const struct config_node *node, enum mode mode, enum placement placement)
 {
     char *path = tc_asprintf("%s/lock", node->data);
     struct vfs_file *lock = NULL;
-    int status, r = vfs_lock(env_vfs(env), path, &lock);
+    int status, r = vfs_lock(env_vfs(c->env), path, &lock);
 
     free(path);
-    if (r < 0 && quorum_is_lost(cli, env, config, NULL, NULL) != 0)
+    if (r < 0 && quorum_is_lost(c, NULL, NULL) != 0)
         return CLI_FAILED;
     if (r == -TC_E_LOCKED_DIR)
-        return cli_fail(cli, FAIL_REFUSED, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
+        return cli_fail(c->cli, FAIL_REFUSED, "%s is in use; stop tercet-meta first. Nothing was changed", cli_quote(node->data));
     if (r < 0)
-        return cli_fail(cli, failure_of(r), "%s: %s", node->data, tc_strerror(r));
-    status = recover_open(cli, env, config, node, mode, placement);
+        return cli_fail(c->cli, failure_of(r), "%s: %s", node->data, tc_strerror(r));
+    status = recover_open(c, node, mode, placement);
     vfs_close(lock);
     return status;
 }
 
-int meta_recover_stopped(const struct cli *cli, struct env *env, const struct config *config, const struct config_node *node)
+int meta_recover_stopped(const struct context *c, const struct config_node *node)
 {
-    return recover_locked(cli, env, config, node, WRITE, PLACEMENT_NODES);
+    return recover_locked(c, node, WRITE, PLACEMENT_NODES);
 }
 
-int meta_recover(const struct cli *cli, struct env *env, struct tool_members *m, uint32_t id, bool sure, enum placement placement)
+int meta_recover(const struct context *c, bool sure, enum placement placement)
 {
-    const struct config_node *node = config_meta(m->config, id);
+    const struct config_node *node = config_meta(c->members.config, c->daemon.id);
 
     if (!node)
-        return cli_usage_error(cli, "recover requires --id=N, where [meta.N] is a section of %s", cli_quote(cli->config_path));
-    if (config_unresolved(m->config, "meta", id, NULL))
-        return cli_fail(cli, FAIL_CONFIG, "%s", config_unresolved(m->config, "meta", id, NULL));
-    return recover_locked(cli, env, m->config, node, sure ? SHOW_AND_WRITE : SHOW, placement);
+        return cli_usage_error(c->cli, "recover requires --id=N, where [meta.N] is a section of %s", cli_quote(c->cli->config_path));
+    if (config_unresolved(c->members.config, "meta", c->daemon.id, NULL))
+        return cli_fail(c->cli, FAIL_CONFIG, "%s", config_unresolved(c->members.config, "meta", c->daemon.id, NULL));
+    return recover_locked(c, node, sure ? SHOW_AND_WRITE : SHOW, placement);
 }

@@ -143,22 +143,19 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
 static int watch(struct node_cmd *c, enum node_action verb)
 {
     struct node_progress p = {.node = c->node, .verb = verb};
-    bool ended = false;
     int status = 0;
 
     c->watching = true;
-    while (!ended) {
+    for (;;) {
         struct leader_search search = {.limits = {env_now(c->x->env) + WATCH_OUTAGE_MS * NS_PER_MS, WATCH_OUTAGE_MS}};
-        struct tool_status s;
 
         usleep(POLL_MS * 1000);
-        if (!leader_find(c->x->env, &c->x->members, &search, &s))
-            status = cli_fail(c->x->cli, FAIL_NO_LEADER, "the metadata cluster has lost its leader; the operation resumes automatically "
-                              "once a new one is elected");
-        ended = status || look(c, &p, tool_leader(&s), &status);
-        tool_status_fini(&s);
+        if (!context_search(c->x, &search))
+            return cli_fail(c->x->cli, FAIL_NO_LEADER, "the metadata cluster has lost its leader; the operation resumes automatically "
+                            "once a new one is elected");
+        if (look(c, &p, context_leader(c->x), &status))
+            return status;
     }
-    return status;
 }
 
 /* ---- the command line ---- */
@@ -189,11 +186,9 @@ static int change(struct context *context)
 
 static int move_journal(struct context *c)
 {
-    setup.cli = c->cli;
-    setup.json = c->json;
     setup.fast_option = strcmp(c->cli->args[1], "none") == 0 ? NULL : c->cli->args[1];
     fast.node = c->daemon.id;
-    return tell(&(struct node_cmd){.x = c, .node = fast.node}, node_fast(&setup, &fast));
+    return tell(&(struct node_cmd){.x = c, .node = fast.node}, node_fast(c, &setup, &fast));
 }
 
 static const struct cli_option options[] = {

@@ -27,7 +27,7 @@
 
 struct recover {
     struct setup s;
-    struct tool_members m;
+    struct context *c;
     const struct config_node *own; /* the metadata server of this host, or NULL */
     bool sure;
     bool resumed; /* an earlier run was interrupted */
@@ -51,7 +51,7 @@ struct recover {
 static const struct meta_status *own_status(const struct recover *r, const struct tool_status *s)
 {
     for (unsigned i = 0; r->own && i < s->n; i++) {
-        if (r->m.ids[i] == r->own->id && s->servers[i].formatted)
+        if (r->c->members.ids[i] == r->own->id && s->servers[i].formatted)
             return &s->servers[i];
     }
     return meta_status_none();
@@ -83,7 +83,7 @@ static bool is_outdated(const struct tool_status *s)
 /* Without a leader that serves requests, this host's metadata server must be the only one that responds. */
 static int survivor_check(const struct recover *r, const struct tool_status *s, const struct meta_status *own)
 {
-    const struct cli *cli = r->s.cli;
+    const struct cli *cli = r->c->cli;
     uint32_t other = 0, best = 0, up = 0;
     const struct meta_status *newest = own;
 
@@ -91,10 +91,10 @@ static int survivor_check(const struct recover *r, const struct tool_status *s, 
         if (!s->servers[i].formatted)
             continue;
         up++;
-        other = &s->servers[i] == own ? other : r->m.ids[i];
+        other = &s->servers[i] == own ? other : r->c->members.ids[i];
         if (!newest->present || more_recent(&s->servers[i], newest)) {
             newest = &s->servers[i];
-            best = r->m.ids[i];
+            best = r->c->members.ids[i];
         }
     }
     if (!is_outdated(s) && (s->leader >= 0 || own->leader || (other && 2 * up > s->n)))
@@ -124,8 +124,8 @@ static json_t *server_json(uint32_t id, const char *endpoint)
 /* For the plan only. The recovery itself compares the stopped server's log with the nodes. */
 static int assess_saved(struct recover *r, uint64_t cluster)
 {
-    struct saved_metadata saved = {.cli = r->s.cli, .env = r->s.env, .cluster = cluster};
-    int status = saved_survey(&saved, r->m.config, NULL);
+    struct saved_metadata saved = {.cli = r->c->cli, .env = r->s.env, .cluster = cluster};
+    int status = saved_survey(&saved, r->c->members.config, NULL);
 
     r->saved_until = saved_newest(&saved).last.time;
     saved_metadata_fini(&saved);
@@ -141,15 +141,15 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
     if (status == 0 && r->own) {
         json_t *abandoned = json_array();
 
-        for (unsigned i = 0; i < r->m.n; i++) {
-            if (r->m.ids[i] != r->own->id)
-                json_array_append_new(abandoned, server_json(r->m.ids[i], r->m.endpoints[i]));
+        for (unsigned i = 0; i < r->c->members.n; i++) {
+            if (r->c->members.ids[i] != r->own->id)
+                json_array_append_new(abandoned, server_json(r->c->members.ids[i], r->c->members.endpoints[i]));
         }
         json_decref(r->metadata);
         r->metadata = json_pack("{s:I,s:o}", "survivor", (json_int_t)r->own->id, "abandoned", abandoned);
         snprintf(r->endpoint, sizeof r->endpoint, "%s", r->own->endpoint);
         (void)status_cluster_id(own, cluster);
-        r->map = stores_newest_map(r->s.env, r->m.config, map_cluster_tag(cluster));
+        r->map = stores_newest_map(r->s.env, r->c->members.config, map_cluster_tag(cluster));
         status = assess_saved(r, map_cluster_tag(cluster));
     }
     return status;
@@ -157,23 +157,16 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
 
 static void leader_map(struct recover *r)
 {
-    struct leader_request req = {.type = MSG_MAP_GET, .body = &(struct map_get_req){0}};
-    struct leader_reply reply;
-
     r->map = map_new();
-    if (leader_ask(r->s.env, &r->m, &req, &reply) == 0)
-        (void)rpc_apply_map(&reply.answer, r->map); /* otherwise it stays empty */
-    leader_reply_fini(&reply);
+    if (context_ask(r->c, &(struct leader_request){.type = MSG_MAP_GET, .body = &(struct map_get_req){0}}, NULL) == 0)
+        (void)rpc_apply_map(&r->c->reply.answer, r->map); /* otherwise it stays empty */
 }
 
 static bool await_leader(struct recover *r, struct leader_limits limits)
 {
-    struct tool_status s;
-
-    r->has_leader = leader_find(r->s.env, &r->m, &(struct leader_search){.limits = limits}, &s);
+    r->has_leader = context_search(r->c, &(struct leader_search){.limits = limits});
     if (r->has_leader)
-        snprintf(r->endpoint, sizeof r->endpoint, "%s", r->m.endpoints[s.leader]);
-    tool_status_fini(&s);
+        snprintf(r->endpoint, sizeof r->endpoint, "%s", r->c->members.endpoints[r->c->reply.found.leader]);
     return r->has_leader;
 }
 
@@ -182,14 +175,14 @@ static void servers_ask(struct recover *r, struct tool_status *ret)
 {
     struct running running = {0};
 
-    tool_status_ask(r->s.env, &r->m, PROBE_MS, ret);
+    tool_status_ask(r->s.env, &r->c->members, PROBE_MS, ret);
     if (ret->leader >= 0)
         return;
-    running_add_members(&running, &r->m);
-    running_search(&running, r->s.cli, r->s.env);
-    if (running_learn(&running, &r->m)) {
+    running_add_members(&running, &r->c->members);
+    running_search(&running, r->c->cli, r->s.env);
+    if (running_learn(&running, &r->c->members)) {
         tool_status_fini(ret);
-        tool_status_ask(r->s.env, &r->m, PROBE_MS, ret);
+        tool_status_ask(r->s.env, &r->c->members, PROBE_MS, ret);
     }
     running_fini(&running);
 }
@@ -269,7 +262,7 @@ static bool is_lost(const struct recover *r, uint64_t store)
 /* The operator must have named exactly the nodes that do not respond, so that none is abandoned that failed after the plan was shown. */
 static int named_check(const struct recover *r)
 {
-    const struct cli *cli = r->s.cli;
+    const struct cli *cli = r->c->cli;
     unsigned found = 0, up = 0;
 
     for (uint32_t i = 0; i < r->map->n_stores; i++) {
@@ -315,7 +308,7 @@ static int assess(struct recover *r)
     if (status != 0)
         return status;
     if (!r->map || !r->map->pgs)
-        return cli_fail(r->s.cli, FAIL_UNREACHABLE, "cannot get the cluster map; start the surviving storage nodes, then run this command "
+        return cli_fail(r->c->cli, FAIL_UNREACHABLE, "cannot get the cluster map; start the surviving storage nodes, then run this command "
                         "again");
     find_lost(r);
     r->risks = tc_calloc(r->map->pg_count, 1);
@@ -357,7 +350,7 @@ static json_t *command_json(const struct recover *r, const json_t *nodes)
 
     ASSERT(f);
     fputs("tercet recover", f);
-    if (r->s.cli->config_given)
+    if (r->c->cli->config_given)
         fprintf(f, " --config=%s", cli_quote(r->s.conf));
     if (strcmp(r->s.state, SETUP_STATE) != 0)
         fprintf(f, " --state=%s", cli_quote(r->s.state));
@@ -385,7 +378,7 @@ static int report_make(struct recover *r, json_t **report)
                         "metadata", r->metadata, "lost_nodes", nodes, "placement_groups", "total", (json_int_t)r->map->pg_count,
                         "without_quorum", (json_int_t)r->without_quorum, "without_replica", (json_int_t)r->without_replica, "write_quorum",
                         (json_int_t)r->map->w);
-    status = recover_list_files(r->s.cli, r->s.env, r->endpoint, (struct wire_bin){r->risks, r->map->pg_count}, *report);
+    status = recover_list_files(r->c, r->endpoint, (struct risk_scan_req){.pgs = {r->risks, r->map->pg_count}}, *report);
     if (!r->has_leader) {
         json_t *own = json_object_get(*report, "known_until"), *saved = json_time(r->saved_until);
         bool newer = r->saved_until && strcmp(json_string_value(saved), json_text(*report, "known_until", "")) > 0; /* Both are in UTC. */
@@ -428,12 +421,12 @@ static int recover_metadata(struct recover *r)
 
     if (status != 0)
         return status;
-    status = meta_recover_stopped(r->s.cli, r->s.env, r->m.config, r->own);
+    status = meta_recover_stopped(r->c, r->own);
     started = setup_start(&r->s, "meta", r->own->id);
     if (status != 0 || started != 0)
         return CLI_FAILED;
     if (!await_leader(r, (struct leader_limits){env_now(r->s.env) + RESTART_MS * NS_PER_MS, RESTART_MS}))
-        return cli_fail(r->s.cli, FAIL_NO_LEADER, "metadata server %" PRIu32 " has not become the leader; check its log, then run this "
+        return cli_fail(r->c->cli, FAIL_NO_LEADER, "metadata server %" PRIu32 " has not become the leader; check its log, then run this "
                         "command again", r->own->id);
     return 0;
 }
@@ -442,17 +435,15 @@ static int abandon_nodes(struct recover *r)
 {
     struct leader_request req = {.type = MSG_ABANDON_NODES, .body = &(struct abandon_nodes){r->lost},
                                  .search.limits.until = env_now(r->s.env) + RESTART_MS * NS_PER_MS};
-    struct leader_reply reply;
-    int err = leader_ask(r->s.env, &r->m, &req, &reply);
+    int err = context_ask(r->c, &req, NULL);
 
-    leader_reply_fini(&reply);
     if (err == -TC_E_BUSY)
-        return cli_fail(r->s.cli, FAIL_REFUSED, "one of the storage nodes still sends heartbeats, so none was abandoned; see `tercet "
+        return cli_fail(r->c->cli, FAIL_REFUSED, "one of the storage nodes still sends heartbeats, so none was abandoned; see `tercet "
                         "status`");
     if (err == -TC_E_VERSION)
-        return cli_fail(r->s.cli, FAIL_TOO_OLD, "a server runs an older version, or a metadata server is down; restart the daemons with "
+        return cli_fail(r->c->cli, FAIL_TOO_OLD, "a server runs an older version, or a metadata server is down; restart the daemons with "
                         "this version, remove lost metadata servers with `tercet meta remove`, then run this command again");
-    return err < 0 ? cli_fail(r->s.cli, failure_of(err), "cannot abandon the storage nodes: %s; run this command again",
+    return err < 0 ? cli_fail(r->c->cli, failure_of(err), "cannot abandon the storage nodes: %s; run this command again",
                               tc_strerror(err)) : 0;
 }
 
@@ -460,13 +451,13 @@ static int report_renew(struct recover *r, json_t **report)
 {
     int status = report_make(r, report);
 
-    return status != 0 ? status : recover_report_save(r->s.cli, r->s.state, *report);
+    return status != 0 ? status : recover_report_save(r->c->cli, r->s.state, *report);
 }
 
 static int report_complete(struct recover *r, json_t *report)
 {
     json_object_set_new(report, "complete", json_true());
-    return recover_report_save(r->s.cli, r->s.state, report);
+    return recover_report_save(r->c->cli, r->s.state, report);
 }
 
 static int carry_out(struct recover *r, json_t **report)
@@ -483,7 +474,7 @@ static int carry_out(struct recover *r, json_t **report)
     if (status == 0 && r->without_quorum)
         status = abandon_nodes(r);
     if (status == 0)
-        json_object_set_new(*report, "salvage", salvage_report(r->s.cli, r->s.env, &r->m));
+        json_object_set_new(*report, "salvage", salvage_report(r->c));
     return status != 0 ? status : report_complete(r, *report);
 }
 
@@ -566,7 +557,7 @@ static int named_parse(struct recover *r, const char *list)
         struct daemon_name node;
 
         if (!daemon_name_parse(cli_keep(tc_asprintf("%.*s", (int)n, at)), DAEMON_STORAGE, &node) || r->n_named == NAMED_MAX)
-            return cli_usage_error(r->s.cli, "invalid --lost=%s: expected storage node IDs, such as 2,3", cli_quote(list));
+            return cli_usage_error(r->c->cli, "invalid --lost=%s: expected storage node IDs, such as 2,3", cli_quote(list));
         if (!is_named(r, node.id))
             r->named[r->n_named++] = node.id;
         at = at[n] ? at + n + 1 : NULL;
@@ -576,20 +567,20 @@ static int named_parse(struct recover *r, const char *list)
 
 static int find_own(struct recover *r)
 {
-    const struct config *c = r->m.config;
+    const struct config *c = r->c->members.config;
 
     if (!c)
-        return cli_fail(r->s.cli, FAIL_CONFIG, "this host is not a server of the cluster; run this command on one");
+        return cli_fail(r->c->cli, FAIL_CONFIG, "this host is not a server of the cluster; run this command on one");
     for (uint32_t i = 0; i < c->n_metas && !r->own; i++) {
         if (r->id ? c->metas[i].id == r->id : setup_endpoint_local(c->metas[i].endpoint))
             r->own = &c->metas[i];
     }
     if (r->id && !r->own)
-        return cli_usage_error(r->s.cli, "%s has no section [meta.%" PRIu64 "]", cli_quote(r->s.cli->config_path), r->id);
+        return cli_usage_error(r->c->cli, "%s has no section [meta.%" PRIu64 "]", cli_quote(r->c->cli->config_path), r->id);
     return 0;
 }
 
-static struct recover state;
+static struct recover state; /* What it holds lasts until the process exits. */
 static const char *lost_nodes, *survivor;
 
 static int start(struct context *c)
@@ -597,24 +588,18 @@ static int start(struct context *c)
     struct recover *r = &state;
     int status = survivor && strcmp(survivor, "0") != 0 ? daemon_name_read(c->cli, survivor, DAEMON_META, &c->daemon) : 0;
 
-    r->s.cli = c->cli;
-    r->s.json = c->json;
+    r->c = c;
     r->s.dry = !r->sure;
     r->id = c->daemon.id;
     if (status == 0)
         status = named_parse(r, lost_nodes);
-    if (status != 0 || !tool_cluster_open(c->cli, NULL, &r->m, &status))
-        return status;
-    status = find_own(r);
     if (status == 0)
-        status = setup_begin(&r->s);
+        status = context_connect(c, NEEDS_CLUSTER);
     if (status == 0)
-        status = run(r);
-    assessment_clear(r);
-    json_decref(r->metadata);
-    setup_end(&r->s);
-    tool_members_fini(&r->m);
-    return status;
+        status = find_own(r);
+    if (status == 0)
+        status = setup_begin_command(&r->s, c);
+    return status ? status : run(r);
 }
 
 static const struct cli_option options[] = {

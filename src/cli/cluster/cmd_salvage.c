@@ -22,49 +22,48 @@ static bool state_is(const json_t *report, const char *state)
     return strcmp(json_text(report, "state", ""), state) == 0;
 }
 
-/* Waits for as long as the comparison makes progress, and returns the leader's last answers in @s. */
-static void comparison_await(struct env *env, struct tool_members *m, struct tool_status *s)
+/* Waits for as long as the comparison makes progress. The leader's last answers are in c->reply.found. */
+static void comparison_await(struct context *c)
 {
     uint64_t steps = UINT64_MAX, progress_at = 0;
 
-    while (leader_find(env, m, NULL, s)) {
-        const struct status_salvage *now = &tool_leader(s)->salvage;
+    while (context_search(c, NULL)) {
+        const struct status_salvage *now = &context_leader(c)->salvage;
 
         if (now->steps != steps)
-            progress_at = env_now(env);
+            progress_at = env_now(c->env);
         steps = now->steps;
-        if (now->state != RESTORE_COMPARING || env_now(env) - progress_at > (now->has.blocked ? BLOCKED_NS : STALLED_NS))
+        if (now->state != RESTORE_COMPARING || env_now(c->env) - progress_at > (now->has.blocked ? BLOCKED_NS : STALLED_NS))
             return;
-        tool_status_fini(s);
-        rpc_pause(env, POLL_MS);
+        rpc_pause(c->env, POLL_MS);
     }
 }
 
-json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m)
+json_t *salvage_report(struct context *c)
 {
     const struct status_salvage *found;
-    struct tool_status s;
+    const struct tool_status *s = &c->reply.found;
     json_t *report;
 
-    comparison_await(env, m, &s);
-    found = &tool_leader(&s)->salvage;
-    report = json_pack("{s:s,s:s*,s:[],s:i}", "state", s.leader < 0 ? "unknown" : found->present ? found->state_text : "none", "blocked",
-                       s.leader < 0 ? tool_no_leader(&s) : NULL, "files", "deleted_files", 0);
+    comparison_await(c);
+    found = &tool_leader(s)->salvage;
+    report = json_pack("{s:s,s:s*,s:[],s:i}", "state", s->leader < 0 ? "unknown" : found->present ? found->state_text : "none", "blocked",
+                       s->leader < 0 ? tool_no_leader(s) : NULL, "files", "deleted_files", 0);
     STATUS_PASS_ON(report, found, generation);
     STATUS_PASS_ON(report, found, blocked);
-    if ((found->deleted_files || found->files || found->saved) && salvage_list_files(cli, env, m->endpoints[s.leader], report) != 0)
+    if ((found->deleted_files || found->files || found->saved) &&
+        recover_list_files(c, c->members.endpoints[s->leader], (struct risk_scan_req){.salvage = true}, report) != 0)
         json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));
     json_object_set_new(report, "deleted_files", json_integer((json_int_t)(found->deleted_files + json_u64(report, "deleted_files", 0))));
-    tool_status_fini(&s);
     return report;
 }
 
-void salvage_finish(const struct cli *cli, struct env *env, struct tool_members *m)
+void salvage_finish(struct context *c)
 {
     json_t *report;
 
     (void)fflush(stdout);
-    report = salvage_report(cli, env, m);
+    report = salvage_report(c);
     salvage_print(report);
     json_decref(report);
 }
@@ -92,7 +91,7 @@ static int accept_restore(struct context *c, json_t *report)
 
 static int run(struct context *c)
 {
-    json_t *report = salvage_report(c->cli, c->env, &c->members);
+    json_t *report = salvage_report(c);
     int status = 0;
 
     if (state_is(report, "unknown"))

@@ -71,20 +71,14 @@ static int measure(const struct tool_members *members, struct measuring *m)
 }
 
 /* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller frees them. */
-static struct facts *facts_with_leader(struct env *env, struct tool_members *members)
+static struct facts *facts_with_leader(struct context *c)
 {
-    const struct leader_search search = {.limits.until = leader_deadline(env, members)};
+    const struct leader_search search = {.limits.until = leader_deadline(c->env, &c->members)};
 
     for (;;) {
-        struct facts *facts = facts_ask(env, members, FACTS_ALL);
-        struct tool_status s;
-        bool found;
+        struct facts *facts = facts_ask(c->env, &c->members, FACTS_ALL);
 
-        if (facts->report.leader->present || env_now(env) >= search.limits.until)
-            return facts;
-        found = leader_find(env, members, &search, &s);
-        tool_status_fini(&s);
-        if (!found)
+        if (facts->report.leader->present || env_now(c->env) >= search.limits.until || !context_search(c, &search))
             return facts;
         facts_free(facts);
     }
@@ -101,7 +95,7 @@ int tradeoffs_run(struct context *c)
 
     if (r < 0)
         return cli_fail(c->cli, failure_of(r), "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
-    facts = facts_with_leader(c->env, &c->members);
+    facts = facts_with_leader(c);
     status = facts->report.leader->present ? CLI_OK : CLI_FAILED;
     if (c->json) {
         json_print(tradeoffs_json(facts, measured, m.seconds));

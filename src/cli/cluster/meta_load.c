@@ -207,74 +207,53 @@ void dump_input_fini(struct dump_input *in)
 /* ---- the metadata servers ---- */
 
 /* Returns true if a metadata server was formatted for loading this dump and has nothing else, because the load was interrupted. */
-static bool genesis_of_this(const struct cli *cli, const struct tool_members *m, const struct meta_status *server,
-                            const struct dump_input *in)
+static bool genesis_of_this(struct context *c, const struct meta_status *server, const struct dump_input *in)
 {
-    struct wire_arena arena = {0};
     struct genesis g;
-    bool same = server->has.genesis && format_genesis_begun(cli, m, server->genesis, &arena, &g) == 0 && g.loading &&
-                memcmp(g.cluster.p, in->head.genesis.cluster.p, 16) == 0;
 
-    wire_arena_fini(&arena);
-    return same;
+    return server->has.genesis && format_genesis_begun(c, server->genesis, &g) == 0 && g.loading &&
+           memcmp(g.cluster.p, in->head.genesis.cluster.p, 16) == 0;
 }
 
-static int others_check(const struct cli *cli, struct env *env, const struct tool_members *m, const struct dump_input *in)
+static int others_check(struct context *c, const struct dump_input *in)
 {
     const struct genesis *g = &in->head.genesis;
     struct running running = {.cluster = map_cluster_tag(g->cluster.p)};
     int status;
 
-    running_add_members(&running, m);
+    running_add_members(&running, &c->members);
     running_add_state(&running, g->members.items, g->members.n, in->stores, in->n_stores);
-    status = running_refuse_others(&running, cli, env, m);
+    status = running_refuse_others(&running, c->cli, c->env, &c->members);
     running_fini(&running);
     return status;
 }
 
-int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun)
+int load_check(struct context *c, const struct dump_input *in, bool *ret_begun)
 {
     struct tool_status s;
     int status = 0;
     char hex[33];
 
     sodium_bin2hex(hex, sizeof hex, in->head.genesis.cluster.p, 16);
-    tool_status_ask(env, m, TOOL_TIMEOUT_MS, &s);
+    tool_status_ask(c->env, &c->members, TOOL_TIMEOUT_MS, &s);
     *ret_begun = false;
     for (unsigned i = 0; i < s.n; i++)
         *ret_begun = *ret_begun || (s.servers[i].loading && strcmp(s.servers[i].cluster, hex) == 0);
     for (unsigned i = 0; i < s.n && status == 0 && !*ret_begun; i++) {
         if (!s.servers[i].present)
-            status = format_member_silent(cli, m, &s, i);
-        else if (!status_is_blank(&s.servers[i]) && !genesis_of_this(cli, m, &s.servers[i], in))
-            status = cli_fail(cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. A "
-                              "dump can only be loaded into unformatted servers: move their data directories aside and restart them with "
-                              "empty ones", m->ids[i], m->endpoints[i], s.servers[i].cluster);
+            status = format_member_silent(c, &s, i);
+        else if (!status_is_blank(&s.servers[i]) && !genesis_of_this(c, &s.servers[i], in))
+            status = cli_fail(c->cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is not empty (cluster %s); nothing was changed. "
+                              "A dump can only be loaded into unformatted servers: move their data directories aside and restart them with "
+                              "empty ones", c->members.ids[i], c->members.endpoints[i], s.servers[i].cluster);
     }
     tool_status_fini(&s);
-    return status ? status : others_check(cli, env, m, in);
+    return status ? status : others_check(c, in);
 }
 
-static int group_format(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in)
+static struct leader_limits load_limits(struct context *c)
 {
-    struct member_info members[CONFIG_METAS_MAX] = {0};
-    struct genesis g = in->head.genesis;
-    int status;
-
-    for (unsigned i = 0; i < m->n; i++) {
-        members[i].id = m->ids[i];
-        members[i].endpoint = wire_str_of(m->endpoints[i]);
-    }
-    g.members.items = members;
-    g.members.n = m->n;
-    g.loading = true;
-    status = format_send(cli, env, m, &g);
-    return status ? status : format_wait_leader(cli, env, m);
-}
-
-static struct leader_limits load_limits(struct env *env, const struct tool_members *m)
-{
-    return (struct leader_limits){leader_deadline(env, m) + LOAD_PATIENCE_MS * NS_PER_MS, LOAD_PATIENCE_MS};
+    return (struct leader_limits){leader_deadline(c->env, &c->members) + LOAD_PATIENCE_MS * NS_PER_MS, LOAD_PATIENCE_MS};
 }
 
 static bool piece_may_pass(int status)
@@ -283,15 +262,12 @@ static bool piece_may_pass(int status)
 }
 
 /* Sends one piece and waits until it is committed. Pieces are numbered, so one that is sent again is not applied twice. */
-static int piece_send(struct env *env, struct tool_members *m, const struct load_req *body)
+static int piece_send(struct context *c, const struct load_req *body)
 {
-    const struct leader_request req = {.type = MSG_LOAD, .body = body, .search.limits = load_limits(env, m), .transient = piece_may_pass,
+    const struct leader_request req = {.type = MSG_LOAD, .body = body, .search.limits = load_limits(c), .transient = piece_may_pass,
                                        .transient_ms = PIECE_MS};
-    struct leader_reply reply;
-    int r = leader_ask(env, m, &req, &reply);
 
-    leader_reply_fini(&reply);
-    return r;
+    return context_ask(c, &req, NULL);
 }
 
 static bool serves_dump(const struct meta_status *leader, void *arg)
@@ -299,20 +275,7 @@ static bool serves_dump(const struct meta_status *leader, void *arg)
     return !leader->loading && leader_knows_stores(leader, arg);
 }
 
-/* The leader that took the dump steps down for a higher term (PROTOCOL 1.10), so an election follows every load. */
-static int load_await(const struct cli *cli, struct env *env, struct tool_members *m)
-{
-    const struct leader_search search = {.limits = load_limits(env, m), .accept = serves_dump};
-    struct tool_status s;
-    int status = 0;
-
-    if (!leader_find(env, m, &search, &s))
-        status = cli_fail(cli, FAIL_NO_LEADER, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
-    tool_status_fini(&s);
-    return status;
-}
-
-static int rows_send(struct env *env, struct tool_members *m, struct dump_input *in)
+static int rows_send(struct context *c, struct dump_input *in)
 {
     struct load_req req = {.step = LOAD_ROWS, .id = in->id ^ (in->snapshots ? 2 : 0), .snapshots = in->snapshots}; /* The two never mix. */
     struct buf *piece = buf_new(PIECE_BYTES + 1024);
@@ -327,7 +290,7 @@ static int rows_send(struct env *env, struct tool_members *m, struct dump_input 
         if (piece->len > 0 && (more <= 0 || piece->len + len > PIECE_BYTES)) {
             req.seq++;
             req.rows = (struct wire_bin){piece->data, piece->len};
-            r = piece_send(env, m, &req);
+            r = piece_send(c, &req);
             piece->len = 0;
         }
         if (more <= 0 || r < 0)
@@ -349,23 +312,30 @@ static int rows_send(struct env *env, struct tool_members *m, struct dump_input 
     req.step = LOAD_END;
     req.stores_map = (struct wire_bin){in->map->data, in->map->len};
     req.rows = (struct wire_bin){in->meta->data, in->meta->len};
-    return piece_send(env, m, &req);
+    return piece_send(c, &req);
 }
 
-int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun)
+int load_run(struct context *c, struct dump_input *in, bool begun)
 {
-    int status = begun ? 0 : group_format(cli, env, m, in), r;
+    struct genesis g = in->head.genesis;
+    int status, r;
 
+    g.members.n = 0;
+    g.loading = true;
+    status = begun ? 0 : format_servers(c, g);
     if (status != 0)
         return status;
-    r = rows_send(env, m, in);
+    r = rows_send(c, in);
     if (r == -TC_E_INVAL)
-        return cli_fail(cli, FAIL_REFUSED, "the metadata servers hold part of a different dump. Resume the command that was loading it, or "
-                        "restart the metadata servers with empty data directories");
+        return cli_fail(c->cli, FAIL_REFUSED, "the metadata servers hold part of a different dump. Resume the command that was loading it, "
+                        "or restart the metadata servers with empty data directories");
     if (r < 0)
-        return cli_fail(cli, FAIL_INCOMPLETE, "loading was interrupted: %s. Clients are blocked until it is complete; run the same command "
-                        "again", tc_strerror(r));
-    return load_await(cli, env, m);
+        return cli_fail(c->cli, FAIL_INCOMPLETE, "loading was interrupted: %s. Clients are blocked until it is complete; run the same "
+                        "command again", tc_strerror(r));
+    /* The leader that took the dump steps down for a higher term (PROTOCOL 1.10), so an election follows every load. */
+    if (context_search(c, &(struct leader_search){.limits = load_limits(c), .accept = serves_dump}))
+        return 0;
+    return cli_fail(c->cli, FAIL_NO_LEADER, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
 }
 
 /* Times decide here, because a dump of a cluster that was rolled back can have a higher term than the changes that it lacks. */
@@ -416,8 +386,7 @@ static int newest_take(const struct cli *cli, struct env *env, const struct conf
     return status;
 }
 
-int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement,
-                   bool as_dumped)
+int meta_load_file(struct context *c, const char *file, enum placement placement, bool as_dumped)
 {
     FILE *f = fopen(file, "re");
     struct dump_input in;
@@ -427,25 +396,25 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
     int status = 0;
 
     if (!f)
-        return cli_fail(cli, failure_of(errno), "%s: %s", cli_quote(file), strerror(errno));
+        return cli_fail(c->cli, failure_of(errno), "%s: %s", cli_quote(file), strerror(errno));
     why = dump_input_open(f, &in);
     if (why)
-        status = cli_fail(cli, FAIL_CORRUPT, "%s: %s; nothing was changed", cli_quote(file), why);
-    else if (!config_name_is(m->config, g->name.p, g->name.n))
-        status = cli_fail(cli, FAIL_CONFIG, "%s is a dump of cluster %s, but the configuration is for cluster %s; nothing was changed",
-                          cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(m->config->cluster.name));
+        status = cli_fail(c->cli, FAIL_CORRUPT, "%s: %s; nothing was changed", cli_quote(file), why);
+    else if (!config_name_is(c->members.config, g->name.p, g->name.n))
+        status = cli_fail(c->cli, FAIL_CONFIG, "%s is a dump of cluster %s, but the configuration is for cluster %s; nothing was changed",
+                          cli_quote(file), cli_quote_n(g->name.p, g->name.n), cli_quote(c->members.config->cluster.name));
     if (status == 0)
-        status = load_check(cli, env, m, &in, &begun);
+        status = load_check(c, &in, &begun);
     if (status == 0 && !as_dumped)
-        status = newest_take(cli, env, m->config, &in);
+        status = newest_take(c->cli, c->env, c->members.config, &in);
     if (status == 0) {
         struct older_state o = dump_input_state(&in, placement);
 
-        status = stores_map_for_restore(cli, env, m->config, &o, &in.map);
+        status = stores_map_for_restore(c->cli, c->env, c->members.config, &o, &in.map);
         in.snapshots = dump_input_level(&in) >= LEVEL_REBUILD && restore_map_lists_snapshots(in.map);
     }
     if (status == 0)
-        status = load_run(cli, env, m, &in, begun);
+        status = load_run(c, &in, begun);
     if (status == 0)
         printf("Loaded the metadata as of log entry %" PRIu64 ". Storage nodes and clients reconnect automatically.\n%s\n"
                "Access control has reverted to the time of the dump: keys revoked since then are valid again, plaintext may be\n"
@@ -453,7 +422,7 @@ int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *
                in.head.index, in.snapshots ? "The snapshots in the dump were restored, except those that have been deleted since."
                                            : "No snapshots were restored, because it is not known which of them are still intact.");
     if (status == 0)
-        salvage_finish(cli, env, m);
+        salvage_finish(c);
     dump_input_fini(&in);
     return status;
 }

@@ -45,10 +45,9 @@ TC_MUST_CHECK int dump_write_kv(FILE *f, struct fsm *fsm, struct kv *kv);
 
 /* These return 0, or an exit status after printing the reason. */
 
-/* Checks that the servers @m can take the dump, and changes nothing. *@ret_begun is set if an interrupted load has formatted them. */
-int load_check(const struct cli *cli, struct env *env, struct tool_members *m, const struct dump_input *in, bool *ret_begun);
+/* Checks that the servers of @c can take the dump, and changes nothing. *@ret_begun is set if an interrupted load has formatted them. */
+int load_check(struct context *c, const struct dump_input *in, bool *ret_begun);
 /* Returns once a leader serves the loaded metadata. */
-int load_run(const struct cli *cli, struct env *env, struct tool_members *m, struct dump_input *in, bool begun);
+int load_run(struct context *c, struct dump_input *in, bool begun);
 /* tercet meta load. Unless @as_dumped, a newer state on the storage nodes takes the place of the dump. */
-int meta_load_file(const struct cli *cli, struct env *env, struct tool_members *m, const char *file, enum placement placement,
-                   bool as_dumped);
+int meta_load_file(struct context *c, const char *file, enum placement placement, bool as_dumped);

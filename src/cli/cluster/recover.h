@@ -13,16 +13,17 @@
 /* ---- cmd_salvage.c: the comparison that follows every restore (PROTOCOL 1.13) ---- */
 
 /* Waits for the comparison while it makes progress. Returns what `tercet salvage --json` prints; the caller drops it. */
-json_t *salvage_report(const struct cli *cli, struct env *env, struct tool_members *m);
+json_t *salvage_report(struct context *c);
 /* Calls salvage_report() and prints the result as text. */
-void salvage_finish(const struct cli *cli, struct env *env, struct tool_members *m);
+void salvage_finish(struct context *c);
 
 /* ---- recover_files.c ---- */
 
-/* Asks the metadata server at @endpoint for the files at risk, and sets "files", "deleted_files" and "known_until" in @report. */
-int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report);
-/* Asks that server for the files that the comparison has found, and sets "files" and "deleted_files" in @report. */
-int salvage_list_files(const struct cli *cli, struct env *env, const char *endpoint, json_t *report);
+/*
+ * Asks the metadata server at @endpoint for the files at risk or, with req.salvage, for those that the comparison has found. Sets "files"
+ * and "deleted_files" in @report, and for the former also "known_until".
+ */
+int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, json_t *report);
 
 /* ---- recover_report.c: the report is the document that --json prints (docs/reference/commands.md) ---- */
 

@@ -181,32 +181,22 @@ static int page_read(struct env *env, const char *endpoint, struct risk_scan_req
     return r;
 }
 
-static int list_files(const struct cli *cli, struct env *env, const char *endpoint, struct risk_scan_req req, json_t *report)
+int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, json_t *report)
 {
     struct risk_scan_res res = {0};
     struct listing l = {0};
     int r = 0;
 
     for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
-        r = page_read(env, endpoint, &req, &l, &res);
+        r = page_read(c->env, endpoint, &req, &l, &res);
     if (r == 0)
         listing_report(&l, report);
     if (r == 0 && !req.salvage)
         json_object_set_new(report, "known_until", json_time(res.clock));
     listing_fini(&l);
     if (r == -TC_E_BAD_MESSAGE)
-        return cli_fail(cli, FAIL_TOO_OLD, "the metadata server at %s runs an older version; restart it, then run this command again",
+        return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata server at %s runs an older version; restart it, then run this command again",
                         endpoint);
-    return r < 0 ? cli_fail(cli, failure_of(r), "cannot list the files at risk on the metadata server at %s: %s", endpoint,
+    return r < 0 ? cli_fail(c->cli, failure_of(r), "cannot list the files at risk on the metadata server at %s: %s", endpoint,
                             tc_strerror(r)) : 0;
-}
-
-int recover_list_files(const struct cli *cli, struct env *env, const char *endpoint, struct wire_bin pg_risks, json_t *report)
-{
-    return list_files(cli, env, endpoint, (struct risk_scan_req){.pgs = pg_risks}, report);
-}
-
-int salvage_list_files(const struct cli *cli, struct env *env, const char *endpoint, json_t *report)
-{
-    return list_files(cli, env, endpoint, (struct risk_scan_req){.salvage = true}, report);
 }

@@ -151,7 +151,9 @@ const char *context_reason(int err);
 enum failure refusal_failure(int err);
 /* Reports why context_ask() failed with @err, after the words @what, such as "cannot list the clients". */
 int context_failed(const struct context *c, const char *what, int err);
-/* Finds the leader, whose status context_leader() then returns until the next request. */
+/* Finds the leader, whose status context_leader() then returns until the next request. Returns whether there is one; prints nothing. */
+bool context_search(struct context *c, const struct leader_search *search);
+/* The same with the default limits, but it returns 0, or an exit status after printing the reason. */
 TC_MUST_CHECK int context_find_leader(struct context *c);
 const struct meta_status *context_leader(const struct context *c);
 

@@ -83,12 +83,15 @@ int context_failed(const struct context *c, const char *what, int err)
     return cli_fail(c->cli, context_failure(err), "%s: %s", what, context_reason(err));
 }
 
-int context_find_leader(struct context *c)
+bool context_search(struct context *c, const struct leader_search *search)
 {
     leader_reply_fini(&c->reply);
-    if (leader_find(c->env, &c->members, NULL, &c->reply.found))
-        return 0;
-    return cli_fail(c->cli, FAIL_NO_LEADER, "%s", tool_no_leader(&c->reply.found));
+    return leader_find(c->env, &c->members, search, &c->reply.found);
+}
+
+int context_find_leader(struct context *c)
+{
+    return context_search(c, NULL) ? 0 : cli_fail(c->cli, FAIL_NO_LEADER, "%s", tool_no_leader(&c->reply.found));
 }
 
 const struct meta_status *context_leader(const struct context *c)

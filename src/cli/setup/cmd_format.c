@@ -33,109 +33,109 @@ static bool anyone_serves(const struct tool_status *s)
     return false;
 }
 
-int format_member_silent(const struct cli *cli, const struct tool_members *m, const struct tool_status *s, unsigned i)
+int format_member_silent(struct context *c, const struct tool_status *s, unsigned i)
 {
     if (s->answers[i].status == -TC_E_PERM)
-        return cli_fail(cli, FAIL_KEY, "metadata server meta.%" PRIu32 " (%s) requires the cluster key for this operation; nothing was "
-                        "changed", m->ids[i], m->endpoints[i]);
-    return cli_fail(cli, FAIL_UNREACHABLE, "metadata server meta.%" PRIu32 " (%s) does not respond: %s; nothing was changed. Start it, "
-                    "then run this command again", m->ids[i], m->endpoints[i], tc_strerror(s->answers[i].status));
+        return cli_fail(c->cli, FAIL_KEY, "metadata server meta.%" PRIu32 " (%s) requires the cluster key for this operation; nothing was "
+                        "changed", c->members.ids[i], c->members.endpoints[i]);
+    return cli_fail(c->cli, FAIL_UNREACHABLE, "metadata server meta.%" PRIu32 " (%s) does not respond: %s; nothing was changed. Start it, "
+                    "then run this command again", c->members.ids[i], c->members.endpoints[i], tc_strerror(s->answers[i].status));
 }
 
-/* May the members be formatted? Returns 0 or an exit status. @ret_begun: genesis in hex of a format that was
- * interrupted, freed by the caller, or NULL; NULL itself: one such is refused as any other. */
-int format_check_members(const struct cli *cli, struct env *env, struct tool_members *m, char **ret_begun)
+/* May the servers be formatted? Returns 0 or an exit status. *@ret_begun is the genesis, in hex, of an interrupted format, or NULL. */
+static int format_check_members(struct context *c, const char **ret_begun)
 {
     struct tool_status s;
     int status = 0;
 
-    if (ret_begun)
-        *ret_begun = NULL;
-    tool_status_ask(env, m, TOOL_TIMEOUT_MS, &s);
+    *ret_begun = NULL;
+    tool_status_ask(c->env, &c->members, TOOL_TIMEOUT_MS, &s);
     for (unsigned i = 0; i < s.n && status == 0; i++) {
         const struct meta_status *d = &s.servers[i];
-        const char *begun = ret_begun && d->has.genesis ? d->genesis : NULL;
+        const char *begun = d->has.genesis ? d->genesis : NULL;
 
         if (!d->present)
-            status = format_member_silent(cli, m, &s, i);
+            status = format_member_silent(c, &s, i);
         else if (begun && *ret_begun && strcmp(begun, *ret_begun) != 0)
-            status = cli_fail(cli, FAIL_REFUSED, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs to "
-                              "%s); nothing was changed. If they hold no files yet, stop them all, rename their data directories, start "
-                              "them and format again", m->ids[i], d->cluster);
+            status = cli_fail(c->cli, FAIL_REFUSED, "the metadata servers were formatted as different clusters (meta.%" PRIu32 " belongs "
+                              "to %s); nothing was changed. If they hold no files yet, stop them all, rename their data directories, start "
+                              "them and format again", c->members.ids[i], d->cluster);
         else if (d->loading && !anyone_serves(&s))
-            status = cli_fail(cli, FAIL_REFUSED, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, to "
-                              "create an empty filesystem instead, stop the metadata servers, rename their data directories and start them "
-                              "again");
+            status = cli_fail(c->cli, FAIL_REFUSED, "a dump is being loaded; nothing was changed. Let `tercet meta load FILE` finish or, "
+                              "to create an empty filesystem instead, stop the metadata servers, rename their data directories and start "
+                              "them again");
         else if (!status_is_blank(d) && !begun)
-            status = cli_fail(cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was "
-                              "changed", m->ids[i], m->endpoints[i], d->cluster);
-        else if (d->id != m->ids[i])
-            status = cli_fail(cli, FAIL_CONFIG, "%s identifies itself as meta.%" PRIu32 ", not meta.%" PRIu32 "; nothing was changed. "
-                              "Check the configuration", m->endpoints[i], d->id, m->ids[i]);
+            status = cli_fail(c->cli, FAIL_EXISTS, "metadata server meta.%" PRIu32 " (%s) is already formatted (cluster %s); nothing was "
+                              "changed", c->members.ids[i], c->members.endpoints[i], d->cluster);
+        else if (d->id != c->members.ids[i])
+            status = cli_fail(c->cli, FAIL_CONFIG, "%s identifies itself as meta.%" PRIu32 ", not meta.%" PRIu32 "; nothing was changed. "
+                              "Check the configuration", c->members.endpoints[i], d->id, c->members.ids[i]);
         else if (begun && !*ret_begun)
-            *ret_begun = tc_strdup(begun);
+            *ret_begun = cli_keep(tc_strdup(begun));
     }
     tool_status_fini(&s);
     return status;
 }
 
-int format_send(const struct cli *cli, struct env *env, struct tool_members *m,
-                const struct genesis *g)
+static int format_send(struct context *c, const struct genesis *g)
 {
     struct rpc_request req = {.type = MSG_FORMAT, .body = g, .timeout_ms = 2 * TOOL_TIMEOUT_MS};
     struct rpc_answer answers[CONFIG_METAS_MAX];
     unsigned good = 0;
     int status = 0;
 
-    rpc_ask(env, (const char *const *)m->endpoints, m->n, &req, answers);
-    for (unsigned i = 0; i < m->n; i++)
+    rpc_ask(c->env, (const char *const *)c->members.endpoints, c->members.n, &req, answers);
+    for (unsigned i = 0; i < c->members.n; i++)
         good += answers[i].status == 0;
-    for (unsigned i = 0; i < m->n && status == 0; i++) {
+    for (unsigned i = 0; i < c->members.n && status == 0; i++) {
         if (answers[i].status == -TC_E_INVAL && good == 0)
-            status = cli_fail(cli, FAIL_CONFIG, "metadata server %" PRIu32 " (%s) refuses the settings in [cluster]; nothing was changed",
-                              m->ids[i], m->endpoints[i]);
+            status = cli_fail(c->cli, FAIL_CONFIG, "metadata server %" PRIu32 " (%s) refuses the settings in [cluster]; nothing was "
+                              "changed", c->members.ids[i], c->members.endpoints[i]);
         else if (answers[i].status < 0)
-            status = cli_fail(cli, FAIL_INCOMPLETE, "metadata server meta.%" PRIu32 " (%s) could not be formatted: %s; %u of %u succeeded. "
-                              "%s", m->ids[i], m->endpoints[i], tc_strerror(answers[i].status), good, m->n,
-                              2 * good > m->n ? "It will be initialized by the others once it is up"
-                                              : "Start it and run this command again to resume");
+            status = cli_fail(c->cli, FAIL_INCOMPLETE, "metadata server meta.%" PRIu32 " (%s) could not be formatted: %s; %u of %u "
+                              "succeeded. %s", c->members.ids[i], c->members.endpoints[i], tc_strerror(answers[i].status), good,
+                              c->members.n, 2 * good > c->members.n ? "It will be initialized by the others once it is up"
+                                                                     : "Start it and run this command again to resume");
     }
-    rpc_answers_fini(answers, m->n);
+    rpc_answers_fini(answers, c->members.n);
     return status;
 }
 
-int format_wait_leader(const struct cli *cli, struct env *env, struct tool_members *m)
+int format_servers(struct context *c, struct genesis g)
 {
-    struct tool_status s;
-    int status = 0;
+    struct member_info members[CONFIG_METAS_MAX] = {0};
+    int status;
 
-    if (!leader_find(env, m, NULL, &s))
-        status = cli_fail(cli, FAIL_NO_LEADER, "the metadata servers were formatted, but have not elected a leader; see `tercet status`");
-    tool_status_fini(&s);
-    return status;
+    if (!g.members.n) {
+        g.members.items = members;
+        for (unsigned i = 0; i < c->members.n; i++)
+            members[g.members.n++] = (struct member_info){.id = c->members.ids[i], .endpoint = wire_str_of(c->members.endpoints[i])};
+    }
+    status = format_send(c, &g);
+    if (status != 0 || context_search(c, NULL))
+        return status;
+    return cli_fail(c->cli, FAIL_NO_LEADER, "the metadata servers were formatted, but have not elected a leader; see `tercet status`");
 }
 
-/* The genesis that a member tells, which must be of the members of this configuration. @g's strings are in @arena. */
-int format_genesis_begun(const struct cli *cli, const struct tool_members *m, const char *hex, struct wire_arena *arena,
-                         struct genesis *g)
+int format_genesis_begun(struct context *c, const char *hex, struct genesis *g)
 {
     size_t n = strlen(hex) / 2, len = 0;
-    uint8_t *bytes = wire_arena_alloc(arena, n ? n : 1);
+    uint8_t *bytes = wire_arena_alloc(&c->arena, n ? n : 1);
     bool same;
 
     if (!bytes || sodium_hex2bin(bytes, n, hex, strlen(hex), NULL, &len, NULL) != 0 ||
-        wire_decode(slice_of(bytes, len), &genesis_schema, arena, g) < 0 || g->cluster.n != 16)
-        return cli_fail(cli, FAIL_CORRUPT, "a metadata server reports an invalid record of an interrupted format; nothing was changed. "
+        wire_decode(slice_of(bytes, len), &genesis_schema, &c->arena, g) < 0 || g->cluster.n != 16)
+        return cli_fail(c->cli, FAIL_CORRUPT, "a metadata server reports an invalid record of an interrupted format; nothing was changed. "
                         "Move its data directory aside and restart it");
-    same = g->members.n == m->n;
-    for (unsigned i = 0; same && i < m->n; i++) {
+    same = g->members.n == c->members.n;
+    for (unsigned i = 0; same && i < c->members.n; i++) {
         const struct member_info *o = &g->members.items[i];
 
-        same = o->id == m->ids[i] && o->endpoint.n == strlen(m->endpoints[i]) &&
-               memcmp(o->endpoint.p, m->endpoints[i], o->endpoint.n) == 0;
+        same = o->id == c->members.ids[i] && o->endpoint.n == strlen(c->members.endpoints[i]) &&
+               memcmp(o->endpoint.p, c->members.endpoints[i], o->endpoint.n) == 0;
     }
     if (!same)
-        return cli_fail(cli, FAIL_REFUSED, "an earlier format with a different set of metadata servers was interrupted; nothing was "
+        return cli_fail(c->cli, FAIL_REFUSED, "an earlier format with a different set of metadata servers was interrupted; nothing was "
                         "changed. Use the configuration of that attempt, or stop the servers, rename their data directories and start them "
                         "again");
     return 0;
@@ -148,9 +148,9 @@ static void print_json(const char *name, const char *cluster, bool formatted)
 
 /* For jobs that run at each start of a cluster: waits until all members answer, or, with --if-needed, one that serves.
  * Returns whether there is nothing to do; *ret_status is then the exit status. */
-static bool format_await(const struct cli *cli, struct env *env, struct tool_members *m, bool json, int *ret_status)
+static bool format_await(struct context *c, int *ret_status)
 {
-    uint64_t end = env_now(env) + (wait_s ? MIN(wait_s, WAIT_MAX_S) * NS_PER_S : TOOL_TIMEOUT_MS * NS_PER_MS);
+    uint64_t end = env_now(c->env) + (wait_s ? MIN(wait_s, WAIT_MAX_S) * NS_PER_S : TOOL_TIMEOUT_MS * NS_PER_MS);
 
     for (uint64_t ask_ms = ASK_MS;; ask_ms = MIN(ask_ms + ASK_MS, (uint64_t)ASK_MAX_MS)) {
         const struct meta_status *there = NULL;
@@ -158,27 +158,27 @@ static bool format_await(const struct cli *cli, struct env *env, struct tool_mem
         unsigned silent;
         bool late, all_answer, misdirected = false;
 
-        tool_status_ask(env, m, MIN(ask_ms, MAX((end - MIN(end, env_now(env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
+        tool_status_ask(c->env, &c->members, MIN(ask_ms, MAX((end - MIN(end, env_now(c->env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
         silent = s.n;
         for (unsigned i = s.n; i-- > 0;) {
             const struct meta_status *d = &s.servers[i];
 
             if (!d->present)
                 silent = i;
-            else if (d->id != m->ids[i] && endpoint_has_name(m->endpoints[i]))
+            else if (d->id != c->members.ids[i] && endpoint_has_name(c->members.endpoints[i]))
                 misdirected = true; /* DNS may be late. If this lasts, format_check_members() reports it. */
             else if (d->formatted && !d->has.genesis && !d->loading)
                 there = d;
         }
-        late = env_now(env) >= end;
+        late = env_now(c->env) >= end;
         if (there && if_needed) {
-            if (json)
-                print_json(m->config->cluster.name, there->cluster, false);
+            if (c->json)
+                print_json(c->members.config->cluster.name, there->cluster, false);
             else
                 printf("The cluster (%s) is already formatted; nothing was changed.\n", there->cluster);
             *ret_status = 0;
         } else if (silent < s.n && late) {
-            *ret_status = format_member_silent(cli, m, &s, silent);
+            *ret_status = format_member_silent(c, &s, silent);
         }
         all_answer = silent == s.n;
         tool_status_fini(&s);
@@ -198,7 +198,8 @@ static const char *format_who(uint32_t plaintext)
                                            : " Authentication is disabled: anyone who can reach its ports can read and modify all data.";
 }
 
-int format_plaintext(const struct cli *cli, const struct config *c, bool plaintext, uint32_t *ret)
+/* Decides who may connect without a key to the new cluster (enum plaintext). Returns 0 or an exit status. */
+static int format_plaintext(const struct cli *cli, const struct config *c, bool plaintext, uint32_t *ret)
 {
     bool here = true;
 
@@ -219,23 +220,22 @@ int format_plaintext(const struct cli *cli, const struct config *c, bool plainte
                     "nothing was changed. Create a key with `tercet key new`, or add --plaintext");
 }
 
-static int format_cluster(const struct cli *cli, struct env *env, struct tool_members *m, bool json, uint32_t plaintext)
+static int format_cluster(struct context *c, uint32_t plaintext)
 {
-    const struct config_cluster *c = &m->config->cluster;
-    struct member_info members[CONFIG_METAS_MAX] = {0};
-    struct wire_arena arena = {0};
+    const struct config_cluster *settings = &c->members.config->cluster;
     uint8_t cluster[16], key[16];
-    char hex[33], *begun;
+    const char *begun;
+    char hex[33];
     struct genesis g = {
         .cluster = {cluster, sizeof cluster},
-        .name = wire_str_of(c->name),
-        .n = (uint32_t)c->n,
-        .w = (uint32_t)c->w,
-        .r = (uint32_t)c->r,
-        .pg_count = (uint32_t)c->pg_count,
+        .name = wire_str_of(settings->name),
+        .n = (uint32_t)settings->n,
+        .w = (uint32_t)settings->w,
+        .r = (uint32_t)settings->r,
+        .pg_count = (uint32_t)settings->pg_count,
         .siphash_key = {key, sizeof key},
-        .time = env_realtime(env),
-        .stores = m->config->n_storages,
+        .time = env_realtime(c->env),
+        .stores = c->members.config->n_storages,
         .root_mode = S_IFDIR | 0755,
         .root_uid = geteuid(),
         .root_gid = getegid(),
@@ -243,46 +243,32 @@ static int format_cluster(const struct cli *cli, struct env *env, struct tool_me
         .names = NAMES_BEHIND,
         .trash = trash,
     };
-    int status = format_check_members(cli, env, m, &begun);
+    int status = format_check_members(c, &begun);
 
-    if (status != 0) {
-        free(begun);
+    if (status != 0)
         return status;
-    }
     randombytes_buf(cluster, sizeof cluster);
     randombytes_buf(key, sizeof key);
-    for (unsigned i = 0; i < m->n; i++) {
-        members[i].id = m->ids[i];
-        members[i].endpoint = wire_str_of(m->endpoints[i]);
-    }
-    g.members.items = members;
-    g.members.n = m->n;
     if (begun)
-        status = format_genesis_begun(cli, m, begun, &arena, &g);
+        status = format_genesis_begun(c, begun, &g);
     if (status == 0 && g.loading)
-        status = cli_fail(cli, FAIL_REFUSED, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` again "
-                          "with the same file or, to create an empty filesystem instead, restart the metadata servers with empty data "
-                          "directories");
+        status = cli_fail(c->cli, FAIL_REFUSED, "a `tercet meta load` was interrupted; nothing was changed. Run `tercet meta load FILE` "
+                          "again with the same file or, to create an empty filesystem instead, restart the metadata servers with empty "
+                          "data directories");
     if (status == 0)
-        status = format_send(cli, env, m, &g);
-    if (status == 0)
-        status = format_wait_leader(cli, env, m);
-    if (status == 0)
-        sodium_bin2hex(hex, sizeof hex, g.cluster.p, 16);
-    wire_arena_fini(&arena);
-    if (status != 0) {
-        free(begun);
+        status = format_servers(c, g);
+    if (status != 0)
         return status;
-    }
-    if (json) {
-        print_json(c->name, hex, true);
+    sodium_bin2hex(hex, sizeof hex, g.cluster.p, 16);
+    if (c->json) {
+        print_json(settings->name, hex, true);
     } else {
         printf("%s cluster %s (%s): %u metadata server%s, replication factor %" PRIu64 ", write quorum %" PRIu64 ", read quorum "
                "%" PRIu64 "%s.%s\n",
-               begun ? "Finished the interrupted format of" : "Formatted", cli_quote(c->name), hex, m->n, plural(m->n), c->n, c->w,
-               c->r, c->n == 1 ? ", no redundancy" : "", format_who(g.plaintext));
+               begun ? "Finished the interrupted format of" : "Formatted", cli_quote(settings->name), hex, c->members.n,
+               plural(c->members.n), settings->n, settings->w, settings->r, settings->n == 1 ? ", no redundancy" : "",
+               format_who(g.plaintext));
     }
-    free(begun);
     return 0;
 }
 
@@ -308,9 +294,9 @@ static int run(struct context *c)
                         "adds no fault tolerance", config->n_metas);
     if (sodium_init() < 0)
         return cli_failed(c->cli, "cannot initialize the random number generator");
-    if ((if_needed || wait_s) && format_await(c->cli, c->env, &c->members, c->json, &status))
+    if ((if_needed || wait_s) && format_await(c, &status))
         return status;
-    return format_cluster(c->cli, c->env, &c->members, c->json, plaintext);
+    return format_cluster(c, plaintext);
 }
 
 static const struct cli_option options[] = {

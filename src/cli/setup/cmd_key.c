@@ -127,14 +127,9 @@ static int create(struct context *c)
 /* Servers refuse key management without a key even if they have none themselves, so the refusal alone would mislead. */
 static bool cluster_is_keyless(struct context *c)
 {
-    struct tool_status s;
-    bool keyless;
-
     if (own_key()->n > 0 || !own_key_watched() || access(own_key_path(), F_OK) == 0)
         return false;
-    keyless = leader_find(c->env, &c->members, NULL, &s); /* without a key */
-    tool_status_fini(&s);
-    return keyless;
+    return context_search(c, NULL); /* without a key */
 }
 
 int key_ask(struct context *c, const struct key_admin_req *req, struct keys_answer *a)

@@ -29,7 +29,7 @@ static bool survivors_find(const struct rebuild *r, struct running *running, str
     struct config *c = NULL;
     char err[600];
 
-    running_add_members(running, &r->metas);
+    running_add_members(running, &r->c->members);
     if (config_load(r->s.conf, &c, err, sizeof err) == 0)
         running_add_config(running, c);
     config_free(c);
@@ -166,7 +166,7 @@ static void tell_plan(const struct rebuild *r, const struct dump_input *in, cons
 
 static void tell_end(struct rebuild *r, const struct dump_input *in, const struct saved_backup *copy, json_t *missing)
 {
-    json_t *salvage = r->yes ? salvage_report(r->s.cli, r->s.env, &r->metas) : NULL;
+    json_t *salvage = r->yes ? salvage_report(r->c) : NULL;
 
     if (!r->s.json)
         salvage_print(salvage);
@@ -227,24 +227,19 @@ static bool nodes_are_up(const struct meta_status *leader, void *arg)
 
 static int load(struct rebuild *r, struct dump_input *in)
 {
-    const struct cli *cli = r->s.cli;
     struct leader_search search = {.accept = nodes_are_up, .arg = r};
-    struct tool_status s;
     bool begun = false;
-    int status = load_check(cli, r->s.env, &r->metas, in, &begun);
+    int status = load_check(r->c, in, &begun);
 
     if (status == 0)
         status = placement_take(r, in);
     if (status == 0)
-        status = load_run(cli, r->s.env, &r->metas, in, begun);
-    if (status != 0)
-        return status;
+        status = load_run(r->c, in, begun);
     search.limits.until = env_now(r->s.env) + AWAIT_NS;
-    if (!leader_find(r->s.env, &r->metas, &search, &s))
-        status = cli_fail(cli, FAIL_INCOMPLETE, "the metadata has been restored, but not all storage nodes have come up; see `tercet "
-                          "status`");
-    tool_status_fini(&s);
-    return status;
+    if (status != 0 || context_search(r->c, &search))
+        return status;
+    return cli_fail(r->s.cli, FAIL_INCOMPLETE, "the metadata has been restored, but not all storage nodes have come up; see `tercet "
+                    "status`");
 }
 
 /* The cluster would admit only one of two disks that hold the same node, and not necessarily the newer one. */
@@ -329,6 +324,7 @@ static int start(struct context *c)
 
     if (cli->n_args > REBUILD_DISKS_MAX + 1 || strchr(cli->args[0], '/'))
         return cli_usage_error(cli, "expected all hosts, and then this host's data disks: tercet rebuild HOST,HOST,... DIR...");
+    state.c = c;
     status = setup_begin_server(&state.s, c);
     if (status == 0)
         status = rebuild_look(&state, cli->args[0], cli->args + 1, (uint32_t)cli->n_args - 1);

@@ -26,7 +26,7 @@ struct move {
     struct setup *s;
     const struct node_fast *asked;
     const struct config_node *node;
-    struct tool_members members;
+    struct tool_members *members;
     struct disk_fast state;
 };
 
@@ -83,7 +83,7 @@ static const char *destination(const struct move *m)
 static bool is_up(struct move *m, uint64_t since, bool sound)
 {
     struct meta_status leader = {0};
-    const struct status_node *n = leader_fetch(m->s->env, &m->members, NULL, &leader) ? status_find_node(&leader, m->node->id) : NULL;
+    const struct status_node *n = leader_fetch(m->s->env, m->members, NULL, &leader) ? status_find_node(&leader, m->node->id) : NULL;
     bool up = n && setup_store_up(m->s, n, since) && !(sound && node_has_flag(n, NODE_DISK_ERROR));
 
     status_fini(&leader);
@@ -196,7 +196,7 @@ static int await_up(struct move *m)
             return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check "
                             "`tercet status`", m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
-            RPC_AWAIT(m->s->env, node_admin_start, m->s->env, &m->members, m->node->id, NODE_REPLACE, &said);
+            RPC_AWAIT(m->s->env, node_admin_start, m->s->env, m->members, m->node->id, NODE_REPLACE, &said);
             free(said.text);
         }
         setup_pause(m->s, POLL_MS);
@@ -226,25 +226,22 @@ static int run(struct move *m)
     return 0;
 }
 
-int node_fast(struct setup *s, const struct node_fast *asked)
+int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
 {
-    struct move m = {.s = s, .asked = asked};
-    struct config *c = NULL;
+    struct move m = {.s = s, .asked = asked, .members = &c->members};
+    static struct config *config; /* It lasts until the process exits. */
     char err[600];
-    int status = setup_begin(s);
+    int status = setup_begin_command(s, c);
 
-    if (status == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
-        status = cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
-    for (uint32_t i = 0; c && i < c->n_metas; i++)
-        tool_members_add(&m.members, c->metas[i].id, c->metas[i].endpoint);
-    m.node = c ? config_storage(c, asked->node) : NULL;
+    if (status != 0)
+        return status;
+    if (config_load(s->conf, &config, err, sizeof err) < 0)
+        return cli_fail(s->cli, FAIL_CONFIG, "%s. Run this command on the node's own server", err);
+    for (uint32_t i = 0; i < config->n_metas; i++)
+        tool_members_add(m.members, config->metas[i].id, config->metas[i].endpoint);
+    m.node = config_storage(config, asked->node);
     if (m.node && is_local(m.node->endpoint))
-        status = run(&m);
-    else if (status == 0)
-        status = cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
-                          "`tercet node list` shows for it", asked->node);
-    tool_members_fini(&m.members);
-    config_free(c);
-    setup_end(s);
-    return status;
+        return run(&m);
+    return cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
+                    "`tercet node list` shows for it", asked->node);
 }

@@ -35,6 +35,7 @@ struct rebuild_node { /* a storage node that runs on one of the hosts */
 };
 
 struct rebuild {
+    struct context *c; /* Its metadata servers are those of the new cluster, which run on the first hosts. */
     struct setup s;
     const char *address; /* --address */
     bool yes, without_quorum;
@@ -42,7 +43,6 @@ struct rebuild {
     char *host_names;
     struct rebuild_host *hosts;
     uint32_t n_hosts, self;
-    struct tool_members metas; /* those of the new cluster, which run on the first hosts */
     struct rebuild_disk disks[REBUILD_DISKS_MAX];
     uint32_t n_disks;
     const struct map *own_map; /* of the first disk */

@@ -85,8 +85,8 @@ static int host_resolve(struct rebuild *r, struct rebuild_host *h)
     endpoint = endpoint_at(h->address, CONFIG_PORT_META);
     if (status == 0 && setup_endpoint_local(endpoint))
         r->self = (uint32_t)(h - r->hosts);
-    if (status == 0 && r->metas.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_META_SERVERS))
-        tool_members_add(&r->metas, r->metas.n + 1, endpoint);
+    if (status == 0 && r->c->members.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_META_SERVERS))
+        tool_members_add(&r->c->members, r->c->members.n + 1, endpoint);
     free(endpoint);
     return status;
 }
@@ -258,8 +258,8 @@ static int configure(struct rebuild *r, const char *was, const struct config *ol
     if (!text)
         return cli_fail(r->s.cli, FAIL_NOT_FOUND, "found no metadata backup on this host's disks" UNCHANGED ". Run this command on the "
                         "other hosts first, and then here again. If no disk has a backup, see `tercet meta load --help`");
-    for (uint32_t i = 0; i < r->metas.n; i++)
-        text = text_with_meta(r, text, r->metas.ids[i], r->metas.endpoints[i]);
+    for (uint32_t i = 0; i < r->c->members.n; i++)
+        text = text_with_meta(r, text, r->c->members.ids[i], r->c->members.endpoints[i]);
     for (uint32_t i = 0; i < r->n_disks; i++)
         text = text_with_disk(r, text, &r->disks[i]);
     status = text_parse(r, text, &c);
@@ -294,7 +294,7 @@ int rebuild_prepare(struct rebuild *r)
     free(was);
     for (uint32_t i = 0; i < r->n_disks && status == 0 && !r->s.dry; i++)
         status = setup_start(&r->s, "storage", r->disks[i].info.node);
-    if (status == 0 && !r->s.dry && r->self < r->metas.n) /* It comes last, so that its answer shows that the host is ready. */
+    if (status == 0 && !r->s.dry && r->self < r->c->members.n) /* It comes last, so that its answer shows that the host is ready. */
         status = setup_start(&r->s, "meta", r->self + 1);
     return status;
 }

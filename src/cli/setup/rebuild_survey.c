@@ -91,9 +91,9 @@ static void metas_check(struct rebuild *r)
     struct tool_members metas;
     struct tool_status s;
 
-    tool_members_copy(&r->metas, &metas);
+    tool_members_copy(&r->c->members, &metas);
     tool_status_ask(r->s.env, &metas, REBUILD_ASK_MS, &s);
-    for (uint32_t i = 0; i < r->metas.n; i++)
+    for (uint32_t i = 0; i < r->c->members.n; i++)
         r->hosts[i].ready = r->hosts[i].ready && s.servers[i].id == i + 1;
     tool_status_fini(&s);
     tool_members_fini(&metas);

@@ -60,6 +60,7 @@ struct setup {
 int setup_begin(struct setup *s); /* call it after cli_parse(), and call setup_end() in any case */
 /* setup_begin() for a server's subcommand, which fails unless the daemons would use the same key. @c owns the event loop. */
 int setup_begin_server(struct setup *s, struct context *c);
+int setup_begin_command(struct setup *s, struct context *c); /* the same without that check */
 void setup_end(struct setup *s);
 /* Loads this host's configuration, which the caller frees. *@ret stays NULL if there is none. */
 int setup_config(const struct setup *s, struct config **ret);
@@ -141,7 +142,7 @@ struct node_fast {
     uint32_t node;
     bool force, rebuild;
 };
-int node_fast(struct setup *s, const struct node_fast *asked); /* moves the journal and index to s->fast_option */
+int node_fast(struct context *c, struct setup *s, const struct node_fast *asked); /* moves the journal and index to s->fast_option */
 
 /* ---- setup_cluster.c ---- */
 

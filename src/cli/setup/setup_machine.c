@@ -103,14 +103,22 @@ int setup_begin(struct setup *s)
     return 0;
 }
 
-int setup_begin_server(struct setup *s, struct context *c)
+int setup_begin_command(struct setup *s, struct context *c)
 {
     int status;
 
     s->cli = c->cli;
     s->json = c->json;
+    os_env_free(c->env); /* The new one has the daemons' key. */
     status = setup_begin(s);
     c->env = s->env;
+    return status;
+}
+
+int setup_begin_server(struct setup *s, struct context *c)
+{
+    int status = setup_begin_command(s, c);
+
     return status ? status : check_server_key(s);
 }
 
