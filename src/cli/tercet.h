@@ -24,7 +24,6 @@ int tool_check_config(struct cli *cli);
 /* The subcommands of `tercet meta` that have files of their own. */
 int meta_dump(struct context *c);
 int meta_backup(struct context *c);
-int meta_checkpoint(struct context *c);
 /* cmd_tradeoffs.c, which `tercet explain --tradeoffs` runs too */
 extern bool tradeoffs_measure;
 int tradeoffs_run(struct context *c);

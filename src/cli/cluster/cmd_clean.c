@@ -105,7 +105,7 @@ static int run(struct context *c)
 {
     int status;
 
-    tool_stores_probe(c, false);
+    RPC_AWAIT(c->env, storage_query_probe, &c->query, false);
     scrub_servers_init(&servers, &c->query, 0, true);
     status = c->daemon.id ? clean(c) : show(c);
     scrub_servers_fini(&servers);

@@ -126,6 +126,28 @@ static int list(struct context *c)
     return r.unhealthy ? 1 : 0;
 }
 
+/* ---- checkpoint ---- */
+
+/* Every server that responds writes out what its log holds. */
+static int checkpoint(struct context *x)
+{
+    struct meta_checkpoint_result c;
+
+    RPC_AWAIT(x->env, meta_checkpoint_start, x->env, &x->members, &c);
+    for (struct meta_checkpoint *s = c.servers.items; s < c.servers.items + c.servers.n; s++) {
+        if (x->json)
+            s->error = NULL; /* programs know it without */
+        else if (s->error)
+            (void)cli_fail(x->cli, FAIL_INCOMPLETE, "%s: checkpoint failed: %s", s->endpoint, s->error);
+        else
+            printf("%s: checkpoint written up to log entry %" PRIu64 " (%" PRIu64 " ms)\n", s->endpoint, s->index, s->micros / 1000);
+    }
+    if (x->json)
+        json_print(status_write_list(meta_checkpoint_schema(), c.servers.items, c.servers.n));
+    status_pool_fini(&c.pool);
+    return c.good == c.servers.n ? CLI_OK : CLI_FAILED;
+}
+
 /* ---- the command line ---- */
 
 static enum placement placement_chosen(void)
@@ -175,8 +197,7 @@ static const struct subcommand subcommands[] = {
     {"upgrade", NULL, "finalize an upgrade; the metadata servers cannot be downgraded afterwards", CHANGE(META_UPGRADE)},
     {"backup", NULL, "back up the metadata onto the data disks now, for `tercet rebuild`", SAVE, .run = meta_backup},
     {"dump", "[FILE]", "write a consistent dump to FILE or standard output while the cluster is running", SAVE, .run = meta_dump},
-    {"checkpoint", NULL, "flush the committed log to each server's database, which shortens its next restart", SAVE,
-     .run = meta_checkpoint},
+    {"checkpoint", NULL, "flush the committed log to each server's database, which shortens its next restart", SAVE, .run = checkpoint},
     {"load", "FILE", "restore a dump, or the newer metadata on the storage nodes, into unformatted servers", "placement as-dumped",
      "yes-i-lose-data", RESTORE, .run = load},
     {"recover", NULL, "after the loss of a majority, continue from the stopped server --id on this host", "id yes-i-lose-data placement",

@@ -141,12 +141,21 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     return unknown;
 }
 
+/* The first chunk of @f from @from on that may hold data. */
+static uint32_t chunk_from(struct context *d, const struct data_file *f, uint32_t from)
+{
+    uint32_t at;
+
+    RPC_AWAIT(d->env, storage_query_seek, &d->query, f, from, &at);
+    return at;
+}
+
 static void scrub_layer(struct scrub *c, const char *path, const struct data_layer *layer)
 {
     struct data_file f = data_file_of(layer->ino, layer->size);
     uint64_t indexes[AT_ONCE], unknown;
 
-    for (uint32_t at = 0; (at = tool_chunk_from(c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
+    for (uint32_t at = 0; (at = chunk_from(c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
         uint32_t n = MIN(f.chunks - at, (uint32_t)AT_ONCE);
 
         for (uint32_t i = 0; i < n; i++)
@@ -250,7 +259,7 @@ static int run(struct context *context)
     status = context_connect(context, NEEDS_MAP);
     if (status != 0)
         return status;
-    tool_stores_probe(context, false);
+    RPC_AWAIT(context->env, storage_query_probe, &context->query, false);
     scrub_servers_init(&c.s, &context->query, node.id, !node.id && (stop || !cli->cluster_path));
     if (!c.s.n_stores)
         status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");

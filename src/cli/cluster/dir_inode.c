@@ -3,6 +3,7 @@
  * Resolves a directory on a Tercet mount for commands that query the metadata leader about it. tool_dir_inode() returns its inode number,
  * and rejects a path that is not a directory or not on a Tercet mount. tool_dir_open() also connects to the cluster, and rejects the
  * directory if its mount belongs to a different cluster than those servers do. Both print the reason for a failure.
+ * tool_too_old() explains which part of the directory's cluster is too old for a feature.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -56,4 +57,21 @@ int tool_dir_open(struct context *c, const char *dir, uint64_t *ret_ino)
     if (status == 0)
         status = context_connect(c, NEEDS_CLUSTER);
     return status == 0 && dir && is_other_cluster(c, dir) ? CLI_FAILED : status;
+}
+
+int tool_too_old(struct cli *cli, const char *what, const char *dir)
+{
+    struct context c = {.cli = cli, .command = &(struct subcommand){0}};
+    int r = 0;
+
+    cli->cluster_path = dir;
+    if (context_connect(&c, NEEDS_MAP) == 0) {
+        STATUS_FOREACH(p, storage_query_leader(&c.query)->problems) {
+            if (p->code == PROBLEM_SERVER_OLD_VERSION || p->code == PROBLEM_NODE_OLD_VERSION || p->code == PROBLEM_CLIENT_OLD_VERSION)
+                r = cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: %s", what, p->what);
+        }
+    }
+    context_close(&c);
+    return r ? r : cli_fail(cli, FAIL_TOO_OLD, "%s are not available yet: a server or client runs an older version; see tercet status",
+                            what);
 }

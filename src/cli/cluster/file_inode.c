@@ -157,12 +157,3 @@ int tool_file_open(const struct context *d, const char *path, struct data_file *
     }
     return ok ? 0 : CLI_FAILED;
 }
-
-int tool_argument_open(struct context *c, struct data_file *f)
-{
-    int status;
-
-    c->cli->cluster_path = c->cli->args[0];
-    status = context_connect(c, NEEDS_MAP);
-    return status ? status : tool_file_open(c, c->cli->args[0], f);
-}

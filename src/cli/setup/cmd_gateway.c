@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 #include "cli/mount/mount_path.h"
-#include "cli/setup/s3_key_options.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
 #include "common/base/input.h"
@@ -32,6 +31,7 @@
 #define ACCESS_KEY_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._@-"
 #define RESERVED_CHARACTER "a user name cannot contain : or begin with #"
 #define DIRECTORY_WIDTH 20
+#define INPUT_SIZE 4096 /* enough for a credentials file with comments */
 #define PASSWORD_SIZE 512
 #define PASSWORD_SHORT 8 /* a password with fewer bytes gets a warning */
 
@@ -41,7 +41,8 @@ struct gateway_cmd {
     const char *users, *role, *directory, *uid, *gid, *url;
     const char *name;
     struct config *config; /* NULL if --users makes it unnecessary */
-    struct s3_key_options s3;
+    const char *buckets, *secret_file;
+    bool all_buckets, keep_secret;
     char *secret;        /* the content of --secret-file */
     struct user owner;   /* mapped, uid and gid as the options give them */
     char path[PATH_MAX]; /* the users file, with symbolic links resolved */
@@ -155,6 +156,60 @@ static bool has_broken_limit(const struct gateway_cmd *c)
     return false;
 }
 
+/* ---- the options of an S3 key ---- */
+
+/* Returns 0 or an exit status. No message contains the secret. */
+static int read_secret(struct cli *cli, const char *file, char **ret_secret)
+{
+    FILE *f = strcmp(file, "-") == 0 ? stdin : fopen(file, "re");
+    const char *why = f ? NULL : strerror(errno), *secret = NULL, *warning = NULL;
+    char text[INPUT_SIZE];
+    int r = f ? 0 : -TC_E_IO, status = 0;
+
+    if (f == stdin && isatty(STDIN_FILENO))
+        (void)terminal_ask("Secret access key: ", text, sizeof text); /* A line that does not fit fails the check below. */
+    else if (f)
+        r = input_read(f, text, sizeof text, &why);
+    if (f && f != stdin)
+        (void)fclose(f);
+    if (r < 0 && r != -TC_E_FBIG) /* The name is not shown, because it may be a secret that was given in place of its file. */
+        status = cli_failed(cli, "cannot read the secret from --secret-file: %s", why);
+    else if ((why = s3_key_find_secret(text, &secret, &warning)))
+        status = cli_usage_error(cli, "%s", why);
+    else
+        *ret_secret = tc_strdup(secret);
+    if (warning)
+        cli_note(cli, "warning: %s", warning);
+    explicit_bzero(text, sizeof text);
+    return status;
+}
+
+/* Adds to @limits the buckets that the options name, or else those of @old, which may be NULL. Returns 0 or an exit status. */
+static int choose_buckets(const struct gateway_cmd *c, const struct user *old, struct user *limits)
+{
+    char *rest = c->buckets ? cli_keep(tc_strdup(c->buckets)) : NULL;
+    const char *why = NULL;
+
+    for (unsigned i = 0; !c->buckets && !c->all_buckets && old && i < old->n_buckets && !why; i++)
+        why = s3_key_add_bucket(limits, old->buckets[i]);
+    while (rest && !why) {
+        const char *bucket = strsep(&rest, ",");
+
+        why = bucket[0] == ' ' ? "a bucket name begins with a space" : s3_key_add_bucket(limits, bucket);
+    }
+    return why ? cli_usage_error(c->cli, "%s; expected --buckets=NAME,NAME or --all-buckets", why) : 0;
+}
+
+/* The buckets of @u for a terminal, or "" if it is not limited. */
+static const char *buckets_text(const struct user *u)
+{
+    const char *text = "";
+
+    for (unsigned i = 0; i < u->n_buckets; i++)
+        text = cli_keep(tc_asprintf("%s%s%s", text, i > 0 ? "," : "", cli_quote(u->buckets[i])));
+    return text;
+}
+
 /* ---- a line ---- */
 
 /* Only the ID of an imported S3 key may have one, because it is stored encoded. */
@@ -239,7 +294,7 @@ static const char *line_of(const struct gateway_cmd *c, const struct user *old, 
 
 static void print_user(const struct user *u, bool is_new)
 {
-    const char *dir = cli_keep(path_text(&u->root)), *buckets = cli_keep(s3_key_buckets_text(u)), *owner = owner_text(u);
+    const char *dir = cli_keep(path_text(&u->root)), *buckets = buckets_text(u), *owner = owner_text(u);
 
     fprintf(stderr, "%s %s: role %s, directory %s%s%s%s%s\n", is_new ? "Added" : "Updated", cli_quote(u->name), role_name(u->role),
             cli_quote(dir), *buckets ? ", only the buckets " : "", buckets, *owner ? ", new files owned by " : "", owner);
@@ -355,7 +410,7 @@ static int check_s3key(const struct gateway_cmd *c, const struct user *old)
 {
     if (old && !hash_s3_secret(old->hash))
         return cli_fail(c->cli, FAIL_EXISTS, "%s is %s; give the S3 key another name, such as %s-s3", c->name, kind_of(old), c->name);
-    if (!old && c->s3.keep_secret)
+    if (!old && c->keep_secret)
         return cli_fail(c->cli, FAIL_NOT_FOUND, "there is no S3 key %s in %s, so there is no secret to keep", cli_quote(c->name), c->path);
     if (!old && !c->secret && c->name[strspn(c->name, ACCESS_KEY_CHARACTERS)])
         return cli_usage_error(c->cli, "the name is the access key ID, so it may contain only ASCII letters, digits and . _ @ -");
@@ -376,8 +431,8 @@ static int do_s3key(struct gateway_cmd *c)
     int status = check_s3key(c, old);
 
     if (status == 0)
-        status = s3_key_choose_buckets(c->cli, &c->s3, old, limits);
-    if (status == 0 && old && c->s3.keep_secret) {
+        status = choose_buckets(c, old, limits);
+    if (status == 0 && old && c->keep_secret) {
         secret = hash_s3_secret(old->hash);
     } else if (!secret) {
         ASSERT(getrandom(random, sizeof random, 0) == (ssize_t)sizeof random);
@@ -464,7 +519,7 @@ static int do_list(struct gateway_cmd *c)
         printf("%-20s %-6s %-9s %-12s %-*s%s\n", "NAME", "ROLE", "LOGIN", "UID:GID", width, "DIRECTORY", width ? " BUCKETS" : "");
     for (unsigned i = 0; i < c->all->n; i++) {
         const struct user *u = c->all->list[i];
-        const char *dir = cli_keep(path_text(&u->root)), *buckets = cli_keep(s3_key_buckets_text(u)), *owner = owner_text(u);
+        const char *dir = cli_keep(path_text(&u->root)), *buckets = buckets_text(u), *owner = owner_text(u);
         const char *unlimited = !width ? "" : hash_s3_secret(u->hash) ? "*" : "-";
         const char *by = hash_is_token(u->hash) ? "token" : hash_s3_secret(u->hash) ? "s3" : "password";
 
@@ -551,8 +606,8 @@ static int run(struct context *context)
     bool creates = action == DO_USER || action == DO_TOKEN || action == DO_S3KEY;
     int status = complete(c, action);
 
-    if (status == 0 && c->s3.secret_file)
-        status = s3_key_read_secret(c->cli, c->s3.secret_file, &c->secret);
+    if (status == 0 && c->secret_file)
+        status = read_secret(c->cli, c->secret_file, &c->secret);
     if (status == 0 && context->command->changes)
         status = lock(c);
     if (status == 0)
@@ -573,12 +628,12 @@ static const struct cli_option options[] = {
     {.name = "uid", .value = "USER", .text = "the owner of the user's new files: a number, a local user name, or none",
      .string = &state.uid},
     {.name = "gid", .value = "GROUP", .text = "their group; by default the primary group of --uid", .string = &state.gid},
-    {.name = "buckets", .value = "NAME,...", .text = "limit the key to these buckets", .string = &state.s3.buckets,
+    {.name = "buckets", .value = "NAME,...", .text = "limit the key to these buckets", .string = &state.buckets,
      .excludes = "all-buckets"},
-    {.name = "all-buckets", .text = "remove that limit", .flag = &state.s3.all_buckets},
+    {.name = "all-buckets", .text = "remove that limit", .flag = &state.all_buckets},
     {.name = "secret-file", .value = "FILE", .text = "import the secret from FILE, or from standard input if FILE is -",
-     .string = &state.s3.secret_file, .excludes = "keep-secret"},
-    {.name = "keep-secret", .text = "change an existing key without replacing its secret", .flag = &state.s3.keep_secret},
+     .string = &state.secret_file, .excludes = "keep-secret"},
+    {.name = "keep-secret", .text = "change an existing key without replacing its secret", .flag = &state.keep_secret},
     {.name = "url", .value = "URL", .text = "the gateway's address, if it differs from the configuration", .string = &state.url},
     {0},
 };
