@@ -25,7 +25,7 @@
 
 #define KEY_TRIAL_MS 3000
 
-/* Reads the configuration at @path, if possible. Returns the path of the key that goes with it, which the caller frees. */
+/* Reads the configuration at @path, if possible. Returns the path of the key that goes with it. */
 static char *examine_config(const char *path, const struct mount_cluster *mount, bool *ret_describes)
 {
     struct config *config = NULL;
@@ -38,7 +38,7 @@ static char *examine_config(const char *path, const struct mount_cluster *mount,
         *ret_describes = *ret_describes || mount_servers_overlap(mount->servers, config->metas[i].endpoint + strlen("tcp://"));
     key = config && config->cluster.key ? tc_strdup(config->cluster.key) : own_key_default_path(path);
     config_free(config);
-    return key;
+    return cli_keep(key);
 }
 
 /* A key file does not say which cluster it belongs to, so the servers are asked. */
@@ -68,13 +68,12 @@ static bool accepts_key(const char *servers, const char *key)
 static bool open_mount(const struct cli *cli, const struct mount_cluster *mount, struct tool_members *m, int *ret_status)
 {
     struct cli with = *cli;
-    bool described, ok;
+    bool described;
     char *key = examine_config(cli->config_path, mount, &described);
 
     if (!described && mount->config[0]) {
         char *other = examine_config(mount->config, mount, &described);
 
-        free(described ? key : other);
         key = described ? other : key;
         with.config_path = described ? mount->config : cli->config_path;
     }
@@ -82,9 +81,7 @@ static bool open_mount(const struct cli *cli, const struct mount_cluster *mount,
     if (!cli->key && mount->key[0] && strcmp(key, mount->key) != 0 &&
         (access(key, R_OK) < 0 || (!described && !accepts_key(mount->servers, key))))
         with.mount_key = mount->key;
-    ok = tool_members_open(&with, described ? NULL : mount->servers, m, ret_status);
-    free(key);
-    return ok;
+    return tool_members_open(&with, described ? NULL : mount->servers, m, ret_status);
 }
 
 /* Step 4. Returns 0 or an exit status. */

@@ -171,19 +171,16 @@ int meta_dump(struct context *c)
     }
     if (stat(file, &st) == 0 && !S_ISREG(st.st_mode))
         return dump_into(c, file);
-    tmp = tc_asprintf("%s.tmp", file);
+    tmp = cli_keep(tc_asprintf("%s.tmp", file));
     o.own = true;
     o.fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (o.fd < 0) {
-        status = cli_fail_on(cli, tmp, errno);
-    } else {
-        status = dump_to(c, &o, tmp);
-        if (status == 0 && (fsync(o.fd) < 0 || rename(tmp, file) < 0))
-            status = cli_fail_on(cli, file, errno);
-        if (status != 0)
-            (void)unlink(tmp);
-        close(o.fd);
-    }
-    free(tmp);
+    if (o.fd < 0)
+        return cli_fail_on(cli, tmp, errno);
+    status = dump_to(c, &o, tmp);
+    if (status == 0 && (fsync(o.fd) < 0 || rename(tmp, file) < 0))
+        status = cli_fail_on(cli, file, errno);
+    if (status != 0)
+        (void)unlink(tmp);
+    close(o.fd);
     return status;
 }

@@ -202,7 +202,7 @@ static int recover_open(const struct context *c, const struct config_node *node,
     if (status == 0 && (applied > s.last || applied + 1 < s.first))
         status = cli_fail(c->cli, FAIL_CORRUPT, "%s: the log and the database are inconsistent with each other; nothing was changed",
                           cli_quote(node->data));
-    path = tc_asprintf("%s/replay", node->data);
+    path = cli_keep(tc_asprintf("%s/replay", node->data));
     if (status == 0)
         status = newer_state_make(c, node->data, path, r, &ahead, &newer);
     if (status == 0 && newer.index)
@@ -221,7 +221,6 @@ static int recover_open(const struct context *c, const struct config_node *node,
     if (status == 0 && newer.index)
         status = newer_state_adopt(c, &rc, path, &newer, &r);
     (void)!vfs_tree_remove(env_vfs(c->env), path); /* If this fails, the next run tries again. */
-    free(path);
     if (status == 0) {
         err = recover_write(c->env, r, &ahead, LEVEL_SAFEGUARDS);
         if (err < 0)
@@ -241,11 +240,9 @@ static int recover_open(const struct context *c, const struct config_node *node,
 
 static int recover_locked(const struct context *c, const struct config_node *node, enum mode mode, enum placement placement)
 {
-    char *path = tc_asprintf("%s/lock", node->data);
     struct vfs_file *lock = NULL;
-    int status, r = vfs_lock(env_vfs(c->env), path, &lock);
+    int status, r = vfs_lock(env_vfs(c->env), cli_keep(tc_asprintf("%s/lock", node->data)), &lock);
 
-    free(path);
     if (r < 0 && quorum_is_lost(c, NULL, NULL) != 0)
         return CLI_FAILED;
     if (r == -TC_E_LOCKED_DIR)

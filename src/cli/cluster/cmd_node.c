@@ -76,20 +76,17 @@ static int list(struct context *c)
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
     struct node_admin_result said;
-    int status = 0;
 
     RPC_AWAIT(c->x->env, node_admin_start, c->x->env, &c->x->members, c->node, verb, &said);
     c->error = said.error;
-    if (p && node_already_applied(p, &said)) {
-        free(said.text);
+    cli_keep(said.text);
+    if (p && node_already_applied(p, &said))
         return 0;
-    }
     if (said.refused)
-        status = cli_fail(c->x->cli, refusal_failure(said.err), "%s", said.text);
-    else if (said.text && !c->x->json)
+        return cli_fail(c->x->cli, refusal_failure(said.err), "%s", said.text);
+    if (said.text && !c->x->json)
         printf("%s\n", said.text);
-    free(said.text);
-    return status;
+    return 0;
 }
 
 /* ---- watching ---------------------------------------------------------------------------------------- */

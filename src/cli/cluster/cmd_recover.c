@@ -342,29 +342,21 @@ static json_t *lost_nodes_json(const struct recover *r)
 
 static json_t *command_json(const struct recover *r, const json_t *nodes)
 {
-    char *text = NULL;
-    size_t size, i;
-    FILE *f = open_memstream(&text, &size);
+    const char *text = "tercet recover";
     const json_t *node;
-    json_t *command;
+    size_t i;
 
-    ASSERT(f);
-    fputs("tercet recover", f);
     if (r->c->cli->config_given)
-        fprintf(f, " --config=%s", cli_quote(r->s.conf));
+        text = cli_keep(tc_asprintf("%s --config=%s", text, cli_quote(r->s.conf)));
     if (strcmp(r->s.state, SETUP_STATE) != 0)
-        fprintf(f, " --state=%s", cli_quote(r->s.state));
+        text = cli_keep(tc_asprintf("%s --state=%s", text, cli_quote(r->s.state)));
     if (r->s.no_systemd)
-        fputs(" --no-systemd", f);
+        text = cli_keep(tc_asprintf("%s --no-systemd", text));
     if (r->id)
-        fprintf(f, " --id=%" PRIu64, r->id);
+        text = cli_keep(tc_asprintf("%s --id=%" PRIu64, text, r->id));
     json_array_foreach(nodes, i, node)
-        fprintf(f, "%s%" PRIu64, i ? "," : " --lost=", json_u64(node, "id", 0));
-    fputs(" --yes-i-lose-data", f);
-    (void)fclose(f);
-    command = json_name(text);
-    free(text);
-    return command;
+        text = cli_keep(tc_asprintf("%s%s%" PRIu64, text, i ? "," : " --lost=", json_u64(node, "id", 0)));
+    return json_name(cli_keep(tc_asprintf("%s --yes-i-lose-data", text)));
 }
 
 /* Replaces *@report with one of the last assessment. */

@@ -225,16 +225,6 @@ static int scrub_path(struct scrub *c, const char *path)
     return c->left || c->failed ? 1 : 0;
 }
 
-/* A bare number is in MiB per second. */
-static int read_rate(const struct cli *cli, const char *text, uint64_t *ret)
-{
-    char *size = tc_asprintf("%s%s", text, parse_number(text).error ? "" : "M");
-    int status = cli_size(cli, "--rate", size, ret);
-
-    free(size);
-    return status;
-}
-
 /* A file takes precedence over a daemon with the same name. */
 static bool is_path(const char *word)
 {
@@ -250,7 +240,8 @@ static int run(struct context *context)
     struct daemon_name node = {0};
     int status;
 
-    if (rate && read_rate(cli, rate, &c.rate) != 0)
+    /* A bare number is in MiB per second. */
+    if (rate && cli_size(cli, "--rate", parse_number(rate).error ? rate : cli_keep(tc_asprintf("%sM", rate)), &c.rate) != 0)
         return CLI_USAGE;
     if (cli->n_args && !context->daemon.id && is_path(cli->args[0]))
         cli->cluster_path = cli->args[0];

@@ -48,7 +48,7 @@ static void add(struct search *s, const char *endpoint)
     if (find(s, endpoint))
         return;
     s->all = tc_realloc(s->all, (s->n + 1) * sizeof *s->all);
-    s->all[s->n++] = (struct asked){.endpoint = tc_strdup(endpoint)};
+    s->all[s->n++] = (struct asked){.endpoint = cli_keep(tc_strdup(endpoint))};
 }
 
 /* Queries the nodes that have not been asked yet. A newer map may name further nodes, which may have a newer map still. */
@@ -85,19 +85,12 @@ static void ask_all(struct search *s, const struct config *config, const struct 
         ask_new(s);
 }
 
-static void forget_asked(struct search *s)
-{
-    for (unsigned i = 0; i < s->n; i++)
-        free(s->all[i].endpoint);
-    free(s->all);
-}
-
 struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster)
 {
     struct search s = {.env = env, .cluster = cluster, .newest = map_new()};
 
     ask_all(&s, config, NULL);
-    forget_asked(&s);
+    free(s.all);
     return s.newest;
 }
 
@@ -111,7 +104,7 @@ int saved_survey(struct saved_metadata *saved, const struct config *config, cons
         if (s.all[i].has_map)
             status = saved_ask_node(saved, s.all[i].endpoint);
     }
-    forget_asked(&s);
+    free(s.all);
     map_free(s.newest);
     return status;
 }
@@ -165,7 +158,7 @@ int stores_map_for_restore(const struct cli *cli, struct env *env, const struct 
         status = cli_failed(cli, "the storage nodes' cluster map is too large to "
                             "import" UNCHANGED "If no data has moved since this metadata was "
                             "saved, use --placement=own");
-    forget_asked(&s);
+    free(s.all);
     map_free(s.newest);
     return status;
 }

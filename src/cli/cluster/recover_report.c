@@ -19,29 +19,26 @@
 
 /* ---- on disk ---- */
 
+static const char *path_in(const char *dir)
+{
+    return cli_keep(tc_asprintf("%s/" RECOVER_REPORT, dir));
+}
+
 json_t *recover_report_load(const char *dir)
 {
-    char *path = tc_asprintf("%s/" RECOVER_REPORT, dir);
-    json_t *report = json_load_file(path, 0, NULL);
-
-    free(path);
-    return report;
+    return json_load_file(path_in(dir), 0, NULL);
 }
 
 static bool keep_earlier(const char *dir, const char *path)
 {
     json_t *earlier = recover_report_load(dir);
-    bool complete = json_is_true(json_object_get(earlier, "complete")), kept = true;
+    bool complete = json_is_true(json_object_get(earlier, "complete"));
     struct stat st;
 
     json_decref(earlier);
-    if (complete && stat(path, &st) == 0) {
-        char *to = tc_asprintf("%s/recovery-%lld.json", dir, (long long)st.st_mtime);
-
-        kept = rename(path, to) == 0;
-        free(to);
-    }
-    return kept;
+    if (!complete || stat(path, &st) < 0)
+        return true;
+    return rename(path, cli_keep(tc_asprintf("%s/recovery-%lld.json", dir, (long long)st.st_mtime))) == 0;
 }
 
 /* Only its owner may read it, because it names files that other users may not be allowed to see. */
@@ -60,7 +57,8 @@ static bool write_synced(const char *path, const json_t *report)
 
 int recover_report_save(const struct cli *cli, const char *dir, const json_t *report)
 {
-    char *path = tc_asprintf("%s/" RECOVER_REPORT, dir), *temporary = tc_asprintf("%s.new", path), why[600];
+    const char *path = path_in(dir), *temporary = cli_keep(tc_asprintf("%s.new", path));
+    char why[600];
     int status = daemon_make_parents(path, why, sizeof why) < 0 ? cli_failed(cli, "%s", why) : 0;
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
@@ -69,8 +67,6 @@ int recover_report_save(const struct cli *cli, const char *dir, const json_t *re
                           strerror(errno));
     if (fd >= 0)
         (void)close(fd);
-    free(temporary);
-    free(path);
     return status;
 }
 
@@ -193,12 +189,11 @@ void recover_print_plan(const json_t *report)
 
 void recover_print_result(const json_t *report, const char *dir)
 {
-    char *path = tc_asprintf("%s/" RECOVER_REPORT, dir);
-
     print_files(report);
     print_unknown(json_object_get(report, "metadata"));
     salvage_print(json_object_get(report, "salvage"));
-    printf("This report is saved in %s.\n\nThe cluster has been recovered, but has not regained its redundancy yet.\n", cli_quote(path));
+    printf("This report is saved in %s.\n\nThe cluster has been recovered, but has not regained its redundancy yet.\n",
+           cli_quote(path_in(dir)));
     if (json_array_size(json_object_get(report, "lost_nodes")))
         printf("All files can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",
                json_u64(report, "write_quorum", 0));
@@ -207,5 +202,4 @@ void recover_print_result(const json_t *report, const char *dir)
         !json_array_size(json_object_get(report, "lost_nodes")))
         printf("If an abandoned metadata server's host is intact, start that server with an empty data directory instead, and run\n"
                "`tercet meta add` and `tercet meta promote` for it.\n");
-    free(path);
 }

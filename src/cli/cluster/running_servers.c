@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "cli/tercet.h"
 #include "common/auth/own_key.h"
 
 #define ASK_MS 3000
@@ -22,7 +23,7 @@ static void add(struct running *r, const char *endpoint, bool meta)
             return;
     }
     r->all = tc_realloc(r->all, (r->n + 1) * sizeof(*r->all));
-    r->all[r->n++] = (struct running_address){.endpoint = tc_strdup(endpoint), .meta = meta};
+    r->all[r->n++] = (struct running_address){.endpoint = cli_keep(tc_strdup(endpoint)), .meta = meta};
 }
 
 void running_add_server(struct running *r, const char *endpoint)
@@ -64,12 +65,8 @@ void running_add_map(struct running *r, const struct map *map)
 void running_add_state(struct running *r, const struct member_info *members, uint32_t n_members, const struct fsm_store *stores,
                        uint32_t n_stores)
 {
-    for (uint32_t i = 0; i < n_members; i++) {
-        char *endpoint = tc_asprintf("%.*s", (int)members[i].endpoint.n, members[i].endpoint.p);
-
-        running_add_server(r, endpoint);
-        free(endpoint);
-    }
+    for (uint32_t i = 0; i < n_members; i++)
+        running_add_server(r, cli_keep(tc_asprintf("%.*s", (int)members[i].endpoint.n, members[i].endpoint.p)));
     for (uint32_t i = 0; i < n_stores; i++) {
         if (stores[i].state != STORE_REPLACED)
             running_add_node(r, stores[i].endpoint);
@@ -78,10 +75,8 @@ void running_add_state(struct running *r, const struct member_info *members, uin
 
 void running_fini(struct running *r)
 {
-    for (unsigned i = 0; i < r->n; i++) {
-        free(r->all[i].endpoint);
+    for (unsigned i = 0; i < r->n; i++)
         status_fini(&r->all[i].status);
-    }
     free(r->all);
     *r = (struct running){0};
 }

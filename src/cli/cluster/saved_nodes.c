@@ -39,7 +39,7 @@ static void backup_add(struct saved_metadata *s, const struct backup_info *backu
 
 void saved_add_node(struct saved_metadata *s, const char *endpoint, const char *name, const struct backup_list_res *list)
 {
-    struct saved_node node = {.endpoint = tc_strdup(endpoint), .name = tc_strdup(name), .store = list->store};
+    struct saved_node node = {.endpoint = cli_keep(tc_strdup(endpoint)), .name = cli_keep(tc_strdup(name)), .store = list->store};
     struct wire_arena arena = {0};
     struct log_list_res res = {0};
     struct rpc_answer answer;
@@ -79,11 +79,8 @@ int saved_ask_node(struct saved_metadata *s, const char *endpoint)
 
 void saved_metadata_fini(struct saved_metadata *s)
 {
-    for (uint32_t i = 0; i < s->n_nodes; i++) {
-        free(s->nodes[i].endpoint);
-        free(s->nodes[i].name);
+    for (uint32_t i = 0; i < s->n_nodes; i++)
         free(s->nodes[i].segments);
-    }
     free(TAKE(s->nodes));
     free(TAKE(s->backups));
     s->n_nodes = s->n_backups = 0;

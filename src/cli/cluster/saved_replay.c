@@ -151,10 +151,9 @@ int saved_continue(const struct saved_metadata *s, const char *dir, struct dump_
         status = saved_temporary(s->cli, dir, &f);
     if (!f)
         return status;
-    kv_path = tc_asprintf("%s/replay", dir);
+    kv_path = cli_keep(tc_asprintf("%s/replay", dir));
     status = replay_into(s, in, kv_path, f, &at);
     (void)!vfs_tree_remove(env_vfs(s->env), kv_path); /* If this fails, the next run tries again. */
-    free(kv_path);
     if (status != 0 || at.index == in->head.index) {
         (void)fclose(f);
         return status;

@@ -64,13 +64,10 @@ static int make_key(const struct init *i)
 
 static char *conf_text(const struct init *i)
 {
-    char *data = tc_asprintf("%s/meta-1", i->s.state);
     char *text = config_text_begin("init", i->name, i->copies, i->copies / 2 + 1, (i->copies + 1) / 2);
 
-    text = config_text_add_node(text, "meta", 1, i->meta, data, NULL);
-    text = config_text_add_node(text, "storage", 1, i->storage, i->dir, i->zone ? i->zone : i->own);
-    free(data);
-    return text;
+    text = setup_text_add_meta(&i->s, text, 1, i->meta);
+    return config_text_add_node(text, "storage", 1, i->storage, i->dir, i->zone ? i->zone : i->own);
 }
 
 /* Makes every check that is possible in advance, and then writes the key and the configuration. */
@@ -143,7 +140,7 @@ static int format(const struct init *i)
     int status = 0;
 
     while (!ask(i, &doc) && env_now(i->s.env) < until) /* it has only just been started */
-        setup_pause(&i->s, 100);
+        rpc_pause(i->s.env, 100);
     if (!doc.present)
         status = cli_fail(i->s.cli, FAIL_UNREACHABLE, "the metadata server at %s does not respond; check its log, then run this command "
                           "again", i->meta);
@@ -173,7 +170,7 @@ static int await(const struct init *i, bool *ret_alone)
         status_fini(&doc);
         if (up || (*ret_alone && env_now(i->s.env) - since > ALONE_NS))
             return 0;
-        setup_pause(&i->s, 200);
+        rpc_pause(i->s.env, 200);
     }
     return cli_fail(i->s.cli, FAIL_INCOMPLETE, "the storage node did not come up; check `tercet status`, then run this command again");
 }

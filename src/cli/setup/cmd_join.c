@@ -35,12 +35,10 @@ static int give_back(struct join *j)
     int status = setup_stop(&j->s, "meta", j->meta), written = status;
 
     for (int i = 0; status == 0 && (i == 0 || written == SETUP_AGAIN) && i < ATTEMPTS; i++) {
-        char *was = config_text_read(j->s.conf);
-        char *text = config_text_remove_node(tc_strdup(was ? was : ""), "meta", j->meta);
+        char *was = cli_keep(config_text_read(j->s.conf));
+        char *text = cli_keep(config_text_remove_node(tc_strdup(was ? was : ""), "meta", j->meta));
 
         written = setup_write(&j->s, j->s.conf, was, text);
-        free(was);
-        free(text);
     }
     if (written == 0)
         setup_unmark(&j->s, "meta", j->meta);
@@ -52,7 +50,6 @@ static int add_member(struct join *j, bool *ret_again)
 {
     uint64_t since = env_now(j->s.env);
     const struct status_member *m;
-    struct meta_change_result c;
 
     if (!j->meta)
         return 0;
@@ -74,10 +71,8 @@ static int add_member(struct join *j, bool *ret_again)
             *ret_again = true;
             return give_back(j);
         }
-        c = setup_change(&j->s, &j->m, META_ADD, j->meta, j->meta_endpoint);
-        free(c.text);
-        if (c.end != META_CHANGE_DONE)
-            setup_pause(&j->s, AWAIT_MS);
+        if (setup_change(&j->s, &j->m, META_ADD, j->meta, j->meta_endpoint).end != META_CHANGE_DONE)
+            rpc_pause(j->s.env, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "this host could not be added to the metadata cluster; check `tercet meta list`, then run "
                     "this command again");
@@ -108,7 +103,7 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
             setup_unmark(&j->s, "storage", d->node);
             return 0;
         }
-        setup_pause(&j->s, AWAIT_MS);
+        rpc_pause(j->s.env, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command "
                     "again", d->node, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
@@ -142,10 +137,10 @@ static int promote(struct join *j)
         if (!next || leader_voters(&j->doc) >= voters_wanted(j))
             return 0;
         c = setup_change(&j->s, &j->m, META_PROMOTE, next, "");
-        if (cli_keep(c.text) && *c.text)
+        if (c.text && *c.text)
             why = c.text;
         if (c.end != META_CHANGE_DONE)
-            setup_pause(&j->s, AWAIT_MS);
+            rpc_pause(j->s.env, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",
                     why);
@@ -344,7 +339,7 @@ static int tell(struct join *j)
     STATUS_FOREACH(st, j->doc.stores)
         up += st->state == NODE_UP;
     while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !j->doc.pgs.total) {
-        setup_pause(&j->s, AWAIT_MS);
+        rpc_pause(j->s.env, AWAIT_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }

@@ -136,18 +136,14 @@ static int leave_nodes(struct leave *l, bool last)
 /* Renames the directory of a removed metadata server, whose stale data would obstruct a new server with the same ID. */
 static int put_aside(const struct leave *l, const char *dir)
 {
-    char *to = tc_asprintf("%s.left", dir);
-    int status = 0;
+    const char *to = cli_keep(tc_asprintf("%s.left", dir));
 
-    for (unsigned i = 1; access(to, F_OK) == 0; i++) {
-        free(to);
-        to = tc_asprintf("%s.left-%u", dir, i);
-    }
-    if (rename(dir, to) < 0 && errno != ENOENT)
-        status = cli_fail(l->s.cli, failure_of(errno), "cannot rename %s: %s; fix that, then run this command again", cli_quote(dir),
-                          strerror(errno));
-    free(to);
-    return status;
+    for (unsigned i = 1; access(to, F_OK) == 0; i++)
+        to = cli_keep(tc_asprintf("%s.left-%u", dir, i));
+    if (rename(dir, to) == 0 || errno == ENOENT)
+        return 0;
+    return cli_fail(l->s.cli, failure_of(errno), "cannot rename %s: %s; fix that, then run this command again", cli_quote(dir),
+                    strerror(errno));
 }
 
 static int leave_group(struct leave *l, bool last)
@@ -254,7 +250,7 @@ static int run(struct leave *l)
         status = look(l);
     if (status != 0)
         return status;
-    aside = tc_asprintf("%s.left", l->s.conf);
+    aside = cli_keep(tc_asprintf("%s.left", l->s.conf));
     if (rename(l->s.conf, aside) < 0)
         status = cli_fail(l->s.cli, FAIL_INCOMPLETE, "this host has left the cluster, but %s cannot be renamed: %s", cli_quote(l->s.conf),
                           strerror(errno));
@@ -263,7 +259,6 @@ static int run(struct leave *l)
                           "deleted; delete %s", cli_quote(own_key_path()));
     else
         tell(l, aside, last);
-    free(aside);
     return status;
 }
 

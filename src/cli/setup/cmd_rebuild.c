@@ -78,15 +78,12 @@ static bool all_ready(const struct rebuild *r)
 static int tell_waiting(const struct rebuild *r)
 {
     json_t *waiting = json_array();
-    char *names = tc_strdup("");
+    const char *names = "";
     int status = 0;
 
     for (uint32_t i = 0; i < r->n_hosts; i++) {
         if (!r->hosts[i].ready) {
-            char *more = tc_asprintf("%s%s%s", names, *names ? ", " : "", cli_quote(r->hosts[i].name));
-
-            free(names);
-            names = more;
+            names = cli_keep(tc_asprintf("%s%s%s", names, *names ? ", " : "", cli_quote(r->hosts[i].name)));
             json_array_append_new(waiting, json_name(r->hosts[i].name));
         }
     }
@@ -98,7 +95,6 @@ static int tell_waiting(const struct rebuild *r)
     else
         printf("This host is prepared. Run the same command, with the same key, on: %s\n", names);
     json_decref(waiting);
-    free(names);
     return status;
 }
 

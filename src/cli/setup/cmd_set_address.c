@@ -26,7 +26,7 @@
 struct own_daemon {
     const char *kind;
     const struct config_node *node;
-    char *endpoint; /* the new one */
+    const char *endpoint; /* the new one */
     bool meta;
 };
 
@@ -47,9 +47,9 @@ static bool changes(const struct move *v)
     return strcmp(v->old, v->address) != 0;
 }
 
-static char *with_host(const char *endpoint, const char *host)
+static const char *with_host(const char *endpoint, const char *host)
 {
-    return tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':'));
+    return cli_keep(tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':')));
 }
 
 /* ---- the plan ---- */
@@ -71,14 +71,13 @@ static void collect(struct move *v, const char *host)
 static int find_daemons(struct move *v)
 {
     const char *port;
-    char err[600];
 
     v->was = config_text_read(v->s.conf);
     if (!v->was)
         return cli_fail(v->s.cli, FAIL_CONFIG, "cannot read %s: %s. Run this command on the server whose address has changed",
                         cli_quote(v->s.conf), strerror(errno));
-    if (config_parse(v->was, v->s.conf, &v->conf, err, sizeof err) < 0)
-        return cli_fail(v->s.cli, FAIL_CONFIG, "%s; nothing was changed", err);
+    if (setup_parse(&v->s, v->was, &v->conf) != 0)
+        return CLI_FAILED;
     if (v->from && strchr(v->from, ':'))
         setup_address_text(v->from, v->old);
     else if (v->from)
@@ -128,8 +127,6 @@ static int find_cluster(struct move *v)
 
 static int choose_address(struct move *v, const char *given)
 {
-    char *endpoint;
-    bool here;
     int status = 0;
 
     if (given)
@@ -143,10 +140,7 @@ static int choose_address(struct move *v, const char *given)
         status = setup_address_check(&v->s, v->address);
     if (status != 0)
         return status;
-    endpoint = with_host(":0", v->address);
-    here = setup_endpoint_local(endpoint);
-    free(endpoint);
-    if (!here)
+    if (!setup_endpoint_local(with_host(":0", v->address)))
         return cli_fail(v->s.cli, FAIL_NOT_FOUND, "%s is not an address of this host; nothing was changed. Configure the network interface "
                         "first", v->address);
     for (unsigned i = 0; i < v->n_daemons; i++)
@@ -222,11 +216,9 @@ static void rewrite_displaced(struct move *v, const struct config *conf)
     for (uint32_t i = 0; i < conf->n_metas + conf->n_storages; i++) {
         bool meta = i < conf->n_metas;
         const struct config_node *node = meta ? &conf->metas[i] : &conf->storages[i - conf->n_metas];
-        char *endpoint = with_host(node->endpoint, v->old);
 
         if (setup_endpoint_at(node->endpoint, v->address) && !is_own(v, meta, node->id))
-            v->text = config_text_set(v->text, meta ? "meta" : "storage", node->id, "endpoint", endpoint);
-        free(endpoint);
+            v->text = config_text_set(v->text, meta ? "meta" : "storage", node->id, "endpoint", with_host(node->endpoint, v->old));
     }
 }
 
@@ -270,12 +262,8 @@ static void rewrite(struct move *v, const struct config *conf)
         v->text = config_text_set(v->text, d->kind, d->node->id, "endpoint", d->endpoint);
         if (d->node->zone && strcmp(d->node->zone, v->old) == 0) /* a disk that joins later gets the new address as its zone */
             v->text = config_text_set(v->text, d->kind, d->node->id, "zone", v->address);
-        if (d->node->listen && setup_endpoint_at(d->node->listen, v->old)) {
-            char *listen = with_host(d->node->listen, v->address);
-
-            v->text = config_text_set(v->text, d->kind, d->node->id, "listen", listen);
-            free(listen);
-        }
+        if (d->node->listen && setup_endpoint_at(d->node->listen, v->old))
+            v->text = config_text_set(v->text, d->kind, d->node->id, "listen", with_host(d->node->listen, v->address));
     }
     if (changes(v) && !is_valid(v, v->text, err, sizeof err))
         rewrite_displaced(v, conf);
@@ -325,7 +313,7 @@ static int restart(struct move *v)
 }
 
 /* Whether the cluster lists metadata server @id at @endpoint. If not, the leader is asked to, and *@why has its objection. */
-static bool record(struct move *v, const struct meta_status *leader, uint32_t id, const char *endpoint, char **why)
+static bool record(struct move *v, const struct meta_status *leader, uint32_t id, const char *endpoint, const char **why)
 {
     const struct status_member *listed = status_find_member(&leader->group, id);
     struct meta_change_result c;
@@ -333,17 +321,14 @@ static bool record(struct move *v, const struct meta_status *leader, uint32_t id
     if (!listed || strcmp(listed->endpoint, endpoint) == 0)
         return true;
     c = setup_change(&v->s, &v->m, META_MOVE, id, endpoint);
-    if (c.text) {
-        free(*why);
-        *why = c.status == -TC_E_INVAL ? tc_strdup("the leader runs an older version; upgrade the metadata servers") : tc_strdup(c.text);
-    }
-    free(c.text);
+    if (c.text)
+        *why = c.status == -TC_E_INVAL ? "the leader runs an older version; upgrade the metadata servers" : c.text;
     return false;
 }
 
 /* Servers that moved while there was no quorum could not record their own address, and the leader does not always notice.
  * Every move is requested, because one may have to wait for another that frees its address. */
-static bool record_others(struct move *v, const struct meta_status *leader, char **why)
+static bool record_others(struct move *v, const struct meta_status *leader, const char **why)
 {
     bool recorded = true;
 
@@ -358,7 +343,7 @@ static bool record_others(struct move *v, const struct meta_status *leader, char
     return recorded;
 }
 
-static bool is_back(struct move *v, const struct meta_status *leader, uint64_t since, char **why)
+static bool is_back(struct move *v, const struct meta_status *leader, uint64_t since, const char **why)
 {
     bool back = record_others(v, leader, why);
 
@@ -388,7 +373,7 @@ static int await(struct move *v)
 {
     uint64_t since = env_now(v->s.env);
     struct tool_members others = v->m;
-    char *why = NULL;
+    const char *why = NULL;
     int status = SETUP_AGAIN;
 
     v->m = (struct tool_members){0};
@@ -413,10 +398,9 @@ static int await(struct move *v)
             status = cli_fail(v->s.cli, FAIL_INCOMPLETE, "the cluster does not use the new address yet%s%s. Check `tercet status`, then "
                               "run this command again", why ? ": " : "", why ? why : "");
         else
-            setup_pause(&v->s, POLL_MS);
+            rpc_pause(v->s.env, POLL_MS);
         tool_status_fini(&t);
     }
-    free(why);
     return status;
 }
 

@@ -46,7 +46,7 @@ int join_fetch_status(struct join *j)
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);
         if (!j->doc.present)
-            setup_pause(&j->s, 250);
+            rpc_pause(j->s.env, 250);
     }
     if (j->doc.present)
         return 0;
@@ -74,16 +74,8 @@ unsigned join_meta_servers_max(const struct join *j)
 
 static int conf_read(struct join *j)
 {
-    char err[600];
-
     j->conf = config_free(j->conf);
-    return config_parse(j->text, j->s.conf, &j->conf, err, sizeof err) < 0 ? cli_fail(j->s.cli, FAIL_CONFIG, "%s; nothing was changed",
-            err) : 0;
-}
-
-static void conf_add(struct join *j, const char *kind, uint32_t id, const char *endpoint, const char *data, const char *zone)
-{
-    j->text = config_text_add_node(j->text, kind, id, endpoint, data, zone);
+    return setup_parse(&j->s, j->text, &j->conf);
 }
 
 static bool is_elsewhere(const char *endpoint)
@@ -152,7 +144,6 @@ static int plan_members(struct join *j)
 static int plan_meta(struct join *j)
 {
     uint32_t top = 0;
-    char *data;
 
     j->meta = 0;
     j->meta_fresh = false;
@@ -172,9 +163,7 @@ static int plan_meta(struct join *j)
     j->meta = top + 1;
     j->meta_fresh = true;
     snprintf(j->meta_endpoint, sizeof j->meta_endpoint, "tcp://%s:%d", j->own, CONFIG_PORT_META);
-    data = tc_asprintf("%s/meta-%" PRIu32, j->s.state, j->meta);
-    conf_add(j, "meta", j->meta, j->meta_endpoint, data, NULL);
-    free(data);
+    j->text = setup_text_add_meta(&j->s, j->text, j->meta, j->meta_endpoint);
     return conf_read(j);
 }
 
@@ -262,7 +251,7 @@ static int plan_disk(struct join *j, struct disk *d)
         if (!port_used(j, d->endpoint))
             break;
     }
-    conf_add(j, "storage", d->node, d->endpoint, d->dir, j->zone);
+    j->text = config_text_add_node(j->text, "storage", d->node, d->endpoint, d->dir, j->zone);
     if (conf_read(j) != 0)
         return CLI_FAILED;
     if (strcmp(config_storage(j->conf, d->node)->data, d->dir) != 0)

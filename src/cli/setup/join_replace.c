@@ -177,7 +177,7 @@ int replace_check(struct join *j)
         if (running && env_now(j->s.env) - since > DYING_NS)
             return cli_fail(j->s.cli, FAIL_REFUSED, "%s is still running at %s; nothing was changed. To retire a working server, join this "
                             "host without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
-        setup_pause(&j->s, POLL_MS);
+        rpc_pause(j->s.env, POLL_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
@@ -229,8 +229,7 @@ int replace_remove_member(struct join *j)
             status = cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then "
                               "run this command again", id, c.text ? c.text : "the leader does not respond");
         else if (c.end != META_CHANGE_DONE)
-            setup_pause(&j->s, POLL_MS);
-        free(c.text);
+            rpc_pause(j->s.env, POLL_MS);
         if (status == 0)
             status = join_fetch_status(j);
     }
@@ -242,12 +241,9 @@ void replace_request(struct join *j, uint32_t node, enum node_action verb)
     struct node_admin_result said;
 
     RPC_AWAIT(j->s.env, node_admin_start, j->s.env, &j->m, node, verb, &said);
-    if (!said.refused) {
-        free(said.text);
-        return;
-    }
-    free(j->refusal);
-    j->refusal = said.text;
+    cli_keep(said.text);
+    if (said.refused)
+        j->refusal = said.text;
 }
 
 struct rebuild {
@@ -320,6 +316,6 @@ int replace_await(struct join *j)
             fflush(stdout);
             told_at = now;
         }
-        setup_pause(&j->s, POLL_MS);
+        rpc_pause(j->s.env, POLL_MS);
     }
 }

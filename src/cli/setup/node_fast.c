@@ -60,12 +60,8 @@ static bool is_local(const char *endpoint)
 
     if (endpoint_split(endpoint, host, &port) == 0 && !host_is_numeric(host, &found))
         resolver_resolve_all((const char *const[]){host}, 1, SETUP_NAME_MS, &found);
-    for (uint32_t i = 0; i < found.n && !local; i++) {
-        char *numeric = tc_asprintf("tcp://%s:%s", found.list[i].text, port);
-
-        local = found.list[i].loopback || setup_endpoint_local(numeric);
-        free(numeric);
-    }
+    for (uint32_t i = 0; i < found.n && !local; i++)
+        local = found.list[i].loopback || setup_endpoint_local(cli_keep(tc_asprintf("tcp://%s:%s", found.list[i].text, port)));
     return local;
 }
 
@@ -173,7 +169,7 @@ static int await_move(struct move *m)
     int status;
 
     while ((status = read_state(m)) == 0 && m->state.moving && is_running(m) && !is_up(m, since, false))
-        setup_pause(m->s, POLL_MS);
+        rpc_pause(m->s->env, POLL_MS);
     status = status ? status : read_state(m);
     if (status == 0 && has_arrived(m) && m->state.moving)
         return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but could not delete the old copy; its log "
@@ -199,7 +195,7 @@ static int await_up(struct move *m)
             RPC_AWAIT(m->s->env, node_admin_start, m->s->env, m->members, m->node->id, NODE_REPLACE, &said);
             free(said.text);
         }
-        setup_pause(m->s, POLL_MS);
+        rpc_pause(m->s->env, POLL_MS);
     }
     return 0;
 }

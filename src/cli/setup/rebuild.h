@@ -40,7 +40,6 @@ struct rebuild {
     const char *address; /* --address */
     bool yes, without_quorum;
 
-    char *host_names;
     struct rebuild_host *hosts;
     uint32_t n_hosts, self;
     struct rebuild_disk disks[REBUILD_DISKS_MAX];

@@ -54,16 +54,16 @@ static int disk_read(struct rebuild *r, const char *dir)
     return setup_sandbox_check(&r->s, d->dir) != 0 ? CLI_FAILED : setup_fast_find(&r->s, d->dir, d->fast);
 }
 
-static char *endpoint_at(const char *address, int port)
+static const char *endpoint_at(const char *address, int port)
 {
-    return tc_asprintf("tcp://%s:%d", address, port);
+    return cli_keep(tc_asprintf("tcp://%s:%d", address, port));
 }
 
 /* A host's own name often resolves to a loopback address, which the others cannot use. */
 static int host_resolve(struct rebuild *r, struct rebuild_host *h)
 {
     struct host_addresses found = {0};
-    char *endpoint;
+    const char *endpoint;
     int status = 0;
 
     setup_address_text(h->name, h->address);
@@ -87,13 +87,12 @@ static int host_resolve(struct rebuild *r, struct rebuild_host *h)
         r->self = (uint32_t)(h - r->hosts);
     if (status == 0 && r->c->members.n < (r->own_map->n >= MEMBERS_FOR_FIVE_REPLICAS ? MEMBERS_FOR_FIVE_REPLICAS : SETUP_META_SERVERS))
         tool_members_add(&r->c->members, r->c->members.n + 1, endpoint);
-    free(endpoint);
     return status;
 }
 
 static int hosts_resolve(struct rebuild *r, const char *list)
 {
-    char *rest = r->host_names = tc_strdup(list), given[64];
+    char *rest = cli_keep(tc_strdup(list)), given[64];
     int status = 0;
 
     r->self = UINT32_MAX;
@@ -133,11 +132,9 @@ int rebuild_look(struct rebuild *r, const char *hosts, char *const *dirs, uint32
 
 bool rebuild_wrote_config(const struct rebuild *r)
 {
-    char *text = config_text_read(r->s.conf);
-    bool ours = text && strncmp(text, HEADING, strlen(HEADING)) == 0;
+    const char *text = cli_keep(config_text_read(r->s.conf));
 
-    free(text);
-    return ours;
+    return text && strncmp(text, HEADING, strlen(HEADING)) == 0;
 }
 
 static char *text_begin(const struct rebuild *r, struct wire_str name)
@@ -146,39 +143,17 @@ static char *text_begin(const struct rebuild *r, struct wire_str name)
                              r->own_map->r);
 }
 
-static char *text_with_meta(const struct rebuild *r, char *text, uint32_t id, const char *endpoint)
-{
-    char *data = tc_asprintf("%s/meta-%" PRIu32, r->s.state, id);
-
-    text = config_text_add_node(text, "meta", id, endpoint, data, NULL);
-    free(data);
-    return text;
-}
-
 /* The disk gets the first free port. A zone that an administrator has named stays; one that was the old host's address follows it. */
 static char *text_with_disk(const struct rebuild *r, char *text, const struct rebuild_disk *d)
 {
     const char *own = r->hosts[r->self].address, *zone = map_store(d->info.map, d->info.store)->zone;
     struct host_addresses found;
-    char *endpoint = NULL;
+    const char *endpoint = NULL;
 
-    for (int port = SETUP_PORT_STORAGE; !endpoint || strstr(text, endpoint); port++) {
-        free(endpoint);
+    for (int port = SETUP_PORT_STORAGE; !endpoint || strstr(text, endpoint); port++)
         endpoint = endpoint_at(own, port);
-    }
     text = config_text_add_node(text, "storage", d->info.node, endpoint, d->dir, !*zone || host_is_numeric(zone, &found) ? own : zone);
-    free(endpoint);
     return config_text_fast(text, d->info.node, d->fast);
-}
-
-/* The caller frees *@ret, also after an error. */
-static int text_parse(const struct rebuild *r, const char *text, struct config **ret)
-{
-    char err[600];
-
-    if (config_parse(text, r->s.conf, ret, err, sizeof err) < 0)
-        return cli_fail(r->s.cli, FAIL_CONFIG, "%s" UNCHANGED, err);
-    return 0;
 }
 
 static int text_check_disks(const struct rebuild *r, const struct config *c)
@@ -259,10 +234,10 @@ static int configure(struct rebuild *r, const char *was, const struct config *ol
         return cli_fail(r->s.cli, FAIL_NOT_FOUND, "found no metadata backup on this host's disks" UNCHANGED ". Run this command on the "
                         "other hosts first, and then here again. If no disk has a backup, see `tercet meta load --help`");
     for (uint32_t i = 0; i < r->c->members.n; i++)
-        text = text_with_meta(r, text, r->c->members.ids[i], r->c->members.endpoints[i]);
+        text = setup_text_add_meta(&r->s, text, r->c->members.ids[i], r->c->members.endpoints[i]);
     for (uint32_t i = 0; i < r->n_disks; i++)
         text = text_with_disk(r, text, &r->disks[i]);
-    status = text_parse(r, text, &c);
+    status = setup_parse(&r->s, text, &c);
     if (status == 0)
         status = text_check_disks(r, c);
     if (status == 0 && r->s.dry) {
@@ -279,7 +254,7 @@ static int configure(struct rebuild *r, const char *was, const struct config *ol
 
 int rebuild_prepare(struct rebuild *r)
 {
-    char *was = config_text_read(r->s.conf);
+    const char *was = cli_keep(config_text_read(r->s.conf));
     struct config *old = NULL;
     int status = setup_sandbox_check(&r->s, r->s.state);
 
@@ -287,11 +262,10 @@ int rebuild_prepare(struct rebuild *r)
         status = cli_fail(r->s.cli, FAIL_EXISTS, "%s exists" UNCHANGED ". If the metadata of every server is lost, stop and disable this "
                           "host's daemons, move that file away, and run this command again", cli_quote(r->s.conf));
     if (status == 0 && was)
-        status = text_parse(r, was, &old);
+        status = setup_parse(&r->s, was, &old);
     if (status == 0)
         status = configure(r, was, old);
     config_free(old);
-    free(was);
     for (uint32_t i = 0; i < r->n_disks && status == 0 && !r->s.dry; i++)
         status = setup_start(&r->s, "storage", r->disks[i].info.node);
     if (status == 0 && !r->s.dry && r->self < r->c->members.n) /* It comes last, so that its answer shows that the host is ready. */
@@ -340,17 +314,16 @@ static char *text_with_members(const struct rebuild *r, char *text, const struct
 
         snprintf(head, sizeof head, "\n[meta.%u]", m->id);
         if (!strstr(text, head))
-            text = text_with_meta(r, text, m->id, m->endpoint);
+            text = setup_text_add_meta(&r->s, text, m->id, m->endpoint);
     }
     return text;
 }
 
 static int run_join(const struct rebuild *r, const char *endpoint)
 {
-    char *self = setup_program("tercet"), *conf = tc_asprintf("--config=%s", r->s.conf), *state = tc_asprintf("--state=%s", r->s.state);
-    const char *argv[REBUILD_DISKS_MAX + 10] = {self, "join", endpoint + strlen("tcp://"), conf, state};
+    const char *conf = cli_keep(tc_asprintf("--config=%s", r->s.conf)), *state = cli_keep(tc_asprintf("--state=%s", r->s.state));
+    const char *argv[REBUILD_DISKS_MAX + 10] = {setup_program("tercet"), "join", endpoint + strlen("tcp://"), conf, state};
     uint32_t n = 5;
-    int status;
 
     for (uint32_t i = 0; i < r->n_disks; i++)
         argv[n++] = r->disks[i].dir;
@@ -360,20 +333,17 @@ static int run_join(const struct rebuild *r, const char *endpoint)
         argv[n++] = "--allow-public";
     if (r->s.hidden_dir)
         argv[n++] = "--allow-hidden-dir";
-    status = setup_run(argv, r->s.json);
-    free(self);
-    free(conf);
-    free(state);
-    return status == 0 ? 0 : cli_failed(r->s.cli, "this host could not rejoin the cluster; fix the error above, then run this command "
-                                        "again");
+    if (setup_run(argv, r->s.json) == 0)
+        return 0;
+    return cli_failed(r->s.cli, "this host could not rejoin the cluster; fix the error above, then run this command again");
 }
 
 int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const char *endpoint)
 {
-    char *was = config_text_read(r->s.conf);
+    const char *was = cli_keep(config_text_read(r->s.conf));
     char *text = was ? tc_strdup(was) : text_begin(r, wire_str_of(leader->name));
     struct config *old = NULL, *c = NULL;
-    int status = was ? text_parse(r, was, &old) : 0;
+    int status = was ? setup_parse(&r->s, was, &old) : 0;
     const struct config_node *planned = NULL;
 
     if (old && rebuild_wrote_config(r))
@@ -385,7 +355,7 @@ int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const ch
         if (!old || !config_storage(old, r->disks[i].info.node))
             text = text_with_disk(r, text, &r->disks[i]);
     }
-    status = status ? status : text_parse(r, text, &c);
+    status = status ? status : setup_parse(&r->s, text, &c);
     status = status ? status : text_check_disks(r, c);
     if (status == 0 && planned && !r->s.dry)
         status = setup_stop(&r->s, "meta", planned->id);
@@ -395,7 +365,6 @@ int rebuild_rejoin(struct rebuild *r, const struct meta_status *leader, const ch
         status = text_write(r, was, text);
     config_free(old);
     config_free(c);
-    free(was);
     free(text);
     return status != 0 || r->s.dry ? status : run_join(r, endpoint);
 }

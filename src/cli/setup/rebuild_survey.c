@@ -53,7 +53,7 @@ static bool node_add(struct rebuild *r, const struct rebuild_host *host, const c
     if (good) {
         saved_add_node(&r->saved, endpoint, host->name, &list);
         r->nodes = tc_realloc(r->nodes, (r->n_nodes + 1) * sizeof(*r->nodes));
-        r->nodes[r->n_nodes++] = (struct rebuild_node){tc_strdup(endpoint), list.store, map.epoch, map.has_snapshots};
+        r->nodes[r->n_nodes++] = (struct rebuild_node){cli_keep(tc_strdup(endpoint)), list.store, map.epoch, map.has_snapshots};
     }
     rpc_answers_fini(&answer, 1);
     wire_arena_fini(&arena);
@@ -70,14 +70,13 @@ static uint32_t port_try(struct rebuild *r, int port, uint32_t *hosts, uint32_t 
     uint32_t left = 0;
 
     for (uint32_t i = 0; i < n; i++)
-        endpoints[i] = tc_asprintf("tcp://%s:%d", r->hosts[hosts[i]].address, port);
+        endpoints[i] = cli_keep(tc_asprintf("tcp://%s:%d", r->hosts[hosts[i]].address, port));
     rpc_ask(r->s.env, (const char *const *)endpoints, n, &req, answers);
     for (uint32_t i = 0; i < n; i++) {
         if (node_add(r, &r->hosts[hosts[i]], endpoints[i], &answers[i])) {
             r->hosts[hosts[i]].ready = true;
             hosts[left++] = hosts[i];
         }
-        free(endpoints[i]);
     }
     rpc_answers_fini(answers, n);
     free(answers);
@@ -122,8 +121,6 @@ void rebuild_survey(struct rebuild *r)
 
 void rebuild_survey_fini(struct rebuild *r)
 {
-    for (uint32_t i = 0; i < r->n_nodes; i++)
-        free(r->nodes[i].endpoint);
     free(TAKE(r->nodes));
     saved_metadata_fini(&r->saved);
     r->n_nodes = 0;

@@ -64,6 +64,9 @@ int setup_begin_command(struct setup *s, struct context *c); /* the same without
 void setup_end(struct setup *s);
 /* Loads this host's configuration, which the caller frees. *@ret stays NULL if there is none. */
 int setup_config(const struct setup *s, struct config **ret);
+int setup_parse(const struct setup *s, const char *text, struct config **ret); /* the same for the @text of that file */
+/* Adds the section of a metadata server, with its data in the state directory, to the allocated @text. */
+char *setup_text_add_meta(const struct setup *s, char *text, uint32_t id, const char *endpoint);
 /* Finds the real path of the mount point @dir of a disk. */
 int setup_disk_resolve(const struct setup *s, const char *dir, char ret[PATH_MAX]);
 /*
@@ -110,7 +113,6 @@ void setup_print_clients(const char *host);
  * if there is no terminal, the file exists, or no valid key was entered.
  */
 bool setup_ask_key(const struct setup *s, const char *host, bool server);
-void setup_pause(const struct setup *s, uint64_t ms);
 /*
  * Returns true if the status entry @store is up and has sent a heartbeat after @since. A node that was just stopped is still listed as up.
  */
@@ -146,7 +148,7 @@ int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
 
 /* ---- setup_cluster.c ---- */
 
-/* Makes one membership change in the metadata cluster and waits for it. The caller frees the result's text. */
+/* Makes one membership change in the metadata cluster and waits for it. The result's text lasts until the process exits. */
 struct meta_change_result setup_change(const struct setup *s, const struct tool_members *m, uint32_t op, uint32_t member,
                                        const char *endpoint);
 /* The ID of the metadata server that responds at @endpoint, or 0. */
@@ -170,8 +172,8 @@ bool setup_systemd(const struct setup *s);
 int setup_run(const char *const *argv, bool quiet);
 /* The same for `tercet` with this host's configuration and the @words, which end with NULL. */
 int setup_tercet(const struct setup *s, const char *const *words, bool quiet);
-/* Returns the path of the Tercet program @name that was installed with this one. The caller frees it. */
-char *setup_program(const char *name);
+/* Returns the path of the Tercet program @name that was installed with this one. */
+const char *setup_program(const char *name);
 
 /*
  * A marker file records that the ID of a new daemon is provisional. Another host may choose the same ID at the same time, so until the

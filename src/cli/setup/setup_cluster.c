@@ -20,6 +20,7 @@ struct meta_change_result setup_change(const struct setup *s, const struct tool_
     struct meta_change_result c = {0};
 
     RPC_AWAIT(s->env, meta_change_start, s->env, m, &body, &c);
+    cli_keep(c.text);
     return c;
 }
 
@@ -50,7 +51,7 @@ struct tolerance setup_verdict(const struct setup *s, struct tool_members *m)
         tool_status_fini(&t);
         if (verdict.level >= TOLERANCE_NOT_REDUNDANT || env_now(s->env) - since > (verdict.settling ? SETTLING_NS : UNSETTLED_NS))
             return verdict;
-        setup_pause(s, POLL_MS);
+        rpc_pause(s->env, POLL_MS);
     }
 }
 

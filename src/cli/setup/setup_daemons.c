@@ -34,21 +34,20 @@ bool setup_systemd(const struct setup *s)
     return !s->no_systemd && access("/run/systemd/system", F_OK) == 0;
 }
 
-char *setup_program(const char *name)
+const char *setup_program(const char *name)
 {
     static const char *const places[] = {"", "/../sbin", "/../lib/tercet"};
-    char exe[PATH_MAX] = "", *path = NULL;
+    char exe[PATH_MAX] = "";
 
     if (readlink("/proc/self/exe", exe, sizeof exe - 1) > 0)
         *strrchr(exe, '/') = 0;
     for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-        free(path);
-        path = tc_asprintf("%s%s/%s", exe, places[i], name);
+        const char *path = cli_keep(tc_asprintf("%s%s/%s", exe, places[i], name));
+
         if (access(path, X_OK) == 0)
             return path;
     }
-    free(path);
-    return tc_strdup(name);
+    return name;
 }
 
 /* Runs in the child: resets the signals, redirects the output, closes all other descriptors, and executes @argv. */
@@ -89,7 +88,7 @@ int setup_run(const char *const *argv, bool quiet)
 
 int setup_tercet(const struct setup *s, const char *const *words, bool quiet)
 {
-    const char *argv[8] = {cli_keep(setup_program("tercet"))};
+    const char *argv[8] = {setup_program("tercet")};
     size_t n = 1;
 
     for (; *words; words++) {
@@ -219,7 +218,7 @@ static void become_daemon(const char *const *argv, const char *pid_file, int out
 static int start_plain(const struct setup *s, const char *kind, uint32_t id)
 {
     const char *log = file_of(s, kind, id, "log"), *pid_file = file_of(s, kind, id, "pid");
-    const char *const argv[] = {cli_keep(setup_program(cli_keep(tc_asprintf("tercet-%s", kind)))),
+    const char *const argv[] = {setup_program(cli_keep(tc_asprintf("tercet-%s", kind))),
                                 cli_keep(tc_asprintf("--config=%s", s->conf)), cli_keep(tc_asprintf("--id=%" PRIu32, id)), NULL};
     char why[600], address[64];
     int out, fd, status;

@@ -89,12 +89,11 @@ int setup_fast_configure(const struct setup *s, char **text, uint32_t node, cons
 {
     struct config *c = NULL;
     const struct config_node *section;
-    char err[600];
     int status = 0;
 
     *text = config_text_fast(*text, node, dir);
-    if (config_parse(*text, s->conf, &c, err, sizeof err) < 0)
-        return cli_fail(s->cli, FAIL_CONFIG, "%s" UNCHANGED, err);
+    if (setup_parse(s, *text, &c) != 0)
+        return CLI_FAILED;
     section = config_storage(c, node);
     if (!section || strcmp(section->fast ? section->fast : "", dir) != 0)
         status = cli_fail(s->cli, FAIL_CONFIG, "cannot write the path %s into the section [storage.%" PRIu32 "] of %s" UNCHANGED

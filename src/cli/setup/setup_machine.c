@@ -136,6 +136,18 @@ int setup_config(const struct setup *s, struct config **ret)
     return 0;
 }
 
+int setup_parse(const struct setup *s, const char *text, struct config **ret)
+{
+    char err[600];
+
+    return config_parse(text, s->conf, ret, err, sizeof err) < 0 ? cli_fail(s->cli, FAIL_CONFIG, "%s; nothing was changed", err) : 0;
+}
+
+char *setup_text_add_meta(const struct setup *s, char *text, uint32_t id, const char *endpoint)
+{
+    return config_text_add_node(text, "meta", id, endpoint, cli_keep(tc_asprintf("%s/meta-%u", s->state, id)), NULL);
+}
+
 /* ---- addresses ---- */
 
 static bool is_own_name(const char *endpoint)
@@ -446,11 +458,7 @@ static bool has_files(const char *dir, char name[256])
 
 bool setup_holds_node(const char *dir)
 {
-    char *path = tc_asprintf("%s/identity.0", dir);
-    bool yes = access(path, F_OK) == 0;
-
-    free(path);
-    return yes;
+    return access(cli_keep(tc_asprintf("%s/identity.0", dir)), F_OK) == 0;
 }
 
 bool setup_on_system_disk(const char *dir)
@@ -463,7 +471,7 @@ bool setup_on_system_disk(const char *dir)
 /* Resolves the longest leading part of the absolute @path that exists. */
 static void resolve_existing(const char *path, char ret[PATH_MAX])
 {
-    char *part = tc_strdup(path), *slash;
+    char *part = cli_keep(tc_strdup(path)), *slash;
 
     while (!realpath(*part ? part : "/", ret)) {
         slash = strrchr(part, '/');
@@ -473,7 +481,6 @@ static void resolve_existing(const char *path, char ret[PATH_MAX])
         }
         *slash = 0;
     }
-    free(part);
 }
 
 /* Asks systemd, because the administrator may have overridden the units. If it cannot be asked, they are taken to be as shipped. */
@@ -561,11 +568,6 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
     (void)payload;
     b->reached = true;
     (void)env_send(b->port, peer, buf_ref(head), NULL);
-}
-
-void setup_pause(const struct setup *s, uint64_t ms)
-{
-    rpc_pause(s->env, ms);
 }
 
 bool setup_store_up(const struct setup *s, const struct status_node *store, uint64_t since)
