@@ -124,6 +124,15 @@ bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_membe
     return named || err || !mount.servers[0] ? tool_members_open(cli, servers, m, ret_status) : open_mount(cli, &mount, m, ret_status);
 }
 
+bool tool_members_have(const struct tool_members *m, const char *endpoint)
+{
+    for (unsigned i = 0; i < m->n; i++) {
+        if (strcmp(m->endpoints[i], endpoint) == 0)
+            return true;
+    }
+    return false;
+}
+
 int tool_check_config(struct cli *cli)
 {
     struct config *config = NULL;

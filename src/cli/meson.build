@@ -8,7 +8,6 @@ cli_sources = files(
   'cluster/cmd_events.c',
   'cluster/cmd_inspect.c',
   'cluster/cmd_meta.c',
-  'cluster/cmd_meta_backup.c',
   'cluster/cmd_meta_dump.c',
   'cluster/cmd_meta_recover.c',
   'cluster/cmd_metrics.c',

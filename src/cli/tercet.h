@@ -18,12 +18,12 @@
 TC_MUST_CHECK bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status);
 /* If none of @m answers, replaces them with the last known servers of their cluster. Also arranges for those to be kept up to date. */
 void tool_cluster_follow(struct tool_members *m);
+bool tool_members_have(const struct tool_members *m, const char *endpoint);
 /* cluster_select.c: carries out --check-config. Returns the exit status. */
 int tool_check_config(struct cli *cli);
 
-/* The subcommands of `tercet meta` that have files of their own. */
+/* cmd_meta_dump.c */
 int meta_dump(struct context *c);
-int meta_backup(struct context *c);
 /* cmd_tradeoffs.c, which `tercet explain --tradeoffs` runs too */
 extern bool tradeoffs_measure;
 int tradeoffs_run(struct context *c);

@@ -12,6 +12,7 @@
 #include "cli/cluster/meta_load.h"
 
 #define MOVE_ANSWER_MS 5000
+#define BACKUP_NS (UINT64_C(6) * 3600 * NS_PER_S) /* The leader bounds each piece, so this only has to exceed the largest backup. */
 
 static uint64_t timeout_ms = STATUS_TIMEOUT_MS;
 static const char *survivor, *placement;
@@ -126,7 +127,51 @@ static int list(struct context *c)
     return r.unhealthy ? 1 : 0;
 }
 
-/* ---- checkpoint ---- */
+/* ---- backup and checkpoint ---- */
+
+static int tell_backup(const struct cli *cli, const struct backup_res *res, bool json)
+{
+    json_t *nodes = json_array();
+    char size[16], when[TIME_TEXT];
+
+    for (uint32_t i = 0; i < res->nodes.n; i++)
+        json_array_append_new(nodes, json_integer((json_int_t)res->nodes.items[i]));
+    if (json) {
+        json_print(json_pack("{s:b,s:I,s:I,s:I,s:O,s:I}", "ok", res->text.n == 0, "time", (json_int_t)res->backup.time, "index",
+                             (json_int_t)res->backup.index, "bytes", (json_int_t)res->backup.bytes, "nodes", nodes, "wanted",
+                             (json_int_t)res->wanted));
+    } else {
+        printf("Backed up the metadata as of %s (%s) to storage node%s", format_time(res->backup.time, when),
+               format_bytes(res->backup.bytes, size), plural(res->nodes.n));
+        for (uint32_t i = 0; i < res->nodes.n; i++)
+            printf("%s %" PRIu64, i ? "," : "", res->nodes.items[i]);
+        printf(".\n");
+    }
+    json_decref(nodes);
+    if (!res->text.n)
+        return 0;
+    return cli_fail(cli, FAIL_INCOMPLETE, "the backup has only %" PRIu32 " of %" PRIu32 " copies: %.*s; see `tercet status`", res->nodes.n,
+                    res->wanted, (int)res->text.n, res->text.p);
+}
+
+/* The leader backs up the metadata to the storage nodes now (PROTOCOL 17). This fails if fewer copies are stored than it wanted. */
+static int backup(struct context *c)
+{
+    const struct leader_request req = {.type = MSG_BACKUP, .body = &(struct backup_req){.id = env_random(c->env) | 1},
+                                       .search.limits.until = env_now(c->env) + BACKUP_NS};
+    struct backup_res res;
+    int r = context_ask(c, &req, &res);
+
+    if (r == -TC_E_BAD_MESSAGE)
+        return cli_fail(c->cli, FAIL_TOO_OLD, "the leader runs an older version, which takes no backups; upgrade it, or use "
+                        "`tercet meta dump`");
+    if (r < 0)
+        return context_failed(c, "no backup was taken", r);
+    if (!res.has_backup)
+        return cli_fail(c->cli, FAIL_REFUSED, "no backup was taken: %.*s; see `tercet status`", (int)res.text.n,
+                        res.text.n ? res.text.p : "");
+    return tell_backup(c->cli, &res, c->json);
+}
 
 /* Every server that responds writes out what its log holds. */
 static int checkpoint(struct context *x)
@@ -195,7 +240,7 @@ static const struct subcommand subcommands[] = {
     {"remove", "SERVER", "remove a server from the metadata cluster", CHANGE(META_REMOVE)},
     {"transfer", "[SERVER]", "transfer leadership to that server, or to the most up-to-date one", CHANGE(META_TRANSFER)},
     {"upgrade", NULL, "finalize an upgrade; the metadata servers cannot be downgraded afterwards", CHANGE(META_UPGRADE)},
-    {"backup", NULL, "back up the metadata onto the data disks now, for `tercet rebuild`", SAVE, .run = meta_backup},
+    {"backup", NULL, "back up the metadata onto the data disks now, for `tercet rebuild`", SAVE, .run = backup},
     {"dump", "[FILE]", "write a consistent dump to FILE or standard output while the cluster is running", SAVE, .run = meta_dump},
     {"checkpoint", NULL, "flush the committed log to each server's database, which shortens its next restart", SAVE, .run = checkpoint},
     {"load", "FILE", "restore a dump, or the newer metadata on the storage nodes, into unformatted servers", "placement as-dumped",

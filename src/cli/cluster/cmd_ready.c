@@ -26,8 +26,7 @@
 static bool whole_machine;
 
 struct check {
-    struct env *env;
-    struct tool_members *servers;
+    struct context *x;
     bool storage;
     uint64_t id;
     struct meta_status server; /* The daemon's own status is one of these, once step 2 has succeeded. */
@@ -61,10 +60,10 @@ static struct verdict judge_own(struct check *c, const struct meta_status *leade
 
     ASSERT(c->storage ? node != NULL : member != NULL);
     if (!c->own_at && c->storage)
-        tool_node_status_of(c->env, node->endpoint, ANSWER_MS, &c->node);
+        tool_node_status_of(c->x->env, node->endpoint, ANSWER_MS, &c->node);
     else if (!c->own_at)
-        tool_status_of(c->env, member->endpoint, ANSWER_MS, &c->server);
-    c->own_at = c->own_at ? c->own_at : env_now(c->env);
+        tool_status_of(c->x->env, member->endpoint, ANSWER_MS, &c->server);
+    c->own_at = c->own_at ? c->own_at : env_now(c->x->env);
     if (!c->node.present && !c->server.present)
         return (struct verdict){.fault = "does not respond at its address"};
     if (c->storage ? c->node.store != node->store : c->server.id != c->id || strcmp(c->server.cluster, leader->cluster) != 0)
@@ -103,11 +102,11 @@ static struct verdict judge(struct check *c, const struct meta_status *leader, u
 
 static struct verdict ask_once(struct check *c)
 {
-    uint64_t asked_at = env_now(c->env);
+    uint64_t asked_at = env_now(c->x->env);
     struct tool_status s;
     struct verdict v;
 
-    RPC_AWAIT(c->env, tool_status_start, c->env, c->servers, ANSWER_MS, false, &s);
+    RPC_AWAIT(c->x->env, tool_status_start, c->x->env, &c->x->members, ANSWER_MS, false, &s);
     v = tool_leader(&s)->lease ? judge(c, tool_leader(&s), asked_at) : without_leader(&s);
     tool_status_fini(&s);
     return v;
@@ -116,11 +115,11 @@ static struct verdict ask_once(struct check *c)
 /* Returns the fault, or NULL. A slow first round does not use up the time for step 3. */
 static const char *ask(struct check *c)
 {
-    uint64_t until = env_now(c->env) + PATIENCE_MS * NS_PER_MS;
+    uint64_t until = env_now(c->x->env) + PATIENCE_MS * NS_PER_MS;
     struct verdict v = ask_once(c);
 
-    for (bool first = c->own_at != 0; v.fault && v.transient && (first || env_now(c->env) < until); first = false) {
-        rpc_pause(c->env, PAUSE_MS);
+    for (bool first = c->own_at != 0; v.fault && v.transient && (first || env_now(c->x->env) < until); first = false) {
+        rpc_pause(c->x->env, PAUSE_MS);
         v = ask_once(c);
     }
     forget_own(c);
@@ -130,7 +129,7 @@ static const char *ask(struct check *c)
 static int run(struct context *c)
 {
     const char *kind = c->daemon.storage ? "Storage node" : "Metadata server";
-    const char *fault = ask(&(struct check){.env = c->env, .servers = &c->members, .storage = c->daemon.storage, .id = c->daemon.id});
+    const char *fault = ask(&(struct check){.x = c, .storage = c->daemon.storage, .id = c->daemon.id});
 
     if (c->json)
         json_print(json_pack("{s:b, s:s?}", "ready", !fault, "reason", fault));

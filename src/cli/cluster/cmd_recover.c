@@ -590,7 +590,7 @@ static int start(struct context *c)
     if (status == 0)
         status = find_own(r);
     if (status == 0)
-        status = setup_begin_command(&r->s, c);
+        status = setup_begin(&r->s, c);
     return status ? status : run(r);
 }
 

@@ -5,7 +5,7 @@
  * With --accept, it also accepts the restore, which lets the storage nodes delete data from before it; --force does so even if the
  * comparison is incomplete.
  *
- * The commands that restore metadata end with the same report, through salvage_report() and salvage_finish() (recover.h).
+ * The commands that restore metadata end with the same report, through salvage_report() and salvage_print() (recover.h).
  */
 #include <stdio.h>
 #include <string.h>
@@ -56,16 +56,6 @@ json_t *salvage_report(struct context *c)
         json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));
     json_object_set_new(report, "deleted_files", json_integer((json_int_t)(found->deleted_files + json_u64(report, "deleted_files", 0))));
     return report;
-}
-
-void salvage_finish(struct context *c)
-{
-    json_t *report;
-
-    (void)fflush(stdout);
-    report = salvage_report(c);
-    salvage_print(report);
-    json_decref(report);
 }
 
 static bool accepts, force;

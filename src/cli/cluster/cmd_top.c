@@ -29,12 +29,11 @@ static const struct {
 } sorts[] = {{'o', "operations"}, {'r', "read"}, {'w', "written"}, {'t', "latency"}, {'d', "dirty"}, {'n', "name"}};
 
 struct top {
-    struct env *env;
-    const struct tool_members *m;
+    struct context *c;
     bool screen, asking; /* `screen` means an interactive terminal, which is redrawn in place */
     uint64_t count, n;
     char sort;
-    bool typing, json;
+    bool typing;
     char filter[64]; /* part of a mount's name */
     struct facts *facts; /* the latest ones */
     struct env_timer timer;
@@ -96,7 +95,7 @@ static void put_head(struct top *t, const struct meta_status *leader, const stru
 {
     char at[TIME_TEXT], a[CELL], b[CELL];
 
-    printf("%s  ", format_time_of_day(env_realtime(t->env), at));
+    printf("%s  ", format_time_of_day(env_realtime(t->c->env), at));
     cell_print(leader->present ? leader->name : "no metadata leader responds; see `tercet status`", leader->present ? 16 : 50);
     if (leader->present)
         printf("  read %s/s  written %s/s  %.0f ops/s  %.0f errors/s  %u mount%s", cell_bytes(all->read, a), cell_bytes(all->written, b),
@@ -282,7 +281,7 @@ static void print_sample(const struct top *t)
         if (strstr(t->flow.mounts[i].name, t->filter))
             json_array_append_new(mounts, mount_json(&t->flow.mounts[i]));
     }
-    sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->env) / (double)NS_PER_S, "leader", leader->present, "mounts",
+    sample = json_pack("{s:f,s:b,s:o,s:o}", "time", (double)env_realtime(t->c->env) / (double)NS_PER_S, "leader", leader->present, "mounts",
                        mounts, "nodes", doc_stores(leader));
     json_print_progress(sample, JSON_COMPACT);
 }
@@ -297,24 +296,24 @@ static void on_facts(void *arg, struct facts *facts)
     facts_free(t->facts);
     t->facts = facts;
     if (facts->report.leader->present)
-        mount_rates_update(&t->flow, facts, env_now(t->env));
-    if (t->json)
+        mount_rates_update(&t->flow, facts, env_now(t->c->env));
+    if (t->c->json)
         print_sample(t);
     else
         draw(t);
     if (ferror(stdout) || ++t->n == t->count)
-        os_env_stop(t->env, facts->report.leader->present ? CLI_OK : CLI_FAILED);
+        os_env_stop(t->c->env, facts->report.leader->present ? CLI_OK : CLI_FAILED);
 }
 
 static void on_timer(struct env_timer *timer)
 {
     struct top *t = container_of(timer, struct top, timer);
 
-    env_timer_set(t->env, timer, env_now(t->env) + NS_PER_S);
+    env_timer_set(t->c->env, timer, env_now(t->c->env) + NS_PER_S);
     if (t->asking)
         return;
     t->asking = true;
-    facts_start(t->env, t->m, FACTS_LEADER, on_facts, t);
+    facts_start(t->c->env, &t->c->members, FACTS_LEADER, on_facts, t);
 }
 
 static void type(struct top *t, char key)
@@ -338,7 +337,7 @@ static void on_key(void *arg, short revents TC_UNUSED)
     ssize_t n = read(STDIN_FILENO, keys, sizeof keys);
 
     if (n <= 0) { /* the terminal has gone */
-        os_env_stop(t->env, CLI_OK);
+        os_env_stop(t->c->env, CLI_OK);
         return;
     }
     for (ssize_t i = 0; i < n; i++) {
@@ -347,7 +346,7 @@ static void on_key(void *arg, short revents TC_UNUSED)
             continue;
         }
         if (keys[i] == 'q')
-            os_env_stop(t->env, CLI_OK);
+            os_env_stop(t->c->env, CLI_OK);
         if (keys[i] == 'f') {
             t->typing = !t->filter[0];
             t->filter[0] = '\0';
@@ -364,18 +363,18 @@ static const char *mount = "";
 
 static int run(struct context *c)
 {
-    struct top t = {.env = c->env, .m = &c->members, .json = c->json, .count = count, .timer.fn = on_timer, .sort = 'o'};
+    struct top t = {.c = c, .count = count, .timer.fn = on_timer, .sort = 'o'};
     int status;
 
     snprintf(t.filter, sizeof t.filter, "%s", mount);
     terminal_size(&t.rows, &t.columns);
-    t.screen = !t.json && t.rows && terminal_begin();
+    t.screen = !c->json && t.rows && terminal_begin();
     if (t.screen) {
         fputs("\033[?1049h\033[?25l\033[?7l\033[2J", stdout); /* alternate screen, no cursor, no line wrapping */
-        os_env_add_fd(t.env, STDIN_FILENO, POLLIN, on_key, &t);
+        os_env_add_fd(c->env, STDIN_FILENO, POLLIN, on_key, &t);
     }
     on_timer(&t.timer);
-    status = os_env_run(t.env);
+    status = os_env_run(c->env);
     terminal_end();
     facts_free(t.facts);
     mount_rates_fini(&t.flow);

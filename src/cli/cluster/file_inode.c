@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/helpers.h"
 #include "cli/mount/mount_path.h"
 #include "fuse/control.h"
 
@@ -28,8 +29,7 @@ bool tool_on_mount(const char *path)
     int fd = open(path, O_PATH | O_CLOEXEC);
     bool ours = fd < 0 || mount_has_fd(fd);
 
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&fd);
     return ours;
 }
 
@@ -91,8 +91,7 @@ static void *look_run(void *arg)
     }
     if (ours && fsync(fd) < 0)
         err = errno;
-    if (fd >= 0)
-        close(fd);
+    close_fd(&fd);
     pthread_mutex_lock(&l->lock);
     l->err = err;
     l->over = true;

@@ -45,26 +45,25 @@ static bool in_rewind(struct dump_input *in)
     return fseek(in->f, (long)in->head.bytes + DUMP_STREAM_HEAD_BYTES, SEEK_SET) == 0;
 }
 
-/* Reads the next row as it is stored in the file. Returns 0 at the end, and -1 if the file is truncated. */
-static int in_row(struct dump_input *in, uint8_t **buf, size_t *cap, size_t *ret_len)
+/* Reads the next row into in->row, as it is stored in the file. Returns 0 at the end, and -1 if the file is truncated. */
+static int in_row(struct dump_input *in, size_t *ret_len)
 {
     uint32_t head[2];
-    size_t len;
+    size_t len = 8;
 
     if (fread(head, 8, 1, in->f) != 1)
         return -1;
-    len = 8;
     if (head[0] != DUMP_STREAM_END) {
         if (head[0] > ROW_MAX || head[1] > ROW_MAX)
             return -1;
         len += (size_t)head[0] + head[1];
     }
-    if (len > *cap) {
-        *cap = len * 2;
-        *buf = tc_realloc(*buf, *cap);
+    if (len > in->row_size) {
+        in->row_size = len * 2;
+        in->row = tc_realloc(in->row, in->row_size);
     }
-    memcpy(*buf, head, 8);
-    if (len > 8 && fread(*buf + 8, len - 8, 1, in->f) != 1)
+    memcpy(in->row, head, 8);
+    if (len > 8 && fread(in->row + 8, len - 8, 1, in->f) != 1)
         return -1;
     *ret_len = len;
     return head[0] != DUMP_STREAM_END;
@@ -73,24 +72,23 @@ static int in_row(struct dump_input *in, uint8_t **buf, size_t *cap, size_t *ret
 /* Verifies the whole file before anything is changed. */
 static const char *in_check(struct dump_input *in)
 {
-    uint32_t key_len, value_len;
     XXH3_state_t *state = XXH3_createState();
     uint64_t count = 0, told = 0, sum = 0;
     struct fsm_store store;
     struct map_pg pg;
     bool good = false;
-    uint8_t *row = tc_malloc(4096);
-    size_t cap = 4096, len;
+    size_t len;
     int more;
 
     ASSERT(state);
     XXH3_64bits_reset(state);
     XXH3_64bits_update(state, DUMP_STREAM_HEAD, DUMP_STREAM_HEAD_BYTES);
-    while ((more = in_row(in, &row, &cap, &len)) > 0) {
+    while ((more = in_row(in, &len)) > 0) {
+        const uint8_t *row = in->row;
+        uint32_t key_len = get32(row), value_len = get32(row + 4);
+
         XXH3_64bits_update(state, row, len);
         count++;
-        memcpy(&key_len, row, 4);
-        memcpy(&value_len, row + 4, 4);
         if (key_len == 1 && row[8] == 'a') {
             buf_unref(in->meta);
             in->meta = buf_copy(row + 9, value_len);
@@ -102,14 +100,13 @@ static const char *in_check(struct dump_input *in)
         }
     }
     if (more == 0) {
-        XXH3_64bits_update(state, row, len);
+        XXH3_64bits_update(state, in->row, len);
         good = fread(&told, 8, 1, in->f) == 1;
         XXH3_64bits_update(state, &told, 8);
         good = fread(&sum, 8, 1, in->f) == 1 && good && sum == XXH3_64bits_digest(state) && told == count &&
                fgetc(in->f) == EOF;
     }
     XXH3_freeState(state);
-    free(row);
     in->id = sum | 1;
     return good && in->meta ? NULL : "the dump is corrupt or truncated";
 }
@@ -139,21 +136,19 @@ uint32_t dump_input_level(const struct dump_input *in)
 int dump_input_to_kv(struct dump_input *in, struct kv *kv)
 {
     struct kv_batch *batch = kv_batch_new(kv);
-    uint8_t *row = tc_malloc(4096);
-    size_t cap = 4096, len = 0, pending = 0;
+    size_t len = 0, pending = 0;
     int more = 1, r = 0;
 
     while (r == 0 && more > 0) {
-        more = in_row(in, &row, &cap, &len);
+        more = in_row(in, &len);
         if (more > 0)
-            kv_batch_put(batch, slice_of(row + 8, get32(row)), slice_of(row + 8 + get32(row), get32(row + 4)));
+            kv_batch_put(batch, slice_of(in->row + 8, get32(in->row)), slice_of(in->row + 8 + get32(in->row), get32(in->row + 4)));
         pending += len;
         if (more == 0 || pending >= PIECE_BYTES) {
             r = kv_write(kv, batch);
             pending = 0;
         }
     }
-    free(row);
     kv_batch_free(batch);
     return r == 0 && (more < 0 || !in_rewind(in)) ? -TC_E_IO : r;
 }
@@ -200,6 +195,7 @@ void dump_input_fini(struct dump_input *in)
     buf_unref(in->first);
     buf_unref(in->meta);
     free(in->stores);
+    free(in->row);
     buf_unref(in->map);
     *in = (struct dump_input){0};
 }
@@ -279,14 +275,13 @@ static int rows_send(struct context *c, struct dump_input *in)
 {
     struct load_req req = {.step = LOAD_ROWS, .id = in->id ^ (in->snapshots ? 2 : 0), .snapshots = in->snapshots}; /* The two never mix. */
     struct buf *piece = buf_new(PIECE_BYTES + 1024);
-    uint8_t *row = tc_malloc(4096);
-    size_t cap = 4096, len = 0;
+    size_t len = 0;
     int more = 1, r = 0;
     uint32_t key_len;
 
     piece->len = 0;
     while (r == 0 && more > 0) {
-        more = in_row(in, &row, &cap, &len);
+        more = in_row(in, &len);
         if (piece->len > 0 && (more <= 0 || piece->len + len > PIECE_BYTES)) {
             req.seq++;
             req.rows = (struct wire_bin){piece->data, piece->len};
@@ -299,12 +294,11 @@ static int rows_send(struct context *c, struct dump_input *in)
             r = -TC_E_LIMIT;
             continue;
         }
-        memcpy(&key_len, row, 4);
-        fsm_row_restore(slice_of(row + 8, key_len), row + 8 + key_len, len - 8 - key_len);
-        memcpy(piece->data + piece->len, row, len);
+        key_len = get32(in->row);
+        fsm_row_restore(slice_of(in->row + 8, key_len), in->row + 8 + key_len, len - 8 - key_len);
+        memcpy(piece->data + piece->len, in->row, len);
         piece->len += (uint32_t)len;
     }
-    free(row);
     buf_unref(piece);
     if (r < 0)
         return r;
@@ -421,8 +415,14 @@ int meta_load_file(struct context *c, const char *file, enum placement placement
                "allowed again, and keys added or renewed since then must be added or renewed again. Check `tercet key list`.\n",
                in.head.index, in.snapshots ? "The snapshots in the dump were restored, except those that have been deleted since."
                                            : "No snapshots were restored, because it is not known which of them are still intact.");
-    if (status == 0)
-        salvage_finish(c);
+    if (status == 0) {
+        json_t *salvage;
+
+        (void)fflush(stdout);
+        salvage = salvage_report(c);
+        salvage_print(salvage);
+        json_decref(salvage);
+    }
     dump_input_fini(&in);
     return status;
 }

@@ -20,6 +20,8 @@ struct dump_input {
     struct buf *first; /* the start of the file, from which the header borrows */
     struct wire_arena arena;
     struct dump_head head;
+    uint8_t *row; /* the row that was read last */
+    size_t row_size;
     uint64_t id;
     struct buf *meta; /* the value of the row with the key `a`, which holds the cluster-wide state */
     struct fsm_store *stores;

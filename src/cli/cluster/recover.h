@@ -14,8 +14,6 @@
 
 /* Waits for the comparison while it makes progress. Returns what `tercet salvage --json` prints; the caller drops it. */
 json_t *salvage_report(struct context *c);
-/* Calls salvage_report() and prints the result as text. */
-void salvage_finish(struct context *c);
 
 /* ---- recover_files.c ---- */
 

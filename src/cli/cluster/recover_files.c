@@ -9,6 +9,7 @@
 #include <uthash.h>
 
 #include "cli/cluster/recover.h"
+#include "cli/helpers.h"
 
 #define ATTEMPTS 3
 
@@ -20,14 +21,14 @@ struct entry {
     char name[];
 };
 
-struct listing {
+struct scan {
     struct entry *dirs; /* by inode number */
     struct entry *copies; /* the files in lost+found, by origin */
     struct entry **files;
-    size_t n_files, cap_files;
+    size_t n_files;
 };
 
-static struct entry *dir_find(const struct listing *l, uint64_t ino)
+static struct entry *dir_find(const struct scan *l, uint64_t ino)
 {
     struct entry *dir;
 
@@ -35,7 +36,7 @@ static struct entry *dir_find(const struct listing *l, uint64_t ino)
     return dir;
 }
 
-static void listing_add(struct listing *l, const struct risk_item *item)
+static void scan_add(struct scan *l, const struct risk_item *item)
 {
     struct entry *e;
 
@@ -49,16 +50,13 @@ static void listing_add(struct listing *l, const struct risk_item *item)
         HASH_ADD(hh, l->dirs, item.ino, sizeof(e->item.ino), e);
         return;
     }
-    if (l->n_files == l->cap_files) {
-        l->cap_files = l->cap_files ? 2 * l->cap_files : 64;
-        l->files = tc_realloc(l->files, l->cap_files * sizeof(struct entry *));
-    }
+    l->files = array_grow(l->files, l->n_files, sizeof(struct entry *));
     l->files[l->n_files++] = e;
     if (item->risk == RISK_SAVED)
         HASH_ADD(hh, l->copies, item.origin, sizeof(e->item.origin), e);
 }
 
-static void listing_fini(struct listing *l)
+static void scan_fini(struct scan *l)
 {
     struct entry *dir = l->dirs;
 
@@ -78,7 +76,7 @@ static void listing_fini(struct listing *l)
 }
 
 /* NULL if the file is not below the root, but in a deleted directory. The caller frees the path. */
-static char *path_of(const struct listing *l, const struct entry *file)
+static char *path_of(const struct scan *l, const struct entry *file)
 {
     size_t length = 0, depth = 0;
     const struct entry *e = file;
@@ -109,7 +107,7 @@ static int by_path(const void *a, const void *b)
 }
 
 /* The file in lost+found that has the newer data of @e, or NULL. */
-static struct entry *copy_of(const struct listing *l, const struct entry *e)
+static struct entry *copy_of(const struct scan *l, const struct entry *e)
 {
     struct entry *copy = NULL;
 
@@ -118,7 +116,7 @@ static struct entry *copy_of(const struct listing *l, const struct entry *e)
     return copy && copy->path ? copy : NULL;
 }
 
-static json_t *file_json(const struct listing *l, const struct entry *e)
+static json_t *file_json(const struct scan *l, const struct entry *e)
 {
     static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica",
                                           [RISK_MODIFIED] = "modified", [RISK_MISSING] = "missing", [RISK_SOURCE] = "source",
@@ -130,7 +128,7 @@ static json_t *file_json(const struct listing *l, const struct entry *e)
                      copy ? json_name(copy->path) : NULL);
 }
 
-static void listing_report(struct listing *l, json_t *report)
+static void scan_report(struct scan *l, json_t *report)
 {
     json_t *files = json_array();
     json_int_t deleted = 0;
@@ -157,7 +155,7 @@ static void listing_report(struct listing *l, json_t *report)
 }
 
 /* Adds the next page to @l, and advances @req. @ret has no items, because they would borrow from the reply. */
-static int page_read(struct env *env, const char *endpoint, struct risk_scan_req *req, struct listing *l, struct risk_scan_res *ret)
+static int page_read(struct env *env, const char *endpoint, struct risk_scan_req *req, struct scan *l, struct risk_scan_res *ret)
 {
     const struct rpc_request rpc = {.type = MSG_RISK_SCAN, .body = req, .timeout_ms = TOOL_TIMEOUT_MS};
     struct wire_arena arena = {0};
@@ -171,7 +169,7 @@ static int page_read(struct env *env, const char *endpoint, struct risk_scan_req
         r = wire_decode(answer.body, &risk_scan_res_schema, &arena, &res);
     if (r == 0) {
         for (uint32_t i = 0; i < res.items.n; i++)
-            listing_add(l, &res.items.items[i]);
+            scan_add(l, &res.items.items[i]);
         req->parent = res.parent;
         req->cookie = res.cookie;
         *ret = (struct risk_scan_res){.eof = res.eof, .clock = res.clock};
@@ -184,16 +182,16 @@ static int page_read(struct env *env, const char *endpoint, struct risk_scan_req
 int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, json_t *report)
 {
     struct risk_scan_res res = {0};
-    struct listing l = {0};
+    struct scan l = {0};
     int r = 0;
 
     for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
         r = page_read(c->env, endpoint, &req, &l, &res);
     if (r == 0)
-        listing_report(&l, report);
+        scan_report(&l, report);
     if (r == 0 && !req.salvage)
         json_object_set_new(report, "known_until", json_time(res.clock));
-    listing_fini(&l);
+    scan_fini(&l);
     if (r == -TC_E_BAD_MESSAGE)
         return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata server at %s runs an older version; restart it, then run this command again",
                         endpoint);

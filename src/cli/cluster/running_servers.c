@@ -31,17 +31,12 @@ void running_add_server(struct running *r, const char *endpoint)
     add(r, endpoint, true);
 }
 
-void running_add_node(struct running *r, const char *endpoint)
-{
-    add(r, endpoint, false);
-}
-
 void running_add_config(struct running *r, const struct config *c)
 {
     for (uint32_t i = 0; i < c->n_metas; i++)
         running_add_server(r, c->metas[i].endpoint);
     for (uint32_t i = 0; i < c->n_storages; i++)
-        running_add_node(r, c->storages[i].endpoint);
+        add(r, c->storages[i].endpoint, false);
 }
 
 void running_add_members(struct running *r, const struct tool_members *m)
@@ -58,7 +53,7 @@ void running_add_map(struct running *r, const struct map *map)
         running_add_server(r, map->members[i].endpoint);
     for (uint32_t i = 0; i < map->n_stores; i++) {
         if (map->stores[i].state != STORE_REPLACED)
-            running_add_node(r, map->stores[i].endpoint);
+            add(r, map->stores[i].endpoint, false);
     }
 }
 
@@ -69,7 +64,7 @@ void running_add_state(struct running *r, const struct member_info *members, uin
         running_add_server(r, cli_keep(tc_asprintf("%.*s", (int)members[i].endpoint.n, members[i].endpoint.p)));
     for (uint32_t i = 0; i < n_stores; i++) {
         if (stores[i].state != STORE_REPLACED)
-            running_add_node(r, stores[i].endpoint);
+            add(r, stores[i].endpoint, false);
     }
 }
 
@@ -175,15 +170,6 @@ void running_search(struct running *r, const struct cli *cli, struct env *env)
 
 /* ---- what was found ---- */
 
-static bool is_among(const struct tool_members *m, const char *endpoint)
-{
-    for (unsigned i = 0; i < m->n; i++) {
-        if (strcmp(m->endpoints[i], endpoint) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* One server may respond at several endpoints, such as a name and an address. Returns the first of them. */
 static const struct running_address *server_find(const struct running *r, uint64_t id)
 {
@@ -209,7 +195,7 @@ bool running_learn(const struct running *r, struct tool_members *m)
     unsigned before = m->n;
 
     for (const struct running_address *a = r->all; a < r->all + r->n && m->n < TOOL_MEMBERS_MAX; a++) {
-        if (is_distinct(r, a) && !is_among(m, a->endpoint))
+        if (is_distinct(r, a) && !tool_members_have(m, a->endpoint))
             tool_members_add(m, a->status.id, a->endpoint);
     }
     return m->n > before;
@@ -239,7 +225,7 @@ int running_refuse_others(struct running *r, const struct cli *cli, struct env *
 
     running_search(r, cli, env);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
-        if (a->status.present && !is_among(into, a->endpoint) && (!other || leads(a)))
+        if (a->status.present && !tool_members_have(into, a->endpoint) && (!other || leads(a)))
             other = a;
     }
     if (other && leads(other))

@@ -27,7 +27,6 @@ struct running {
 };
 
 void running_add_server(struct running *r, const char *endpoint);
-void running_add_node(struct running *r, const char *endpoint);
 void running_add_members(struct running *r, const struct tool_members *m); /* with their configuration, if they have one */
 void running_add_config(struct running *r, const struct config *c);
 void running_add_map(struct running *r, const struct map *map);

@@ -373,12 +373,11 @@ static int run(struct context *c)
         return cli_fail(c->cli, FAIL_PERMISSION, "this command must be run as root because it modifies " FSTAB ". To mount as a regular "
                         "user, run: tercet-fuse %s:/ %s", m.host, cli_quote(m.dir));
     c->cli->key = cli_keep(key_of(mount_options));
-    status = setup_begin(&m.s);
+    status = setup_begin(&m.s, c);
     if (status == 0)
         status = configure(&m);
     free(m.servers);
     free(m.source);
-    setup_end(&m.s);
     return status;
 }
 

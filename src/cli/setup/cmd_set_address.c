@@ -47,11 +47,6 @@ static bool changes(const struct move *v)
     return strcmp(v->old, v->address) != 0;
 }
 
-static const char *with_host(const char *endpoint, const char *host)
-{
-    return cli_keep(tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':')));
-}
-
 /* ---- the plan ---- */
 
 static void collect(struct move *v, const char *host)
@@ -140,11 +135,11 @@ static int choose_address(struct move *v, const char *given)
         status = setup_address_check(&v->s, v->address);
     if (status != 0)
         return status;
-    if (!setup_endpoint_local(with_host(":0", v->address)))
+    if (!setup_endpoint_local(setup_with_host(":0", v->address)))
         return cli_fail(v->s.cli, FAIL_NOT_FOUND, "%s is not an address of this host; nothing was changed. Configure the network interface "
                         "first", v->address);
     for (unsigned i = 0; i < v->n_daemons; i++)
-        v->daemons[i].endpoint = with_host(v->daemons[i].node->endpoint, v->address);
+        v->daemons[i].endpoint = setup_with_host(v->daemons[i].node->endpoint, v->address);
     return 0;
 }
 
@@ -218,7 +213,7 @@ static void rewrite_displaced(struct move *v, const struct config *conf)
         const struct config_node *node = meta ? &conf->metas[i] : &conf->storages[i - conf->n_metas];
 
         if (setup_endpoint_at(node->endpoint, v->address) && !is_own(v, meta, node->id))
-            v->text = config_text_set(v->text, meta ? "meta" : "storage", node->id, "endpoint", with_host(node->endpoint, v->old));
+            v->text = config_text_set(v->text, meta ? "meta" : "storage", node->id, "endpoint", setup_with_host(node->endpoint, v->old));
     }
 }
 
@@ -263,7 +258,7 @@ static void rewrite(struct move *v, const struct config *conf)
         if (d->node->zone && strcmp(d->node->zone, v->old) == 0) /* a disk that joins later gets the new address as its zone */
             v->text = config_text_set(v->text, d->kind, d->node->id, "zone", v->address);
         if (d->node->listen && setup_endpoint_at(d->node->listen, v->old))
-            v->text = config_text_set(v->text, d->kind, d->node->id, "listen", with_host(d->node->listen, v->address));
+            v->text = config_text_set(v->text, d->kind, d->node->id, "listen", setup_with_host(d->node->listen, v->address));
     }
     if (changes(v) && !is_valid(v, v->text, err, sizeof err))
         rewrite_displaced(v, conf);
@@ -361,14 +356,6 @@ static bool is_back(struct move *v, const struct meta_status *leader, uint64_t s
     return back;
 }
 
-static bool is_listed(const struct tool_members *m, const char *endpoint)
-{
-    for (unsigned i = 0; i < m->n; i++)
-        if (strcmp(m->endpoints[i], endpoint) == 0)
-            return true;
-    return false;
-}
-
 static int await(struct move *v)
 {
     uint64_t since = env_now(v->s.env);
@@ -381,7 +368,7 @@ static int await(struct move *v)
         if (v->daemons[i].meta)
             tool_members_add(&v->m, v->daemons[i].node->id, v->daemons[i].endpoint);
     for (unsigned i = 0; i < others.n; i++)
-        if (!is_listed(&v->m, others.endpoints[i])) /* Another server may be there now, so each says its own ID. */
+        if (!tool_members_have(&v->m, others.endpoints[i])) /* Another server may be there now, so each says its own ID. */
             tool_members_add(&v->m, 0, others.endpoints[i]);
     tool_members_fini(&others);
     while (status == SETUP_AGAIN) {

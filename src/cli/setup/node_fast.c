@@ -53,15 +53,12 @@ static bool is_running(const struct move *m)
 
 static bool is_local(const char *endpoint)
 {
-    char host[HOST_MAX_BYTES];
-    struct host_addresses found = {0};
-    const char *port;
+    struct host_addresses found;
     bool local = false;
 
-    if (endpoint_split(endpoint, host, &port) == 0 && !host_is_numeric(host, &found))
-        resolver_resolve_all((const char *const[]){host}, 1, SETUP_NAME_MS, &found);
+    (void)setup_resolve(endpoint, &found);
     for (uint32_t i = 0; i < found.n && !local; i++)
-        local = found.list[i].loopback || setup_endpoint_local(cli_keep(tc_asprintf("tcp://%s:%s", found.list[i].text, port)));
+        local = found.list[i].loopback || setup_endpoint_local(setup_with_host(endpoint, found.list[i].text));
     return local;
 }
 
@@ -227,7 +224,7 @@ int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
     struct move m = {.s = s, .asked = asked, .members = &c->members};
     static struct config *config; /* It lasts until the process exits. */
     char err[600];
-    int status = setup_begin_command(s, c);
+    int status = setup_begin(s, c);
 
     if (status != 0)
         return status;

@@ -12,13 +12,6 @@
 
 #define MAP_MS 30000
 
-static void ask(const struct rebuild *r, const char *endpoint, uint16_t type, const void *body, struct rpc_answer *ret)
-{
-    struct rpc_request req = {.type = type, .cluster = map_cluster_tag(r->own_map->cluster), .body = body, .timeout_ms = MAP_MS};
-
-    rpc_ask(r->s.env, &endpoint, 1, &req, ret);
-}
-
 bool rebuild_found(const struct rebuild *r, uint64_t store)
 {
     for (uint32_t i = 0; i < r->n_nodes; i++) {
@@ -28,18 +21,19 @@ bool rebuild_found(const struct rebuild *r, uint64_t store)
     return false;
 }
 
-static bool all_found(const struct rebuild *r)
+static uint32_t count_missing(const struct rebuild *r)
 {
-    for (uint32_t i = 0; i < r->newest->n_stores; i++) {
-        if (r->newest->stores[i].state != STORE_REPLACED && !rebuild_found(r, r->newest->stores[i].store))
-            return false;
-    }
-    return r->newest->epoch > 0;
+    uint32_t missing = 0;
+
+    for (uint32_t i = 0; i < r->newest->n_stores; i++)
+        missing += r->newest->stores[i].state != STORE_REPLACED && !rebuild_found(r, r->newest->stores[i].store);
+    return missing;
 }
 
 /* @listed is the answer of @endpoint to BACKUP_LIST. Returns whether it is a node of this cluster. */
 static bool node_add(struct rebuild *r, const struct rebuild_host *host, const char *endpoint, const struct rpc_answer *listed)
 {
+    struct rpc_request req = {.type = MSG_MAP_GET, .cluster = r->saved.cluster, .body = &(struct map_get_req){0}, .timeout_ms = MAP_MS};
     struct wire_arena arena = {0};
     struct rpc_answer answer = {0};
     struct backup_list_res list;
@@ -47,7 +41,7 @@ static bool node_add(struct rebuild *r, const struct rebuild_host *host, const c
     bool good = listed->status == 0 && wire_decode(listed->body, &backup_list_res_schema, &arena, &list) == 0;
 
     if (good)
-        ask(r, endpoint, MSG_MAP_GET, &(struct map_get_req){0}, &answer);
+        rpc_ask(r->s.env, &endpoint, 1, &req, &answer);
     good = good && answer.status == 0 && wire_decode(answer.body, &cluster_map_schema, &arena, &map) == 0 &&
            map_apply(r->newest, &map) == 0;
     if (good) {
@@ -63,7 +57,7 @@ static bool node_add(struct rebuild *r, const struct rebuild_host *host, const c
 /* Tries @port on the @n hosts whose indexes are in @hosts. Those that answer stay in the list, and their number is returned. */
 static uint32_t port_try(struct rebuild *r, int port, uint32_t *hosts, uint32_t n)
 {
-    struct rpc_request req = {.type = MSG_BACKUP_LIST, .cluster = map_cluster_tag(r->own_map->cluster), .body = &(struct empty_msg){0},
+    struct rpc_request req = {.type = MSG_BACKUP_LIST, .cluster = r->saved.cluster, .body = &(struct empty_msg){0},
                               .timeout_ms = REBUILD_ASK_MS};
     struct rpc_answer *answers = tc_calloc(n, sizeof(*answers));
     char **endpoints = tc_calloc(n, sizeof(*endpoints));
@@ -110,7 +104,7 @@ void rebuild_survey(struct rebuild *r)
         hosts[i] = i;
         r->hosts[i].ready = false;
     }
-    for (int i = 0; i < REBUILD_DISKS_MAX && n > 0 && ready && !all_found(r); i++) {
+    for (int i = 0; i < REBUILD_DISKS_MAX && n > 0 && ready && (!r->newest->epoch || count_missing(r)); i++) {
         n = port_try(r, SETUP_PORT_STORAGE + i, hosts, n);
         ready = i > 0 || n == r->n_hosts || !r->saved.n_backups; /* While a host is missing, only the cluster's name is of use. */
     }
@@ -138,10 +132,8 @@ static bool set_in_doubt(const struct rebuild *r, const uint64_t *replicas, uint
 
 uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
 {
-    uint32_t n = 0, missing = 0;
+    uint32_t n = 0, missing = count_missing(r);
 
-    for (uint32_t i = 0; i < r->newest->n_stores; i++)
-        missing += r->newest->stores[i].state != STORE_REPLACED && !rebuild_found(r, r->newest->stores[i].store);
     for (uint32_t i = 0; r->newest->pgs && i < r->newest->pg_count; i++) {
         const struct map_pg *pg = &r->newest->pgs[i];
 

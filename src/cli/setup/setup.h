@@ -57,11 +57,10 @@ struct setup {
 
 /* ---- setup_machine.c: checks of this host, which change nothing ---- */
 
-int setup_begin(struct setup *s); /* call it after cli_parse(), and call setup_end() in any case */
-/* setup_begin() for a server's subcommand, which fails unless the daemons would use the same key. @c owns the event loop. */
+/* Checks the options, and loads the key that the daemons use. @c owns the event loop. */
+int setup_begin(struct setup *s, struct context *c);
+/* setup_begin() for a server's subcommand, which fails unless the daemons would use the same key. */
 int setup_begin_server(struct setup *s, struct context *c);
-int setup_begin_command(struct setup *s, struct context *c); /* the same without that check */
-void setup_end(struct setup *s);
 /* Loads this host's configuration, which the caller frees. *@ret stays NULL if there is none. */
 int setup_config(const struct setup *s, struct config **ret);
 int setup_parse(const struct setup *s, const char *text, struct config **ret); /* the same for the @text of that file */
@@ -104,6 +103,9 @@ int setup_disk_check(const struct setup *s, const char *dir);
  */
 enum { SETUP_AGAIN = -1 };
 int setup_port_check(const struct setup *s, const char *own, const char *member);
+/* Finds the addresses of the host of @endpoint. Returns whether there are any. */
+bool setup_resolve(const char *endpoint, struct host_addresses *ret);
+const char *setup_with_host(const char *endpoint, const char *host); /* @host with the port of @endpoint */
 /* Returns true if the host part of @endpoint is @address. */
 bool setup_endpoint_at(const char *endpoint, const char *address);
 /* Prints the commands with which a client mounts the cluster of @host. */

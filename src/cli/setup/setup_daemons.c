@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "cli/helpers.h"
 #include "cli/setup/setup.h"
 #include "common/config/daemon.h"
 
@@ -76,8 +77,7 @@ int setup_run(const char *const *argv, bool quiet)
     pid = fork();
     if (pid == 0)
         become(argv, out, -1);
-    if (out >= 0)
-        (void)close(out);
+    close_fd(&out);
     if (pid < 0)
         return -1;
     while (waitpid(pid, &status, 0) < 0)
@@ -161,10 +161,8 @@ static int notify_socket(char name[64])
 
     snprintf(name, 64, "@tercet-setup-%d", (int)getpid());
     memcpy(sa.sun_path + 1, name + 1, strlen(name) - 1);
-    if (fd >= 0 && bind(fd, (struct sockaddr *)&sa, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name))) < 0) {
-        (void)close(fd);
-        return -1;
-    }
+    if (fd >= 0 && bind(fd, (struct sockaddr *)&sa, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name))) < 0)
+        close_fd(&fd);
     return fd;
 }
 
@@ -242,10 +240,8 @@ static int start_plain(const struct setup *s, const char *kind, uint32_t id)
     else
         status = await_ready(s, kind, id, pid, fd, log, st.st_size);
     (void)unsetenv("NOTIFY_SOCKET");
-    if (out >= 0)
-        (void)close(out);
-    if (fd >= 0)
-        (void)close(fd);
+    close_fd(&out);
+    close_fd(&fd);
     return status;
 }
 

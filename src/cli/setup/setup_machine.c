@@ -78,10 +78,12 @@ static int check_server_key(const struct setup *s)
     return 0;
 }
 
-int setup_begin(struct setup *s)
+int setup_begin(struct setup *s, struct context *c)
 {
     int status;
 
+    s->cli = c->cli;
+    s->json = c->json;
     s->conf = s->cli->config_path;
     if (!s->state)
         s->state = SETUP_STATE;
@@ -98,33 +100,18 @@ int setup_begin(struct setup *s)
         status = key_open(s);
     if (status != 0)
         return status;
+    os_env_free(TAKE(c->env)); /* The new one has the key that was just loaded. */
     if (os_env_new(&(struct os_env_options){.threads = 1}, &s->env) < 0)
         return cli_failed(s->cli, "cannot initialize the event loop");
-    return 0;
-}
-
-int setup_begin_command(struct setup *s, struct context *c)
-{
-    int status;
-
-    s->cli = c->cli;
-    s->json = c->json;
-    os_env_free(c->env); /* The new one has the daemons' key. */
-    status = setup_begin(s);
     c->env = s->env;
-    return status;
+    return 0;
 }
 
 int setup_begin_server(struct setup *s, struct context *c)
 {
-    int status = setup_begin_command(s, c);
+    int status = setup_begin(s, c);
 
     return status ? status : check_server_key(s);
-}
-
-void setup_end(struct setup *s)
-{
-    s->env = os_env_free(s->env);
 }
 
 int setup_config(const struct setup *s, struct config **ret)
@@ -150,29 +137,29 @@ char *setup_text_add_meta(const struct setup *s, char *text, uint32_t id, const 
 
 /* ---- addresses ---- */
 
-static bool is_own_name(const char *endpoint)
+bool setup_resolve(const char *endpoint, struct host_addresses *ret)
 {
     char host[HOST_MAX_BYTES];
-    struct host_addresses f = {0};
     const char *port;
 
-    if (endpoint_split(endpoint, host, &port) < 0)
-        return false;
-    if (!host_is_numeric(host, &f))
-        resolver_resolve_all((const char *const[]){host}, 1, CONNECT_MS, &f);
-    return f.n > 0 && host_is_loopback(&f);
+    *ret = (struct host_addresses){0};
+    if (endpoint_split(endpoint, host, &port) == 0 && !host_is_numeric(host, ret))
+        resolver_resolve_all((const char *const[]){host}, 1, SETUP_NAME_MS, ret);
+    return ret->n > 0;
 }
 
 int setup_servers(const struct setup *s, const char *host, struct tool_members *ret)
 {
     struct config *c = NULL;
+    struct host_addresses f;
     char **endpoints, err[600];
     int n = config_parse_servers(host, &endpoints);
 
     *ret = (struct tool_members){0};
     if (n < 1)
         return cli_usage_error(s->cli, "invalid host %s: expected HOST[:PORT],...", cli_quote(host));
-    if (n == 1 && is_own_name(endpoints[0]) && access(s->conf, F_OK) == 0 && config_load(s->conf, &c, err, sizeof err) < 0)
+    if (n == 1 && setup_resolve(endpoints[0], &f) && host_is_loopback(&f) && access(s->conf, F_OK) == 0 &&
+        config_load(s->conf, &c, err, sizeof err) < 0)
         c = NULL; /* The error is reported later. */
     for (uint32_t i = 0; c && i < c->n_metas; i++)
         tool_members_add(ret, 0, c->metas[i].endpoint);
@@ -368,14 +355,13 @@ bool setup_address_towards(const char *endpoint, char ret[64])
 int setup_no_answer(const struct setup *s, const char *host, const struct tool_members *m)
 {
     char own[64], name[HOST_MAX_BYTES] = "";
-    struct host_addresses f = {0};
+    struct host_addresses f;
     const char *port;
 
     if (m->n != 1 || endpoint_split(m->endpoints[0], name, &port) < 0)
         return cli_fail(s->cli, FAIL_UNREACHABLE, "no metadata server responds at %s" UNCHANGED "Check that the servers are up and that "
                         "TCP port %d is open", host, CONFIG_PORT_META);
-    if (!host_is_numeric(name, &f))
-        resolver_resolve_all((const char *const[]){name}, 1, CONNECT_MS, &f);
+    (void)setup_resolve(m->endpoints[0], &f);
     if (f.err)
         return cli_fail(s->cli, FAIL_UNREACHABLE, "%s: %s" UNCHANGED "Check the host name, or use an IP address", name, resolver_error(&f));
     if (host_is_loopback(&f) || setup_endpoint_local(m->endpoints[0]))
@@ -427,6 +413,11 @@ int setup_address_check(const struct setup *s, const char *address)
         return cli_fail(s->cli, FAIL_REFUSED, "%s is a loopback address, which other hosts cannot reach; choose another with "
                         "--address. To try Tercet on a single host, use tools/quickstart", address);
     return 0;
+}
+
+const char *setup_with_host(const char *endpoint, const char *host)
+{
+    return cli_keep(tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':')));
 }
 
 bool setup_endpoint_at(const char *endpoint, const char *address)
@@ -561,11 +552,10 @@ struct back {
 };
 
 /* The metadata server has connected back. Echoing its message completes its test. */
-static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
+static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload TC_UNUSED)
 {
     struct back *b = arg;
 
-    (void)payload;
     b->reached = true;
     (void)env_send(b->port, peer, buf_ref(head), NULL);
 }
