@@ -7,11 +7,9 @@
  * daemons, because they keep its configuration up to date.
  */
 #include "cli/setup/setup.h"
-#include "cli/tercet.h"
 #include "common/auth/own_key.h"
 #include "common/config/known_servers.h"
 #include "common/env/os_env.h"
-#include "common/wire/map.h"
 
 /* A round waits its full time for a server that is down, so the first one is short. */
 #define ANSWER_MS 1000

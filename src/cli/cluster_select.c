@@ -13,8 +13,6 @@
  * tool_cluster_select() makes this choice. Unless --servers is given, cluster_known_servers.c then follows servers that have moved.
  * tool_check_config() implements --check-config for commands that otherwise need no configuration.
  */
-#include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cli/mount/mount_cluster.h"

@@ -7,8 +7,6 @@
 #include <stdio.h>
 
 #include "cli/tercet.h"
-#include "common/base/json_any.h"
-#include "common/base/units.h"
 #include "common/wire/clients.h"
 
 #define POLL_NS (50 * NS_PER_MS)

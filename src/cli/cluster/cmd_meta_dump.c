@@ -3,11 +3,9 @@
  * tercet meta dump: a dump (common/store/dump_file.h) is read piece by piece from a view
  * that the leader took, while the cluster keeps running.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

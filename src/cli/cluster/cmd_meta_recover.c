@@ -6,14 +6,11 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
-#include "common/base/timestamp.h"
 #include "common/env/os_env.h"
 #include "common/env/vfs_tree.h"
-#include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/replica/replica.h"
 

@@ -5,9 +5,7 @@
  * learn of it with the next cluster map.
  */
 #include <stdio.h>
-#include <string.h>
 
-#include "admin/meta_servers.h"
 #include "cli/tercet.h"
 
 static int print(const struct context *c, bool behind)

@@ -6,12 +6,10 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "admin/status_documents.h"
 #include "admin/node_admin.h"
-#include "admin/report.h"
 #include "cli/setup/setup.h"
 
 #define POLL_MS 250

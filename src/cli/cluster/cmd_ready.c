@@ -13,7 +13,6 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "admin/status_documents.h"
 #include "cli/tercet.h"

@@ -12,14 +12,11 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "cli/cluster/recover.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "cli/setup/setup.h"
-#include "common/wire/map.h"
-#include "meta/fsm/fsm_recovery.h"
 
 #define PROBE_MS 2000
 #define RESTART_MS 120000 /* the recovered server applies its whole log first */

@@ -10,12 +10,8 @@
 #include <stdio.h>
 
 #include "admin/status_documents.h"
-#include "admin/leader.h"
-#include "cli/json_output.h"
 #include "cli/progress.h"
 #include "cli/tercet.h"
-#include "common/base/text.h"
-#include "common/base/units.h"
 #include "common/wire/replication.h"
 
 #define POLL_MS 250

@@ -8,7 +8,6 @@
  * The commands that restore metadata end with the same report, through salvage_report() and salvage_print() (recover.h).
  */
 #include <stdio.h>
-#include <string.h>
 
 #include "cli/cluster/recover.h"
 #include "common/wire/salvage.h"

@@ -4,7 +4,6 @@
  * checked. The stores repair by themselves what they find; the command waits and shows how far they are. With everything,
  * the members of the metadata group read their own files, too.
  */
-#include <errno.h>
 #include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -9,14 +9,12 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "admin/status_documents.h"
 #include "admin/mount_rates.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
-#include "common/base/json_any.h"
 #include "common/env/os_env.h"
 
 #define NAME_MIN 20u

@@ -5,7 +5,6 @@
  * directory if its mount belongs to a different cluster than those servers do. Both print the reason for a failure.
  * tool_too_old() explains which part of the directory's cluster is too old for a feature.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -11,7 +11,6 @@
  */
 #include "cli/cluster/data.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>

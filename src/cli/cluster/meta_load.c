@@ -5,18 +5,14 @@
  */
 #include "cli/cluster/meta_load.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <sodium.h>
-#include <string.h>
 
 #include "cli/cluster/recover.h"
 #include "cli/cluster/running_servers.h"
 #include "cli/cluster/saved_metadata.h"
 #include "common/base/le.h"
-#include "common/base/timestamp.h"
 #include "common/env/vfs_tree.h"
-#include "meta/fsm/fsm.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/replica/kv_dump.h"
 

@@ -8,11 +8,8 @@
  * the metadata backups and logs on every node that has a map (saved_metadata.h).
  */
 #include <stdio.h>
-#include <string.h>
 
 #include "cli/cluster/saved_metadata.h"
-#include "common/wire/map.h"
-#include "meta/fsm/fsm.h"
 #include "meta/replica/replica.h"
 
 #define ASK_MS 3000

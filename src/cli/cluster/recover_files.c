@@ -5,7 +5,6 @@
  * size and mtime of each file. A file whose newer data was saved in lost+found is listed together with that copy. Files that no longer have
  * a path are only counted.
  */
-#include <string.h>
 #include <uthash.h>
 
 #include "cli/cluster/recover.h"

@@ -5,7 +5,6 @@
  */
 #include "cli/cluster/running_servers.h"
 
-#include <string.h>
 
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"

@@ -4,14 +4,10 @@
  * (saved_metadata.h). It also finds the newest log position that any node knows of. A backup is downloaded into an unnamed temporary file
  * and verified; if it is corrupt, missing or of another cluster, the next copy or an older backup is tried.
  */
-#include <errno.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cli/cluster/saved_metadata.h"
-#include "common/base/timestamp.h"
 #include "common/config/daemon.h"
-#include "common/wire/map.h"
 
 #define PIECE_MS 30000
 

@@ -5,15 +5,12 @@
  * dashboard. It contacts no daemon, and rewrites the users file atomically and line by line, so comments and other users' lines are
  * preserved even if they are invalid. A running gateway reloads the file within a few seconds.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
 #include <libgen.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <pwd.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/random.h>
 #include <sys/stat.h>

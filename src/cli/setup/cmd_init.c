@@ -6,9 +6,7 @@
  * for the journal and index, and --dry-run only shows the configuration. An interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"

@@ -13,9 +13,7 @@
  * an interrupted run resumes when it is repeated.
  */
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "admin/status_documents.h"

@@ -9,13 +9,10 @@
  */
 #include "cli/setup/key.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <libgen.h>
-#include <limits.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,7 +20,6 @@
 
 #include "admin/keys.h"
 #include "common/auth/own_key.h"
-#include "common/env/vfs.h"
 
 static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 

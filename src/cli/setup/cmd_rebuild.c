@@ -13,7 +13,6 @@
  * command can be run again at any point and on any of the hosts.
  */
 #include <inttypes.h>
-#include <string.h>
 
 #include "cli/cluster/recover.h"
 #include "cli/cluster/running_servers.h"

@@ -12,10 +12,8 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
-#include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 
 #define AWAIT_NS (60 * NS_PER_S)

@@ -9,10 +9,7 @@
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
 #define LEADER_NS (15 * NS_PER_S)
 

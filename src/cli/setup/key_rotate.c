@@ -14,14 +14,12 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sodium.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cli/setup/key.h"
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/auth/rights.h"
-#include "common/base/text.h"
 #include "common/wire/secrets.h"
 
 #define ASK_MS 4000

@@ -10,10 +10,7 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "admin/status_documents.h"
-#include "admin/node_admin.h"
 #include "cli/setup/join.h"
 #include "common/store/space_reserve.h"
 #include "storage/server/disk_info.h"

@@ -6,14 +6,10 @@
  * The disks must hold storage nodes of one cluster. The list of hosts is resolved here, and its first three hosts (five with five replicas)
  * get new, unformatted metadata servers. Rejoining adds the disks to the configuration under their old node numbers and runs `tercet join`.
  */
-#include <errno.h>
 #include <inttypes.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "cli/setup/rebuild.h"
 #include "common/auth/own_key.h"
-#include "common/env/resolver.h"
 
 #define HEADING CONFIG_MANAGED_MARK " rebuild."
 #define UNCHANGED "; nothing was changed"

@@ -7,7 +7,6 @@
  * accepted as a new, empty node; the error says how it can rejoin. Nothing here changes anything.
  */
 #include <sodium.h>
-#include <string.h>
 
 #include "admin/status_documents.h"
 #include "cli/setup/setup.h"

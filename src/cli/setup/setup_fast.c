@@ -5,7 +5,6 @@
  * For a disk that has been used, setup_fast_find() locates the fast device that belongs to it. Nothing here changes a file.
  */
 #include <inttypes.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -4,7 +4,6 @@
  * file.
  */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cli/setup/setup.h"

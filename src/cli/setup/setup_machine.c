@@ -11,20 +11,16 @@
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <ifaddrs.h>
-#include <limits.h>
 #include <net/if.h>
 #include <netdb.h>
 #include <poll.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
-#include "common/base/text.h"
-#include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
 #define CONNECT_MS 5000
