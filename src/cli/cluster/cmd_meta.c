@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet meta: who is in the metadata group. `list` asks every member; the others send one request to the
- * leader (META_CHANGE), which answers when the change is committed or says why it is refused.
+ * leader (META_CHANGE), which answers when the change is committed or says why it is refused. `backup` and `checkpoint` are here too.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -50,23 +50,20 @@ static int no_leader(const struct context *c)
 static int change(const struct context *c, const struct meta_change_req *body)
 {
     struct meta_change_result result;
-    int status;
 
     RPC_AWAIT(c->env, meta_change_start, c->env, &c->members, body, &result);
+    cli_keep(result.text);
     if (result.end == META_CHANGE_NO_LEADER)
-        status = no_leader(c);
-    else if (result.end == META_CHANGE_NO_ANSWER)
-        status = cli_fail(c->cli, FAIL_UNREACHABLE, "the leader did not respond: %s; check `tercet meta list` to see whether the change "
-                          "was applied", tc_strerror(result.status));
-    else if (result.end == META_CHANGE_NO_SUCCESSOR)
-        status = cli_fail(c->cli, FAIL_NO_LEADER, "no other server took over as leader within %d s; see `tercet status`",
-                          META_SUCCESSOR_MS / 1000);
-    else if (body->op == META_UPGRADE && result.status == -TC_E_INVAL)
-        status = say(c, 0, -TC_E_VERSION, "the leader runs an older version; upgrade all metadata servers first");
-    else
-        status = say(c, result.member, result.status, result.text);
-    free(result.text);
-    return status;
+        return no_leader(c);
+    if (result.end == META_CHANGE_NO_ANSWER)
+        return cli_fail(c->cli, FAIL_UNREACHABLE, "the leader did not respond: %s; check `tercet meta list` to see whether the change "
+                        "was applied", tc_strerror(result.status));
+    if (result.end == META_CHANGE_NO_SUCCESSOR)
+        return cli_fail(c->cli, FAIL_NO_LEADER, "no other server took over as leader within %d s; see `tercet status`",
+                        META_SUCCESSOR_MS / 1000);
+    if (body->op == META_UPGRADE && result.status == -TC_E_INVAL)
+        return say(c, 0, -TC_E_VERSION, "the leader runs an older version; upgrade all metadata servers first");
+    return say(c, result.member, result.status, result.text);
 }
 
 /* Clients follow the recorded address, so the server must respond there first. Repeating the command changes nothing. */

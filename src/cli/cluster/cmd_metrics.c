@@ -14,13 +14,10 @@ static int run(struct context *c)
     struct facts *facts = facts_ask(c->env, &c->members, FACTS_ALL);
     struct metrics *out = metrics_new(c->json);
     int status = tool_status_answers(&facts->report.s) ? CLI_OK : CLI_FAILED;
-    char *text;
 
     metrics_cluster(out, facts);
-    text = metrics_end(out);
     json_output_disable();
-    printf("%s%s", text, c->json ? "\n" : "");
-    free(text);
+    printf("%s%s", cli_keep(metrics_end(out)), c->json ? "\n" : "");
     facts_free(facts);
     return status;
 }

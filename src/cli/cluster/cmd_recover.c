@@ -28,7 +28,6 @@ struct recover {
     const struct config_node *own; /* the metadata server of this host, or NULL */
     bool sure;
     bool resumed; /* an earlier run was interrupted */
-    uint64_t id;
     uint32_t named[NAMED_MAX]; /* --lost */
     unsigned n_named;
 
@@ -349,8 +348,8 @@ static json_t *command_json(const struct recover *r, const json_t *nodes)
         text = cli_keep(tc_asprintf("%s --state=%s", text, cli_quote(r->s.state)));
     if (r->s.no_systemd)
         text = cli_keep(tc_asprintf("%s --no-systemd", text));
-    if (r->id)
-        text = cli_keep(tc_asprintf("%s --id=%" PRIu64, text, r->id));
+    if (r->c->daemon.id)
+        text = cli_keep(tc_asprintf("%s --id=%" PRIu32, text, r->c->daemon.id));
     json_array_foreach(nodes, i, node)
         text = cli_keep(tc_asprintf("%s%s%" PRIu64, text, i ? "," : " --lost=", json_u64(node, "id", 0)));
     return json_name(cli_keep(tc_asprintf("%s --yes-i-lose-data", text)));
@@ -561,11 +560,11 @@ static int find_own(struct recover *r)
     if (!c)
         return cli_fail(r->c->cli, FAIL_CONFIG, "this host is not a server of the cluster; run this command on one");
     for (uint32_t i = 0; i < c->n_metas && !r->own; i++) {
-        if (r->id ? c->metas[i].id == r->id : setup_endpoint_local(c->metas[i].endpoint))
+        if (r->c->daemon.id ? c->metas[i].id == r->c->daemon.id : setup_endpoint_local(c->metas[i].endpoint))
             r->own = &c->metas[i];
     }
-    if (r->id && !r->own)
-        return cli_usage_error(r->c->cli, "%s has no section [meta.%" PRIu64 "]", cli_quote(r->c->cli->config_path), r->id);
+    if (r->c->daemon.id && !r->own)
+        return cli_usage_error(r->c->cli, "%s has no section [meta.%" PRIu32 "]", cli_quote(r->c->cli->config_path), r->c->daemon.id);
     return 0;
 }
 
@@ -579,7 +578,6 @@ static int start(struct context *c)
 
     r->c = c;
     r->s.dry = !r->sure;
-    r->id = c->daemon.id;
     if (status == 0)
         status = named_parse(r, lost_nodes);
     if (status == 0)

@@ -140,11 +140,8 @@ static void print_clients(const struct meta_status *leader)
 
 static void print_human(const struct report *r)
 {
-    char *headline = report_headline(r);
-
     /* Scripts look for these words at the end of the first line. */
-    printf("%s. Status: %s\n", headline, report_verdict(r));
-    free(headline);
+    printf("%s. Status: %s\n", cli_keep(report_headline(r)), report_verdict(r));
     report_print_problems(r);
     if (r->leader->present)
         print_cluster(r->leader, &r->tolerance);

@@ -54,15 +54,13 @@ static void on_ready(void *arg, int status)
 
 static int measure(const struct tool_members *members, struct measuring *m)
 {
-    char host[200] = "?", *name;
+    char host[200] = "?";
     struct tc_client_config config = {.members = (const char *const *)members->endpoints, .n_members = members->n, .wait_ms = WAIT_MS};
     int r;
 
     (void)gethostname(host, sizeof host - 1);
-    name = tc_asprintf("%s:tercet tradeoffs", host);
-    config.name = name;
+    config.name = cli_keep(tc_asprintf("%s:tercet tradeoffs", host));
     r = tc_client_open(m->env, &config, on_ready, m, &m->c);
-    free(name);
     if (r < 0)
         return r;
     (void)os_env_run(m->env);
@@ -97,14 +95,10 @@ int tradeoffs_run(struct context *c)
         return cli_fail(c->cli, failure_of(r), "the benchmark failed: %s; see `tercet status`", tc_strerror(r));
     facts = facts_with_leader(c);
     status = facts->report.leader->present ? CLI_OK : CLI_FAILED;
-    if (c->json) {
+    if (c->json)
         json_print(tradeoffs_json(facts, measured, m.seconds));
-    } else {
-        char *text = tradeoffs_text(facts, measured, m.seconds);
-
-        fputs(text, stdout);
-        free(text);
-    }
+    else
+        fputs(cli_keep(tradeoffs_text(facts, measured, m.seconds)), stdout);
     facts_free(facts);
     return status;
 }

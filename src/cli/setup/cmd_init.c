@@ -81,9 +81,8 @@ static int prepare(struct init *i)
         status = goes_on(i, c);
         config_free(c);
         if (status == 0 && i->s.dry) {
-            text = config_text_read(i->s.conf);
+            text = cli_keep(config_text_read(i->s.conf));
             status = setup_print_dry(&i->s, i->s.conf, text ? text : "", "this host's daemons would be started if they are not running");
-            free(text);
         }
         return status;
     }

@@ -65,7 +65,7 @@ static int find_daemons(struct move *v)
 {
     const char *port;
 
-    v->was = config_text_read(v->s.conf);
+    v->was = cli_keep(config_text_read(v->s.conf));
     if (!v->was)
         return cli_fail(v->s.cli, FAIL_CONFIG, "cannot read %s: %s. Run this command on the server whose address has changed",
                         cli_quote(v->s.conf), strerror(errno));
@@ -275,16 +275,14 @@ static void rewrite(struct move *v, const struct config *conf)
 /* Until they were stopped, the daemons may have updated the file's list of metadata servers. */
 static int write_config(struct move *v)
 {
-    char *now = config_text_read(v->s.conf), err[600];
+    char *now = cli_keep(config_text_read(v->s.conf)), err[600];
     struct config *conf = NULL;
 
     if (now && config_parse(now, v->s.conf, &conf, err, sizeof err) == 0) {
-        free(v->was);
-        v->was = TAKE(now);
+        v->was = now;
         rewrite(v, conf);
         config_free(conf);
     }
-    free(now);
     return setup_write(&v->s, v->s.conf, v->was, v->text);
 }
 

@@ -108,8 +108,7 @@ static int plan_members(struct join *j)
     bool known;
 
     free(j->text);
-    free(j->was);
-    j->was = config_text_read(j->s.conf);
+    j->was = cli_keep(config_text_read(j->s.conf));
     known = !j->was;
     if (j->was) {
         j->text = tc_strdup(j->was);
