@@ -285,10 +285,6 @@ static char *expand_value(struct parser *p, const struct config_setting *s, void
     expanded = config_expand(value, why, sizeof why);
     if (expanded)
         return expanded;
-    if (strcmp(s->key, "name") == 0) { /* A cluster keeps the name with which an earlier release has formatted it. */
-        note(p, "name=%s: %s, so the name is taken as it is written", value, why);
-        return tc_strdup(value);
-    }
     error = tc_asprintf("%s=%s: %s; each ${NAME} must be an environment variable that is set, or have a default as in ${NAME:-DEFAULT}",
                         s->key, value, why);
     if (is_private(s) && p->line > 0) { /* An option has no line, and is meant for this program. */
