@@ -35,7 +35,7 @@ VALUES = {'servers': 'm2', 'since': '1h', 'until': 'now', 'type': 'node', 'sever
 
 FILES = '''find /etc/tercet /etc/fstab /etc/systemd/system /var/lib/tercet /srv /mnt /run -xdev \\( -path '/var/lib/tercet/meta*/*' \\
     -o -path '/srv/disk1/*' -o -name '*.log' \\) -prune -o -type f -printf '%p %m %s %T@\\n' -o -printf '%p %m\\n' 2>/dev/null | sort
-[ -e /etc/tercet/tercet.conf ] || ls -A /srv/disk1; ls -A /srv/disk2; cat /proc/mounts; ps -eo pid,comm | grep tercet; true'''
+[ -e /etc/tercet/tercet.conf ] || ls -A /srv/disk1; ls -A /srv/disk2; grep ' /mnt' /proc/mounts; ps -eo pid,comm | grep tercet; true'''
 CLUSTER = '''set -e; cd /mnt/t; find . -printf '%p %m %s %T@\\n'; cat d/file; ls d/.snapshots
 for line in 'trash list .' 'trash keep d' 'quota list' 'snapshot schedule d' 'snapshot policy' names 'events --type=command'; do
     tercet $line
