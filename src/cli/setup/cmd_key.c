@@ -439,8 +439,9 @@ static int set_plaintext(struct context *c)
 {
     struct key_admin_req req = {.op = KEY_PLAINTEXT, .force = given.force};
 
-    while (strcmp(c->cli->args[0], plaintexts[req.plaintext]) != 0)
+    while (req.plaintext < ARRAY_SIZE(plaintexts) && strcmp(c->cli->args[0], plaintexts[req.plaintext]) != 0)
         req.plaintext++;
+    ASSERT(req.plaintext < ARRAY_SIZE(plaintexts));
     return changed(c, &req);
 }
 
