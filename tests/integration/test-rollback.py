@@ -106,7 +106,7 @@ def commands(c, top):
     assert events['events'] and events['persistent'] == (level(c) >= 19), events
     assert events['persistent'] or 'tercet meta upgrade' in events['note'], events
     refusal = c.tercet('meta', 'upgrade', '5', check=False)
-    assert refusal.returncode == 2 and 'takes no arguments' in refusal.stdout, refusal
+    assert refusal.returncode == 2 and 'unexpected argument 5' in refusal.stdout, refusal
 
 
 def undelete(c, top):
