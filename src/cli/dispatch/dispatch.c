@@ -136,6 +136,7 @@ int command_dispatch(int argc, char **argv)
     int at;
 
     if (strcmp(first, "--complete") == 0) {
+        json_output_disable(); /* Any --json belongs to the command line that is being completed. */
         help_complete(argv + 2, argc - 2);
         return CLI_OK;
     }
