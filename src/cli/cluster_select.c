@@ -11,7 +11,7 @@
  * than the key of a mount on that server. It must be readable, and its configuration must name the mount's servers or they must accept it.
  *
  * tool_cluster_select() makes this choice. Unless --servers is given, cluster_known_servers.c then follows servers that have moved.
- * tool_check_config() implements --check-config for commands that otherwise need no configuration.
+ * tool_check_config() implements --check-config, after which no command runs.
  */
 #include <unistd.h>
 
@@ -105,7 +105,7 @@ static int choose_mount(const struct cli *cli, struct mount_cluster *ret)
 
 bool tool_cluster_select(struct cli *cli, const char *servers, struct tool_members *m, int *ret_status)
 {
-    bool named = servers || cli->config_given || cli->check_config;
+    bool named = servers || cli->config_given;
     struct mount_cluster mount = {0};
     int err = cli->cluster_path ? mount_cluster_of_path(cli->cluster_path, &mount) : 0;
 
