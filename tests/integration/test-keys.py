@@ -134,6 +134,7 @@ def mistakes(c):
     refused(c, 'already exists', 'key', 'new')
     refused(c, 'cannot be combined', 'key', 'new', '--replace', '--beside')
     secret = read(c.dir + '/key')
+    refused(c, 'has no effect on new', 'key', 'new', c.dir + '/other.key')
     refused(c, 'cannot be none', 'key', 'new', '--key=none')
     refused(c, 'neither --servers nor a path', 'key', 'new', '--replace', c.dir + '/other.key')
     refused(c, 'neither --servers nor a path', 'key', 'new', '--replace', '--servers=127.0.0.1')

@@ -108,6 +108,8 @@ static int create(struct context *c)
 
     if (c->cli->n_args && !strchr(c->cli->args[0], '/') && c->cli->args[0][0] != '.')
         return cli_usage_error(c->cli, "unexpected argument %s; to name a client key, use `tercet key add`", cli_quote(c->cli->args[0]));
+    if (c->cli->n_args && !c->json)
+        cli_note(c->cli, "%s has no effect on new; to choose the key file, use --key=FILE", cli_quote(c->cli->args[0]));
     if (path && strcmp(path, KEYFILE_NONE) == 0)
         return cli_usage_error(c->cli, "--key names the file that is to hold the new key, so it cannot be " KEYFILE_NONE);
     if (!path && access(c->cli->config_path, F_OK) == 0 && config_load(c->cli->config_path, &config, err, sizeof err) < 0)
