@@ -171,6 +171,13 @@ def failures_have_codes(m1):
         assert doc['code'] == code and doc['message'], (line, doc)
 
 
+def unset_variable(machine):
+    """A daemon that is given by a host name is recognized as this machine's own."""
+    machine.sh("echo %s own >>/etc/hosts; sed 's|//%s:|//own:|; s|^data.*meta-1.*|data = ${META}|' /etc/tercet/tercet.conf "
+               ">/etc/own.conf" % (machine.address, machine.address))
+    assert 'META is not set' in machine.sh('tercet recover --id=1 --no-systemd --config=/etc/own.conf --key=/etc/tercet/key', 1)
+
+
 def main():
     table_is_consistent()
     need_fuse()
@@ -179,6 +186,7 @@ def main():
         one_name_for_each_thing(lan.machines[0])
         failures_have_codes(lan.machines[0])
         assert 'name = "a$${b}"' in lan.machines[4].sh("tercet init --dry-run --name='a${b}' /srv/disk1")
+        unset_variable(lan.machines[0])
         assert 'contradicts' in lan.machines[3].sh('tercet rebuild m1,10.202.0.4 /srv/disk1 --dry-run --address=10.202.0.77', 2)
         before = state(lan)
         for family in TABLE:

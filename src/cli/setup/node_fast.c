@@ -48,17 +48,6 @@ static bool is_running(const struct move *m)
     return r == -TC_E_LOCKED_DIR;
 }
 
-static bool is_local(const char *endpoint)
-{
-    struct host_addresses found;
-    bool local = false;
-
-    (void)setup_resolve(endpoint, &found);
-    for (uint32_t i = 0; i < found.n && !local; i++)
-        local = found.list[i].loopback || setup_endpoint_local(setup_with_host(endpoint, found.list[i].text));
-    return local;
-}
-
 static bool has_arrived(const struct move *m)
 {
     return strcmp(m->state.home.dir, m->s->fast) == 0 && !m->state.problem[0];
@@ -230,7 +219,7 @@ int node_fast(struct context *c, struct setup *s, const struct node_fast *asked)
     for (uint32_t i = 0; i < config->n_metas; i++)
         tool_members_add(m.members, config->metas[i].id, config->metas[i].endpoint);
     m.node = config_storage(config, asked->node);
-    if (m.node && is_local(m.node->endpoint))
+    if (m.node && setup_endpoint_here(m.node->endpoint))
         return run(&m);
     return cli_fail(s->cli, FAIL_NOT_FOUND, "storage node %" PRIu32 " is not on this host. Run this command on the server that "
                     "`tercet node list` shows for it", asked->node);

@@ -84,6 +84,8 @@ void setup_address_text(const char *address, char ret[64]);
 bool setup_address_towards(const char *endpoint, char ret[64]);
 /* Returns true if the host of @endpoint is an address of this machine other than loopback. */
 bool setup_endpoint_local(const char *endpoint);
+/* The same, but a host name is resolved, and loopback counts too. */
+bool setup_endpoint_here(const char *endpoint);
 /* Checks that @address can be advertised to other hosts: it is not loopback, and is private unless --allow-public was given. */
 int setup_address_check(const struct setup *s, const char *address);
 /* Checks the value of --zone, which may be NULL. */

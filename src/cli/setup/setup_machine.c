@@ -43,7 +43,7 @@ static int check_resolved(const struct setup *s, const struct config *c)
         const struct config_node *node = i < c->n_metas ? &c->metas[i] : &c->storages[i - c->n_metas];
         const char *error = config_unresolved(c, i < c->n_metas ? "meta" : "storage", node->id, NULL);
 
-        if (error && (endpoint_is_loopback(node->endpoint) || setup_endpoint_local(node->endpoint)))
+        if (error && setup_endpoint_here(node->endpoint))
             return cli_fail(s->cli, FAIL_CONFIG, "%s; nothing was changed", error);
     }
     return 0;
@@ -414,6 +414,17 @@ int setup_address_check(const struct setup *s, const char *address)
 const char *setup_with_host(const char *endpoint, const char *host)
 {
     return cli_keep(tc_asprintf("tcp://%s%s", host, strrchr(endpoint, ':')));
+}
+
+bool setup_endpoint_here(const char *endpoint)
+{
+    struct host_addresses found;
+    bool local = false;
+
+    (void)setup_resolve(endpoint, &found);
+    for (uint32_t i = 0; i < found.n && !local; i++)
+        local = found.list[i].loopback || setup_endpoint_local(setup_with_host(endpoint, found.list[i].text));
+    return local;
 }
 
 bool setup_endpoint_at(const char *endpoint, const char *address)
