@@ -29,6 +29,7 @@ storage_lib = static_library('tc_storage', files(
   'repair/copy_batch.c',
   'repair/heal.c',
   'repair/heal_move.c',
+  'repair/ino_check.c',
   'repair/joined.c',
   'repair/pace.c',
   'repair/recovery.c',

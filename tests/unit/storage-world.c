@@ -128,6 +128,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         uint8_t states[1024], held[1024];
 
         ASSERT(wire_decode(body, &ino_check_req_schema, &a, &u) == 0);
+        ASSERT(u.check.map_epoch > 0); /* PROTOCOL 17.5 */
         for (uint32_t i = 0; i < u.check.inos.n; i++)
             states[i] = f->unsure ? 0 : u.check.inos.items[i] == f->dead_ino ? 2 : 1;
         memset(held, f->held, sizeof held);

@@ -23,6 +23,7 @@
 #include "common/base/test_rules.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/copy_batch.h"
+#include "storage/repair/ino_check.h"
 #include "storage/repair/recovery_int.h"
 
 #define PAGE_MAX 1024
@@ -326,14 +327,9 @@ static void check_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
 
     if (w->r->s->closing)
         return;
-    if (reply->status == 0 && wire_decode(reply->body, &ino_check_res_schema, &a, &res) == 0 &&
-        res.states.n == w->n_checked) {
+    if (ino_check_decode(reply, w->n_checked, &a, &res)) {
         for (uint32_t i = 0; i < w->n_checked; i++)
-            w->checked[i]->dead = (res.states.p[i] == 2 && TC_RULE(GONE)) || (res.states.p[i] == 0 && !TC_RULE(GONE_UNKNOWN));
-        for (uint32_t i = 0; i < res.kept.n; i++) { /* Snapshots still need these. */
-            if (res.kept.items[i].at < w->n_checked && res.kept.items[i].kept.n)
-                w->checked[res.kept.items[i].at]->dead = false;
-        }
+            w->checked[i]->dead = res.states.p[i] == INO_DEAD ? TC_RULE(GONE) : res.states.p[i] == INO_UNKNOWN && !TC_RULE(GONE_UNKNOWN);
     } /* Without an answer, the chunks are treated as live and are copied. */
     wire_arena_fini(&a);
     env_defer(w->r->s->env, &w->task);
@@ -344,7 +340,6 @@ static bool check_more(struct pg_work *w)
 {
     struct storage_server *s = w->r->s;
     uint64_t inos[INOS_MAX];
-    struct ino_check_req req = {.inos = {inos, 0}};
 
     w->n_checked = 0;
     while (w->check_from && w->n_checked < INOS_MAX) {
@@ -356,9 +351,8 @@ static bool check_more(struct pg_work *w)
     }
     if (!w->n_checked)
         return false;
-    req.inos.n = w->n_checked;
     w->check.done = check_on_reply;
-    rpc_call(leader_current(s), &w->check, MSG_INO_CHECK, &ino_check_req_schema, &req, NULL, NS_PER_S);
+    ino_check_send(s, &w->check, inos, w->n_checked);
     return true;
 }
 

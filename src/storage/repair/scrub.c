@@ -21,11 +21,11 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
 #define RATE_DEFAULT (32u << 20)
 #define INTERVAL_NS (7 * 24 * 3600 * NS_PER_S)
-#define ASK_NS NS_PER_S
 #define IDLE_NS (500 * NS_PER_MS)
 #define SAVE_EVERY_NS (10 * NS_PER_S)
 #define CHUNKS_MAX 64 /* of one request */
@@ -142,8 +142,6 @@ static void take_kept(struct walk *w, const struct ino_check_res *res)
         w->n_kept[k->at] = (uint32_t)k->kept.n;
         for (uint32_t n = 0; n < k->kept.n; n++)
             w->kept[k->at][n] = (uint32_t)k->kept.items[n];
-        if (w->states[k->at] == 2)
-            w->states[k->at] = 1; /* snapshots see it */
     }
 }
 
@@ -160,7 +158,7 @@ static void asked(struct rpc_call *call, const struct rpc_reply *reply)
     memset(w->states, 0, sizeof w->states);
     w->n_trims = 0;
     forget_kept(w);
-    if (reply->status == 0 && wire_decode(reply->body, &ino_check_res_schema, &a, &res) == 0 && res.states.n == w->n) {
+    if (ino_check_decode(reply, w->n, &a, &res)) {
         memcpy(w->states, res.states.p, w->n);
         w->n_trims = MIN(res.trims.n, (uint32_t)ARRAY_SIZE(w->trims));
         for (uint32_t i = 0; i < w->n_trims; i++)
@@ -175,12 +173,11 @@ static void ask(struct scrub *c)
 {
     struct walk *w = &c->walk;
     uint64_t inos[SCRUB_PAGE];
-    struct ino_check_req req = {.inos = {inos, w->n}, .map_epoch = c->s->map->epoch};
 
     for (uint32_t i = 0; i < w->n; i++)
         inos[i] = w->page[i].key.ino;
     w->ask.done = asked;
-    rpc_call(leader_current(c->s), &w->ask, MSG_INO_CHECK, &ino_check_req_schema, &req, NULL, ASK_NS);
+    ino_check_send(c->s, &w->ask, inos, w->n);
 }
 
 static void dropped(struct chunk_drop_op *op, int status TC_UNUSED)

@@ -14,10 +14,10 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
 #define HEALS_MAX 4
-#define ASK_NS NS_PER_S
 #define RETRY_NS (500 * NS_PER_MS)
 #define RETRY_NS_MAX (30 * NS_PER_S)
 
@@ -128,11 +128,9 @@ static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
 
     if (p->c->s->closing)
         return;
-    if (reply->status == 0 && wire_decode(reply->body, &ino_check_res_schema, &a, &res) == 0) {
-        state = res.states.n == 1 ? res.states.p[0] : 0;
+    if (ino_check_decode(reply, 1, &a, &res)) {
+        state = res.states.p[0];
         held = res.held.n == 1 ? res.held.p[0] : 1;
-        if (state == 2 && res.kept.n) /* snapshots see it */
-            state = 1;
     }
     wire_arena_fini(&a);
     if (state == 2) {
@@ -150,7 +148,6 @@ static void patient_start(struct patient *p)
 {
     struct storage_server *s = p->c->s;
     uint32_t bare, n = chunk_store_unknown(s->cs, &p->key, &bare);
-    struct ino_check_req req = {.inos = {&p->key.ino, 1}, .map_epoch = s->map->epoch};
 
     if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store)) {
         patient_free(p); /* it goes, or is filled as a newcomer's */
@@ -166,7 +163,7 @@ static void patient_start(struct patient *p)
         p->tried = true;
         p->state = ASKING;
         p->ask.done = ask_done;
-        rpc_call(leader_current(s), &p->ask, MSG_INO_CHECK, &ino_check_req_schema, &req, NULL, ASK_NS);
+        ino_check_send(s, &p->ask, &p->key.ino, 1);
     }
 }
 
