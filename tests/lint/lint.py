@@ -174,6 +174,14 @@ def check_lookups(path, code):
             complain('layers', f'{path}:{n}', f'{m.group(0)} bypasses src/pathfs')
 
 
+def check_places(path, code):
+    if not path.startswith('src/storage/chunks/') or path.endswith(('/chunk_place.c', '/chunk_rows.c')):
+        return
+    for n, line in enumerate(code.split('\n'), 1):
+        if re.search(r'(\.|->)place\b', line):
+            complain('layers', f'{path}:{n}', "only chunk_place.c may look at a block's place")
+
+
 def check_key_reads(path, code):
     for n, line in enumerate(code.split('\n'), 1):
         for m in KEY_READ.finditer(line):
@@ -276,6 +284,7 @@ def main():
             if path.startswith('src/client/'):
                 check_client_parts(path, text)
             check_lookups(path, code)
+            check_places(path, code)
             check_key_reads(path, code)
             check_purity(path, code)
         check_form(path, text, code)

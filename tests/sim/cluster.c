@@ -275,6 +275,7 @@ void store_boot(struct store *s)
                                  .listen = s->endpoint,
                                  .metas = metas,
                                  .kv_open = store_kv_open,
+                                 .audit = true,
                                  .journal = {.segment_bytes = 4 << 20, .spare_max = 2},
                                  .fatal = store_on_fatal,
                                  .fatal_arg = s};

@@ -211,7 +211,7 @@ int world_try_start(struct world *w, int node)
     static const char *const metas[] = {"tcp://nobody:1", "tcp://m:1"};
     char ep[64];
     struct storage_config cfg = {.node = (uint32_t)node, .dir = "d", .listen = ep, .metas = metas, .n_metas = 2,
-                                 .kv_open = open_mem, .journal = {.segment_bytes = 1 << 20}, .reserve_bytes = 1,
+                                 .kv_open = open_mem, .audit = true, .journal = {.segment_bytes = 1 << 20}, .reserve_bytes = 1,
                                  .memory.listings = w->listings ? w->listings : 32 << 10,
                                  .fatal = on_fatal, .fatal_arg = &w->fatal[node]};
 

@@ -115,7 +115,7 @@ static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
             cs_fail(cs, r, "index write failed");
             return k.gen; /* Assume that it is lent, so that it is not overwritten. */
         }
-        lent = b < p->n && p->blocks[b].place == PLACE_LENT;
+        lent = block_is_lent(p, b);
         chunk_put(cs, p);
         if (lent)
             return k.gen;

@@ -48,7 +48,7 @@ void chunk_store_forget_unknown(struct chunk_store *cs, const struct chunk_key *
         return;
     for (uint32_t b = 0; b < c->n; b++) {
         if (c->blocks[b].kind == RUN_UNKNOWN)
-            c->blocks[b] = (struct block){.kind = RUN_UNKNOWN};
+            block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
     }
     if (c->older)
         (void)history_unknown(cs, c, true);
@@ -67,7 +67,7 @@ void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, con
     for (uint32_t b = 0; b < c->n; b++) {
         if (!absent[b] || c->blocks[b].kind != RUN_UNKNOWN || c->blocks[b].vepoch)
             continue;
-        c->blocks[b] = (struct block){0};
+        block_clear(cs, c, b);
         cs->repaired++;
     }
     chunk_changed(cs, c, was_empty);

@@ -62,6 +62,7 @@ static void link_key(struct chunk_store *cs, struct chunk *c, uint32_t key)
     struct chunk_history *o = older_of(c);
     uint32_t at = o->n;
 
+    ASSERT(key && !c->key.gen);
     while (at && o->keys[at - 1] > key)
         at--;
     if (at && o->keys[at - 1] == key)
@@ -113,27 +114,17 @@ void history_set_lent(struct chunk *c, uint32_t b, bool on)
 /* Whether the block needs no data from elsewhere: it has a copy of its own, or is of a kind without data. */
 static bool has_data(const struct chunk *p, uint32_t b)
 {
-    const struct block *blk = &p->blocks[b];
-
-    if (blk->kind == RUN_UNKNOWN || blk->place == PLACE_LENT)
-        return false;
-    return blk->kind != RUN_DATA || blk->place != PLACE_JOURNAL || (p->pend && p->pend[b].buf);
+    return !block_lacks_data(p, b) && !block_is_lent(p, b);
 }
 
 static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint32_t b)
 {
-    if (p->blocks[b].place == PLACE_LENT)
+    if (block_is_lent(p, b))
         history_set_lent(c, b, false);
-    cs->n_blocks -= p->blocks[b].kind == RUN_DATA;
-    cs->n_older -= p->blocks[b].kind == RUN_DATA;
-    chunk_pend_drop(cs, p, b);
-    p->blocks[b] = (struct block){0};
+    block_clear(cs, p, b);
 }
 
-/*
- * Stores version @v of block @b in the history chunk of its generation, unless that has a newer one. The data is in @buf if that is given,
- * and otherwise in the live chunk's file if v.place is PLACE_FILE.
- */
+/* Stores version @v of block @b in the history chunk of its generation, unless that has a newer one. Its data may be in @buf. */
 static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct block v, struct buf *buf, const uint8_t *data)
 {
     uint32_t key = epoch_gen(v.vepoch) + 1;
@@ -145,25 +136,19 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
         return;
     chunk_grow(cs, p, b + 1);
     cmp = version_cmp(&v, &p->blocks[b]);
-    if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind == RUN_DATA && !buf && v.place != PLACE_FILE)))) {
-        if (p->blocks[b].place == PLACE_LENT)
+    if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind == RUN_DATA && !buf && !block_would_be_lent(&v))))) {
+        if (block_is_lent(p, b))
             history_set_lent(c, b, true);
         link_key(cs, c, key); /* During a replay, its row may be newer than that of @c. */
         chunk_put(cs, p);
         return;
     }
     was_empty = chunk_is_empty(p);
-    clear(cs, c, p, b);
-    p->blocks[b] = v;
-    if (v.kind == RUN_DATA) {
-        cs->n_blocks++;
-        cs->n_older++;
-        p->blocks[b].place = buf || v.place != PLACE_FILE ? PLACE_JOURNAL : PLACE_LENT;
-    }
+    if (block_is_lent(p, b) || block_would_be_lent(&v))
+        history_set_lent(c, b, block_would_be_lent(&v));
+    block_store(cs, p, b, v);
     if (buf)
         chunk_pend_set(cs, p, b, buf, data);
-    else if (p->blocks[b].place == PLACE_LENT)
-        history_set_lent(c, b, true);
     cs->n_chunks += was_empty;
     chunk_mark_dirty(cs, p);
     link_key(cs, c, key);
@@ -181,20 +166,18 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
         history_doubt(cs, c);
         return;
     }
-    if (c->pend && c->pend[b].buf) {
+    if (block_source(c, b) == SOURCE_MEMORY) {
         buf = buf_ref(c->pend[b].buf);
         data = c->pend[b].data;
         cs->hold = cs->hold || cs->merge;
-    } else if (v.kind == RUN_DATA && v.place == PLACE_KV) { /* The live chunk's next row deletes this data from the index, so copy it. */
+    } else if (block_in_index(c, b)) { /* The live chunk's next row deletes this data from the index, so copy it. */
         buf = buf_new(BLOCK_SIZE);
         buf->len = BLOCK_SIZE;
         data = buf->data;
         if (chunk_packed_read(cs, &c->key, b, buf->data) < 0)
             buf = buf_unref(buf);
     }
-    if (v.kind == RUN_DATA && v.place == PLACE_FILE && !c->file)
-        v.place = PLACE_JOURNAL; /* The data is lost, which the next read will detect. */
-    set(cs, c, b, v, buf, data);
+    set(cs, c, b, block_as_retained(c, b, buf != NULL), buf, data);
     buf_unref(buf);
 }
 
@@ -202,11 +185,9 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                  const uint8_t *data)
 {
-    struct block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), it->zero ? RUN_ZERO : RUN_DATA, PLACE_NONE};
+    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), it->zero ? RUN_ZERO : RUN_DATA};
 
-    if (!it->zero)
-        v.place = !it->inl && it->file == c->file ? PLACE_FILE : PLACE_JOURNAL;
-    set(cs, c, it->first + i, v, it->inl ? buf : NULL, data);
+    set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data);
 }
 
 /* Whether the history has a version of block @b from generation @gen or later. */
@@ -251,11 +232,8 @@ void history_lost(struct chunk_store *cs, struct chunk *c, uint32_t key, uint32_
     history_set_lent(c, b, false);
     if (!p)
         return;
-    if (b < p->n && p->blocks[b].place == PLACE_LENT) {
-        cs->n_blocks--;
-        cs->n_older--;
-        p->blocks[b].kind = RUN_UNKNOWN;
-        p->blocks[b].place = PLACE_NONE;
+    if (block_is_lent(p, b)) {
+        block_move(cs, p, b, PLACE_NONE);
         chunk_mark_dirty(cs, p);
     }
     chunk_put(cs, p);
@@ -366,9 +344,7 @@ void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_tr
         if (blk.kind == RUN_NONE)
             continue;
         if (goes(op, &blk, start + (uint64_t)b * BLOCK_SIZE, epoch_gen(blk.vepoch), NEVER)) {
-            cs->n_blocks -= blk.kind == RUN_DATA;
-            chunk_pend_drop(cs, c, b);
-            c->blocks[b] = (struct block){0};
+            block_clear(cs, c, b);
         } else {
             next[b] = epoch_gen(blk.vepoch);
             any = true;
@@ -459,7 +435,7 @@ uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
                 continue;
             unknown++;
             if (forget)
-                p->blocks[b] = (struct block){0};
+                clear(cs, c, p, b);
         }
         if (p && forget)
             chunk_changed(cs, p, was_empty);

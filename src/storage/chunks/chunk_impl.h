@@ -24,6 +24,7 @@
 #include <utlist.h>
 
 #include "storage/chunks/chunk_fast_space.h"
+#include "storage/chunks/chunk_place.h"
 #include "storage/chunks/chunk_store.h"
 
 #define PACKED_BLOCKS 16          /* chunks up to this many blocks stay in the kv */
@@ -40,15 +41,7 @@
 #define MERGE_WAYS_MAX 4          /* of them, those that first copy blocks of older generations, which takes memory */
 #define RECORD_BYTES_MAX (2u << 20) /* data of one journal record, about */
 
-/* LENT: of an older generation, and still in the file of the newest (chunk_history.c). */
-enum place { PLACE_NONE = 0, PLACE_JOURNAL = 1, PLACE_KV = 2, PLACE_FILE = 3, PLACE_LENT = 4 };
 enum route { ROUTE_NONE = 0, ROUTE_JOURNAL, ROUTE_DIRECT };
-
-struct block {
-    uint64_t vepoch, vseq, sum;
-    uint8_t kind;  /* enum run_kind */
-    uint8_t place; /* enum place: where the bytes of DATA are */
-};
 
 struct pending { /* data of a block whose place is the journal */
     struct buf *buf;

@@ -98,6 +98,7 @@ void chunk_pend_set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct 
         c->pend = tc_calloc(c->cap, sizeof(*c->pend));
         account(cs, c, 1);
     }
+    ASSERT(buf && c->blocks[b].kind == RUN_DATA);
     c->pend[b].buf = buf_ref(buf);
     c->pend[b].data = data;
     c->n_pend++;
@@ -355,7 +356,7 @@ uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const
 
     ASSERT(n <= BLOCKS_PER_CHUNK);
     for (uint32_t b = 0; b < n; b++)
-        own[b] = (struct block){blocks[b].vepoch, blocks[b].vseq, blocks[b].sum, blocks[b].kind, PLACE_NONE};
+        own[b] = block_as_written(blocks[b], false, false);
     digest_of(&l, &d);
     return d.digest;
 }

@@ -93,13 +93,11 @@ static void file_finish(struct file_write *fw, int status)
     }
     for (uint32_t i = 0; i < mf->n; i++) {
         struct merge_block *mb = &mf->blocks[i];
-        struct block *blk = mb->block < c->n ? &c->blocks[mb->block] : NULL;
+        struct block blk = chunk_block_get(c, mb->block);
 
-        if (status == 0 && blk && blk->kind == RUN_DATA && blk->place == PLACE_JOURNAL && blk->vepoch == mb->vepoch &&
-            blk->vseq == mb->vseq && c->file == fw->file) {
-            blk->place = PLACE_FILE;
-            chunk_pend_drop(cs, c, mb->block);
-        }
+        if (status == 0 && block_source(c, mb->block) == SOURCE_MEMORY && blk.vepoch == mb->vepoch && blk.vseq == mb->vseq &&
+            c->file == fw->file)
+            block_move(cs, c, mb->block, PLACE_FILE);
         buf_unref(mb->buf);
     }
     c->merging = false;
@@ -199,6 +197,7 @@ static void file_start(struct merge *m, struct chunk *c)
     struct merge_file *mf;
     struct chunk_store *cs = m->cs;
 
+    ASSERT(c->n_pend && !c->direct_n && !c->merging);
     if (make_way(m, c))
         return;
     mf = tc_calloc(1, sizeof(*mf) + c->n_pend * sizeof(struct merge_block));
@@ -394,6 +393,7 @@ static void merge_end(struct merge *m)
     int status = m->status;
     uint64_t delay = MERGE_IDLE_NS;
 
+    ASSERT(!m->jobs && !m->ways && !m->blocked);
     cs->merge = NULL;
     cs->last_merge = env_now(cs->env);
     for (uint32_t i = 0; i < m->n; i++) {
@@ -430,6 +430,7 @@ static void flush_done(struct env_job *j)
     cs_job_done(cs, j);
     m->jobs--;
     if (m->status == 0) {
+        ASSERT(m->pos <= cs->applied);
         cs->flushed = m->pos;
         cs->replay_bytes = 0;
         journal_trim(cs->journal, m->pos);

@@ -50,16 +50,12 @@ static void op_task(struct env_task *t)
 
 static void mark_damaged(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
-    struct block *blk = chunk_block_at(cs, c, b);
+    const struct block *blk = chunk_block_at(cs, c, b);
 
-    ASSERT(blk->kind == RUN_DATA);
     LOG_ERR("storage", "checksum mismatch in a stored block; it is unreadable on this node until repaired",
-            "ino=%llu index=%u block=%u version=%llu.%llu place=%u file=%llu", (unsigned long long)c->key.ino, c->key.index, b,
-            (unsigned long long)blk->vepoch, (unsigned long long)blk->vseq, blk->place, (unsigned long long)c->file);
-    blk->kind = RUN_UNKNOWN; /* version and sum stay: an older write must not take its place */
-    blk->place = PLACE_NONE;
-    cs->n_blocks--;
-    cs->n_older -= c->key.gen != 0;
+            "ino=%llu index=%u block=%u version=%llu.%llu source=%u file=%llu", (unsigned long long)c->key.ino, c->key.index, b,
+            (unsigned long long)blk->vepoch, (unsigned long long)blk->vseq, block_source(c, b), (unsigned long long)c->file);
+    block_mark_corrupt(cs, c, b);
     cs->corrupt++;
     chunk_mark_dirty(cs, c);
     cs_damaged(cs, &c->key);
@@ -80,7 +76,7 @@ static void check_extent(struct file_read *fr, const struct extent *x, bool mark
         if (!mark)
             return;
         now = chunk_block_get(fr->of, b);
-        if (now.kind == RUN_DATA && now.place == (fr->of == fr->chunk ? PLACE_FILE : PLACE_LENT) &&
+        if (now.kind == RUN_DATA && block_source(fr->of, b) == (fr->of == fr->chunk ? SOURCE_OWN_FILE : SOURCE_LIVE_FILE) &&
             now.vepoch == want->vepoch && now.vseq == want->vseq &&
             fr->chunk->file == fr->file)
             mark_damaged(cs, fr->of, b);
@@ -280,7 +276,7 @@ static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
 /* Is block @i of an item with `from` another's, or in another place than what is gathered now? */
 static bool elsewhere(const struct chunk_read *rd, uint32_t i, const struct chunk *c, const struct file_read *fr)
 {
-    return rd->from[i] != c->key.gen || (chunk_block_get(c, rd->first + i).place == PLACE_LENT) != (fr->of != fr->chunk);
+    return rd->from[i] != c->key.gen || block_is_lent(c, rd->first + i) != (fr->of != fr->chunk);
 }
 
 /* What is at hand is copied; what is in the file is listed in @fr. Returns whether a block was found damaged. */
@@ -293,6 +289,7 @@ static bool gather(struct chunk_store *cs, struct chunk_read *rd, struct chunk *
         struct block blk = chunk_block_get(c, b);
         struct extent *last = fr->n ? &fr->extents[fr->n - 1] : NULL;
         bool ok = true;
+        int r;
 
         if (rd->from ? rd->blocks[i].kind != RUN_DATA : blk.kind != RUN_DATA)
             continue;
@@ -300,23 +297,29 @@ static bool gather(struct chunk_store *cs, struct chunk_read *rd, struct chunk *
             to += BLOCK_SIZE;
             continue;
         }
-        if (c->pend && c->pend[b].buf) {
+        switch (block_source(c, b)) {
+        case SOURCE_MEMORY:
             memcpy(to, c->pend[b].data, BLOCK_SIZE);
-        } else if (blk.place == PLACE_KV) {
-            int r = chunk_packed_read(cs, &c->key, b, to);
-
+            break;
+        case SOURCE_INDEX:
+            r = chunk_packed_read(cs, &c->key, b, to);
             if (r < 0 && r != -TC_E_NOENT) { /* the kv failed, not the block */
                 rd->status = r;
                 return false;
             }
             ok = r == 0 && block_sum(to) == blk.sum;
-        } else if ((blk.place == PLACE_FILE || blk.place == PLACE_LENT) && fr->file) {
-            if (last && last->first + last->count == i && last->to + (size_t)last->count * BLOCK_SIZE == to)
+            break;
+        case SOURCE_OWN_FILE:
+        case SOURCE_LIVE_FILE:
+            ok = fr->file != 0;
+            if (ok && last && last->first + last->count == i && last->to + (size_t)last->count * BLOCK_SIZE == to)
                 last->count++;
-            else
+            else if (ok)
                 fr->extents[fr->n++] = (struct extent){i, 1, to};
-        } else {
+            break;
+        case SOURCE_NONE:
             ok = false;
+            break;
         }
         if (!ok) {
             mark_damaged(cs, c, b);

@@ -77,7 +77,7 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
     it->vepoch = get_le(q + 32, 8);
     it->vseq = get_le(q + 40, 8);
     it->pair = (struct chunk_pair){get_le(q + 48, 8), get_le(q + 56, 8), get_le(q + 64, 8), get_le(q + 72, 8)};
-    if (it->first + it->count > BLOCKS_PER_CHUNK)
+    if (it->first + it->count > BLOCKS_PER_CHUNK || !it->vepoch || it->key.gen)
         return -TC_E_DAMAGED;
     q += REC_ITEM;
     sums = it->zero ? 0 : it->count * 8u;
@@ -113,6 +113,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     bool was_empty = chunk_is_empty(c);
     uint32_t fresh = 0;
 
+    ASSERT(!c->key.gen && it->vepoch && it->first + it->count <= BLOCKS_PER_CHUNK);
     if (it->file) {
         chunk_file_keep(cs, &c->key, it->file);
         if (it->file > c->file) {
@@ -124,7 +125,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     }
     for (uint32_t i = 0; i < it->count; i++) {
         uint32_t b = it->first + i;
-        struct block *blk = chunk_block_at(cs, c, b);
+        const struct block *blk = chunk_block_at(cs, c, b);
         uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
@@ -138,29 +139,20 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
             continue;
         }
         if (cmp == 0) { /* the same content: it can only lend its data */
-            bool lost = blk->kind == RUN_UNKNOWN ||
-                        (blk->kind == RUN_DATA && blk->place == PLACE_JOURNAL && !(c->pend && c->pend[b].buf)) ||
-                        (blk->kind == RUN_DATA && blk->place == PLACE_FILE && it->repair && it->inl);
+            bool lost = block_lacks_data(c, b) || (block_in_own_file(c, b) && it->repair && it->inl);
 
             if (it->zero || blk->sum != sum || !lost)
                 continue;
         }
         if (epoch_gen(blk->vepoch) < epoch_gen(it->vepoch) && blk->kind != RUN_NONE && TC_RULE(OLDER_KEPT))
             history_retain(cs, c, b);
-        cs->n_blocks -= blk->kind == RUN_DATA;
-        cs->n_blocks += !it->zero;
         cs->repaired += blk->kind == RUN_UNKNOWN;
         fresh += it->zero == (blk->kind == RUN_DATA);
-        chunk_pend_drop(cs, c, b);
-        blk->vepoch = it->vepoch;
-        blk->vseq = it->vseq;
-        blk->sum = sum;
-        blk->kind = it->zero ? RUN_ZERO : RUN_DATA;
-        if (it->zero && !TC_RULE(ZERO_VERSION)) {
-            blk->vepoch = blk->vseq = 0;
-            blk->kind = RUN_NONE;
-        }
-        blk->place = it->zero ? PLACE_NONE : it->inl ? PLACE_JOURNAL : PLACE_FILE;
+        if (it->zero && !TC_RULE(ZERO_VERSION))
+            block_clear(cs, c, b);
+        else
+            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, it->zero ? RUN_ZERO : RUN_DATA}, false,
+                                                   !it->inl));
         if (it->inl && !it->zero)
             chunk_pend_set(cs, c, b, buf, data + (size_t)i * BLOCK_SIZE);
     }
@@ -171,6 +163,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     chunk_mark_dirty(cs, c);
     if (it->zero)
         drop_unused_file(cs, c);
+    chunk_audit(cs, c);
     return fresh;
 }
 
@@ -182,13 +175,7 @@ void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty)
     if (!was_empty && chunk_is_empty(c))
         cs->n_chunks--;
     drop_unused_file(cs, c);
-}
-
-static void block_clear(struct chunk_store *cs, struct chunk *c, uint32_t b)
-{
-    cs->n_blocks -= c->blocks[b].kind == RUN_DATA;
-    chunk_pend_drop(cs, c, b);
-    c->blocks[b] = (struct block){0};
+    chunk_audit(cs, c);
 }
 
 void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)

@@ -76,7 +76,7 @@ uint32_t chunk_data_blocks(const struct chunk *c)
 bool chunk_any_in_file(const struct chunk *c)
 {
     for (uint32_t b = 0; b < c->n; b++) {
-        if (has_sum(c->blocks[b].kind) && c->blocks[b].place == PLACE_FILE)
+        if (block_in_own_file(c, b))
             return true;
     }
     return history_has_lent(c);
@@ -151,7 +151,7 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
 
         blocks += count;
         sums += has_sum(q[2]) ? count : 0;
-        if (q[2] > RUN_UNKNOWN || q[3] > PLACE_LENT)
+        if (!block_is_valid(c, &(struct block){get64(q + 4), get64(q + 12), 0, q[2], q[3]}))
             return false;
     }
     if (blocks > BLOCKS_PER_CHUNK || n != ROW_HEAD + runs * ROW_RUN + sums * 8 + older + 8)
@@ -173,7 +173,7 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
                 continue;
             c->blocks[b].sum = get64(p + at);
             at += 8;
-            if (q[3] == PLACE_KV && b < PACKED_BLOCKS)
+            if (b < PACKED_BLOCKS && block_in_index(c, b))
                 c->kv_have = (uint16_t)(c->kv_have | 1u << b);
         }
     }
@@ -223,6 +223,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     uint8_t fixed[ROW_HEAD + BLOCKS_PER_CHUNK * (ROW_RUN + 8) + 8], key[CHUNK_KEY_BYTES + 1], *row = fixed;
     bool empty;
 
+    chunk_check(c);
     if (c->older)
         history_rows_put(cs, c);
     while (c->n && c->blocks[c->n - 1].kind == RUN_NONE && !(c->pend && c->pend[c->n - 1].buf))
@@ -231,12 +232,11 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
         if (!c->pend || !c->pend[b].buf)
             continue;
         packed_put(cs, c, b);
-        c->blocks[b].place = PLACE_KV;
-        chunk_pend_drop(cs, c, b);
+        block_move(cs, c, b, PLACE_KV);
     }
     chunk_key_put(key, 'd', &c->key);
     for (uint32_t b = 0; b < PACKED_BLOCKS; b++) {
-        if ((c->kv_have & 1u << b) && chunk_block_get(c, b).place != PLACE_KV) {
+        if ((c->kv_have & 1u << b) && !block_in_index(c, b)) {
             key[CHUNK_KEY_BYTES] = (uint8_t)b;
             kv_batch_del(cs->batch, slice_of(key, sizeof key));
             cs->packed_deleted = true;

@@ -42,6 +42,7 @@ struct chunk_store_options {
     uint64_t reserve_bytes;       /* 0: the default (server.h) */
     struct storage_budget memory; /* shares that are 0 are those of the default limit */
     uint32_t files_max; /* chunk files kept open; 0: 2048 */
+    bool audit;         /* Tests only: assert a chunk's invariants after every record. */
     /* Blocks of a chunk were found damaged: unknown until repaired. From inside calls: take note, no more. */
     void (*damaged)(void *arg, const struct chunk_key *key);
     void *damaged_arg;

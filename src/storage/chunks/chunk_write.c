@@ -69,6 +69,7 @@ static void op_finish(struct chunk_write_op *op)
             chunk_put(cs, op->items[i].chunk);
         op->items[i].chunk = NULL;
     }
+    ASSERT(cs->inflight_bytes >= op->bytes);
     cs->inflight_bytes -= op->bytes;
     op->done(op); /* op is the caller's again */
     merge_kick(cs);
@@ -148,7 +149,7 @@ static bool all_fresh(const struct chunk_write *w)
     const struct chunk *c = w->chunk;
 
     for (uint32_t b = w->first; b < w->first + w->count; b++) {
-        if (chunk_block_get(c, b).kind != RUN_NONE || chunk_block_get(c, b).place != PLACE_NONE)
+        if (chunk_block_get(c, b).kind != RUN_NONE)
             return false;
         if ((c->direct_bits[b / 64] & UINT64_C(1) << (b % 64)) || history_is_lent(c, b))
             return false;
@@ -169,7 +170,7 @@ static bool all_filed(const struct chunk_write *w)
     for (uint32_t b = w->first; b < w->first + w->count && !w->makes_way; b++) {
         struct block blk = chunk_block_get(w->chunk, b);
 
-        if (blk.place != PLACE_FILE || epoch_gen(blk.vepoch) != epoch_gen(w->vepoch))
+        if (!block_in_own_file(w->chunk, b) || epoch_gen(blk.vepoch) != epoch_gen(w->vepoch))
             return false;
     }
     return true;
@@ -423,6 +424,7 @@ static void direct_finish(struct direct *d, int status)
 
     if (status < 0)
         item_fail(d->item, status);
+    ASSERT(c->direct_n > 0);
     direct_mark(d->item, false);
     c->direct_n--;
     merge_unblock(cs, c);
@@ -507,6 +509,7 @@ static void start_direct(struct chunk_store *cs, struct chunk_write_op *op, stru
 {
     struct direct *d = tc_calloc(1, sizeof(*d));
 
+    ASSERT(!w->chunk->merging && !w->chunk->merge_wait); /* Nothing else writes these blocks of the file. */
     d->alone = !w->chunk->file;
     if (d->alone)
         w->chunk->file = ++cs->file_last;

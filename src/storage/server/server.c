@@ -400,6 +400,7 @@ static int open_store(struct storage_server *s)
         .used = s->id.start > 0,
         .reserve_bytes = s->cfg.reserve_bytes,
         .files_max = s->cfg.files_max,
+        .audit = s->cfg.audit,
         .memory = s->cfg.memory,
         .damaged = store_damaged,
         .damaged_arg = s,

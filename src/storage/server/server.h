@@ -29,6 +29,7 @@ struct storage_config {
     int (*kv_open)(void *arg, struct env *env, const char *path, struct kv **ret_kv);
     void *kv_arg;
     struct journal_options journal;
+    bool audit;              /* Tests only: assert a chunk's invariants after every record. */
     uint32_t files_max;      /* chunk files kept open; 0: the default */
     bool mounted;            /* @dir is itself where a disk is mounted */
     bool system_disk;        /* @dir is on the filesystem of / */
