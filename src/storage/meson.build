@@ -12,6 +12,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_copy_on_write.c',
   'chunks/chunk_place.c',
   'chunks/chunk_read.c',
+  'chunks/chunk_recheck.c',
   'chunks/chunk_record.c',
   'chunks/chunk_rows.c',
   'chunks/chunk_store.c',

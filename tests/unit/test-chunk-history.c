@@ -7,6 +7,7 @@
  * chunk, its index and a sequence number that never repeats, so it shows when it was written.
  */
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <xxhash.h>
 
@@ -348,6 +349,89 @@ START_TEST(trim_during_move)
 }
 END_TEST
 
+static uint32_t unknown_blocks(struct life *l, uint32_t c, uint32_t below)
+{
+    struct lone_read r;
+    uint32_t n = 0;
+
+    lone_store_read(&l->at, key_of(c), below, &r);
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
+        n += r.item.blocks[b].kind == RUN_UNKNOWN;
+    chunk_read_op_fini(&r.op);
+    return n;
+}
+
+static int path_of_first(void *arg, const char *name)
+{
+    snprintf(arg, 256, "store/data/00/%s", name);
+    return 1;
+}
+
+/* Flips the same bits each time, so a second call undoes the first. */
+static void flip_blocks(struct life *l, const char *path, uint32_t count)
+{
+    for (uint32_t b = 0; b < count; b++)
+        ck_assert(sim_disk_flip(sim_node_disk(l->at.node), path, (uint64_t)b * BLOCK_SIZE + 17, 4));
+}
+
+enum { MEANWHILE_NOTHING, MEANWHILE_RESTART, MEANWHILE_TRIM, MEANWHILE_SNAPSHOT, MEANWHILE_UNNOTICED, MEANWHILE_CASES };
+
+/* Whatever happens while the disk returns wrong bytes, every version is readable again once it returns the right ones. */
+START_TEST(read_errors_pass)
+{
+    struct life *l = life_new(4);
+    char path[256];
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    flip_blocks(l, path, 64);
+    if (_i != MEANWHILE_UNNOTICED)
+        ck_assert_uint_eq(unknown_blocks(l, 1, 0), 64);
+    if (_i == MEANWHILE_TRIM) /* A file without readable blocks must not be taken for an unused one. */
+        write_one(l, 1, 70, 1, true);
+    if (_i >= MEANWHILE_SNAPSHOT) {
+        snapshot(l);
+        write_one(l, 1, 2, 8, false);
+        write_one(l, 2, 20, 8, false);
+    }
+    rest(l);
+    if (_i != MEANWHILE_NOTHING) {
+        lone_store_stop(&l->at);
+        sim_disk_power_loss(sim_node_disk(l->at.node), SIM_LOSS_ALL);
+        start_store(l);
+        rest(l);
+    }
+    flip_blocks(l, path, 64);
+    rest(l);
+    verify_all(l);
+    count_anew(l);
+    life_free(l);
+}
+END_TEST
+
+/* A snapshot's block that stays corrupt does not hold the journal forever, and costs neither its neighbours nor the new version. */
+START_TEST(corrupt_lent_block)
+{
+    struct life *l = life_new(5);
+    struct chunk_store_stats st;
+    char path[256];
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    flip_blocks(l, path, 1);
+    snapshot(l);
+    write_one(l, 1, 0, 8, false);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 700 * NS_PER_S);
+    chunk_store_stats(l->at.cs, &st);
+    ck_assert_uint_eq(st.pending_bytes, 0);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), 0);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 1);
+    life_free(l);
+}
+END_TEST
+
 static bool frozen(void *arg)
 {
     struct life *l = arg;
@@ -448,6 +532,8 @@ int main(void)
     tcase_add_test(tc, each_place);
     tcase_add_test(tc, late_trim);
     tcase_add_test(tc, trim_during_move);
+    tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
+    tcase_add_test(tc, corrupt_lent_block);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

@@ -11,12 +11,19 @@
  *
  * The write goes through the journal, so after a crash at any point the old bytes are either in the file or in the journal.
  *
- * A block is not copied if it fails its checksum, or if the user's file has been deleted and is in no snapshot. Its history chunk then
- * records that this replica has lost that version, and the merge may overwrite the bytes. Any other error is returned to the merge.
+ * A block that fails its checksum may become readable again, or be repaired from another replica. The merge therefore leaves its chunk
+ * out, and keeps the journal, for as long as it can afford to. After that, or if the user's file has been deleted and is in no snapshot,
+ * the history chunk records that this replica has lost that version, and the merge may overwrite the bytes. Any other error is returned to
+ * the merge.
  */
 #include "storage/chunks/chunk_impl.h"
 
 #include <endian.h>
+
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+
+#define HOLD_NS_MAX (600 * NS_PER_S)
 
 struct lent_move {
     struct chunk_store *cs;
@@ -61,7 +68,14 @@ static void written(struct chunk_write_op *op)
     finish(m, status);
 }
 
-/* Writes the blocks that were read. Those that turned out to be corrupt are recorded as lost, and are no longer lent. */
+/* Whether the journal may keep growing for the sake of a suspect block. A restart must be able to replay it. */
+static bool may_hold(const struct chunk_store *cs)
+{
+    return !cs_short(cs) && cs->replay_bytes <= cs->opt.memory.replay &&
+           (!cs->held_since || env_now(cs->env) - cs->held_since < HOLD_NS_MAX);
+}
+
+/* Writes the blocks that were read. Those that are corrupt make the chunk wait, or are recorded as lost and are no longer lent. */
 static void have_read(struct chunk_read_op *op)
 {
     struct lent_move *m = container_of(op, struct lent_move, read);
@@ -77,6 +91,13 @@ static void have_read(struct chunk_read_op *op)
         for (uint32_t b = 0; rd->status == 0 && b < rd->count; b++) {
             const struct chunk_block *v = &rd->blocks[b];
 
+            if (v->kind == RUN_UNKNOWN && may_hold(m->cs) && TC_RULE(READ_ERROR_PASSES)) {
+                status = status ? status : -TC_E_UNKNOWN_BLOCK;
+                continue;
+            }
+            if (v->kind == RUN_UNKNOWN)
+                LOG_ERR("storage", "overwriting a snapshot's block that has remained unreadable on this node",
+                        "ino=%llu index=%u block=%u", (unsigned long long)key.ino, key.index, rd->first + b);
             if (v->kind != RUN_DATA) {
                 history_lost(m->cs, m->chunk, rd->key.gen, rd->first + b);
                 continue;

@@ -28,6 +28,7 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
+#include "common/base/block_checksum.h"
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
 
@@ -155,6 +156,16 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     chunk_put(cs, p);
 }
 
+/* Reads a block that is in the index. An error may pass, so it stops the node, whose restart applies the record again. */
+static bool packed_copy(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint8_t *to)
+{
+    int r = chunk_packed_read(cs, &c->key, b, to);
+
+    if (r == -TC_E_IO)
+        cs_fail(cs, r, "cannot read the index");
+    return r == 0 && block_sum(to) == c->blocks[b].sum;
+}
+
 /* Moves block @b of the live chunk @c to its history, before a write from a later generation replaces it. */
 void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
@@ -174,7 +185,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
         buf = buf_new(BLOCK_SIZE);
         buf->len = BLOCK_SIZE;
         data = buf->data;
-        if (chunk_packed_read(cs, &c->key, b, buf->data) < 0)
+        if (!packed_copy(cs, c, b, buf->data))
             buf = buf_unref(buf);
     }
     set(cs, c, b, block_as_retained(c, b, buf != NULL), buf, data);

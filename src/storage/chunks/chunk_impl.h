@@ -39,6 +39,7 @@
 #define SYNC_JOBS_MAX 8           /* file syncs at once */
 #define MERGE_JOBS_MAX 32         /* merging chunks at once: enough to fill a batch */
 #define MERGE_WAYS_MAX 4          /* of them, those that first copy blocks of older generations, which takes memory */
+#define RECHECK_NS NS_PER_S       /* between two reads of a chunk's suspect blocks */
 #define RECORD_BYTES_MAX (2u << 20) /* data of one journal record, about */
 
 enum route { ROUTE_NONE = 0, ROUTE_JOURNAL, ROUTE_DIRECT };
@@ -101,6 +102,7 @@ struct chunk {
     bool merge_wait;    /* a round waits for direct writes to end */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
+    uint64_t recheck_at;     /* Its suspect blocks, and those of its history, are not read again before this time. */
     struct chunk_file *fh;
     struct chunk_history *older; /* NULL: nothing */
 };
@@ -260,6 +262,7 @@ struct chunk_store {
     struct merge *merge; /* the round, NULL: none */
     struct env_timer merge_timer;
     uint64_t last_write, last_merge; /* times */
+    uint64_t held_since;  /* Since then, merges have left a chunk out for a suspect lent block; 0 if the last one did not. */
     uint64_t merge_after; /* none begins before: the last one failed */
     bool checkpoint_wanted;
     bool packed_deleted; /* Blocks were deleted from the index since its last flush, which is what frees their space. */
@@ -422,8 +425,13 @@ void history_row_encode(const struct chunk *c, uint8_t *p);
 void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt);
 
 /* chunk_copy_on_write.c */
-/* false: nothing is in the way of the chunk's pending data. Else @done follows: 0, and it is to be asked again. */
+/* false: nothing is in the way of the chunk's pending data. Else @done follows: 0, and it is to be asked again.
+ * UNKNOWN_BLOCK means that a lent block is unreadable for now, and the chunk has to wait for a later round. */
 bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
+
+/* chunk_recheck.c */
+/* Rechecks the suspect blocks among those that @rd has looked up. If it returns true, @done follows, and they are to be looked up again. */
+bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool always, void (*done)(void *arg), void *arg);
 
 /* chunk_direct_io.c */
 void direct_io_open(struct direct_io *p);

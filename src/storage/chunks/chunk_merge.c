@@ -51,6 +51,7 @@ struct merge {
     uint32_t ways;    /* FILES: of the jobs, those that copy blocks of older generations */
     uint32_t blocked; /* FILES: chunks that wait for direct writes */
     int status;
+    bool held; /* A chunk was left out, because it would overwrite a suspect block of a snapshot. */
     uint64_t pos;
     struct env_task task;
     struct env_job job;
@@ -165,7 +166,9 @@ static void way_made(void *arg, int status)
     free(way);
     m->jobs--;
     m->ways--;
-    if (status < 0) {
+    if (status == -TC_E_UNKNOWN_BLOCK) { /* The chunk's new data stays in the journal, and the other chunks proceed. */
+        m->held = m->cs->hold = true;
+    } else if (status < 0) {
         m->status = status;
         LOG_WARN("storage", "cannot copy blocks of an older generation; retrying", "err=%s", tc_error_name(status));
     } else if (m->status == 0 && c->n_pend && wants_file(c)) {
@@ -404,9 +407,11 @@ static void merge_end(struct merge *m)
             chunk_mark_dirty(cs, c);
         chunk_put(cs, c);
     }
+    if (status == 0)
+        cs->held_since = !m->held ? 0 : cs->held_since ? cs->held_since : cs->last_merge;
     free(m->chunks);
     free(m);
-    if (status < 0)
+    if (status < 0 || cs->held_since)
         cs->merge_after = cs->last_merge + (delay = MERGE_RETRY_NS);
     env_timer_set(cs->env, &cs->merge_timer, env_now(cs->env) + delay);
     chunk_evict(cs, HASH_COUNT(cs->chunks));

@@ -2,6 +2,8 @@
 /* The places of blocks, the transitions between them, and the invariants of a chunk. chunk_place.h describes them. */
 #include "storage/chunks/chunk_impl.h"
 
+#include "common/base/test_rules.h"
+
 /* ---- questions ---- */
 
 static bool is_pending(const struct chunk *c, uint32_t b)
@@ -53,6 +55,11 @@ static bool has_bytes(const struct chunk *c, uint32_t b)
         return true;
     }
     tc_assert_fail("a known place", __FILE__, __LINE__, __func__);
+}
+
+bool block_is_suspect(const struct chunk *c, uint32_t b)
+{
+    return chunk_block_get(c, b).kind == RUN_UNKNOWN && has_bytes(c, b);
 }
 
 bool block_lacks_data(const struct chunk *c, uint32_t b)
@@ -170,7 +177,17 @@ void block_mark_corrupt(struct chunk_store *cs, struct chunk *c, uint32_t b)
 
     ASSERT(v.kind == RUN_DATA && !is_pending(c, b));
     v.kind = RUN_UNKNOWN; /* It keeps its version and checksum, so that an older write cannot replace it. */
-    v.place = PLACE_NONE;
+    if (!has_bytes(c, b) || !TC_RULE(READ_ERROR_PASSES))
+        v.place = PLACE_NONE;
+    block_store(cs, c, b, v);
+}
+
+void block_revive(struct chunk_store *cs, struct chunk *c, uint32_t b)
+{
+    struct block v = chunk_block_get(c, b);
+
+    ASSERT(block_is_suspect(c, b));
+    v.kind = RUN_DATA;
     block_store(cs, c, b, v);
 }
 

@@ -6,6 +6,9 @@
  *   write ──► JOURNAL ──► KV        FILE of the live chunk ──► LENT, when a later generation replaces the version
  *     │          └──────► FILE      LENT ──► JOURNAL, when the version is copied to its history chunk
  *     └─────────────────► FILE      LENT ──► NONE, when the bytes cannot be copied
+ *
+ * A block that fails its checksum becomes RUN_UNKNOWN but keeps its place. It is then *suspect*: its bytes stay on the disk, and it is
+ * revived if a later read matches (chunk_recheck.c).
  */
 #pragma once
 
@@ -33,6 +36,7 @@ enum source block_source(const struct chunk *c, uint32_t b);
 bool block_in_index(const struct chunk *c, uint32_t b);
 bool block_in_own_file(const struct chunk *c, uint32_t b);
 bool block_is_lent(const struct chunk *c, uint32_t b);
+bool block_is_suspect(const struct chunk *c, uint32_t b);
 /* Whether the block should have bytes and has none that are intact, so that a write of the same version must be stored. */
 bool block_lacks_data(const struct chunk *c, uint32_t b);
 /* Whether the chunk @c could have this block. A row that fails this test is corrupt. */
@@ -51,6 +55,7 @@ void block_clear(struct chunk_store *cs, struct chunk *c, uint32_t b);
 /* The bytes of the same version are now at @to. */
 void block_move(struct chunk_store *cs, struct chunk *c, uint32_t b, enum place to);
 void block_mark_corrupt(struct chunk_store *cs, struct chunk *c, uint32_t b);
+void block_revive(struct chunk_store *cs, struct chunk *c, uint32_t b);
 
 /* Asserts the invariants of one chunk. This runs before each row is written. */
 void chunk_check(const struct chunk *c);

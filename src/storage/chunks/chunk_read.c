@@ -4,7 +4,7 @@
  *
  * Every block's checksum is verified before it is answered. A file read races with merging: a block that does
  * not match is looked up again, and only if the index still says the same is it damaged: UNKNOWN from then on,
- * logged, never zeros (PROTOCOL 4.9), until a repair brings the good copy.
+ * logged, never zeros (PROTOCOL 4.9), until a repair brings the good copy or it matches again (chunk_recheck.c).
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -451,6 +451,29 @@ static bool start_item(struct chunk_read_op *op, struct chunk_read *rd)
     return start_part(op, rd, &rd->key, c);
 }
 
+static void rechecked(void *arg)
+{
+    struct chunk_read_op *op = arg;
+
+    ASSERT(op->left > 0);
+    if (--op->left == 0)
+        env_defer(op->cs->env, &op->task);
+}
+
+/* Returns whether the operation has to wait for its suspect blocks to be read again, which it does only once. */
+static bool recheck(struct chunk_read_op *op)
+{
+    if (op->rechecked)
+        return false;
+    op->rechecked = true;
+    ASSERT(op->left == 0);
+    for (uint32_t i = 0; i < op->n; i++) {
+        if (op->items[i].status == 0)
+            op->left += recheck_start(op->cs, &op->items[i], op->from_disk, rechecked, op);
+    }
+    return op->left > 0;
+}
+
 static void op_run(struct chunk_read_op *op)
 {
     struct chunk_store *cs = op->cs;
@@ -468,6 +491,8 @@ static void op_run(struct chunk_read_op *op)
         op->items[i].payload_off = (uint32_t)(blocks * BLOCK_SIZE);
         blocks += n;
     }
+    if (recheck(op))
+        return;
     if (op->tries++ > READ_TRIES_MAX) {
         for (uint32_t i = 0; i < op->n; i++)
             op->items[i].status = -TC_E_AGAIN;
@@ -502,6 +527,7 @@ void chunk_store_read(struct chunk_store *cs, struct chunk_read_op *op)
     op->task = (struct env_task){.fn = op_task};
     op->payload = NULL;
     op->tries = 0;
+    op->rechecked = false;
     op->left = 0;
     for (uint32_t i = 0; i < op->n; i++) {
         struct chunk_read *rd = &op->items[i];

@@ -101,7 +101,7 @@ static void drop_unused_file(struct chunk_store *cs, struct chunk *c)
     if (!c->file || c->direct_n || history_has_lent(c))
         return;
     for (uint32_t b = 0; b < c->n; b++) {
-        if (c->blocks[b].kind == RUN_DATA)
+        if (c->blocks[b].kind == RUN_DATA || block_in_own_file(c, b))
             return;
     }
     chunk_file_retire(cs, c);

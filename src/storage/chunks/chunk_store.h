@@ -138,6 +138,7 @@ struct chunk_read_op {
     struct chunk_block *blocks;
     uint32_t *from;
     uint32_t left, tries;
+    bool rechecked;
 };
 void chunk_store_read(struct chunk_store *cs, struct chunk_read_op *op);
 /* Frees the results, the payload's reference among them. */
