@@ -1102,6 +1102,16 @@ bool sim_disk_flip(struct sim_disk *d, const char *path, uint64_t off, uint8_t m
     return true;
 }
 
+uint64_t sim_disk_file_used(struct sim_disk *d, const char *path)
+{
+    const struct inode *ino = disk_file(d, path);
+    uint64_t used = 0;
+
+    for (uint64_t i = 0; ino && i < ino->n_pages; i++)
+        used += ino->pages[i].used ? PAGE : 0;
+    return used;
+}
+
 bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size)
 {
     struct inode *ino = disk_file(d, path);

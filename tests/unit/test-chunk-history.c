@@ -432,6 +432,71 @@ START_TEST(corrupt_lent_block)
 }
 END_TEST
 
+/* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
+static uint64_t file_blocks(struct life *l, const char *path)
+{
+    rest(l);
+    return sim_disk_file_used(sim_node_disk(l->at.node), path) / BLOCK_SIZE;
+}
+
+/* Zeroed and truncated blocks give their space back, but only once no snapshot has them. */
+START_TEST(holes_free_space)
+{
+    struct life *l = life_new(6);
+    char path[256];
+
+    write_one(l, 1, 0, 256, false);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    ck_assert_uint_eq(file_blocks(l, path), 256);
+    write_one(l, 1, 32, 64, true);
+    ck_assert_uint_eq(file_blocks(l, path), 192);
+    trim(l, CHUNK_SIZE + 200 * BLOCK_SIZE, false);
+    ck_assert_uint_eq(file_blocks(l, path), 136);
+    snapshot(l);
+    write_one(l, 1, 0, 16, true);
+    trim(l, CHUNK_SIZE + 150 * BLOCK_SIZE, false);
+    ck_assert_uint_eq(file_blocks(l, path), 136);
+    verify_all(l);
+    snapshot_end(l, 0);
+    ck_assert_uint_eq(file_blocks(l, path), 120);
+    trim(l, CHUNK_SIZE + 150 * BLOCK_SIZE, false); /* The leader repeats the file's truncations (PROTOCOL 13.7). */
+    ck_assert_uint_eq(file_blocks(l, path), 70);
+    write_one(l, 1, 150, 64, false);
+    ck_assert_uint_eq(file_blocks(l, path), 134);
+    verify_all(l);
+    life_free(l);
+}
+END_TEST
+
+static void scrub_read(struct chunk_read_op *op)
+{
+    chunk_read_op_fini(op);
+}
+
+/* Earlier releases left unused blocks in the files, and so can a crash. */
+START_TEST(scrub_frees_space)
+{
+    static const uint8_t garbage[8 * BLOCK_SIZE] = {1};
+    struct chunk_read item = {.key = key_of(1), .count = BLOCKS_PER_CHUNK, .data = true};
+    struct chunk_read_op op = {.items = &item, .n = 1, .from_disk = true, .done = scrub_read};
+    struct life *l = life_new(7);
+    struct vfs_file *f;
+    char path[256];
+
+    write_one(l, 1, 20, 64, false);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    ck_assert_int_eq(vfs_open(env_vfs(l->at.env), path, VFS_RDWR, &f), 0);
+    ck_assert_int_eq(vfs_pwrite(f, garbage, sizeof garbage, 0), 0);
+    ck_assert_int_eq(vfs_pwrite(f, garbage, sizeof garbage, UINT64_C(84) * BLOCK_SIZE), 0);
+    vfs_close(f);
+    ck_assert_uint_eq(file_blocks(l, path), 80);
+    chunk_store_read(l->at.cs, &op);
+    ck_assert_uint_eq(file_blocks(l, path), 64);
+    verify_all(l);
+    life_free(l);
+}
+END_TEST
+
 static bool frozen(void *arg)
 {
     struct life *l = arg;
@@ -534,6 +599,8 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_test(tc, holes_free_space);
+    tcase_add_test(tc, scrub_frees_space);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

@@ -148,6 +148,7 @@
     X(GONE_UNKNOWN, "5.4: what the leader does not know is kept (off: goes)") \
     X(GONE_REFUSED, "5.4: what comes for a removed inode is refused (off: taken)") \
     X(READ_ERROR_PASSES, "4.14: a block that fails its checksum keeps its bytes, and is read again (off: they are given up)") \
+    X(HOLES_FREED, "5.9: the unused blocks of a chunk file are given back (off: only whole files are)") \
     X(REPLACE_SAVED, "5.5: what takes a file's place is written out before (off: when its time comes)") \
     X(REMOVED_READ, "5.7: what a removed file's other readers have not seen is written out (off: dropped)") \
     X(CUT_HELD, "5.6: what is cut to nothing is there until what follows leaves (off: gone at once)") \

@@ -108,7 +108,8 @@ void chunk_file_retire(struct chunk_store *cs, struct chunk *c)
     w->key = c->key;
     w->file = c->file;
     DL_APPEND(cs->unlinks, w);
-    cs->n_retired++;
+    cs->n_retired += !c->holes;
+    c->holes = false;
     c->file = 0;
     c->file_durable = false;
 }

@@ -120,8 +120,10 @@ static bool has_data(const struct chunk *p, uint32_t b)
 
 static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint32_t b)
 {
-    if (block_is_lent(p, b))
+    if (block_is_lent(p, b)) {
         history_set_lent(c, b, false);
+        holes_note(cs, c);
+    }
     block_clear(cs, p, b);
 }
 

@@ -99,6 +99,7 @@ struct chunk {
     bool dirty;         /* differs from its row, or has pending data */
     bool merge_filed;   /* this round put its pending data in the file */
     bool merging;       /* ... and is writing it: also blocks that were trimmed since */
+    bool holes;         /* Its file may have unused blocks, which the next merge gives back. */
     bool merge_wait;    /* a round waits for direct writes to end */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
@@ -251,7 +252,8 @@ struct chunk_store {
 
     uint64_t file_last; /* highest file number used */
     struct unlink_work *unlinks;
-    uint64_t n_retired; /* chunk files that were added to @unlinks since it was last emptied */
+    uint64_t n_retired; /* chunk files that were added to @unlinks, or got holes, since it was last emptied */
+    int holes_status;   /* of the last attempt to make holes */
     struct chunk_file *files; /* LRU, oldest first */
     uint32_t n_files;
     struct file_queue direct_writes, merge_writes; /* Two queues, so that no client waits for a batch of a merge. */
@@ -428,6 +430,13 @@ void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doub
 /* false: nothing is in the way of the chunk's pending data. Else @done follows: 0, and it is to be asked again.
  * UNKNOWN_BLOCK means that a lent block is unreadable for now, and the chunk has to wait for a later round. */
 bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg);
+
+/* chunk_holes.c */
+void holes_note(struct chunk_store *cs, struct chunk *c);
+/* A scrub has found the chunk's file to have this size. */
+void holes_look(struct chunk_store *cs, struct chunk *c, uint64_t file_bytes);
+/* Makes the holes of some of the merge's chunks, from *@next on. If it returns true, @done follows. Otherwise none are left. */
+bool holes_start(struct chunk_store *cs, struct chunk *const *chunks, uint32_t n, uint32_t *next, void (*done)(void *arg), void *arg);
 
 /* chunk_recheck.c */
 /* Rechecks the suspect blocks among those that @rd has looked up. If it returns true, @done follows, and they are to be looked up again. */

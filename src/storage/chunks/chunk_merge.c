@@ -2,11 +2,11 @@
 /*
  * Merge rounds: what is only in the journal goes to its place, in the background.
  *
- *   FILES ──► UNLINKS ──► ROWS ──► FLUSH ──► (none)      suspended in: FILES, UNLINKS, FLUSH (jobs),
- *                  └────────┴── error ──► (none, retried)                ROWS (turns of the loop)
+ *   FILES ──► HOLES ──► UNLINKS ──► ROWS ──► FLUSH ──► (none)      suspended in: FILES, HOLES, UNLINKS, FLUSH (jobs),
+ *                            └────────┴── error ──► (none, retried)                ROWS (turns of the loop)
  *
  * A round takes the chunks that are dirty when it begins, and the position up to which records are applied. FILES
- * writes pending blocks of chunks that have (or need) a file, and syncs them; UNLINKS removes files that are no
+ * writes pending blocks of chunks that have (or need) a file, and syncs them; HOLES frees their unused blocks; UNLINKS removes files that are no
  * chunk's; ROWS puts packed data and index rows in the kv, in batches, the position with the last one. FLUSH makes
  * the kv durable and trims the journal; only when enough has gathered. Chunks that change meanwhile are dirty again,
  * for the next round.
@@ -25,7 +25,7 @@
 #define QUIET_NS (1 * NS_PER_S)       /* a round on a timer waits for this much quiet: it would compete with writes ... */
 #define UNQUIET_NS_MAX (20 * NS_PER_S) /* ... but not for ever */
 
-enum merge_state { MERGE_FILES, MERGE_UNLINKS, MERGE_ROWS, MERGE_FLUSH };
+enum merge_state { MERGE_FILES, MERGE_HOLES, MERGE_UNLINKS, MERGE_ROWS, MERGE_FLUSH };
 
 struct merge_block {
     uint32_t block;
@@ -263,6 +263,14 @@ static bool files_step(struct merge *m)
     return m->next == m->n || m->status < 0;
 }
 
+static void holes_made(void *arg)
+{
+    struct merge *m = arg;
+
+    m->jobs--;
+    merge_step(m);
+}
+
 /* ---- unlinks ---------------------------------------------------------------------------------------------------- */
 
 static void unlinks_run(struct env_job *j)
@@ -492,6 +500,16 @@ static void merge_step(struct merge *m)
     case MERGE_FILES:
         if (!files_step(m))
             return;
+        m->state = MERGE_HOLES;
+        m->next = 0;
+        /* fall through */
+    case MERGE_HOLES:
+        if (m->jobs)
+            return;
+        if (holes_start(cs, m->chunks, m->n, &m->next, holes_made, m)) {
+            m->jobs++;
+            return;
+        }
         if (m->status < 0 && !cs->unlinks)
             merge_end(m);
         else
@@ -551,7 +569,7 @@ static bool merge_due(const struct chunk_store *cs)
 {
     if (!cs->n_dirty && !cs->unlinks && cs->applied == cs->flushed)
         return false;
-    if (cs->unlinks && (room_is_awaited(cs) || cs->n_retired * CHUNK_SIZE > cs->space_free / RETIRED_DIVISOR))
+    if ((cs->unlinks || cs->n_retired) && (room_is_awaited(cs) || cs->n_retired * CHUNK_SIZE > cs->space_free / RETIRED_DIVISOR))
         return true;
     return cs->stalled || cs->pending_bytes + cs_cache_excess(cs) > cs->opt.memory.pending / 2 ||
            cs->n_dirty * (uint64_t)2048 > cs->opt.memory.chunk_cache / 2 || cs->checkpoint_wanted || flush_due(cs);

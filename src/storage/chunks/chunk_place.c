@@ -132,6 +132,8 @@ void block_store(struct chunk_store *cs, struct chunk *c, uint32_t b, struct blo
     uint64_t gained = (uint64_t)(v.kind == RUN_DATA) - (blk->kind == RUN_DATA); /* modulo 2^64 */
 
     ASSERT(block_is_valid(c, &v));
+    if (blk->place != PLACE_NONE && (v.kind == RUN_NONE || v.kind == RUN_ZERO))
+        holes_note(cs, c);
     chunk_pend_drop(cs, c, b);
     cs->n_blocks += gained;
     cs->n_older += c->key.gen ? gained : 0;
@@ -204,7 +206,7 @@ void chunk_check(const struct chunk *c)
         pending += is_pending(c, b);
     }
     ASSERT(pending == c->n_pend && !c->pend == !c->n_pend);
-    ASSERT(c->file || (!c->file_durable && !c->fh));
+    ASSERT(c->file || (!c->file_durable && !c->fh && !c->holes));
     ASSERT(!c->direct_n == !(c->direct_bits[0] | c->direct_bits[1] | c->direct_bits[2] | c->direct_bits[3]));
     ASSERT(!c->key.gen || (!c->older && !c->direct_n));
     for (uint32_t i = 1; c->older && i < c->older->n; i++)

@@ -30,6 +30,7 @@ struct file_read {
     struct vfs_file *opened;
     struct vfs_file *past; /* opened past the page cache */
     uint64_t file;
+    uint64_t size; /* of the file, for a scrub */
     int status;
     bool direct; /* read from the disk past the page cache, unless it is all there */
     bool expect; /* more of it will be read: it may all come into memory */
@@ -133,8 +134,11 @@ static void file_run(struct env_job *j)
         fr->status = file_open(fr, VFS_RDWR, &fr->opened);
         f = fr->opened;
     }
-    if (fr->status == 0 && fr->op->from_disk)
+    if (fr->status == 0 && fr->op->from_disk) {
         vfs_uncache(f);
+        if (vfs_size(f, &fr->size) < 0)
+            fr->size = 0;
+    }
     for (uint32_t i = 0; i < fr->n && fr->status == 0; i++) {
         struct extent *x = &fr->extents[i];
         size_t len = (size_t)x->count * BLOCK_SIZE;
@@ -217,6 +221,8 @@ static void file_done(struct env_job *j)
     for (uint32_t i = 0; fr->bad && fr->status == 0 && i < fr->n; i++)
         check_extent(fr, &fr->extents[i], true);
     again = again || (fr->bad && fr->status == 0);
+    if (fr->chunk->file == fr->file)
+        holes_look(cs, fr->chunk, fr->size);
     if (fr->expect && fr->fh && fr->status == 0)
         direct_io_prefetch(cs, fr->fh);
     chunk_file_unref(cs, fr->fh);
