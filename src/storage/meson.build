@@ -45,6 +45,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_backup.c',
   'server/server_shipped_log.c',
   'server/server_clock.c',
+  'server/server_damaged_chunks.c',
   'server/server_digests.c',
   'server/server_failing.c',
   'server/server_fast_device.c',

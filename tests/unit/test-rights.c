@@ -10,6 +10,7 @@
 #include "common/auth/rights.h"
 #include "common/wire/clients.h"
 #include "common/wire/snapshot_diff.h"
+#include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
@@ -79,6 +80,7 @@ static const struct {
     {MSG_LOG_PUT, 's'},        {MSG_LOG_LIST, 's'},       {MSG_LOG_GET, 's'},
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
+    {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
 };
@@ -218,6 +220,8 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, "-"},
     {MSG_CHUNK_SURVEY, "-"},
     {MSG_SECRETS, "-"},
+    {MSG_DAMAGED_CHUNKS, "-"},
+    {MSG_FILES_OF, "-"},
     {MSG_POLL_SIZES, "files.ino"},
     {MSG_CLIENT_LIST, "-"},
     {MSG_CLIENT_EVICT, "-"},

@@ -7,6 +7,7 @@
 
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/clients.h"
+#include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/lock_notice.h"
@@ -210,6 +211,13 @@ WIRE_DEFINE(salvage_finding, SALVAGE_FINDING)
 WIRE_DEFINE(cmd_salvage, CMD_SALVAGE_BODY)
 WIRE_DEFINE(salvage_row, SALVAGE_ROW)
 WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
+WIRE_DEFINE(chunk_id, CHUNK_ID)
+WIRE_DEFINE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
+WIRE_DEFINE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
+WIRE_DEFINE(files_cursor, FILES_CURSOR)
+WIRE_DEFINE(files_of_req, FILES_OF_REQ)
+WIRE_DEFINE(named_file, NAMED_FILE)
+WIRE_DEFINE(files_of_res, FILES_OF_RES)
 WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
 WIRE_DEFINE(risk_item, RISK_ITEM)
 WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
@@ -303,6 +311,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CHUNK_SURVEY, "CHUNK_SURVEY", ANY(chunk_survey_req), ANY(chunk_survey_res), NULL, RIGHT_SERVERS},
     {MSG_SECRETS, "SECRETS", ANY(secrets_req), ANY(secrets_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
+    {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
+    {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
     {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
     {MSG_POLL_SIZES, "POLL_SIZES", ANY(poll_sizes_req), ANY(poll_sizes_res), NULL, RIGHT_READ},
     {MSG_CLIENT_LIST, "CLIENT_LIST", ANY(client_req), ANY(client_list_res), NULL, RIGHT_READ},
@@ -510,6 +520,13 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_schedule),
     ANY(peer_heard),
     ANY(peer_probe),
+    ANY(chunk_id),
+    ANY(damaged_chunks_req),
+    ANY(damaged_chunks_res),
+    ANY(files_cursor),
+    ANY(files_of_req),
+    ANY(named_file),
+    ANY(files_of_res),
     ANY(risk_scan_req),
     ANY(risk_item),
     ANY(risk_scan_res),
@@ -598,6 +615,8 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct digests_req *)body)->store;
     case MSG_RECENT_CHUNKS:
         return &((struct recent_chunks_req *)body)->store;
+    case MSG_DAMAGED_CHUNKS:
+        return &((struct damaged_chunks_req *)body)->store;
     case MSG_CHUNK_SURVEY:
         return &((struct chunk_survey_req *)body)->store;
     case MSG_SIZE_QUERY:

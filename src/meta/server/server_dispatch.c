@@ -14,6 +14,7 @@
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_abandon.h"
 #include "meta/server/server_backup.h"
+#include "meta/snapshot/files_of.h"
 #include "meta/server/server_clients.h"
 #include "meta/server/server_history.h"
 #include "meta/server/server_replication.h"
@@ -272,6 +273,9 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     case MSG_SCRUB:
         check_request(s, q);
         return;
+    case MSG_FILES_OF:
+        files_of_request(s, q);
+        return;
     case MSG_RISK_SCAN:
         risk_scan_request(s, q);
         return;
@@ -328,7 +332,7 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
-           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
+           type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
            type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 

@@ -213,6 +213,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_SCRUB:
         return &scrub_req_schema;
     case MSG_CHUNK_SURVEY:
+    case MSG_DAMAGED_CHUNKS:
     case MSG_DIGESTS:
     case MSG_RECENT_CHUNKS:
     case MSG_RELAY:

@@ -468,6 +468,9 @@ void handle_data(struct request *q)
     case MSG_MANIFEST:
         handle_manifest(q);
         return;
+    case MSG_DAMAGED_CHUNKS:
+        handle_damaged_chunks(q);
+        return;
     case MSG_CHUNK_SURVEY:
         handle_chunk_survey(q);
         return;

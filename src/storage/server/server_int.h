@@ -32,6 +32,7 @@
 
 #include "common/status/status.h"
 #include "common/store/aside.h"
+#include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/salvage.h"
 #include "common/wire/map.h"
@@ -89,6 +90,7 @@ struct request {
         struct secrets_req secrets;
         struct digests_req digests;
         struct chunk_survey_req survey;
+        struct damaged_chunks_req damaged_chunks;
         struct recent_chunks_req recent_chunks;
     };
     union {
@@ -326,6 +328,9 @@ void relay_close(struct storage_server *s);
 void handle_size_query(struct request *q);
 void handle_chunk_seek(struct request *q);
 void handle_chunk_survey(struct request *q);
+
+/* server_damaged_chunks.c */
+void handle_damaged_chunks(struct request *q);
 void handle_reconcile(struct request *q);
 
 /* server_keys.c */
