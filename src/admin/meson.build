@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_lib = static_library('tc_admin', files(
+  'damaged.c',
   'events.c',
   'explain.c',
   'keys.c',

@@ -137,6 +137,8 @@ static void layer_read(void *arg)
     const struct data_layer *y = &c->file.layers[w->layer];
 
     if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* No layer is longer than the one above. */
+        if (c->chunk_end)
+            c->chunk_end(c);
         c->at++;
         c->n++;
         next(w);
@@ -186,8 +188,9 @@ static void next(void *arg)
         RPC_FINISH(w);
         return;
     }
-    w->layer = 0;
-    w->first = w->found = c->file.chunks;
+    w->layer = c->next_chunk ? c->file.n_layers : 0;
+    w->found = UINT32_MAX;
+    w->first = c->next_chunk ? c->next_chunk(c->arg, &c->file, c->at) : c->file.chunks;
     on_sought(w);
 }
 
@@ -206,7 +209,9 @@ void replica_walk_start(struct env *env, const struct tool_members *m, struct re
     struct replica_walk_state *w = tc_calloc(1, sizeof *w);
 
     *w = (struct replica_walk_state){.c = c, .done = done, .arg = arg};
-    if (c->d.map)
+    if (c->next_chunk)
+        rpc_start(env, NULL, 0, &(struct rpc_request){.type = MSG_READ}, NULL, next, w); /* This only defers the call. */
+    else if (c->d.map)
         on_open(w);
     else
         storage_query_open(env, m, &c->d, on_open, w);

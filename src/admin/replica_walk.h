@@ -55,6 +55,10 @@ struct replica_walk {
     bool scrubbed; /* also ask when each replica was last scrubbed */
     uint32_t max;  /* the number of chunks to visit; 0 means all */
     void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
+    void (*chunk_end)(struct replica_walk *c); /* after the last layer of the chunk `at`; it may be NULL */
+    /* If this is set, it returns the next chunk to visit, or f->chunks. `d` must then have been opened and probed. */
+    uint32_t (*next_chunk)(void *arg, const struct data_file *f, uint32_t from);
+    void *arg;
     /* The state of the walk. */
     uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
     bool stop;              /* the caller sets this to end the walk after the current chunk */
@@ -109,6 +113,9 @@ struct verify {
     uint32_t chunk;                  /* the chunk whose layers are being compared */
     bool covered[DATA_CHUNK_BLOCKS]; /* its blocks that an upper layer has overwritten */
     struct verify_problem_list problems;
+    /* If this is set, it gets c.arg and each block that a reader cannot get, in ascending order. See DAMAGED_RANGE for @lost. */
+    void (*unreadable)(void *arg, uint64_t offset, bool lost);
+    uint8_t fate[DATA_CHUNK_BLOCKS]; /* of the chunk's blocks, for that function */
 };
 void verify_init(struct verify *v, const struct data_file *f);
 bool verify_same(const struct verify *v); /* the replicas that could be read are intact and identical */

@@ -40,6 +40,7 @@ struct data_file {
     /* The inodes that hold its blocks, topmost first: the file itself, and then the sources whose data a clone shares (PROTOCOL 16.2). */
     struct data_layer {
         uint64_t ino, size;
+        uint64_t since; /* The layer below hides the blocks from epochs before this one. */
         uint32_t below, n_horizons;
         struct horizon horizons[HORIZON_MAX]; /* the truncation history (PROTOCOL 5.1) */
     } layers[BASES_MAX + 1];

@@ -30,7 +30,7 @@ static void problem(struct verify *v, uint32_t chunk, uint32_t block, uint64_t n
         *STATUS_APPEND(&v->c.pool, v->problems) = (struct verify_problem){.chunk = chunk, .block = block, .node = node, .what = what};
 }
 
-static int copy_decode(const struct read_res *res, const struct buf *payload, struct copy *c)
+static int copy_decode(const struct read_res *res, bool with_data, const struct buf *payload, struct copy *c)
 {
     const struct wire_bin *s = &res->items.items[0].sums;
     size_t sums = 0, data = 0;
@@ -45,11 +45,11 @@ static int copy_decode(const struct read_res *res, const struct buf *payload, st
             c->seq[at] = run->vseq;
             if (run->kind != RUN_DATA)
                 continue;
-            if (sums + 8 > s->n || !payload || data + BLOCK_SIZE > payload->len)
+            if (sums + 8 > s->n || (with_data && (!payload || data + BLOCK_SIZE > payload->len)))
                 return -TC_E_BAD_MESSAGE;
             memcpy(&c->sum[at], s->p + sums, 8);
             c->sum[at] = le64toh(c->sum[at]);
-            if (block_sum(payload->data + data) != c->sum[at])
+            if (with_data && block_sum(payload->data + data) != c->sum[at])
                 c->kind[at] = RUN_UNKNOWN;
             sums += 8;
             data += BLOCK_SIZE;
@@ -78,12 +78,46 @@ static const struct copy *newest(const struct copy *c, unsigned n, uint32_t b)
 /* Block @b, at byte @start of the file, counts as absent if it was written before a truncate below that. */
 static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct data_layer *layer)
 {
-    for (uint32_t h = 0; h < layer->n_horizons && c->epoch[b]; h++) {
-        if (start >= layer->horizons[h].size && c->epoch[b] < layer->horizons[h].epoch) {
-            c->kind[b] = RUN_NONE;
-            c->epoch[b] = c->seq[b] = c->sum[b] = 0;
-        }
+    bool masked = c->epoch[b] < layer->since;
+
+    for (uint32_t h = 0; h < layer->n_horizons; h++)
+        masked = masked || (start >= layer->horizons[h].size && c->epoch[b] < layer->horizons[h].epoch);
+    if (masked && c->epoch[b]) {
+        c->kind[b] = RUN_NONE;
+        c->epoch[b] = c->seq[b] = c->sum[b] = 0;
     }
+}
+
+enum fate { READABLE, UNAVAILABLE, LOST };
+
+/* A corrupt block is a vote for its version, but one whose version is lost too is no vote at all (PROTOCOL 4.9). */
+static enum fate fate_of(const struct copy *c, const struct chunk_replicas *k, uint32_t b)
+{
+    const struct copy *best = newest(c, k->n, b);
+    unsigned answers = 0, votes = 0;
+    bool newest_corrupt = false;
+
+    for (unsigned i = 0; i < k->n; i++) {
+        if (c[i].status < 0)
+            continue;
+        answers++;
+        votes += c[i].kind[b] != RUN_UNKNOWN || c[i].epoch[b];
+        newest_corrupt = newest_corrupt || (c[i].kind[b] == RUN_UNKNOWN && (!best || newer(&c[i], best, b)));
+    }
+    if (!newest_corrupt && (votes == answers || votes >= map_read_quorum(k->p)))
+        return READABLE;
+    return answers == k->n ? LOST : UNAVAILABLE;
+}
+
+static void report_fates(struct replica_walk *walk)
+{
+    struct verify *v = container_of(walk, struct verify, c);
+
+    for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS && v->unreadable; b++) {
+        if (v->fate[b] != READABLE)
+            v->unreadable(walk->arg, (uint64_t)walk->at * DATA_CHUNK_BYTES + (uint64_t)b * BLOCK_SIZE, v->fate[b] == LOST);
+    }
+    memset(v->fate, READABLE, sizeof v->fate);
 }
 
 static void compare_block(struct verify *v, uint32_t index, uint32_t b, const struct copy *c, const struct chunk_replicas *k)
@@ -92,6 +126,8 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
 
     v->covered[b] = best && best->kind[b] != RUN_NONE;
     v->blocks += v->covered[b];
+    v->fate[b] = (uint8_t)fate_of(c, k, b);
+    v->covered[b] = v->covered[b] || v->fate[b] != READABLE;
     for (unsigned i = 0; i < k->n; i++) {
         if (c[i].status < 0)
             continue;
@@ -119,7 +155,9 @@ static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
 
     for (unsigned i = 0; i < k->n; i++) {
-        c[i].status = k->versions[i].status ? k->versions[i].status : copy_decode(&k->versions[i].res, k->answers[i].payload, &c[i]);
+        c[i].status = k->versions[i].status;
+        if (c[i].status == 0)
+            c[i].status = copy_decode(&k->versions[i].res, copies->data, k->answers[i].payload, &c[i]);
         if (c[i].status == 0)
             continue;
         v->unanswered++;
@@ -161,5 +199,5 @@ json_t *verify_json(const struct verify *v, const char *name)
 
 void verify_init(struct verify *v, const struct data_file *f)
 {
-    *v = (struct verify){.c = {.file = *f, .data = true, .chunk = on_chunk}};
+    *v = (struct verify){.c = {.file = *f, .data = true, .chunk = on_chunk, .chunk_end = report_fates}};
 }

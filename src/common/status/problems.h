@@ -90,7 +90,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, \
       "replace the disk: stop the node, mount a new disk at the same path and start the node again") \
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
-      "start any storage nodes that are down; if all are up, `tercet verify FILE` shows whether a file has lost data") \
+      "start any storage nodes that are down; `tercet damaged` lists the files that have lost data") \
     P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \
       "check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node N`") \
     P(PROBLEM_NODE_FULL, "node_full", STORAGE, ERROR, CURE_NODE_DISK) \

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Lists the files that have blocks without an intact replica, for `tercet damaged` and the gateway. It knows only the corruption that reads
+ * and scrubs have found so far, and reads no file data itself.
+ */
+#pragma once
+
+#include "admin/replica_walk.h"
+
+#define DAMAGED_CHUNKS_MAX 65536u
+#define DAMAGED_FILES_MAX 10000u
+#define DAMAGED_RANGES_MAX 1000u /* of one file */
+
+/* A range is `lost` if every replica has answered. Otherwise one that has not may still have it. */
+#define DAMAGED_RANGE(F) F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost)
+STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
+
+#define DAMAGED_FILE(F) \
+    F(ALWAYS, text, path) F(OPTIONAL, text, snapshot) F(ALWAYS, flag, in_trash) F(ALWAYS, u64, inode) F(ALWAYS, u64, size) \
+    F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range)
+STATUS_DECLARE(damaged_file, DAMAGED_FILE)
+
+/* The list is `complete` if all nodes have answered and it is not `truncated` by one of the limits above. */
+#define DAMAGE_REPORT(F) \
+    F(ALWAYS, list, files, damaged_file) F(ALWAYS, u64, corrupt_chunks) F(ALWAYS, numbers, unanswered_nodes) F(ALWAYS, flag, truncated) \
+    F(ALWAYS, flag, complete)
+STATUS_DECLARE(damage_report, DAMAGE_REPORT)
+
+struct damaged {
+    struct damage_report report;
+    bool stop;       /* The caller may set this to end the search early. */
+    int status;      /* not 0 if there is no report */
+    const char *why; /* the explanation of that */
+    struct verify verify;
+};
+
+/* @d is zeroed. This calls @done(arg) once, never from inside the call. Call damaged_fini() afterwards. */
+void damaged_start(struct env *env, const struct tool_members *m, struct damaged *d, void (*done)(void *arg), void *arg);
+json_t *damaged_json(const struct damaged *d);
+void damaged_fini(struct damaged *d);
