@@ -39,6 +39,7 @@ default_tests = [
   'replicas',
   'lost-disk',
   'scrub',
+  'damaged',
   'gone',
   'restore-counters',
   'salvage',

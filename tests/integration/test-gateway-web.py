@@ -3,6 +3,7 @@
 """Tests the dashboard in a real browser on a real cluster: every page at two widths, keyboard use, file operations, previews, snapshots,
 quotas, hostile names and content, confined users, and what it shows while servers are down. Arguments select steps by name.
 """
+import glob
 import gzip
 import io
 import json
@@ -641,6 +642,30 @@ def public_buckets(page, c):
     gateway.stop()
 
 
+def damaged(page, c):
+    """A file without an intact replica is named on the overview, until the disks return the right bytes again."""
+    def flip():
+        for path in files:
+            with open(path, 'r+b') as f:
+                byte = f.read(1)[0]
+                f.seek(0)
+                f.write(bytes([byte ^ 1]))
+        c.tercet('scrub', check=False, timeout=120)
+
+    def new_files():
+        return set(glob.glob(c.data_dir + '/storage-*/data/0*/*')) - before
+    before = set(glob.glob(c.data_dir + '/storage-*/data/0*/*'))
+    ask(page.url + '/files/damaged/' + quote(SCRIPT), 'PUT', os.urandom(256 << 10))
+    files = wait_until('three replicas', lambda: len(new_files()) == 3 and all(map(os.path.getsize, new_files())) and new_files())
+    flip()
+    page.go('/', 'Damaged files', '/damaged/' + SCRIPT, '4 KiB lost', '0 to 4,095')
+    for width in (360, 1280):
+        page.b.look(width)
+        assert page.b.run(LAYOUT_FAULTS) == [], width
+    flip()
+    wait_until('the list is gone', lambda: 'Damaged files' not in page.text(), 90)
+
+
 def main():
     if not installed():
         skip('chromium and chromedriver are not installed (Debian: chromium, chromium-driver)')
@@ -666,7 +691,7 @@ def main():
                                (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
                                (quiet, ()), (several, ()), (errors, ()), (error_codes, ()),
                                (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
-                               (events, ()), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (public_buckets, (c,)),
+                               (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (public_buckets, (c,)),
                                (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
                 if sys.argv[1:] and what.__name__ not in sys.argv:

@@ -372,6 +372,7 @@ const struct route cluster_routes[] = {
     {"GET", "/api/v1/events", ROLE_READ, cluster_get_events},
     {"GET", "/api/v1/time", ROLE_READ, get_time},
     {"GET", "/api/v1/scrub", ROLE_READ, cluster_get_scrub},
+    {"GET", "/api/v1/damaged", ROLE_ADMIN, cluster_get_damaged},
     {"GET", "/api/v1/explain/", ROLE_READ, cluster_explain},
     {"GET", "/api/v1/verify/", ROLE_READ, cluster_verify},
     {"POST", "/api/v1/verify/", ROLE_READ, cluster_verify},

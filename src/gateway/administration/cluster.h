@@ -33,5 +33,8 @@ route_fn cluster_get_recovery, cluster_post_sync, cluster_post_recover;
 /* cluster_events.c: the event history */
 route_fn cluster_get_events;
 
+/* cluster_damaged.c: the files that have lost data */
+route_fn cluster_get_damaged;
+
 /* cluster_files.c: the replicas of one file */
 route_fn cluster_explain, cluster_verify, cluster_post_verify;

@@ -2,6 +2,7 @@
 // activity, servers, backups and public buckets.
 import {draining} from './actions.js';
 import {chart} from './chart.js';
+import {damagedPanel} from './damaged.js';
 import {DASH, duration, number, opsRate, percent, plural, sentence, size, throughput, timestamp} from './format.js';
 import {nodesOf, replication} from './health.js';
 import {history, points} from './performance.js';
@@ -101,6 +102,7 @@ export function overview({status, leader, error, health: {kind = '', title, deta
     h('section', {class: `headline ${kind}${loading ? ' waiting' : ''}`}, icon(kind),
       h('div', null, h('h1', {role: 'status'}, title), detail && h('p', null, detail))),
     urgent.length > 0 && h('ul', {class: 'problems panel', 'aria-label': 'Problems'}, urgent.map(problem)),
+    leader && !error && damagedPanel(leader),
     progressPanel(leader),
     status && (error ? figures(null, 'Unknown') : figures(leader, 'Unknown without a leader')),
     !error && activity(),

@@ -87,6 +87,10 @@ interface DashboardPage {path: string, title: string, key?: string, show(cluster
 /** An action with `started` continues in the background, and `shell` is the equivalent command. */
 interface Action {name: string, title: string, text: string, shell: string, address: string, kind?: string, started?: string}
 
+interface DamagedFile {
+  path: string, in_trash: boolean, lost_bytes: number, unavailable_bytes: number, ranges: {offset: number, length: number}[],
+}
+interface DamageReport {files: DamagedFile[], complete: boolean}
 interface ClusterEvent {time: number, severity: string, type: string, text: string, omitted: number}
 interface Client {
   session: number, client: string, kind: string, opened: number, version?: string, build_commit?: string, silent: boolean,
