@@ -387,6 +387,12 @@ static int find_trash(struct actor *a, uint64_t dir, const char *name, uint64_t 
     return r == 0 && !id ? -TC_E_NOENT : r;
 }
 
+int a_schedule(struct actor *a, uint64_t dir, const struct schedule *schedule)
+{
+    CALL(a, "schedule", tc_schedule(a->cl->tc, dir, 0, schedule, on_trash, a));
+    return call_wait(a);
+}
+
 int a_restore(struct actor *a, uint64_t dir, const char *name, uint64_t to, const char *as)
 {
     struct trash_req req = {.op = TRASH_RESTORE, .dir = dir, .to = to, .name = wire_str_of(as)};
@@ -472,6 +478,12 @@ int a_write(struct actor *a, struct tc_file *f, const void *data, size_t len, ui
     call_begin(a, "write");
     (void)tc_write(a->cl->tc, f, b, lead, len, off, append, false, on_write, a);
     buf_unref(b);
+    return change_wait(a);
+}
+
+int a_punch(struct actor *a, struct tc_file *f, uint64_t off, uint64_t len)
+{
+    CALL(a, "punch", tc_fallocate(a->cl->tc, f, TC_FALLOC_PUNCH | TC_FALLOC_KEEP_SIZE, off, len, on_status, a));
     return change_wait(a);
 }
 

@@ -76,6 +76,7 @@ int a_restore(struct actor *a, uint64_t dir, const char *name, uint64_t to, cons
 int a_drop(struct actor *a, uint64_t dir, const char *name); /* the same goes for good */
 int a_snapshot(struct actor *a, uint64_t dir, const char *name); /* ino: the directory as it was */
 int a_snapshot_remove(struct actor *a, uint64_t dir, const char *name);
+int a_schedule(struct actor *a, uint64_t dir, const struct schedule *schedule);
 int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req); /* data, len: the encoded reply */
 int a_block_versions(struct actor *a, uint64_t view, uint64_t count); /* data: a struct tc_block_versions */
 int a_list(struct actor *a, uint64_t ino); /* entries, n_entries: the whole directory */
@@ -83,6 +84,7 @@ int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_f
 void a_release(struct actor *a, struct tc_file *f, uint64_t kills); /* kills: of the client when it was opened */
 int a_read(struct actor *a, struct tc_file *f, uint64_t off, size_t len); /* data, len */
 int a_write(struct actor *a, struct tc_file *f, const void *data, size_t len, uint64_t off, bool append); /* off */
+int a_punch(struct actor *a, struct tc_file *f, uint64_t off, uint64_t len);
 int a_clone(struct actor *a, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len); /* len */
 /* One step: *id is 0 for the first. eof: the tree is whole, and a_restore() gives it its name. */
 int a_clone_tree(struct actor *a, uint64_t from, uint64_t to, const char *name, uint64_t *id);

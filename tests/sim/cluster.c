@@ -236,8 +236,12 @@ struct member *cluster_leader(struct cluster *c)
 
 static int store_kv_open(void *arg, struct env *env, const char *path, struct kv **ret_kv)
 {
-    (void)arg;
-    return kv_open_mem(env_vfs(env), path, ret_kv);
+    struct cluster *c = arg;
+    int r = kv_open_mem(env_vfs(env), path, ret_kv);
+
+    if (r == 0 && c->index_opened)
+        c->index_opened(*ret_kv);
+    return r;
 }
 
 static void store_on_fatal(void *arg, int err, const char *why)
@@ -276,6 +280,7 @@ void store_boot(struct store *s)
                                  .metas = metas,
                                  .kv_open = store_kv_open,
                                  .audit = true,
+                                 .kv_arg = c,
                                  .journal = {.segment_bytes = 4 << 20, .spare_max = 2},
                                  .fatal = store_on_fatal,
                                  .fatal_arg = s};

@@ -143,6 +143,7 @@ struct cluster {
     char why[1024];
     uint64_t n_ops, n_errors;
     unsigned restores; /* of the metadata, so far (restore.h) */
+    void (*index_opened)(struct kv *kv); /* is called for each database that a storage node opens, or NULL */
 };
 
 struct cluster *cluster_new(const struct cluster_options *opt);

@@ -80,6 +80,12 @@ sim_life = executable('sim-life', 'life_main.c', 'life_operator.c', 'life_outage
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
+# The oracle, which judges whether Tercet's own actions destroy data, and the simulator that runs it under combined faults.
+oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_retention.c', 'kv_faults.c',
+  include_directories: tests_inc, dependencies: [sim_dep])
+sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
+  include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
+
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
   test('sim ' + faults, sim_exe, args: [faults == 'all' ? '--runs=3' : '--runs=1', '--time=8', '--faults=' + faults] + fewer,

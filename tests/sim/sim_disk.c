@@ -66,6 +66,7 @@ struct sim_file {
     uint64_t life;
     uint64_t errors_heard;
     bool write, lock;
+    char *path; /* under which it was opened; NULL for the device */
 };
 
 struct sim_disk {
@@ -89,6 +90,9 @@ struct sim_disk {
     uint64_t flushes;
     bool unflushed;
     struct vfs_device_counts counts, traffic;
+    sim_disk_change_fn *on_change;
+    sim_disk_read_fn *on_read;
+    void *on_change_arg, *on_read_arg;
 };
 
 /* ---- faults --------------------------------------------------------------------------------------- */
@@ -116,6 +120,24 @@ static int disk_enter(struct sim_disk *d, enum sim_disk_op op, bool *ret_torn)
         return d->fail[op].err;
     }
     return d->broken[op];
+}
+
+static void disk_changes(struct sim_disk *d, const char *path)
+{
+    if (d->on_change)
+        d->on_change(d->on_change_arg, path);
+}
+
+void sim_disk_on_change(struct sim_disk *d, sim_disk_change_fn *fn, void *arg)
+{
+    d->on_change = fn;
+    d->on_change_arg = arg;
+}
+
+void sim_disk_on_read(struct sim_disk *d, sim_disk_read_fn *fn, void *arg)
+{
+    d->on_read = fn;
+    d->on_read_arg = arg;
 }
 
 void sim_disk_break(struct sim_disk *d, enum sim_disk_op op, int err)
@@ -162,6 +184,12 @@ void sim_disk_others(struct sim_disk *d, bool take)
     d->used -= d->others;
     d->others = take && d->limit > d->used ? d->limit - d->used : 0;
     d->used += d->others;
+}
+
+void sim_disk_others_take(struct sim_disk *d, uint64_t bytes)
+{
+    d->others += bytes;
+    d->used += bytes;
 }
 
 void sim_disk_set_limit(struct sim_disk *d, uint64_t bytes)
@@ -588,6 +616,7 @@ static int sim_open(struct vfs *v, const char *path, int flags, struct vfs_file 
     if (r)
         return r;
     if ((flags & VFS_TRUNC) && ino->size) {
+        disk_changes(d, path);
         for (uint64_t i = 0; i < ino->n_pages; i++)
             if (ino->pages[i].now) {
                 inode_mark_dirty(ino, i, 0xff);
@@ -598,6 +627,7 @@ static int sim_open(struct vfs *v, const char *path, int flags, struct vfs_file 
     f = tc_calloc(1, sizeof *f);
     f->base.vfs = v;
     f->ino = ino;
+    f->path = tc_strdup(path);
     f->life = d->life;
     f->errors_heard = ino->sync_errors;
     f->write = flags & (VFS_RDWR | VFS_CREATE | VFS_TRUNC);
@@ -613,6 +643,7 @@ static void sim_close(struct vfs_file *vf)
     if (f->lock && f->life == f->ino->d->life)
         f->ino->locked = false;
     inode_unref(f->ino);
+    free(f->path);
     free(f);
 }
 
@@ -638,7 +669,8 @@ static int64_t sim_pread(struct vfs_file *vf, void *data, size_t len, uint64_t o
         memcpy(out + done, bytes_or_zeros(i < f->ino->n_pages ? f->ino->pages[i].now : NULL) + at, n);
         done += n;
     }
-    return (int64_t)len;
+    r = f->ino->d->on_read ? f->ino->d->on_read(f->ino->d->on_read_arg, f->path, data, len) : 0;
+    return r ? r : (int64_t)len;
 }
 
 static int sim_pwritev(struct vfs_file *vf, const struct iovec *iov, int n, uint64_t off)
@@ -652,6 +684,7 @@ static int sim_pwritev(struct vfs_file *vf, const struct iovec *iov, int n, uint
     if (r && !torn && r != -TC_E_NOSPC) /* out of space: told after the bytes went in, the worst case */
         return r;
     ASSERT(f->write);
+    disk_changes(f->ino->d, f->path);
     for (int i = 0; i < n; i++)
         total += iov[i].iov_len;
     f->ino->d->cost += total;
@@ -702,6 +735,7 @@ static int sim_truncate(struct vfs_file *vf, uint64_t size)
     if (r)
         return r;
     ASSERT(f->write);
+    disk_changes(f->ino->d, f->path);
     for (uint64_t i = size / PAGE; i < f->ino->n_pages; i++) {
         uint64_t at = i == size / PAGE ? size % PAGE : 0;
 
@@ -729,6 +763,7 @@ static int sim_punch(struct vfs_file *vf, uint64_t off, uint64_t len)
     if (r)
         return r;
     ASSERT(f->write);
+    disk_changes(f->ino->d, f->path);
     end = MIN(off + len, f->ino->size);
     for (; off < end; off += MIN(end - off, PAGE - off % PAGE)) {
         uint64_t n = MIN(end - off, PAGE - off % PAGE);
@@ -779,6 +814,7 @@ static int sim_rename(struct vfs *v, const char *from, const char *to)
         free(from_name);
         return r;
     }
+    disk_changes(d, NULL);
     if (!ino) {
         r = -TC_E_NOENT;
     } else if (from_dir != to_dir) {
@@ -806,6 +842,7 @@ static int sim_remove(struct vfs *v, const char *path, bool want_dir)
     r = disk_walk(d, path, &parent, &name, &ino);
     if (r)
         return r;
+    disk_changes(d, path);
     if (!ino)
         r = -TC_E_NOENT;
     else if (ino->is_dir != want_dir)
@@ -1068,6 +1105,15 @@ static struct inode *disk_file(struct sim_disk *d, const char *path)
     if (disk_walk(d, path, NULL, NULL, &ino) < 0 || !ino || ino->is_dir)
         return NULL;
     return ino;
+}
+
+const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page)
+{
+    const struct inode *ino = disk_file(d, path);
+
+    if (!ino || page * PAGE >= ino->size)
+        return NULL;
+    return bytes_or_zeros(page < ino->n_pages ? ino->pages[page].now : NULL);
 }
 
 bool sim_disk_poke(struct sim_disk *d, const char *path, uint64_t off, const void *data, size_t len)

@@ -48,6 +48,8 @@ void sim_disk_freeze(struct sim_disk *d);
 void sim_disk_set_limit(struct sim_disk *d, uint64_t bytes); /* 0: none */
 /* Others take all that is free now, to the last byte; or give back what they took. Needs a limit. */
 void sim_disk_others(struct sim_disk *d, bool take);
+/* Others take @bytes more. sim_disk_others() gives them back. */
+void sim_disk_others_take(struct sim_disk *d, uint64_t bytes);
 /* Limits the number of files and directories; 0: no limit. A deleted file keeps its inode for as long as it keeps its space. */
 void sim_disk_set_inodes(struct sim_disk *d, uint64_t inodes);
 uint64_t sim_disk_inodes_free(const struct sim_disk *d); /* UINT64_MAX without a limit */
@@ -66,6 +68,15 @@ bool sim_disk_flip(struct sim_disk *d, const char *path, uint64_t off, uint8_t m
 /* Overwrite on the platter and in memory, whatever the state. For tests of damage. */
 bool sim_disk_poke(struct sim_disk *d, const char *path, uint64_t off, const void *data, size_t len);
 bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size);
+
+/* Returns the 4 KiB page with this number, or NULL if the file has none. This is not an operation, so it has no cost and cannot fail. */
+const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page);
+/* @fn is called before a file is written, truncated or deleted. For a rename, which may move any number of files, @path is NULL. */
+typedef void sim_disk_change_fn(void *arg, const char *path);
+void sim_disk_on_change(struct sim_disk *d, sim_disk_change_fn *fn, void *arg);
+/* @fn is called with the result of each read. It may alter the data, or return an error with which the read then fails. */
+typedef int sim_disk_read_fn(void *arg, const char *path, uint8_t *data, size_t len);
+void sim_disk_on_read(struct sim_disk *d, sim_disk_read_fn *fn, void *arg);
 
 uint64_t sim_disk_ops(const struct sim_disk *d);  /* mutating operations so far */
 uint64_t sim_disk_flushes(const struct sim_disk *d); /* syncs that followed a write, and so had to flush the drive's cache */
