@@ -109,6 +109,26 @@ groups:
         annotations:
           summary: The metadata backup on the data disks is overdue.
           cure: Run tercet status for the cause, fix it, and run tercet meta backup.
+      - alert: TercetLogStale
+        expr: max(tercet_backup_log_stale) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Too few copies of the metadata log are up to date, so recent changes could be lost with the metadata servers' disks.
+          cure: Run tercet status for the cause, fix it, and run tercet meta backup.
+      - alert: TercetExpiredEarly
+        expr: time() - max by (cause) (tercet_early_expiry_timestamp_seconds{cause!="version_limit"}) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Files in the trash or scheduled snapshots expired early in the last hour ({{ $labels.cause }})."
+          cure: Run tercet events --type=expiry to see what was lost, and tercet status for a suggested action.
+      - alert: TercetRebuildPaused
+        expr: max(tercet_rebuild_paused) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Replicas are not being rebuilt or moved, because that would cost trash or scheduled snapshots.
+          cure: Start the storage nodes that are down, add a disk, or empty the trash.
       - alert: TercetMirrorLate
         expr: max by (mirror, directory) (tercet_mirror_late) == 1
         for: 5m

@@ -117,6 +117,7 @@ static void check_cluster(struct report *r)
     report_relay(r, &leader->quotas_over);
     report_relay(r, &leader->snapshots.problems);
     report_relay(r, &leader->backup.problems);
+    report_relay(r, &leader->protection.problems);
     report_relay(r, &leader->replication.problems);
     report_relay(r, &leader->salvage.problems);
     report_relay(r, &leader->cluster_key.problems);

@@ -77,6 +77,9 @@ static void check_answer(struct report *r, const struct meta_status *d, uint32_t
     else if (d->has.disk_free)
         problem_add(r, PROBLEM_SERVER_NEARLY_FULL, id, "the disk of metadata server %u (%s) is nearly full: %" PRIu64 " MiB free", id,
                     endpoint, d->disk_free >> 20);
+    if (d->reserve_spent && !d->full)
+        problem_add(r, PROBLEM_SERVER_RESERVE_SPENT, id, "metadata server %u (%s) may stop if its disk fills up: it cannot reserve space "
+                    "for deleting files", id, endpoint);
     if (d->wrong_cluster)
         problem_add(r, PROBLEM_SERVER_WRONG_CLUSTER, id, "metadata server %u (%s) is receiving messages from another cluster", id,
                     endpoint);

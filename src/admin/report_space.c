@@ -63,7 +63,8 @@ static void check_fill(struct report *r, const struct status_capacity *c)
     p = problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the cluster is %" PRIu64 "%% full, with %s available", c->percent_full,
                     format_bytes(c->available, size));
     p->severity = writes_fail(r->leader) ? SEVERITY_ERROR : SEVERITY_WARNING;
-    p->cure = report_text(r, "%s, or delete at least %s of files%s", growth_action(r, &c->to_relieve), format_bytes(c->excess, size),
+    p->cure = report_text(r, "%s, or delete at least %s of files%s and then " CURE_EMPTY_TRASH, growth_action(r, &c->to_relieve),
+                          format_bytes(c->excess, size),
                           r->leader->snapshots.count ? " and the snapshots that contain them (`tercet snapshot list --all`)" : "");
 }
 
@@ -101,8 +102,10 @@ static const char *node_action(struct report *r, const struct status_node *n)
                            "`tercet node drain %u`", format_bytes(n->usable, size), disk_beside(r, n, n->usable + n->usable / 2), n->node);
     else if (r->leader->capacity.to_relieve.present)
         text = "add disks or delete files, as suggested for the cluster";
+    else if (r->leader->trash.names && (r->leader->placement.idle || r->leader->placement.stuck))
+        text = CURE_EMPTY_TRASH ", which otherwise gives way only to new writes, or add a disk with `tercet join`";
     else
-        return "no action is needed; data is being moved to other nodes or dropped from the trash";
+        return "no action is needed; data is being moved to other nodes or deleted";
     return node_has_flag(n, NODE_FEW_FILES) ? report_text(r, "%s; give new filesystems more inodes (`mkfs.ext4 -i 16384`)", text) : text;
 }
 

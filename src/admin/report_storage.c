@@ -190,7 +190,7 @@ static void check_pgs(struct report *r, bool nodes_absent)
     }
     if (pgs->moving) {
         p = problem_add(r, PROBLEM_PGS_MOVING, 0, "%" PRIu64 " placement groups are moving to other storage nodes", pgs->moving);
-        if (leader->placement.stalled)
+        if (leader->placement.stalled || leader->protection.paused)
             p->cure = "some of the new nodes are short of space; the copying completes once they have enough";
     }
 }

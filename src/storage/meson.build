@@ -22,6 +22,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_watch.c',
   'chunks/chunk_write.c',
   'server/backup_files.c',
+  'server/backup_space.c',
   'server/shipped_log_files.c',
   'server/disk_info.c',
   'server/durable.c',
@@ -57,6 +58,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_lost.c',
   'server/server_refused.c',
   'server/server_relay.c',
+  'server/server_space.c',
   'server/server_survey.c',
   'server/server_metrics.c',
 ), dependencies: [common_dep, status_dep])

@@ -126,6 +126,11 @@ def free_ports(n):
     raise RuntimeError('no free ports')
 
 
+def is_ongoing(problem):
+    """Whether it is an error or a warning about the present. The warning about an early expiry lasts an hour, which no test waits for."""
+    return problem.get('severity') != 'info' and problem.get('code') != 'expired_early'
+
+
 def wait_until(what, fn, timeout=30, every=None):
     """Most conditions run `tercet`, which costs CPU time. It polls less often on a busy machine and, without @every, in a long wait."""
     began = time.monotonic()
@@ -399,7 +404,7 @@ class Cluster:
         return self.status().get('problems', [])
 
     def wait_healthy(self, timeout=120):
-        wait_until('healthy status', lambda: not [p for p in self.problems() if p.get('severity') != 'info'], timeout, 0.3)
+        wait_until('healthy status', lambda: not [p for p in self.problems() if is_ongoing(p)], timeout, 0.3)
 
     def mount(self, name='mnt', options=''):
         m = Mount(self, os.path.join(self.dir, name), options)

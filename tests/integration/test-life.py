@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 
-from cluster import read, sh, skip, wait_until, write
+from cluster import is_ongoing, read, sh, skip, wait_until, write
 from drill import MOUNT, Drill, python
 
 PAGE = 'capacity.md'
@@ -61,6 +61,8 @@ class Life(Drill):
         mib = float(re.search(r'delete at least ([\d.]+) MiB', advice)[1])
         lines, count = read(self.checksums).splitlines(keepends=True), int(mib * FILES_PER_MIB) + 1
         self['c1'].sh('rm ' + ' '.join(line.split()[0] for line in lines[:count]))
+        assert 'tercet trash empty' in advice, advice
+        self['c1'].sh('tercet trash empty ' + MOUNT)
         write(self.checksums, ''.join(lines[count:]))
 
     def problems(self):
@@ -75,14 +77,14 @@ class Life(Drill):
     def is_well(self):
         """An uneven spread can leave a small disk above the warning level, for which status has one more suggestion."""
         def settled():
-            problems = [p for p in self.problems() if p['severity'] != 'info']
+            problems = [p for p in self.problems() if is_ongoing(p)]
             status = self.status('m1')
             return not problems or (status['placement']['idle'] and not status['pgs']['degraded'] and 'excess' in status['capacity'])
         wait_until('the cluster settles', settled, 120, 0.5)
         for problem in self.problems():
             if 'delete at least' in problem['cure']:
                 self.delete(problem['cure'])
-        self.wait_healthy('m1')
+        wait_until('a healthy cluster', lambda: not any(map(is_ongoing, self.problems())), 120, 0.5)
         status = self.status('m1')
         assert not status['pgs']['degraded'], status['pgs']
         for zone in {node['zone'] for node in status['stores']}:

@@ -275,7 +275,7 @@ def new_cluster():
 
 
 def nearly_full():
-    """Another program makes a store nearly full. What it lacks, some 65 MiB, goes from the trash, and not all 160."""
+    """Another program makes a store nearly full, which costs nothing. Writes then displace about as much of the trash as they take."""
     data = os.urandom(4 << 20)
     with small_stores(480) as (c, m):
         def free():
@@ -289,14 +289,21 @@ def nearly_full():
         wait_until('all in the trash', lambda: len(listed(m.path)) == 40)
         with open(c.data('storage-1') + '/other', 'wb') as other:
             def lacks():
-                other.write(bytes(min(max((free() - 118) // 3, 1), 16) << 20))  # nearly full: below a quarter
+                other.write(bytes(min(max((free() - 110) // 3, 1), 16) << 20))
                 other.flush()
-                return len(listed(m.path)) < 40
-            wait_until('some of it goes', lacks, 90, 0.8)
-        wait_until('room', lambda: free() > 120)
+                return free() < 118  # nearly full: below a quarter
+            wait_until('nearly full', lacks, 90, 0.8)
+        time.sleep(2)  # some would have gone by now
+        assert len(listed(m.path)) == 40
+        for i in range(8):
+            written('%s/new%d' % (m.path, i), data)
+        wait_until('some of it goes', lambda: len(listed(m.path)) < 40)
         time.sleep(3)  # more would have gone by now
         left = len(listed(m.path))
-        assert left > 0, left
+        assert left >= 30, left
+        assert [p['severity'] for p in c.problems() if p['code'] == 'expired_early'] == ['warning']
+        wait_until('the event', lambda: 'because writes needed the space on storage node 1' in c.tercet('events', '--type=expiry').stdout)
+        assert 'tercet_early_expiry_timestamp_seconds{cause="trash_space"}' in c.tercet('metrics').stdout
     print('ok: %d of 40 files stay in the trash of a store that was nearly full' % left)
 
 

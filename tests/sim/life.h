@@ -26,6 +26,7 @@ uint64_t life_random_disk(struct life_story *l);
 /* A @server of 0 is a new one. */
 void life_add_disk(struct life_story *l, unsigned server, uint64_t bytes);
 void life_delete(struct life_story *l, uint64_t bytes);
+void life_empty_trash(struct life_story *l);
 
 /* Returns what `tercet status --json` would print, with the leader's document added as `cluster`. The caller drops it. */
 json_t *life_status(struct life_story *l);

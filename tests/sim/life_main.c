@@ -24,7 +24,7 @@ static struct {
         uint64_t ino;
         size_t chunk_bytes; /* 0: it is deleted, or was never synced */
     } files[FILES_MAX];
-    unsigned n_files, oldest;
+    unsigned n_files, oldest, oldest_trashed;
     size_t chunk_bytes; /* of the next file */
     uint64_t to_delete;
     int (*job)(struct actor *a); /* NULL: the user is idle */
@@ -85,6 +85,15 @@ static int delete_files(struct actor *a)
     return r;
 }
 
+static int empty_trash(struct actor *a)
+{
+    int r = 0;
+
+    for (; user.oldest_trashed < user.oldest && (r == 0 || r == -TC_E_NOENT); user.oldest_trashed++)
+        r = a_drop(a, tc_client_root(a->cl->tc), name_of(user.oldest_trashed));
+    return r;
+}
+
 static int verify_files(struct actor *a)
 {
     int r = 0;
@@ -130,6 +139,11 @@ void life_delete(struct life_story *l, uint64_t bytes)
 {
     user.to_delete = bytes;
     (void)perform(l, delete_files, 0, "deleting files");
+}
+
+void life_empty_trash(struct life_story *l)
+{
+    (void)perform(l, empty_trash, -TC_E_NOENT, "emptying the trash");
 }
 
 /* ---- the disks ---- */
@@ -275,6 +289,8 @@ static void episode(struct life_story *l)
     unsigned first = (unsigned)sim_below(&l->rng, MISHAPS);
 
     fill(l, sim_below(&l->rng, 4));
+    if (sim_below(&l->rng, 2)) /* The mishaps then find files in the trash. */
+        life_delete(l, (4 + sim_below(&l->rng, 20)) * MIB);
     for (unsigned i = 0; i < MISHAPS && !l->c->failed; i++) {
         if (sim_below(&l->rng, 5) < 2)
             suffer(l, (first + i) % MISHAPS);

@@ -125,11 +125,17 @@ static bool act(struct life_story *l, const char *what, const char *advice)
         sim_disk_others(sim_node_disk(s->node), false);
     } else if (files && first) {
         life_delete(l, read_size(&files));
+        if (strstr(files, "empty the trash"))
+            life_empty_trash(l);
     } else if (disks) {
         add_disks(l, disks);
         life_wait(l, 3000);
         if (strstr(advice, "run `tercet node drain "))
             cluster_say(l->c, node, STORE_DRAIN);
+    } else if (strstr(advice, "empty the trash with `tercet trash empty") && first) {
+        life_empty_trash(l);
+    } else if (strstr(advice, "add a disk with `tercet join`")) {
+        life_add_disk(l, (unsigned)sim_below(&l->rng, l->servers + 1), life_random_disk(l));
     } else if (strstr(advice, "on a server that has no storage node") || strstr(advice, "add a storage node")) {
         life_add_disk(l, 0, life_random_disk(l));
     } else if (strstr(advice, "`tercet node remove ") && first) {
@@ -176,6 +182,19 @@ static void log_status(struct life_story *l, const json_t *status)
     }
 }
 
+/* The warning about an early expiry ends by itself after an hour, which would take too long to simulate. */
+static bool is_healthy(const json_t *status)
+{
+    const json_t *p;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "problems"), i, p) {
+        if (life_is_serious(p) && strcmp(json_text(p, "code", ""), "expired_early") != 0)
+            return false;
+    }
+    return strcmp(json_text(json_object_get(status, "tolerance"), "level", ""), "one_machine") == 0;
+}
+
 void life_follow_advice(struct life_story *l)
 {
     uint64_t until = sim_now(l->c->s) + PATIENCE_NS;
@@ -186,7 +205,7 @@ void life_follow_advice(struct life_story *l)
 
         life_wait(l, LOOK_MS);
         status = life_status(l);
-        healthy = strcmp(json_text(status, "verdict", ""), "healthy") == 0;
+        healthy = is_healthy(status);
         if (sim_now(l->c->s) > until || l->actions > before + ACTIONS_MAX) {
             log_status(l, status);
             cluster_fail(l->c, "the cluster is not HEALTHY after %u actions", l->actions - before);

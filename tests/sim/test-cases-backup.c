@@ -289,7 +289,7 @@ START_TEST(nearly_full)
     actor_new(&s.c->clients[0], changer, &s);
     scene_run(&s, 5000);
     for (unsigned i = 0; i < 3; i++)
-        sim_disk_set_limit(sim_node_disk(s.c->stores[i].node), sim_disk_used(sim_node_disk(s.c->stores[i].node)) * 3 / 2);
+        sim_disk_set_limit(sim_node_disk(s.c->stores[i].node), sim_disk_used(sim_node_disk(s.c->stores[i].node)) * 21 / 20);
     scene_run(&s, 3000);
     before = intact(&s.c->stores[0]);
     scene_run(&s, 5000);

@@ -260,6 +260,18 @@ static void trasher(struct actor *a)
     s->ended = true;
 }
 
+static void appender(struct actor *a)
+{
+    static const uint8_t data[1 << 17] = {2};
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(make_file(a, LEN), 0);
+    for (uint64_t at = 0; at < s->n; at += sizeof data)
+        ck_assert_int_eq(a_write(a, s->f, data, sizeof data, at, false), 0);
+    ck_assert_int_eq(a_fsync(a, s->f), 0);
+    s->written = true;
+}
+
 static uint64_t in_the_trash(struct scene *s)
 {
     uint64_t names, blocks;
@@ -268,7 +280,7 @@ static uint64_t in_the_trash(struct scene *s)
     return names;
 }
 
-/* A store is nearly full, and a new leader reaps nothing while a mount is silent. It does not take more and more of the trash meanwhile. */
+/* Writes make a store nearly full, and a new leader reaps nothing while a mount is silent. It takes no more of the trash for that. */
 START_TEST(trash_of_a_new_leader)
 {
     struct scene s = {.ttl_ms = 10000, .faults = FAULT_FULL, .trash = 1000};
@@ -281,8 +293,11 @@ START_TEST(trash_of_a_new_leader)
     ck_assert_uint_eq(in_the_trash(&s), TRASHED);
     scene_cut(&s, 1, true, true, true);
     member_kill(cluster_leader(s.c));
-    sim_disk_set_limit(sim_node_disk(s.c->stores[0].node), UINT64_C(165) << 20);
-    scene_run(&s, 11000);
+    sim_disk_set_limit(sim_node_disk(s.c->stores[0].node), UINT64_C(180) << 20);
+    s.n = 4 * TRASHED_BYTES;
+    actor_new(&s.c->clients[0], appender, &s);
+    scene_run(&s, 15000);
+    ck_assert(s.written);
     ck_assert_uint_lt(in_the_trash(&s), TRASHED);
     ck_assert_uint_ge(in_the_trash(&s), TRASHED / 3);
 }
@@ -363,6 +378,15 @@ static void delete_files(struct actor *a)
     t->s.ended = true;
 }
 
+static void drop_files(struct actor *a)
+{
+    struct files *t = a->arg;
+
+    for (; t->done < t->count; t->done++)
+        ck_assert_int_eq(a_drop(a, tc_client_root(a->cl->tc), next_name(t)), 0);
+    t->s.ended = true;
+}
+
 static void take_snapshot(struct actor *a)
 {
     struct files *t = a->arg;
@@ -418,6 +442,16 @@ static void check_inodes_are_left(struct files *t)
     }
 }
 
+static void keep_committing(void *arg)
+{
+    struct files *t = arg;
+
+    for (unsigned i = 0; i < t->s.stores; i++)
+        sim_disk_commit(node_disk(t, i));
+    sim_at(t->s.c->s, sim_now(t->s.c->s) + 100 * NS_PER_MS, keep_committing, t);
+}
+
+/* The deleted files stay in the trash until the write needs their inodes. */
 static void restart_read_delete_write(struct files *t, unsigned files)
 {
     for (unsigned i = 0; i < 3; i++) {
@@ -426,6 +460,7 @@ static void restart_read_delete_write(struct files *t, unsigned files)
     }
     (void)with_files(t, read_files, 0, files);
     (void)with_files(t, delete_files, 1, files - 1);
+    keep_committing(t);
     settle(t);
     ck_assert_int_eq(with_files(t, write_files, 1000, 1), 0);
     (void)with_files(t, read_files, 1000, 1);
@@ -492,6 +527,7 @@ static void deleting_frees_space(unsigned nodes, unsigned full_nodes, bool metad
     before = sim_disk_used(node_disk(&t, 0));
     scene_run(&t.s, 2000);
     (void)with_files(&t, delete_files, 0, 12);
+    (void)with_files(&t, drop_files, 0, 12); /* No write needs the space, so the trash does not give way by itself. */
     settle(&t);
     ck_assert_uint_le(sim_disk_used(node_disk(&t, 0)), before - (8u << 20) * 3 / nodes);
 }

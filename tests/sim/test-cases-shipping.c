@@ -64,7 +64,7 @@ static void check_complete(struct scene *s, unsigned first, unsigned end)
 {
     s->ended = true;
     scene_run(s, PROMISE_MS);
-    ck_assert(status_has(s, "\"log_copies\":3"));
+    ck_assert(status_has(s, "\"log_copies\":3,\"log_stale\":false"));
     for (unsigned i = first; i < end; i++) {
         store_kill(&s->c->stores[i]);
         sim_disk_power_loss(sim_node_disk(s->c->stores[i].node), SIM_LOSS_ALL);
@@ -117,6 +117,7 @@ START_TEST(faults)
             for (unsigned i = 0; i < NODES; i++)
                 reached = MAX(reached, backups_replay(&s.c->stores[i], false));
             ck_assert_uint_ge(reached, owed);
+            ck_assert(!cluster_leader(s.c) || !status_has(&s, "\"log_stale\":true"));
         }
         sim_net_set(s.c->s, &(struct sim_net_options){.latency_ns = NS_PER_MS});
         scene_run(&s, 2000);
@@ -181,9 +182,11 @@ START_TEST(full_disks)
 
     start(&s);
     for (unsigned i = 0; i < NODES; i++)
-        sim_disk_set_limit(sim_node_disk(s.c->stores[i].node), sim_disk_used(sim_node_disk(s.c->stores[i].node)) * 3 / 2);
+        sim_disk_set_limit(sim_node_disk(s.c->stores[i].node), sim_disk_used(sim_node_disk(s.c->stores[i].node)) * 21 / 20);
     scene_run(&s, 10000);
-    ck_assert(status_has(&s, "\"log_copies\":0"));
+    ck_assert(status_has(&s, "\"log_copies\":0") && status_has(&s, "\"log_stale\":false"));
+    scene_run(&s, 8000);
+    ck_assert(status_has(&s, "\"code\":\"log_stale\""));
     for (unsigned i = 0; i < NODES; i++)
         sim_disk_set_limit(sim_node_disk(s.c->stores[i].node), 0);
     scene_run(&s, 8000);

@@ -8,6 +8,7 @@ FREE = 'store_free_bytes{node="1"}'
 SCRUBBED = 'store_scrub_end_timestamp_seconds{node="1"}'
 LATE = 'mirror_late{mirror="home",directory="/home"}'
 RUN_FAILED, VERIFY_FAILED = (LATE.replace('late', kind) for kind in ('run_failed', 'verify_failed'))
+EXPIRED = 'early_expiry_timestamp_seconds{cause="trash_space"}'
 OFFSET = 'clock_offset_seconds{server="meta-1"}'
 # Each series as (first value, change per sample), or in the notation of promtool. Time starts at 0.
 HEALTHY = {
@@ -19,7 +20,8 @@ HEALTHY = {
     'store_unrepaired_chunks{node="1"}': (0, 0), 'store_damaged_blocks_total{node="1",result="found"}': (3, 0), SCRUBBED: (1, 300),
     'quotas_over{limit="hard"}': (0, 0), 'quotas_over{limit="soft"}': (1, 0), 'mount_errors_total{mount="a",op="read"}': (7, 0),
     OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0), 'backup_stale': (0, 0),
-    LATE: (0, 0), RUN_FAILED: (0, 0), VERIFY_FAILED: (0, 0), 'fill_ratio': (0.7, 0),
+    LATE: (0, 0), RUN_FAILED: (0, 0), VERIFY_FAILED: (0, 0), 'fill_ratio': (0.7, 0), 'backup_log_stale': (0, 0),
+    'rebuild_paused': (0, 0),
 }
 HOUR, DAY = 3600, 86400
 STEP = 120  # seconds between samples
@@ -45,6 +47,11 @@ CASES = [
     ('TercetNeverScrubbed', 22 * DAY, {SCRUBBED: (0, 0)}),
     ('TercetQuotaFull', HOUR, {'quotas_over{limit="hard"}': (1, 0)}),
     ('TercetBackupStale', HOUR, {'backup_stale': (1, 0)}),
+    ('TercetLogStale', HOUR, {'backup_log_stale': (1, 0)}),
+    ('TercetExpiredEarly', HOUR, {EXPIRED: (60, 0)}),
+    (None, 2 * HOUR, {EXPIRED: (60, 0)}),
+    (None, HOUR, {EXPIRED.replace('trash_space', 'version_limit'): (60, 0)}),
+    ('TercetRebuildPaused', HOUR, {'rebuild_paused': (1, 0)}),
     ('TercetMirrorLate', HOUR, {LATE: (1, 0)}),
     ('TercetMirrorRunFailed', HOUR, {RUN_FAILED: (1, 0)}),
     ('TercetMirrorVerifyFailed', HOUR, {VERIFY_FAILED: (1, 0)}),

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "meta/events/early_expiry.h"
 #include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 #include "unit/wire-gen.h"
@@ -459,6 +460,8 @@ START_TEST(a_burst_displaces_itself)
     res = trash();
     ck_assert_uint_eq(res.items.n, FSM_VERSIONS_MAX);
     ck_assert_uint_eq(rows('}'), FSM_VERSIONS_MAX);
+    ck_assert_uint_gt(fsm_early_expiry(w.f, EARLY_VERSION_LIMIT, 0).count, 0);
+    ck_assert_uint_eq(fsm_early_expiry(w.f, EARLY_VERSION_LIMIT, fsm_applied(w.f)).count, 0);
     for (unsigned i = 0; i < DAYS; i++)
         ck_assert_uint_eq(res.items.items[i].bytes, i + 1);
     for (unsigned i = 0; i < FSM_VERSIONS_NEWEST; i++)

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "common/wire/schedule.h"
+#include "meta/events/early_expiry.h"
 #include "unit/fsm-world.h"
 
 static struct world w;
@@ -340,6 +341,8 @@ START_TEST(for_room)
     while (fsm_schedule_spare(w.f, &cmd))
         ck_assert_int_eq(world_apply(&w, CMD_SCHEDULE, &cmd_schedule_schema, &cmd), 0);
     ck_assert_str_eq(names(), "mine 2026-12-18_1530");
+    ck_assert_uint_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_SPACE, 0).count, 2);
+    ck_assert_str_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_SPACE, 0).name, "2026-12-18_1430");
 }
 END_TEST
 
@@ -390,6 +393,7 @@ START_TEST(all_numbers_taken)
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1430"));
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1530"));
     ck_assert_uint_eq(count(), 4095);
+    ck_assert_uint_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_LIMIT, 0).count, 0);
     set((struct schedule){.hourly = 24}); /* none would go for it: the oldest does */
     w.now = at("2026-12-18 16:30");
     ck_assert_int_eq(make_one(), 0);
@@ -398,6 +402,7 @@ START_TEST(all_numbers_taken)
     ck_assert_ptr_null(strstr(names(), "2026-12-18_1430"));
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1530"));
     ck_assert_ptr_nonnull(strstr(names(), "2026-12-18_1630"));
+    ck_assert_str_eq(fsm_early_expiry(w.f, EARLY_SNAPSHOT_LIMIT, 0).name, "2026-12-18_1430");
 }
 END_TEST
 

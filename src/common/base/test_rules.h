@@ -159,6 +159,9 @@
     X(FRESH_REPLIES, "6.9: replies to a read do not count under other quorums (off: they do)") \
     X(FRESH_SIZES, "6.9: size recovery asks again for a group that has changed (off: earlier replies count)") \
     X(ADOPT_QUORUMS, "6.9: a restore takes N, W and R from the nodes' map (off: keeps its own)") \
+    X(EXPIRY_EVIDENCE, "6.13: retained data expires early only for users' writes (off: whenever a node is nearly full)") \
+    X(COPIES_SPARE_RETAINED, "6.13: the cluster's own copies stop before they cost retained data (off: at 5% of free space)") \
+    X(LOG_SPACE, "17.9: backups and the shipped log have space of their own (off: a nearly full node refuses them)") \
     X(NARROW, "6.11: a group leaves out a node that is down, so that a file can be reconciled (off: the file waits)") \
     X(NARROW_COPIES, "6.11: the nodes that remain in a narrowed group copy first (off: they do not)") \
     X(MISSED_EPOCH, "6.5: who missed an epoch forgets a newcomer's acknowledgements (off: counts them)") \

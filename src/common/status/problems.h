@@ -18,6 +18,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
 #define CURE_NODE_DISK "delete files, add storage nodes or install a larger disk"
+#define CURE_EMPTY_TRASH "empty the trash with `tercet trash empty MOUNT`"
+#define CURE_RESERVE "free up space on the filesystem that holds its data directory, and check that it can write to `ballast` there"
 #define CURE_OUTDATED "stop all metadata servers but one, leave the storage nodes running, and run `tercet recover` on the remaining one"
 #define CURE_SNAPSHOTS "`tercet snapshot list --all` shows them all, and `tercet snapshot policy` limits them"
 
@@ -42,12 +44,14 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_METADATA_LOADING, "metadata_loading", CLUSTER, ERROR, \
       "wait for `tercet meta load FILE` to finish, or run it again if it was interrupted") \
     P(PROBLEM_METADATA_FULL, "metadata_full", CLUSTER, ERROR, \
-      "free up space on those disks; deleting files in Tercet helps if storage nodes share the disks") \
+      "free up space on those disks; deleting files in Tercet and emptying the trash helps if storage nodes share the disks") \
     P(PROBLEM_METADATA_OUTDATED, "metadata_outdated", CLUSTER, ERROR, CURE_OUTDATED) \
     P(PROBLEM_METADATA_UNVERIFIED, "metadata_unverified", CLUSTER, ERROR, \
       "start the storage nodes; without them, the leader resumes 30 seconds after its election") \
     P(PROBLEM_BACKUP_STALE, "backup_stale", CLUSTER, WARNING, \
       "start the storage nodes or free up space on them, and then run `tercet meta backup`") \
+    P(PROBLEM_LOG_STALE, "log_stale", CLUSTER, WARNING, \
+      "start the storage nodes, check their logs or free up space on their disks, and then run `tercet meta backup`") \
     P(PROBLEM_RESTORE_PENDING, "restore_pending", CLUSTER, WARNING, \
       "list the files with `tercet salvage`, check them, and then run `tercet salvage --accept`. Until then, the trash does not expire, " \
       "and deleting a file from before the restore frees no space") \
@@ -69,6 +73,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_SERVER_QUARANTINE, "server_quarantine", META, INFO, NULL) \
     P(PROBLEM_SERVER_FULL, "server_full", META, WARNING, CURE_SERVER_DISK) \
     P(PROBLEM_SERVER_NEARLY_FULL, "server_nearly_full", META, WARNING, CURE_SERVER_DISK) \
+    P(PROBLEM_SERVER_RESERVE_SPENT, "server_reserve_spent", META, WARNING, CURE_RESERVE) \
     P(PROBLEM_SERVER_LAGGING, "server_lagging", META, WARNING, \
       "it should catch up automatically; if it does not, check its log, disk and network") \
     P(PROBLEM_SERVER_REBUILDING, "server_rebuilding", META, WARNING, \
@@ -95,6 +100,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node N`") \
     P(PROBLEM_NODE_FULL, "node_full", STORAGE, ERROR, CURE_NODE_DISK) \
     P(PROBLEM_NODE_NEARLY_FULL, "node_nearly_full", STORAGE, WARNING, CURE_NODE_DISK) \
+    P(PROBLEM_NODE_RESERVE_SPENT, "node_reserve_spent", STORAGE, WARNING, CURE_RESERVE) \
+    P(PROBLEM_SCRUB_OVERDUE, "scrub_overdue", STORAGE, WARNING, \
+      "run `tercet scrub node N`; if that is slow, raise the rate in the [scrub] section of the configuration") \
     P(PROBLEM_NODE_CATCHING_UP, "node_catching_up", STORAGE, WARNING, "no action is needed; it catches up automatically") \
     P(PROBLEM_NODE_MAINTENANCE, "node_maintenance", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_DRAINING, "node_draining", STORAGE, INFO, NULL) \
@@ -113,6 +121,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_PGS_INCOMPLETE, "pgs_incomplete", CLUSTER, WARNING, \
       "the missing replicas are rebuilt automatically once there is space for them") \
     P(PROBLEM_PGS_MOVING, "pgs_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
+    P(PROBLEM_REBUILD_PAUSED, "rebuild_paused", STORAGE, WARNING, NULL) \
+    P(PROBLEM_EXPIRED_EARLY, "expired_early", CLUSTER, WARNING, NULL) \
     P(PROBLEM_REPLICATION_LOW, "replication_low", CLUSTER, INFO, "keep three replicas with `tercet replicas 3`") \
     P(PROBLEM_REPLICATION_CHANGING, "replication_changing", CLUSTER, INFO, "follow the progress with `tercet replicas --wait`") \
     P(PROBLEM_REPLICATION_BLOCKED, "replication_blocked", STORAGE, WARNING, \

@@ -151,10 +151,17 @@ STATUS_DECLARE(status_snapshots, STATUS_SNAPSHOTS)
 
 #define STATUS_BACKUP(F) \
     F(ALWAYS, u64, interval_s) F(ALWAYS, u64, copies) F(ALWAYS, u64, wanted) F(ALWAYS, flag, current) F(ALWAYS, flag, running) \
-    F(ALWAYS, flag, stale) F(ALWAYS, u64, log_copies) \
+    F(ALWAYS, flag, stale) F(ALWAYS, u64, log_copies) F(ALWAYS, flag, log_stale) \
     F(OPTIONAL, u64, time) F(OPTIONAL, u64, age_s) F(OPTIONAL, u64, bytes) F(OPTIONAL, u64, index) F(OPTIONAL, text, error) \
     F(ALWAYS, list, problems, status_problem)
 STATUS_DECLARE(status_backup, STATUS_BACKUP)
+
+#define STATUS_EARLY_EXPIRY(F) F(ALWAYS, text, cause) F(ALWAYS, u64, time)
+STATUS_DECLARE(status_early_expiry, STATUS_EARLY_EXPIRY)
+
+#define STATUS_PROTECTION(F) \
+    F(ALWAYS, flag, paused) F(ALWAYS, list, expired_early, status_early_expiry) F(ALWAYS, list, problems, status_problem)
+STATUS_DECLARE(status_protection, STATUS_PROTECTION)
 
 #define RESTORE_STATES(W) W(RESTORE_COMPARING, "comparing") W(RESTORE_WAITING, "waiting")
 STATUS_ENUM(restore_state, RESTORE_UNKNOWN, RESTORE_STATES)
@@ -240,7 +247,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(ALWAYS, u64, log_bytes) \
     F(OPTIONAL, text, trouble) F(OPTIONAL, text, trouble_cure) F(OPTIONAL, flag, loading) F(ALWAYS, object, check, status_check) \
     F(OPTIONAL, u64, aside_bytes) F(OPTIONAL, text, aside) F(OPTIONAL, text, aside_why) \
-    F(OPTIONAL, flag, wrong_cluster) F(OPTIONAL, flag, full) F(OPTIONAL, u64, disk_free) \
+    F(OPTIONAL, flag, wrong_cluster) F(OPTIONAL, flag, full) F(OPTIONAL, u64, disk_free) F(OPTIONAL, flag, reserve_spent) \
     /* The cluster's settings. */ \
     F(LEADER, text, name) F(LEADER, u32, n) F(LEADER, u32, w) F(LEADER, u32, r) F(LEADER, u64, pg_count) \
     F(LEADER, u32, level) F(OPTIONAL, u32, level_available) F(LEADER, state, names, metadata_mode) \
@@ -257,6 +264,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \
     F(SERVING, list, silent_sessions, status_silent_session) F(SERVING, texts, fenced_clients) \
     F(SERVING, object, snapshots, status_snapshots) F(SERVING, object, backup, status_backup) F(OPTIONAL, object, salvage, status_salvage) \
+    F(OPTIONAL, object, protection, status_protection) \
     F(SERVING, u64, unclean) F(SERVING, u64, orphans) F(SERVING, u64, sessions) F(SERVING, list, client_versions, status_client_build) \
     F(SERVING, u64, leases) F(LEADER, object, counters, status_counters) \
     /* Only on request (enum status_what). */ \

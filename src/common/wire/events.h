@@ -33,7 +33,19 @@ enum event_topic {
     EVENT_BACKUP = 13,
     EVENT_CLIENT = 14,
     EVENT_COMMAND = 15,      /* An administrator's command; the subject is the ID of the client key that was used, or 0. */
+    EVENT_EXPIRY = 16,       /* Retained data expired early; the subject is an enum early_cause, and the state a log index. */
     EVENT_TOPICS,
+};
+
+/* What expired before its retention had ended, and why. These numbers are stored. */
+enum early_cause {
+    EARLY_TRASH_SPACE = 1,
+    EARLY_TRASH_METADATA = 2,
+    EARLY_TRASH_LIMIT = 3,
+    EARLY_SNAPSHOT_SPACE = 4,
+    EARLY_SNAPSHOT_LIMIT = 5,
+    EARLY_VERSION_LIMIT = 6,
+    EARLY_CAUSES,
 };
 
 enum event_severity { EVENT_INFO, EVENT_WARNING, EVENT_ERROR };

@@ -82,5 +82,6 @@ WIRE_DECLARE(snapshot_survey_res, SNAPSHOT_SURVEY_RES)
  */
 #define CMD_SCHEDULE_BODY(F, S, L)                                                             \
     F(u64, dir, 1, true)                                                                       \
-    F(u32, drop, 2, false) /* the number of the snapshot to delete */
+    F(u32, drop, 2, false) /* the number of the snapshot to delete */ \
+    F(u32, node, 12, false) /* the storage node whose space is needed */
 WIRE_DECLARE(cmd_schedule, CMD_SCHEDULE_BODY)

@@ -1382,8 +1382,18 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \
-    S(shipped_log, log, 61, false)
+    S(shipped_log, log, 61, false)                                                             \
+    F(u64, debt, 71, false) /* the shortage that users' writes have caused (PROTOCOL 6.13) */  \
+    F(u64, shortfall, 72, false) /* of a node that refuses writes: what it needs freed */      \
+    F(u32, notes, 73, false) /* enum store_notes */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
+
+enum store_notes {
+    STORE_WRITE_WAITS = 1 << 0,     /* It has just refused a client's write for lack of space. */
+    STORE_NO_BACKUP_SPACE = 1 << 1, /* It would refuse a metadata backup. */
+    STORE_SCRUB_OVERDUE = 1 << 2,
+    STORE_RESERVE_SPENT = 1 << 3,   /* It has not been able to reserve space for a while. */
+};
 
 enum store_flags {
     STORE_FULL = 1 << 0,
@@ -1411,7 +1421,9 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(boolean, unknown, 4, false) /* register again */                                         \
     F(u32, sharing, 5, false)     /* stores that live on the same disk, itself counted; 0: not known */ \
     F(u64, clock, 6, false)       /* of most members, ns since 1970, as it is; `time` never falls. 0: not known */ \
-    F(u32, beat_ms, 20, false)    /* the interval for further heartbeats; 0: the node's default */
+    F(u32, beat_ms, 20, false)    /* the interval for further heartbeats; 0: the node's default */ \
+    F(boolean, retains, 30, false) /* a shortage could cost trash or scheduled snapshots */    \
+    F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \
@@ -1705,7 +1717,11 @@ WIRE_DECLARE(cmd_gc_trim, CMD_GC_TRIM_BODY)
 #define CMD_MEMBERS_BODY(F, S, L) L(member_info, members, 1, true)
 WIRE_DECLARE(cmd_members, CMD_MEMBERS_BODY)
 
-#define CMD_TRASH_BODY(F, S, L) F(u64s, rows, 1, true) /* until, id, until, id, ... */
+#define CMD_TRASH_BODY(F, S, L)                                                                \
+    F(u64s, rows, 1, true)  /* until, id, until, id, ... */                                    \
+    F(u32, early, 11, false) /* so many pairs at the end have not expired yet ... */           \
+    F(u32, cause, 12, false) /* ... and go for this enum early_cause ... */                    \
+    F(u32, node, 13, false)  /* ... which may concern this storage node */
 WIRE_DECLARE(cmd_trash, CMD_TRASH_BODY)
 #define SNAPSHOT_SWEEP_ROWS 1000u /* an entry */
 #define CMD_SNAPSHOT_SWEEP_BODY(F, S, L) F(u32, k, 1, true)

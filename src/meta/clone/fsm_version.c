@@ -13,6 +13,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "meta/events/early_expiry.h"
+
 #define LINK_DIRS_MAX 64u /* directories of a hard-linked file whose retention is compared */
 
 static void version_lost(struct fsm *f, const struct inode *in, enum fsm_refusal why)
@@ -87,6 +89,7 @@ static void version_drop(struct fsm *f, const struct state_version *v)
     if (trash_get(f, v->dir, v->id, &row, &t) == 0)
         old = fsm_inode_get(f, t.ino);
     if (old && old->trash.names && old->base.state == v->state) { /* the row does not show a drop earlier in this entry */
+        early_expiry_note(f, (struct early_expiry){.cause = EARLY_VERSION_LIMIT, .count = 1, .bytes = t.bytes});
         trash_drop_entry(f, &t);
         base_drop(f, old);
     }

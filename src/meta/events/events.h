@@ -9,6 +9,7 @@
  *   server_events.c    queues new events, limits their rate, and lists them for STATUS
  *   server_observe.c   turns changes of state into events
  *   server_commands.c  turns operators' commands into events
+ *   *_early_expiry.c   note and report retained data that has expired early (early_expiry.h)
  */
 #pragma once
 
@@ -37,6 +38,9 @@ void events_tick(struct meta_server *s);
 void events_request(struct meta_server *s, const struct request *q);
 /* Adds the stored events and this server's queued ones to a status document. */
 void events_status(struct meta_server *s, struct meta_status *d);
+
+/* Adds the last early expiry of each cause to `protection`, and the recent ones to the problems. */
+void early_expiry_status(struct meta_server *s, struct meta_status *d);
 
 /* Records something that happened. */
 TC_PRINTF(4, 5) void event_add(struct meta_server *s, struct event_source from, enum event_severity severity, const char *fmt, ...);

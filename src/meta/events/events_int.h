@@ -33,6 +33,8 @@ struct events_server {
     bool followed; /* This process has followed a leader, or started without the cluster's state. */
     uint64_t leaderless_since; /* 0: a leader is known */
 
+    uint64_t expiry_at[EARLY_CAUSES]; /* server_early_expiry.c: no event of that cause is recorded before this time */
+
     /* server_commands.c */
     struct pending_command commands[COMMANDS_MAX];
     unsigned n_commands, next_command; /* the number of slots in use, and the slot to use next */
@@ -40,5 +42,8 @@ struct events_server {
 
 /* The state that the newest event of the source reported. */
 uint64_t event_state(struct meta_server *s, struct event_source from);
+/* The time of that event; 0 if there is none. */
+uint64_t event_time(struct meta_server *s, struct event_source from);
+void early_expiry_observe(struct meta_server *s);
 /* Compares the current state of the server and the cluster with the newest events, and records the differences. */
 void events_observe(struct meta_server *s);

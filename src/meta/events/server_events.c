@@ -44,6 +44,7 @@ static const struct topic {
     [EVENT_BACKUP] = {"backup", SUBJECT_CLUSTER, false, 10, 300},
     [EVENT_CLIENT] = {"client", SUBJECT_CLUSTER, true, 50, 60},
     [EVENT_COMMAND] = {"command", SUBJECT_CLUSTER, true, 200, 10},
+    [EVENT_EXPIRY] = {"expiry", SUBJECT_CLUSTER, false, 200, 10},
 };
 
 struct source {
@@ -111,6 +112,11 @@ static struct source *source_current(struct meta_server *s, struct event_source 
 uint64_t event_state(struct meta_server *s, struct event_source from)
 {
     return source_current(s, from)->state;
+}
+
+uint64_t event_time(struct meta_server *s, struct event_source from)
+{
+    return source_current(s, from)->time;
 }
 
 /* ---- the queue ---- */

@@ -211,6 +211,7 @@ void events_observe(struct meta_server *s)
     observe_servers(s, &r, now);
     observe_nodes(s, now);
     observe_movement(s);
+    early_expiry_observe(s);
 }
 
 void event_client(struct meta_server *s, uint64_t session, const char *what)

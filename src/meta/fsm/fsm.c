@@ -68,6 +68,7 @@ struct fsm *fsm_close(struct fsm *f)
     trash_close(f);
     wire_arena_fini(&f->arena);
     kv_batch_free(f->batch);
+    free(f->early);
     free(f);
     return NULL;
 }

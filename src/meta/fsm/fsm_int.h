@@ -286,6 +286,8 @@ struct fsm {
     void *name_watcher_arg;
     uint64_t cookie_mask; /* tests make cookies collide; else 0 */
 
+    struct early_ring *early; /* recent notes, which are not replicated (events/early_expiry.h) */
+
     /* the entry being applied */
     uint64_t index, term;
     uint64_t now;

@@ -36,12 +36,14 @@ void backup_send_free(struct backup_send *b); /* accepts NULL */
 /* ---- server_log_shipping.c: the log between backups ---- */
 
 struct shipping_state {
-    uint32_t targets;  /* that are up and take the log */
+    uint32_t able;     /* targets that are up and whose release takes the log */
+    uint32_t targets;  /* of those: they have a log, or space for the backup that it needs */
     uint32_t complete; /* of those: their log continues their backup without a gap */
     uint32_t current;  /* of those: they lack at most the last few seconds */
     bool too_long;     /* A backup would be smaller than the log. */
 };
 
+bool store_refuses_backups(const struct meta_store *h); /* for lack of space */
 void shipping_tick(struct meta_server *s, const struct backup_targets *targets);
 void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *head, struct slice body);
 struct shipping_state shipping_state(struct meta_server *s, const struct backup_targets *targets);

@@ -26,6 +26,8 @@
 #define PAUSE_NS (10 * NS_PER_S)        /* after a backup that succeeded */
 #define RETRY_NS (300 * NS_PER_S)       /* after one that did not */
 #define OVERDUE_NS (600 * NS_PER_S)     /* A backup that is due may take this long before the status warns. */
+#define LOG_AT_RISK_NS (10 * NS_PER_S)  /* The status warns if the log has had fewer than two current copies for this long ... */
+#define LOG_SHORT_NS (START_DELAY_NS + OVERDUE_NS) /* ... or has lacked any for longer than a backup may take to bridge a gap. */
 #define SMALL_BYTES (UINT64_C(32) << 20) /* A backup of this size takes a second. */
 #define ANSWERS 64U                     /* Each request polls for its answer, and is carried out again if that is gone. */
 
@@ -42,6 +44,7 @@ struct backups {
     struct backup_targets targets; /* of the log, as chosen at `chosen_at` */
     uint64_t chosen_at;
     uint64_t bridge_at; /* A gap in the log causes no backup before this, because the last attempt fell short. */
+    uint64_t at_risk_since, short_since; /* The log has had fewer than two current copies, or fewer than its targets; 0: it has not. */
     uint64_t look_at;
     uint64_t due_since; /* 0: no backup is due */
     uint64_t refill_at; /* An unchanged state is sent at most once per interval, even if a node keeps refusing it. */
@@ -122,7 +125,8 @@ static uint64_t target_cost(struct meta_server *s, const struct fsm_store *st, c
         host |= endpoint_same_host(st->endpoint, other->endpoint);
         zone |= st->zone[0] && strcmp(st->zone, other->zone) == 0;
     }
-    tight = h->free < store_tight_below(h->capacity);
+    /* A node that holds a backup has reserved space for the next. */
+    tight = store_refuses_backups(h) ? 2 : !h->backup.index && h->free < store_tight_below(h->capacity);
     return tight << 34 | host << 33 | zone << 32 | st->node; /* The node number keeps the choice stable. */
 }
 
@@ -165,7 +169,7 @@ static void targets_drop_holders(struct meta_server *s, struct backup_targets *t
 static void error_set(struct backups *b, const struct backup_target *t)
 {
     if (t->status == -TC_E_NOSPC)
-        snprintf(b->error, sizeof b->error, "storage node %u is nearly full", t->node);
+        snprintf(b->error, sizeof b->error, "storage node %u has no space for it", t->node);
     else if (t->status == -TC_E_DEADLINE)
         snprintf(b->error, sizeof b->error, "storage node %u stopped responding", t->node);
     else
@@ -244,13 +248,26 @@ void backups_watch_keys(struct meta_server *s)
     s->keys_changed.at = (struct backup_info){.term = fsm_applied_term(s->fsm), .index = fsm_applied(s->fsm)};
 }
 
+static uint64_t true_since(bool condition, uint64_t since, uint64_t now)
+{
+    if (!condition)
+        return 0;
+    return since ? since : now;
+}
+
 static void log_tick(struct meta_server *s, struct backups *b)
 {
-    if (!b->targets.n || env_now(s->env) - b->chosen_at >= LOOK_NS) {
+    uint64_t now = env_now(s->env);
+    struct shipping_state log;
+
+    if (!b->targets.n || now - b->chosen_at >= LOOK_NS) {
         b->targets = targets_choose(s, backups_wanted(s));
-        b->chosen_at = env_now(s->env);
+        b->chosen_at = now;
     }
     shipping_tick(s, &b->targets);
+    log = shipping_state(s, &b->targets);
+    b->at_risk_since = true_since(log.current < MIN(log.able, 2U), b->at_risk_since, now);
+    b->short_since = true_since(log.current < log.able, b->short_since, now);
 }
 
 /*
@@ -384,6 +401,20 @@ static void stale_problem(struct meta_server *s, struct meta_status *d, const st
     }
 }
 
+static void log_status(struct meta_server *s, struct meta_status *d, const struct backups *b)
+{
+    struct shipping_state log = shipping_state(s, &b->targets);
+    uint64_t now = env_now(s->env);
+
+    d->backup.log_copies = log.current;
+    d->backup.log_stale = (b->at_risk_since && now - b->at_risk_since >= LOG_AT_RISK_NS) ||
+                          (b->short_since && now - b->short_since >= LOG_SHORT_NS);
+    if (d->backup.log_stale)
+        problem_add(d, PROBLEM_LOG_STALE, 0, "recent changes %s be lost with the metadata servers' disks: the metadata log is up to date "
+                    "on %u of %u storage nodes%s%s", log.current ? "could" : "would", log.current, log.able,
+                    b->error[0] ? ", and the last backup fell short: " : "", b->error);
+}
+
 void backups_status(struct meta_server *s, struct meta_status *d)
 {
     const struct backups *b = backups_of(s);
@@ -393,7 +424,7 @@ void backups_status(struct meta_server *s, struct meta_status *d)
 
     *o = (struct status_backup){.interval_s = s->cfg.backup_interval_ns / NS_PER_S, .copies = all.copies, .wanted = all.wanted,
                                 .current = all.current, .running = b->send != NULL, .stale = is_stale(s, b, &all),
-                                .log_copies = shipping_state(s, &b->targets).current, .error = b->error};
+                                .error = b->error};
     if (all.copies) {
         STATUS_SET(o, time, all.newest.time);
         STATUS_SET(o, age_s, all.age / NS_PER_S);
@@ -402,5 +433,6 @@ void backups_status(struct meta_server *s, struct meta_status *d)
     }
     if (o->stale)
         stale_problem(s, d, b, &all);
+    log_status(s, d, b);
     o->problems = problems_from(&d->problems, first);
 }

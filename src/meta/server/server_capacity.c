@@ -199,14 +199,14 @@ static bool is_crowded(const struct space *space, uint32_t i)
 }
 
 /* The highest fill level among the nodes that Tercet's own data has made nearly full, or 0. */
-static double fullest_node(const struct space *space, double trash)
+static double fullest_node(struct meta_server *s, const struct space *space, double trash)
 {
     double most = 0;
 
     for (uint32_t i = 0; i < space->n_stores; i++) {
         const struct space_node *node = &space->nodes[i];
 
-        if (space->stores[i].role == PLACEMENT_FULL && !is_crowded(space, i))
+        if (space->stores[i].role == PLACEMENT_FULL && store_find_health(s, space->stores[i].store)->filled && !is_crowded(space, i))
             most = fmax(most, ((double)node->used * space->cost - trash * node->held) / (double)space->stores[i].capacity);
     }
     return most;
@@ -223,7 +223,7 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
     live = fmax((double)o->stored - trash, 0);
     fill = live / (double)o->usable;
     if (!moving) {
-        fullest = fullest_node(space, trash);
+        fullest = fullest_node(s, space, trash);
         fill = fmax(fmax(fill, fullest), live / (double)(o->stored + space->available + 1));
     }
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));

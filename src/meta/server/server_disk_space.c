@@ -16,7 +16,7 @@
  */
 #include "meta/server/server_internal.h"
 
-#include "common/store/space_reserve.h"
+#include "common/store/space_marks.h"
 
 #define LARGE (UINT64_C(16) << 30) /* With more free space than this, the disk cannot fill up between two slow checks. */
 #define LOOK_NS (5 * NS_PER_S)
@@ -28,9 +28,14 @@
 static void space_run(struct env_job *j)
 {
     struct space_job *p = container_of(j, struct space_job, job);
+    struct vfs_disk d;
 
     if (vfs_space(p->vfs, p->dir, &p->total, &p->free) < 0)
         p->total = p->free = 0;
+    if (!p->checks_reserve)
+        return;
+    p->reserve_spent = space_reserve_is_spent(p->vfs, p->dir, p->total);
+    p->disk = vfs_disk(p->vfs, p->dir, &d) == 0 ? d.id : 0;
 }
 
 /* The threshold is higher for a disk that is already full, so that the state does not flap. */
@@ -52,6 +57,10 @@ static void space_done(struct env_job *j)
         s->data_total = p->total;
         s->data_free = p->free;
         s->space = NULL;
+        if (p->checks_reserve) {
+            s->data_disk = p->disk;
+            s->reserve_failed = p->reserve_spent ? s->reserve_failed + 1 : 0;
+        }
         if (full != s->full)
             LOG_WARN("meta", full ?
                      "the disk is full; new files are refused, but files can still be deleted" : "the disk has free space again",
@@ -80,6 +89,9 @@ void server_space_tick(struct meta_server *s)
     p->s = s;
     p->vfs = env_vfs(s->env);
     p->dir = tc_strdup(s->dir);
+    p->checks_reserve = p->vfs->ops->make_room && (!s->reserve_at || now - s->reserve_at >= RESERVE_CHECK_NS);
+    if (p->checks_reserve)
+        s->reserve_at = now;
     p->job.run = space_run;
     p->job.done = space_done;
     s->space = p;
@@ -111,7 +123,7 @@ static bool xattr_fits(struct meta_server *s, const struct setxattr_req *x)
     return fits;
 }
 
-bool full_disk_refuses(struct meta_server *s, const struct request *q)
+static bool is_refused(struct meta_server *s, const struct request *q)
 {
     const struct make_req *m = q->msg;
     uint32_t other, mode;
@@ -123,6 +135,14 @@ bool full_disk_refuses(struct meta_server *s, const struct request *q)
         return !xattr_fits(s, q->msg);
     /* Creating a name that exists needs no space: it either succeeds or fails with EXIST. */
     return q->type != MSG_MAKE || fsm_dentry(s->fsm, m->parent, m->name, &ino, &mode) == -TC_E_NOENT;
+}
+
+bool full_disk_refuses(struct meta_server *s, const struct request *q)
+{
+    if (!is_refused(s, q))
+        return false;
+    s->lead->shortage.refused_at = env_now(s->env);
+    return true;
 }
 
 /*

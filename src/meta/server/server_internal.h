@@ -61,6 +61,7 @@
 #define OPS_RESERVED 4096    /* beside them, for what a recall needs: commits, and the leader's own */
 #define OP_WAITERS 4         /* copies of one request that get an answer */
 #define REAP_BATCH 256
+#define GC_BATCH 256u        /* trims in the reply to one heartbeat */
 #define RECALL_BATCH 512     /* items in one message */
 #define MSG_STRUCT_MAX 1024  /* the largest struct of a request */
 #define READDIR_BYTES_MAX (512u << 10)
@@ -194,6 +195,13 @@ struct lead {
         uint64_t available, writable;
         bool current; /* No heartbeat has arrived since these two were calculated. */
     } space; /* server_capacity.c */
+    struct {
+        uint64_t looked_at, weighed_at, names; /* The trash had so many entries when it was last weighed. */
+        uint64_t refused_at;                   /* A metadata operation was last refused for lack of space. */
+        uint64_t reclaims_until;
+        bool nothing_retained; /* A shortage could cost neither trash nor scheduled snapshots. */
+        bool writes_fail;      /* Some placement group lacks a write quorum that has space. */
+    } shortage; /* server_shortage.c */
     struct proposal node_admin;
     struct proposal evict;         /* server_clients.c */
     struct proposal settings;      /* server_settings.c */
@@ -262,6 +270,10 @@ struct meta_store {
     } reach; /* server_reachability.c */
     bool down, serving;
     bool filled; /* it is too short of space to take more groups */
+    bool sparing; /* it takes no more groups, because that could cost retained data (server_shortage.c) */
+    uint64_t debt, shortfall; /* as in its last heartbeat, like the notes */
+    uint32_t notes;
+    uint64_t needs_after; /* 1 + the last trim that was pending when users came to need space on it; 0: they need none */
     bool was_full; /* it is full, or has not caught up since */
     uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */
@@ -301,6 +313,8 @@ struct space_job {
     struct vfs *vfs;
     char *dir;
     uint64_t total, free;
+    uint64_t disk;
+    bool checks_reserve, reserve_spent;
 };
 
 struct checkpoint_waiter {
@@ -419,6 +433,9 @@ struct meta_server {
     /* format */
     bool formatting, checkpoint_soon;
     uint64_t data_total, data_free; /* of the data directory's disk, as measured last */
+    uint64_t data_disk;      /* identifies that disk as in store_beat_req; 0: not known */
+    uint64_t reserve_at;     /* when its reserved space was last checked ... */
+    unsigned reserve_failed; /* ... and in how many consecutive checks it was missing */
     struct space_job *space; /* running */
     uint64_t space_at;
     bool full;            /* server_disk_space.c */
@@ -633,8 +650,8 @@ bool store_up(struct meta_server *s, uint64_t id);
 struct net_port *store_port(struct meta_server *s, uint64_t id);
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
-uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node that is nearly full; 0: none is */
-uint64_t stores_lack(struct meta_server *s); /* what is to be removed, for the fullest of these to have some room again; 0: nothing */
+uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node below store_relieved_at(); 0: there is none */
+bool store_holds_groups(struct meta_server *s, uint64_t store);
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
 bool stores_space_is_settled(struct meta_server *s); /* The reported free space reflects all writes and deletions. */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);

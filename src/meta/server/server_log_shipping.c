@@ -10,7 +10,7 @@
  */
 #include "meta/server/server_backup.h"
 
-#include "common/store/space_reserve.h"
+#include "common/store/space_marks.h"
 #include "common/store/shipped_log.h"
 
 #define EVERY_NS NS_PER_S              /* An entry waits this long for others, so that a node syncs at most once a second. */
@@ -19,7 +19,6 @@
 #define LATE_NS (5 * NS_PER_S)         /* A node that lacks an entry for this long is not counted as current. */
 #define BATCH_BYTES (UINT64_C(1) << 20)
 #define BATCH_ENTRIES 2048U            /* This many do not wait, because the Raft log keeps only a few times as many. */
-#define LOG_BYTES_MIN (UINT64_C(64) << 20) /* A log below this size never causes a backup. */
 
 /* Whether @at is of this cluster's history since its last restore. */
 static bool is_current(struct meta_server *s, const struct backup_info *at)
@@ -148,6 +147,11 @@ void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct
         h->shipping.owed_since = 0;
 }
 
+bool store_refuses_backups(const struct meta_store *h)
+{
+    return h->level < LEVEL_EVIDENCE ? h->free < store_tight_below(h->capacity) : (h->notes & STORE_NO_BACKUP_SPACE) != 0;
+}
+
 struct shipping_state shipping_state(struct meta_server *s, const struct backup_targets *targets)
 {
     struct shipping_state state = {0};
@@ -156,13 +160,14 @@ struct shipping_state shipping_state(struct meta_server *s, const struct backup_
         const struct meta_store *h = target_at(s, targets, i);
         bool complete = h && is_complete(s, h);
 
-        if (!h || (!complete && h->free < store_tight_below(h->capacity))) /* It would refuse the backup that it needs. */
+        state.able += h != NULL;
+        if (!h || (!complete && store_refuses_backups(h)))
             continue;
         state.targets++;
         state.complete += complete;
         state.current += complete && (!h->shipping.owed_since || env_now(s->env) - h->shipping.owed_since < LATE_NS);
-        state.too_long = state.too_long ||
-                         (backup_is_newer(&h->log.last, &h->backup) && h->log.bytes > MAX(LOG_BYTES_MIN, 2 * h->backup.bytes));
+        state.too_long = state.too_long || (backup_is_newer(&h->log.last, &h->backup) &&
+                                            h->log.bytes > MAX(store_short_log_bytes(h->capacity), 2 * h->backup.bytes));
     }
     return state;
 }

@@ -244,7 +244,7 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
         return PLACEMENT_KEEP;
     if (h->level < LEVEL_REPLICATION && fsm_unconverted(s->fsm)) /* It rejects the map (PROTOCOL 6.9). */
         return PLACEMENT_KEEP;
-    return h->filled ? PLACEMENT_FULL : PLACEMENT_LIVE;
+    return h->filled || h->sparing ? PLACEMENT_FULL : PLACEMENT_LIVE;
 }
 
 void placement_describe(struct meta_server *s, const struct fsm_store *st, struct placement_store *ret)

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <sodium.h>
 
+#include "common/store/space_marks.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_history.h"
 
@@ -184,6 +185,7 @@ static void own_status(struct meta_server *s, const struct replica_status *r, st
         .term = r->term, .leader = r->leader, .leader_endpoint = replica_endpoint(s->replica, r->leader), .installing = r->installing,
         .first = r->first, .last = r->last, .commit = r->commit, .applied = s->fsm ? fsm_applied(s->fsm) : 0,
         .checkpoint = s->checkpoint_index, .log_bytes = r->log_bytes, .wrong_cluster = r->wrong_cluster, .full = s->full,
+        .reserve_spent = s->reserve_failed >= RESERVE_CHECKS_FAILED,
     };
     clock_status(s, d);
     add_identity(s, d, r);

@@ -14,6 +14,7 @@
 #include "meta/server/server_capacity.h"
 #include "meta/server/server_replication.h"
 #include "meta/server/server_salvage.h"
+#include "meta/server/server_shortage.h"
 
 #define ORPHANS_COUNTED 256
 
@@ -292,6 +293,7 @@ static void add_features(struct meta_server *s, struct meta_status *d)
     d->unclean = MAX(s->lead->unclean_count, s->lead->unclean_seen) + add_silent(s, d);
     fenced_status(s, d);
     backups_status(s, d);
+    protection_status(s, d);
     survey_status(s, d);
     salvage_status(s, d);
     client_versions_status(s, d);

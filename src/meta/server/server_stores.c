@@ -7,13 +7,13 @@
 #include "meta/server/server_salvage.h"
 
 #include "common/base/test_rules.h"
-#include "common/store/space_reserve.h"
+#include "common/store/space_marks.h"
 #include "common/wire/rpc.h"
 #include "meta/server/server_backup.h"
+#include "meta/server/server_shortage.h"
 
 /* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */
 #define RELIEVED_DIVISOR 16u
-#define GC_BATCH 256u
 #define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
 #define SPACE_SETTLES_NS (4 * NS_PER_S) /* for a storage node to merge its journal, delete files and measure its disk */
 #define FIND_LEADER_MS 1600 /* besides the heartbeat interval: for a storage node to try two dead servers before the new leader */
@@ -341,6 +341,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     (void)machine_name_take(h->machine, req->machine);
     h->gc_done = req->gc_done;
     h->down = false;
+    shortage_beat(s, h, req, &res);
     store_served(s, h, st);
     reachability_probe(s, h, st);
     if (req->ready.n) {
@@ -360,7 +361,7 @@ void store_beat(struct meta_server *s, const struct request *q)
 
 /* ---- gc ---- */
 
-static bool holds_groups(struct meta_server *s, uint64_t store)
+bool store_holds_groups(struct meta_server *s, uint64_t store)
 {
     const struct map_pg *pg;
 
@@ -389,7 +390,7 @@ static void gc_tick(struct meta_server *s)
         const struct meta_store *h = store_find_health(s, st[i].store);
         uint64_t done = h && h->heard_at ? h->gc_done : st[i].gc_cursor;
 
-        if (st[i].state == STORE_REPLACED || (!store_up(s, st[i].store) && !holds_groups(s, st[i].store)))
+        if (st[i].state == STORE_REPLACED || (!store_up(s, st[i].store) && !store_holds_groups(s, st[i].store)))
             continue;
         upto = TC_RULE(GC_ALL) || upto == UINT64_MAX ? MIN(upto, done) : MAX(upto, done);
         if (cmd.cursors.n < ARRAY_SIZE(cursors))
@@ -420,6 +421,7 @@ void stores_tick(struct meta_server *s)
             placement_soon(s);
         }
     }
+    shortage_tick(s);
     placement_tick(s);
     if (now - s->stores_swept >= s->cfg.sweep_ms * NS_PER_MS) {
         s->stores_swept = now;
@@ -449,26 +451,10 @@ uint64_t stores_tight_capacity(struct meta_server *s)
     uint64_t least = 0;
 
     for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
-        if (is_tight(s, h) && (!least || h->capacity < least))
+        if (h->free < store_relieved_at(h->capacity) && store_up(s, h->id) && (!least || h->capacity < least))
             least = h->capacity;
     }
     return least;
-}
-
-uint64_t stores_lack(struct meta_server *s)
-{
-    struct meta_store *h, *tmp;
-    uint64_t most = 0, first, last;
-
-    fsm_gc_range(s->fsm, &first, &last);
-    HASH_ITER(hh, s->stores, h, tmp)
-    {
-        bool behind = first <= last && MAX(h->gc_done + 1, first) + GC_BATCH <= last; /* it was away: much is still to go there */
-
-        if (is_tight(s, h) && !behind && holds_groups(s, h->id))
-            most = MAX(most, store_tight_below(h->capacity) / 2 * 3 - h->free);
-    }
-    return most;
 }
 
 bool stores_space_is_settled(struct meta_server *s)

@@ -7,11 +7,13 @@
  * Time is divided into hours, days, weeks and months of UTC. A snapshot is due when a new period has begun since the last one was taken, so
  * a week of downtime leads to one snapshot and not 168. Each period is represented by its first snapshot, and the schedule says how many of
  * the newest periods of each kind are retained. Old snapshots expire only when a new one is due, never through the passage of time alone.
- * The oldest scheduled snapshot is deleted early if the limit on snapshots is reached, or if the leader finds that disk space is short.
+ * The oldest scheduled snapshot is deleted early if the limit on snapshots is reached, or if users' writes need its disk space.
  */
 #include "meta/snapshot/snapshot_int.h"
 
 #include <stdio.h>
+
+#include "meta/events/early_expiry.h"
 
 #define SCHEDULES_MAX 1024u
 #define ENDED_MAX 64u /* snapshots that one entry deletes; the rest follow with the next one */
@@ -278,12 +280,15 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
     return 0;
 }
 
-static int drop(struct fsm *f, const struct cmd_schedule *cmd)
+static int drop(struct fsm *f, const struct cmd_schedule *cmd, enum early_cause cause)
 {
     struct snapshot *s = snapshot_live(f, cmd->drop);
+    struct early_expiry early = {.count = 1, .dir = cmd->dir, .cause = cause, .node = cmd->node};
 
     if (!s || s->dir != cmd->dir || !s->scheduled)
         return -TC_E_NOENT;
+    memcpy(early.name, s->name, MIN((size_t)s->name_len, sizeof early.name - 1));
+    early_expiry_note(f, early);
     snapshot_end(f, s);
     return 0;
 }
@@ -301,7 +306,7 @@ static int make_room(struct fsm *f, uint64_t dir)
         return -TC_E_MLINK; /* The generation numbers are exhausted. */
     if (thin(f, dir, &coming) || f->past->n > f->snapshots)
         return 0;
-    return fsm_schedule_spare(f, &spare) ? drop(f, &spare) : -TC_E_MLINK;
+    return fsm_schedule_spare(f, &spare) ? drop(f, &spare, EARLY_SNAPSHOT_LIMIT) : -TC_E_MLINK;
 }
 
 /* If another leader has already proposed the same snapshot, it is no longer due. */
@@ -316,7 +321,7 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     int r;
 
     if (cmd->drop)
-        return drop(f, cmd);
+        return drop(f, cmd, EARLY_SNAPSHOT_SPACE);
     if (!d || !dir || next_due(&d->s) > f->now)
         return -TC_E_NOENT;
     date_of(f->now / NS_PER_S / DAY, &year, &month, &day);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Runs the snapshot schedules on the leader (PROTOCOL 13.17). It checks periodically whether a snapshot is due, and takes it in the same
- * way as a requested one, if the snapshot policy allows it. When the storage nodes run out of space and the trash has nothing left to
+ * way as a requested one, if the snapshot policy allows it. When users' writes need the space and the trash has nothing left to
  * give, it deletes the oldest scheduled snapshots early, but never a directory's newest. It also reports late or refused schedules in the
  * status, and answers requests for a directory's list of snapshots.
  *
@@ -11,11 +11,12 @@
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include "common/wire/schedule.h"
+#include "meta/server/server_shortage.h"
 
 #define LOOK_NS NS_PER_S
 #define AGAIN_NS (30 * NS_PER_S) /* before failed snapshots are tried again */
 #define LATE_NS (300 * NS_PER_S) /* The status warns about a snapshot that is this late. */
-#define LATE_CHECKED 10u         /* schedules that one status document reports at most */
+#define LATE_CHECKED 10u         /* late schedules that one status document reports at most, and as many refused ones */
 #define ROOM_NS (60 * NS_PER_S)  /* for the storage nodes to report the space that a deletion has freed */
 #define TRASH_NS (3 * NS_PER_S)  /* the same after the last of the trash was dropped */
 
@@ -49,11 +50,12 @@ static void make_due(struct meta_server *s, uint64_t now)
 static void make_room(struct meta_server *s, uint64_t now)
 {
     struct snapshots_lead *l = s->lead->snapshots;
+    struct space_need need = shortage_need(s);
     struct fsm_snapshot ended;
     struct cmd_schedule cmd;
     bool trash_first;
 
-    if (!stores_lack(s) || reap_waits(s)) {
+    if (!need.bytes || s->lead->shortage.nothing_retained || reap_waits(s)) {
         l->schedule.lacks_since = 0;
         return;
     }
@@ -64,6 +66,7 @@ static void make_room(struct meta_server *s, uint64_t now)
         return;
     if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))
         return;
+    cmd.node = need.node;
     LOG_INFO("meta", "space is low; deleting a scheduled snapshot early", "snapshot=%u", cmd.drop);
     if (internal_propose(s, CMD_SCHEDULE, &cmd_schedule_schema, &cmd, NULL, NULL) == 0)
         l->schedule.room_next = now + ROOM_NS;
@@ -95,11 +98,12 @@ static void late_problem(struct meta_server *s, struct meta_status *d, uint64_t 
 void schedule_problems(struct meta_server *s, struct meta_status *d)
 {
     uint64_t now = server_time(s), dir = 0, since;
+    unsigned late = 0, refused = 0;
 
-    for (unsigned n = 0; n < LATE_CHECKED && fsm_schedule_due(s->fsm, now, dir, &dir, &since); n++) {
+    while (late < LATE_CHECKED && fsm_schedule_due(s->fsm, now, dir, &dir, &since)) {
         int refusal = fsm_policy_check_due(s->fsm, dir, now);
 
-        if (refusal || now - since >= LATE_NS)
+        if (refusal ? refused++ < LATE_CHECKED : now - since >= LATE_NS && late++ < LATE_CHECKED)
             late_problem(s, d, dir, now - since, refusal);
     }
 }

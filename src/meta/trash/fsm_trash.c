@@ -17,6 +17,7 @@
  */
 #include "meta/trash/trash_int.h"
 
+#include "meta/events/early_expiry.h"
 #include "namespace/trash_rule.h"
 
 #define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
@@ -282,6 +283,8 @@ bool fsm_trash_holds(struct fsm *f, uint64_t dir, bool *ret_hidden)
 
 int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
 {
+    struct early_expiry early = {.cause = cmd->cause, .node = cmd->node};
+
     if (cmd->rows.n == 2 && cmd->rows.items[0] == TRASH_ABANDONED) {
         trash_dismantle_abandoned(f, cmd->rows.items[1]);
         return f->io_error;
@@ -308,12 +311,18 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
             continue;
         }
         in = dir->nlink == 0 ? fsm_inode_get(f, t.ino) : NULL;
-        if (dir->nlink == 0 && !(in && clone_tree_begun(f, in)))
+        if (dir->nlink == 0 && !(in && clone_tree_begun(f, in))) {
             row_del(f, k); /* It is part of a deleted tree, and expires with that. */
-        else
+        } else {
+            if ((cmd->rows.n - i) / 2 <= cmd->early) {
+                early.count += MAX(t.files, 1);
+                early.bytes += t.bytes;
+            }
             forget(f, dir, &t);
+        }
         kv_value_free(&v);
     }
+    early_expiry_note(f, early);
     return f->io_error;
 }
 

@@ -3,15 +3,16 @@
  * The leader's part in the trash (PROTOCOL 14). It answers requests for listings, and proposes the log entries that drop expired items.
  * Their inodes become orphans, which server_reap.c reclaims once nobody has them open.
  *
- * While a storage node or the metadata servers' disks are nearly full, or the trash has grown too large, items are also evicted before they
- * expire. The leader evicts no more than the shortage requires, in the order that fsm_trash_evict.c chooses.
+ * While users need the space (server_shortage.c), or the trash has grown too large, items are also evicted before they expire. The leader
+ * evicts no more than the shortage requires, in the order that fsm_trash_evict.c chooses.
  *
  * Nothing expires or is evicted while restored metadata awaits the operator's acceptance (server_salvage.h). This file also cleans up after
  * restores that their clients have abandoned, invalidates the clients' caches when the trash changes link counts, raises the feature level
  * that the trash needs, and reports its size in the status.
  */
+#include "common/store/space_reserve.h"
 #include "meta/fsm/fsm_salvage.h"
-#include "meta/server/server_internal.h"
+#include "meta/server/server_shortage.h"
 
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
@@ -24,6 +25,8 @@
 #define SPARE_BYTES_MAX (UINT64_C(64) << 20)
 #define SPARE_BYTES_FULL CHUNK_SIZE /* For a node that refuses writes, anything more makes a difference. */
 #define SPARE_NAMES 1000u
+#define ENTRY_BYTES 400u          /* that a trash entry and its inode take on a metadata server */
+#define GRANT_NS (60 * NS_PER_S)
 
 struct trash_lead {
     struct proposal drop;
@@ -33,6 +36,7 @@ struct trash_lead {
     uint64_t early_at;  /* when entries were last evicted */
     uint64_t going;     /* the evicted bytes that may still be on the storage nodes */
     uint64_t cursors[2]; /* fsm_shortage.cursor, for bytes and for names */
+    uint64_t names_granted, grant_at; /* entries that may still go for the metadata servers, and when more may be granted */
     bool spent;         /* space is short, and the trash has nothing more to give */
 };
 
@@ -89,15 +93,34 @@ bool trash_can_free_space(struct meta_server *s)
     return names && !s->lead->trash->spent;
 }
 
-static struct fsm_shortage shortage_of_names(struct meta_server *s)
+/*
+ * Full metadata disks cost trash entries only while users' operations are being refused, and only if the trash is large enough to end the
+ * shortage. The database frees their space slowly, so the number that this takes is granted once in a while.
+ */
+static uint64_t names_for_metadata(struct meta_server *s, uint64_t now, uint64_t names)
 {
-    uint64_t names, blocks;
+    struct trash_lead *t = s->lead->trash;
+    uint64_t reserve = space_reserve_size(s->data_total), enough = 2 * reserve;
+    uint64_t needed = MAX(enough - MIN(enough, s->data_free), reserve / 4) / ENTRY_BYTES;
     uint32_t other;
 
+    if (replica_has_room(s->replica, &other)) {
+        t->names_granted = 0;
+    } else if (shortage_refuses_metadata(s) && now >= t->grant_at && names >= needed + SPARE_NAMES) {
+        t->names_granted = needed;
+        t->grant_at = now + GRANT_NS;
+    }
+    return MIN(t->names_granted, (uint64_t)TRASH_PAIRS_MAX);
+}
+
+static struct fsm_shortage shortage_of_names(struct meta_server *s, uint64_t now, enum early_cause *ret_cause)
+{
+    uint64_t names, blocks;
+
     fsm_trash_usage(s->fsm, &names, &blocks);
-    if (names > NAMES_MAX || (names && !replica_has_room(s->replica, &other)))
-        return (struct fsm_shortage){.names = true, .wanted = TRASH_PAIRS_MAX, .spare = SPARE_NAMES};
-    return (struct fsm_shortage){0};
+    *ret_cause = names > NAMES_MAX ? EARLY_TRASH_LIMIT : EARLY_TRASH_METADATA;
+    return (struct fsm_shortage){.names = true, .wanted = names > NAMES_MAX ? TRASH_PAIRS_MAX : names_for_metadata(s, now, names),
+                                 .spare = SPARE_NAMES};
 }
 
 /* Where inodes have run out, a single block may hold one of them, and is then worth as much as a whole chunk. */
@@ -112,8 +135,16 @@ static uint64_t spare_bytes(struct meta_server *s)
     return spare;
 }
 
-/* The bytes that the fullest storage node lacks, less those that were dropped already and are still on their way out. */
-static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now)
+bool trash_is_evictable(struct meta_server *s)
+{
+    struct fsm_shortage any = {.wanted = 1, .spare = spare_bytes(s)};
+    uint64_t pair[2];
+
+    return fsm_trash_evict(s->fsm, &any, pair, 1) > 0 || !any.spent;
+}
+
+/* The bytes that users need on one storage node, less those that were dropped already and are still on their way out. */
+static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now, uint64_t need)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct lead *l = s->lead;
@@ -123,13 +154,13 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     if (l->trash->going && reap_waits(s)) /* The deletion has not started yet. */
         l->trash->early_at = now;
     fsm_trash_usage(s->fsm, &names, &blocks);
-    if (!names)
+    if (!names || reap_waits(s))
         return (struct fsm_shortage){0};
     fsm_gc_range(s->fsm, &first, &last);
     if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
         l->trash->going = 0;
     (void)fsm_stores(s->fsm, &n_stores);
-    lack = stores_lack(s) * MAX(1, n_stores / MAX(1, g->n));
+    lack = need * MAX(1, n_stores / MAX(1, g->n));
     return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0, .spare = spare_bytes(s)};
 }
 
@@ -162,6 +193,7 @@ static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage
                  need->names ? "names" : "bytes", (unsigned long long)need->wanted);
     l->trash->early_at = now;
     l->trash->going += need->names ? 0 : need->freed;
+    l->trash->names_granted -= need->names ? MIN(l->trash->names_granted, need->freed) : 0;
     return n;
 }
 
@@ -172,7 +204,9 @@ void trash_tick(struct meta_server *s, uint64_t now)
     struct cmd_trash cmd = {.rows = {pairs, 0}};
     struct fsm_shortage bytes, names;
     struct salvage_row salvage;
-    uint32_t n, early;
+    enum early_cause names_cause;
+    struct space_need need;
+    uint32_t n;
 
     /* A metadata server may have been down when the cluster's level was first raised. */
     if (fsm_has_table(s->fsm) && fsm_genesis(s->fsm)->trash)
@@ -184,13 +218,21 @@ void trash_tick(struct meta_server *s, uint64_t now)
         l->trash->spent = true;
         return;
     }
-    bytes = shortage_of_bytes(s, now);
-    names = shortage_of_names(s);
+    need = shortage_need(s);
+    bytes = shortage_of_bytes(s, now, need.bytes);
+    names = shortage_of_names(s, now, &names_cause);
     n = expired(s, pairs);
     l->trash->next = now + (n == TRASH_PAIRS_MAX ? 0 : names.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
     /* Servers that share a disk lack both. One round serves only one shortage, so that no entry is chosen twice. */
-    early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
-    n += early ? early : evicted(s, now, &names, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    cmd.early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    if (cmd.early) {
+        cmd.cause = EARLY_TRASH_SPACE;
+        cmd.node = need.node;
+    } else {
+        cmd.early = evicted(s, now, &names, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+        cmd.cause = cmd.early ? names_cause : 0;
+    }
+    n += cmd.early;
     l->trash->spent = bytes.spent;
     if (n == 0 && (pairs[1] = fsm_trash_abandoned(s->fsm, server_time(s))) != 0) {
         pairs[0] = TRASH_ABANDONED;

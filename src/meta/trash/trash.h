@@ -107,6 +107,8 @@ void trash_lead_begin(struct lead *l);
 void trash_space_freed(struct meta_server *s, int status);
 /* Returns whether dropping trash entries early could still relieve a shortage of space. */
 bool trash_can_free_space(struct meta_server *s);
+/* Returns whether a shortage would cost any trash entries now. It reads many rows. */
+bool trash_is_evictable(struct meta_server *s);
 /* Handles FSM_LINKS_CHANGED by invalidating what clients have cached of @ino. */
 void trash_links_changed(struct meta_server *s, uint64_t ino);
 void trash_tick(struct meta_server *s, uint64_t now);

@@ -282,6 +282,7 @@ struct chunk_store {
     uint64_t space_disk;
     bool space_few_files;
     uint32_t sharing; /* stores on the disk */
+    uint64_t withheld;    /* included in the reserve */
     uint64_t space_taken; /* since space_free was measured */
     uint64_t inodes_free;
     uint64_t inodes_charged, inodes_settled; /* how often a chunk's `inode_charged` was set, and cleared */

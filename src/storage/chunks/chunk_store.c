@@ -114,6 +114,7 @@ static void space_set(struct chunk_store *cs, const struct vfs_disk *d)
         cs->reserve = MIN(total / 4, MIN(MAX(total / 20, (uint64_t)RESERVE_MIN), (uint64_t)RESERVE_MAX));
     if (cs->vfs->ops->make_room) /* what the ballast holds counts as free: it is not for what users write */
         cs->reserve = MAX(cs->reserve, space_reserve_size(total) + space_reserve_size(total) / 4);
+    cs->reserve += cs->withheld;
     kv_stats(cs->kv, &kv);
     cs->space_taken = cs->pending_bytes + kv.unflushed; /* will take its place yet */
     fast_space_update(cs);
@@ -336,6 +337,9 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .disk = cs->space_disk,
         .few_files = cs->space_few_files,
         .free = left - MIN(left, cs->reserve),
+        .space = left,
+        .reserve = cs->reserve,
+        .withheld = cs->withheld,
         .pending_bytes = cs->pending_bytes,
         .cache_bytes = cs->cache_bytes,
         .corrupt = cs->corrupt,
@@ -351,6 +355,13 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
 void chunk_store_sharing(struct chunk_store *cs, uint32_t stores)
 {
     cs->sharing = MAX(stores, 1u);
+}
+
+void chunk_store_withhold(struct chunk_store *cs, uint64_t bytes)
+{
+    ASSERT(cs->reserve >= cs->withheld);
+    cs->reserve = cs->reserve - cs->withheld + bytes;
+    cs->withheld = bytes;
 }
 
 /* On a full disk merges may fail until something is removed, so removing must not wait for them. */

@@ -32,6 +32,8 @@ struct chunk_pair { /* newest (size, mtime) and the version it belongs to; epoch
     uint64_t size, mtime;
 };
 
+struct chunk_write;
+
 struct chunk_store_options {
     const char *dir;
     const char *fast_dir; /* an existing directory on another device for the journal and the index, or NULL; borrowed */
@@ -55,6 +57,9 @@ struct chunk_store_options {
     /* The index was accessed on the loop, which may have waited for the disk. From inside calls: must not use the store. NULL: none. */
     void (*progress)(void *arg);
     void *progress_arg;
+    /* A write has added so many blocks and chunks. From inside calls: must not use the store. NULL: none. */
+    void (*grown)(void *arg, const struct chunk_write *w, uint64_t blocks, uint64_t chunks);
+    void *grown_arg;
 };
 
 /* Blocking. Errors: DAMAGED, VERSION, IO, NOSPC. */
@@ -257,6 +262,8 @@ struct chunk_store_stats {
     uint64_t chunks, blocks;   /* in use */
     uint64_t older;            /* of the blocks: kept for snapshots */
     uint64_t total, free;      /* bytes of the disk; free is above the reserve */
+    uint64_t space, reserve;   /* its free space including the reserve, and what file data must leave of that */
+    uint64_t withheld;         /* the part of the reserve that chunk_store_withhold() has added */
     uint64_t disk;             /* which one, 0: not known */
     bool few_files;            /* it runs out of files before it does of bytes */
     uint64_t pending_bytes;    /* data only in the journal */
@@ -276,6 +283,9 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *r
 /* So many stores are on this disk, this one among them: each takes in as much as the others, until the disk is measured. */
 void chunk_store_sharing(struct chunk_store *cs, uint32_t stores);
 void chunk_store_fast_sharing(struct chunk_store *cs, uint32_t others); /* the same for the fast device, not counting this store */
+
+/* Adds @bytes to the reserve, in place of any earlier amount. */
+void chunk_store_withhold(struct chunk_store *cs, uint64_t bytes);
 
 /* Whether trims and drops should pause, because the index entries that they have changed wait in memory for a merge. */
 bool chunk_store_congested(const struct chunk_store *cs);

@@ -240,6 +240,7 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
 {
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
                           w->flags & WRITE_ZERO, buf != NULL, NULL, false};
+    uint64_t blocks = cs->n_blocks, chunks = cs->n_chunks;
 
     if (w->makes_way && !history_is_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
         return;
@@ -256,6 +257,8 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
         }
     }
     *(w->flags & WRITE_ZERO ? &w->freed_blocks : &w->new_blocks) += rec_apply(cs, w->chunk, &it, buf, data);
+    if (cs->opt.grown && cs->n_blocks > blocks)
+        cs->opt.grown(cs->opt.grown_arg, w, cs->n_blocks - blocks, cs->n_chunks - MIN(cs->n_chunks, chunks));
 }
 
 /* ---- through the journal -------------------------------------------------------------------------------- */

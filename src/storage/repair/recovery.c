@@ -21,6 +21,7 @@
 #include "common/wire/narrowed_sets.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
+#include "storage/server/server_space.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
 #define FULL_EVERY_NS (600 * NS_PER_S)
@@ -186,22 +187,25 @@ static void look_for_endangered(struct recovery *r)
 }
 
 /*
- * A nearly full node stops copying new groups, or the failure of one server could fill the others and so stop all writes. It continues
- * for a disk that was replaced, whose data has nowhere else to go, and for a group that accepts no writes until it has grown. For a
- * narrowed group the leader decides (PROTOCOL 6.11).
+ * A node stops copying new groups before that could cost trash or scheduled snapshots (PROTOCOL 6.13). Without any, it stops when it is
+ * nearly full, or the failure of one server could fill the others and so stop all writes, but continues for a disk that was replaced, whose
+ * data has nowhere else to go. It never stops for a group that accepts no writes until it has grown. For a narrowed group the leader
+ * decides (PROTOCOL 6.11).
  */
-bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind)
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind, uint64_t in_flight)
 {
     const struct map_pg *g = &r->s->map->pgs[pg];
     struct chunk_store_stats st;
 
     if (kind != WORK_BACKFILL || map_is_c1(g, r->s->id.store) || g->n < g->quorums.w || replication_narrowed(g->quorums))
         return false;
+    chunk_store_stats(r->s->cs, &st);
+    if (node_space_spares_retained(r->s, &st, in_flight))
+        return true;
     for (unsigned v = 0; v < g->n; v++) {
         if (!map_store_there(r->s->map, g->voters[v]))
             return false;
     }
-    chunk_store_stats(r->s->cs, &st);
     return st.free < st.total / NEARLY_FULL_DIVISOR;
 }
 
@@ -220,7 +224,7 @@ static bool start_groups(struct recovery *r, enum priority priority)
             return false;
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
-            !recovery_spares_space(r, pg, p->want))
+            !recovery_spares_space(r, pg, p->want, 0))
             group_start(r, pg, p->want);
     }
     return true;
@@ -301,6 +305,16 @@ static void measure(struct recovery *r)
     r->speed.per_s = 0.75 * r->speed.per_s + 0.25 * (double)(r->done - r->speed.done) * NS_PER_S / (double)ns;
     r->speed.at = now;
     r->speed.done = r->done;
+}
+
+double recovery_former_share(const struct storage_server *s)
+{
+    const struct recovery *r = s->recovery;
+    uint64_t held = r->n_drop;
+
+    for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++)
+        held += map_is_voter(&s->map->pgs[i], s->id.store);
+    return held ? (double)r->n_drop / (double)held : 0;
 }
 
 double recovery_speed(const struct storage_server *s)

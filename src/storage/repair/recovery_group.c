@@ -510,7 +510,8 @@ static bool heal_more(struct pg_work *w)
     struct storage_server *s = r->s;
 
     /* Writes may be waiting for stale data to be purged, so that work always gets one slot. */
-    while (w->next_due && (heal_turn(r) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0) {
+    while (w->next_due && (heal_turn(r) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0 &&
+           !recovery_spares_space(r, w->pg, w->kind, (uint64_t)r->healing * CHUNK_SIZE)) {
         struct due *d = w->next_due;
 
         w->next_due = d->hh.next;
@@ -567,7 +568,7 @@ static void work_step(struct pg_work *w)
     case HEALING:
         if (w->r->s->map->pgs[w->pg].epoch != w->epoch && w->status == 0)
             w->status = -TC_E_STALE_EPOCH;
-        if (recovery_spares_space(w->r, w->pg, w->kind) && w->status == 0)
+        if (recovery_spares_space(w->r, w->pg, w->kind, 0) && w->status == 0)
             w->status = -TC_E_NOSPC;
         if (heal_more(w))
             return;

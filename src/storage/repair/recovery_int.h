@@ -69,7 +69,8 @@ struct recovery {
 };
 
 /* recovery.c */
-bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind); /* That work must wait for free space. */
+/* Whether that work must wait for free space, if @in_flight more bytes are still to arrive. */
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind, uint64_t in_flight);
 void recovery_run(struct recovery *r); /* starts whatever can start now */
 /* The group's work has ended and has been freed. */
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status);

@@ -26,6 +26,7 @@
 
 #define RATE_DEFAULT (32u << 20)
 #define INTERVAL_NS (7 * 24 * 3600 * NS_PER_S)
+#define LATE_NS (24 * UINT64_C(3600) * NS_PER_S) /* A scrub is overdue after three intervals, but not before this. */
 #define IDLE_NS (500 * NS_PER_MS)
 #define SAVE_EVERY_NS (10 * NS_PER_S)
 #define CHUNKS_MAX 64 /* of one request */
@@ -622,7 +623,11 @@ uint32_t scrub_permille(const struct storage_server *s)
 void scrub_beat(struct storage_server *s, struct store_beat_req *req)
 {
     const struct scrub *c = s->scrub;
+    uint64_t every = s->cfg.scrub_interval_ns ? s->cfg.scrub_interval_ns : INTERVAL_NS;
+    uint64_t age = c->ended && s->time_off ? leader_time(s) - MIN(leader_time(s), c->ended) : 0;
 
+    if (age > LATE_NS && age / 3 > every)
+        req->notes |= STORE_SCRUB_OVERDUE;
     totals(c, &req->found, &req->repaired);
     req->unrepaired = c->n_failed;
     req->scrubbed = c->ended;

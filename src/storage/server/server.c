@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
+#include "storage/server/server_space.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
 #define GIVING_MIN 2 /* peers have deadlines */
@@ -411,6 +412,8 @@ static int open_store(struct storage_server *s)
         .hangs_arg = s,
         .progress = leader_repeat_beat,
         .progress_arg = s,
+        .grown = node_space_grown,
+        .grown_arg = s,
     };
     int r = chunk_store_open(s->env, &opt, &s->cs);
 
@@ -473,6 +476,7 @@ static int open_all(struct storage_server *s)
     }
     keys_map_changed(s);
     s->aside = aside_keeper_new(s->env, s->dir, "damaged");
+    node_space_open(s);
     scrub_open(s);
     backups_open(s);
     log_receiver_open(s);
@@ -524,6 +528,7 @@ void storage_server_close(struct storage_server *s)
     s->closing = true;
     scrub_close(s);
     backups_close(s);
+    node_space_close(s);
     log_receiver_close(s);
     relay_close(s);
     recovery_close(s);

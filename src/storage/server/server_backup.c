@@ -2,7 +2,7 @@
 /*
  * Metadata backups at a storage node (PROTOCOL 17): it receives them from the leader, reports the newest in its heartbeats, verifies them
  * after each scrub, and lists and serves them for `tercet rebuild`. A corrupt backup is deleted, so that the leader sends a new one. The
- * node keeps two (backup_files.h). It refuses a backup that is older than its newest or would make the disk nearly full, and may delete the
+ * node keeps two (backup_files.h). It refuses a backup that is older than its newest or does not fit (backup_space.c), and may delete the
  * older of the two early to make space.
  *
  *   idle ──piece at offset 0──► receiving ──last piece──► committed (a repeated piece is acknowledged again)
@@ -16,9 +16,9 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/space_reserve.h"
 #include "common/store/dump_file.h"
 #include "storage/server/backup_files.h"
+#include "storage/server/server_space.h"
 
 #define SILENCE_NS (120 * NS_PER_S)     /* The leader gives up on a slow node well before this. */
 #define SYNC_BYTES (UINT64_C(4) << 20)  /* Syncing as it goes keeps a large backup from delaying the journal's syncs. */
@@ -154,19 +154,10 @@ static void write_start(struct backups *b, struct request *q, int status)
     submit(b, &b->write_job);
 }
 
-/* What the disk can take before the node counts as nearly full, which would make the leader evict the trash. Negative if it is. */
-static int64_t spare_bytes(struct storage_server *s)
-{
-    struct chunk_store_stats st;
-
-    chunk_store_stats(s->cs, &st);
-    return (int64_t)st.free - (int64_t)store_tight_below(st.total);
-}
-
 /* The older generation is given up early only if that is likely to make room for the new one, so that two remain afterwards. */
 static void transfer_begin(struct backups *b, const struct backup_put_req *req)
 {
-    int64_t spare = spare_bytes(b->s), expected = b->held.n ? (int64_t)(b->held.items[0].bytes / 8 * 9) : 0;
+    int64_t spare = backup_space_left(b->s), expected = (int64_t)backup_space_expected(b->s);
     int64_t older = b->held.n > 1 ? (int64_t)b->held.items[1].bytes : 0;
     int64_t freed = spare < expected && spare + older >= expected ? older : 0;
 
@@ -197,7 +188,7 @@ static void handle_put(struct backups *b, struct request *q)
     if (begins)
         transfer_begin(b, req);
     t->heard_at = env_now(b->s->env);
-    write_start(b, q, t->offset + req->data.n > t->allowance || spare_bytes(b->s) + (int64_t)t->freed < 0 ? -TC_E_NOSPC : 0);
+    write_start(b, q, t->offset + req->data.n > t->allowance || backup_space_left(b->s) + (int64_t)t->freed < 0 ? -TC_E_NOSPC : 0);
 }
 
 /* ---- reading ---- */
@@ -322,6 +313,7 @@ void backups_beat(struct storage_server *s, struct store_beat_req *req)
     req->has_backup = b->held.n > 0;
     if (b->held.n)
         req->backup = b->held.items[0];
+    backup_space_beat(s, b->transfer.committed ? 0 : b->transfer.offset, req);
     if (!b->writing && b->transfer.file && env_now(s->env) - b->transfer.heard_at >= SILENCE_NS)
         write_start(b, NULL, -TC_E_DEADLINE);
     if (b->check.seen && req->scrubbed != b->check.scrubbed && !b->check.todo.n && b->held.n) {

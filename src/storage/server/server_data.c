@@ -12,6 +12,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/server/server_space.h"
 
 #define MANIFEST_MAX 4096
 
@@ -111,7 +112,7 @@ static void write_done(struct chunk_write_op *op)
         const struct write_item *it = &q->u.write.items.items[q->slots[i]];
         struct write_result *r = &results[q->slots[i]];
 
-        r->status = tc_error_to_wire(op->items[i].status);
+        r->status = tc_error_to_wire(q->u.write.session ? node_space_answer(s, op->items[i].status) : op->items[i].status);
         r->new_blocks = op->items[i].new_blocks;
         r->freed_blocks = op->items[i].freed_blocks;
         r->replaced = op->items[i].replaced_blocks + 1;

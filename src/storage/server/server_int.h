@@ -227,6 +227,7 @@ struct storage_server {
     struct scrub *scrub;
     struct backups *backups;
     struct log_receiver *log_receiver;
+    struct node_space *space;
     uint64_t time_off; /* leader's time less this machine's, as of the last beat; 0: not known */
     struct aside_keeper *aside; /* of damaged directories that were put aside */
     struct pace pace;    /* of what is copied, behind clients */
@@ -277,6 +278,7 @@ void handle_backup(struct request *q);
 void log_receiver_open(struct storage_server *s); /* blocking */
 void log_receiver_close(struct storage_server *s);
 struct shipped_log log_receiver_report(struct storage_server *s);
+uint64_t log_receiver_bytes(const struct storage_server *s); /* of all its segments */
 void handle_log(struct request *q);
 
 /* server_failing.c */
@@ -397,6 +399,7 @@ void recovery_close(struct storage_server *s);
 void recovery_map_changed(struct storage_server *s);
 /* This store was not heard for a while: it may have missed writes. */
 void recovery_cut_off(struct storage_server *s);
+double recovery_former_share(const struct storage_server *s); /* the estimated part of its data that it is about to drop */
 double recovery_speed(const struct storage_server *s); /* how many of those a second, as of late */
 uint64_t recovery_behind(const struct storage_server *s); /* placement groups still to be compared or filled, plus chunks that are due */
 /* The part of that work which makes the node count as catching up, and which it reports to the leader. */

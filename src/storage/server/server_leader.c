@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "storage/server/backup_files.h"
+#include "storage/server/server_space.h"
 
 #define CALL_NS (600 * NS_PER_MS)
 #define MAP_CALL_NS (250 * NS_PER_MS)
@@ -527,6 +528,7 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
             s->cfg.beat_ms = MIN(MAX(res.beat_ms, BEAT_MS_MIN), BEAT_MS_MAX);
         clock_on_beat(s, &res);
         chunk_store_sharing(s->cs, res.sharing);
+        node_space_on_beat(s, &res);
         leader_want_map(s, res.map_epoch);
         server_gc_take(s, &res);
         beat_later(s, res.unknown);
@@ -601,6 +603,7 @@ static void send_beat(struct storage_server *s)
         req.flags |= STORE_DISK_ERROR;
     if (s->cfg.system_disk)
         req.flags |= STORE_SYSTEM_DISK;
+    node_space_beat(s, &st, &req);
     scrub_beat(s, &req);
     backups_beat(s, &req);
     req.log = log_receiver_report(s);

@@ -8,14 +8,14 @@
  * never stops the node. The node appends only to a segment that this process has created and has not failed to write.
  *
  * A new segment begins after a gap, after a new backup, or when the current one is full. The segments that the node's oldest backup covers
- * are deleted then. A duplicate batch is only acknowledged, and a batch is refused with NOSPC if the disk is almost full.
+ * are deleted then. A duplicate batch is only acknowledged, and a batch is refused with NOSPC if it does not fit (backup_space.c).
  */
 #include "storage/server/server_int.h"
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/space_reserve.h"
 #include "storage/server/backup_files.h"
+#include "storage/server/server_space.h"
 #include "storage/server/shipped_log_files.h"
 
 struct log_receiver {
@@ -24,6 +24,7 @@ struct log_receiver {
     struct env_queue queue;
     struct shipped_log log;
     struct backup_info backup; /* the node's newest when the last batch arrived; `log.bytes` counts from there */
+    uint64_t disk_bytes;       /* of all segments */
 
     /* These belong to the job while `batch` is set. */
     struct env_job job;
@@ -33,6 +34,7 @@ struct log_receiver {
     struct backup_list backups;
     struct vfs_file *file; /* NULL: the next record starts a segment */
     uint64_t offset;
+    uint64_t written_bytes; /* becomes `disk_bytes` */
     bool new_segment;
     int status;
 };
@@ -70,6 +72,7 @@ static void write_run(struct env_job *job)
     else if (l->new_segment && l->backups.n) /* The older backup can then still be replayed to the end, if the newer one is corrupt. */
         log_segments_prune(l->s->vfs, l->dir, &l->backups.items[l->backups.n - 1]);
     l->offset += b->len;
+    l->written_bytes = l->new_segment ? vfs_tree_bytes(l->s->vfs, l->dir) : l->written_bytes + b->len;
     l->status = r;
     buf_unref(b);
 }
@@ -85,6 +88,7 @@ static void write_done(struct env_job *job)
     struct request *q = TAKE(l->batch);
 
     l->s->busy--;
+    l->disk_bytes = l->written_bytes;
     if (l->status < 0) {
         LOG_WARN("storage", "a batch of the metadata log was not saved", "node=%u err=%s", l->s->cfg.node, tc_error_name(l->status));
         request_reply(q, l->status, NULL, NULL, NULL);
@@ -93,15 +97,6 @@ static void write_done(struct env_job *job)
     l->written.bytes = l->log.bytes + l->record.batch.len;
     l->log = l->written;
     reply_with_log(l, q);
-}
-
-/* The log may use half of the space that the cluster tries to keep free. It therefore continues while the trash is being evicted. */
-static bool has_room(struct storage_server *s)
-{
-    struct chunk_store_stats st;
-
-    chunk_store_stats(s->cs, &st);
-    return st.free >= store_tight_below(st.total) / 2;
 }
 
 static void follow_backups(struct log_receiver *l)
@@ -124,7 +119,7 @@ static void handle_put(struct log_receiver *l, struct request *q)
         request_reply(q, -TC_E_INVAL, NULL, NULL, NULL);
     } else if (backup_is_newer(&l->log.last, &req->prev)) { /* It is a duplicate, or comes from a leader that knows too little. */
         reply_with_log(l, q);
-    } else if (!has_room(l->s)) {
+    } else if (!backup_space_admits_log(l->s, req->batch.n)) {
         request_reply(q, -TC_E_NOSPC, NULL, NULL, NULL);
     } else {
         follow_backups(l);
@@ -200,6 +195,11 @@ struct shipped_log log_receiver_report(struct storage_server *s)
     return s->log_receiver->log;
 }
 
+uint64_t log_receiver_bytes(const struct storage_server *s)
+{
+    return s->log_receiver->disk_bytes;
+}
+
 void log_receiver_open(struct storage_server *s)
 {
     struct log_receiver *l = s->log_receiver = tc_calloc(1, sizeof(*l));
@@ -209,6 +209,7 @@ void log_receiver_open(struct storage_server *s)
     env_queue_init(s->env, &l->queue, true);
     l->job = (struct env_job){.run = write_run, .done = write_done};
     l->log = log_segments_end(s->vfs, l->dir);
+    l->disk_bytes = l->written_bytes = l->log.last.index ? vfs_tree_bytes(s->vfs, l->dir) : 0;
 }
 
 void log_receiver_close(struct storage_server *s)

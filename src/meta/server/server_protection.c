@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The part `protection` of the leader's status: protections that have stopped, and that no other part reports. These are a rebuild that
+ * waits for the sake of retained data, retention that has ended early, scrubs that do not complete, and reserved space that is missing.
+ */
+#include <inttypes.h>
+
+#include "common/base/timestamp.h"
+#include "common/wire/schedule.h"
+#include "meta/server/server_shortage.h"
+
+static void check_paused(struct meta_server *s, struct meta_status *d)
+{
+    uint32_t node = shortage_paused_by(s);
+    struct cmd_schedule spare;
+    bool snapshots = node && fsm_schedule_spare(s->fsm, &spare), trash = node && (!snapshots || trash_is_evictable(s));
+    struct status_problem *p;
+
+    d->protection.paused = node != 0;
+    if (!node)
+        return;
+    p = problem_add(d, PROBLEM_REBUILD_PAUSED, node, "some replicas are not being rebuilt or moved: storage node %" PRIu32 " is short of "
+                    "space, and more data on it would make %s%s%s expire early", node, trash ? "the trash" : "",
+                    trash && snapshots ? " and " : "", snapshots ? "scheduled snapshots" : "");
+    p->cure = status_format(&d->pool, "start the storage nodes that are down, add a disk with `tercet join`, or %s%s%s",
+                            trash ? CURE_EMPTY_TRASH : "", trash && snapshots ? " and " : "",
+                            snapshots ? "delete scheduled snapshots (`tercet snapshot list --all`)" : "");
+}
+
+static void check_node(struct meta_status *d, uint32_t node, const struct meta_store *h)
+{
+    char when[TIME_TEXT];
+
+    if (h->notes & STORE_SCRUB_OVERDUE)
+        problem_add(d, PROBLEM_SCRUB_OVERDUE, node, "corruption on storage node %" PRIu32 " may go unnoticed: it has not completed a scrub "
+                    "since %s", node, format_time(h->scrubbed, when));
+    if ((h->notes & STORE_RESERVE_SPENT) && !(h->flags & STORE_FULL))
+        problem_add(d, PROBLEM_NODE_RESERVE_SPENT, node, "storage node %" PRIu32 " may be unable to delete files if its disk fills up: it "
+                    "cannot reserve space for that", node);
+}
+
+void protection_status(struct meta_server *s, struct meta_status *d)
+{
+    size_t first = d->problems.n;
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    d->protection.present = true;
+    check_paused(s, d);
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].state != STORE_REPLACED && store_up(s, st[i].store))
+            check_node(d, st[i].node, store_find_health(s, st[i].store));
+    }
+    early_expiry_status(s, d);
+    d->protection.problems = problems_from(&d->problems, first);
+}

@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides whose need for space counts (PROTOCOL 6.13). *Retained* data, which is the trash and the scheduled snapshots, expires early only
+ * for users' writes: either they have made a node nearly full, which the node reports as its debt (storage/server/server_space.c), or they
+ * wait for a write quorum that has space. The cluster's own copies never cost retained data, and stop before users' writes would.
+ *
+ * Everything here derives from the latest heartbeats, so a new leader needs nothing from its predecessor.
+ */
+#include "meta/server/server_shortage.h"
+
+#include "common/base/test_rules.h"
+#include "common/store/space_marks.h"
+#include "common/wire/narrowed_sets.h"
+#include "common/wire/schedule.h"
+#include "meta/fsm/fsm_replication.h"
+#include "meta/fsm/fsm_salvage.h"
+
+#define LOOK_NS (200 * NS_PER_MS)
+#define WEIGH_NS NS_PER_S          /* between evaluations of a trash whose number of entries has not changed */
+#define REFUSED_NS (5 * NS_PER_S)  /* A refused metadata operation counts as evidence for this long. */
+#define RECLAIMS_NS (5 * NS_PER_S) /* Writes keep waiting for this long after the last retained data has gone. */
+
+/* ---- users' needs ---- */
+
+bool shortage_refuses_metadata(const struct meta_server *s)
+{
+    return s->lead->shortage.refused_at && env_now(s->env) - s->lead->shortage.refused_at < REFUSED_NS;
+}
+
+static uint64_t node_need(struct meta_server *s, const struct meta_store *h)
+{
+    bool blocks_data = (h->notes & STORE_WRITE_WAITS) && s->lead->shortage.writes_fail;
+    bool blocks_metadata = shortage_refuses_metadata(s) && s->full && h->disk && h->disk == s->data_disk;
+
+    if (!store_up(s, h->id))
+        return 0;
+    if (h->level < LEVEL_EVIDENCE || !TC_RULE(EXPIRY_EVIDENCE)) /* An older node cannot tell who has filled it. */
+        return h->free < store_tight_below(h->capacity) ? store_relieved_at(h->capacity) - h->free : 0;
+    return MAX(h->debt, blocks_data || blocks_metadata ? h->shortfall : 0);
+}
+
+/* A need counts only once the node has done the trims that were pending when it arose, and while it has no backlog of them. */
+struct space_need shortage_need(struct meta_server *s)
+{
+    struct space_need most = {0};
+    uint64_t first, last;
+
+    fsm_gc_range(s->fsm, &first, &last);
+    for (struct meta_store *h = s->stores; h; h = h->hh.next) {
+        const struct fsm_store *st = fsm_store(s->fsm, h->id);
+        uint64_t bytes = st ? node_need(s, h) : 0, next = MAX(h->gc_done + 1, first);
+
+        if (!bytes || !h->needs_after)
+            h->needs_after = bytes ? last + 1 : 0;
+        if (first <= last && (next < MIN(h->needs_after, last + 1) || next + GC_BATCH <= last))
+            continue;
+        if (bytes > most.bytes && store_holds_groups(s, h->id))
+            most = (struct space_need){bytes, st->node};
+    }
+    return most;
+}
+
+static bool lacks_space(struct meta_server *s, const uint64_t *replicas, unsigned n, unsigned quorum)
+{
+    unsigned up = 0, full = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        const struct meta_store *h = store_up(s, replicas[i]) ? store_find_health(s, replicas[i]) : NULL;
+
+        up += h != NULL;
+        full += h && (h->shortfall || (h->flags & STORE_FULL));
+    }
+    return up >= quorum && up - full < quorum;
+}
+
+/* Whether some placement group would accept writes if its nodes had space. */
+static bool writes_fail(struct meta_server *s)
+{
+    const struct map_pg *pg;
+
+    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+        if (lacks_space(s, pg->voters, pg->n, pg->quorums.w) || lacks_space(s, pg->next, pg->n_next, pg->next_quorums.w))
+            return true;
+    }
+    return false;
+}
+
+/* ---- the cluster's own copies ---- */
+
+/* Whether a shortage could cost anything. The trash is weighed only while some node is @low on space, because that reads many rows. */
+static bool could_expire(struct meta_server *s, bool low)
+{
+    struct salvage_row salvage = fsm_salvage(s->fsm);
+    struct cmd_schedule snapshot;
+    uint64_t names, blocks;
+
+    fsm_trash_usage(s->fsm, &names, &blocks);
+    if (salvage_holds_data(&salvage))
+        return false;
+    return (names && (!low || trash_is_evictable(s))) || fsm_schedule_spare(s->fsm, &snapshot);
+}
+
+/* The second margin keeps a cancelled move from restarting. */
+static void sparing_update(struct meta_server *s, struct meta_store *h)
+{
+    uint64_t below = store_copies_stop_at(h->capacity) + (h->sparing ? store_space_margin(h->capacity) : 0);
+    bool sparing = !s->lead->shortage.nothing_retained && h->free < below && TC_RULE(COPIES_SPARE_RETAINED);
+
+    if (sparing != h->sparing)
+        placement_soon(s);
+    h->sparing = sparing;
+}
+
+void shortage_tick(struct meta_server *s)
+{
+    struct lead *l = s->lead;
+    uint64_t now = env_now(s->env), names, blocks;
+    bool low = false, full = false;
+
+    if (l->shortage.looked_at && now - l->shortage.looked_at < LOOK_NS)
+        return;
+    l->shortage.looked_at = now;
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        low = low || (store_up(s, h->id) && h->free < store_relieved_at(h->capacity));
+        full = full || (store_up(s, h->id) && (h->shortfall || (h->flags & STORE_FULL)));
+    }
+    l->shortage.writes_fail = full && writes_fail(s);
+    fsm_trash_usage(s->fsm, &names, &blocks);
+    if (names != l->shortage.names || now - l->shortage.weighed_at >= WEIGH_NS) {
+        l->shortage.nothing_retained = !could_expire(s, low);
+        l->shortage.names = names;
+        l->shortage.weighed_at = now;
+    }
+    if (!l->shortage.nothing_retained)
+        l->shortage.reclaims_until = now + RECLAIMS_NS;
+    for (struct meta_store *h = s->stores; h; h = h->hh.next)
+        sparing_update(s, h);
+}
+
+void shortage_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req, struct store_beat_res *res)
+{
+    h->debt = MIN(req->debt, req->capacity);
+    h->shortfall = MIN(req->shortfall, req->capacity);
+    h->notes = req->notes;
+    res->retains = !s->lead->shortage.nothing_retained && TC_RULE(COPIES_SPARE_RETAINED);
+    res->reclaims = s->lead->shortage.writes_fail && env_now(s->env) < s->lead->shortage.reclaims_until;
+}
+
+static bool needs_replica(struct meta_server *s, const struct map_pg *pg)
+{
+    for (unsigned v = 0; v < pg->n; v++) {
+        const struct fsm_store *st = fsm_store(s->fsm, pg->voters[v]);
+
+        if (!st || placement_rebuilds(s, st))
+            return true;
+    }
+    return pg->n < fsm_genesis(s->fsm)->n;
+}
+
+static bool spares_for(struct meta_server *s, uint64_t store, const struct map_pg *pg)
+{
+    const struct meta_store *h = store_find_health(s, store);
+    const struct fsm_store *st = h && h->sparing && !map_is_c1(pg, store) ? fsm_store(s->fsm, store) : NULL;
+
+    return st && st->state != STORE_REPLACED && st->admin == STORE_IN && store_up(s, store);
+}
+
+uint32_t shortage_paused_by(struct meta_server *s)
+{
+    uint64_t sparing[PG_VOTERS_MAX + 1]; /* No group has all of so many nodes. */
+    bool stuck = s->lead->plan_stuck || fsm_unconverted(s->fsm);
+    const struct map_pg *pg;
+    unsigned n = 0;
+
+    for (const struct meta_store *h = s->stores; h && n < ARRAY_SIZE(sparing); h = h->hh.next) {
+        if (spares_for(s, h->id, &(struct map_pg){0}))
+            sparing[n++] = h->id;
+    }
+    for (uint32_t i = 0; n && stuck && (pg = fsm_pg(s->fsm, i)); i++) {
+        const uint64_t *takers = pg->n_next ? pg->next : sparing;
+        unsigned n_takers = pg->n_next ? pg->n_next : n;
+
+        if (!needs_replica(s, pg) || (pg->n_next && (pg->n < pg->quorums.w || replication_narrowed(pg->quorums))))
+            continue;
+        for (unsigned k = 0; k < n_takers; k++) {
+            if (spares_for(s, takers[k], pg))
+                return fsm_store(s->fsm, takers[k])->node;
+        }
+    }
+    return 0;
+}
