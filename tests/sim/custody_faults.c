@@ -15,6 +15,7 @@
 
 static uint64_t below(struct custody *k, uint64_t n)
 {
+    ASSERT(n > 0);
     return sim_below(&k->rng, n);
 }
 

@@ -22,6 +22,7 @@ struct target {
 
 static uint32_t below(struct actor *a, uint32_t n)
 {
+    ASSERT(n > 0);
     return (uint32_t)sim_below(&a->rng, n);
 }
 
