@@ -40,6 +40,7 @@ foreach name : ['tercet-mirror@', 'tercet-mirror-verify@']
     configuration: {'bindir': get_option('prefix') / get_option('bindir')}, install_dir: 'lib/systemd/system')
   install_data('../packaging/systemd' / name + '.timer', install_dir: 'lib/systemd/system')
 endforeach
+install_data('../packaging/systemd/tercet-smart.service', '../packaging/systemd/tercet-smart.timer', install_dir: 'lib/systemd/system')
 install_data('../packaging/systemd/tercet.tmpfiles', rename: 'tercet.conf', install_dir: 'lib/tmpfiles.d')
 install_data('../packaging/systemd/tercet.logrotate', rename: 'tercet', install_dir: get_option('sysconfdir') / 'logrotate.d')
 install_data('../packaging/tercet.conf', install_dir: get_option('datadir') / 'doc' / 'tercet' / 'examples')

@@ -17,6 +17,7 @@ admin_lib = static_library('tc_admin', files(
   'replica_walk.c',
   'report.c',
   'report_clocks.c',
+  'report_devices.c',
   'report_headline.c',
   'report_hostnames.c',
   'report_members.c',

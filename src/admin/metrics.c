@@ -184,6 +184,8 @@ static void stores_by_leader(struct metrics *m, const struct meta_status *leader
     NODE_GAUGE("store_scrub_ratio", (double)n->scrub.permille / 1000, "Progress of the running scrub, from 0 to 1; 0 if none is running.");
     NODE_GAUGE("store_scrub_end_timestamp_seconds", (double)n->scrub.scrubbed / (double)NS_PER_S,
                "Time at which the last full scrub completed; 0 if none has.");
+    EACH(m, "store_smart_failing", METRIC_GAUGE, n, leader->nodes, n->smart != SMART_UNKNOWN, LABELS("node", ID(n->node), "zone", n->zone),
+         n->smart == SMART_FAILING, "1 if SMART reports a failure of one of the storage node's disks.");
     metrics_family(m, "store_damaged_blocks_total", METRIC_COUNTER, "Corrupt blocks found and repaired on the storage node.");
     STATUS_FOREACH(n, leader->nodes) {
         metrics_value(m, LABELS("node", ID(n->node), "result", "found"), (double)n->scrub.found);

@@ -85,6 +85,14 @@ void report_clocks(struct report *r);
 json_t *report_clocks_json(const struct report *r);
 void report_print_clocks(const struct report *r);
 
+/* ---- report_devices.c ---- */
+
+void report_smart(struct report *r, const struct status_node *n);
+/* Words such as " on /dev/sdb1" to follow a report of disk errors, or "" if the device is not known. */
+const char *report_data_device(struct report *r, const struct status_node *n);
+/* Prints nothing if no node's device is known. */
+void report_print_devices(const struct meta_status *leader);
+
 /* ---- report_hostnames.c ---- */
 
 /* Looks up the hosts of all endpoints in the background. */

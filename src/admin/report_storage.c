@@ -101,7 +101,9 @@ static void check_node(struct report *r, const struct status_node *n)
 {
     check_down(r, n);
     if (node_has_flag(n, NODE_DISK_ERROR)) /* This is also reported for a node that is down, because it may be the cause. */
-        problem_add(r, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u (%s) reports disk errors", n->node, n->endpoint);
+        problem_add(r, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u (%s) reports disk errors%s", n->node, n->endpoint,
+                    report_data_device(r, n));
+    report_smart(r, n);
     if (n->scrub.unrepaired)
         problem_add(r, PROBLEM_NODE_CORRUPT, n->node, "storage node %u (%s) has %" PRIu64 " corrupt chunks that cannot currently be "
                     "repaired", n->node, n->endpoint, n->scrub.unrepaired);

@@ -39,6 +39,7 @@ common_sources = files(
   'config/failure.c',
   'config/reachability.c',
   'env/block_device.c',
+  'env/subprocess.c',
   'env/takeover_memory.c',
   'env/mountinfo.c',
   'env/resolver.c',
@@ -69,6 +70,7 @@ common_sources = files(
   'store/kv_mem.c',
   'store/kv_rocks.c',
   'store/kv_tree.c',
+  'wire/devices.c',
   'wire/map.c',
   'wire/map_sets.c',
   'wire/schema.c',
@@ -91,6 +93,7 @@ common_dep = declare_dependency(link_with: common_lib, include_directories: src_
   dependencies: [zmq_dep, msgpack_dep, xxhash_dep, sodium_dep, openssl_dep, ipsec_mb_dep, inih_dep, rocksdb_dep, threads_dep])
 
 # The status documents are a library of their own, so that clients need no JSON library.
-status_lib = static_library('tc_status', files('status/problems.c', 'status/status.c', 'status/status_released.c', 'status/table.c'),
+status_lib = static_library('tc_status', files('status/problems.c', 'status/status.c', 'status/status_released.c', 'status/table.c',
+  'status/disk_monitor.c'),
   dependencies: [common_dep, jansson_dep])
 status_dep = declare_dependency(link_with: status_lib, dependencies: [common_dep, jansson_dep])

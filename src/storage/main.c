@@ -15,6 +15,7 @@
 #include "common/config/daemon.h"
 #include "common/config/reachability.h"
 #include "common/env/os_env.h"
+#include "common/status/disk_monitor.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/map.h"
 #include "storage/server/disk_info.h"
@@ -164,6 +165,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     cfg.clock_warn_ms = config->time.warn_ms;
     cfg.scrub_rate = config->scrub.rate;
     cfg.scrub_interval_ns = config->scrub.interval ? config->scrub.interval * NS_PER_S : UINT64_MAX;
+    cfg.devices = disk_monitor_start(d.env, node->data, node->fast);
     cfg.fatal = on_fatal;
     cfg.fatal_arg = &d;
     /* Before the store's own threads exist: they would not have the signals blocked. */

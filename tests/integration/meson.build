@@ -34,6 +34,7 @@ default_tests = [
   'members',
   'elections',
   'events',
+  'smart',
   'extremes',
   'nodes',
   'replicas',

@@ -147,6 +147,8 @@ class BootedLan(Lan):
         """Installs the systemd units, with the paths that the programs have on the machines."""
         shutil.copy(program('tercet-generator'), self.bin)
         os.mkdir(self.dir + '/units')
+        for unit in glob.glob(UNITS + '/tercet-smart.*'):
+            shutil.copy(unit, self.dir + '/units')
         for kind in ('meta', 'storage'):
             unit = 'tercet-%s@.service' % kind
             shutil.copy('%s/tools/%s' % (BUILD, unit), self.dir + '/units')

@@ -51,6 +51,7 @@ static void list_human(const struct meta_status *leader)
                *n->zone ? cli_quote(n->zone) : "-", format_bytes(n->capacity, capacity),
                node_has_reported(n) ? format_bytes(n->used, used) : "-", n->pgs, moving, heard);
     }
+    report_print_devices(leader);
     json_decref(report_same_address(&same));
     STATUS_FOREACH(p, same.problems)
         printf("%s\n  -> %s\n", p->what, p->cure);

@@ -148,6 +148,7 @@ static void print_human(const struct report *r)
     report_print_members(r);
     if (r->leader->present)
         print_nodes(r->leader, report_address_width(r));
+    report_print_devices(r->leader);
     print_clients(r->leader);
     report_print_clocks(r);
 }

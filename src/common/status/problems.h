@@ -94,6 +94,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_EMPTY, "node_empty", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_DISK_ERROR, "node_disk_error", STORAGE, WARNING, \
       "replace the disk: stop the node, mount a new disk at the same path and start the node again") \
+    P(PROBLEM_NODE_SMART_FAILING, "node_smart_failing", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the files that have lost data") \
     P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \

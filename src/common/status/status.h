@@ -80,6 +80,14 @@ STATUS_DECLARE(status_node_scrub, STATUS_NODE_SCRUB)
 #define STATUS_DRAIN(F) F(ALWAYS, u64, of) F(ALWAYS, u64, since_ms)
 STATUS_DECLARE(status_drain, STATUS_DRAIN)
 
+#define SMART_VERDICTS(W) W(SMART_PASSED, "passed") W(SMART_FAILING, "failing")
+STATUS_ENUM(smart_verdict, SMART_UNKNOWN, SMART_VERDICTS)
+
+#define STATUS_NODE_DISK(F) \
+    F(ALWAYS, text, device) F(ALWAYS, flag, fast) F(OPTIONAL, state, smart, smart_verdict) F(OPTIONAL, text, model) \
+    F(OPTIONAL, text, serial)
+STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
+
 #define SILENT_MS_MAX (UINT64_C(1) << 40) /* A larger `silent_ms` means that the daemon was never heard from. */
 
 #define STATUS_NODE(F) \
@@ -89,6 +97,8 @@ STATUS_DECLARE(status_drain, STATUS_DRAIN)
     F(ALWAYS, bits, flags, node_flag) F(OPTIONAL, text, version) F(OPTIONAL, text, build_commit) \
     F(ALWAYS, object, scrub, status_node_scrub) F(ALWAYS, u64, map_epoch) F(OPTIONAL, text, machine) \
     F(OPTIONAL, object, seen, status_seen) F(OPTIONAL, object, time, status_time) F(OPTIONAL, u64, behind_groups) \
+    F(OPTIONAL, text, device) F(OPTIONAL, text, fast_device) F(OPTIONAL, state, smart, smart_verdict) \
+    F(OPTIONAL, list, disks, status_node_disk) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
     F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) \
     F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded)

@@ -142,6 +142,7 @@ WIRE_DEFINE(store_register_req, STORE_REGISTER_REQ)
 WIRE_DEFINE(store_register_res, STORE_REGISTER_RES)
 WIRE_DEFINE(pg_ready, PG_READY)
 WIRE_DEFINE(clock_state, CLOCK_STATE)
+WIRE_DEFINE(disk_report, DISK_REPORT)
 WIRE_DEFINE(store_beat_req, STORE_BEAT_REQ)
 WIRE_DEFINE(gc_item, GC_ITEM)
 WIRE_DEFINE(store_beat_res, STORE_BEAT_RES)
@@ -469,6 +470,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(store_register_req),
     ANY(store_register_res),
     ANY(pg_ready),
+    ANY(disk_report),
     ANY(store_beat_req),
     ANY(gc_item),
     ANY(store_beat_res),

@@ -1353,6 +1353,10 @@ enum clock_source { CLOCK_ALONE = 0, CLOCK_PEERS = 1, CLOCK_KERNEL = 2, CLOCK_SE
     F(i64, drift, 8, false)     /* billionths that it is too fast */
 WIRE_DECLARE(clock_state, CLOCK_STATE)
 
+#define DISK_REPORT(F, S, L) /* see devices.h */                                               \
+    F(str, device, 1, true) F(str, model, 2, false) F(str, serial, 3, false) F(u32, verdict, 4, false) F(boolean, fast, 5, false)
+WIRE_DECLARE(disk_report, DISK_REPORT)
+
 #define STORE_BEAT_REQ(F, S, L)                                                                \
     F(u64, store, 1, true)                                                                     \
     F(u64, start, 2, true)                                                                     \
@@ -1385,7 +1389,8 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     S(shipped_log, log, 61, false)                                                             \
     F(u64, debt, 71, false) /* the shortage that users' writes have caused (PROTOCOL 6.13) */  \
     F(u64, shortfall, 72, false) /* of a node that refuses writes: what it needs freed */      \
-    F(u32, notes, 73, false) /* enum store_notes */
+    F(u32, notes, 73, false) /* enum store_notes */                                            \
+    F(str, device, 80, false) F(str, fast_device, 81, false) L(disk_report, disks, 82, false) /* see devices.h */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {

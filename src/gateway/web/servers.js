@@ -38,6 +38,13 @@ function clock(status, kind, id) {
   return [c.off ? state('warning', text) : text, !synchronized && h('small', null, 'No time synchronization (NTP)')];
 }
 
+/** @param {string} [verdict] */
+const smart = verdict => verdict === 'failing' ? state('error', 'Failing') : verdict ? sentence(verdict) : DASH;
+
+/** @param {StorageNode} s */
+const disks = s => s.disks?.map(d => h('div', null, smart(d.smart),
+  h('small', null, [d.device, d.fast && 'fast device', d.model, d.serial].filter(t => t).join(', ')))) || DASH;
+
 /** @param {StorageNode} s @param {Status} status @param {Leader} leader */
 function details(s, status, leader) {
   const {found, repaired, unrepaired, aside_bytes: aside} = s.scrub, seen = s.seen;
@@ -48,6 +55,9 @@ function details(s, status, leader) {
     ['Corruption', found ? `${plural(found, 'block')} found in total, ${number(repaired)} repaired` : reports(s) ? 'None found' : DASH],
     unrepaired > 0 && ['Unrepaired', plural(unrepaired, 'chunk')],
     aside > 0 && ['Quarantined', size(aside)],
+    ['Device', s.device || DASH],
+    s.fast_device && ['Fast device', s.fast_device],
+    ['SMART', disks(s)],
     s.zone && ['Zone', s.zone],
     ['Clock', clock(status, 'store', s.node) || DASH],
     ['Version', s.build_commit ? `${s.version} (${s.build_commit})` : s.version || DASH],
@@ -73,7 +83,8 @@ function node(s, chosen, status, leader) {
     h('th', {scope: 'row'}, h('a', {class: 'name', ...toggle}, `Node ${s.node}`), h('small', null, host(s.endpoint))),
     cell('State', nodeState(s)),
     cell('Disk', !known ? DASH : h('div', {class: 'disk'}, bar(full, `${percent(full)} full`, full > 0.9 ? 'warning' : ''),
-      h('span', null, `${size(s.free)} free`))),
+      h('span', null, `${size(s.free)} free`)), s.device && h('small', null, s.device),
+    s.smart === 'failing' && state('error', 'SMART failing')),
     cell('Data', known ? size(s.used) : DASH, h('small', null, plural(s.pgs, 'placement group'))),
     pending.length ? cell('Pending', pending.join(', ')) : emptyCell('Pending', known ? 'None' : DASH),
     scrub ? cell('Last scrub', scrub) : emptyCell('Last scrub', known ? 'Never' : DASH),

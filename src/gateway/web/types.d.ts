@@ -72,6 +72,8 @@ interface StorageNode {
   node: number, store: string, endpoint: string, zone: string, state: string, admin: string, flags: string[], version?: string,
   build_commit?: string, capacity: number, free: number, used: number, silent_ms: number,
   pgs: number, coming: number, leaving: number, behind: number, behind_groups?: number,
+  device?: string, fast_device?: string, smart?: string,
+  disks?: {device: string, fast: boolean, smart?: string, model?: string, serial?: string}[],
   drain?: {of: number, since_ms: number}, seen?: {at_least: boolean, since_ms: number, failures: number},
   scrub: {permille: number, scrubbed: number, found: number, repaired: number, unrepaired: number, aside_bytes: number},
 }

@@ -40,6 +40,7 @@
 #include "common/store/aside.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
+#include "common/wire/devices.h"
 #include "common/wire/machine.h"
 #include "common/wire/map.h"
 #include "common/base/stats.h"
@@ -278,6 +279,7 @@ struct meta_store {
     uint64_t room; /* its free space, or less if its fast device will fill up first */
     uint64_t weight, weighed_at; /* the usable size that the planner works with */
     char machine[MACHINE_NAME_SIZE]; /* according to its last beat */
+    struct node_devices devices;
     bool plain; /* its last beat came without a key */
     struct seen seen;
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */

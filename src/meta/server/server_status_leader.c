@@ -106,6 +106,22 @@ static uint64_t count_mute(struct meta_server *s, uint64_t store)
     return n;
 }
 
+/* The node's verdict is that of its worst disk. */
+static void add_devices(struct meta_status *d, const struct node_devices *devices, struct status_node *n)
+{
+    static const enum smart_verdict verdicts[] = {[DISK_VERDICT_PASSED] = SMART_PASSED, [DISK_VERDICT_FAILING] = SMART_FAILING};
+
+    n->device = devices->device;
+    n->fast_device = devices->fast_device;
+    n->smart = devices->n_disks ? SMART_PASSED : SMART_UNKNOWN;
+    for (const struct node_disk *k = devices->disks; k < devices->disks + devices->n_disks; k++) {
+        *STATUS_APPEND(&d->pool, n->disks) = (struct status_node_disk){.device = k->device, .fast = k->fast, .smart = verdicts[k->verdict],
+                                                                       .model = k->model, .serial = k->serial};
+        if (n->smart != SMART_FAILING && k->verdict != DISK_VERDICT_PASSED)
+            n->smart = verdicts[k->verdict];
+    }
+}
+
 /* Adds what the node has reported to this leader. */
 static void add_health(struct meta_server *s, const struct fsm_store *st, const struct meta_store *h, struct status_node *n)
 {
@@ -165,8 +181,10 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
                               .capacity = st->capacity, .seen = uptime_of_store(s, h), .pgs = c->pgs, .leaving = c->leaving,
                               .coming = c->coming};
     n->admin = st->admin == STORE_DRAIN ? ADMIN_DRAIN : st->admin == STORE_MAINTENANCE ? ADMIN_MAINTENANCE : ADMIN_IN;
-    if (h)
+    if (h) {
         add_health(s, st, h, n);
+        add_devices(d, &h->devices, n);
+    }
     n->state = state_of(s, st, n->silent_ms);
     n->mute_to = n->state == NODE_UP ? count_mute(s, st->store) : 0;
     check_node(d, n);

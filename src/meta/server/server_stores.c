@@ -339,6 +339,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->level = MAX(req->level, (uint32_t)LEVEL_RELEASED);
     build_take(h->version, h->commit, h->level, req->version, req->commit);
     (void)machine_name_take(h->machine, req->machine);
+    devices_from_beat(req, &h->devices);
     h->gc_done = req->gc_done;
     h->down = false;
     shortage_beat(s, h, req, &res);

@@ -16,6 +16,7 @@ struct storage_server;
 struct storage_config {
     uint32_t node;            /* storage.N of the configuration */
     const char *zone;         /* may be NULL */
+    const struct node_devices *devices; /* for the heartbeats; may be NULL, and is not copied */
     const char *machine;      /* see machine.h; may be NULL, and is not copied */
     const char *dir;          /* data directory, made if absent; within env_vfs() */
     const char *fast;         /* an existing directory on a fast device for the journal and the index; NULL: they belong in @dir */

@@ -11,6 +11,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/wire/devices.h"
 #include "storage/server/backup_files.h"
 #include "storage/server/server_space.h"
 
@@ -571,6 +572,7 @@ static void beat_remember(struct storage_server *s, const struct store_beat_req 
 static void send_beat(struct storage_server *s)
 {
     struct pg_ready ready[READY_MAX];
+    struct disk_report disks[DEVICE_DISKS_MAX];
     struct chunk_store_stats st;
     struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
@@ -585,6 +587,8 @@ static void send_beat(struct storage_server *s)
     server_look(s);
     counts_tick(s);
     chunk_store_stats(s->cs, &st);
+    if (s->cfg.devices)
+        devices_to_beat(s->cfg.devices, disks, &req);
     req.capacity = st.total;
     req.free = st.free;
     req.fast_room = st.fast_room;
