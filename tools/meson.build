@@ -9,6 +9,8 @@ executable('tercet-meta', '../src/meta/main.c', dependencies: [meta_dep], link_w
   install_dir: get_option('sbindir'))
 executable('tercet-storage', '../src/storage/main.c', dependencies: [storage_dep], link_whole: build_lib, install: true,
   install_dir: get_option('sbindir'))
+executable('tercet-notify', '../src/notify/main.c', dependencies: [notify_dep], link_whole: build_lib, install: true,
+  install_dir: get_option('sbindir'))
 executable('tercet-fuse', '../src/fuse/main.c', link_with: fuse_lib, link_whole: build_lib,
   dependencies: [client_dep, fuse_dep], install: true, install_dir: get_option('sbindir'))
 gateway_exe = executable('tercet-gateway', '../src/gateway/main.c', dependencies: [gateway_dep], link_whole: build_lib, install: true,
@@ -46,7 +48,7 @@ install_data('../packaging/systemd/tercet.logrotate', rename: 'tercet', install_
 install_data('../packaging/tercet.conf', install_dir: get_option('datadir') / 'doc' / 'tercet' / 'examples')
 install_data('../src/cli/completion.bash', rename: 'tercet', install_dir: get_option('datadir') / 'bash-completion' / 'completions')
 install_data('../src/cli/completion.zsh', rename: '_tercet', install_dir: get_option('datadir') / 'zsh' / 'site-functions')
-install_man('../docs/man/tercet-meta.8', '../docs/man/tercet-storage.8',
+install_man('../docs/man/tercet-meta.8', '../docs/man/tercet-storage.8', '../docs/man/tercet-notify.8',
   '../docs/man/mount.tercet.8', '../docs/man/tercet-fuse.8', '../docs/man/tercet-gateway.8')
 gen_man = executable('gen-man', '../src/cli/gen-man.c', dependencies: [common_dep])
 custom_target('tercet.conf.5', output: 'tercet.conf.5', command: gen_man, capture: true,

@@ -7,6 +7,6 @@ RUN apt-get update && /tercet/tools/package --output=/packages
 FROM debian:12-slim
 COPY --from=build /packages/*.deb /packages/
 RUN apt-get update && \
-    apt-get install -y --no-install-recommends systemd-standalone-sysusers /packages/*.deb && \
+    apt-get install -y --no-install-recommends ca-certificates systemd-standalone-sysusers /packages/*.deb && \
     rm -rf /packages /var/lib/apt/lists/*
 CMD ["tercet", "--help"]

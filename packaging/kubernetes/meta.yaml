@@ -85,6 +85,7 @@ spec:
             sources:
               - configMap: {name: tercet}
               - secret: {name: tercet-key, optional: true}
+              - secret: {name: tercet-notify, optional: true} # with the file notify.conf
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}

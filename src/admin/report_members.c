@@ -80,6 +80,7 @@ static void check_answer(struct report *r, const struct meta_status *d, uint32_t
     if (d->reserve_spent && !d->full)
         problem_add(r, PROBLEM_SERVER_RESERVE_SPENT, id, "metadata server %u (%s) may stop if its disk fills up: it cannot reserve space "
                     "for deleting files", id, endpoint);
+    report_relay(r, &d->notify_problems);
     if (d->wrong_cluster)
         problem_add(r, PROBLEM_SERVER_WRONG_CLUSTER, id, "metadata server %u (%s) is receiving messages from another cluster", id,
                     endpoint);

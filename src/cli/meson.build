@@ -14,6 +14,7 @@ cli_sources = files(
   'cluster/cmd_metrics.c',
   'cluster/cmd_names.c',
   'cluster/cmd_node.c',
+  'cluster/cmd_notify.c',
   'cluster/cmd_ready.c',
   'cluster/cmd_recover.c',
   'cluster/cmd_replicas.c',

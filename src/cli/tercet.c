@@ -10,7 +10,7 @@ extern const struct family init_command, join_command, leave_command, rebuild_co
     umount_command;
 extern const struct family snapshot_command, mirror_command, trash_command, versions_command, clone_command, usage_command, quota_command;
 extern const struct family status_command, ok_to_stop_command, ready_command, events_command, top_command, stats_command, metrics_command,
-    tradeoffs_command;
+    tradeoffs_command, notify_command;
 extern const struct family node_command, meta_command, client_command, recover_command, salvage_command, replicas_command, names_command,
     key_command, gateway_command;
 extern const struct family scrub_command, damaged_command, verify_command, locate_command, explain_command, clean_command;
@@ -22,8 +22,8 @@ const struct chapter chapters[] = {
                             &mount_command, &umount_command)},
     {"Files and directories", FAMILIES(&snapshot_command, &mirror_command, &trash_command, &versions_command, &clone_command,
                                        &usage_command, &quota_command)},
-    {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &top_command, &stats_command,
-                            &metrics_command, &tradeoffs_command)},
+    {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &notify_command, &top_command,
+                            &stats_command, &metrics_command, &tradeoffs_command)},
     {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command,
                                         &replicas_command, &names_command, &key_command, &gateway_command)},
     {"Data integrity", FAMILIES(&scrub_command, &damaged_command, &verify_command, &locate_command, &explain_command, &clean_command)},

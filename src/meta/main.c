@@ -5,6 +5,7 @@
  */
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/base/build.h"
@@ -14,10 +15,13 @@
 #include "common/config/config_updater.h"
 #include "common/config/daemon.h"
 #include "common/config/reachability.h"
+#include "common/config/supervisor.h"
 #include "common/env/os_env.h"
 #include "common/store/space_reserve.h"
+#include "common/wire/notify.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
+#include "meta/server/server_notify.h"
 
 #define STOP_MS 2000
 
@@ -68,6 +72,24 @@ static uint32_t group(void *arg, struct config_member *ret)
         snprintf(ret[i].endpoint, sizeof ret[i].endpoint, "%.*s", (int)list[i].endpoint.n, list[i].endpoint.p);
     }
     return n;
+}
+
+static void on_notifier(void *arg, bool configured, const char *trouble)
+{
+    meta_server_notifier(arg, configured, trouble);
+}
+
+/* Runs tercet-notify whenever there is a notify.conf next to the configuration. The strings last as long as the process. */
+static void supervise_notifier(const struct cli *cli, const struct daemon *d, const char *config_path, uint32_t id)
+{
+    static const char *argv[6] = {"tercet-notify"};
+    const char *slash = strrchr(config_path, '/');
+
+    argv[1] = tc_asprintf("--config=%s", config_path);
+    argv[2] = tc_asprintf("--id=%u", id);
+    argv[3] = tc_asprintf("--targets=%.*s" NOTIFY_FILE, slash ? (int)(slash + 1 - config_path) : 0, config_path);
+    argv[4] = cli->key ? tc_asprintf("--key=%s", cli->key) : NULL;
+    supervisor_start(d->env, strchr(argv[3], '=') + 1, argv, on_notifier, d->server);
 }
 
 static int serve(struct cli *cli, const struct config *config, const struct config_node *own)
@@ -128,6 +150,7 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     LOG_INFO("main", "tercet-meta started", "id=%u version=%s commit=%s endpoint=%s data=%s", own->id, tc_version, tc_commit,
              own->endpoint, own->data);
     (void)config_updater_new(d.env, config->path, own->endpoint, group, d.server, CONFIG_UPDATE_NS);
+    supervise_notifier(cli, &d, config->path, own->id);
     os_env_allow_inline_jobs(d.env);
     daemon_ready();
     r = os_env_run(d.env);

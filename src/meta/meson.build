@@ -138,6 +138,7 @@ meta_server_sources = files(
   'server/server_members.c',
   'server/server_mutations.c',
   'server/server_node_replacement.c',
+  'server/server_notify.c',
   'server/server_placement.c',
   'server/server_protection.c',
   'server/server_reachability.c',

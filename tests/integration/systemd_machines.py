@@ -146,6 +146,7 @@ class BootedLan(Lan):
     def fill(self):
         """Installs the systemd units, with the paths that the programs have on the machines."""
         shutil.copy(program('tercet-generator'), self.bin)
+        shutil.copy(program('tercet-notify'), self.bin)
         os.mkdir(self.dir + '/units')
         for unit in glob.glob(UNITS + '/tercet-smart.*'):
             shutil.copy(unit, self.dir + '/units')

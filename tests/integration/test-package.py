@@ -67,7 +67,7 @@ def test_image(work):
         subprocess.run([SOURCE + '/packaging/container/make-rootfs', BUILD], stdout=f, check=True, timeout=60)
     os.mkdir(work + '/image')
     run('tar', '-C', work + '/image', '-xf', work + '/image.tar')
-    for name in ('tercet', 'tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet-gateway', 'tercet-csi', 'umount'):
+    for name in ('tercet', 'tercet-meta', 'tercet-notify', 'tercet-storage', 'tercet-fuse', 'tercet-gateway', 'tercet-csi', 'umount'):
         run('chroot', work + '/image', name, '--version')
 
 

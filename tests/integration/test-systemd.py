@@ -28,6 +28,28 @@ def makes(m1, m2, m3):
     assert m1.sh('stat -c %U:%G /etc/tercet/tercet.conf') == 'daemon:daemon\n'
 
 
+WEBHOOK = """import http.server as h
+class Hook(h.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(204)
+        self.end_headers()
+h.HTTPServer(("127.0.0.1", 8099), Hook).serve_forever()
+"""
+
+
+def notifies(m1, m2, m3):
+    """Webhooks and commands work within the sandbox, and the storage nodes' timer saves what smartctl says."""
+    m1.sh("systemd-run --unit=webhook /usr/bin/python3 -c '%s'" % WEBHOOK)
+    m1.sh(r"printf '[a]\nurl = http://localhost:8099/\ndelay = 3s\n[b]\ncommand = /bin/cat\n' >/etc/tercet/notify.conf")
+    wait_until('both targets', lambda: m1.sh('tercet notify test; :').count(': delivered') == 2, 60)
+    assert m2.sh('tercet status | grep -c "has no notify.conf"; :') == '2\n'
+    m1.sh('rm /etc/tercet/notify.conf; systemctl stop webhook; systemctl is-active tercet-smart.timer')
+    m1.sh(r"""printf '#!/bin/sh\necho "$5"\n' >/usr/sbin/smartctl; chmod +x /usr/sbin/smartctl; systemctl restart tercet-smart.service""")
+    disks = m1.sh('for d in /sys/block/*; do test ! -e $d/device || echo /dev/${d##*/}; done')
+    assert m1.sh('cat /run/tercet-smart/*.json 2>/dev/null; :') == disks
+
+
 def reboots(m1, m2, m3):
     """A server that has a mount writes it out before its daemons end, and comes back with all of it."""
     m3.sh('tercet mount m1 /mnt/office')
@@ -67,7 +89,7 @@ def only_a_person(m1, m2, m3):
 def main():
     need_fuse()
     with BootedLan(3) as lan:
-        for part in (makes, reboots, mirrors, unmounted, only_a_person):
+        for part in (makes, notifies, reboots, mirrors, unmounted, only_a_person):
             part(*lan.machines)
             print('ok:', part.__name__, flush=True)
     return 0

@@ -26,6 +26,7 @@ LAYERS = {
     'admin': {'admin', 'namespace', 'common'},
     'gateway': {'gateway', 'admin', 'pathfs', 'client', 'namespace', 'common'},
     'cli': {'cli', 'admin', 'client', 'namespace', 'common'},
+    'notify': {'notify', 'admin', 'namespace', 'common'},
     'csi': {'csi', 'common'},
 }
 # The command also speaks to mounts, writes the gateway's users file, and works on the servers' directories.
@@ -81,6 +82,7 @@ KEY_READERS = (
     'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/server/server_uptime.c',  # sets
     'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
     'src/gateway/administration/cluster_files.c',
+    'src/notify/',  # the saved ledger and the problems in it
     'src/csi/controller/command.c',  # the output of commands
 )
 

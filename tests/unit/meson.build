@@ -29,6 +29,7 @@ unit_tests = {
   'test-stats': [common_dep],
   'test-takeover-memory': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
   'test-metrics': [admin_dep],
+  'test-notify': [notify_dep],
   'test-devices': [status_dep],
   'test-tolerance': [admin_dep],
   'test-quorum': [client_dep, sim_dep],

@@ -18,6 +18,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
 #include "common/wire/schedule.h"
+#include "common/wire/notify.h"
 #include "common/wire/poll_sizes.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
@@ -81,6 +82,7 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
     {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
+    {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
 };
@@ -222,6 +224,8 @@ static const struct {
     {MSG_SECRETS, "-"},
     {MSG_DAMAGED_CHUNKS, "-"},
     {MSG_FILES_OF, "-"},
+    {MSG_NOTIFY_SYNC, "-"},
+    {MSG_NOTIFY_TEST, "-"},
     {MSG_POLL_SIZES, "files.ino"},
     {MSG_CLIENT_LIST, "-"},
     {MSG_CLIENT_EVICT, "-"},

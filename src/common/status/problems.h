@@ -82,6 +82,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_SERVER_STANDBY, "server_standby", META, INFO, "run `tercet meta promote N` once it has caught up") \
     P(PROBLEM_SERVER_OLD_VERSION, "server_old_version", META, INFO, \
       "upgrade or start it; some features are unavailable until all metadata servers support them") \
+    P(PROBLEM_NOTIFY_FAILED, "notify_failed", META, WARNING, \
+      "check notify.conf and the server's log on that host, and then run `tercet notify test`") \
+    P(PROBLEM_NOTIFY_MISSING, "notify_missing", META, INFO, "copy notify.conf from another metadata server to that host") \
     /* One storage node. */ \
     P(PROBLEM_NODE_DOWN, "node_down", STORAGE, WARNING, \
       "start tercet-storage on that host; if its disk has failed, first mount a new one at the same path") \

@@ -258,6 +258,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(OPTIONAL, text, trouble) F(OPTIONAL, text, trouble_cure) F(OPTIONAL, flag, loading) F(ALWAYS, object, check, status_check) \
     F(OPTIONAL, u64, aside_bytes) F(OPTIONAL, text, aside) F(OPTIONAL, text, aside_why) \
     F(OPTIONAL, flag, wrong_cluster) F(OPTIONAL, flag, full) F(OPTIONAL, u64, disk_free) F(OPTIONAL, flag, reserve_spent) \
+    F(OPTIONAL, list, notify_problems, status_problem) \
     /* The cluster's settings. */ \
     F(LEADER, text, name) F(LEADER, u32, n) F(LEADER, u32, w) F(LEADER, u32, r) F(LEADER, u64, pg_count) \
     F(LEADER, u32, level) F(OPTIONAL, u32, level_available) F(LEADER, state, names, metadata_mode) \

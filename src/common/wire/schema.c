@@ -11,6 +11,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
 #include "common/wire/lock_notice.h"
+#include "common/wire/notify.h"
 #include "common/wire/probes.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
@@ -192,6 +193,12 @@ WIRE_DEFINE(cmd_snapshot_sweep, CMD_SNAPSHOT_SWEEP_BODY)
 WIRE_DEFINE(cmd_level, CMD_LEVEL_BODY)
 WIRE_DEFINE(cluster_event, CLUSTER_EVENT)
 WIRE_DEFINE(cmd_events, CMD_EVENTS_BODY)
+WIRE_DEFINE(notify_entry, NOTIFY_ENTRY)
+WIRE_DEFINE(notify_result, NOTIFY_RESULT)
+WIRE_DEFINE(notify_sync_req, NOTIFY_SYNC_REQ)
+WIRE_DEFINE(notify_sync_res, NOTIFY_SYNC_RES)
+WIRE_DEFINE(notify_test_req, NOTIFY_TEST_REQ)
+WIRE_DEFINE(notify_test_res, NOTIFY_TEST_RES)
 WIRE_DEFINE(cmd_usage, CMD_USAGE_BODY)
 WIRE_DEFINE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
 WIRE_DEFINE(snapshot_facts, SNAPSHOT_FACTS)
@@ -314,6 +321,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
+    {MSG_NOTIFY_SYNC, "NOTIFY_SYNC", ANY(notify_sync_req), ANY(notify_sync_res), NULL, RIGHT_SERVERS},
+    {MSG_NOTIFY_TEST, "NOTIFY_TEST", ANY(notify_test_req), ANY(notify_test_res), NULL, RIGHT_ADMIN},
     {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
     {MSG_POLL_SIZES, "POLL_SIZES", ANY(poll_sizes_req), ANY(poll_sizes_res), NULL, RIGHT_READ},
     {MSG_CLIENT_LIST, "CLIENT_LIST", ANY(client_req), ANY(client_list_res), NULL, RIGHT_READ},
@@ -518,6 +527,12 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_level),
     ANY(cluster_event),
     ANY(cmd_events),
+    ANY(notify_entry),
+    ANY(notify_result),
+    ANY(notify_sync_req),
+    ANY(notify_sync_res),
+    ANY(notify_test_req),
+    ANY(notify_test_res),
     ANY(cmd_usage),
     ANY(cmd_schedule),
     ANY(peer_heard),

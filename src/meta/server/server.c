@@ -10,6 +10,7 @@
 #include "common/config/config.h"
 #include "common/env/vfs_tree.h"
 #include "meta/server/server_history.h"
+#include "meta/server/server_notify.h"
 
 /* ---- time, proposals ---- */
 
@@ -419,6 +420,7 @@ int meta_server_open(struct env *env, const struct meta_server_config *cfg, char
     config_copy(s, cfg);
     keys_server_open(s);
     events_open(s);
+    notify_open(s);
     s->jobs = tc_calloc(1, sizeof(*s->jobs));
     env_queue_init(env, s->jobs, true);
     s->tick.fn = on_tick;
@@ -480,6 +482,7 @@ struct meta_server *meta_server_close(struct meta_server *s)
         free((void *)(uintptr_t)s->members[i].endpoint);
     keys_server_close(s);
     events_close(s);
+    notify_close(s);
     free(s->members);
     free(s->dir);
     free(s->aside);

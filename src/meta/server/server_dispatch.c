@@ -8,6 +8,7 @@
 #include "meta/server/server_internal.h"
 
 #include "common/wire/snapshot_diff.h"
+#include "common/wire/notify.h"
 #include "common/wire/probes.h"
 #include "common/wire/schedule.h"
 #include "common/wire/poll_sizes.h"
@@ -17,6 +18,7 @@
 #include "meta/snapshot/files_of.h"
 #include "meta/server/server_clients.h"
 #include "meta/server/server_history.h"
+#include "meta/server/server_notify.h"
 #include "meta/server/server_replication.h"
 #include "meta/server/server_salvage.h"
 #include "meta/server/server_size_polling.h"
@@ -264,6 +266,12 @@ static void dispatch_request(struct meta_server *s, const struct wire_header *h,
     case MSG_SECRETS:
         keys_secrets_request(s, q);
         return;
+    case MSG_NOTIFY_SYNC:
+        notify_sync_request(s, q);
+        return;
+    case MSG_NOTIFY_TEST:
+        notify_test_request(s, q);
+        return;
     case MSG_WHO_LEADS:
         who_leads(s, q);
         return;
@@ -333,6 +341,7 @@ static bool for_storage_nodes(uint16_t type)
 {
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
+           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST &&
            type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 

@@ -431,6 +431,7 @@ struct meta_server {
 
     struct keys_server *keys;
     struct events_server *events;
+    struct notify_server *notify;
 
     /* format */
     bool formatting, checkpoint_soon;

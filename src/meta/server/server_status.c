@@ -11,6 +11,7 @@
 #include "common/store/space_marks.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_history.h"
+#include "meta/server/server_notify.h"
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
 
@@ -191,6 +192,7 @@ static void own_status(struct meta_server *s, const struct replica_status *r, st
     add_identity(s, d, r);
     d->has.links = status_links(s, &d->pool, r, d->id, &d->links);
     add_problems(s, d, r);
+    notify_status(s, d);
 }
 
 static char *status_text(struct meta_server *s, uint32_t what)
