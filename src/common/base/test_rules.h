@@ -47,7 +47,12 @@
     X(RECONCILE_ALL, "3.6: reconciliation is with every voter (off: with those that answer)") \
     X(SIZE_PAIR, "4.7: a store keeps the size of the highest version (off: the last to come)") \
     X(ZERO_TAIL, "4.8: what is sent past the size is zero (off: as it lies)") \
-    X(UNKNOWN, "4.9: a block that cannot be read is no vote (off: it counts as none)") \
+    X(UNKNOWN, "4.9: a block that cannot be read is not absent (off: it counts as none)") \
+    X(CORRUPT_VOTES, "4.9: a corrupt block is a vote for its version (off: a read does not count it)") \
+    X(KEEP_VERSION, "4.9: a corrupt block's version is forgotten only if a quorum shows it unacknowledged (off: once no writer is left)") \
+    X(LOST_FAILS, "4.13: a read of a lost block fails (off: it waits)") \
+    X(AROUND_LOST, "4.13: rebuilds, comparisons and reconciliation finish around a lost block (off: they fail)") \
+    X(REPLACE_UNKNOWN, "4.13: the lease holder may overwrite a block whose version is lost (off: nodes refuse that)") \
     X(TRIM_EPOCH, "5.3: a trim removes blocks of lower epochs only (off: all behind the size)") \
     X(GC_ALL, "5.4: a gc entry stays until every voter confirmed (off: until one did)") \
     X(START_COUNTER, "6.1: a store that comes with a lower start counter is a newcomer (off: taken as it is)") \

@@ -153,6 +153,7 @@ WIRE_DEFINE(cluster_settings, CLUSTER_SETTINGS)
 WIRE_DEFINE(ino_check_req, INO_CHECK_REQ)
 WIRE_DEFINE(ino_trim, INO_TRIM)
 WIRE_DEFINE(ino_kept, INO_KEPT)
+WIRE_DEFINE(ino_facts, INO_FACTS)
 WIRE_DEFINE(ino_check_res, INO_CHECK_RES)
 WIRE_DEFINE(write_item, WRITE_ITEM)
 WIRE_DEFINE(write_req, WRITE_REQ)
@@ -487,6 +488,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(ino_check_req),
     ANY(ino_trim),
     ANY(ino_kept),
+    ANY(ino_facts),
     ANY(ino_check_res),
     ANY(write_item),
     ANY(write_req),

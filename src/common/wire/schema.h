@@ -1445,12 +1445,18 @@ WIRE_DECLARE(ino_trim, INO_TRIM) /* an entry of its horizon: blocks behind it ar
     F(u64s, kept, 2, true)                                                                     \
     F(u32, made, 3, false) /* for this inode, if that is more than the answer says for all */
 WIRE_DECLARE(ino_kept, INO_KEPT) /* snapshots that see its data, as in a gc_item */
+#define INO_FACTS(F, S, L)                                                                     \
+    F(u64, size, 1, true)                                                                      \
+    F(u64, epoch, 2, true)                                                                     \
+    F(boolean, clean, 3, false)
+WIRE_DECLARE(ino_facts, INO_FACTS) /* what the repair of a chunk needs to know about its inode (PROTOCOL 4.13) */
 #define INO_CHECK_RES(F, S, L)                                                                 \
     F(bin, states, 1, true) /* per inode: 0 unknown (keep), 1 alive, 2 dead */                 \
     F(bin, held, 2, false)  /* per inode: 1 if X is held, or it is unclean */                  \
     L(ino_trim, trims, 3, false)                                                               \
     L(ino_kept, kept, 4, false)                                                                \
-    F(u32, made, 5, false) /* so many snapshots had been made */
+    F(u32, made, 5, false) /* so many snapshots had been made */                               \
+    L(ino_facts, facts, 10, false) /* one item, if the request names a single inode and that is alive */
 WIRE_DECLARE(ino_check_res, INO_CHECK_RES)
 
 /* ---- data: anyone -> store -------------------------------------------------------------------------------------- */
@@ -1463,6 +1469,7 @@ enum write_flags {
     WRITE_ZERO = 1 << 0,   /* zero mark: no sums, no payload */
     WRITE_REPAIR = 1 << 1, /* write-back, backfill: version may be of any epoch, the sender holds no lease */
     WRITE_SETTLE = 1 << 2, /* a read waits for it (PROTOCOL 3.6): it may use reserved space. Older stores ignore the flag */
+    WRITE_REPLACE = 1 << 3, /* It is newer than any version that the node has lost (PROTOCOL 4.13). Older nodes ignore the flag. */
 };
 
 /* Blocks [first, first+count) of one chunk, all of one version. Payload: count x 4 KiB (not with ZERO). */
@@ -1545,7 +1552,7 @@ WIRE_DECLARE(read_item, READ_ITEM)
     F(u64, store, 20, false)
 WIRE_DECLARE(read_req, READ_REQ)
 
-enum run_kind { RUN_NONE = 0 /* never written */, RUN_DATA = 1, RUN_ZERO = 2 /* zero mark */, RUN_UNKNOWN = 3 /* damaged: not a vote */ };
+enum run_kind { RUN_NONE = 0 /* never written */, RUN_DATA = 1, RUN_ZERO = 2 /* zero mark */, RUN_UNKNOWN = 3 /* corrupt: PROTOCOL 4.9 */ };
 
 /* Consecutive blocks of one version and kind. NONE has version (0,0). */
 #define VERSION_RUN(F, S, L)                                                                   \
