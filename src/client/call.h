@@ -60,6 +60,7 @@ struct tc_call {
     bool own_deadline; /* It was set by call_deadline(), so its expiry does not mean that the servers are down. */
     uint64_t began;    /* when it started, if it is counted */
     uint64_t behalf;   /* the kernel request that it serves (calls.behalf when it was created), or 0 */
+    uint64_t lost_block; /* 1 + the block that it has asked block_fetch() for and that is lost, or 0 */
     union {            /* the caller's callback, or NULL */
         tc_status_fn *status;
         tc_entry_fn *entry;

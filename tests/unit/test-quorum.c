@@ -58,6 +58,12 @@ static void store_write(struct model_store *s, const struct write_item *it, cons
         res->status = tc_error_to_wire(-TC_E_NOSPC);
         return;
     }
+    for (uint32_t i = 0; i < it->count && !(it->flags & WRITE_REPLACE); i++) {
+        if (s->blocks[it->first + i].kind == RUN_UNKNOWN && !s->blocks[it->first + i].vepoch) {
+            res->status = tc_error_to_wire(-TC_E_UNKNOWN_BLOCK);
+            return;
+        }
+    }
     s->repairs += (it->flags & WRITE_REPAIR) != 0;
     for (uint32_t i = 0; i < it->count; i++) {
         struct model_block *b = &s->blocks[it->first + i];
@@ -848,6 +854,92 @@ START_TEST(unknown_is_no_vote)
 }
 END_TEST
 
+/* Reads blocks 0 to 2, which must take no timeout, and checks the first byte of the middle one. 0 stands for a lost block. */
+static void expect_middle(struct world *w, uint8_t fill)
+{
+    struct op *o = op_read(w, 0, 3, false);
+
+    finish(o, 1);
+    ck_assert_int_eq(o->status, 0);
+    ck_assert(o->r.blocks[0].data[0] == 'a' && o->r.blocks[2].data[0] == 'a');
+    ck_assert_uint_eq(o->r.blocks[1].kind, fill ? RUN_DATA : RUN_UNKNOWN);
+    ck_assert(fill ? o->r.blocks[1].data[0] == fill : !o->r.blocks[1].data);
+    op_free(o);
+}
+
+START_TEST(one_intact_replica_suffices)
+{
+    for (unsigned good = 0; good < 3; good++) {
+        struct world *w = world_new(7);
+
+        write_ok(w, 0, 3, 5, 1, 'a');
+        settle(w, 100);
+        w->stores[(good + 1) % 3].blocks[1].kind = w->stores[(good + 2) % 3].blocks[1].kind = RUN_UNKNOWN;
+        expect_middle(w, 'a');
+        world_free(w);
+    }
+}
+END_TEST
+
+/* The older version is returned only if a read quorum shows that the corrupt one was never acknowledged. */
+START_TEST(lost_block)
+{
+    for (unsigned stale = 0; stale < 3; stale++) {
+        struct world *w = world_new(7);
+        struct model_store *one = &w->stores[(stale + 1) % 3], *other = &w->stores[(stale + 2) % 3];
+        struct model_block old;
+        struct op *o;
+
+        write_ok(w, 0, 3, 5, 1, 'a');
+        settle(w, 100);
+        old = one->blocks[1];
+        write_ok(w, 1, 1, 5, 2, 'b');
+        settle(w, 100);
+        w->stores[stale].blocks[1] = old;
+        one->blocks[1].kind = other->blocks[1].kind = RUN_UNKNOWN;
+        expect_middle(w, 0);
+        other->blocks[1] = (struct model_block){.kind = RUN_UNKNOWN};
+        expect_middle(w, 0);
+        other->blocks[1] = old;
+        expect_middle(w, 'a');
+
+        settle(w, 2000);
+        w->stores[stale].blocks[1] = other->blocks[1] = one->blocks[1];
+        other->blocks[1].kind = RUN_DATA;
+        other->silent = true;
+        o = op_read(w, 1, 1, false);
+        settle(w, 20000);
+        ck_assert(!o->done);
+        other->silent = false;
+        finish(o, 10000);
+        ck_assert(o->status == 0 && o->r.blocks[0].data[0] == 'b');
+        op_free(o);
+        world_free(w);
+    }
+}
+END_TEST
+
+/* A write replaces blocks whose versions are lost, unless one of those versions may be a later write's. */
+START_TEST(replaces_lost_versions)
+{
+    for (unsigned outdated = 0; outdated < 2; outdated++) {
+        struct world *w = world_new(7);
+        struct op *o;
+
+        for (unsigned i = 0; i < 3; i++)
+            w->stores[i].blocks[1].kind = RUN_UNKNOWN;
+        o = op_write(w, 0, 3, 5, 1, 'a');
+        o->w.outdated = outdated;
+        finish(o, 10);
+        ck_assert_int_eq(o->status, outdated ? -TC_E_UNKNOWN_BLOCK : 0);
+        op_free(o);
+        if (!outdated)
+            expect_middle(w, 'a');
+        world_free(w);
+    }
+}
+END_TEST
+
 /* A damaged block fails its checksum at the reader: another voter's is returned. */
 START_TEST(damage_is_not_returned)
 {
@@ -1252,6 +1344,9 @@ int main(void)
     tcase_add_test(t, expected_of_one);
     tcase_add_test(t, write_back_first);
     tcase_add_test(t, unknown_is_no_vote);
+    tcase_add_test(t, one_intact_replica_suffices);
+    tcase_add_test(t, lost_block);
+    tcase_add_test(t, replaces_lost_versions);
     tcase_add_test(t, damage_is_not_returned);
     tcase_add_test(t, fenced_and_full);
     tcase_add_test(t, map_changes);

@@ -74,10 +74,10 @@ static void take_base(struct clone_read *l, uint32_t b, const struct base *base,
         if (got->vepoch < base->horizons.items[h + 1])
             end = MIN(end, base->horizons.items[h]);
     }
-    if (got->kind != RUN_DATA || end <= start)
+    if ((got->kind != RUN_DATA && got->kind != RUN_UNKNOWN) || end <= start)
         return;
     /* All blocks of the bases have one version here, so fetch_check() tells their contents apart by the sum. */
-    l->blocks[b] = (struct qblock){.kind = RUN_DATA, .everywhere = l->blocks[b].everywhere, .vepoch = l->bases[0].epoch,
+    l->blocks[b] = (struct qblock){.kind = got->kind, .everywhere = l->blocks[b].everywhere, .vepoch = l->bases[0].epoch,
                                    .sum = got->sum + MIN(end - start, BLOCK_SIZE), .data = got->data};
     if (end - start >= BLOCK_SIZE || !got->data)
         return;

@@ -20,6 +20,11 @@ size_t block_visible(const struct inode *i, uint64_t epoch, uint64_t start)
     return MIN(end - start, BLOCK_SIZE);
 }
 
+bool block_unreadable(const struct inode *i, const struct qblock *b, uint64_t block)
+{
+    return b->kind == RUN_UNKNOWN && block_visible(i, b->vepoch, block * BLOCK_SIZE) > 0;
+}
+
 static uint64_t data_bytes(const struct fetch *f)
 {
     return f->q.versions_only ? 0 : (uint64_t)f->q.count * BLOCK_SIZE;
@@ -52,7 +57,10 @@ static void block_fetched(struct tc_client *c, struct fetch *f)
     struct inode *i = f->ino;
 
     i->fetching = false;
-    if (still_ours(f)) {
+    if (still_ours(f) && block_unreadable(i, &f->q.blocks[0], f->first)) {
+        for (struct tc_call *call = i->fetch_wq.head; call; call = call->wnext)
+            call->lost_block = f->first + 1; /* Those that wait for other blocks go on. */
+    } else if (still_ours(f)) {
         const struct qblock *b = &f->q.blocks[0];
         uint8_t bytes[BLOCK_SIZE] = {0};
         size_t n = b->kind == RUN_DATA ? block_visible(i, b->vepoch, f->first * BLOCK_SIZE) : 0;
@@ -134,6 +142,8 @@ static void fetch_done(struct qread *q, int status)
     f->running = false;
     DL_DELETE(c->fetches, f);
     f->status = status;
+    for (uint32_t b = 0; status == 0 && b < q->count; b++)
+        f->has_lost = f->has_lost || block_unreadable(i, &q->blocks[b], f->first + b);
     if (f->awaited)
         checks_send(c, f);
     if (f->checked && status == 0)
@@ -241,6 +251,10 @@ void block_fetch(struct tc_call *call, struct inode *i, uint64_t block)
 {
     struct fetch *f;
 
+    if (call->lost_block == block + 1) {
+        call_finish(call, -TC_E_DAMAGED);
+        return;
+    }
     call_wait(call, &i->fetch_wq);
     if (i->fetching)
         return;

@@ -23,6 +23,7 @@ struct fetch {
     struct waitq wq;
     bool single; /* for a partial write */
     bool horizon;
+    bool has_lost; /* Some block was lost when it was read. That may pass, so later reads do not use this fetch. */
     bool known; /* versions of a chunk (known.c) */
     struct qblock *expect; /* q.expect */
     struct clone_read *layers; /* of a clone: they are read in the place of @q, and fill it in */

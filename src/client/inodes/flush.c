@@ -157,6 +157,7 @@ static void flight_outdates(struct inode *i, const struct flight *f)
     {
         uint64_t from = MAX(o->first, f->first), to = MIN(o->first + o->w.count, f->first + f->w.count);
 
+        o->w.outdated = o->w.outdated || (o->w.vseq < f->w.vseq && from < to);
         for (uint64_t b = from; o->w.vseq < f->w.vseq && b < to; b++)
             o->stale[(b - o->first) / 8] |= (uint8_t)(1u << (b - o->first) % 8);
     }

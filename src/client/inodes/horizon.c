@@ -152,8 +152,13 @@ void horizon_fetched(struct tc_client *c, struct inode *i, uint64_t first, uint3
         return; /* looked at again, if anybody still wants it */
     for (uint32_t n = 0; n < count; n++) {
         const struct qblock *b = &blocks[n];
-        bool keep = b->kind != RUN_NONE && b->vepoch >= x->rw.entry && !block_unsettled(i, b, first + n);
+        bool lost = block_unreadable(i, b, first + n);
+        bool keep = b->kind != RUN_NONE && b->vepoch >= x->rw.entry && (lost || !block_unsettled(i, b, first + n));
 
+        if (lost && !keep) { /* The bytes before the truncation cannot be rewritten, and must not become zeros. */
+            x->rw.error = -TC_E_DAMAGED;
+            return;
+        }
         if (!keep && (!b->data || block_visible(i, b->vepoch, (first + n) * BLOCK_SIZE) == 0))
             continue; /* zeros */
         zero_run(c, i, zero_from, first + n);

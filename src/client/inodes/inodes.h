@@ -801,6 +801,8 @@ void block_fetch(struct tc_call *call, struct inode *i, uint64_t block);
 void horizon_fetch(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, bool versions_only);
 /* Bytes of a block of version @epoch, at file offset @start, that show: the rest is behind the end or a horizon. */
 size_t block_visible(const struct inode *i, uint64_t epoch, uint64_t start);
+/* Whether block @block, fetched as @b, is lost (PROTOCOL 4.13). One that a truncation masks is an ordinary hole. */
+bool block_unreadable(const struct inode *i, const struct qblock *b, uint64_t block);
 /* The number by which stores know it: a view has another (PROTOCOL 13.9). */
 static inline uint64_t inode_in_stores(const struct inode *i)
 {

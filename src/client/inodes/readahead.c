@@ -59,7 +59,7 @@ static void discard(struct tc_client *c, struct fetch *f)
 /* Blocks of an unclean file may have to be written back before they are returned, which needs a full read. */
 static bool is_useless(const struct fetch *f)
 {
-    if (!f->running && f->status != 0)
+    if (!f->running && (f->status != 0 || f->has_lost))
         return true;
     return is_stale(f) && (f->reusable_end <= f->first || f->ino->attr.data_state >= DATA_UNCLEAN);
 }

@@ -42,7 +42,7 @@ static bool add_block(struct versions_call *v, const struct qblock *b, uint64_t 
     struct tc_block_versions *r = v->result;
     struct tc_block_run run = {.count = 1}, *last = r->n_runs ? &r->runs[r->n_runs - 1] : NULL;
 
-    run.visible = b->kind == RUN_DATA ? (uint32_t)block_visible(v->call.ino, b->vepoch, block * BLOCK_SIZE) : 0;
+    run.visible = b->kind == RUN_DATA || b->kind == RUN_UNKNOWN ? (uint32_t)block_visible(v->call.ino, b->vepoch, block * BLOCK_SIZE) : 0;
     if (run.visible) {
         run.epoch = b->vepoch;
         run.seq = b->vseq;
@@ -56,14 +56,20 @@ static bool add_block(struct versions_call *v, const struct qblock *b, uint64_t 
     return true;
 }
 
-static void collect(struct versions_call *v)
+/* A lost block is reported with its version, like any other. If that is lost too, the call fails. */
+static int collect(struct versions_call *v)
 {
     for (uint32_t k = 0; k < v->n_parts; k++) {
         for (uint32_t b = 0; b < v->parts[k]->q.count; b++) {
-            if (!add_block(v, &v->parts[k]->q.blocks[b], v->parts[k]->first + b))
-                return;
+            const struct qblock *block = &v->parts[k]->q.blocks[b];
+
+            if (block->vepoch == QBLOCK_ANY_EPOCH)
+                return -TC_E_DAMAGED;
+            if (!add_block(v, block, v->parts[k]->first + b))
+                return 0;
         }
     }
+    return 0;
 }
 
 static void versions_tick(struct tc_call *call)
@@ -85,7 +91,7 @@ static void versions_tick(struct tc_call *call)
     }
     v->result->epoch = i->attr.epoch;
     if (status == 0)
-        collect(v);
+        status = collect(v);
     parts_drop(v);
     if (status == -TC_E_FENCED) /* The reads are repeated in the next session. */
         call_wait(call, &call->c->link.session_wq);

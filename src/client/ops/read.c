@@ -110,7 +110,7 @@ static bool was_local(const struct read_call *r, uint64_t block)
     return r->local[(block - r->base) / 8] & (1u << (block - r->base) % 8);
 }
 
-enum composed { COMPOSED, COMPOSE_REWRITTEN, COMPOSE_LANDING, COMPOSE_FETCH };
+enum composed { COMPOSED, COMPOSE_REWRITTEN, COMPOSE_LANDING, COMPOSE_FETCH, COMPOSE_LOST };
 
 /* Build the answer. REWRITTEN: unclean blocks are being rewritten, look again when that is done. FETCH: a block went
  * from here to the stores while the others came. LANDING: others do so, and it is not sure yet. */
@@ -145,6 +145,8 @@ static enum composed compose(struct read_call *r, size_t n)
         /* Neither here nor fetched, or fetched when the file ended in it and was shorter. */
         if (!b && (!i->x || block * BLOCK_SIZE < i->x->rec->data_end))
             return COMPOSE_FETCH;
+        if (b && block_unreadable(i, b, block))
+            return COMPOSE_LOST;
         if (b && b->kind != RUN_NONE)
             r->newest = MAX(r->newest, b->vepoch);
         if (b && block_unsettled(i, b, block)) {
@@ -427,6 +429,11 @@ static void read_tick(struct tc_call *call)
                 continue;
         }
         composed = compose(r, n);
+        if (composed == COMPOSE_LOST) { /* The kernel would take a short read for the end of the file. */
+            parts_drop(r);
+            call_finish(call, -TC_E_DAMAGED);
+            return;
+        }
         if (composed != COMPOSE_FETCH && !is_of_version(r, n)) {
             parts_drop(r);
             call_finish(call, -TC_E_CHANGED);

@@ -182,6 +182,8 @@ static enum found what_is(const struct seek_call *s, uint64_t block)
         return p ? FOUND_DATA : FOUND_HOLE;
     if (s->local[bit / 8] & (1u << bit % 8))
         return FOUND_GONE; /* it left for the stores meanwhile */
+    if (b && block_unreadable(i, b, block))
+        return FOUND_DATA; /* A program that skips holes has to read it, and gets the error then. */
     return b && b->kind == RUN_DATA && block_visible(i, b->vepoch, block * BLOCK_SIZE) > 0 ? FOUND_DATA : FOUND_HOLE;
 }
 

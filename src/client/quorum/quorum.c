@@ -649,7 +649,7 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
         if (n > 0 && (bytes + len > s->q->message_max || it->role != QROLE_DIRECT))
             break;
         DL_DELETE(s->write_queue, it);
-        qwrite_fill((struct qwrite_op *)it->op, &items[n]);
+        qwrite_fill((struct qwrite_op *)it->op, it, &items[n]);
         msg->barrier = MAX(msg->barrier, w->barrier);
         writes[n] = w;
         batch[n++] = it;

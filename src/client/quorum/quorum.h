@@ -65,19 +65,22 @@ struct qwrite {
     uint32_t data_off;
     const uint64_t *sums; /* XXH3-64 of each block; borrowed until all_done */
     uint64_t deadline;    /* env_now(); UINT64_MAX: none */
-    /* At W durable acknowledgements of current voters, or for good with an error: FENCED, NOSPC, DEADLINE. */
+    /* At W durable acknowledgements of current voters, or for good with an error: FENCED, NOSPC, DEADLINE, UNKNOWN_BLOCK. */
     void (*done)(struct qwrite *w, int status);
     /* Afterwards, once: no more message about it is under way or will be sent. all: every one of the N
      * voters acknowledged (what a clean mark needs). Then the struct may be freed. */
     void (*all_done)(struct qwrite *w, bool all);
     bool impatient; /* done() may set it: the memory is needed, so voters that have failed or long been silent are not waited for */
+    bool outdated;  /* The caller sets it when a later write to some of these blocks has completed. */
     uint32_t new_blocks, freed_blocks; /* the most any voter counted */
     uint32_t replaced;                 /* likewise, as in write_result */
     void *impl;
 };
 void quorum_write(struct quorum *q, struct qwrite *w);
 
-/* One chunk's blocks. Caller's memory until done(). */
+#define QBLOCK_ANY_EPOCH UINT64_MAX /* of a lost block whose version is lost too, so that no truncation masks it */
+
+/* One chunk's blocks. Caller's memory until done(). A lost block (PROTOCOL 4.13) does not fail the read, but has the kind UNKNOWN. */
 struct qread {
     uint64_t ino;
     uint32_t index, first, count;
@@ -95,7 +98,7 @@ struct qread {
     void (*done)(struct qread *r, int status);
     /* Result, valid from done() until quorum_read_free(). Per block; data NULL for none and zero marks. */
     struct qblock {
-        uint8_t kind; /* enum run_kind: NONE, DATA, ZERO */
+        uint8_t kind; /* enum run_kind: NONE, DATA, ZERO, or UNKNOWN if it is lost */
         bool everywhere; /* with ask_all: every voter has this version */
         uint64_t vepoch, vseq, sum;
         const uint8_t *data; /* verified against sum */

@@ -64,6 +64,8 @@ struct qitem {
     enum qitem_state state;
     uint8_t set;      /* enum qitem_set bits */
     bool want_data;   /* reads */
+    bool replaces;    /* writes: it is sent with WRITE_REPLACE */
+    bool garbled;     /* reads: data in its answer did not match its checksum on arrival */
     int status;       /* FAILED: why */
     uint64_t sent_at;
     enum qitem_role role;
@@ -279,7 +281,7 @@ void relay_fini(struct quorum *q);
 
 /* writes */
 bool qwrite_awaits_replicas(const struct qwrite_op *o);
-void qwrite_fill(struct qwrite_op *o, struct write_item *ret);
+void qwrite_fill(struct qwrite_op *o, const struct qitem *it, struct write_item *ret);
 void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_result *res);
 void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status);
 void qwrite_on_map(struct qwrite_op *o);

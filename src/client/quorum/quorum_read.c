@@ -7,7 +7,8 @@
  *
  * ASKING: some block has fewer than R votes; a third voter is asked when the hedge time has passed or an
  * answer is no vote. FETCHING: a block's newest version came without its data. WRITING BACK: the caller may
- * not return a version that is not known on W. A vote is per block: "unknown" (damaged there) is none.
+ * not return a version that is not known on W. Votes are per block, and a corrupt block is one if its version is known.
+ * A block is lost if every replica has answered and the votes establish no intact version (PROTOCOL 4.13).
  */
 #include "client/quorum/quorum_internal.h"
 
@@ -259,12 +260,13 @@ static uint64_t get_u64(const uint8_t *p)
 }
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "block sums are copied as they lie on the wire");
 
-static void expand_runs(struct qread_op *o, const struct qitem *it, const struct read_result *res,
+static void expand_runs(struct qread_op *o, struct qitem *it, const struct read_result *res,
                         const uint8_t *data, struct qblock *v)
 {
     const uint8_t *sums = res->sums.p;
     uint32_t b = 0;
 
+    it->garbled = false;
     for (uint32_t i = 0; i < res->runs.n; i++) {
         const struct version_run *run = &res->runs.items[i];
 
@@ -286,6 +288,7 @@ static void expand_runs(struct qread_op *o, const struct qitem *it, const struct
                         o->r->first + b, (unsigned long long)it->store);
                 v[b].kind = RUN_UNKNOWN;
                 v[b].data = NULL;
+                it->garbled = true;
             }
         }
     }
@@ -385,34 +388,74 @@ static int version_cmp(const struct qblock *a, const struct qblock *b)
 
 enum verdict { READ_COMPLETE, READ_MORE_VOTES, READ_FETCHING, READ_CLASH };
 
-/* Newest of the votes for block @b into o->result[b]; where its data is missing, *ret_from says who has it. */
+/* Item @i's vote for block @b, or NULL. */
+static const struct qblock *vote_of(const struct qread_op *o, unsigned i, uint32_t b)
+{
+    const struct qblock *v = o->votes[i] && (o->op.items[i].set & QSET_C1) ? &o->votes[i][b] : NULL;
+
+    return v && (v->kind != RUN_UNKNOWN || (v->vepoch && TC_RULE(CORRUPT_VOTES))) ? v : NULL;
+}
+
+/* Whether no further answer can be expected. A node that has been replaced never gives one. */
+static bool all_answered(const struct qread_op *o)
+{
+    const struct map *m = o->op.q->owner.map(o->op.q->owner.arg);
+    bool any = false;
+
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        const struct qitem *it = &o->op.items[i];
+
+        if (!(it->set & QSET_C1))
+            continue;
+        if (o->votes[i] ? it->garbled : map_store_there(m, it->store) != NULL)
+            return false;
+        any = any || o->votes[i];
+    }
+    return any;
+}
+
+/*
+ * The result for block @b is its newest intact version, if @need votes are no newer. A corrupt version above that was then never
+ * acknowledged. Where the result's data is missing, *ret_from says who has it.
+ */
 static enum verdict judge_block(struct qread_op *o, uint32_t b, unsigned need, int *ret_from)
 {
-    struct qblock best = {.kind = RUN_NONE};
-    unsigned votes = 0;
+    unsigned quorum = quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg), votes = 0, newer = 0;
+    const struct qblock *best = NULL, *newest = NULL;
     int from = -1;
 
     for (unsigned i = 0; i < o->op.n_items; i++) {
-        const struct qblock *v = o->votes[i] ? &o->votes[i][b] : NULL;
+        const struct qblock *v = vote_of(o, i, b);
         int c;
 
-        if (!v || v->kind == RUN_UNKNOWN || !(o->op.items[i].set & QSET_C1))
+        if (!v)
             continue;
-        c = votes == 0 ? 1 : version_cmp(v, &best);
         votes++;
-        if (c == 0 && v->kind != RUN_NONE && (v->kind != best.kind || v->sum != best.sum) && TC_RULE(CLASH))
+        if (!newest || version_cmp(v, newest) > 0)
+            newest = v;
+        if (v->kind == RUN_UNKNOWN)
+            continue;
+        c = best ? version_cmp(v, best) : 1;
+        if (c == 0 && v->kind != RUN_NONE && (v->kind != best->kind || v->sum != best->sum) && TC_RULE(CLASH))
             return READ_CLASH;
-        if (c > 0 || (c == 0 && !best.data && v->data)) {
-            best = *v;
+        if (c > 0 || (c == 0 && !best->data && v->data)) {
+            best = v;
             from = (int)i;
         }
     }
-    if (votes < need)
-        return READ_MORE_VOTES;
-    o->result[b] = best;
-    if (best.kind == RUN_DATA && !best.data && !o->r->versions_only) {
+    for (unsigned i = 0; best && i < o->op.n_items; i++)
+        newer += vote_of(o, i, b) && version_cmp(vote_of(o, i, b), best) > 0;
+    if (best && votes - newer >= (newer ? quorum : need)) {
+        o->result[b] = *best;
         *ret_from = from;
-        return READ_FETCHING;
+        return best->kind == RUN_DATA && !best->data && !o->r->versions_only ? READ_FETCHING : READ_COMPLETE;
+    }
+    if (!all_answered(o) || !TC_RULE(LOST_FAILS))
+        return READ_MORE_VOTES;
+    o->result[b] = (struct qblock){.kind = RUN_UNKNOWN, .vepoch = QBLOCK_ANY_EPOCH};
+    if (newest && votes >= need) {
+        o->result[b].vepoch = newest->vepoch;
+        o->result[b].vseq = newest->vseq;
     }
     return READ_COMPLETE;
 }
@@ -456,7 +499,7 @@ static bool as_expected(struct qread_op *o)
 
         if (!v || !(o->op.items[i].set & QSET_C1))
             continue;
-        while (b < o->r->count && v[b].kind == o->r->expect[b].kind &&
+        while (b < o->r->count && v[b].kind == o->r->expect[b].kind && v[b].kind != RUN_UNKNOWN &&
                (version_cmp(&v[b], &o->r->expect[b]) == 0 || !TC_RULE(KNOWN_EXACT)) &&
                (v[b].kind != RUN_DATA || (v[b].data && (v[b].sum == o->r->expect[b].sum || !TC_RULE(KNOWN_EXACT)))))
             b++;
@@ -472,7 +515,7 @@ static bool as_expected(struct qread_op *o)
  * one of them that can answer will do. */
 static unsigned votes_needed(const struct qread_op *o)
 {
-    if (o->r->clean && env_now(o->op.q->env) >= o->op.started + ALONE_NS)
+    if (o->r->clean && (env_now(o->op.q->env) >= o->op.started + ALONE_NS || all_answered(o)))
         return 1;
     return quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg);
 }
@@ -558,7 +601,7 @@ static bool needs_repair(const struct qread_op *o, uint32_t b, unsigned w)
 {
     uint32_t have = holders(o, b);
 
-    if (o->result[b].kind == RUN_NONE || o->r->versions_only || !TC_RULE(WRITE_BACK))
+    if (o->result[b].kind == RUN_NONE || o->result[b].kind == RUN_UNKNOWN || o->r->versions_only || !TC_RULE(WRITE_BACK))
         return false;
     if (o->r->write_back) /* In a transition, the write-back itself finds out whether C2 has its quorum too. */
         return (unsigned)__builtin_popcount(have) < w || o->op.next_w;

@@ -23,7 +23,7 @@ static struct qwrite_op *op_of(struct qop *op)
     return (struct qwrite_op *)op; /* first member */
 }
 
-void qwrite_fill(struct qwrite_op *o, struct write_item *ret)
+void qwrite_fill(struct qwrite_op *o, const struct qitem *it, struct write_item *ret)
 {
     const struct qwrite *w = o->w;
 
@@ -38,7 +38,8 @@ void qwrite_fill(struct qwrite_op *o, struct write_item *ret)
         .vseq = w->vseq,
         .size = w->size,
         .mtime = w->mtime,
-        .flags = (w->zero ? WRITE_ZERO : 0) | (o->repair ? WRITE_REPAIR : 0) | (w->settles ? WRITE_SETTLE : 0),
+        .flags = (w->zero ? WRITE_ZERO : 0) | (o->repair ? WRITE_REPAIR : 0) | (w->settles ? WRITE_SETTLE : 0) |
+                 (it->replaces ? WRITE_REPLACE : 0),
         .pair_epoch = o->pair_epoch,
         .pair_seq = o->pair_seq,
     };
@@ -178,17 +179,22 @@ static void write_check(struct qwrite_op *o)
         write_report(o, 0);
 }
 
-/* A full disk is final only when the others cannot make a quorum. */
-static bool no_space(const struct qwrite_op *o, uint8_t set, unsigned w)
+static bool refused_in(const struct qwrite_op *o, int status, uint8_t set, unsigned w)
 {
-    unsigned full = 0;
+    unsigned refused = 0;
 
     for (unsigned i = 0; i < o->op.n_items; i++) {
         const struct qitem *it = &o->op.items[i];
 
-        full += (it->set & set) && it->state == QITEM_FAILED && it->status == -TC_E_NOSPC;
+        refused += (it->set & set) && it->state == QITEM_FAILED && it->status == status;
     }
-    return full > 0 && count_set(o, set) - full < w;
+    return refused > 0 && count_set(o, set) - refused < w;
+}
+
+/* A refusal, such as that of a full disk, is final only when the others cannot make a quorum. */
+static bool refusal_is_final(const struct qwrite_op *o, int status)
+{
+    return !o->reported && (refused_in(o, status, QSET_C1, o->op.quorums.w) || refused_in(o, status, QSET_C2, o->op.next_w));
 }
 
 static void write_retry_at(struct qwrite_op *o, uint64_t at)
@@ -197,6 +203,41 @@ static void write_retry_at(struct qwrite_op *o, uint64_t at)
         return; /* the timer is the laggard's end */
     if (!env_timer_armed(&o->op.timer) || o->op.timer.at > at)
         env_timer_set(o->op.q->env, &o->op.timer, at);
+}
+
+static bool follows(const struct qwrite *later, const struct qwrite *w)
+{
+    return later->ino == w->ino && later->index == w->index && later->first < w->first + w->count &&
+           w->first < later->first + later->count && (later->vepoch > w->vepoch || (later->vepoch == w->vepoch && later->vseq > w->vseq));
+}
+
+/*
+ * The node of @it has lost the versions of some of these blocks. The write may replace them if that node's acknowledgement of a later write
+ * counts nowhere, so those in flight must be acknowledged again (PROTOCOL 4.13). Returns false if it is too late for that.
+ */
+static bool may_replace(struct qwrite_op *o, const struct qitem *it)
+{
+    struct qop *op;
+
+    DL_FOREACH(o->op.q->ops, op)
+    {
+        struct qwrite_op *other = op->kind == QOP_WRITE ? op_of(op) : NULL;
+
+        if (!other || !follows(other->w, o->w))
+            continue;
+        if (other->reported || other->done_task.queued)
+            return false;
+        for (unsigned i = 0; i < op->n_items; i++) {
+            struct qitem *theirs = &op->items[i];
+
+            if (theirs->store != it->store || (theirs->state != QITEM_ACKED && theirs->state != QITEM_SENT))
+                continue;
+            qitem_leave(theirs);
+            theirs->state = QITEM_IDLE;
+            write_retry_at(other, env_now(op->q->env) + QUORUM_RETRY_DELAY);
+        }
+    }
+    return !o->w->outdated;
 }
 
 void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status)
@@ -217,8 +258,17 @@ void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status)
                 "ino=%llu chunk=%u store=%llx version=%llu.%llu", (unsigned long long)o->w->ino, o->w->index,
                 (unsigned long long)it->store, (unsigned long long)o->w->vepoch, (unsigned long long)o->w->vseq);
         break;
+    case TC_E_UNKNOWN_BLOCK:
+        if (o->repair || o->reported || it->replaces || !TC_RULE(REPLACE_UNKNOWN))
+            break;
+        it->replaces = may_replace(o, it);
+        if (it->replaces) {
+            write_retry_at(o, now);
+            return;
+        }
+        /* fall through */
     case TC_E_NOSPC:
-        if (!o->reported && (no_space(o, QSET_C1, o->op.quorums.w) || no_space(o, QSET_C2, o->op.next_w))) {
+        if (refusal_is_final(o, status)) {
             write_report(o, status);
             return;
         }
