@@ -207,6 +207,10 @@ test('test-storage-digests',
   executable('test-storage-digests', 'test-storage-digests.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 180, env: unit_env)
+test('test-storage-lost',
+  executable('test-storage-lost', 'test-storage-lost.c', link_with: [storage_world_lib],
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-storage-recovery',
   executable('test-storage-recovery', 'test-storage-recovery.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),

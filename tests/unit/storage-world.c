@@ -131,6 +131,8 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         ASSERT(u.check.map_epoch > 0); /* PROTOCOL 17.5 */
         for (uint32_t i = 0; i < u.check.inos.n; i++)
             states[i] = f->unsure ? 0 : u.check.inos.items[i] == f->dead_ino ? 2 : 1;
+        res.facts.items = &f->facts;
+        res.facts.n = f->facts.epoch && u.check.inos.n == 1;
         memset(held, f->held, sizeof held);
         res.held = (struct wire_bin){held, u.check.inos.n};
         res.states = (struct wire_bin){states, u.check.inos.n};

@@ -40,6 +40,7 @@ struct fake_leader { /* runs on any env */
     uint32_t n_trims;
     uint64_t kept[4]; /* snapshots that see it */
     uint32_t n_kept, made;
+    struct ino_facts facts; /* said of a single inode, unless the epoch is 0 */
     uint32_t beats;
     uint64_t flags[STORES + 1]; /* of the last beat */
     uint64_t found; /* damaged blocks, the most that a beat told */

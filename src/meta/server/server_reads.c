@@ -360,6 +360,8 @@ static void ino_check(struct meta_server *s, struct request *q)
     uint8_t *held = wire_arena_alloc(&s->arena, req->inos.n ? req->inos.n : 1);
     struct ino_trim *trims = wire_arena_alloc(&s->arena, INO_TRIMS_MAX * sizeof(*trims));
     struct horizon horizon[HORIZON_MAX];
+    struct ino_facts facts;
+    struct attr attr;
 
     if (!states || !held || !trims || req->inos.n > 65536) {
         read_done(s, q, -TC_E_BAD_MESSAGE, NULL, NULL);
@@ -382,6 +384,11 @@ static void ino_check(struct meta_server *s, struct request *q)
     res.states = (struct wire_bin){states, req->inos.n};
     res.held = (struct wire_bin){held, req->inos.n};
     res.trims.items = trims;
+    if (req->inos.n == 1 && states[0] == 1 && fsm_getattr(s->fsm, 0, req->inos.items[0], &s->arena, &attr) == 0) {
+        facts = (struct ino_facts){.size = attr.size, .epoch = attr.epoch, .clean = attr.data_state == DATA_CLEAN};
+        res.facts.items = &facts;
+        res.facts.n = 1;
+    }
     snapshots_of_inos(s, req, states, held, &res);
     salvage_of_inos(s, req, states, held, &res);
     read_done(s, q, 0, &ino_check_res_schema, &res);

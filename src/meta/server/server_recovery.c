@@ -28,6 +28,7 @@ struct asked {
     uint64_t sent_at;
     unsigned tries;
     bool answered;
+    bool partial; /* It has lost the size that some chunk recorded, and has reported those of the others. */
 };
 
 struct recovery {
@@ -154,6 +155,22 @@ static void ask_anew(struct recovery *r)
     round_begin(r);
 }
 
+/* Whether every replica has told what it can, so that waiting would not reveal more (PROTOCOL 4.13). */
+static bool all_have_told(struct recovery *r, const struct map_pg *p)
+{
+    bool partial = false;
+
+    for (unsigned v = 0; v < p->n; v++) {
+        const struct asked *a = asked_get(r, p->voters[v]);
+        const struct fsm_store *store = fsm_store(r->s->fsm, p->voters[v]);
+
+        if (!a->answered && !a->partial && !(store && store->state == STORE_REPLACED))
+            return false;
+        partial = partial || a->partial;
+    }
+    return partial && TC_RULE(AROUND_LOST);
+}
+
 enum round { ROUND_COMPLETE, ROUND_WAITING, ROUND_OUTDATED };
 
 /*
@@ -181,7 +198,7 @@ static enum round round_count(struct recovery *r)
             continue;
         for (unsigned v = 0; v < p->n; v++)
             have += asked_get(r, p->voters[v])->answered;
-        if (have < (r->phase == SIZE ? map_read_quorum(p) : p->n)) /* every voter's chunks are compared */
+        if (have < (r->phase == SIZE ? map_read_quorum(p) : p->n) && !all_have_told(r, p)) /* every voter's chunks are compared */
             waiting = true;
         else if (fsm_pg_changed(r->s->fsm, pg) > r->asked_epoch && TC_RULE(FRESH_SIZES))
             outdated = true;
@@ -276,7 +293,7 @@ void recovery_size(struct meta_server *s, uint64_t ino)
     server_turn(s);
 }
 
-static void size_answer(struct recovery *r, uint64_t store, struct slice body)
+static void size_answer(struct recovery *r, uint64_t store, struct slice body, bool partial)
 {
     struct size_query_res res;
     struct asked *a;
@@ -284,7 +301,11 @@ static void size_answer(struct recovery *r, uint64_t store, struct slice body)
     if (r->phase != SIZE || wire_decode(body, &size_query_res_schema, &r->s->arena, &res) < 0)
         return;
     a = asked_get(r, store);
-    a->answered = true;
+    if (partial && !a->partial)
+        LOG_WARN("meta", "a storage node has lost a size record of a file whose writer died; check the file's size",
+                 "ino=%llu store=%llx", (unsigned long long)r->ino, (unsigned long long)store);
+    a->answered = a->answered || !partial;
+    a->partial = partial;
     if (res.found && res.vepoch >= r->epoch && (!r->found || res.vepoch > r->vepoch || (res.vepoch == r->vepoch && res.vseq > r->vseq))) {
         r->found = true;
         r->vepoch = res.vepoch;
@@ -458,8 +479,8 @@ void recovery_on_reply(struct meta_server *s, uint64_t store, const struct wire_
     {
         if (r->serial != h->id)
             continue;
-        if (h->type == MSG_SIZE_QUERY && status == 0)
-            size_answer(r, store, body);
+        if (h->type == MSG_SIZE_QUERY && (status == 0 || (status == -TC_E_UNKNOWN_BLOCK && body.len)))
+            size_answer(r, store, body, status < 0);
         else if (h->type == MSG_CHUNK_SEEK && status == 0)
             seek_answer(r, store, body);
         else if (h->type == MSG_RECONCILE && r->store == store)

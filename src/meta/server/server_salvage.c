@@ -409,6 +409,7 @@ void salvage_of_inos(struct meta_server *s, const struct ino_check_req *req, uin
             res->trims.items[trims++] = res->trims.items[i];
     }
     res->trims.n = trims;
+    res->facts.n = 0; /* The data may be newer than the restored size and epoch. */
     res->made = 0; /* A node keeps the versions that a generation above this number has superseded. */
     for (uint32_t i = 0; i < res->kept.n; i++) {
         if (salvage_holds_inode(&row, req->inos.items[res->kept.items[i].at]))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Blocks that are unknown: found damaged, and no vote until a quorum's copy has taken their place (PROTOCOL 4.9).
+ * Blocks that are unknown: found damaged, and unreadable until a quorum's copy has taken their place (PROTOCOL 4.9).
  *
  * Of a block that did not match its checksum the version is still known, and nothing older takes its place. Where the
  * index entry was damaged even that is gone ("bare"): such a block takes what is proven to be the newest only.
@@ -32,7 +32,7 @@ uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key
             bare += c->blocks[b].kind == RUN_UNKNOWN && !c->blocks[b].vepoch;
         }
         if (c->older)
-            n += history_unknown(cs, c, false);
+            n += history_unknown(cs, c);
         chunk_put(cs, c);
     }
     if (ret_bare)
@@ -40,18 +40,22 @@ uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key
     return n;
 }
 
-void chunk_store_forget_unknown(struct chunk_store *cs, const struct chunk_key *key)
+void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, const struct chunk_block *refuted)
 {
     struct chunk *c;
 
     if (chunk_get(cs, key, false, &c) < 0)
         return;
-    for (uint32_t b = 0; b < c->n; b++) {
-        if (c->blocks[b].kind == RUN_UNKNOWN)
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        struct block blk = chunk_block_get(c, b);
+
+        if (!refuted[b].vepoch)
+            continue;
+        if (blk.kind == RUN_UNKNOWN && blk.vepoch == refuted[b].vepoch && blk.vseq == refuted[b].vseq)
             block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
+        if (c->older)
+            history_forget(cs, c, b, &refuted[b]);
     }
-    if (c->older)
-        (void)history_unknown(cs, c, true);
     chunk_mark_dirty(cs, c);
     chunk_put(cs, c);
 }

@@ -139,7 +139,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
         return;
     chunk_grow(cs, p, b + 1);
     cmp = version_cmp(&v, &p->blocks[b]);
-    if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind == RUN_DATA && !buf && !block_would_be_lent(&v))))) {
+    if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind != RUN_ZERO && !buf && !block_would_be_lent(&v))))) {
         if (block_is_lent(p, b))
             history_set_lent(c, b, true);
         link_key(cs, c, key); /* During a replay, its row may be newer than that of @c. */
@@ -198,7 +198,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                  const uint8_t *data)
 {
-    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), it->zero ? RUN_ZERO : RUN_DATA};
+    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it)};
 
     set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data);
 }
@@ -294,12 +294,14 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 {
     const struct chunk_history *o = c->older;
 
-    if (o && o->doubt) {
-        for (uint32_t i = 0; i < rd->count; i++)
-            rd->blocks[i] = (struct chunk_block){.kind = RUN_UNKNOWN};
+    look_at(rd, c);
+    if (o && o->doubt) { /* What the live chunk has is still newer than anything in the history. */
+        for (uint32_t i = 0; i < rd->count; i++) {
+            if (rd->blocks[i].kind == RUN_NONE)
+                rd->blocks[i].kind = RUN_UNKNOWN;
+        }
         return;
     }
-    look_at(rd, c);
     rd->older = history_below(c, rd->below);
     for (uint32_t k = o ? o->n : 0; k-- > 0;) {
         struct chunk *p;
@@ -434,30 +436,37 @@ void history_lose(struct chunk_store *cs, const struct chunk_key *key)
     chunk_put(cs, c);
 }
 
-/* Counts the corrupt blocks in the history, plus one if it is in doubt. With @forget, they are deleted and the history is put in doubt. */
-uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget)
+/* Counts the corrupt blocks in the history, plus one if it is in doubt. */
+uint32_t history_unknown(struct chunk_store *cs, struct chunk *c)
 {
     uint32_t unknown = 0;
 
     for (uint32_t i = 0; i < c->older->n; i++) {
         struct chunk *p = older_get(cs, c, c->older->keys[i], false);
-        bool was_empty = !p || chunk_is_empty(p);
 
-        for (uint32_t b = 0; p && b < p->n; b++) {
-            if (p->blocks[b].kind != RUN_UNKNOWN)
-                continue;
-            unknown++;
-            if (forget)
-                clear(cs, c, p, b);
-        }
-        if (p && forget)
-            chunk_changed(cs, p, was_empty);
+        for (uint32_t b = 0; p && b < p->n; b++)
+            unknown += p->blocks[b].kind == RUN_UNKNOWN;
         if (p)
             chunk_put(cs, p);
     }
-    if (forget && unknown)
-        history_doubt(cs, c);
     return unknown + c->older->doubt;
+}
+
+/* Deletes version @v of block @b if it is corrupt. The history is in doubt until it has the version that this one had replaced. */
+void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v)
+{
+    struct chunk *p = older_get(cs, c, epoch_gen(v->vepoch) + 1, false);
+    struct block blk;
+
+    if (!p)
+        return;
+    blk = chunk_block_get(p, b);
+    if (blk.kind == RUN_UNKNOWN && blk.vepoch == v->vepoch && blk.vseq == v->vseq) {
+        clear(cs, c, p, b);
+        chunk_changed(cs, p, false);
+        history_doubt(cs, c);
+    }
+    chunk_put(cs, p);
 }
 
 void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)

@@ -420,7 +420,8 @@ void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_tr
 void history_drop(struct chunk_store *cs, struct chunk *c);
 void history_doubt(struct chunk_store *cs, struct chunk *c);
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
-uint32_t history_unknown(struct chunk_store *cs, struct chunk *c, bool forget);
+uint32_t history_unknown(struct chunk_store *cs, struct chunk *c);
+void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v);
 void history_find(struct chunk_store *cs, struct chunk *c);
 void history_rows_put(struct chunk_store *cs, struct chunk *c);
 size_t history_row_bytes(const struct chunk *c);
@@ -468,6 +469,7 @@ struct rec_item {
     bool zero, inl;
     const uint8_t *sums;
     bool repair; /* replayed: what the file has may be damaged */
+    bool lost;   /* It has no data (chunk_lost.c). */
 };
 enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3 };
 #define REC_HEAD 8
@@ -486,6 +488,14 @@ void chunk_drop_one(struct chunk_store *cs, struct chunk *c);
 /* Some of it was taken away; @was_empty: it had nothing before. Counts, and drops a file without data. */
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
+TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE record */
+static inline uint8_t rec_kind(const struct rec_item *it)
+{
+    return it->lost ? RUN_UNKNOWN : it->zero ? RUN_ZERO : RUN_DATA;
+}
+
+/* chunk_lost.c */
+void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
 
 /* chunk_merge.c */
 void merge_kick(struct chunk_store *cs);

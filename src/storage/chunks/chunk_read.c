@@ -266,7 +266,8 @@ static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
         return rd->data ? rd->n_data : 0;
     }
     rd->pair = c->pair;
-    rd->older = c->older ? history_below(c, UINT32_MAX) : 0;
+    /* A node that copies this chunk must look at the history to learn that it is in doubt. */
+    rd->older = c->older ? MAX(history_below(c, UINT32_MAX), (uint32_t)c->older->doubt) : 0;
     for (uint32_t i = 0; i < rd->count; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
 

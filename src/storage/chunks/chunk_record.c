@@ -19,7 +19,7 @@
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
 #define TRIM_BYTES 60
-enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4 };
+enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4, ITEM_LOST = 8 };
 
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n)
 {
@@ -50,7 +50,8 @@ static struct chunk_key get_key(const uint8_t *p)
 void rec_put_item(uint8_t *p, const struct rec_item *it)
 {
     put_key(p, &it->key);
-    p[2] = (uint8_t)((it->zero ? ITEM_ZERO : 0) | (it->inl ? ITEM_INLINE : 0) | (it->repair ? ITEM_REPAIR : 0));
+    p[2] = (uint8_t)((it->zero ? ITEM_ZERO : 0) | (it->inl ? ITEM_INLINE : 0) | (it->repair ? ITEM_REPAIR : 0) |
+                     (it->lost ? ITEM_LOST : 0));
     p[3] = 0;
     put_le(p + 20, it->first, 2);
     put_le(p + 22, it->count, 2);
@@ -71,13 +72,14 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
     if (end - q < REC_ITEM)
         return -TC_E_DAMAGED;
     *it = (struct rec_item){.key = get_key(q), .zero = q[2] & ITEM_ZERO, .inl = q[2] & ITEM_INLINE, .repair = q[2] & ITEM_REPAIR};
+    it->lost = q[2] & ITEM_LOST;
     it->first = (uint32_t)get_le(q + 20, 2);
     it->count = (uint32_t)get_le(q + 22, 2);
     it->file = get_le(q + 24, 8);
     it->vepoch = get_le(q + 32, 8);
     it->vseq = get_le(q + 40, 8);
     it->pair = (struct chunk_pair){get_le(q + 48, 8), get_le(q + 56, 8), get_le(q + 64, 8), get_le(q + 72, 8)};
-    if (it->first + it->count > BLOCKS_PER_CHUNK || !it->vepoch || it->key.gen)
+    if (it->first + it->count > BLOCKS_PER_CHUNK || (!it->vepoch && !it->lost) || it->key.gen || (it->lost && (it->inl || it->zero)))
         return -TC_E_DAMAGED;
     q += REC_ITEM;
     sums = it->zero ? 0 : it->count * 8u;
@@ -140,19 +142,19 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         }
         if (cmp == 0) { /* the same content: it can only lend its data */
             bool lost = block_lacks_data(c, b) || (block_in_own_file(c, b) && it->repair && it->inl);
+            bool recorded = blk->kind == RUN_UNKNOWN && !blk->sum; /* as lost, without its checksum */
 
-            if (it->zero || blk->sum != sum || !lost)
+            if (rec_kind(it) != RUN_DATA || (blk->sum != sum && !recorded) || !lost)
                 continue;
         }
         if (epoch_gen(blk->vepoch) < epoch_gen(it->vepoch) && blk->kind != RUN_NONE && TC_RULE(OLDER_KEPT))
             history_retain(cs, c, b);
-        cs->repaired += blk->kind == RUN_UNKNOWN;
+        cs->repaired += blk->kind == RUN_UNKNOWN && !it->lost;
         fresh += it->zero == (blk->kind == RUN_DATA);
         if (it->zero && !TC_RULE(ZERO_VERSION))
             block_clear(cs, c, b);
         else
-            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, it->zero ? RUN_ZERO : RUN_DATA}, false,
-                                                   !it->inl));
+            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, rec_kind(it)}, false, !it->inl));
         if (it->inl && !it->zero)
             chunk_pend_set(cs, c, b, buf, data + (size_t)i * BLOCK_SIZE);
     }
@@ -161,7 +163,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     if (was_empty && !chunk_is_empty(c))
         cs->n_chunks++;
     chunk_mark_dirty(cs, c);
-    if (it->zero)
+    if (rec_kind(it) != RUN_DATA)
         drop_unused_file(cs, c);
     chunk_audit(cs, c);
     return fresh;
@@ -271,7 +273,7 @@ size_t rec_put_drop(uint8_t *p, const struct chunk_key *key)
 
 /* ---- replay --------------------------------------------------------------------------------------------- */
 
-static int replay_write(struct chunk_store *cs, const uint8_t *p, size_t len)
+int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
 {
     const uint8_t *end = p + len, *q = p + REC_HEAD, *data;
     uint32_t n = (uint32_t)get_le(p + 2, 2);
@@ -299,7 +301,10 @@ static int replay_write(struct chunk_store *cs, const uint8_t *p, size_t len)
         r = chunk_get(cs, &it.key, true, &c);
         if (r < 0)
             break;
-        (void)rec_apply(cs, c, &it, it.inl ? buf : NULL, it.inl ? data : NULL);
+        if (it.lost)
+            lost_apply(cs, c, &it);
+        else
+            (void)rec_apply(cs, c, &it, it.inl ? buf : NULL, it.inl ? data : NULL);
         data = it.inl ? data + (size_t)it.count * BLOCK_SIZE : data;
         chunk_put(cs, c);
     }
@@ -339,7 +344,7 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         return -TC_E_VERSION;
     switch (p[0]) {
     case REC_WRITE:
-        return replay_write(cs, p, rec.len);
+        return rec_apply_write(cs, p, rec.len);
     case REC_TRIM:
         r = trim_parse(p, rec.len, &trim);
         if (r < 0)

@@ -78,7 +78,7 @@ struct chunk_write {
     uint32_t first, count;
     uint64_t vepoch, vseq;
     uint32_t flags; /* enum write_flags */
-    bool proven;    /* the version is the newest of a quorum: it may replace what is unknown here */
+    bool proven;    /* the version is the newest of a quorum, or the lease holder's: it may replace what is unknown here */
     bool makes_way; /* the store's own: a copy that lets something newer take its place */
     struct chunk_pair pair;
     const uint8_t *sums; /* 8 bytes little-endian each; borrowed */
@@ -222,9 +222,32 @@ uint32_t chunk_store_in_memory(const struct chunk_store *cs, uint64_t ino, uint3
 
 /* How many blocks of the chunk are unknown here; @ret_bare: of them, those of which not even the version is. */
 uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key, uint32_t *ret_bare);
-/* No writer's acknowledgement can be under way on this chunk: forget which versions its unknown blocks had, so that
- * what a quorum has may take their place, even if it is older (PROTOCOL 4.9). */
-void chunk_store_forget_unknown(struct chunk_store *cs, const struct chunk_key *key);
+/*
+ * Forgets the corrupt versions among the 256 of @refuted, which a quorum has shown to be unacknowledged, so that older ones may take their
+ * place (PROTOCOL 4.9). A block that has changed since, or is intact again, is left alone.
+ */
+void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, const struct chunk_block *refuted);
+/*
+ * The file has no data from @size on that a block of unknown version could have held, so such blocks become holes (PROTOCOL 4.13).
+ * @retained says that a snapshot may still see them.
+ */
+void chunk_store_clear_beyond(struct chunk_store *cs, const struct chunk_key *key, uint64_t size, bool retained);
+
+/* Durably records blocks that are lost on every replica, so that they are never taken for holes or older versions (PROTOCOL 4.13). */
+struct chunk_lost_op {
+    struct chunk_key key;
+    struct chunk_block blocks[BLOCKS_PER_CHUNK]; /* those of the kind UNKNOWN, with epoch 0 if the version is lost too */
+    bool history;                                /* It is also unknown what older generations had. */
+    struct chunk_pair pair;
+    void (*done)(struct chunk_lost_op *op, int status);
+    /* the store's own */
+    struct chunk_store *cs;
+    struct journal_req req;
+    struct iovec iov;
+};
+/* If it returns an error, done() is not called. */
+TC_MUST_CHECK int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op);
+
 /* Of all generations the chunk has what a quorum has. */
 void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key);
 /* A quorum says that these blocks (of 256) were never written: those unknown without a version become none. */

@@ -118,6 +118,9 @@ static int check_blocks(struct chunk_store *cs, struct chunk_write *w)
         }
         if (blk.kind == RUN_UNKNOWN && !blk.vepoch && !w->proven)
             return -TC_E_UNKNOWN_BLOCK;
+        /* The live chunk answers for snapshots too, so it must not take a version that is older than one that the history has lost. */
+        if (blk.kind == RUN_NONE && c->older && c->older->doubt && (w->flags & WRITE_REPAIR) && !w->proven)
+            return -TC_E_UNKNOWN_BLOCK;
         if (blk.vepoch < w->vepoch || blk.vseq < w->vseq || !TC_RULE(NEWER_WINS)) {
             news = 1;
             continue;
@@ -239,7 +242,7 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
                   const uint8_t *data, uint64_t file)
 {
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
-                          w->flags & WRITE_ZERO, buf != NULL, NULL, false};
+                          w->flags & WRITE_ZERO, buf != NULL, NULL, false, false};
     uint64_t blocks = cs->n_blocks, chunks = cs->n_chunks;
 
     if (w->makes_way && !history_is_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
@@ -344,7 +347,7 @@ static void record_append(struct chunk_store *cs, struct chunk_write_op *op, con
         struct chunk_write *w = &op->items[parts[i].item];
         uint32_t skip = parts[i].first - w->first, count = parts[i].count;
         struct rec_item it = {w->key, parts[i].first, count, w->vepoch, w->vseq, w->pair, 0,
-                              !w->data, w->data != NULL, NULL, w->flags & WRITE_REPAIR};
+                              !w->data, w->data != NULL, NULL, w->flags & WRITE_REPAIR, false};
 
         if (epoch_gen(w->vepoch))
             rec_put_newer(wr->head);
@@ -459,7 +462,7 @@ static void direct_on_file(struct file_write *fw, int status)
     struct direct *d = container_of(fw, struct direct, write);
     struct chunk_store *cs = d->op->cs;
     struct chunk_write *w = d->item;
-    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false};
+    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false, false};
     struct iovec iov;
 
     if (status < 0 && !fw->written) {

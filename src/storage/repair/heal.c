@@ -14,9 +14,8 @@
  * looked at, this store is the target (backfill, rejoin: PROTOCOL 6.3). HEAL_ALL: all voters of both sets are looked at
  * and are targets, and one that does not answer fails it (reconciliation: PROTOCOL 3.6 b).
  *
- * A block that a source cannot vouch for is not its vote. One without enough votes is left, and fails the chunk when all
- * others are done; a reconciliation at once. What is unknown here without its version takes another's only when no
- * writer's acknowledgement can be under way (heal.unsettled): this store may be one of the two that a write counts.
+ * heal_judge.c decides what to copy. Lost blocks that this node has to know of are recorded after WRITE, in the state RECORD. A block
+ * that cannot be decided yet is left, and fails the chunk when all others are done.
  */
 #include <endian.h>
 
@@ -26,11 +25,6 @@
 
 #define TRIES_MAX 4
 #define HURRY_NS (100 * NS_PER_MS) /* for the last, when a quorum has answered */
-
-static bool pair_newer(const struct chunk_pair *a, const struct chunk_pair *b)
-{
-    return a->vepoch > b->vepoch || (a->vepoch == b->vepoch && a->vseq > b->vseq);
-}
 
 /* ---- the end ---------------------------------------------------------------------------------------------- */
 
@@ -105,7 +99,7 @@ void heal_party_done(struct party *p, int status)
 
     p->asked = false;
     p->status = status;
-    ASSERT(w->left > 0);
+    ASSERT(w->left > 0 && status <= 0);
     if (--w->left == 0)
         env_defer(w->s->env, &w->task);
     else if (w->state == LOOK && w->h->mode == HEAL_LOCAL)
@@ -231,121 +225,6 @@ static void look(struct heal_work *w)
 
 /* ---- comparing ------------------------------------------------------------------------------------------------- */
 
-/*
- * The newest of block @b among the sources; false: not enough of them can say. One that lost the bytes but knows the
- * version says at least that it was there; reconciliation, which all must be able to pass, does not count it.
- */
-static bool compare_block(struct heal_work *w, uint32_t b)
-{
-    struct chunk_block *best = &w->newest[b];
-    uint32_t votes = 0;
-
-    *best = (struct chunk_block){0};
-    for (uint32_t i = 0; i < w->n; i++) {
-        struct party *p = &w->parties[i];
-        const struct chunk_block *v = &p->blocks[b];
-        int cmp = version_cmp(v, best);
-
-        if (!p->source || p->status < 0 || (v->kind == RUN_UNKNOWN && (!v->vepoch || w->h->mode == HEAL_ALL)))
-            continue;
-        votes++;
-        if (cmp > 0 || (cmp == 0 && best->kind == RUN_UNKNOWN))
-            *best = *v;
-    }
-    return votes >= w->need && best->kind != RUN_UNKNOWN;
-}
-
-static struct party *holder_of(struct heal_work *w, uint32_t b)
-{
-    for (uint32_t i = 0; i < w->n; i++) { /* self comes first */
-        struct party *p = &w->parties[i];
-
-        if (p->status == 0 && p->blocks[b].kind == w->newest[b].kind && version_cmp(&p->blocks[b], &w->newest[b]) == 0 &&
-            p->blocks[b].sum == w->newest[b].sum)
-            return p;
-    }
-    return NULL;
-}
-
-static void lack(struct heal_work *w, struct party *t, uint32_t b)
-{
-    t->lacks[b] = t->lacks_any = true;
-    if (w->newest[b].kind == RUN_DATA) {
-        struct party *from = holder_of(w, b);
-
-        ASSERT(from);
-        from->gives[b] = from->gives_any = true;
-    }
-}
-
-/* A target whose blocks are all there but not the pair gets it with any block. */
-static void lack_pair(struct heal_work *w, struct party *t)
-{
-    int pick = -1;
-
-    if (t->lacks_any || !pair_newer(&w->pair, &t->pair) || w->pair.vepoch < w->h->from_epoch)
-        return;
-    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
-        if (w->newest[b].kind == RUN_ZERO || (w->newest[b].kind == RUN_DATA && pick < 0))
-            pick = (int)b;
-    }
-    if (pick >= 0)
-        lack(w, t, (uint32_t)pick);
-}
-
-static int compare(struct heal_work *w)
-{
-    uint32_t answered = 0;
-
-    memset(&w->pair, 0, sizeof w->pair);
-    w->unsure = false;
-    for (uint32_t i = 0; i < w->n; i++) {
-        struct party *p = &w->parties[i];
-
-        memset(p->lacks, 0, sizeof p->lacks);
-        memset(p->gives, 0, sizeof p->gives);
-        p->lacks_any = p->gives_any = false;
-        if (!TC_RULE(RECONCILE_ALL))
-            p->target = p->target && p->status == 0;
-        else if (p->status < 0 && (p->target || w->h->mode == HEAL_ALL))
-            return w->h->mode == HEAL_ALL ? -TC_E_QUORUM_LOST : p->status;
-        answered += p->source && p->status == 0;
-        if (p->source && p->status == 0 && pair_newer(&p->pair, &w->pair))
-            w->pair = p->pair;
-    }
-    if (answered < w->need)
-        return -TC_E_QUORUM_LOST;
-    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
-        w->absent[b] = false;
-        if (!compare_block(w, b)) {
-            if (w->h->mode == HEAL_ALL)
-                return -TC_E_UNKNOWN_BLOCK;
-            w->unsure = true;
-            w->newest[b] = (struct chunk_block){0};
-            continue;
-        }
-        w->absent[b] = w->newest[b].kind == RUN_NONE && !w->h->unsettled;
-        for (uint32_t i = 0; i < w->n && w->newest[b].vepoch; i++) {
-            struct party *p = &w->parties[i];
-            bool unknown = p->blocks[b].kind == RUN_UNKNOWN;
-
-            if (unknown && p->self && w->h->unsettled && !p->blocks[b].vepoch && !w->below) {
-                /* This may become the only replica, so the transition has to wait for the repair (PROTOCOL 6.9). */
-                w->unsure = w->unsure || map_must_copy(&w->s->map->pgs[w->h->key.pg], p->store);
-                continue;
-            }
-            if (p->target && w->newest[b].vepoch >= w->h->from_epoch &&
-                (unknown || version_cmp(&p->blocks[b], &w->newest[b]) < 0))
-                lack(w, p, b);
-        }
-    }
-    for (uint32_t i = 0; i < w->n; i++) {
-        if (w->parties[i].target)
-            lack_pair(w, &w->parties[i]);
-    }
-    return 0;
-}
-
 /* The generation below which something is hidden under what was just compared; 0: nothing, or nothing that is asked for. */
 static uint32_t hidden_below(const struct heal_work *w)
 {
@@ -375,16 +254,15 @@ static void pass_end(struct heal_work *w)
 {
     uint32_t next = TC_RULE(ALL_GENERATIONS) ? hidden_below(w) : 0;
 
-    w->unsure_newer = w->unsure_newer || w->unsure;
     if (next) {
         w->below = next;
         w->tries = 0;
         look(w);
         return;
     }
-    if (!w->unsure_newer && !w->h->from_epoch && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
+    if (!w->unsure && !w->in_doubt && !w->h->from_epoch && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
         chunk_store_compared(w->s->cs, &w->h->key);
-    finish(w, w->unsure_newer ? -TC_E_UNKNOWN_BLOCK : 0);
+    finish(w, w->unsure ? -TC_E_UNKNOWN_BLOCK : 0);
 }
 
 /* ---- the steps ---------------------------------------------------------------------------------------------------------- */
@@ -401,6 +279,30 @@ static bool source_has_left(const struct heal_work *w)
     return false;
 }
 
+/* Runs when what replaces the refuted versions is at hand. Returns false if the leader's confirmation no longer holds. */
+static bool forget_refuted(struct heal_work *w)
+{
+    if (w->refutes && !w->h->idle)
+        return false;
+    ASSERT(!w->refutes || (w->h->mode == HEAL_LOCAL && !w->h->unsettled));
+    if (w->refutes)
+        chunk_store_forget(w->s->cs, &w->h->key, w->refuted);
+    if (!w->below && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
+        chunk_store_absent(w->s->cs, &w->h->key, w->absent);
+    return true;
+}
+
+/* The intact blocks of one generation are where they should be. */
+static void copies_done(struct heal_work *w)
+{
+    if (!w->records)
+        pass_end(w);
+    else if (w->s->map->pgs[w->h->key.pg].epoch != w->pg_epoch)
+        finish(w, -TC_E_STALE_EPOCH);
+    else
+        heal_record(w);
+}
+
 /* Everything that was asked has answered. */
 static void step(struct env_task *t)
 {
@@ -408,19 +310,20 @@ static void step(struct env_task *t)
     bool any = false;
     int r;
 
+    ASSERT(w->left == 0 && w->h->work == w);
     switch (w->state) {
     case LOOK:
-        r = w->status < 0 ? w->status : compare(w);
+        r = w->status < 0 ? w->status : heal_judge(w);
         for (uint32_t i = 0; r == 0 && i < w->n; i++)
             any = any || w->parties[i].lacks_any;
-        if (r == 0 && !w->below && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
-            chunk_store_absent(w->s->cs, &w->h->key, w->absent);
+        if (r == 0 && !any && !forget_refuted(w))
+            r = -TC_E_AGAIN;
         if (r < 0)
             finish(w, r);
         else if (any)
             heal_fetch(w);
         else
-            pass_end(w);
+            copies_done(w);
         return;
     case FETCH:
         r = 0;
@@ -434,6 +337,8 @@ static void step(struct env_task *t)
             finish(w, r);
         else if (source_has_left(w))
             finish(w, -TC_E_STALE_EPOCH);
+        else if (!forget_refuted(w))
+            finish(w, -TC_E_AGAIN);
         else
             heal_spread(w);
         return;
@@ -445,6 +350,12 @@ static void step(struct env_task *t)
         }
         if (r < 0)
             finish(w, w->h->mode == HEAL_ALL ? -TC_E_QUORUM_LOST : r);
+        else
+            copies_done(w);
+        return;
+    case RECORD:
+        if (w->parties[0].status < 0)
+            finish(w, w->parties[0].status);
         else
             pass_end(w);
         return;
@@ -460,6 +371,7 @@ static void party_add(struct heal_work *w, uint64_t store, bool source)
             return;
     }
     w->parties[w->n++] = (struct party){.w = w, .store = store, .self = self, .source = source,
+                                        .votes = map_is_c1(&w->s->map->pgs[w->h->key.pg], store),
                                         .target = w->h->mode == HEAL_ALL || self};
 }
 
@@ -469,7 +381,11 @@ void heal_start(struct heal *h)
     const struct map_pg *pg = &s->map->pgs[h->key.pg];
     struct heal_work *w = tc_calloc(1, sizeof(*w) + ((size_t)pg->n + pg->n_next) * sizeof(struct party));
 
-    ASSERT(h->key.pg < s->map->pg_count);
+    ASSERT(h->key.pg < s->map->pg_count && !h->key.gen);
+    ASSERT(!h->idle || (h->mode == HEAL_LOCAL && !h->unsettled));
+    ASSERT(h->idle || !h->clean);
+    h->lost = false;
+    w->must_copy = h->mode == HEAL_LOCAL && map_must_copy(pg, s->id.store);
     w->h = h;
     w->s = s;
     w->pg_epoch = pg->epoch;

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One chunk being brought up to date, as heal.c (looks, compares, decides) and heal_move.c (fetches, writes) share it. */
+/* One chunk being brought up to date, as heal.c (looks), heal_judge.c (decides) and heal_move.c (fetches, writes) share it. */
 #pragma once
 
 #include "storage/server/server_int.h"
 
 #define HEAL_CALL_NS (5 * NS_PER_S)
 
-enum heal_state { LOOK, FETCH, WRITE };
+enum heal_state { LOOK, FETCH, WRITE, RECORD };
 
 struct party { /* this store, or a peer */
     struct heal_work *w;
     uint64_t store;
     bool self, source, target, asked;
+    bool votes; /* It is a member of C1. A new replica may have a block, but its lack of one proves nothing. */
     int status;
     struct chunk_block blocks[BLOCKS_PER_CHUNK];
     struct chunk_pair pair;
@@ -42,8 +43,13 @@ struct heal_work {
     uint64_t pg_epoch, barrier;
     uint32_t need;
     uint32_t below;    /* versions of lower generations are compared now; 0: the newest */
-    bool unsure;       /* some blocks had too few votes ... */
-    bool unsure_newer; /* ... in generations compared before */
+    bool must_copy;    /* A transition waits for this node, and may leave it as the only replica. */
+    bool unsure;       /* In some generation, a block could not be brought up to date and is not known to be lost. */
+    bool in_doubt;     /* In some generation, this node has not learnt the version of a block. */
+    bool skipped[BLOCKS_PER_CHUNK]; /* Older generations of these blocks are left alone, or one would pass for the newest. */
+    struct chunk_block refuted[BLOCKS_PER_CHUNK]; /* this node's corrupt versions that were never acknowledged; epoch 0: none */
+    struct chunk_lost_op record;                  /* the lost blocks that this node has to record */
+    bool refutes, records;
     bool absent[BLOCKS_PER_CHUNK]; /* never written, says a quorum */
     struct chunk_block newest[BLOCKS_PER_CHUNK];
     struct chunk_pair pair;
@@ -63,6 +69,11 @@ void heal_party_done(struct party *p, int status); /* it has answered, or will n
 bool heal_result_blocks(const struct read_result *r, uint32_t count, struct chunk_block *to); /* false: not of @count */
 struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_t count, bool data);
 
+/* heal_judge.c */
+/* Decides from the answers of one generation what each party lacks and gives, and what this node forgets or records as lost. */
+TC_MUST_CHECK int heal_judge(struct heal_work *w);
+
 /* heal_move.c */
+void heal_record(struct heal_work *w);
 void heal_fetch(struct heal_work *w);
 void heal_spread(struct heal_work *w);

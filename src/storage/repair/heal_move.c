@@ -120,6 +120,7 @@ static void fetch_one(struct party *p)
 
 void heal_fetch(struct heal_work *w)
 {
+    ASSERT(w->state == LOOK);
     w->state = FETCH;
     w->left = 1;
     for (uint32_t i = 0; i < w->n; i++) {
@@ -153,6 +154,7 @@ static uint32_t gather(struct heal_work *w, struct party *p, struct out_run *run
         memcpy(p->sums + 8 * b, &sum, 8);
         if (!p->lacks[b])
             continue;
+        ASSERT(v->vepoch && (v->kind == RUN_ZERO || (v->kind == RUN_DATA && w->data[b])));
         if (last && last->first + last->count == b && w->newest[b - 1].kind == v->kind &&
             version_cmp(&w->newest[b - 1], v) == 0)
             last->count++;
@@ -245,6 +247,7 @@ void heal_spread(struct heal_work *w)
 {
     struct out_run runs[BLOCKS_PER_CHUNK];
 
+    ASSERT(w->state == FETCH);
     w->state = WRITE;
     w->left = 1;
     for (uint32_t i = 0; i < w->n; i++) {
@@ -254,6 +257,7 @@ void heal_spread(struct heal_work *w)
         if (!p->lacks_any)
             continue;
         n = gather(w, p, runs);
+        ASSERT(p->target && n > 0);
         w->left++;
         p->asked = true;
         if (p->self)
@@ -263,4 +267,26 @@ void heal_spread(struct heal_work *w)
     }
     if (--w->left == 0)
         env_defer(w->s->env, &w->task);
+}
+
+/* ---- recording lost blocks ------------------------------------------------------------------------------------------ */
+
+static void recorded(struct chunk_lost_op *op, int status)
+{
+    heal_party_done(&container_of(op, struct heal_work, record)->parties[0], status);
+}
+
+void heal_record(struct heal_work *w)
+{
+    int r;
+
+    ASSERT(w->records && w->h->mode == HEAL_LOCAL && w->parties[0].self);
+    w->state = RECORD;
+    w->left = 1;
+    w->record.key = w->h->key;
+    w->record.pair = w->pair;
+    w->record.done = recorded;
+    r = chunk_store_record_lost(w->s->cs, &w->record);
+    if (r < 0)
+        heal_party_done(&w->parties[0], r);
 }

@@ -24,6 +24,7 @@
 #include "storage/server/server_space.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
+#define STALLS_MAX 5 /* While a corrupt block waits for another replica, the delay doubles this often. */
 #define FULL_EVERY_NS (600 * NS_PER_S)
 #define QUICK_EVERY_NS (30 * NS_PER_S)
 #define ROUTINE_ATTEMPTS 10 /* a periodic comparison that fails this often is reported as a backlog */
@@ -88,6 +89,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
     bool current = s->map->pgs[pg].epoch == epoch;
 
     p->running = false;
+    p->stalls = current && status == -TC_E_UNKNOWN_BLOCK ? (uint8_t)MIN(p->stalls + 1, STALLS_MAX) : 0;
     if (p->no_quorum && status == 0)
         retry_without_quorum(r);
     p->no_quorum = current && status == -TC_E_NO_QUORUM && !p->quick;
@@ -106,7 +108,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
     } else if (current) {
         if (p->routine)
             p->routine--;
-        p->retry_at = env_now(s->env) + RETRY_NS;
+        p->retry_at = env_now(s->env) + (RETRY_NS << p->stalls);
         if (p->no_quorum || (r->no_space_at && kind != WORK_DROP)) {
             r->probe_at = MAX(r->probe_at, env_now(s->env)) + (p->no_quorum ? PROBE_NS : NO_SPACE_PROBE_NS);
             p->retry_at = MAX(p->retry_at, r->probe_at);
@@ -244,6 +246,7 @@ void recovery_run(struct recovery *r)
         r->scan_from = priority + 1;
 }
 
+/* A single replica takes part too: its listing finds the chunks that were corrupt before a restart, and has them repaired. */
 static void compare_all(struct recovery *r, enum comparison how)
 {
     struct storage_server *s = r->s;
@@ -255,7 +258,7 @@ static void compare_all(struct recovery *r, enum comparison how)
 
         if (how != QUICK)
             p->quick = p->postponed = false;
-        if (map_is_c1(&s->map->pgs[i], s->id.store) && s->map->pgs[i].n > 1 && p->want == WORK_NONE && !p->postponed) {
+        if (map_is_c1(&s->map->pgs[i], s->id.store) && p->want == WORK_NONE && !p->postponed) {
             want(r, i, WORK_DIGEST);
             p->routine = ROUTINE_ATTEMPTS;
             p->quick = how == QUICK;
@@ -355,7 +358,7 @@ static void survey(struct recovery *r)
             if (map_must_copy(pg, s->id.store) && p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
             else if (fills(p->want) || p->want == WORK_DROP) /* A cancelled backfill may have displaced a comparison. */
-                want(r, i, pg->n > 1 ? WORK_DIGEST : WORK_NONE);
+                want(r, i, WORK_DIGEST);
         } else if (map_is_voter(pg, s->id.store)) {
             if (joined_has_leftovers(s, i)) {
                 if (s->shed[i] != pg->epoch && s->joined_next[i] == 0)

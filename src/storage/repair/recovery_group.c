@@ -77,6 +77,7 @@ struct pg_work {
     struct due *next_due, *check_from;
     uint32_t n_due, healing;
     int status;
+    bool undecided; /* A corrupt block waits for another replica. That fails the work, but only after all other chunks are copied. */
     struct rpc_call check;
     struct due *checked[INOS_MAX];
     uint32_t n_checked;
@@ -282,8 +283,8 @@ static int batches_first(const struct due *a, const struct due *b)
 static void dues_begin(struct pg_work *w)
 {
     HASH_SORT(w->chunks, batches_first);
-    w->n_due = HASH_COUNT(w->chunks);
-    w->r->n_due += w->n_due;
+    w->n_due += HASH_COUNT(w->chunks);
+    w->r->n_due += HASH_COUNT(w->chunks);
     w->next_due = w->check_from = w->chunks;
     w->state = w->kind == WORK_DROP || w->kind == WORK_SHED ? HEALING : CHECKING;
     env_defer(w->r->s->env, &w->task);
@@ -394,7 +395,9 @@ static void turn_end(struct due *d)
 
 static void due_end(struct due *d, int status)
 {
-    if (status < 0) {
+    if (status == -TC_E_UNKNOWN_BLOCK) {
+        d->w->undecided = true;
+    } else if (status < 0) {
         d->w->status = status;
     } else {
         due_settled(d->w);
@@ -573,7 +576,7 @@ static void work_step(struct pg_work *w)
         if (heal_more(w))
             return;
         if (w->status < 0 || !w->more) {
-            work_end(w, w->status);
+            work_end(w, w->status == 0 && w->undecided ? -TC_E_UNKNOWN_BLOCK : w->status);
             return;
         }
         chunks_free(w);

@@ -24,6 +24,7 @@ struct pg_state {
     uint64_t retry_at;
     uint8_t want;    /* enum work_kind */
     uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
+    uint8_t stalls;  /* attempts in a row that have failed only for corrupt blocks */
     bool quick;      /* The comparison is a quick one, which neither lists nor retries. */
     bool postponed;  /* A quick comparison has failed, so the group waits for the next full one. */
     bool again;      /* A reason to compare arose while a comparison was running. */

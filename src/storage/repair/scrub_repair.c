@@ -9,8 +9,10 @@
  *
  * First the newest that a quorum has is fetched for blocks whose version is still known. What is then left (the version
  * itself was lost, or nobody has it) is settled when the leader says that no writer holds the inode: all that was
- * acknowledged is then on a quorum of the others, so what these have may take its place, and what none of them has
- * was never written.
+ * acknowledged is then on a write quorum, so a version that a read quorum of the others lacks may be forgotten (PROTOCOL 4.9).
+ *
+ * A chunk with a lost block stays a patient, and is tried again at growing intervals. It becomes whole when the bytes are readable again,
+ * or when the file is overwritten, truncated or deleted (PROTOCOL 4.13).
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -30,7 +32,15 @@ struct patient {
     enum patient_state state;
     bool tried;  /* the first step is done */
     bool failed; /* and was not enough */
+    bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     uint64_t retry_at, delay;
+    struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
+        uint64_t epoch; /* No lost version has a higher one. 0: not known */
+        uint64_t kept;  /* No higher snapshot sees the history that is in doubt. */
+        bool has_kept;
+        uint32_t bare;    /* blocks without a version ... */
+        uint64_t corrupt; /* ... and the node's count of corrupt blocks, when the leader was last asked */
+    } bound;
     struct heal heal;
     struct rpc_call ask;
     struct chunk_drop_op drop;
@@ -42,6 +52,7 @@ static void patient_free(struct patient *p)
 
     heal_cancel(&p->heal);
     rpc_cancel(&p->ask);
+    ASSERT(c->n_healing >= (p->state != WAITING) && c->n_failed >= p->failed);
     c->n_healing -= p->state != WAITING;
     c->n_failed -= p->failed;
     HASH_DEL(c->patients, p);
@@ -61,16 +72,22 @@ static void later(struct patient *p, bool failed)
     struct scrub *c = p->c;
     uint64_t now = env_now(c->s->env);
 
-    c->n_healing -= p->state != WAITING;
+    ASSERT(p->state != WAITING && c->n_healing > 0 && !p->heal.work);
+    c->n_healing--;
     p->state = WAITING;
     if (failed && !p->failed) {
         p->failed = true;
         c->n_failed++;
-        LOG_WARN("storage", "cannot repair a corrupt chunk yet; check that its other replicas are up", "ino=%llu index=%u",
-                 (unsigned long long)p->key.ino, p->key.index);
+        if (p->heal.lost)
+            LOG_ERR("storage", "no replica of a block is intact; tercet damaged names the file", "ino=%llu index=%u",
+                    (unsigned long long)p->key.ino, p->key.index);
+        else
+            LOG_WARN("storage", "cannot repair a corrupt chunk yet; check that its other replicas are up", "ino=%llu index=%u",
+                     (unsigned long long)p->key.ino, p->key.index);
     }
-    p->delay = failed ? MIN(MAX(2 * p->delay, RETRY_NS), RETRY_NS_MAX) : 0;
-    p->retry_at = now + p->delay;
+    if (failed)
+        p->delay = MIN(MAX(2 * p->delay, RETRY_NS), RETRY_NS_MAX);
+    p->retry_at = now + (failed ? p->delay : 0);
     env_timer_set(c->s->env, &c->timer, now);
 }
 
@@ -89,14 +106,16 @@ static void heal_done(struct heal *h, int status)
     struct patient *p = h->arg;
     bool settled = !h->unsettled;
 
+    ASSERT(p->state == HEALING);
     p->tried = true;
     if (!whole(p))
         later(p, settled || status < 0);
 }
 
-static void heal(struct patient *p, bool unsettled)
+static void heal(struct patient *p, bool idle, bool clean)
 {
-    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = unsettled, .done = heal_done, .arg = p};
+    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle, .clean = idle && clean,
+                            .done = heal_done, .arg = p};
     p->state = HEALING;
     heal_start(&p->heal);
 }
@@ -119,29 +138,81 @@ static void drop(struct patient *p)
         later(p, true);
 }
 
+/*
+ * Clears the unknown blocks and history that can no longer matter to anybody (PROTOCOL 4.13). A trim cannot do so, because it may be older
+ * than the version that was lost.
+ */
+static void clear_obsolete(struct patient *p, const struct ino_check_res *res, bool held)
+{
+    struct chunk_store *cs = p->c->s->cs;
+    const struct wire_u64s *kept = res->kept.n ? &res->kept.items[0].kept : &(struct wire_u64s){0};
+    uint64_t size = held ? UINT64_MAX : res->facts.items[0].size, oldest = UINT64_MAX, newest = 0;
+
+    if (!p->bound.epoch)
+        p->bound.epoch = res->facts.items[0].epoch;
+    for (uint32_t i = 0; i < res->trims.n && p->bound.epoch; i++) {
+        if (res->trims.items[i].epoch > p->bound.epoch)
+            size = MIN(size, res->trims.items[i].size);
+    }
+    if (p->bound.bare) {
+        chunk_store_clear_beyond(cs, &p->key, size, kept->n > 0);
+        return;
+    }
+    for (uint32_t i = 0; i < kept->n; i++) {
+        oldest = MIN(oldest, kept->items[i]);
+        newest = MAX(newest, kept->items[i]);
+    }
+    if (!p->bound.has_kept)
+        p->bound.kept = newest;
+    p->bound.has_kept = true;
+    if (oldest > p->bound.kept)
+        chunk_store_compared(cs, &p->key);
+}
+
 static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
 {
     struct patient *p = container_of(call, struct patient, ask);
     struct wire_arena a = {0};
     struct ino_check_res res;
-    uint8_t state = 0, held = 1;
+    enum ino_state state = INO_UNKNOWN;
+    bool held = true, clean = false;
 
     if (p->c->s->closing)
         return;
+    ASSERT(p->state == ASKING);
     if (ino_check_decode(reply, 1, &a, &res)) {
         state = res.states.p[0];
-        held = res.held.n == 1 ? res.held.p[0] : 1;
+        held = res.held.n != 1 || res.held.p[0] || p->disturbed;
+    }
+    if (state == INO_ALIVE && res.facts.n == 1 && !p->disturbed) {
+        clean = res.facts.items[0].clean;
+        clear_obsolete(p, &res, held);
     }
     wire_arena_fini(&a);
-    if (state == 2) {
+    if (state == INO_DEAD) {
         drop(p);
-    } else if (state == 1 && (!held || !TC_RULE(ALIVE_WAITS))) {
-        chunk_store_forget_unknown(p->c->s->cs, &p->key);
-        heal(p, false);
-    } else {
+    } else if (state == INO_ALIVE && (!held || !TC_RULE(ALIVE_WAITS))) {
+        heal(p, true, clean);
+    } else if (!whole(p)) {
         p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
         later(p, true);
     }
+}
+
+static void ask(struct patient *p, uint32_t bare)
+{
+    struct chunk_store_stats st;
+
+    chunk_store_stats(p->c->s->cs, &st);
+    if (st.corrupt != p->bound.corrupt && bare >= p->bound.bare) /* The loss of an index row leaves all blocks without a version. */
+        memset(&p->bound, 0, sizeof p->bound);
+    p->bound.bare = bare;
+    p->bound.corrupt = st.corrupt;
+    p->tried = true;
+    p->disturbed = false;
+    p->state = ASKING;
+    p->ask.done = ask_done;
+    ino_check_send(p->c->s, &p->ask, &p->key.ino, 1);
 }
 
 static void patient_start(struct patient *p)
@@ -149,6 +220,7 @@ static void patient_start(struct patient *p)
     struct storage_server *s = p->c->s;
     uint32_t bare, n = chunk_store_unknown(s->cs, &p->key, &bare);
 
+    ASSERT(p->state == WAITING && bare <= n);
     if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store)) {
         patient_free(p); /* it goes, or is filled as a newcomer's */
         return;
@@ -158,12 +230,9 @@ static void patient_start(struct patient *p)
         p->state = HEALING;
         (void)whole(p);
     } else if (!p->tried && n > bare) {
-        heal(p, true);
+        heal(p, false, false);
     } else {
-        p->tried = true;
-        p->state = ASKING;
-        p->ask.done = ask_done;
-        ino_check_send(s, &p->ask, &p->key.ino, 1);
+        ask(p, bare);
     }
 }
 
@@ -212,6 +281,8 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
         p->c = c;
         HASH_ADD(hh, c->patients, key, sizeof(p->key), p);
     }
+    p->disturbed = true;
+    p->heal.idle = p->heal.clean = false;
     if (p->state == WAITING && !p->failed) {
         p->tried = false;
         p->retry_at = env_now(s->env);

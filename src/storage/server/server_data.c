@@ -146,6 +146,7 @@ static void write_fill(struct chunk_write *w, const struct write_item *it, const
         .vepoch = it->vepoch,
         .vseq = it->vseq,
         .flags = it->flags & (WRITE_ZERO | WRITE_REPAIR | WRITE_SETTLE),
+        .proven = (it->flags & (WRITE_REPLACE | WRITE_REPAIR)) == WRITE_REPLACE,
         .pair = {it->vepoch, it->vseq, it->size, it->mtime},
         .sums = (it->flags & WRITE_ZERO) ? NULL : it->sums.p,
         .data = data,

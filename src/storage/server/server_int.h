@@ -386,6 +386,10 @@ struct heal {
     uint64_t from_epoch; /* blocks of older versions are left alone */
     uint64_t pg_epoch;
     bool unsettled; /* writes may be half acknowledged: leave alone what is unknown here without its version */
+    /* The leader has confirmed that no writer is left, and nothing has become corrupt since. The caller may clear these at any time. */
+    bool idle;  /* A corrupt version that a read quorum lacks may be forgotten (PROTOCOL 4.9). */
+    bool clean; /* The file was also clean, so one replica's vote is enough if no other can be had. */
+    bool lost;  /* result: some block is lost (PROTOCOL 4.13), which alone is no error */
     void (*done)(struct heal *h, int status); /* on the loop, never from inside heal_start(); h is the caller's */
     void *arg;
     struct heal_work *work;

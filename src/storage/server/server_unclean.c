@@ -20,10 +20,12 @@ static int size_of_chunk(struct request *q, uint64_t pg, uint32_t index)
     const struct size_query_req *req = &q->u.size;
     struct size_query_res *res = &q->size_res;
     struct chunk_key key = {pg, req->ino, index, 0};
-    struct chunk_pair p;
+    struct chunk_pair p = {0};
     int r = chunk_store_pair(q->s->cs, &key, &p);
 
-    if (r < 0)
+    if (r == -TC_E_UNKNOWN_BLOCK) /* The reply is then no vote, but still carries the sizes that are known (PROTOCOL 4.13). */
+        q->status = r;
+    else if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
     /* A restored cluster may not know of later leases, whose sizes have replaced those of the epoch that it asks about (PROTOCOL 3.6). */
     if (p.vepoch < req->epoch || (p.vepoch > req->epoch && req->barrier < MAP_LEAP))
@@ -87,7 +89,7 @@ static void size_step(struct env_task *t)
     if (r < 0)
         request_reply(q, r, NULL, NULL, NULL);
     else if (end)
-        request_reply(q, 0, &size_query_res_schema, &q->size_res, NULL);
+        request_reply(q, q->status, &size_query_res_schema, &q->size_res, NULL);
     else
         env_defer(q->s->env, t);
 }

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Records blocks that are lost on every replica, and clears those whose loss no longer matters (PROTOCOL 4.13).
+ *
+ * The record is an ordinary WRITE whose items have the flag `lost` and claim that their data is in the chunk's file, with the checksum 0.
+ * An earlier release ignores the flag, and finds the blocks corrupt when it reads them. A block whose version is lost has the version
+ * (0, 1) in the record, so that such a release does not skip it. An item without blocks puts the chunk's history in doubt.
+ */
+#include "storage/chunks/chunk_impl.h"
+
+static bool is_bare(const struct block *blk)
+{
+    return blk->kind == RUN_UNKNOWN && !blk->vepoch;
+}
+
+void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it)
+{
+    bool was_empty = chunk_is_empty(c);
+
+    ASSERT(it->lost);
+    for (uint32_t b = it->first; b < it->first + it->count; b++)
+        cs->corrupt += chunk_block_get(c, b).kind == RUN_NONE || chunk_block_get(c, b).vepoch < it->vepoch;
+    cs->corrupt += !it->count;
+    cs_damaged(cs, &c->key);
+    if (it->vepoch) {
+        (void)rec_apply(cs, c, it, NULL, NULL);
+        return;
+    }
+    if (!it->count)
+        history_doubt(cs, c);
+    for (uint32_t b = it->first; b < it->first + it->count; b++) {
+        if (chunk_block_get(c, b).kind == RUN_NONE)
+            block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
+    }
+    cs->n_chunks += was_empty && !chunk_is_empty(c);
+    chunk_changed(cs, c, was_empty);
+}
+
+static void record_done(struct journal_req *req, int status)
+{
+    struct chunk_lost_op *op = container_of(req, struct chunk_lost_op, req);
+    struct chunk_store *cs = op->cs;
+
+    cs_append_done(cs);
+    if (status == 0) {
+        status = rec_apply_write(cs, op->iov.iov_base, op->iov.iov_len);
+        if (status < 0)
+            cs_fail(cs, status, "index write failed");
+        cs_apply_pos(cs, req->end);
+        merge_kick(cs);
+    } else if (status != -TC_E_NOSPC) {
+        cs_fail(cs, status, "journal write failed");
+    }
+    free(TAKE(op->iov.iov_base));
+    op->done(op, status);
+}
+
+static bool same_version(const struct chunk_block *a, const struct chunk_block *b)
+{
+    return a->kind == b->kind && a->vepoch == b->vepoch && a->vseq == b->vseq;
+}
+
+int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op)
+{
+    struct rec_item it = {.key = op->key, .pair = op->pair, .repair = true, .lost = true};
+    bool generations = op->history;
+    size_t len = REC_HEAD;
+    uint16_t items = 0;
+    uint8_t *record;
+    int r;
+
+    ASSERT(!op->key.gen);
+    if (cs->failed || was_removed(cs, op->key.ino))
+        return cs->failed ? -TC_E_IO : -TC_E_FENCED;
+    record = tc_calloc(1, REC_HEAD + (size_t)(BLOCKS_PER_CHUNK + 1) * (REC_ITEM + 8));
+    if (op->history) {
+        rec_put_item(record + len, &it);
+        len += REC_ITEM;
+        items++;
+    }
+    for (it.first = 0; it.first < BLOCKS_PER_CHUNK; it.first += it.count) {
+        const struct chunk_block *v = &op->blocks[it.first];
+
+        it.count = 1;
+        while (it.first + it.count < BLOCKS_PER_CHUNK && same_version(v, v + it.count))
+            it.count++;
+        if (v->kind != RUN_UNKNOWN)
+            continue;
+        it.vepoch = v->vepoch;
+        it.vseq = v->vepoch ? v->vseq : 1;
+        generations = generations || epoch_gen(v->vepoch);
+        rec_put_item(record + len, &it);
+        len += REC_ITEM + (size_t)it.count * 8;
+        items++;
+    }
+    ASSERT(items > 0);
+    rec_put_head(record, REC_WRITE, items);
+    if (generations)
+        rec_put_newer(record);
+    op->cs = cs;
+    op->req = (struct journal_req){.done = record_done};
+    op->iov = (struct iovec){record, len};
+    r = cs_append(cs, &op->iov, 1, &op->req);
+    if (r < 0)
+        free(TAKE(op->iov.iov_base));
+    return r;
+}
+
+void chunk_store_clear_beyond(struct chunk_store *cs, const struct chunk_key *key, uint64_t size, bool retained)
+{
+    uint64_t start = (uint64_t)key->index * CHUNK_SIZE;
+    bool any = false;
+    struct chunk *c;
+
+    if (chunk_get(cs, key, false, &c) < 0)
+        return;
+    for (uint32_t b = 0; b < c->n; b++) {
+        if (start + (uint64_t)b * BLOCK_SIZE < size || !is_bare(&c->blocks[b]))
+            continue;
+        if (retained)
+            history_doubt(cs, c);
+        block_clear(cs, c, b);
+        cs->repaired++;
+        any = true;
+    }
+    if (any)
+        chunk_changed(cs, c, false);
+    chunk_put(cs, c);
+}

@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What storage nodes do with a block that no replica has intact (PROTOCOL 4.9 and 4.13). */
+#include "common/base/log.h"
+#include "sim/lost_data.h"
+#include "storage-world.h"
+#include "storage/repair/recovery_int.h"
+
+enum { INO = 10, BAD = 7 };
+#define SECOND_GENERATION ((UINT64_C(1) << EPOCH_GEN_SHIFT) + 2)
+
+static struct world *w;
+
+static void setup(void)
+{
+    w = world_new(1, 4);
+}
+
+static void teardown(void)
+{
+    world_free(w);
+}
+
+static void single_replica(void)
+{
+    w->leader.single = true;
+    world_place(w, (int[]){1, 0}, NULL);
+}
+
+/* Writes a whole chunk to the nodes from @first to @last, and waits until it is in their files and indexes. */
+static void write_chunk(int first, int last, uint64_t epoch)
+{
+    for (int node = first; node <= last; node++) {
+        ck_assert_int_eq(world_write(w, node, INO, 0, 0, BLOCKS_PER_CHUNK, epoch, 1, 0), 0);
+        storage_server_checkpoint(w->server[node]);
+    }
+    world_run(w, 1000);
+}
+
+static struct version_run read_block(int node, uint32_t block, uint32_t below)
+{
+    uint32_t pg = map_pg_of(w->map, INO, 0);
+    struct read_item it = {
+        .pg = pg, .pg_epoch = w->map->pgs[pg].epoch, .ino = INO, .first = block, .count = 1, .data = true, .below = below};
+    struct read_req req = {.barrier = w->map->epoch, .items = {&it, 1}};
+    struct version_run run;
+    struct answer a;
+
+    world_ask(w, node, MSG_READ, &req, NULL, &a);
+    ck_assert(a.status == 0 && a.u.read.items.items[0].status == 0);
+    run = a.u.read.items.items[0].runs.items[0];
+    answer_free(&a);
+    return run;
+}
+
+static void expect_unknown(int node, uint32_t block, uint64_t epoch, uint32_t below)
+{
+    struct version_run run = read_block(node, block, below);
+
+    ck_assert_uint_eq(run.kind, RUN_UNKNOWN);
+    ck_assert_uint_eq(run.vepoch, epoch);
+}
+
+static void flip(int first, int last)
+{
+    for (int node = first; node <= last; node++)
+        flip_block(sim_node_disk(w->s[node]), "d", BAD);
+}
+
+static void corrupt(int first, int last)
+{
+    flip(first, last);
+    for (int node = first; node <= last; node++)
+        ck_assert_uint_eq(read_block(node, BAD, 0).kind, RUN_UNKNOWN);
+}
+
+static void lose_versions(int first, int last)
+{
+    for (int node = first; node <= last; node++) {
+        world_kill(w, node);
+        lose_rows(sim_node_disk(w->s[node]), "d");
+    }
+    for (int node = first; node <= last; node++)
+        world_start(w, node);
+    world_settle(w);
+    for (int node = first; node <= last; node++)
+        expect_unknown(node, 0, 0, 0);
+}
+
+static uint32_t unknown_on(int node)
+{
+    return chunk_store_unknown(w->server[node]->cs, &(struct chunk_key){map_pg_of(w->map, INO, 0), INO, 0, 0}, NULL);
+}
+
+static bool fourth_ready(void *arg TC_UNUSED)
+{
+    for (int i = 0; i < PGS; i++) {
+        if (w->leader.ready[4][i] != w->leader.pgs[i].epoch)
+            return false;
+    }
+    return true;
+}
+
+/* Makes node 4 a replica, and restarts it as soon as it has reported that it is complete. */
+static void move(const int *from, const int *to)
+{
+    world_place(w, from, to);
+    world_wait(w, fourth_ready);
+    world_kill(w, 4);
+    world_place(w, to, NULL);
+    world_start(w, 4);
+    world_settle(w);
+}
+
+START_TEST(only_replica_keeps_its_version)
+{
+    single_replica();
+    write_chunk(1, 1, 2);
+    corrupt(1, 1);
+    world_run(w, 70000);
+    expect_unknown(1, BAD, 2, 0);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, BAD, 1, 1, 1, WRITE_REPAIR), 0);
+    expect_unknown(1, BAD, 2, 0);
+    flip(1, 1);
+    world_run(w, 35000);
+    ck_assert_uint_eq(unknown_on(1), 0);
+    world_expect(w, 1, INO, 0, 0, BLOCKS_PER_CHUNK, 2, 1);
+}
+END_TEST
+
+START_TEST(older_version_does_not_return)
+{
+    write_chunk(1, 3, 1);
+    write_chunk(1, 2, 2);
+    corrupt(1, 2);
+    world_run(w, 70000);
+    expect_unknown(1, BAD, 2, 0);
+    expect_unknown(2, BAD, 2, 0);
+    world_kill(w, 3);
+    world_start(w, 3);
+    world_wait(w, world_caught_up);
+    world_expect(w, 3, INO, 0, BAD + 1, 100, 2, 1);
+    for (int node = 1; node <= 3; node++)
+        ck_assert_int_eq(world_write(w, node, INO, 0, BAD, 1, 3, 1, 0), 0);
+    ck_assert_uint_eq(unknown_on(1) + unknown_on(2) + unknown_on(3), 0);
+}
+END_TEST
+
+START_TEST(unacknowledged_version_of_a_snapshot_is_forgotten)
+{
+    w->leader.held = true;
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    write_chunk(1, 3, 1);
+    write_chunk(1, 1, 2);
+    corrupt(1, 1);
+    for (int node = 1; node <= 3; node++)
+        ck_assert_int_eq(world_write(w, node, INO, 0, BAD, 1, SECOND_GENERATION, 1, 0), 0);
+    world_run(w, 10000);
+    expect_unknown(1, BAD, 2, 1);
+    w->leader.held = false;
+    world_run(w, 70000);
+    ck_assert_uint_eq(unknown_on(1), 0);
+    world_expect_below(w, 1, INO, 0, BAD, 1, 1, 1, 1);
+}
+END_TEST
+
+START_TEST(rebuild_records_the_loss)
+{
+    write_chunk(1, 3, 1);
+    corrupt(1, 3);
+    move((int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+    expect_unknown(4, BAD, 1, 0);
+    world_expect(w, 4, INO, 0, 0, BAD, 1, 1);
+    world_expect(w, 4, INO, 0, BAD + 1, BLOCKS_PER_CHUNK - BAD - 1, 1, 1);
+    world_wait(w, world_caught_up);
+
+    flip(1, 1); /* One disk returns the right bytes again. */
+    world_run(w, 70000);
+    ck_assert_uint_eq(unknown_on(1) + unknown_on(2) + unknown_on(4), 0);
+    world_expect(w, 4, INO, 0, 0, BLOCKS_PER_CHUNK, 1, 1);
+}
+END_TEST
+
+START_TEST(rebuild_records_the_loss_in_a_snapshot)
+{
+    single_replica();
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    write_chunk(1, 1, 1);
+    corrupt(1, 1);
+    write_chunk(1, 1, SECOND_GENERATION);
+    move((int[]){1, 0}, (int[]){4, 0});
+    world_run(w, 40000);
+    expect_unknown(4, BAD, 1, 1);
+    world_expect_below(w, 4, INO, 0, 0, BAD, 1, 1, 1);
+    world_expect(w, 4, INO, 0, 0, BLOCKS_PER_CHUNK, SECOND_GENERATION, 1);
+}
+END_TEST
+
+/* The node that is down has the only intact copy, so it must stay a replica. Everything else is copied meanwhile. */
+START_TEST(rebuild_waits_for_a_silent_replica)
+{
+    write_chunk(1, 3, 1);
+    world_kill(w, 3);
+    corrupt(1, 2);
+    for (uint64_t ino = INO + 1; ino < INO + 60; ino++)
+        ck_assert(world_write(w, 1, ino, 0, 0, 1, 1, 1, 0) == 0 && world_write(w, 2, ino, 0, 1, 1, 1, 1, 0) == 0);
+    world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+    world_run(w, 60000);
+    ck_assert(!fourth_ready(w));
+    for (uint64_t ino = INO + 1; ino < INO + 60; ino++)
+        world_expect(w, 4, ino, 0, 0, 2, 1, 1);
+    world_start(w, 3);
+    world_wait(w, fourth_ready);
+    world_expect(w, 4, INO, 0, 0, BLOCKS_PER_CHUNK, 1, 1);
+}
+END_TEST
+
+START_TEST(reconciliation_finishes)
+{
+    struct reconcile_req req = {.barrier = w->map->epoch, .ino = INO, .from_epoch = 2, .indexes = {(uint64_t[]){0}, 1}};
+    struct answer a;
+
+    w->leader.held = true;
+    write_chunk(1, 3, 1);
+    write_chunk(1, 2, 2);
+    corrupt(1, 2);
+    world_ask(w, 3, MSG_RECONCILE, &req, NULL, &a);
+    ck_assert_int_eq(a.status, 0);
+    answer_free(&a);
+    world_expect(w, 3, INO, 0, 0, BAD, 2, 1);
+    expect_unknown(1, BAD, 2, 0);
+}
+END_TEST
+
+/* Without a version, a block stays unknown through a rebuild, until it is overwritten or is known to be outside the file. */
+START_TEST(lost_versions)
+{
+    w->leader.facts = (struct ino_facts){.size = 10 * BLOCK_SIZE - 1, .epoch = 1};
+    single_replica();
+    write_chunk(1, 1, 1);
+    lose_versions(1, 1);
+    move((int[]){1, 0}, (int[]){4, 0});
+    world_run(w, 40000);
+    ck_assert_uint_eq(unknown_on(4), 10);
+    expect_unknown(4, 9, 0, 0);
+
+    ck_assert_int_eq(world_write(w, 4, INO, 0, 0, 2, 2, 1, 0), -TC_E_UNKNOWN_BLOCK);
+    ck_assert_int_eq(world_write(w, 4, INO, 0, 0, 2, 2, 1, WRITE_REPAIR | WRITE_REPLACE), -TC_E_UNKNOWN_BLOCK);
+    ck_assert_int_eq(world_write(w, 4, INO, 0, 0, 2, 2, 1, WRITE_REPLACE), 0);
+    w->leader.trims[w->leader.n_trims++] = (struct ino_trim){.size = 0, .epoch = 1}; /* It may be older than what was lost. */
+    world_run(w, 40000);
+    ck_assert_uint_eq(unknown_on(4), 8);
+    w->leader.trims[0].epoch = w->leader.facts.epoch = 2;
+    world_run(w, 40000);
+    ck_assert_uint_eq(unknown_on(4), 0);
+    world_expect(w, 4, INO, 0, 0, 2, 2, 1);
+}
+END_TEST
+
+/* A snapshot from before the loss gets no holes, not even from a new replica. The damage ends with that snapshot. */
+START_TEST(lost_versions_in_a_snapshot)
+{
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = 1};
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    single_replica();
+    write_chunk(1, 1, 1);
+    lose_versions(1, 1);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, BLOCKS_PER_CHUNK, SECOND_GENERATION, 1, WRITE_REPLACE), 0);
+    move((int[]){1, 0}, (int[]){4, 0});
+    world_run(w, 70000);
+    expect_unknown(4, BAD, 0, 1);
+    world_expect_below(w, 4, INO, 0, 0, BLOCKS_PER_CHUNK, SECOND_GENERATION, 1, 2);
+    w->leader.kept[0] = w->leader.made = 2;
+    world_run(w, 40000);
+    ck_assert_uint_eq(unknown_on(4), 0);
+}
+END_TEST
+
+/* The one replica that still knows the versions may have missed a write, unless the file is clean. It is kept either way. */
+START_TEST(one_replica_knows_the_versions)
+{
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = 1};
+    write_chunk(1, 3, 1);
+    lose_versions(1, 2);
+    world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+    world_run(w, 70000);
+    ck_assert(!fourth_ready(w));
+    expect_unknown(1, BAD, 0, 0);
+    w->leader.facts.clean = true;
+    world_wait(w, fourth_ready);
+    world_expect(w, 4, INO, 0, 0, BLOCKS_PER_CHUNK, 1, 1);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *cases[] = {only_replica_keeps_its_version, older_version_does_not_return, rebuild_records_the_loss,
+                            unacknowledged_version_of_a_snapshot_is_forgotten, rebuild_records_the_loss_in_a_snapshot,
+                            rebuild_waits_for_a_silent_replica, reconciliation_finishes, lost_versions, lost_versions_in_a_snapshot,
+                            one_replica_knows_the_versions};
+    Suite *suite = suite_create("storage-lost");
+    SRunner *runner = srunner_create(suite);
+    TCase *tcase = tcase_create("all");
+    int failed;
+
+    log_set_sink(world_quiet, NULL);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+        tcase_add_test(tcase, cases[i]);
+    suite_add_tcase(suite, tcase);
+    srunner_run_all(runner, CK_ENV);
+    failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed && !getenv("CK_TAP_LOG_FILE_NAME");
+}
