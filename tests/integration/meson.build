@@ -42,6 +42,7 @@ default_tests = [
   'lost-disk',
   'scrub',
   'damaged',
+  'lost-blocks',
   'gone',
   'restore-counters',
   'salvage',
