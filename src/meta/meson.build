@@ -27,6 +27,7 @@ meta_fsm_sources = files(
   'fsm/fsm_risk.c',
   'fsm/fsm_row.c',
   'fsm/fsm_salvage.c',
+  'fsm/fsm_salvage_journal.c',
   'fsm/fsm_session.c',
   'fsm/fsm_settings.c',
   'events/fsm_early_expiry.c',

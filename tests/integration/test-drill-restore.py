@@ -61,7 +61,8 @@ def change(d, writer):
 def verify(d, writer, record):
     c1 = d['c1']
     said = d.accept_restore('m2')
-    assert '/appended  (newer version: /lost+found/' in said and '/overwritten\n' in said and 'saved in lost+found' in said, said
+    assert '/appended  (newer version: /lost+found/' in said and 'saved in lost+found' in said, said
+    assert '/overwritten  (newer version: /lost+found/' in said, said
     d.wait_healthy('m2')
     wait_until('the mount has resumed', lambda: c1.attempt('touch %s/resumed && sync %s/resumed' % (MOUNT, MOUNT))[0] == 0, 120, 0.3)
     assert 'Input/output error' in in_mount(c1, 'LC_ALL=C sync appended', 1)

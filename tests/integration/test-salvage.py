@@ -7,6 +7,7 @@ import sqlite3
 import stat
 import subprocess
 
+from bank import Bank, balances
 from cluster import Cluster, need_fuse, need_root, wait_until
 
 MIB = 1 << 20
@@ -121,7 +122,7 @@ def check_findings(c, m, created):
     assert {path: f['reason'] for path, f in named.items()} == {
         '/accounts.db': 'modified', '/overwritten': 'modified', '/shortened': 'modified', '/deleted': 'missing',
         '/truncated': 'missing'}, named
-    assert report['state'] == 'waiting' and 'copy' not in named['/overwritten']
+    assert report['state'] == 'waiting' and get(m.path + named['/overwritten']['copy']) == get(m.path + '/overwritten')
     assert sorted(get(m.path + path) for path in nameless) == sorted([created] + [b'%d' % i for i in range(300)])
     assert get(m.path + named['/shortened']['copy']) == b'short'
     put(c.dir + '/copy.db', get(m.path + named['/accounts.db']['copy']))
@@ -137,7 +138,7 @@ def findings(c, m):
     assert any('--accept' in p['cure'] and p['severity'] == 'warning' for p in c.problems())
 
     lost = m.path + '/lost+found.1'
-    assert os.listdir(m.path + '/lost+found') == [] and len(os.listdir(lost)) == 303
+    assert os.listdir(m.path + '/lost+found') == [] and len(os.listdir(lost)) == 304
     assert (os.stat(lost).st_mode, os.stat(lost).st_uid) == (stat.S_IFDIR | 0o700, 0)
     for path, status in (m.path, 0), (lost, 2):
         assert subprocess.run(['ls', path], user=USER, capture_output=True, check=False).returncode == status
@@ -161,13 +162,41 @@ def findings(c, m):
     await_chunks(c, 6)
 
 
+def databases(c, m):
+    """Each database has a journal in the dump. Two of these are deleted afterwards, and two are in use when their process crashes."""
+    top, other = m.path + '/banks', c.mount('other')
+    os.mkdir(top)
+    c.tercet('trash', 'keep', top, '1d')  # The nodes keep the data of deleted journals.
+    committed, hot = Bank(top + '/committed').begin(0, 1), Bank(top + '/hot').run('pragma cache_size=1').begin(0, 1)
+    closed, live = (Bank(top + name, 'wal').move(0, 1) for name in ('/closed', '/live'))
+    for name in os.listdir(other.path + '/banks'):  # This ends the write leases, so that no size is recovered after the restore.
+        get(other.path + '/banks/' + name)
+    other.umount()
+    c.tercet('meta', 'dump', c.dir + '/dump')
+
+    committed.run('commit').move(1, 5).close()
+    closed.close()
+    Bank(closed.path, 'wal').move(1, 5).close()
+    live.run('pragma wal_checkpoint').move(1, 5).run('update t set pad = zeroblob(9000)').crash()
+    hot.run('update t set money = 0').crash()
+    m.umount()
+    assert 'Outdated SQLite journals' in load(c)
+    m.mount()
+    files = {os.path.basename(f['path']): f for f in salvage(c, '--accept')['files']}
+    assert {name for name, f in files.items() if f['reason'] == 'journal'} == {
+        'committed-journal.stale', 'closed-wal.stale', 'closed-shm.stale'}, files
+    both = {0: 900, 5: 1100}
+    assert [balances(bank.path) for bank in (committed, closed, live, hot)] == [both, both, both, {}]
+    assert balances(m.path + files['committed']['copy']) == both
+
+
 def main():
     need_fuse()
     need_root('another user')
     with Cluster(metas=1, trash=False, cluster_conf='pg_count=4') as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount(options='allow_other')
-        for case in nothing_differs, findings:
+        for case in nothing_differs, findings, databases:
             case(c, m)
             print('ok:', case.__name__, flush=True)
 

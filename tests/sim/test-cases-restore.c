@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scripted cases about restoring older metadata (PROTOCOL 1.10, 3.9 and 17.5). Most run twice: once with the recovery of a server that
- * was behind, and once with the load of a dump. Client 0 lives through the restore, and client 1 only reads afterwards.
+ * Scripted cases about restoring older metadata (PROTOCOL 1.10, 1.14, 3.9 and 17.5). Most run twice: once with the recovery of a server
+ * that was behind, and once with the load of a dump. Client 0 lives through the restore, and client 1 only reads afterwards.
  */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/wire/salvage.h"
 #include "sim/restore.h"
 #include "sim/scene.h"
 
@@ -453,6 +454,91 @@ static void check_known_to_one(bool recover)
 }
 BOTH_WAYS(snapshot_deletion_known_to_one, check_known_to_one)
 
+/* ---- databases and their journals (1.14) ---- */
+
+static void put_as(struct story *t, const char *name, char fill)
+{
+    t->name = name;
+    t->fill = fill;
+    ck_assert_int_eq(run(t, 0, put), 0);
+}
+
+static int count_as(struct story *t, const char *name, char fill)
+{
+    t->name = name;
+    t->fill = fill;
+    return run(t, 1, count);
+}
+
+/* The nodes keep the journal's data, as they do for a file in the trash. */
+static int retire_journal(struct actor *a, struct story *t TC_UNUSED)
+{
+    return a_rename(a, root(a), "f-journal", root(a), "retired", 0);
+}
+
+static int count_in_copy(struct actor *a, struct story *t)
+{
+    char name[32];
+    int r = a_lookup(a, root(a), "f");
+
+    (void)snprintf(name, sizeof name, "inode-%llu", (unsigned long long)a->ino);
+    r = r ? r : a_lookup(a, root(a), "lost+found");
+    t->name = name;
+    r = r ? r : count_in(a, t, a->ino);
+    t->name = NULL;
+    return r;
+}
+
+/* The saved metadata has the journal of a transaction on "f", and nobody holds a lease. */
+static void transaction_start(struct story *t, bool recover)
+{
+    start(t, recover, 3);
+    put_as(t, "f-journal", 'j');
+    ck_assert_int_eq(count_as(t, "f-journal", 'j'), LEN);
+    mark(t);
+}
+
+/* A client that looks for the journal while the nodes' answers are held up must not find it before the verdict. */
+static void check_journal_outdated(bool recover)
+{
+    struct story t;
+
+    transaction_start(&t, recover);
+    put_as(&t, "f", 'b');
+    ck_assert_int_eq(run(&t, 0, retire_journal), 0);
+    put_as(&t, "f-journal", 'k');
+    put_as(&t, "f", 'c');
+    t.s.holds[0] = (struct hold){MSG_CHUNK_SURVEY, WIRE_REPLY, NULL, UINT64_MAX, UINT32_MAX};
+    fail_and_restore(&t);
+    t.name = "f-journal";
+    step_begin(&t, 1, count);
+    scene_run(&t.s, 5000);
+    ck_assert(!t.s.ended);
+    t.s.holds[0].times = 0;
+    ck_assert_int_eq(step_end(&t), -TC_E_NOENT);
+    ck_assert_int_eq(count_as(&t, "f-journal.stale", 'j'), LEN);
+    ck_assert_int_eq(count_as(&t, "f", 'c'), LEN);
+    ck_assert_int_eq(run(&t, 1, count_in_copy), LEN);
+}
+BOTH_WAYS(journal_outdated, check_journal_outdated)
+
+/* The transaction has extended both files since the metadata was saved, and another file was created after it had stopped. */
+static void check_journal_hot(bool recover)
+{
+    struct story t;
+
+    transaction_start(&t, recover);
+    ck_assert_int_eq(run(&t, 0, append_elsewhere), 0);
+    t.name = "f";
+    t.fill = 'a';
+    ck_assert_int_eq(run(&t, 0, append_elsewhere), 0);
+    put_as(&t, "unrelated", 'u');
+    fail_and_restore(&t);
+    ck_assert_int_eq(count_as(&t, "f-journal", 'j'), 2L * LEN);
+    ck_assert_int_eq(count_as(&t, "f", 'a'), 2L * LEN);
+}
+BOTH_WAYS(journal_hot, check_journal_hot)
+
 /* ---- placement (1.10) ---- */
 
 static void drain(struct story *t, uint32_t node)
@@ -518,7 +604,7 @@ int main(void)
 {
     const TTest *const tests[] = {append_written_back, append_closed, append_replaced, append_partly_buffered, truncate_undone, file_gone,
                                   nothing_lost, open_at_the_time, slow_load, snapshot_deleted, snapshot_deletion_known_to_one,
-                                  data_has_moved, one_node_of_three};
+                                  journal_outdated, journal_hot, data_has_moved, one_node_of_three};
 
     return cases_run("restore", tests, ARRAY_SIZE(tests));
 }

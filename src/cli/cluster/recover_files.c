@@ -119,10 +119,11 @@ static json_t *file_json(const struct scan *l, const struct entry *e)
 {
     static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica",
                                           [RISK_MODIFIED] = "modified", [RISK_MISSING] = "missing", [RISK_SOURCE] = "source",
-                                          [RISK_SAVED] = "nameless"};
+                                          [RISK_SAVED] = "nameless", [RISK_JOURNAL] = "journal"};
+    const char *reason = reasons[e->item.risk < ARRAY_SIZE(reasons) ? e->item.risk : RISK_MODIFIED];
     const struct entry *copy = copy_of(l, e);
 
-    return json_pack("{s:o,s:s,s:I,s:I,s:o,s:o*}", "path", json_name(e->path), "reason", reasons[MIN(e->item.risk, (uint32_t)RISK_SAVED)],
+    return json_pack("{s:o,s:s,s:I,s:I,s:o,s:o*}", "path", json_name(e->path), "reason", reason,
                      "inode", (json_int_t)e->item.ino, "size", (json_int_t)e->item.size, "mtime", json_time(e->item.mtime), "copy",
                      copy ? json_name(copy->path) : NULL);
 }

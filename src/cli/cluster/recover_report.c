@@ -110,11 +110,13 @@ static void print_files(const json_t *report)
 static void print_findings(const json_t *report)
 {
     uint64_t deleted = json_u64(report, "deleted_files", 0);
-    size_t n = print_group(report, "modified", "Files that were modified after the metadata was saved, and have their old size"), nameless;
+    size_t n = print_group(report, "modified", "Files that were modified after the metadata was saved, and may have their old size");
+    size_t nameless;
 
     n += print_group(report, "open", "Files that were open for writing when the metadata was saved, and may have changed since");
     n += print_group(report, "missing", "Files that have lost data, which reads as zeros, because they were deleted or truncated since");
     n += print_group(report, "source", "Clones whose source has changed, and whose content may be wrong if they were deleted since");
+    n += print_group(report, "journal", "Outdated SQLite journals, which were renamed because they would corrupt their databases");
     nameless = print_group(report, "nameless", "Data that has no name in the restored metadata, and was saved in lost+found");
     printf("Files that may differ after the restore: %zu", n);
     if (deleted)

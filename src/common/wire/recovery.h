@@ -29,6 +29,7 @@ enum file_risk {
     RISK_MISSING,  /* the nodes have fewer blocks than the metadata counts */
     RISK_SOURCE,   /* it is a clone of a file with another finding */
     RISK_SAVED,    /* it was created in lost+found */
+    RISK_JOURNAL,  /* it is a database's outdated journal, and was renamed (PROTOCOL 1.14) */
 };
 
 /* One page of a scan of all directory entries. Any metadata server answers it from the state that it has applied. */

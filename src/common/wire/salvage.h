@@ -65,16 +65,18 @@ WIRE_DECLARE(chunk_survey_res, CHUNK_SURVEY_RES)
     F(u64, size, 3, false) /* of the copy in lost+found; 0: none is needed */                  \
     F(u64, mtime, 4, false)                                                                    \
     F(u64, end, 5, false) /* of its last block */                                              \
-    F(u64, blocks, 6, false)
+    F(u64, blocks, 6, false)                                                                   \
+    F(u64, head_mtime, 7, false) /* as in salvage_seen; used from LEVEL_EVIDENCE */
 WIRE_DECLARE(salvage_finding, SALVAGE_FINDING)
 
-enum salvage_step { SALVAGE_RECORD = 1, SALVAGE_ACCEPT = 2, SALVAGE_RELEASE = 3 };
+enum salvage_step { SALVAGE_RECORD = 1, SALVAGE_ACCEPT = 2, SALVAGE_RELEASE = 3, SALVAGE_JOURNALS = 4 /* LEVEL_EVIDENCE */ };
 #define CMD_SALVAGE_BODY(F, S, L)                                                              \
     F(u32, step, 1, true)                                                                      \
     F(u32, generation, 2, true)                                                                \
     L(salvage_finding, findings, 3, false)                                                     \
-    F(u64, dir, 4, false)  /* the directory whose leases were recalled for the copies */       \
-    F(u64, upto, 5, false) /* all inodes below this number have been compared; INO_VIEW: all */
+    F(u64, dir, 4, false)  /* the directory whose leases were recalled */                      \
+    F(u64, upto, 5, false) /* all inodes below this number have been compared; INO_VIEW: all */ \
+    F(u64, database, 6, false) /* SALVAGE_JOURNALS: the file whose journals are judged; 0: none */
 WIRE_DECLARE(cmd_salvage, CMD_SALVAGE_BODY)
 
 enum salvage_phase { SALVAGE_NONE, SALVAGE_COMPARING, SALVAGE_WAITING /* for the operator */, SALVAGE_RELEASING };
@@ -86,7 +88,8 @@ enum salvage_phase { SALVAGE_NONE, SALVAGE_COMPARING, SALVAGE_WAITING /* for the
     F(u64, cursor, 5, false)    /* the inode at which the comparison or the release continues */ \
     F(u64, files, 6, false)     /* that may differ */                                          \
     F(u64, deleted, 7, false)   /* deleted files that have lost data which the trash or a clone needs */ \
-    F(u64, saved, 8, false)     /* files in lost+found */
+    F(u64, saved, 8, false)     /* files in lost+found */                                      \
+    F(u64, databases, 9, false) /* once the cursor has passed all inodes, the one at which the search for journals continues */
 WIRE_DECLARE(salvage_row, SALVAGE_ROW)
 
 #define SALVAGE_FILE_ROW(F, S, L)                                                              \
@@ -97,5 +100,8 @@ WIRE_DECLARE(salvage_row, SALVAGE_ROW)
     F(u64, reach, 6, false)  /* the size that its write lease had reserved; 0: it had no such lease */ \
     F(u32, judged, 7, false) /* the generation of the restore that the next fields describe */ \
     F(u32, risk, 8, false)                                                                     \
-    F(u64, origin, 9, false) /* of a file in lost+found: whose data it has */
+    F(u64, origin, 9, false) /* of a file in lost+found: whose data it has */              \
+    /* From LEVEL_EVIDENCE, what the nodes have of a modified file: when it and its first chunk were last written, and its size. */ \
+    F(u64, written, 10, false) F(u64, head_written, 11, false)                                 \
+    F(u64, new_size, 12, false) F(u64, new_blocks, 13, false)
 WIRE_DECLARE(salvage_file_row, SALVAGE_FILE_ROW)

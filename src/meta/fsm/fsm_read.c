@@ -5,6 +5,7 @@
  * A read that fails in the kv is reported as IO; it does not make the state machine unusable.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_salvage.h"
 
 #include "namespace/acl.h"
 #include "namespace/lineage.h"
@@ -119,6 +120,8 @@ int fsm_lookup(struct fsm *f, uint64_t session, uint64_t parent, struct wire_str
         attr_fill(f, session, dir, a, ret_dir);
     if (r < 0)
         return io_error_take(f, r);
+    if (salvage_withholds(f, parent, name, slot.ino, slot.mode))
+        return io_error_take(f, -TC_E_BACKPRESSURE);
     in = fsm_inode_get(f, slot.ino);
     if (!in)
         return io_error_take(f, -TC_E_DAMAGED);
@@ -204,8 +207,8 @@ int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, 
         if (ret->entries.n == max || (max_bytes && bytes >= max_bytes))
             break;
         d->name = (struct wire_str){copy_bytes(a, name.p, name.n), name.n};
-        if (!d->name.p) {
-            r = -TC_E_LIMIT;
+        if (!d->name.p || salvage_withholds(f, ino, d->name, d->ino, d->mode)) {
+            r = d->name.p ? -TC_E_BACKPRESSURE : -TC_E_LIMIT;
             break;
         }
         if (plus)

@@ -8,14 +8,16 @@
  * A restore begins a new generation (13.1), and nodes retain the newest block of each. While they get no trims, they can therefore show
  * what they had at the restore, whatever clients have written since. A file in lost+found is a clone of that state, and copies nothing.
  *
- * Below TAB_SETTINGS, one row has the phase. An inode may have a salvage_file_row, followed by a row for each of its deferred trims.
+ * Below TAB_SETTINGS, one row has the phase. An inode may have a salvage_file_row, followed by a row for each of its deferred trims. From
+ * LEVEL_EVIDENCE, the inode 0 has an empty row for each time at which a file without a name was last written.
  */
 #include "meta/fsm/fsm_salvage.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "meta/fsm/fsm_int.h"
+#include "common/base/test_rules.h"
+#include "meta/fsm/fsm_salvage_int.h"
 
 #define LOST_FOUND "lost+found"
 #define LOST_FOUND_MODE (S_IFDIR | 0700)
@@ -64,12 +66,37 @@ static void record_set(struct fsm *f, struct key k, const struct wire_schema *sc
     buf_unref(b);
 }
 
-static struct salvage_file_row file_row(struct fsm *f, uint64_t ino)
+struct salvage_file_row salvage_file(struct fsm *f, uint64_t ino)
 {
     struct salvage_file_row row = {0};
 
     record_get(f, file_key(ino), &salvage_file_row_schema, &row);
     return row;
+}
+
+uint64_t salvage_file_next(struct fsm *f, uint64_t from)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, file_key(from), file_key(UINT64_MAX));
+    uint64_t ino = kv_iter_valid(it) ? key_get_u64(kv_iter_key(it), 2) : INO_VIEW;
+
+    row_iter_end(f, it);
+    return ino;
+}
+
+static struct key nameless_key(uint64_t mtime)
+{
+    return key_extended(file_key(0), mtime);
+}
+
+bool salvage_nameless_between(struct fsm *f, uint64_t from, uint64_t to)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, nameless_key(from), to < UINT64_MAX ? nameless_key(to + 1) : file_key(1));
+    bool any = kv_iter_valid(it);
+
+    row_iter_end(f, it);
+    return any;
 }
 
 struct salvage_row fsm_salvage(struct fsm *f)
@@ -95,6 +122,7 @@ void salvage_begin(struct fsm *f)
     row.generation = epoch_gen(f->epoch_floor);
     row.ino_floor = f->next_ino;
     row.cursor = INO_ROOT;
+    row.databases = 0;
     record_set(f, phase_key(), &salvage_row_schema, &row);
 }
 
@@ -136,19 +164,19 @@ static void file_as_restored(const struct salvage_row *row, const struct inode *
     file->reach = in->has_lease ? MAX(in->lease.reach, UINT64_C(1)) : 0;
 }
 
-static bool is_as_restored(const struct fsm *f, const struct inode *in)
+bool salvage_is_as_restored(const struct fsm *f, const struct inode *in)
 {
     return S_ISREG(in->mode) && in->epoch < f->epoch_floor;
 }
 
 void salvage_note(struct fsm *f, const struct inode *in)
 {
-    struct salvage_row row = is_as_restored(f, in) ? fsm_salvage(f) : (struct salvage_row){0};
+    struct salvage_row row = salvage_is_as_restored(f, in) ? fsm_salvage(f) : (struct salvage_row){0};
     struct salvage_file_row file;
 
     if (row.phase != SALVAGE_COMPARING || in->ino < row.cursor)
         return;
-    file = file_row(f, in->ino);
+    file = salvage_file(f, in->ino);
     file_as_restored(&row, in, &file);
     record_set(f, file_key(in->ino), &salvage_file_row_schema, &file);
 }
@@ -212,8 +240,9 @@ static bool was_written(const struct salvage_file_row *file, const struct salvag
 bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct salvage_finding *ret)
 {
     struct salvage_row row = fsm_salvage(f);
-    struct salvage_file_row file = file_row(f, seen->ino);
-    struct salvage_finding found = {.ino = seen->ino, .mtime = seen->mtime, .end = seen->end, .blocks = seen->blocks};
+    struct salvage_file_row file = salvage_file(f, seen->ino);
+    struct salvage_finding found = {.ino = seen->ino, .mtime = seen->mtime, .end = seen->end, .blocks = seen->blocks,
+                                    .head_mtime = seen->head_mtime};
     uint64_t size = MIN(seen->size ? seen->size : seen->end, FSM_SIZE_MAX);
     struct inode room;
     const struct inode *in = inode_peek(f, seen->ino, &room);
@@ -221,7 +250,7 @@ bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct sa
 
     if (!salvage_holds_inode(&row, seen->ino) || file.judged == row.generation)
         return false;
-    if (in && is_as_restored(f, in))
+    if (in && salvage_is_as_restored(f, in))
         file_as_restored(&row, in, &file);
     if (file.noted != row.generation) { /* The restored metadata has no such file. */
         bool deleted = row_get_u64(f, trim_key(seen->ino, 0, UINT64_MAX)) != 0;
@@ -231,8 +260,8 @@ bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct sa
     } else if (was_written(&file, seen)) {
         bool named = in && in->nlink;
 
-        /* Size recovery (3.6) extends a file that was open, but only within its size reservation. */
-        copy = !named || size < file.size || size > MAX(file.size, file.reach);
+        /* Even with the same size, a program that finds the file among older ones may damage it, as SQLite does with an old journal. */
+        copy = TC_RULE(COPY_MODIFIED) || !named || size < file.size || size > MAX(file.size, file.reach);
         found.risk = !named ? RISK_NONE : file.reach ? RISK_OPEN : RISK_MODIFIED;
     } else if (seen->blocks < file.blocks && in && (in->nlink || in->trash.names)) {
         found.risk = RISK_MISSING;
@@ -244,7 +273,7 @@ bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct sa
 
 void salvage_describe(struct fsm *f, const struct salvage_row *row, const struct attr *a, struct risk_item *item)
 {
-    struct salvage_file_row file = file_row(f, a->ino);
+    struct salvage_file_row file = salvage_file(f, a->ino);
 
     if (!salvage_holds_data(row))
         return;
@@ -254,7 +283,7 @@ void salvage_describe(struct fsm *f, const struct salvage_row *row, const struct
     }
     /* If a clone was deleted after the metadata was saved, the nodes stopped keeping the blocks that it shared. */
     for (uint32_t i = 0; i < a->bases.n && item->risk == RISK_NONE; i++) {
-        file = file_row(f, a->bases.items[i].file);
+        file = salvage_file(f, a->bases.items[i].file);
         if (file.judged >= row->since && file.risk != RISK_NONE && a->bases.items[i].below < file.judged)
             item->risk = RISK_SOURCE;
     }
@@ -351,9 +380,32 @@ static void copy_make(struct fsm *f, const struct salvage_row *row, struct inode
 
 /* ---- entries ---- */
 
+void salvage_file_list(struct fsm *f, struct salvage_row *row, uint64_t ino, enum file_risk risk)
+{
+    struct salvage_file_row file = salvage_file(f, ino);
+
+    row->files += file.judged < row->since || file.risk == RISK_NONE;
+    file.judged = row->generation;
+    file.risk = risk;
+    record_set(f, file_key(ino), &salvage_file_row_schema, &file);
+}
+
+/* Records what the journals are judged by (PROTOCOL 1.14). */
+static void writes_record(struct fsm *f, const struct salvage_finding *found, bool known, struct salvage_file_row *file)
+{
+    if (!known && found->size && found->mtime)
+        row_put(f, nameless_key(found->mtime), "", 0);
+    if (found->risk != RISK_MODIFIED && found->risk != RISK_OPEN)
+        return;
+    file->written = found->mtime ? found->mtime : SALVAGE_TIME_UNKNOWN;
+    file->head_written = found->head_mtime ? found->head_mtime : file->written;
+    file->new_size = found->size;
+    file->new_blocks = found->blocks;
+}
+
 static void finding_record(struct fsm *f, struct salvage_row *row, struct inode *root, const struct salvage_finding *found)
 {
-    struct salvage_file_row file = file_row(f, found->ino);
+    struct salvage_file_row file = salvage_file(f, found->ino);
     const struct inode *in = fsm_inode_get(f, found->ino);
     bool counted = file.judged >= row->since && file.risk != RISK_NONE;
 
@@ -364,6 +416,8 @@ static void finding_record(struct fsm *f, struct salvage_row *row, struct inode 
     if (found->risk != RISK_NONE || !counted)
         file.risk = found->risk;
     file.judged = row->generation;
+    if (fsm_level(f) >= LEVEL_EVIDENCE)
+        writes_record(f, found, in, &file);
     record_set(f, file_key(found->ino), &salvage_file_row_schema, &file);
     if (found->size) {
         copy_make(f, row, lost_found(f, root), found);
@@ -375,6 +429,14 @@ static void release_begin(struct salvage_row *row)
 {
     row->phase = SALVAGE_RELEASING;
     row->cursor = 0;
+}
+
+static void comparison_end(struct salvage_row *row)
+{
+    if (row->files || row->deleted || row->saved)
+        row->phase = SALVAGE_WAITING;
+    else
+        release_begin(row);
 }
 
 static int record(struct fsm *f, struct salvage_row *row, const struct cmd_salvage *cmd)
@@ -392,10 +454,25 @@ static int record(struct fsm *f, struct salvage_row *row, const struct cmd_salva
     for (uint32_t i = 0; i < cmd->findings.n; i++)
         finding_record(f, row, root, &cmd->findings.items[i]);
     row->cursor = MAX(row->cursor, cmd->upto);
-    if (row->cursor >= INO_VIEW && (row->files || row->deleted || row->saved))
-        row->phase = SALVAGE_WAITING;
+    if (row->cursor >= INO_VIEW && row->files && fsm_level(f) >= LEVEL_EVIDENCE && TC_RULE(JOURNAL_JUDGED))
+        row->databases = MAX(row->databases, INO_ROOT);
     else if (row->cursor >= INO_VIEW)
-        release_begin(row);
+        comparison_end(row);
+    return 0;
+}
+
+static int record_journals(struct fsm *f, struct salvage_row *row, const struct cmd_salvage *cmd)
+{
+    int r;
+
+    if (row->phase != SALVAGE_COMPARING || !row->databases)
+        return -TC_E_INVAL;
+    r = cmd->database >= row->databases ? salvage_journals_judge(f, row, cmd) : 0;
+    if (r < 0)
+        return r;
+    row->databases = MAX(row->databases, cmd->upto);
+    if (row->databases >= INO_VIEW)
+        comparison_end(row);
     return 0;
 }
 
@@ -411,7 +488,7 @@ static void release(struct fsm *f, struct salvage_row *row)
         struct key k = {.n = key.len};
 
         row->cursor = key_get_u64(key, 2);
-        if (key.len > FILE_KEY_SIZE)
+        if (key.len > FILE_KEY_SIZE && row->cursor)
             gc_add(f, row->cursor, key_get_u64(key, FILE_KEY_SIZE), key_get_u64(key, FILE_KEY_SIZE + 8), get_u64(&reach));
         memcpy(k.b, key.data, key.len);
         row_del(f, k);
@@ -430,6 +507,8 @@ int op_salvage(struct fsm *f, const struct cmd_salvage *cmd)
         return -TC_E_CHANGED;
     if (cmd->step == SALVAGE_RECORD)
         r = record(f, &row, cmd);
+    else if (cmd->step == SALVAGE_JOURNALS)
+        r = record_journals(f, &row, cmd);
     else if (cmd->step == SALVAGE_ACCEPT && salvage_holds_data(&row))
         release_begin(&row);
     else if (cmd->step == SALVAGE_RELEASE && row.phase == SALVAGE_RELEASING)

@@ -5,7 +5,7 @@
  * such data is deleted. Files that differ are recorded, and the data of unknown files appears in lost+found.
  *
  * A file in lost+found is a clone of what the nodes had, so nothing is copied. A file that exists in the metadata gets such a clone too if
- * its data on the nodes has another size. A *trim* is an order to the nodes to delete blocks. Trims of files from before the restore are
+ * it has newer data on the nodes. A *trim* is an order to the nodes to delete blocks. Trims of files from before the restore are
  * stored meanwhile, and are sent in batches afterwards. The leader's part is in server/server_salvage.h.
  */
 #pragma once
@@ -21,6 +21,7 @@ struct salvage_seen {
     uint64_t ino;
     uint64_t vepoch, vseq, size, mtime; /* as in surveyed_chunk, for the newest of its chunks */
     uint64_t blocks, end;
+    uint64_t head_mtime; /* the mtime of its first chunk; 0: unknown */
 };
 
 /* ---- for the leader ---- */
@@ -41,9 +42,17 @@ uint64_t fsm_salvage_range(struct fsm *f, uint64_t from, uint32_t max, void (*ad
 bool fsm_salvage_judge(struct fsm *f, const struct salvage_seen *seen, struct salvage_finding *ret);
 /* The directory that changes when a copy is made: lost+found, or the root if that must be created first. */
 uint64_t fsm_salvage_dir(struct fsm *f);
+#define SALVAGE_DATABASE_INOS 4
+/*
+ * Fills in the next SALVAGE_JOURNALS entry (PROTOCOL 1.14). Returns the number of inodes in @out, which that entry may change and which no
+ * client may therefore cache.
+ */
+unsigned fsm_salvage_next_database(struct fsm *f, struct cmd_salvage *cmd, uint64_t out[SALVAGE_DATABASE_INOS]);
 
 /* ---- for the state machine ---- */
 
+/* Returns whether @name in @dir, which leads to @ino, is a journal that no client may see yet because it may be outdated. */
+bool salvage_withholds(struct fsm *f, uint64_t dir, struct wire_str name, uint64_t ino, uint32_t mode);
 /* Starts holding the data. This is part of the entry that completes a restore, and follows its counter bump. */
 void salvage_begin(struct fsm *f);
 /* Records the restored attributes of @in. Call it before the file first changes after a restore, or is reclaimed. */

@@ -6,7 +6,8 @@
  *
  * Each round asks the replicas of some groups for a page from the same position. It counts as far as all pages reach, and only if a read
  * quorum of each group has answered and no group has changed, so every chunk is counted exactly once. The end of a range is committed
- * with its last findings, and a new leader starts the unfinished range again.
+ * with its last findings, and a new leader starts the unfinished range again. After the last range, one entry for each modified
+ * database has the state machine judge its journals (PROTOCOL 1.14).
  */
 #include "meta/server/server_salvage.h"
 
@@ -220,6 +221,8 @@ static void chunk_count(struct salvage_seen *seen, const struct surveyed_chunk *
         seen->size = c->size;
         seen->mtime = c->mtime;
     }
+    if (c->at.index == 0)
+        seen->head_mtime = MAX(seen->head_mtime, c->mtime);
     seen->blocks += c->blocks - MIN(c->blocks, counted);
     if (c->end)
         seen->end = MAX(seen->end, (uint64_t)c->at.index * CHUNK_SIZE + (uint64_t)c->end * BLOCK_SIZE);
@@ -266,15 +269,15 @@ static void recorded(struct meta_server *s, struct meta_op *op TC_UNUSED, int st
         return; /* The next tick tries again. */
     if (v->cmd.upto)
         range_clear(v);
-    if (v->cmd.upto >= INO_VIEW)
+    if (v->cmd.upto >= INO_VIEW && fsm_salvage(s->fsm).phase != SALVAGE_COMPARING)
         LOG_INFO("meta", "compared the restored metadata with the storage nodes", "files_that_may_differ=%" PRIu64 " saved=%" PRIu64,
                  fsm_salvage(s->fsm).files, fsm_salvage(s->fsm).saved);
     v->cmd = (struct cmd_salvage){0};
     v->steps++;
 }
 
-/* Like a client's create, the entry waits until nobody caches the directory or holds its delegation (PROTOCOL 3.2). */
-static bool dir_is_recalled(struct meta_op *op)
+/* Like a client's create, the entry waits until nobody caches its inodes or holds a delegation for them (PROTOCOL 3.2). */
+static bool is_recalled(struct meta_op *op)
 {
     struct meta_server *s = op->s;
 
@@ -284,7 +287,8 @@ static bool dir_is_recalled(struct meta_op *op)
         lease_op_begin(&op->lease);
     if (!op->told && !op_wait_dirs(op)) {
         op->told = true;
-        lease_recall_s(s->lead->leases, &op->lease, op->inos[0], 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
+        for (unsigned i = 0; i < op->n_inos; i++)
+            lease_recall_s(s->lead->leases, &op->lease, op->inos[i], 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
     }
     if (op->lease.waits)
         server_turn(s);
@@ -299,7 +303,7 @@ void salvage_ready(struct meta_op *op)
     struct meta_server *s = op->s;
     struct buf *body;
 
-    if (op->proposed || (op->n_inos && !dir_is_recalled(op)))
+    if (op->proposed || (op->n_inos && !is_recalled(op)))
         return;
     body = wire_encode(&cmd_salvage_schema, &s->lead->salvage->cmd);
     op->proposed = server_propose(s, CMD_SALVAGE, slice_of(body->data, body->len), op) == 0;
@@ -310,26 +314,46 @@ void salvage_ready(struct meta_op *op)
     }
 }
 
-static void record(struct meta_server *s, struct salvage *v)
+/* Proposes v->cmd, which changes the @n inodes @inos. */
+static void propose(struct meta_server *s, struct salvage *v, const uint64_t *inos, unsigned n)
 {
-    bool copies = false;
-    struct meta_op *op;
+    struct meta_op *op = s->lead->grace ? NULL : op_new(s, OP_INTERNAL, NULL);
 
-    for (uint32_t i = 0; i < v->cmd.findings.n; i++)
-        copies = copies || v->findings[i].size;
-    v->blocked = copies && !fsm_clones_on(s->fsm) ? "a storage node or client runs an older version, or has not been heard from" : NULL;
-    op = v->blocked || s->lead->grace ? NULL : op_new(s, OP_INTERNAL, NULL);
     if (!op)
         return;
     v->recording = true;
     op->type = CMD_SALVAGE;
     op->applied = recorded;
-    if (copies) {
-        op->inos[op->n_inos++] = v->cmd.dir = fsm_salvage_dir(s->fsm);
-        lease_op_add(&op->lease, v->cmd.dir, LEASE_MODE_CHANGE);
-        lease_op_enqueue(s->lead->leases, &op->lease);
+    for (; op->n_inos < n; op->n_inos++) {
+        op->inos[op->n_inos] = inos[op->n_inos];
+        lease_op_add(&op->lease, inos[op->n_inos], LEASE_MODE_CHANGE);
     }
+    if (n)
+        lease_op_enqueue(s->lead->leases, &op->lease);
     salvage_ready(op);
+}
+
+static void record(struct meta_server *s, struct salvage *v)
+{
+    bool copies = false;
+
+    for (uint32_t i = 0; i < v->cmd.findings.n; i++)
+        copies = copies || v->findings[i].size;
+    v->blocked = copies && !fsm_clones_on(s->fsm) ? "a storage node or client runs an older version, or has not been heard from" : NULL;
+    v->cmd.dir = copies ? fsm_salvage_dir(s->fsm) : 0;
+    if (!v->blocked)
+        propose(s, v, &v->cmd.dir, copies);
+}
+
+static_assert(SALVAGE_DATABASE_INOS <= LEASE_OP_INOS, "one operation recalls them all");
+
+static void judge_journals(struct meta_server *s, struct salvage *v)
+{
+    uint64_t inos[SALVAGE_DATABASE_INOS];
+    unsigned n = fsm_salvage_next_database(s->fsm, &v->cmd, inos);
+
+    if (fsm_store_error(s->fsm) == 0)
+        propose(s, v, inos, n);
 }
 
 static void judge(struct meta_server *s, struct salvage *v, uint32_t generation)
@@ -360,6 +384,10 @@ static void step(struct meta_server *s)
         return;
     if (row.phase != SALVAGE_COMPARING) {
         range_clear(v);
+        return;
+    }
+    if (row.databases) {
+        judge_journals(s, v);
         return;
     }
     if (!v->to) {
