@@ -1,27 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Recognizes two kinds of file by name, which the trash treats specially (PROTOCOL 14.4, 16.9). SQLite journals are kept, but the
- * restore of a directory skips them if their database exists. The temporary copies of a failed restore or clone are not kept at all.
- * Servers and commands must agree on both.
+ * restore of a directory skips those that their database has outlived. The temporary copies of a failed restore or clone are not kept
+ * at all. Servers and commands must agree on both.
  */
 #pragma once
 
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/wire/wire.h"
+#include "namespace/journal_rule.h"
 
 /*
- * SQLite commits a transaction by deleting NAME-journal, and rolls that transaction back if it finds the file again. Such a file is
- * therefore restored beside NAME only when it is asked for by name. Returns NAME, or an empty string if this is not a journal's name.
+ * Returns whether a journal that was deleted at @removed, in the same run of deletions as its database and before it, is restored with that
+ * database. A write-ahead log may have transactions that the database lacks, and is harmless unless the database was written afterwards.
+ * A rollback journal would undo the transaction that its deletion has committed.
  */
-static inline struct wire_str trash_journal_database(struct wire_str name, uint32_t mode)
+static inline bool trash_journal_belongs(enum journal_kind kind, uint64_t removed, uint64_t database_mtime)
 {
-    static const char suffix[] = "-journal";
-    const uint32_t n = sizeof(suffix) - 1;
-
-    name.n = S_ISREG(mode) && name.n > n && memcmp(name.p + name.n - n, suffix, n) == 0 ? name.n - n : 0;
-    return name;
+    return kind != JOURNAL_ROLLBACK && database_mtime <= removed;
 }
 
 #define TRASH_UNFINISHED_PREFIX ".tercet-restore-"

@@ -14,6 +14,7 @@ import struct
 import subprocess
 import sys
 
+from bank import Bank, balances
 from callers import tercet_as
 from cluster import BUILD, Cluster, have_root, need_fuse, program, read, sh, wait_until, write
 
@@ -339,13 +340,28 @@ def interrupted(c, d):
     assert_equal(d, then)
 
 
+def database(_, d):
+    """A database that cannot be rolled back keeps its present log."""
+    if not have_root('another user'):
+        return
+    Bank(d + '/db', 'wal').move(0, 1).crash()
+    sh('chown -R {0}:{0} {1}; chown 0 {1}/db'.format(USER, d))
+    snapshot(d)
+    Bank(d + '/db', 'wal').run('pragma wal_checkpoint(truncate)').move(1, 5).crash()
+    sh('chown {0}:{0} {1}/db-*'.format(USER, d))
+    assert refused(d, 's', user=USER) == {d + '/db', d + '/db-wal', d + '/db-shm'}
+    assert balances(d + '/db') == {0: 900, 5: 1100}
+    restore(d, 's')
+    assert balances(d + '/db') == {0: 900, 1: 1100}
+
+
 def main():
     need_fuse()
     with Cluster(metas=1) as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other')
         for case in (every_kind, shuffled, full_quota, no_headroom, link_into_quota, settings, incomplete, ordinary_user, colleagues, deep,
-                     interrupted):
+                     database, interrupted):
             if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
                 continue
             d = m.path + '/' + case.__name__.replace('_', '-')

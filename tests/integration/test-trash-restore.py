@@ -11,6 +11,7 @@ import struct
 import subprocess
 import time
 
+from bank import Bank, balances
 from callers import tercet_as
 from cluster import Cluster, need_fuse, need_root, read_tree, sh, wait_until, write
 from gateway import Gateway
@@ -82,6 +83,23 @@ def database(m):
     db = sqlite3.connect(top + '/db')
     assert db.execute('select count(*) from t').fetchone() == (2,)
     db.close()
+
+
+def write_ahead_logs(m):
+    """A log that its database has outlived stays in the trash. One with transactions that the database lacks comes back."""
+    for how in 'deleted', 'emptied':
+        top = '%s/logs-%s' % (m.path, how)
+        os.mkdir(top)
+        Bank(top + '/closed', 'wal').move(0, 1).close()
+        Bank(top + '/closed').move(1, 5).close()
+        Bank(top + '/crashed', 'wal').move(0, 1).crash()
+        for name in sorted(os.listdir(top), reverse=True):
+            os.unlink(top + '/' + name)
+        if how == 'deleted':
+            os.rmdir(top)
+        restore(top)
+        assert 'closed-wal' not in os.listdir(top) and 'closed-wal' in listed(top)
+        assert (balances(top + '/closed'), balances(top + '/crashed')) == ({0: 900, 5: 1100}, {0: 900, 1: 1100})
 
 
 def temporary_names(m):
@@ -214,7 +232,7 @@ if __name__ == '__main__':
         m, other = c.start().mount(options='allow_other'), c.mount('other')
         deep(m, other)
         young(m, other)
-        for case in (interrupted, database, temporary_names, merged, shared, asks_on_a_terminal):
+        for case in (interrupted, database, write_ahead_logs, temporary_names, merged, shared, asks_on_a_terminal):
             case(m)
             print('ok:', case.__name__)
         deleted_whole(c, m)

@@ -6,6 +6,7 @@ A restored file must have its former data, holes, owner, mode, times and extende
 the trash.
 """
 import json, os, shutil, signal, subprocess, sys, time, urllib.parse
+from bank import Bank, balances
 from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until
 from gateway import Gateway
@@ -273,6 +274,23 @@ def not_its_own(g, root):
     assert names and not [n for n in names if n.startswith('.tercet')], names
 
 
+def keeps_what_it_replaces(g, d):
+    """Neither the command nor the gateway puts an old database beside a newer log, or discards the only copy of the current content."""
+    os.mkdir(d + '/bank')
+    path, href = d + '/bank/db', '/files/d/bank/db?version=opening'
+    Bank(path, 'wal').close()
+    snap(d + '/bank', 'opening')
+    Bank(path, 'wal').move(0, 1).run('pragma wal_checkpoint(truncate)').move(1, 5).crash()
+    refused('current -wal file', '--restore=opening', path)
+    assert b'"journal"' in g.curl(href, '-X', 'POST')[2]
+    assert balances(path) == {0: 900, 5: 1100}
+    run('trash', 'keep', d + '/bank', 'off')
+    assert b'"not_kept"' in g.curl(href, '-X', 'POST')[2]
+    snap(d + '/bank', 'closing')
+    assert g.ask('POST', href) == 204 and balances(path) == {}
+    print('ok: a restore keeps what it replaces')
+
+
 def main():
     need_fuse()
     with Cluster() as c:
@@ -290,6 +308,7 @@ def main():
         g = Gateway(c)
         g.start_healthy()
         by_http(c, g, d)
+        keeps_what_it_replaces(g, d)
         not_its_own(g, m.path)
         c.wait_healthy()
     print('ok')

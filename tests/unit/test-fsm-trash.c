@@ -497,6 +497,28 @@ START_TEST(the_newest_entry_of_each_name_comes_back)
 }
 END_TEST
 
+/* A write-ahead log comes back only if it was deleted together with its database. With _i, the feature level is too low to tell. */
+START_TEST(an_outdated_log_stays_in_the_trash)
+{
+    uint64_t dir;
+
+    begin(1, 86400);
+    raise_to(_i ? LEVEL_FENCING : LEVEL_EVIDENCE);
+    dir = make(INO_ROOT, "d", S_IFDIR | 0755);
+    make_and_delete(dir, "closed-wal", 4096);
+    make_file(dir, "closed", 4096);
+    make_file(dir, "crashed", 4096);
+    make_and_delete(dir, "crashed-wal", 4096);
+    ck_assert_int_eq(w_unlink(&w, dir, "closed", false), 0);
+    ck_assert_int_eq(w_unlink(&w, dir, "crashed", false), 0);
+    ck_assert_int_eq(w_unlink(&w, INO_ROOT, "d", true), 0);
+    ck_assert_int_eq(restore_as(INO_ROOT, "d", INO_ROOT, "d"), 0);
+    ck_assert_uint_ne(w_find(&w, "d/crashed-wal"), 0);
+    ck_assert_int_eq(find(w_find(&w, "d"), "closed-wal", &(struct trash_item){0}), !_i);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(only_empty_young_files_are_not_kept)
 {
     struct unlink_req req = {.parent = INO_ROOT, .name = wire_str_of("written"), .written = true, .size = 5};
@@ -1301,6 +1323,7 @@ int main(void)
     tcase_add_loop_test(tc, a_tree_is_taken_below_a_snapshot, 0, 2);
     tcase_add_test(tc, taking_without_retention);
     tcase_add_loop_test(tc, the_newest_entry_of_each_name_comes_back, 0, 3);
+    tcase_add_loop_test(tc, an_outdated_log_stays_in_the_trash, 0, 2);
     tcase_add_test(tc, only_empty_young_files_are_not_kept);
     tcase_add_test(tc, quotas_come_back);
     tcase_add_test(tc, a_tree_with_a_link_to_the_outside_is_not_taken);

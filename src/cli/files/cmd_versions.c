@@ -2,7 +2,8 @@
 /*
  * tercet versions FILE: lists the previous versions of a file that are in snapshots and in the trash, along with the current one. With
  * --restore, it atomically replaces the file with the version from a given time or snapshot. It refuses if the current version would then
- * be neither in the trash nor in a snapshot. The file may have been deleted, and all requests go through the mount.
+ * be neither in the trash nor in a snapshot, or if an SQLite journal of the current version would be applied to the restored one. The file
+ * may have been deleted, and all requests go through the mount.
  *
  * Snapshots are searched through the directory that contains the file today, even if that directory had another path at the time. In case
  * the directory is newer than a snapshot, the snapshots of its ancestors are also searched by path. Versions are shown as one entry only if
@@ -18,6 +19,7 @@
 
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
+#include "namespace/journal_rule.h"
 #include "namespace/versions.h"
 
 static const char *wanted; /* the value of --restore, or NULL */
@@ -375,6 +377,24 @@ static bool is_in_a_snapshot(const struct versions *v)
     return false;
 }
 
+/* Returns the suffix of a journal that SQLite would apply to the file @path in @dir, or NULL. One that cannot be read counts too. */
+static const char *active_journal(int dir, const char *path)
+{
+    for (enum journal_kind kind = JOURNAL_ROLLBACK; kind < JOURNAL_SHM; kind++) {
+        char *name = tc_asprintf("%s%s", path, journal_suffix(kind)), head[JOURNAL_MAGIC_BYTES];
+        struct stat st;
+        bool has_data = fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode) && st.st_size > 0;
+        int fd = has_data ? openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
+        ssize_t n = fd < 0 ? -1 : read(fd, head, sizeof(head));
+
+        close_fd(&fd);
+        free(name);
+        if (has_data && (n < 0 || journal_is_active(head, (size_t)n)))
+            return journal_suffix(kind);
+    }
+    return NULL;
+}
+
 static int restore(struct versions *v, const char *path, bool json)
 {
     const struct cli *cli = v->cli;
@@ -382,6 +402,7 @@ static int restore(struct versions *v, const char *path, bool json)
     const struct file_version *one = &chosen;
     int r = choose(v, path, &chosen);
     bool there = v->list[0].at == VERSION_NOW;
+    const char *journal, *saved;
     char at[32];
 
     if (r)
@@ -400,8 +421,17 @@ static int restore(struct versions *v, const char *path, bool json)
     if (there && !v->keep && !is_in_a_snapshot(v))
         return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
+    journal = active_journal(v->fd, v->rest);
+    if (journal)
+        return cli_fail(cli, FAIL_REFUSED, "%s: SQLite would corrupt the restored version with the current %s file; close the database, or "
+                        "rename that file, and try again", cli_quote(path), journal);
     if (!there || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
+    saved = ((const struct place *)one->it)->path;
+    journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;
+    if (journal)
+        cli_note(cli, "this version is incomplete without the %s file beside %s; copy that too before you open the database", journal,
+                 cli_quote(saved));
     if (r == 0 && json) {
         uint64_t ms = (one->at + NS_PER_MS / 2) / NS_PER_MS;
 

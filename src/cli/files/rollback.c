@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "cli/progress.h"
+#include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
 
@@ -278,6 +279,24 @@ static void dir_delete(struct run *x, const char *name)
     enter(x, name, -1, fd, walk_note(&x->walk, st.st_ino, name), false);
 }
 
+/* Names are visited in sorted order, so a database has been dealt with before its journals (PROTOCOL 1.14). */
+static bool database_was_left(struct run *x, const char *name, uint32_t mode)
+{
+    const struct wire_str stem = journal_name_parse(wire_str_of(name), mode).database;
+    char *database, *path;
+    bool left = false;
+
+    if (!stem.n || !(walk_here(&x->walk)->marks & HOLDS_PROBLEM))
+        return false;
+    database = tc_asprintf("%.*s", (int)stem.n, stem.p);
+    path = walk_path(&x->walk, database);
+    for (size_t i = x->r->n_problems; i > 0 && !left; i--)
+        left = strcmp(x->r->problems[i - 1].path, path) == 0;
+    free(database);
+    free(path);
+    return left;
+}
+
 static void visit(struct run *x, const struct walk_entry *e)
 {
     struct stat was = {0}, is = {0};
@@ -290,6 +309,10 @@ static void visit(struct run *x, const struct walk_entry *e)
         return;
     }
     exists = exists && !file_moved_away(x, e->name, &is);
+    if (x->kind != PASS_PLAN && database_was_left(x, e->name, exists ? is.st_mode : was.st_mode)) {
+        run_problem(x, e->name, "was left as it is, because it is the journal of a database that was not rolled back", 0);
+        return;
+    }
     if (S_ISDIR(was.st_mode) && is_wanted(x, ino_count(was.st_ino)))
         original = walk_find(&x->walk, ino_count(was.st_ino));
     if (exists && S_ISDIR(is.st_mode)) {

@@ -7,8 +7,9 @@
  * restored, where it brings back what they left (below feature level 18, or from an earlier directory of the same path), and counts what
  * came back and what stays.
  *
- * Entries that were deleted before --since stay in the trash, and so does an SQLite journal whose database exists. A deleted directory
- * whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk continues.
+ * Entries that were deleted before --since stay in the trash, and so does an SQLite journal that its database has outlived. A deleted
+ * directory whose content has been merged completely is dropped from the trash. Whatever cannot be restored is reported, and the walk
+ * continues.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -24,6 +25,8 @@
 #include "cli/progress.h"
 #include "common/base/json_any.h"
 #include "namespace/trash_rule.h"
+
+#define RUN_NS (60 * NS_PER_S) /* Deletions that are further apart do not belong together. */
 
 /* All entries of one name, newest first. */
 struct group {
@@ -202,16 +205,29 @@ static void items_learn(struct merge *m, const struct trash_entry *e)
     trash_entries_free(&items);
 }
 
-/* Names are restored in sorted order, so a database is back before its journal is considered. */
+/* Returns whether the journal @e was deleted together with @database, whose newest entry has just been restored and has this @mtime. */
+static bool was_deleted_with(const struct trash_entry *e, enum journal_kind kind, const struct group *database, struct timespec mtime)
+{
+    if (!database || !database->restored || database->first->dir != e->dir || !database->first->id)
+        return false;
+    if (e->id > database->first->id)
+        return true;
+    return database->first->removed < e->removed + RUN_NS && (database->n == 1 || database->first[1].id < e->id) &&
+           trash_journal_belongs(kind, e->removed, (uint64_t)mtime.tv_sec * NS_PER_S + (uint64_t)mtime.tv_nsec);
+}
+
+/* Returns whether @e is a journal that its database has outlived. Names are restored in sorted order, so the database comes first. */
 static bool is_journal(const struct merge *m, const struct trash_entry *e)
 {
-    struct wire_str name = trash_journal_database(wire_str_of(e->path), e->mode);
-    char *database = e->id && name.n ? tc_asprintf("%.*s", (int)name.n, name.p) : NULL;
+    const struct journal_name journal = journal_name_parse(wire_str_of(e->path), e->mode);
+    char *database = e->id && journal.database.n ? tc_asprintf("%.*s", (int)journal.database.n, journal.database.p) : NULL;
+    const struct group *g = database ? bsearch(database, m->groups, m->n_groups, sizeof(*m->groups), group_by_name) : NULL;
     struct stat st;
-    bool found = database && fstatat(m->fd, database, &st, AT_SYMLINK_NOFOLLOW) == 0;
+    bool spent = database && fstatat(m->fd, database, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+                 !was_deleted_with(e, journal.kind, g, st.st_mtim);
 
     free(database);
-    return found;
+    return spent;
 }
 
 static bool is_wanted(const struct merge *m, const struct trash_entry *e)

@@ -12,6 +12,7 @@
 
 #include "common/base/json_any.h"
 #include "gateway/http/flags.h"
+#include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
 
 #define PAGE 500u
@@ -169,8 +170,10 @@ int files_restore_deleted(struct request *rq, const struct path *path)
 
     if (r == -TC_E_NOENT)
         return exchange_error(rq->x, 409, "no_parent", "restore the parent directory first", "the parent directory no longer exists");
-    if (r == 0 && flag_is_set(rq->x, "over"))
-        return restore_over(rq, pathfs_last(&p));
+    if (r == 0 && flag_is_set(rq->x, "over")) {
+        r = version_check_replaceable(rq, path);
+        return r < 0 ? r : restore_over(rq, pathfs_last(&p));
+    }
     r = r < 0 ? r : change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
     r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name);
     if (r == 0)

@@ -11,7 +11,9 @@
 
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
+#include "namespace/journal_rule.h"
 #include "namespace/versions.h"
+#include "pathfs/reader.h"
 
 /* The `it` of a struct file_version. */
 struct origin {
@@ -96,6 +98,63 @@ static int add_trash(struct search *s, struct pathfs_name at)
         req.after_id = res.after_id;
     } while (r == 0 && !res.eof);
     return failure_is_temporary(r) ? r : 0;
+}
+
+/* Returns 1 if a snapshot has the current content of the file, or the trash would keep it, 0 if not, or an error. */
+static int is_kept(struct request *rq, const struct path *path, struct pathfs_name at)
+{
+    const struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name), .max = 1};
+    struct search s = {.rq = rq, .path = path};
+    struct trash_list_res res;
+    int r = pathfs_trash_list(rq->f, &req, &res);
+
+    if (failure_is_temporary(r) || (r == 0 && res.keep))
+        return r < 0 ? r : 1;
+    r = add_file(&s, NULL, VERSION_NOW);
+    if (r < 0 || s.n == 0)
+        return r < 0 ? r : 1;
+    r = add_snapshots(&s, at.dir);
+    for (size_t i = 1; r == 0 && i < s.n; i++)
+        r = versions_same(&s.list[0], &s.list[i]);
+    free(s.list);
+    return r;
+}
+
+/* Returns 1 if SQLite would apply a journal of this @kind to the file @at, 0 if not, or an error. */
+static int has_active_journal(struct fiber *f, struct pathfs_name at, enum journal_kind kind)
+{
+    const char *name = fiber_own(f, tc_asprintf("%s%s", at.name, journal_suffix(kind))), *head;
+    struct pathfs_reader *reader;
+    struct node node = {0};
+    int r = strlen(name) > NAME_LEN_MAX ? 0 : pathfs_probe(f, 0, at.dir, name, &node);
+    ssize_t n;
+
+    if (r < 0 || !S_ISREG(node.mode))
+        return r;
+    r = pathfs_reader_open(f, node.ino, &reader);
+    if (r < 0)
+        return r;
+    n = pathfs_reader_next(reader, &head);
+    return n <= 0 ? (int)n : journal_is_active(head, (size_t)n);
+}
+
+int version_check_replaceable(struct request *rq, const struct path *path)
+{
+    struct pathfs_path p;
+    int r = files_resolve(rq, path, PATHFS_PARENT, &p);
+
+    if (r < 0)
+        return failure_is_temporary(r) ? r : 0; /* Without its directory, there is nothing to replace. */
+    for (enum journal_kind kind = JOURNAL_ROLLBACK; r == 0 && kind < JOURNAL_SHM; kind++)
+        r = has_active_journal(rq->f, pathfs_last(&p), kind);
+    if (r > 0)
+        return exchange_error(rq->x, 409, "journal", "close the database, or rename its -journal or -wal file",
+                              "SQLite would corrupt the restored version with the current journal; nothing was restored");
+    r = r < 0 ? r : is_kept(rq, path, pathfs_last(&p));
+    if (r == 0)
+        return exchange_error(rq->x, 409, "not_kept", "rename or delete the current file first",
+                              "the current version would be lost, because the trash is disabled here; nothing was restored");
+    return MIN(r, 0);
 }
 
 static void merge(void *newer, void *older)

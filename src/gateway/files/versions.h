@@ -4,7 +4,7 @@
  * the file has in the snapshots of its directory, in the trash, and now. Equal states are merged into one version, which names all the
  * snapshots that hold it.
  *
- * This header declares only the helper that versions.c shares with restore_version.c, which restores a version from a snapshot.
+ * This header declares what versions.c shares with the handlers that restore a version from a snapshot or from the trash.
  */
 #pragma once
 
@@ -12,3 +12,8 @@
 
 /* Returns the path of @path, which is not the root, in the snapshot @name of its directory. The result belongs to the fiber. */
 const struct path *version_path(struct fiber *f, const struct path *path, const char *name);
+/*
+ * Refuses the request if a restore over @path would lose the current content, which neither the trash nor a snapshot would keep, or if
+ * SQLite would apply the current journal to the restored version (PROTOCOL 1.14).
+ */
+int version_check_replaceable(struct request *rq, const struct path *path);

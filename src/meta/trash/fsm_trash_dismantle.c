@@ -118,8 +118,10 @@ static void entry_delete(struct fsm *f, const struct dentry *e, struct inode *in
 }
 
 /* A journal is restored only if it was deleted after its database (PROTOCOL 14.4). */
-static void database_delete(struct fsm *f, struct inode *dir, struct wire_str database, uint64_t removed)
+static void database_delete(struct fsm *f, struct inode *dir, struct journal_name journal, uint64_t removed)
 {
+    const bool known = journal.kind == JOURNAL_ROLLBACK || fsm_level(f) >= LEVEL_EVIDENCE;
+    const struct wire_str database = known ? journal.database : (struct wire_str){0};
     struct dslot slot;
     struct inode *in = database.n && dslot_find(f, dir->ino, database, &slot) == 0 && slot.found ? fsm_inode_get(f, slot.ino) : NULL;
 
@@ -160,7 +162,7 @@ static uint32_t entries_delete(struct fsm *f, struct inode *top, uint64_t remove
             cookies = tc_realloc(cookies, (++depth + 1) * sizeof(*cookies));
             cookies[depth] = 0;
         } else {
-            database_delete(f, dir, trash_journal_database(name, in->mode), removed);
+            database_delete(f, dir, journal_name_parse(name, in->mode), removed);
             entry_delete(f, &(struct dentry){.dir = dir, .cookie = cookies[depth]++, .name = name}, in, removed);
             n++;
         }

@@ -199,10 +199,11 @@ static bool first_of_name(struct looking *l, struct seen_name **seen, struct wir
 
 static bool is_spent_journal(struct seen_name *seen, const struct fsm_trash *t)
 {
-    struct wire_str database = trash_journal_database(t->name, t->mode);
-    struct seen_name *s;
+    const struct journal_name journal = journal_name_parse(t->name, t->mode);
+    struct seen_name *s = NULL;
 
-    HASH_FIND(hh, seen, database.p, database.n, s);
+    if (journal.kind == JOURNAL_ROLLBACK) /* The totals include a write-ahead log, although it may stay in the trash. */
+        HASH_FIND(hh, seen, journal.database.p, journal.database.n, s);
     return s != NULL;
 }
 

@@ -113,12 +113,17 @@ static bool belongs(struct fsm *f, const struct restore *r, const struct inode *
 }
 
 /* Entries are restored newest first, so a journal finds its database in @dir if it was deleted while that still existed. */
-static bool is_spent_journal(struct fsm *f, const struct inode *dir, const struct fsm_trash *t)
+static bool is_spent_journal(struct fsm *f, const struct inode *old, const struct inode *dir, const struct fsm_trash *t)
 {
-    struct wire_str database = trash_journal_database(t->name, t->mode);
+    const struct journal_name journal = journal_name_parse(t->name, t->mode);
+    const struct inode *database;
     struct dslot slot;
 
-    return fsm_level(f) >= LEVEL_RETENTION && database.n && dslot_find(f, dir->ino, database, &slot) == 0 && slot.found;
+    if (journal.kind == JOURNAL_NONE || fsm_level(f) < (journal.kind == JOURNAL_ROLLBACK ? LEVEL_RETENTION : LEVEL_EVIDENCE) ||
+        dslot_find(f, dir->ino, journal.database, &slot) < 0 || !slot.found)
+        return false;
+    database = old->trash.first && t->id >= old->trash.first ? fsm_inode_get(f, slot.ino) : NULL;
+    return !database || !trash_journal_belongs(journal.kind, t->removed, database->mtime);
 }
 
 /* The entry @t, which leads to @in, is not restored. It stays in the trash of its directory, which is @dir now. */
@@ -153,7 +158,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
         io_fail(f, -TC_E_DAMAGED);
         return;
     }
-    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, dir, t);
+    back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t);
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
     if (r->obstacle)
         return;
