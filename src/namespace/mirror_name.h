@@ -23,6 +23,8 @@ enum mirror_fault {
     MIRROR_QUICK_FAILED = 4, /* a verification without the content */
     MIRROR_UNVERIFIED = MIRROR_VERIFY_FAILED | MIRROR_QUICK_FAILED,
     MIRROR_FAULTS_ALL = MIRROR_RUN_FAILED | MIRROR_UNVERIFIED,
+    /* The cluster has been recovered since this snapshot was taken (PROTOCOL 18.9). No report changes this, and no snapshot inherits it. */
+    MIRROR_RECOVERED = 8,
 };
 
 struct mirror_snapshot {

@@ -19,6 +19,7 @@ import subprocess
 import sys
 import time
 
+from bank import Bank, balances
 from cluster import BUILD, program, read, sh, skip_part, wait_until, write, write_tree
 from mirrors import MIB, Changes, MirrorCluster, differences, judge, put
 
@@ -285,6 +286,28 @@ def unreadable_files(c):
                        timeout=300, check=False)
     assert p.returncode == 1 and 'same: cannot be read at the source' in p.stdout and '4 files cannot be read' in p.stderr, p
     judge(source, far + '/tree')
+    p = subprocess.run([*failing_reads(), *c.command('mirror', 'verify', 'unreadable')], capture_output=True, text=True, timeout=300,
+                       check=False)
+    assert p.returncode == 1 and 'restore from ' + far in p.stderr and '--repair' not in p.stderr, p
+
+
+def unreadable_database(c):
+    """Only the database has a lost block. Its log stays as old as its copy, and one that the source has deleted is preserved."""
+    source, far = c.add('bank')
+    Bank(source + '/db', 'wal').move(0, 1).crash()
+    c.run('bank')
+    Bank(source + '/db', 'wal').run('pragma wal_checkpoint(truncate)').move(1, 5).crash()
+    write(source + '/other', 'other')
+    first_read = *failing_reads()[:-1], 'inject=pread64:error=EIO:when=%d' % (loader_reads() + 1)
+    found = skipped(c, 'bank', *first_read)
+    assert 'tercet damaged' in found['db'] and 'same SQLite database' in found['db-wal'], found
+    sh('cp -a {0}/tree {0}.checked'.format(far))
+    assert balances(far + '.checked/db') == {0: 900, 1: 1100} and read(far + '/tree/other') == 'other'
+    assert balances(source + '/db') == {0: 900, 5: 1100}  # This deletes the log.
+    assert list(skipped(c, 'bank', *failing_reads())) == ['db']
+    sh('cp -a {0}/tree {0}.preserved; cp {0}/displaced/*/*.db-wal {0}.preserved/db-wal'.format(far))
+    assert balances(far + '.preserved/db') == {0: 900, 1: 1100}
+    converges(c, 'bank', source, far)
 
 
 def refused_names(c):
@@ -446,6 +469,50 @@ def incomplete_restore(c):
     displaced, = glob.glob(far + '/displaced/*')
     assert displaced in said.stdout + (said.stderr or ''), said
     assert sh('diff -r %s.before %s || :' % (far, displaced)) == 'Only in %s.before: kept\n' % far
+
+
+def repairs_preserve(c):
+    """Each repair has a directory of its own, also for what a run that cannot be completed has taken out of the tree."""
+    m = Faulty(c, 'preserving')
+    for text in 'first', 'second':
+        write(m.far + '/tree/a', text)
+        c.ask('mirror', 'verify', 'preserving', '--repair')
+    assert sorted(map(read, glob.glob(m.far + '/displaced/*/a'))) == ['first', 'second']
+    assert m.interrupt('linkat', 1) and phase(m.far) == 'attaching'
+    os.unlink(m.far + '/state/patch')
+    c.ask('mirror', 'verify', 'preserving', '--repair')
+    assert sorted(map(read, glob.glob(m.far + '/displaced/*/.tercet-unfinished-run/*'))) == ['5', '6']
+    converges(c, 'preserving', m.source, m.far)
+
+
+def source_is_recovered(c):
+    """The one surviving node has missed the data of two files. Neither a run nor a repair may cost their copies."""
+    source, far = c.add('recovered')
+    c.daemons['storage-1'].stop()
+    write_tree(source, {'kept': 'good', 'deleted': 'good'})
+    c.run('recovered')
+    c.mounts[0].umount()
+    for name in 'storage-2', 'storage-3':
+        c.daemons[name].kill()
+        sh('rm -rf %s/*' % c.data(name))
+    c.daemons['storage-1'].start()
+    wait_until('the recovery', lambda: c.tercet('recover', '--lost=2,3', '--yes-i-lose-data', '--state=' + c.dir, check=False,
+                                                timeout=180).returncode == 0, 180, 0.5)
+    for name in 'storage-2', 'storage-3':
+        c.daemons[name].start()
+    wait_until('the rebuild', lambda: c.status_of('meta-1')['pgs']['healthy'] == 8, 180, 0.2)
+    c.mounts[0].mount()
+    assert read(source + '/kept') == '\0' * 4
+    assert any('mirror recovered of' in p['what'] and 'restore what' in p['cure'] for p in c.problems())
+    assert c.ask('mirror', 'status', 'recovered', status=1)[0]['recovered']
+    os.unlink(source + '/deleted')
+    c.refuses('restore the lost files from the copy', 'mirror', 'run', 'recovered')
+    assert 'Restore the files that the source has lost' in c.tercet('mirror', 'verify', 'recovered', check=False).stdout
+    assert read(far + '/tree/kept') == read(far + '/tree/deleted') == 'good'
+    c.ask('mirror', 'verify', 'recovered', '--repair')
+    assert list(map(read, glob.glob(far + '/displaced/*/*'))) == ['good', 'good']
+    converges(c, 'recovered', source, far)
+    assert c.ask('mirror', 'status', 'recovered')[0]['state'] == 'ok'
 
 
 def retention(c):
@@ -616,8 +683,9 @@ def source_is_lost(c):
 
 
 PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while,
-         abandons_resume, refused_files, unreadable_files, refused_names, too_many_links, xfs_and_btrfs, full_disk, killed_while_skipping,
-         emptied_copy, interrupted_refill, incomplete_restore, retention, unprivileged_receiver, source_is_lost]
+         abandons_resume, refused_files, unreadable_files, unreadable_database, refused_names, too_many_links, xfs_and_btrfs, full_disk,
+         killed_while_skipping, emptied_copy, interrupted_refill, incomplete_restore, repairs_preserve, retention, unprivileged_receiver,
+         source_is_recovered, source_is_lost]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

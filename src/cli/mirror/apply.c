@@ -3,7 +3,7 @@
  * Applies a plan (the list of changes in plan.h) to the copy at a mirror's destination, once all of its data has been received (PROTOCOL
  * 18.7, tests/model/mirror.c). Everything that leaves its place is first detached into state/held, and then everything that arrives is
  * attached, so swaps, cycles and changes of type need no special case. Hard links, the changed ranges in state/patch and attributes follow.
- * A repair may preserve what it removes in DEST/displaced. The last phase installs settings.json, deletes the leftovers, and lets
+ * A repair preserves what it removes in DEST/displaced. The last phase installs settings.json, deletes the leftovers, and lets
  * destination_setup.c take a snapshot.
  *
  * Whether an item is in state/held or state/new tells whether its rename has happened. Each phase is therefore correct from any subset of
@@ -16,6 +16,8 @@
 
 #include "cli/mirror/destination.h"
 #include "cli/mirror/skipped.h"
+
+#define UNFINISHED ".tercet-unfinished-run" /* in a directory of DEST/displaced */
 
 /* The name of an item in state/held or state/new. It is valid until the next call. */
 static const char *number_of(uint32_t index)
@@ -180,14 +182,60 @@ static int set_attributes(struct destination *d, struct plan_tree *t, uint32_t i
 
 /* ---- preserving what a plan removes ---- */
 
-const char *displaced_path(struct frame_snapshot target, char out[64])
+const char *displaced_path(const struct destination *d, struct frame_snapshot target, char out[64])
 {
     time_t made = (time_t)(target.made / NS_PER_S);
     struct tm tm;
     size_t n = gmtime_r(&made, &tm) ? strftime(out, 48, "displaced/%Y-%m-%dT%H%M%SZ", &tm) : 0;
 
-    (void)snprintf(out + n, 64 - n, ".%u", target.number);
+    (void)snprintf(out + n, 64 - n, ".%u%s%.0u", target.number, d->repeat ? "-" : "", d->repeat);
     return out;
+}
+
+/* Creates the directory for the run to @target durably. Returns its descriptor, or -1. */
+static int displaced_open(const struct destination *d, struct frame_snapshot target)
+{
+    char path[64];
+    int dir = -1;
+
+    (void)displaced_path(d, target, path);
+    if ((mkdirat(d->root, "displaced", 0700) == 0 || errno == EEXIST) && (mkdirat(d->root, path, 0700) == 0 || errno == EEXIST))
+        dir = openat(d->root, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (dir >= 0 && sync_at(d->root, "displaced") == 0 && fsync(d->root) == 0)
+        return dir;
+    close_fd(&dir);
+    return mirror_fail_errno("cannot create %s", path);
+}
+
+/* The plan that knew their paths may be the reason why the run could not be completed, so they keep their numbers. */
+static int displace_held(const struct destination *d, struct frame_snapshot target, const struct listing *held)
+{
+    int top = displaced_open(d, target), r = 0;
+    int dir = top < 0 || mkdirat(top, UNFINISHED, 0700) < 0 ? -1 : openat(top, UNFINISHED, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+    for (size_t i = 0; dir >= 0 && r == 0 && i < held->n; i++)
+        r = renameat(d->held, held->entries[i].name, dir, held->entries[i].name);
+    if (dir < 0 || r < 0 || fsync(dir) < 0 || fsync(top) < 0)
+        r = mirror_fail_errno("cannot preserve the files in %s/state/held", cli_quote(d->options.path));
+    close_fd(&dir);
+    close_fd(&top);
+    return r;
+}
+
+int displaced_begin(struct destination *d, struct frame_snapshot target)
+{
+    struct listing held = {0};
+    char path[64];
+    int r = 0;
+
+    for (d->repeat = 0; faccessat(d->root, displaced_path(d, target, path), F_OK, AT_SYMLINK_NOFOLLOW) == 0;)
+        d->repeat++;
+    if (d->phase != PHASE_FINISHING && listing_read(d->held, &held) < 0)
+        r = mirror_fail_errno("cannot list %s/state/held", cli_quote(d->options.path));
+    else if (held.n)
+        r = displace_held(d, target, &held);
+    listing_free(&held);
+    return r;
 }
 
 static bool is_displaced(struct destination *d, uint32_t index)
@@ -227,16 +275,12 @@ static int displace(struct destination *d)
 {
     struct plan_tree aside = {.plan = &d->plan, .side = OLD, .top = -1};
     bool *parents = d->preserve ? displaced_parents(d) : NULL;
-    char path[64];
-    int r = 0;
+    int r;
 
     if (!parents)
         return 0;
-    (void)displaced_path(d->pending, path);
-    if ((mkdirat(d->root, "displaced", 0700) == 0 || errno == EEXIST) && (mkdirat(d->root, path, 0700) == 0 || errno == EEXIST))
-        aside.top = openat(d->root, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (aside.top < 0 || sync_at(d->root, "displaced") < 0 || fsync(d->root) < 0)
-        r = mirror_fail_errno("cannot create %s", path);
+    aside.top = displaced_open(d, d->pending);
+    r = aside.top < 0 ? -1 : 0;
     for (uint32_t i = 1; r == 0 && i < d->plan.n; i++) {
         bool moves = is_displaced(d, i);
 
@@ -246,6 +290,21 @@ static int displace(struct destination *d)
     plan_tree_flush(&aside);
     close_fd(&aside.top);
     free(parents);
+    return r;
+}
+
+/* The plan of a run may move directories, so the file does not keep its path, but gets the number of its item before its name. */
+static int displace_journal(struct destination *d, struct plan_tree *t TC_UNUSED, uint32_t index)
+{
+    char name[NAME_MAX + 1];
+    int dir, r;
+
+    if (!d->plan.items[index].is_preserved || !is_displaced(d, index))
+        return 0;
+    (void)snprintf(name, sizeof(name), "%u.%.240s", index, d->plan.items[index].at[OLD].name);
+    dir = displaced_open(d, d->pending);
+    r = dir < 0 || renameat(d->held, number_of(index), dir, name) < 0 ? -1 : fsync(dir);
+    close_fd(&dir);
     return r;
 }
 
@@ -266,7 +325,9 @@ static int build(struct destination *d, struct plan_tree *t)
     if (for_each_item(d, t, attach, "move") < 0 || for_each_item(d, t, add_link, "link") < 0 || for_each_item(d, t, resize, "resize") < 0 ||
         patch(d, t) < 0)
         return -1;
-    return for_each_item(d, t, set_attributes, "set the attributes of") < 0 ? -1 : displace(d);
+    if (for_each_item(d, t, set_attributes, "set the attributes of") < 0 || displace(d) < 0)
+        return -1;
+    return for_each_item(d, t, displace_journal, "preserve");
 }
 
 static int run_phase(struct destination *d, int side, int (*phase)(struct destination *d, struct plan_tree *t))

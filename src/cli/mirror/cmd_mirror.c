@@ -184,7 +184,7 @@ static void print_added(const struct mirror_cmd *c, bool needs_repair)
     printf("Added mirror %s from %s to %s.\n", m->name, cli_quote(m->source), cli_quote(m->destination));
     (void)format_duration(m->interval_s, NS_PER_S, every);
     if (needs_repair)
-        printf("The destination already holds files. To make them match the source, run: tercet mirror verify --repair %s\n", m->name);
+        printf("The destination already holds files. If the source is the state to keep, run: tercet mirror verify --repair %s\n", m->name);
     if (m->interval_s && has_timers(c))
         printf("It starts now and then runs every %s; see tercet mirror status.\n", every);
     else if (m->interval_s)
@@ -258,7 +258,7 @@ static void print_run(const struct mirror_cmd *c, const struct sender *s)
 static void note_displaced(const struct mirror_cmd *c, const struct sender *s)
 {
     if (*s->displaced)
-        mirror_note("the files that the repair took out of the copy are in %s/%s; delete them when you no longer need them",
+        mirror_note("the files that were taken out of the copy are in %s/%s; delete them when you no longer need them",
                     cli_quote(c->mirror.destination), cli_quote(s->displaced));
 }
 
@@ -305,12 +305,13 @@ static int do_verify(struct mirror_cmd *c)
         return failed(c);
     v.arg = c->json ? json_array() : NULL;
     r = sender_open(&s, &c->mirror, HELLO_USE, 0) < 0 ? -1 : mirror_verify(&s, &v);
-    sender_close(&s);
-    note_displaced(c, &s);
     differs = r == 0 && v.differences && !c->repair;
     if (differs)
-        (void)mirror_fail_as(FAIL_CORRUPT, "the copy differs from the source in %llu place%s; repair it with tercet mirror verify --repair "
-                             "%s", (unsigned long long)v.differences, plural(v.differences), c->mirror.name);
+        mirror_fail_differences(&s, &v);
+    else if (r == 0 && !c->repair && !v.has_base)
+        mirror_note("nothing differs; to resume the runs, use tercet mirror verify --repair --quick %s", c->mirror.name);
+    sender_close(&s);
+    note_displaced(c, &s);
     outcome_record(&c->store, &c->mirror, kind, r < 0 || differs ? mirror_error() : NULL);
     if (r == 0 && c->json)
         json_print(json_pack("{s:b,s:s,s:f,s:I,s:b,s:b,s:O}", "ok", !differs, "name", c->mirror.name, "as_of",
@@ -351,11 +352,12 @@ static json_t *status_of(const struct mirror_cmd *c, const char *name)
     }
     json_object_update_new(o, json_pack("{s:O?,s:O?}", "last_run", json_object_get(results, "run"), "last_verify",
                                         json_object_get(results, "verify")));
-    faults = outcome_faults(results) | source.faults;
+    faults = outcome_faults(results) | source.faults | (source_was_recovered(&source) ? MIRROR_RECOVERED : 0);
     if (faults && (strcmp(state, "ok") == 0 || strcmp(state, "new") == 0))
         state = "failed";
     json_object_set_new(o, "run_failed", json_boolean(faults & MIRROR_RUN_FAILED));
     json_object_set_new(o, "verify_failed", json_boolean(faults & MIRROR_UNVERIFIED));
+    json_object_set_new(o, "recovered", json_boolean(faults & MIRROR_RECOVERED));
     json_object_set_new(o, "state", json_string(state));
     mirror_error_clear();
     source_close(&source);
@@ -395,6 +397,8 @@ static void print_status(const json_t *o)
         printf("  Copy as of:   - (%s)\n", cli_printable(json_text(o, "error", "")));
     print_last("Last run:", json_object_get(o, "last_run"), json_object_get(o, "run_failed"));
     print_last("Last verify:", json_object_get(o, "last_verify"), json_object_get(o, "verify_failed"));
+    if (json_is_true(json_object_get(o, "recovered")))
+        printf("  Runs are suspended, because the copy may have data that the source lost in a recovery; see tercet mirror verify.\n");
 }
 
 static int do_status(struct mirror_cmd *c)
@@ -538,7 +542,7 @@ static const struct cli_option options[] = {
     {.name = "after", .value = "COMMAND", .text = "run this in DEST after each run", .string = &command.after},
     {.name = "restart", .text = "abandon an interrupted run instead of resuming it", .flag = &command.restart},
     {.name = "quick", .text = "compare names and attributes, but not content", .flag = &command.quick},
-    {.name = "repair", .text = "make the destination match the source", .flag = &command.repair},
+    {.name = "repair", .text = "make the copy match the source, preserving what is replaced", .flag = &command.repair},
     {.name = "force", .text = "continue even if the source cannot be reached", .flag = &command.force},
     {.name = "own-keys", .text = "only create the directories that had their own keys", .flag = &command.own_keys},
     {0},

@@ -41,12 +41,12 @@ int destination_save(struct destination *d, enum phase phase)
     char without[48];
 
     if (json_save(d->state, STATUS_FILE,
-                  json_pack("{s:i,s:s,s:I,s:s,s:s,s:o,s:o,s:s,s:I,s:I,s:I,s:b,s:b,s:b,s:O*}", "format", STATUS_FORMAT, "cluster",
+                  json_pack("{s:i,s:s,s:I,s:s,s:s,s:o,s:o,s:s,s:I,s:I,s:I,s:b,s:b,s:b,s:O*,s:I}", "format", STATUS_FORMAT, "cluster",
                             d->cluster, "directory", (json_int_t)d->directory, "mirror", d->mirror, "without",
                             without_format(d->without, without), "copied", snapshot_json(d->copied), "pending", snapshot_json(d->pending),
                             "phase", phase_names[phase], "item", (json_int_t)d->item, "offset", (json_int_t)d->offset, "patch_bytes",
                             (json_int_t)d->patch_bytes, "may_skip", d->may_skip, "preserve", d->preserve, "has_skipped", d->has_skipped,
-                            "witnesses", d->witnesses)) < 0)
+                            "witnesses", d->witnesses, "repeat", (json_int_t)d->repeat)) < 0)
         return -1;
     d->phase = phase;
     return 0;
@@ -77,6 +77,7 @@ static const struct field status_fields[] = {
     {.key = "patch_bytes", .type = FIELD_NUMBER, .required = true},
     {.key = "may_skip", .type = FIELD_FLAG},
     {.key = "preserve", .type = FIELD_FLAG},
+    {.key = "repeat", .type = FIELD_NUMBER, .max = UINT32_MAX},
     {.key = "has_skipped", .type = FIELD_FLAG},
     {0},
 };
@@ -125,6 +126,7 @@ static int status_load(struct destination *d, bool replaceable)
     d->patch_bytes = json_u64(doc, "patch_bytes", 0);
     d->may_skip = json_is_true(json_object_get(doc, "may_skip"));
     d->preserve = json_is_true(json_object_get(doc, "preserve"));
+    d->repeat = (uint32_t)json_u64(doc, "repeat", 0);
     d->has_skipped = json_is_true(json_object_get(doc, "has_skipped"));
     d->witnesses = json_incref(json_object_get(doc, "witnesses"));
     if (json_u64(doc, "format", 0) != STATUS_FORMAT || phase == ARRAY_SIZE(phase_names)) {

@@ -48,6 +48,7 @@ struct destination {
      * DEST/displaced.
      */
     bool may_skip, preserve;
+    uint32_t repeat; /* the number of earlier repairs to the same snapshot that have a directory in DEST/displaced */
     enum phase phase;
     uint32_t item; /* In RECEIVING, all data before this item and offset is durable, */
     uint64_t offset, patch_bytes; /* and so much of state/patch. */
@@ -152,7 +153,9 @@ static inline bool item_is_staged_top(const struct plan *p, uint32_t index)
 /* Completes a run whose data has all arrived. It does nothing in the phases IDLE and RECEIVING. */
 TC_MUST_CHECK int destination_complete(struct destination *d);
 /* The directory in DEST that gets what the run to @target displaces. It exists only if there is something. */
-const char *displaced_path(struct frame_snapshot target, char out[64]);
+const char *displaced_path(const struct destination *d, struct frame_snapshot target, char out[64]);
+/* Chooses that directory for a new run, and moves into it what an unfinished run has taken out of the tree. */
+TC_MUST_CHECK int displaced_begin(struct destination *d, struct frame_snapshot target);
 
 /* ---- receive.c ---- */
 

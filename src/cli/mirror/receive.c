@@ -84,13 +84,13 @@ static int begin(struct receiver *r, struct frame_begin run)
     stage_end(&r->stage);
     plan_fini(&d->plan);
     d->may_skip = r->can_skip;
-    d->preserve = run.preserve || !d->copied.number;
+    d->preserve = run.preserve || !d->copied.number || same_snapshot(run.target, d->copied); /* An older sender's repair does not ask. */
     if (channel_receive_plan(&r->channel, d->without, &d->plan) < 0 || destination_accept_plan(d) < 0 || destination_may_snapshot(d) < 0)
         return -1;
     d->pending = (struct frame_snapshot){0};
     d->item = 0;
     d->offset = d->patch_bytes = 0;
-    if (destination_clear(d) < 0 || (d->phase != PHASE_IDLE && destination_save(d, PHASE_IDLE) < 0))
+    if (displaced_begin(d, run.target) < 0 || destination_clear(d) < 0 || (d->phase != PHASE_IDLE && destination_save(d, PHASE_IDLE) < 0))
         return -1;
     fits = plan_fits(&d->plan, d->tree, d->may_skip, &path);
     if (fits != 0) {
@@ -128,7 +128,7 @@ static int commit(struct receiver *r, struct wire_str settings)
     stage_end(&r->stage);
     if (result < 0 || destination_complete(&r->d) < 0)
         return -1;
-    if (!r->d.preserve || faccessat(r->d.root, displaced_path(r->d.copied, displaced), F_OK, 0) < 0)
+    if (faccessat(r->d.root, displaced_path(&r->d, r->d.copied, displaced), F_OK, 0) < 0)
         *displaced = '\0';
     if (destination_skipped(&r->d, &skipped) < 0 ||
         channel_send(&r->channel, FRAME_DONE, &(struct frame_text){.text = wire_str_of(displaced)}) < 0)

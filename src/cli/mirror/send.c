@@ -193,7 +193,8 @@ static int transfer_data(struct transfer *t, uint32_t item, uint64_t offset)
             return -1;
     }
     progress_show("Applying the changes");
-    if (channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){.text = wire_str_of(t->settings)}) < 0)
+    if (source_confirm(&s->source, t->target) < 0 ||
+        channel_send(&s->channel, FRAME_COMMIT, &(struct frame_text){.text = wire_str_of(t->settings)}) < 0)
         return -1;
     do
         type = channel_receive(&s->channel, &done);
@@ -242,12 +243,12 @@ static int transfer_plan(struct transfer *t)
     return 1;
 }
 
-int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top, bool preserve)
+int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top)
 {
     struct transfer t;
     int r = transfer_init(&t, s, plan, target, (const int[]){-1, top});
 
-    t.preserve = preserve;
+    t.preserve = true;
     r = r < 0 ? -1 : transfer_plan(&t);
     transfer_fini(&t);
     return r == 0 ? 0 : -1;
@@ -313,6 +314,10 @@ int require_base(const struct sender *s)
                               "tercet mirror verify --repair %s", s->stuck, name);
     if (source_has(&s->source, s->far.copied))
         return 0;
+    if (s->far.copied.number && source_was_recovered(&s->source))
+        return mirror_fail_as(FAIL_REFUSED, "the source has been through a recovery, so the copy as of %s may have data that the source "
+                              "has lost. Compare them with tercet mirror verify %s, restore the lost files from the copy, and then resume "
+                              "with tercet mirror verify --repair %s", format_time(s->far.copied.made, time), name, name);
     if (s->far.copied.number)
         return mirror_fail_as(FAIL_REFUSED, "the destination is a copy as of %s, but the source no longer has that snapshot. Compare them "
                               "with tercet mirror verify %s, and if the source is the state to keep, use tercet mirror verify --repair %s",

@@ -23,9 +23,9 @@ static void note_snapshot(struct source *s, const struct snapshot_item *it)
 
     if (!mirror_snapshot_parse(it->name, it->by_user, &name) || strcmp(name.mirror, s->mirror->name) != 0)
         return;
-    s->faults = it->faults;
+    s->faults = it->faults & MIRROR_FAULTS_ALL;
     s->snapshots = array_grow(s->snapshots, s->n, sizeof(*s->snapshots));
-    s->snapshots[s->n] = (struct source_snapshot){.id = {it->k, it->made}, .added = name.added};
+    s->snapshots[s->n] = (struct source_snapshot){.id = {it->k, it->made}, .added = name.added, .recovered = it->faults & MIRROR_RECOVERED};
     (void)snprintf(s->snapshots[s->n++].name, NAME_MAX + 1, "%.*s", (int)it->name.n, it->name.p);
 }
 
@@ -101,7 +101,26 @@ static const char *path_of(const struct source *s, const struct source_snapshot 
 
 bool source_has(const struct source *s, struct frame_snapshot id)
 {
-    return find(s, id);
+    const struct source_snapshot *snapshot = find(s, id);
+
+    return snapshot && !snapshot->recovered;
+}
+
+bool source_was_recovered(const struct source *s)
+{
+    for (size_t i = 0; i < s->n; i++) {
+        if (s->snapshots[i].recovered)
+            return true;
+    }
+    return false;
+}
+
+int source_confirm(struct source *s, struct frame_snapshot id)
+{
+    if (list_snapshots(s) < 0)
+        return -1;
+    return source_has(s, id) ? 0 : mirror_fail_as(FAIL_AGAIN, "the source was recovered or its snapshot was deleted during the run, so the "
+                                                  "copy was left as it is; run the mirror again");
 }
 
 int source_take(struct source *s, const char *stamp, struct frame_snapshot *ret)

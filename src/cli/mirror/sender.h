@@ -16,6 +16,7 @@
 struct source_snapshot {
     struct frame_snapshot id;
     bool added; /* It marks a mirror without a copy. */
+    bool recovered; /* The cluster has been recovered since it was taken, so it may have lost data (PROTOCOL 18.9). */
     char name[NAME_MAX + 1];
 };
 
@@ -31,7 +32,11 @@ struct source {
 /* Call source_close() in any case. */
 TC_MUST_CHECK int source_open(struct source *s, const struct mirror *m);
 void source_close(struct source *s);
+/* Returns whether the snapshot exists and can be trusted, which one from before a recovery cannot. */
 bool source_has(const struct source *s, struct frame_snapshot id);
+bool source_was_recovered(const struct source *s); /* since any of its snapshots was taken */
+/* Asks the cluster again, and fails if it has been recovered since the snapshot @id was taken. */
+TC_MUST_CHECK int source_confirm(struct source *s, struct frame_snapshot id);
 /* Takes a snapshot of the source, with @stamp in its name. @stamp is NULL for the current time. */
 TC_MUST_CHECK int source_take(struct source *s, const char *stamp, struct frame_snapshot *ret);
 /* Deletes all of the mirror's snapshots but these two, either of which may be none. */
@@ -89,8 +94,8 @@ TC_MUST_CHECK int overlap_check(const struct mirror *m);
  * resumed.
  */
 TC_MUST_CHECK int mirror_run(struct sender *s, bool restart);
-/* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. See frame_begin for @preserve. */
-TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top, bool preserve);
+/* Sends a plan that has no patches, and its data from the snapshot @target, which is open as @top. What it removes is preserved. */
+TC_MUST_CHECK int send_repair(struct sender *s, struct plan *plan, struct frame_snapshot target, int top);
 /* Explains why the destination's tree cannot be the base of a run, and returns -1. Returns 0 if it can. */
 TC_MUST_CHECK int require_base(const struct sender *s);
 
@@ -102,9 +107,12 @@ struct verification {
     void *arg;
     uint64_t entries, differences;
     uint64_t unreadable; /* the differences that are files which cannot be read at the source */
+    bool has_base;       /* The source has the snapshot that the copy was made from. */
     uint64_t as_of;      /* the time of the snapshot that was compared */
 };
 /* Returns 0 if the comparison, and any repair, was carried out. The copy may still lack files after that. */
 TC_MUST_CHECK int mirror_compare(struct sender *s, struct verification *v);
+/* Records the differences that @v has found as a failure, with advice that depends on which side is in doubt. */
+void mirror_fail_differences(const struct sender *s, const struct verification *v);
 /* Calls mirror_compare(), and also fails if a repair has left any difference. */
 TC_MUST_CHECK int mirror_verify(struct sender *s, struct verification *v);

@@ -5,6 +5,9 @@
 #include <fcntl.h>
 
 #include "common/wire/schema.h"
+#include "namespace/journal_rule.h"
+
+#define ERROR_OF_SIBLING ECANCELED /* as the error of an item: another file of its database was skipped */
 
 bool error_is_refusal(int error)
 {
@@ -39,11 +42,61 @@ static int by_new_place(const void *left, const void *right)
     return a->dir != b->dir ? (a->dir < b->dir ? -1 : 1) : strcmp(a->name, b->name);
 }
 
+/* The name of the database that the item is, or whose journal it is. */
+static struct slice database_of(const struct item *it)
+{
+    const struct wire_str name = wire_str_of(it->at[NEW].name), database = journal_name_parse(name, it->attrs.mode).database;
+
+    return slice_of(name.p, database.n ? database.n : name.n);
+}
+
+static int by_database(const void *left, const void *right)
+{
+    const struct item *a = *(struct item *const *)left, *b = *(struct item *const *)right;
+
+    return a->at[NEW].dir != b->at[NEW].dir ? (a->at[NEW].dir < b->at[NEW].dir ? -1 : 1) : slice_cmp(database_of(a), database_of(b));
+}
+
+/* A new directory has no older files, and its content is already in place. */
+static bool updates_old_directory(const struct plan *p, const struct item *it)
+{
+    return item_in(it, NEW) && S_ISREG(it->attrs.mode) && ((it->flags & ITEM_PATCH) || item_is_created(it)) &&
+           item_in(&p->items[it->at[NEW].dir], OLD);
+}
+
+/* A database and its journals are updated together or not at all, because one from another time would corrupt it (PROTOCOL 1.14). */
+static void skip_whole_databases(struct plan *p)
+{
+    struct item **skipped = NULL;
+    size_t n = 0;
+
+    for (struct item *it = p->items; it < p->items + p->n; it++) {
+        if ((it->skip & SKIP_DATA) && updates_old_directory(p, it)) {
+            skipped = array_grow(skipped, n, sizeof(struct item *));
+            skipped[n++] = it;
+        }
+    }
+    if (n == 0)
+        return;
+    qsort(skipped, n, sizeof(struct item *), by_database);
+    for (struct item *it = p->items; it < p->items + p->n; it++) {
+        if (!(it->skip & SKIP_DATA) && updates_old_directory(p, it) && bsearch(&it, skipped, n, sizeof(struct item *), by_database))
+            item_skip(it, SKIP_DATA | (item_is_created(it) ? SKIP_MISSING : 0), ERROR_OF_SIBLING);
+        if (!item_in(it, NEW) && item_in(it, OLD) && S_ISREG(it->attrs.mode)) {
+            const struct item removed = {.at[NEW] = it->at[OLD], .attrs.mode = S_IFREG}, *key = &removed;
+
+            it->is_preserved = bsearch(&key, skipped, n, sizeof(struct item *), by_database);
+        }
+    }
+    free(skipped);
+}
+
 void skipped_settle(struct plan *p)
 {
     struct item **absent = NULL;
     size_t n = 0;
 
+    skip_whole_databases(p);
     for (struct item *it = p->items; it < p->items + p->n; it++) {
         if ((it->flags & ITEM_LINK) && item_is_absent(&p->items[it->link]))
             item_skip(it, p->items[it->link].skip & (SKIP_MISSING | SKIP_DATA | SKIP_SOURCE), p->items[it->link].error);
@@ -118,7 +171,9 @@ static char *reason_of(const struct item *it)
     bool attributes_only = !(it->skip & (SKIP_OF_NAME | SKIP_DATA));
 
     if (it->skip & SKIP_SOURCE)
-        return tc_asprintf("reading the source failed (%s)", strerror(it->error));
+        return tc_asprintf("reading the source failed (%s)%s", strerror(it->error), it->error == EIO ? "; see tercet damaged" : "");
+    if (it->error == ERROR_OF_SIBLING)
+        return tc_strdup("another file of the same SQLite database was skipped");
     if (it->error == EEXIST)
         return tc_strdup("it has the name of the destination's snapshot directory; mount the destination with another -o snapdir=NAME");
     if (attributes_only && it->error == EOVERFLOW)

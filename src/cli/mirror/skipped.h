@@ -18,7 +18,10 @@ bool error_is_unreadable(int error);
 
 /* Marks the item if its directory is missing. A new item that has no use without its name becomes absent. */
 void skipped_inherit(struct plan *p, uint32_t index);
-/* When all data has arrived: marks the links to absent files, and keeps each old file whose replacement is absent. */
+/*
+ * When all data has arrived: marks the other files of each SQLite database of which one was skipped, and the links to absent files, and
+ * keeps each old file whose replacement is absent.
+ */
 void skipped_settle(struct plan *p);
 /* Makes the list for a plan that has been applied. The caller ends with plan_fini(). */
 void skipped_list(const struct plan *p, struct plan *ret);

@@ -3,8 +3,8 @@
  * The sender's part of `tercet mirror verify`: compares the destination's tree with the snapshot that it should be a copy of, or with a new
  * snapshot if the source does not have that one, and reports each difference. The sender and the receiver scan their tree in the same
  * order, and only attributes and digests cross the connection. A quick comparison omits the content of regular files. For a repair, the
- * differences become a plan (plan.h) that replaces whole files or corrects attributes. If the copy matches no known snapshot, what the
- * repair removes is preserved in DEST/displaced.
+ * differences become a plan (plan.h) that replaces whole files or corrects attributes. The copy may be the better side, so whatever a
+ * repair removes or replaces is preserved in DEST/displaced (PROTOCOL 18.9).
  */
 #include <uthash.h>
 
@@ -270,16 +270,19 @@ static int compare(struct comparison *c, int top)
     return r;
 }
 
-/* Without a base, the copy may be newer or more complete than the source, so nothing in it is deleted. Release 0.2.0 cannot do that. */
-static int repair(struct comparison *c, struct frame_snapshot target, int top, bool has_base)
+/*
+ * A receiver of release 0.2.0 cannot preserve anything. It may delete only what differs in name, size or time from the snapshot that it
+ * has copied, because that proves that the destination has changed, whereas different content may mean that the source has lost data.
+ */
+static int repair(struct comparison *c, struct frame_snapshot target, int top)
 {
     struct sender *s = c->s;
 
-    if (!has_base && !s->far.can_skip && c->dropped > c->entries_there / 2)
+    if (!s->far.can_skip && c->dropped && !(c->v->has_base && c->v->quick))
         return mirror_fail_as(FAIL_REFUSED, "the repair would delete or replace %llu of the %llu files and directories at the destination; "
-                              "upgrade tercet there so that it preserves them, or empty its tree yourself", (unsigned long long)c->dropped,
-                              (unsigned long long)c->entries_there);
-    if (send_repair(s, &c->plan, target, top, !has_base) < 0)
+                              "upgrade tercet there so that it preserves them, or move them out of its tree yourself",
+                              (unsigned long long)c->dropped, (unsigned long long)c->entries_there);
+    if (send_repair(s, &c->plan, target, top) < 0)
         return -1;
     s->repaired = c->v->differences > 0;
     return 0;
@@ -295,6 +298,7 @@ int mirror_compare(struct sender *s, struct verification *v)
     if (!has_base && (!v->repair && (s->stuck || s->far.empty) ? require_base(s) : source_take(&s->source, NULL, &target)) < 0)
         return -1;
     v->as_of = target.made;
+    v->has_base = has_base;
     top = source_enter(&s->source, target);
     r = top < 0 ? -1 : has_base ? retries_load(&s->skipped, top, &c.retries) : 0;
     if (r < 0 && top >= 0 && !v->quick) { /* Comparing the content does not depend on the list. */
@@ -304,19 +308,41 @@ int mirror_compare(struct sender *s, struct verification *v)
     plan_init(&c.plan);
     r = r < 0 ? -1 : compare(&c, top);
     if (r == 0 && v->repair && (v->differences || !has_base || s->far.pending.number || s->loss || skipped_count(&s->skipped)))
-        r = repair(&c, target, top, has_base);
+        r = repair(&c, target, top);
     free(c.retries.entries);
     plan_fini(&c.plan);
     close_fd(&top);
     return !has_base && !v->repair && sender_tidy(s) < 0 ? -1 : r;
 }
 
+static int fail_unreadable(const struct sender *s, const struct verification *v)
+{
+    return mirror_fail_as(v->repair ? FAIL_INCOMPLETE : FAIL_CORRUPT, "%llu file%s cannot be read at the source, so the copy may be the "
+                          "only good one; see tercet damaged, restore from %s/tree, and run the mirror again",
+                          (unsigned long long)v->unreadable, plural(v->unreadable), cli_quote(s->source.mirror->destination));
+}
+
+void mirror_fail_differences(const struct sender *s, const struct verification *v)
+{
+    const unsigned long long n = v->differences;
+    const struct mirror *m = s->source.mirror;
+
+    if (v->unreadable)
+        (void)fail_unreadable(s, v);
+    else if (v->has_base)
+        (void)mirror_fail_as(FAIL_CORRUPT, "the copy differs from the source in %llu place%s. If the source is right, use tercet mirror "
+                             "verify --repair %s, which preserves what it replaces", n, plural(n), m->name);
+    else
+        (void)mirror_fail_as(FAIL_CORRUPT, "the copy differs from the source in %llu place%s, and may be the better one, because the "
+                             "source %s. Restore the files that the source has lost from %s/tree, and only then use tercet mirror verify "
+                             "--repair %s", n, plural(n),
+                             source_was_recovered(&s->source) ? "has been through a recovery" : "lacks the snapshot that was copied",
+                             cli_quote(m->destination), m->name);
+}
+
 int mirror_verify(struct sender *s, struct verification *v)
 {
     if (mirror_compare(s, v) < 0 || (v->repair && skipped_report(&s->skipped, 0) < 0))
         return -1;
-    if (v->repair && v->unreadable)
-        return mirror_fail_as(FAIL_INCOMPLETE, "%llu file%s cannot be read at the source and could not be compared; see tercet status",
-                              (unsigned long long)v->unreadable, plural(v->unreadable));
-    return 0;
+    return v->repair && v->unreadable ? fail_unreadable(s, v) : 0;
 }

@@ -158,6 +158,7 @@ int op_abandon_nodes(struct fsm *f, const struct abandon_nodes *cmd)
         effect_add(f, FSM_STORE_CHANGED, 0, f->stores[i].store);
     }
     stores_prune(f);
+    mirrors_recovered(f);
     map_touch(f);
     sessions_expire_all(f);
     return 0;

@@ -75,6 +75,7 @@ void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times)
         narrowing_forget(f);
     if (newer && newer->has_snapshots)
         snapshots_reconcile(f, &newer->snapshots);
+    mirrors_recovered(f);
     sessions_expire_all(f);
     for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++) {
         f->pgs[i].epoch += times * LEAP_SMALL;

@@ -25,6 +25,11 @@ void abandon_members(struct fsm *f, uint64_t age);
 void sessions_expire_all(struct fsm *f);
 int op_abandon_nodes(struct fsm *f, const struct abandon_nodes *cmd);
 
+/* ---- snapshot/fsm_mirror.c ---- */
+
+/* Marks the snapshots of all mirrors, because their copies may now be better than the source (PROTOCOL 18.9). */
+void mirrors_recovered(struct fsm *f);
+
 /* ---- fsm_stores.c ---- */
 
 void stores_prune(struct fsm *f);

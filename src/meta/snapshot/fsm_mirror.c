@@ -8,6 +8,7 @@
  * but its number in a snapshot (a *view*) has no room for that. The lower bits are unique, however, so view_true_ino() finds the share by
  * trying each one, unless a recent lookup has already told it. Only reads see into shares; log entries that are being applied never do.
  */
+#include "meta/fsm/fsm_recovery.h"
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
 
@@ -39,9 +40,22 @@ uint8_t mirror_faults(const struct fsm *f, const struct snapshot *s)
 
     for (uint32_t i = is_mirror(s, &name) ? f->past->n : 0; i > 0; i--) {
         if (belongs_to(f->past->list[i - 1], s->dir, wire_str_of(name.mirror)))
-            return f->past->list[i - 1]->faults;
+            return f->past->list[i - 1]->faults & MIRROR_FAULTS_ALL;
     }
     return 0;
+}
+
+void mirrors_recovered(struct fsm *f)
+{
+    for (uint32_t i = 0; f->past && i < f->past->n && fsm_level(f) >= LEVEL_EVIDENCE; i++) {
+        struct snapshot *s = f->past->list[i];
+        struct mirror_snapshot name;
+
+        if (!is_mirror(s, &name) || name.added)
+            continue;
+        s->faults |= MIRROR_RECOVERED;
+        snapshot_save(f, s);
+    }
 }
 
 int mirror_report_apply(struct fsm *f, uint64_t dir, const struct mirror_report *report)

@@ -19,7 +19,7 @@ void snapshot_diff_request(struct meta_server *s, const struct request *q)
     server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_diff_res_schema, r < 0 ? NULL : &res);
 }
 
-static void add_problems(struct meta_status *d, const struct status_mirror *m, const char *dir)
+static void add_problems(struct meta_status *d, const struct status_mirror *m, const char *dir, bool recovered)
 {
     const char *name = m->name;
     char lag[DURATION_TEXT];
@@ -32,7 +32,13 @@ static void add_problems(struct meta_status *d, const struct status_mirror *m, c
                                 "mirror run %s`", name, name);
         p->subject.name = name;
     }
-    if (m->verify_failed) {
+    if (recovered) {
+        p = problem_add(d, PROBLEM_MIRROR_VERIFY_FAILED, 0, "mirror %s of %s is suspended: its copy may have data that the source lost "
+                        "in a recovery", name, dir);
+        p->cure = status_format(&d->pool, "on the host that sends it, run `tercet mirror verify %s`, restore what the source has lost from "
+                                "the copy, and only then add --repair", name);
+        p->subject.name = name;
+    } else if (m->verify_failed) {
         p = problem_add(d, PROBLEM_MIRROR_VERIFY_FAILED, 0, "mirror %s of %s may differ from its source: its last verification failed",
                         name, dir);
         p->cure = status_format(&d->pool, "on the host that sends it, run `tercet mirror verify %s`, and add --repair if the copy differs "
@@ -64,8 +70,9 @@ void mirrors_status(struct meta_server *s, struct meta_status *d)
 
         *o = (struct status_mirror){.name = m->name.mirror, .directory = survey_path(s, d, m->dir), .interval_s = m->name.interval_s,
                                     .lag_s = lag_s, .copied = !m->name.added, .late = mirror_is_late(lag_s, m->name.interval_s),
-                                    .run_failed = m->faults & MIRROR_RUN_FAILED, .verify_failed = m->faults & MIRROR_UNVERIFIED};
+                                    .run_failed = m->faults & MIRROR_RUN_FAILED,
+                                    .verify_failed = m->faults & (MIRROR_UNVERIFIED | MIRROR_RECOVERED)};
         o->directory = o->directory ? o->directory : quoted;
-        add_problems(d, o, quoted);
+        add_problems(d, o, quoted, m->faults & MIRROR_RECOVERED);
     }
 }
