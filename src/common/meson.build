@@ -70,6 +70,8 @@ common_sources = files(
   'store/kv.c',
   'store/kv_mem.c',
   'store/kv_rocks.c',
+  'store/kv_rocks_source.c',
+  'store/kv_salvage.c',
   'store/kv_tree.c',
   'wire/devices.c',
   'wire/map.c',

@@ -69,6 +69,10 @@ test('test-kv',
   executable('test-kv', 'test-kv.c', link_with: [wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, common_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-kv-salvage',
+  executable('test-kv-salvage', 'test-kv-salvage.c', link_with: [wire_gen_lib], include_directories: include_directories('..'),
+    dependencies: [check_dep, common_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 
 link_end_src = files('link-end.c') # the other end of a port
 tls_peer_src = files('tls-peer.c') # that of a TLS connection

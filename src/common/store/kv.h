@@ -30,6 +30,7 @@ struct kv_options {
     uint64_t buffer_bytes; /* memtable, 0: default 32 MiB */
     struct vfs *vfs;       /* says how much room there is and makes some; NULL: vfs_posix() */
     bool *ret_read_only;   /* If set, a full disk opens the store for reading: writes then fail with NOSPC until it is reopened. */
+    bool read_only;        /* Open it for reading as if the disk were full. This needs @ret_read_only. */
 };
 
 /* The options of a store that stays within @budget. */

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/store/kv_impl.h"
 #include "common/store/kv_mem.h"
+#include "common/store/kv_salvage.h"
 #include "common/store/kv_tree.h"
 
 enum { FILE_HEADER = 16, ENTRY_HEADER = 8, FILE_SUM = 8, WRITE_PIECE = 256 << 10 };
@@ -30,6 +31,7 @@ struct kv_mem {
     pthread_mutex_t lock; /* of root, against a flush that begins on another thread */
     struct kv_node *root;
     atomic_ullong disk_bytes;
+    struct kv_gap unreadable; /* see kv_mem_spoil() */
 };
 
 enum op_kind { OP_PUT, OP_DEL };
@@ -90,6 +92,13 @@ static void mem_close(struct kv *kv)
     free(m);
 }
 
+static bool is_unreadable(struct kv *kv, struct slice key)
+{
+    const struct kv_gap *gap = &mem_of(kv)->unreadable;
+
+    return gap->to.len && slice_cmp(key, kv_bound_key(&gap->from)) >= 0 && slice_cmp(key, kv_bound_key(&gap->to)) < 0;
+}
+
 static int mem_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 {
     struct slice v;
@@ -97,6 +106,8 @@ static int mem_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 
     if (!kv_tree_get(mem_of(kv)->root, key, &v))
         return -TC_E_NOENT;
+    if (is_unreadable(kv, key))
+        return -TC_E_DAMAGED;
     copy = tc_malloc(v.len);
     memcpy(copy, v.data, v.len);
     *ret_value = (struct kv_value){copy, v.len, copy};
@@ -214,13 +225,18 @@ static void mem_iter_free(struct kv_iter *iter)
     free(it);
 }
 
-static bool mem_iter_valid(struct kv_iter *iter)
+static bool iter_has_row(struct kv_iter *iter)
 {
     struct mem_iter *it = iter_of(iter);
 
     if (it->pos.depth == 0)
         return false;
     return !it->to.data || slice_cmp(kv_tree_key(&it->pos), it->to) < 0;
+}
+
+static bool mem_iter_valid(struct kv_iter *it)
+{
+    return iter_has_row(it) && !is_unreadable(it->kv, kv_tree_key(&iter_of(it)->pos));
 }
 
 static void mem_iter_next(struct kv_iter *it)
@@ -261,9 +277,9 @@ static struct slice mem_iter_value(struct kv_iter *it)
     return kv_tree_value(&iter_of(it)->pos);
 }
 
-static int mem_iter_error(struct kv_iter *it TC_UNUSED)
+static int mem_iter_error(struct kv_iter *it)
 {
-    return 0;
+    return iter_has_row(it) && !mem_iter_valid(it) ? -TC_E_DAMAGED : 0;
 }
 
 static struct kv_snapshot *mem_snapshot_new(struct kv *kv)
@@ -396,6 +412,18 @@ static int mem_flush(struct kv *kv)
     return r;
 }
 
+static int mem_check(struct kv *kv)
+{
+    struct kv_node *root = mem_root(mem_of(kv));
+    struct kv_tree_pos pos;
+    bool corrupt;
+
+    kv_tree_seek(&pos, root, kv_bound_key(&mem_of(kv)->unreadable.from));
+    corrupt = pos.depth > 0 && is_unreadable(kv, kv_tree_key(&pos));
+    kv_tree_unref(root);
+    return corrupt ? -TC_E_DAMAGED : 0;
+}
+
 static void mem_stats(struct kv *kv, struct kv_stats *ret)
 {
     ret->disk = atomic_load(&mem_of(kv)->disk_bytes);
@@ -425,6 +453,7 @@ static const struct kv_ops mem_ops = {
     .snapshot_new = mem_snapshot_new,
     .snapshot_free = mem_snapshot_free,
     .flush = mem_flush,
+    .check = mem_check,
     .stats = mem_stats,
 };
 
@@ -501,6 +530,36 @@ static int load(struct kv_mem *m)
     return r;
 }
 
+int kv_mem_spoil(struct vfs *vfs, const char *path, struct slice from, struct slice to)
+{
+    const struct kv_gap gap = {kv_bound_of(from), kv_bound_of(to)};
+    char *name = tc_asprintf("%s/unreadable", path);
+    struct vfs_file *file = NULL;
+    int r = vfs_open(vfs, name, VFS_RDWR | VFS_CREATE, &file);
+
+    if (r == 0)
+        r = vfs_pwrite(file, &gap, sizeof gap, 0);
+    vfs_close(file);
+    free(name);
+    return r;
+}
+
+static int load_unreadable(struct kv_mem *m)
+{
+    char *name = tc_asprintf("%s/unreadable", m->path);
+    struct vfs_file *file = NULL;
+    struct kv_gap gap = {0};
+    int64_t n = vfs_open(m->vfs, name, VFS_RDONLY, &file);
+
+    if (n == 0)
+        n = vfs_pread(file, &gap, sizeof gap, 0);
+    if (n == sizeof gap && gap.from.len <= sizeof gap.from.bytes && gap.to.len <= sizeof gap.to.bytes)
+        m->unreadable = gap;
+    vfs_close(file);
+    free(name);
+    return n < 0 && n != -TC_E_NOENT ? (int)n : 0;
+}
+
 int kv_open_mem(struct vfs *vfs, const char *path, struct kv **ret_kv)
 {
     struct kv_mem *m;
@@ -514,6 +573,8 @@ int kv_open_mem(struct vfs *vfs, const char *path, struct kv **ret_kv)
     m->path = tc_strdup(path);
     pthread_mutex_init(&m->lock, NULL);
     r = load(m);
+    if (r == 0 && m->root)
+        r = load_unreadable(m);
     if (r == 0)
         r = vfs_sync_dir(vfs, path); /* the name it was found under: a sync of the flush before may have failed */
     if (r < 0) {
@@ -526,7 +587,7 @@ int kv_open_mem(struct vfs *vfs, const char *path, struct kv **ret_kv)
 
 int kv_destroy_mem(struct vfs *vfs, const char *path)
 {
-    static const char *const names[] = {"kv", "kv.tmp"};
+    static const char *const names[] = {"kv", "kv.tmp", "unreadable"};
     int r = 0;
 
     for (size_t i = 0; i < ARRAY_SIZE(names) && r == 0; i++) {

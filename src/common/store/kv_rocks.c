@@ -124,6 +124,10 @@ static int rocks_get(struct kv *kv, struct slice key, struct kv_value *ret_value
     size_t len;
 
     data = rocksdb_get(k->db, k->read, key.data, key.len, &len, &err);
+    if (err) { /* An error that passes must cost nothing. */
+        (void)error_take("get", TAKE(err));
+        data = rocksdb_get(k->db, k->read, key.data, key.len, &len, &err);
+    }
     if (err)
         return error_take("get", err);
     if (!data)
@@ -742,7 +746,7 @@ int kv_open_rocks(const char *path, const struct kv_options *opt, struct kv **re
     k->postponed = true;
     k->path = tc_strdup(path);
     k->vfs = opt && opt->vfs ? opt->vfs : vfs;
-    made = vfs_make_room(k->vfs, path, FLUSH_MORE); /* it begins new files */
+    made = opt && opt->read_only ? -TC_E_NOSPC : vfs_make_room(k->vfs, path, FLUSH_MORE); /* it begins new files */
     if (made == -TC_E_NOSPC && opt && opt->ret_read_only)
         r = open_read_only(k, opt);
     else
