@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Damage of a member's directory: what is damaged is kept aside for a human to look at, never used and never
- * removed at once, and the member begins anew, as one that does not vote until the others have filled it.
+ * Damage of a member's directory: what is damaged is kept aside for a human to look at, never used and only
+ * removed by an operator, and the member begins anew, as one that does not vote until the others have filled it.
  *
  *   found while it runs, or by the owner   replica_mark_damaged() writes the file `damaged`; close, open anew
  *   found by opening, or so marked         replica_set_aside(): log-*, kv-* and base go to aside-N, with WHY
@@ -17,7 +17,7 @@
 #include "common/store/aside.h"
 #include "meta/replica/replica_int.h"
 
-enum { ASIDE_KEPT = 3, FOREIGN_MESSAGES = 20 };
+enum { FOREIGN_MESSAGES = 20 };
 #define FOREIGN_NS (5 * NS_PER_S)
 
 static const char *const kinds[] = {"all", "kv", "foreign"}; /* enum replica_damage_kind */
@@ -127,8 +127,6 @@ static int aside_move(struct replica *r, const char *const *prefixes)
         LOG_WARN("raft", "quarantined corrupt files; this server will be rebuilt from the others",
                  "to=%s why=\"%s\"", aside, r->damage ? r->damage : "");
     free(aside);
-    if (err == 0 && last >= ASIDE_KEPT && aside_remove(vfs, r->dir, "aside", last + 1 - ASIDE_KEPT) < 0)
-        LOG_WARN("raft", "cannot delete older quarantined files", "dir=%s", r->dir);
     vfs_names_free(&l);
     return err;
 }

@@ -86,15 +86,23 @@ void server_turn(struct meta_server *s)
     env_defer(s->env, &s->turn->task);
 }
 
+/* The only server cannot replace its database once the log has been compacted, and a mark would keep it from ever starting again. */
+static bool can_be_rebuilt(const struct meta_server *s)
+{
+    struct replica_status r;
+
+    replica_get_status(s->replica, &r);
+    return r.n_peers > 1 || r.first <= 1;
+}
+
 void server_fail(struct meta_server *s, int err, const char *what)
 {
     if (s->failed)
         return;
     s->failed = true;
-    /* A read that fails is no better than one that lies: the next start is without this store. */
-    if (s->fsm && fsm_store_error(s->fsm) < 0)
-        err = -TC_E_DAMAGED;
-    if (err == -TC_E_DAMAGED && !replica_failed(s->replica) &&
+    if (s->fsm && fsm_store_error(s->fsm) < 0) /* An I/O error may pass, so it must not cost the server its files and its vote. */
+        err = fsm_store_error(s->fsm) == -TC_E_IO ? -TC_E_IO : -TC_E_DAMAGED;
+    if (err == -TC_E_DAMAGED && !replica_failed(s->replica) && can_be_rebuilt(s) &&
         replica_mark_damaged(env_vfs(s->env), s->dir, REPLICA_DAMAGE_KV, what) < 0)
         err = -TC_E_IO; /* start it again: the same will be found */
     LOG_ERR("meta", "fatal error; this metadata server is stopping", "what=\"%s\" error=\"%s\"", what, tc_strerror(err));
@@ -108,7 +116,8 @@ void server_fail(struct meta_server *s, int err, const char *what)
 static void turn_run(struct meta_server *s)
 {
     if (s->fsm && fsm_store_error(s->fsm) < 0)
-        server_fail(s, -TC_E_DAMAGED, "the database (kv) is corrupt: detected during a read");
+        server_fail(s, -TC_E_DAMAGED, fsm_store_error(s->fsm) == -TC_E_IO ? "cannot read the database (kv)"
+                                                                          : "the database (kv) is corrupt: detected during a read");
     if (s->failed)
         return;
     if (s->lead_again) {

@@ -47,11 +47,11 @@ void check_store_done(struct meta_server *s, int status)
     struct replica_status r;
 
     replica_get_status(s->replica, &r);
-    if (status < 0) {
-        s->check.found++;
-        s->check.store_bad = true;
-    }
-    if (status < 0 && r.n_peers > 1)
+    s->check.found += status < 0;
+    s->check.store_bad = status < 0 || (s->check.store_bad && r.n_peers <= 1);
+    if (status < 0 && status != -TC_E_DAMAGED && r.n_peers > 1)
+        LOG_ERR("meta", "cannot read all of the database (kv); check the disk", "dir=%s error=%s", s->dir, tc_error_name(status));
+    else if (status < 0 && r.n_peers > 1)
         server_fail(s, -TC_E_DAMAGED, "the database (kv) is corrupt: detected during verification");
     else if (status < 0)
         LOG_ERR("meta", "the database (kv) is corrupt, and there is no other metadata server to rebuild from; run tercet meta dump now",

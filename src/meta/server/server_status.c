@@ -68,7 +68,9 @@ static void add_damage(struct meta_server *s, struct meta_status *d, const struc
     if (d->loading)
         problem_add(d, PROBLEM_METADATA_LOADING, 0, "a metadata dump is being loaded; clients are blocked until it is complete");
     d->check = (struct status_check){.running = s->check.running, .found = s->check.found, .ended = s->check.ended};
-    if (s->check.store_bad && !s->failed)
+    if (s->check.store_bad && !s->failed && s->n_members > 1) /* Corruption would have stopped it. */
+        add_trouble(d, "part of its database (kv) cannot be read", "check its disk, and replace the server if the next scrub fails too");
+    else if (s->check.store_bad && !s->failed)
         add_trouble(d, "its database (kv) is corrupt on disk", STORE_BAD_CURE);
     if (s->aside && (aside.n || aside.busy)) {
         STATUS_SET(d, aside_bytes, aside.bytes);

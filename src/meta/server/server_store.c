@@ -112,7 +112,7 @@ int server_store_open(struct meta_server *s, const char *path)
         replica_set_level(s->replica, fsm_level(s->fsm));
         abandon_refresh(s);
     }
-    return r == -TC_E_IO ? -TC_E_DAMAGED : r; /* rows that cannot be read */
+    return r;
 }
 
 void server_store_close(struct meta_server *s)
@@ -172,8 +172,8 @@ static void flush_run(struct env_job *j)
     f->status = kv_flush(f->kv);
     if (f->check && f->status == 0)
         f->check_status = kv_check(f->kv);
-    if (f->check_status == -TC_E_DAMAGED)
-        f->check_status = kv_check(f->kv); /* twice: it was being written */
+    if (f->check_status < 0)
+        f->check_status = kv_check(f->kv); /* twice: it was being written, or the error has passed */
 }
 
 static void flush_done(struct env_job *j)
