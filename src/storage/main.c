@@ -199,7 +199,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     if (d.err == -TC_E_NOSPC)
         r = cli_again_with_room(c, cfg.dir);
     else if (d.err == -TC_E_DAMAGED)
-        r = cli_again(c, "the index or journal is corrupt"); /* as an empty store: see server_aside.c */
+        r = cli_again(c, "the index or journal is corrupt"); /* to salvage the index, or as an empty store (PROTOCOL 4.15) */
     else if (d.err == -TC_E_AGAIN)
         r = cli_again(c, "the data directory has to be reopened");
     else if (d.err) {

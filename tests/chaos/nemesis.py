@@ -329,7 +329,7 @@ class Nemesis:
         return next((s for s in self.c.lead_status().get('stores', ()) if s['node'] == number and s['state'] != 'replaced'), {})
 
     def rot(self):
-        """Index or journal of one store is damaged while it is down. It puts its files aside and is filled again; somebody removes them."""
+        """Index or journal of one store is damaged while it is down. It is repaired, and somebody removes what it has quarantined."""
         self.c.wait_whole()
         name = self.flipped or self.rnd.choice(self.stores())
         top = self.c.data(name)

@@ -260,7 +260,7 @@ def index_unreadable(c, files, w):
 
 
 def index_rots(c, files, w):
-    """Found by a scrub: the files go aside, the store is filled from the others."""
+    """Found by a scrub: the index is salvaged, its corrupt tables are quarantined, and the lost rows are restored."""
     damage_tables(c, 'storage-1', rot, lambda done: scrub_until(c, 1, 'found', done), 'the index is corrupt')
     wait_until('quarantine', lambda: store_doc(c, 1)['scrub']['aside'] == 1, 60, 0.3)
     healthy_again(c, files, w)

@@ -45,6 +45,9 @@ static bool lost_journal(struct scene *s, const uint64_t off[RULE_LAYERS])
         return true; /* the one in use, and the one that was to be next */
     store_boot(st);
     scene_run(s, 5000);
+    if (!st->server) /* The leader has admitted its replacement, so it has exited to quarantine its files. */
+        store_boot(st);
+    scene_run(s, 3000);
     return !s->written || cluster_store_of(s->c, st->id) == before || !cluster_placed(s->c); /* another in its place, and filled */
 }
 

@@ -48,10 +48,15 @@ static void on_register(struct fake_leader *f, uint64_t peer, const struct wire_
     struct store_register_res res = {.start = req->start, .cluster = {f->cluster, 16}};
 
     ASSERT(req->node >= 1 && req->node <= STORES);
+    if (f->refuses_empty && req->empty) {
+        res.wait = STORE_WAIT_COPIES;
+        leader_answer(f, peer, h, -TC_E_BUSY, &store_register_res_schema, &res);
+        return;
+    }
     if (f->stores[req->node] != req->store)
         f->epoch++;
     else
-        res.rolled_back = req->start <= f->starts[req->node];
+        res.rolled_back = !req->empty && req->start <= f->starts[req->node];
     f->stores[req->node] = req->store;
     f->starts[req->node] = req->start;
     snprintf(f->endpoints[req->node], sizeof f->endpoints[0], "%.*s", (int)req->endpoint.n, req->endpoint.p);

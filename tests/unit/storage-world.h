@@ -22,6 +22,7 @@ struct fake_leader { /* runs on any env */
     uint64_t epoch;
     struct map_pg pgs[PGS];
     bool table;
+    bool refuses_empty; /* It admits no node with an empty directory. */
     bool single; /* one replica makes a quorum */
     uint64_t stores[STORES + 1]; /* by node; 0: not registered */
     char endpoints[STORES + 1][64];

@@ -489,6 +489,12 @@ static void interrupted(struct world *w, bool marked, int way, uint64_t after, u
     w->arm = NULL;
     r = world_try_start(w, 1);
     ck_assert_msg(r == 0, "way %d, after %lu, %lu: %s", way, after, again, tc_error_name(r));
+    if (has_name(w, "d", "standby")) { /* It waits for the leader's consent. */
+        world_run(w, 3000);
+        ck_assert(w->fatal[1]);
+        world_kill(w, 1);
+        world_start(w, 1);
+    }
     check_aside(w, way, after, again, ids);
     world_run(w, 3000);
     ck_assert(!w->fatal[1]);

@@ -147,6 +147,9 @@
     X(COMMIT_REACH, "4.7: no size above the reach is committed (off: it is)") \
     X(EPOCH_AFTER, "4.8: blocks after a truncate bear the new epoch (off: the one before)") \
     X(TRUNCATE_AWAITS, "4.8: a truncate waits for what is in flight (off: does not)") \
+    X(INDEX_SALVAGE, "4.15: a corrupt index is salvaged (off: all of the node's files are quarantined)") \
+    X(INDEX_GAP, "4.15: a chunk without a row is unknown where rows were lost (off: it is absent)") \
+    X(QUARANTINE_ASKS, "4.15: files are quarantined only with the leader's consent (off: at once)") \
     X(ALIVE_WAITS, "4.9: a block whose version is lost waits for the end of X and of the mark (off: does not)") \
     X(HORIZON_MAX16, "5.1: 16 entries at most (off: a truncate adds one more)") \
     X(GONE, "5.4: a chunk whose inode is gone is not copied (off: it is)") \

@@ -101,7 +101,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the files that have lost data") \
     P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \
-      "check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node N`") \
+      "check its disk; `tercet clean node N` deletes the files if the other replicas are complete") \
+    P(PROBLEM_NODE_INDEX_GAPS, "node_index_gaps", STORAGE, WARNING, \
+      "start any storage nodes that are down, and check its disk; the entries are restored once the other replicas respond") \
     P(PROBLEM_NODE_FULL, "node_full", STORAGE, ERROR, CURE_NODE_DISK) \
     P(PROBLEM_NODE_NEARLY_FULL, "node_nearly_full", STORAGE, WARNING, CURE_NODE_DISK) \
     P(PROBLEM_NODE_RESERVE_SPENT, "node_reserve_spent", STORAGE, WARNING, CURE_RESERVE) \

@@ -69,7 +69,8 @@ STATUS_ENUM(admin_state, ADMIN_STATE_UNKNOWN, ADMIN_STATES)
 /* An older command does not count on a node with a flag that it does not know, so a harmless fact needs a field of its own. */
 #define NODE_FLAGS(W) \
     W(NODE_FULL, "full") W(NODE_NEARLY_FULL, "nearly_full") W(NODE_DISK_ERROR, "disk_error") W(NODE_FEW_FILES, "few_files") \
-    W(NODE_FAST_DEVICE_LOW, "fast_device_low") W(NODE_SYSTEM_DISK, "system_disk")
+    W(NODE_FAST_DEVICE_LOW, "fast_device_low") W(NODE_SYSTEM_DISK, "system_disk") W(NODE_FAST_DEVICE_ERROR, "fast_device_error") \
+    W(NODE_INDEX_GAPS, "index_gaps")
 STATUS_ENUM(node_flag, NODE_FLAG_UNKNOWN, NODE_FLAGS)
 
 #define STATUS_NODE_SCRUB(F) \

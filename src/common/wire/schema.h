@@ -1294,7 +1294,8 @@ WIRE_DECLARE(status_res, STATUS_RES)
     S(snapshot_set, snapshots, 20, false) /* as in its durable map */                          \
     F(u64, map_epoch, 59, false) /* This and the next two are as in a heartbeat (PROTOCOL 17.7). */ \
     S(backup_info, backup, 60, false)                                                          \
-    S(shipped_log, log, 61, false)
+    S(shipped_log, log, 61, false)                                                             \
+    F(boolean, corrupt, 68, false) /* with empty: the node's corrupt files are still in place (PROTOCOL 4.15) */
 WIRE_DECLARE(store_register_req, STORE_REGISTER_REQ)
 
 /* Why a store is not let in now (PROTOCOL 6.1), with BUSY. It asks again. */
@@ -1407,6 +1408,8 @@ enum store_flags {
     STORE_FEW_FILES = 1 << 3,   /* the disk runs out of files before it does of bytes */
     STORE_SYSTEM_DISK = 1 << 4, /* its directory is on the filesystem of / */
     STORE_FAST_LIMITS = 1 << 5, /* The free space is that of its fast device, which is nearly full. */
+    STORE_FAST_ERROR = 1 << 9,  /* with STORE_DISK_ERROR: The errors are those of its fast device. */
+    STORE_INDEX_GAPS = 1 << 10, /* Its index has lost rows, and it does not know yet which (PROTOCOL 4.15). */
 };
 
 #define GC_ITEM(F, S, L)                                                                       \
@@ -1591,7 +1594,8 @@ WIRE_DECLARE(read_res, READ_RES)
     F(u32, after_gen, 6, false)                                                                \
     F(u32, max, 7, true)                                                                       \
     F(boolean, resume, 8, false) /* after_* are meant */                                       \
-    F(u64, store, 20, false)
+    F(u64, store, 20, false)                                                                   \
+    F(boolean, partial, 27, false) /* A listing is wanted even if the index has a gap (PROTOCOL 4.15). */
 WIRE_DECLARE(manifest_req, MANIFEST_REQ)
 
 #define MANIFEST_ITEM(F, S, L)                                                                 \
@@ -1605,7 +1609,8 @@ WIRE_DECLARE(manifest_item, MANIFEST_ITEM)
 #define MANIFEST_RES(F, S, L)                                                                  \
     L(manifest_item, items, 1, false)                                                          \
     F(boolean, eof, 2, false)                                                                  \
-    F(u64, pg_epoch, 3, false)
+    F(u64, pg_epoch, 3, false)                                                                 \
+    F(boolean, partial, 10, false) /* It has one. */
 WIRE_DECLARE(manifest_res, MANIFEST_RES)
 
 /* PROTOCOL 3.6 (a): newest recorded (size, mtime) over chunks [0, chunks) of the inode in this store's PGs. */

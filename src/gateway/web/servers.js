@@ -21,7 +21,8 @@ function nodeState(s) {
 
 /** @type {Record<string, string>} */
 const FLAGS = {full: 'full', nearly_full: 'nearly full', few_files: 'low on inodes', disk_error: 'reporting I/O errors',
-  fast_device_low: 'limited by its fast device',
+  fast_device_low: 'limited by its fast device', fast_device_error: 'failing on its fast device',
+  index_gaps: 'restoring lost index entries',
   system_disk: 'shared with the operating system'};
 
 // A node that is not up reports nothing, and the zeros or old values in its status do not describe its disk.

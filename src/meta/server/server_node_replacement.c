@@ -36,6 +36,7 @@ struct newcomer {
     uint64_t store;
     uint32_t node, wait;
     bool granted; /* An operator has approved the replacement. */
+    bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
     uint64_t since, asked_at, looked_at;
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
     char endpoint[128], dir[160];
@@ -135,7 +136,7 @@ static struct newcomer *newcomer_get(struct meta_server *s, const struct store_r
         if (!c || l->newcomers[i].asked_at < c->asked_at)
             c = &l->newcomers[i];
     }
-    *c = (struct newcomer){.store = req->store, .node = req->node};
+    *c = (struct newcomer){.store = req->store, .node = req->node, .corrupt = req->corrupt};
     copy_text(c->endpoint, sizeof(c->endpoint), req->endpoint);
     copy_text(c->dir, sizeof(c->dir), req->dir);
     return c;
@@ -199,15 +200,26 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
         snprintf(held, sizeof(held), "%llu MiB", (unsigned long long)(c->held >> 20));
     else
         snprintf(held, sizeof(held), "%llu placement groups", (unsigned long long)c->groups);
-    snprintf(out, TEXT_MAX, "storage node %u started with an empty data directory%s%s, but previously held %s",
-             c->node, c->dir[0] ? " " : "", c->dir,
-             held);
+    if (c->corrupt)
+        snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt; its files are "
+                 "unchanged", c->node, held, c->dir);
+    else
+        snprintf(out, TEXT_MAX, "storage node %u started with an empty data directory%s%s, but previously held %s", c->node,
+                 c->dir[0] ? " " : "", c->dir, held);
 }
 
 static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
 {
     const char *mounted = "check that its disk is mounted; the node resumes automatically once it is";
 
+    if (c->corrupt && c->wait == STORE_WAIT_COPIES) {
+        snprintf(out, TEXT_MAX, "keep its files: %llu placement groups have no quorum of complete replicas without them. Start the other "
+                 "storage nodes, and the node is rebuilt once they have caught up. If the error may have been temporary, restart it. If "
+                 "there are no other replicas, see `tercet recover`", (unsigned long long)c->lacking);
+        return;
+    }
+    if (c->corrupt)
+        mounted = "check its disk, and restart the node if the error may have been temporary";
     switch (c->wait) {
     case STORE_WAIT_COPIES:
         snprintf(out, TEXT_MAX, "%s. Keep the old disk: %llu placement groups still need its data. Start the other storage nodes and wait "

@@ -82,7 +82,8 @@ static unsigned flags_of(uint32_t reported)
 {
     static const uint32_t bits[] = {[NODE_FULL] = STORE_FULL, [NODE_NEARLY_FULL] = STORE_NEARLY_FULL, [NODE_DISK_ERROR] = STORE_DISK_ERROR,
                                     [NODE_FEW_FILES] = STORE_FEW_FILES, [NODE_FAST_DEVICE_LOW] = STORE_FAST_LIMITS,
-                                    [NODE_SYSTEM_DISK] = STORE_SYSTEM_DISK};
+                                    [NODE_SYSTEM_DISK] = STORE_SYSTEM_DISK, [NODE_FAST_DEVICE_ERROR] = STORE_FAST_ERROR,
+                                    [NODE_INDEX_GAPS] = STORE_INDEX_GAPS};
     unsigned flags = 0;
 
     for (unsigned flag = 0; flag < ARRAY_SIZE(bits); flag++)
@@ -163,6 +164,8 @@ static void check_node(struct meta_status *d, const struct status_node *n)
     if (n->scrub.aside)
         problem_add(d, PROBLEM_NODE_QUARANTINE, n->node, "storage node %u has quarantined %" PRIu64 " MiB of corrupt files", n->node,
                     n->scrub.aside_bytes >> 20);
+    if (node_has_flag(n, NODE_INDEX_GAPS))
+        problem_add(d, PROBLEM_NODE_INDEX_GAPS, n->node, "storage node %u has lost entries of its index to corruption", n->node);
     if (node_has_flag(n, NODE_DISK_ERROR))
         problem_add(d, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u reports disk errors", n->node)->severity = SEVERITY_ERROR;
     if (node_has_flag(n, NODE_FULL))

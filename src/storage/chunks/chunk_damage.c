@@ -84,7 +84,7 @@ int chunk_store_check_index(struct chunk_store *cs)
 {
     int r = kv_check(cs->kv);
 
-    return r == -TC_E_DAMAGED ? kv_check(cs->kv) : r; /* twice: it was being written */
+    return r < 0 ? kv_check(cs->kv) : r; /* twice: it was being written, or the error has passed */
 }
 
 /*
@@ -104,11 +104,6 @@ void cs_unreadable(struct chunk_store *cs, uint32_t blocks)
             (unsigned long long)(cs->unreadable - cs->unreadable_low));
     if (cs->unreadable - cs->unreadable_low > UNREADABLE_MAX)
         cs->disk_error = true;
-}
-
-void chunk_store_disk_error(struct chunk_store *cs)
-{
-    cs->disk_error = true;
 }
 
 uint64_t chunk_store_journal_begin(const struct chunk_store *cs)

@@ -19,6 +19,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/chunks/chunk_impl.h"
 
 #define DIGEST_EMPTY 1 /* is added to every sum, because 0 stands for no digest */
@@ -155,7 +156,7 @@ void chunk_store_digests(struct chunk_store *cs, uint32_t first, uint32_t n, uin
         const struct group *g = group_of(cs->digests, first + i);
 
         digest_sum_add(&sums[i], g->total);
-        ret_digests[i] = g->known && !sums[i].corrupt ? sums[i].sum + DIGEST_EMPTY : 0;
+        ret_digests[i] = g->known && !sums[i].corrupt && !chunk_store_gap(cs, first + i).rows.any ? sums[i].sum + DIGEST_EMPTY : 0;
     }
     free(sums);
 }

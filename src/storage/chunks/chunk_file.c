@@ -15,6 +15,19 @@
 
 #include "common/base/log.h"
 
+bool chunk_file_name_parse(const char *name, struct chunk_key *ret_key, uint64_t *ret_file)
+{
+    unsigned pg, index, gen;
+    unsigned long long ino, file;
+    char extra;
+
+    if (sscanf(name, "%x-%llx-%x-%x.%llx%c", &pg, &ino, &index, &gen, &file, &extra) != 5)
+        return false;
+    *ret_key = (struct chunk_key){pg, ino, index, gen};
+    *ret_file = file;
+    return true;
+}
+
 int chunk_file_dir(const struct chunk_key *key)
 {
     return (int)(key->pg % FILE_DIRS);

@@ -295,15 +295,8 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
     const struct chunk_history *o = c->older;
 
     look_at(rd, c);
-    if (o && o->doubt) { /* What the live chunk has is still newer than anything in the history. */
-        for (uint32_t i = 0; i < rd->count; i++) {
-            if (rd->blocks[i].kind == RUN_NONE)
-                rd->blocks[i].kind = RUN_UNKNOWN;
-        }
-        return;
-    }
     rd->older = history_below(c, rd->below);
-    for (uint32_t k = o ? o->n : 0; k-- > 0;) {
+    for (uint32_t k = o ? o->n : 0; k-- > 0 && !o->doubt;) {
         struct chunk *p;
 
         if (o->keys[k] > rd->below)
@@ -315,6 +308,15 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
             continue;
         look_at(rd, p);
         chunk_put(cs, p);
+    }
+    if (!o || !o->doubt) /* Loading a history chunk may just have found its row corrupt. */
+        return;
+    rd->older = 0;
+    memset(rd->blocks, 0, rd->count * sizeof(*rd->blocks));
+    look_at(rd, c); /* What the live chunk has is still newer than anything in the history. */
+    for (uint32_t i = 0; i < rd->count; i++) {
+        if (rd->blocks[i].kind == RUN_NONE)
+            rd->blocks[i].kind = RUN_UNKNOWN;
     }
 }
 

@@ -220,6 +220,11 @@ struct chunk_store {
     struct kv *kv;
     bool kv_read_only; /* The disk was too full to open it for writing, so changes stay in the journal and in memory. */
     bool kv_has_space; /* result of the space job: it could be opened for writing now */
+    bool index_corrupt; /* The kv has said so. */
+    bool position_lost; /* The kv's journal position is POSITION_LOST (chunk_salvage.h). */
+    uint64_t salvage_needs; /* The kv is corrupt, and read-only until this much space is free. */
+    struct index_gap *gaps; /* by placement group (chunk_gaps.c) */
+    uint32_t n_gap_slots, n_gaps;
     struct kv_batch *batch;
     struct journal *journal;
     struct env_queue disk;  /* parallel: reads, writes, merges */
@@ -295,6 +300,7 @@ struct chunk_store {
     uint64_t unreadable_low; /* as many were so when the hour began ... */
     uint64_t hour;           /* ... at this time */
     bool disk_error;
+    bool index_error; /* The journal or the index had an I/O error. */
     struct watch watch;
     struct fast_space fast;
     struct watch fast_watch; /* used only with opt.fast_dir */
@@ -324,6 +330,8 @@ TC_MUST_CHECK int cs_no_space(struct chunk_store *cs, uint64_t bytes, struct chu
 /* chunk_index.c */
 /* An error of the index's store, as what asked for a row returns it. */
 int cs_kv_trouble(struct chunk_store *cs, int r);
+/* Writes the rows of one placement group that are only in memory. */
+TC_MUST_CHECK int chunk_rows_flush(struct chunk_store *cs, uint64_t pg);
 void chunk_grow(struct chunk_store *cs, struct chunk *c, uint32_t n); /* room for @n blocks */
 struct block *chunk_block_at(struct chunk_store *cs, struct chunk *c, uint32_t b); /* grows */
 struct block chunk_block_get(const struct chunk *c, uint32_t b);
@@ -370,6 +378,7 @@ void digests_last_page(struct chunk_store *cs, uint64_t pg);
 
 /* chunk_file.c */
 void chunk_file_path(const struct chunk_store *cs, const struct chunk_key *key, uint64_t file, char *to, size_t n);
+bool chunk_file_name_parse(const char *name, struct chunk_key *ret_key, uint64_t *ret_file); /* false: it is no chunk file */
 int chunk_file_dir(const struct chunk_key *key);
 struct chunk_file *chunk_file_ref(struct chunk *c); /* NULL: not open */
 /* A job opened @f: make it the chunk's handle if @file is still its file. Returns a reference. */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The index of chunks: the bounded cache of rows in memory, and what is asked of many rows at once. A row that does not
- * check makes every block of its chunk UNKNOWN: not a vote, not zeros (PROTOCOL 4.9).
+ * check makes every block of its chunk UNKNOWN: not a vote, not zeros (PROTOCOL 4.9). So does a row that is missing
+ * in a gap (PROTOCOL 4.15).
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -10,6 +11,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_salvage.h"
 
 #define CHUNK_OVERHEAD (sizeof(struct chunk) + 64)
 #define EVICT_LOOKS 64 /* for each chunk that is loaded: a large one displaces dozens of small ones */
@@ -25,6 +27,7 @@ static void account(struct chunk_store *cs, const struct chunk *c, int sign)
 {
     uint64_t n = chunk_memory(c);
 
+    ASSERT(sign > 0 || cs->cache_bytes >= n);
     cs->cache_bytes += sign > 0 ? n : 0 - n;
 }
 
@@ -153,16 +156,19 @@ void chunk_evict(struct chunk_store *cs, uint32_t looks_max)
 
 static void make_unknown(struct chunk_store *cs, struct chunk *c)
 {
+    ASSERT(!c->key.gen && !c->pend); /* A history chunk is put in doubt instead, and no pending data may be forgotten. */
     chunk_grow(cs, c, BLOCKS_PER_CHUNK);
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
         c->blocks[b] = (struct block){.kind = RUN_UNKNOWN};
 }
 
-/* The kv says of itself that it is damaged: nothing that it has or lacks can be believed. */
+/* The kv says of itself that it is damaged: the store is reopened to salvage it. On a full disk only that request fails. */
 int cs_kv_trouble(struct chunk_store *cs, int r)
 {
-    if (r == -TC_E_DAMAGED)
+    cs->index_corrupt = cs->index_corrupt || r == -TC_E_DAMAGED;
+    if (r == -TC_E_DAMAGED && !cs->kv_read_only)
         cs_fail(cs, r, "the index is corrupt");
+    cs->index_error = cs->index_error || r == -TC_E_IO;
     cs->disk_error = cs->disk_error || r == -TC_E_IO;
     return r;
 }
@@ -174,10 +180,15 @@ static int load(struct chunk_store *cs, struct chunk *c)
     bool whole;
     int r;
 
+    ASSERT(!c->n && !c->refs && !c->dirty && !c->older);
     chunk_key_put(key, 'c', &c->key);
     r = kv_get(cs->kv, slice_of(key, sizeof key), &v);
-    if (r < 0)
+    if (r == -TC_E_NOENT && !c->key.gen && gaps_hide(cs, &c->key, &c->key)) { /* It is loaded like a placeholder, and counted like one. */
+        cs->n_chunks++;
+        cs->n_chunks_kv++;
+    } else if (r < 0) {
         return cs_kv_trouble(cs, r);
+    }
     whole = chunk_row_decode(cs, c, v.data, v.len);
     if (whole)
         c->stored = digest_share(c);
@@ -372,7 +383,7 @@ static const struct chunk *unmerged(const struct chunk_store *cs, uint32_t i)
 
 /* The rows of one placement group must be in the kv before they can be walked in order: those of the chunks that are
  * dirty, and of those that a merge round has on its list. */
-static int rows_flush(struct chunk_store *cs, uint64_t pg)
+int chunk_rows_flush(struct chunk_store *cs, uint64_t pg)
 {
     const struct chunk *c;
     bool any;
@@ -413,6 +424,7 @@ static int row_mend(struct chunk_store *cs, const struct chunk_key *key)
 
 static void listed_end(struct chunk_store *cs, struct listed *l, bool recounts, struct chunk_digest *item)
 {
+    ASSERT(l->c.key.gen == 0);
     if (recounts)
         digests_page_add(cs, &l->c.key, l->share);
     digest_of(l, item);
@@ -456,8 +468,9 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
     bool recounts;
     struct kv_iter *it;
     uint32_t max = *n, bad = 0;
-    int r = rows_flush(cs, pg);
+    int r = chunk_rows_flush(cs, pg);
 
+    ASSERT(max > 0 && pg <= UINT16_MAX);
     *n = 0;
     *ret_eof = true;
     if (r < 0)
@@ -556,7 +569,9 @@ int chunk_store_stored(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32
     int r = 0;
 
     ASSERT(l.max > 0);
-    if (from < to)
+    if (from < to && gaps_hide(cs, &(struct chunk_key){pg, ino, from, 0}, &(struct chunk_key){pg, ino, to - 1, 0}))
+        r = -TC_E_UNKNOWN_BLOCK;
+    else if (from < to)
         r = chunk_rows_of(cs, pg, ino, from, to, index_add, &l);
     *n = l.n;
     return r;

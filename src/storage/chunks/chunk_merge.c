@@ -448,7 +448,7 @@ static void flush_done(struct env_job *j)
         cs->replay_bytes = 0;
         journal_trim(cs->journal, m->pos);
     } else {
-        cs->disk_error = cs->disk_error || m->status == -TC_E_IO;
+        (void)cs_kv_trouble(cs, m->status);
         LOG_ERR("storage", "checkpoint failed; retrying", "err=%s", tc_error_name(m->status));
     }
     merge_end(m);

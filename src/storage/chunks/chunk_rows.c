@@ -12,6 +12,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "storage/chunks/chunk_salvage.h"
 
 #define ROW_VERSION 1
 #define ROW_VERSION_OLDER 2 /* says what older generations left, too */
@@ -202,6 +203,21 @@ static bool row_count(struct slice row, bool *ret_any, uint32_t *ret_blocks)
     return true;
 }
 
+bool chunk_row_summary(struct slice row, struct row_summary *out)
+{
+    const uint8_t *p = row.data;
+
+    *out = (struct row_summary){0};
+    if (!row_count(row, &out->any, &out->blocks))
+        return false;
+    out->file = get64(p + 8);
+    out->n_older = p[0] == ROW_VERSION_OLDER ? get32(p + 4) : 0;
+    if (out->n_older > (row.len - ROW_HEAD - 8) / 4)
+        return false;
+    out->older = p + row.len - 8 - 4 * (size_t)out->n_older;
+    return true;
+}
+
 static void packed_put(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
     uint8_t key[CHUNK_KEY_BYTES + 1];
@@ -291,21 +307,26 @@ int chunk_packed_read(struct chunk_store *cs, const struct chunk_key *k, uint32_
 
 void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
 {
+    uint64_t version = cs->older_used ? META_VERSION_OLDER : META_VERSION;
     uint8_t v[32] = {0};
 
-    digests_put(cs);
+    if (with_pos)
+        cs->position_lost = pos == POSITION_LOST;
+    if (cs->digests) /* There are none during a salvage. */
+        digests_put(cs);
     if (cs->older_used) {
         put64(v, META_VERSION_OLDER);
         put64(v + 8, cs->n_older_kv);
         kv_batch_put(cs->batch, slice_of(older_key, 2), slice_of(v, 32));
     }
-    put64(v, cs->older_used ? META_VERSION_OLDER : META_VERSION);
+    put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_GAPS : version);
     put64(v + 8, cs->n_chunks_kv);
     put64(v + 16, cs->n_blocks_kv);
     put64(v + 24, cs->file_last);
     kv_batch_put(cs->batch, slice_of("mt", 2), slice_of(v, 32));
     if (!with_pos)
         return;
+    put64(v, version);
     put64(v + 8, pos);
     put64(v + 16, cs->gc_cursor);
     put64(v + 24, 0);
@@ -323,7 +344,7 @@ static int meta_read(struct chunk_store *cs, struct slice key, uint64_t *a, uint
     if (r < 0)
         return r;
     r = v.len == 32 ? 1 : -TC_E_DAMAGED;
-    if (r == 1 && get64(v.data) > META_VERSION_OLDER)
+    if (r == 1 && get64(v.data) > META_VERSION_GAPS)
         r = -TC_E_VERSION;
     if (r == 1) {
         *a = get64(v.data + 8);
@@ -351,6 +372,7 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
     r = meta_read(cs, slice_of(meta_key, 1), ret_pos, &cs->gc_cursor, &rest);
     if (r < 0)
         return r;
+    cs->position_lost = *ret_pos == POSITION_LOST;
     cs->n_chunks = cs->n_chunks_kv;
     cs->n_blocks = cs->n_blocks_kv;
     return 0;

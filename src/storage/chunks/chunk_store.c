@@ -7,7 +7,9 @@
 #include <stdio.h>
 
 #include "common/base/log.h"
+#include "common/base/test_rules.h"
 #include "common/store/space_reserve.h"
+#include "storage/chunks/chunk_salvage.h"
 
 #define RESERVE_MAX (256u << 20)
 #define RESERVE_MIN (64u << 20) /* the journal grows, the kv flushes and compacts, and starting anew has room */
@@ -23,6 +25,8 @@ static void fail_task(struct env_task *t)
     struct chunk_store *cs = container_of(t, struct chunk_store, fail_task);
 
     write_resume(cs);
+    if (cs->fail_err == -TC_E_DAMAGED)
+        salvage_request(cs);
     if (cs->opt.fatal)
         cs->opt.fatal(cs->opt.fatal_arg, cs->fail_err, cs->fail_why);
 }
@@ -36,6 +40,8 @@ void cs_fail(struct chunk_store *cs, int err, const char *why)
     cs->fail_err = err;
     cs->fail_why = why;
     cs->disk_error = true;
+    cs->index_error = true;
+    cs->index_corrupt = cs->index_corrupt || err == -TC_E_DAMAGED;
     LOG_ERR("storage", "the chunk store has failed", "why=\"%s\" err=%s", why, tc_error_name(err));
     env_defer(cs->env, &cs->fail_task);
 }
@@ -133,7 +139,7 @@ static void space_run(struct env_job *j)
         cs->space_new.total = 0;
     fast_space_measure(cs);
     if (cs->kv_read_only)
-        cs->kv_has_space = vfs_make_room(cs->vfs, cs->kv_dir, SPACE_ENOUGH) >= 0;
+        cs->kv_has_space = vfs_make_room(cs->vfs, cs->kv_dir, cs->salvage_needs + SPACE_ENOUGH) >= 0;
 }
 
 static void space_done(struct env_job *j)
@@ -168,6 +174,7 @@ static int open_kv(struct chunk_store *cs)
     if (cs->opt.kv_open)
         return cs->opt.kv_open(cs->opt.kv_arg, cs->env, cs->kv_dir, &cs->kv);
     opt.ret_read_only = &cs->kv_read_only;
+    opt.read_only = cs->salvage_needs > 0;
     return kv_open_rocks(cs->kv_dir, &opt, &cs->kv);
 }
 
@@ -215,15 +222,11 @@ static void init(struct chunk_store *cs, struct env *env, const struct chunk_sto
     env_queue_init(env, &cs->maintenance, true);
 }
 
-static int open_state(struct chunk_store *cs)
+static int open_index(struct chunk_store *cs)
 {
     struct vfs_disk space;
-    uint64_t damage = 0;
-    int r = make_dirs(cs);
+    int r = open_kv(cs);
 
-    if (r < 0)
-        return r;
-    r = open_kv(cs);
     if (r == 0)
         r = vfs_disk(cs->vfs, cs->dir, &space);
     if (r < 0)
@@ -235,6 +238,20 @@ static int open_state(struct chunk_store *cs)
     r = cs_meta_load(cs, &cs->applied);
     if (r == 0)
         r = digests_open(cs);
+    return r == 0 ? gaps_load(cs) : r;
+}
+
+static int open_state(struct chunk_store *cs, bool salvage)
+{
+    uint64_t damage = 0;
+    int r = make_dirs(cs);
+
+    if (r == 0 && TC_RULE(INDEX_SALVAGE))
+        r = salvage_index(cs, salvage);
+    if (r < 0)
+        return r;
+    r = open_index(cs);
+    cs->index_corrupt = r == -TC_E_DAMAGED;
     if (r < 0)
         return r;
     watch_files(&cs->watch, "data/probe");
@@ -242,11 +259,11 @@ static int open_state(struct chunk_store *cs)
         watch_files(&cs->fast_watch, "probe");
     cs->flushed = cs->applied;
     r = journal_open(cs->env, cs->journal_dir, &cs->opt.journal, rec_replay, cs, &damage, &cs->journal);
-    if (r == -TC_E_DAMAGED)
+    if (r == -TC_E_DAMAGED && !cs->index_corrupt)
         LOG_ERR("storage", "the journal is corrupt", "pos=%llu", (unsigned long long)damage);
     if (r < 0)
         return r;
-    if (journal_end(cs->journal) < cs->applied || (journal_begin(cs->journal) > cs->applied && cs->applied)) {
+    if (journal_end(cs->journal) < cs->applied || (journal_begin(cs->journal) > cs->applied && cs->applied > POSITION_LOST)) {
         LOG_ERR("storage", "the journal lacks records that the index needs", "begin=%llu end=%llu index=%llu",
                 (unsigned long long)journal_begin(cs->journal), (unsigned long long)journal_end(cs->journal),
                 (unsigned long long)cs->applied);
@@ -269,7 +286,15 @@ int chunk_store_open(struct env *env, const struct chunk_store_options *opt, str
     int r;
 
     init(cs, env, opt);
-    r = open_state(cs);
+    r = open_state(cs, false);
+    if (r == -TC_E_DAMAGED && cs->index_corrupt && !cs->salvage_needs && TC_RULE(INDEX_SALVAGE)) {
+        chunk_store_close(cs);
+        cs = tc_calloc(1, sizeof(*cs));
+        init(cs, env, opt);
+        r = open_state(cs, true);
+    }
+    if (r == -TC_E_DAMAGED && cs->index_corrupt && cs->kv_read_only) /* The replay needs rows that only the salvage can do without. */
+        r = -TC_E_NOSPC;
     if (r < 0) {
         chunk_store_close(cs);
         return r;
@@ -278,6 +303,8 @@ int chunk_store_open(struct env *env, const struct chunk_store_options *opt, str
     sweep_open(cs);
     if (cs->n_dirty)
         env_timer_set(env, &cs->merge_timer, env_now(env));
+    if (cs->position_lost)
+        chunk_store_checkpoint(cs);
     *ret_store = cs;
     return 0;
 }
@@ -299,6 +326,7 @@ void chunk_store_close(struct chunk_store *cs)
     journal_close(cs->journal);
     chunk_free_all(cs);
     digests_close(cs);
+    gaps_free(cs);
     if (cs->batch)
         kv_batch_free(cs->batch);
     kv_close(cs->kv);
@@ -347,7 +375,8 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .writes = cs->writes,
         .reads = cs->reads,
         .unreadable = cs->unreadable,
-        .disk_error = cs->disk_error || cs->watch.hangs || cs->fast_watch.hangs,
+        .disk_error = cs->disk_error || cs->index_error || cs->watch.hangs || cs->fast_watch.hangs,
+        .fast_error = cs->opt.fast_dir && (cs->index_error || cs->fast_watch.hangs),
     };
     fast_space_report(cs, st);
 }

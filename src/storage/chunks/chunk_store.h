@@ -43,12 +43,13 @@ struct chunk_store_options {
     bool used; /* it took part before: that its journal is not there is damage */
     uint64_t reserve_bytes;       /* 0: the default (server.h) */
     struct storage_budget memory; /* shares that are 0 are those of the default limit */
+    uint32_t pg_count;  /* of the cluster; 0: not known */
     uint32_t files_max; /* chunk files kept open; 0: 2048 */
     bool audit;         /* Tests only: assert a chunk's invariants after every record. */
     /* Blocks of a chunk were found damaged: unknown until repaired. From inside calls: take note, no more. */
     void (*damaged)(void *arg, const struct chunk_key *key);
     void *damaged_arg;
-    /* The store failed for good; deferred, at most once. DAMAGED: the index or the journal is. AGAIN: it only has to be reopened. */
+    /* The store failed for good; deferred, at most once. DAMAGED: reopening salvages the index. AGAIN: it only has to be reopened. */
     void (*fatal)(void *arg, int err, const char *why);
     void *fatal_arg;
     /* The disk hangs, or goes on: disk_error of the stats is another. From inside calls: take note, no more. NULL: none. */
@@ -62,7 +63,7 @@ struct chunk_store_options {
     void *grown_arg;
 };
 
-/* Blocking. Errors: DAMAGED, VERSION, IO, NOSPC. */
+/* Blocking. A corrupt index is salvaged first. Errors: DAMAGED (it is not known what was lost), VERSION, IO, NOSPC. */
 TC_MUST_CHECK int chunk_store_open(struct env *env, const struct chunk_store_options *opt,
                                    struct chunk_store **ret_store);
 /* No job may be running (chunk_store_busy). Accepts NULL. */
@@ -272,8 +273,6 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc);
 /* Starts the search for orphaned chunk files that a large store left out when it was opened. It runs once in a life, at most. */
 void chunk_store_sweep_all(struct chunk_store *cs);
 
-/* Something on the disk could not be read or written: for chunk_store_stats. */
-void chunk_store_disk_error(struct chunk_store *cs);
 /* Read the journal from @from, a chunk_store_journal_begin(): the position of a record that is damaged on disk, or 0. In
  * a job. */
 uint64_t chunk_store_check_journal(struct chunk_store *cs, uint64_t from);
@@ -296,6 +295,7 @@ struct chunk_store_stats {
     uint64_t writes, reads;    /* items */
     uint64_t unreadable;       /* blocks that the disk did not give: of those found damaged */
     bool disk_error;
+    bool fast_error;           /* The disk that has the error is the fast device. */
     uint64_t fast_total, fast_free; /* like total and free, for the fast device; 0 without one */
     uint64_t fast_room;             /* how much more data it is expected to allow; 0 if it has never been nearly full */
     bool fast_limits;               /* The fast device is nearly full, so `free` is its free space. */

@@ -11,8 +11,6 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
-#include <stdio.h>
-
 #include "common/base/log.h"
 #include "storage/chunks/chunk_digests.h"
 
@@ -50,11 +48,10 @@ static void narrow(struct sweep *sw)
 static int on_name(void *arg, const char *name)
 {
     struct sweep *sw = arg;
-    unsigned pg, index, gen;
-    unsigned long long ino, file;
-    char extra;
+    struct chunk_key key;
+    uint64_t file;
 
-    if (sscanf(name, "%x-%llx-%x-%x.%llx%c", &pg, &ino, &index, &gen, &file, &extra) != 5)
+    if (!chunk_file_name_parse(name, &key, &file))
         return 0;
     while (sw->n * sizeof(*sw->names) >= sw->cs->opt.memory.listings && sw->low < sw->high)
         narrow(sw);
@@ -64,7 +61,7 @@ static int on_name(void *arg, const char *name)
         sw->cap += sw->cap / 4 + 1024;
         sw->names = tc_realloc(sw->names, sw->cap * sizeof(*sw->names));
     }
-    sw->names[sw->n++] = (struct unlink_work){.key = {pg, ino, index, gen}, .file = file};
+    sw->names[sw->n++] = (struct unlink_work){.key = key, .file = file};
     return 0;
 }
 

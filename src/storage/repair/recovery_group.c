@@ -22,6 +22,7 @@
  */
 #include "common/base/test_rules.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/copy_batch.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/recovery_int.h"
@@ -245,6 +246,8 @@ static void list_local(struct pg_work *w)
     bool eof;
     int r = chunk_store_manifest(s->cs, w->pg, w->resume ? &w->after : NULL, d, &n, &eof);
 
+    if (r == 0 && w->kind == WORK_BACKFILL && chunk_store_gap(s->cs, w->pg).rows.any) /* This listing is no vote (PROTOCOL 4.15). */
+        r = -TC_E_UNKNOWN_BLOCK;
     for (uint32_t i = 0; r == 0 && i < n; i++) {
         if (d[i].damaged)
             scrub_damaged(s, &d[i].key);

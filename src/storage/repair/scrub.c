@@ -12,7 +12,7 @@
  * are gone, and blocks that a truncate left behind, are removed: the leader's answer is a linearizable read, inode
  * numbers are never used again and horizon entries mean what a trim means (PROTOCOL 5.3, 5.4), so neither can be in use.
  * A bad record of the journal is no loss while the process lives: all of it is brought to its place, and the segment goes.
- * A damaged index ends the process (chunk_store_options.fatal).
+ * A corrupt index ends the process, and the next start salvages it (PROTOCOL 4.15).
  *
  * When each group was read last, and the totals, are kept in two copies (durable.h); losing them loses nothing else.
  */
@@ -22,6 +22,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "storage/repair/ino_check.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
 
 #define RATE_DEFAULT (32u << 20)
@@ -88,6 +89,7 @@ static void save(struct scrub *c)
     uint64_t found, repaired;
     uint8_t *p;
 
+    ASSERT(!c->save_busy && !c->saving);
     c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs);
     c->saving->len = c->saving->cap;
     totals(c, &found, &repaired);
@@ -190,6 +192,7 @@ static void drop(struct scrub *c, const struct chunk_key *key)
 {
     struct chunk_drop_op *op = tc_calloc(1, sizeof(*op));
 
+    ASSERT(c->walk.asked && !key->gen); /* Only the leader's answer about this page allows a deletion. */
     *op = (struct chunk_drop_op){.key = *key, .done = dropped};
     if (chunk_store_drop(c->s->cs, op) < 0)
         free(op);
@@ -212,6 +215,7 @@ static void trim(struct scrub *c, const struct chunk_key *key, uint64_t size, ui
     struct chunk_trim_op *op = tc_calloc(1, sizeof(*op) + n * sizeof(uint32_t));
     uint32_t *kept = (uint32_t *)(op + 1);
 
+    ASSERT(w->asked && w->at < w->n && key->ino == w->page[w->at].key.ino); /* The snapshots in `kept` are those of this inode. */
     if (n)
         memcpy(kept, w->kept[w->at], n * sizeof(*kept));
     *op = (struct chunk_trim_op){.ino = key->ino, .size = size, .epoch = epoch, .from = key->index, .to = key->index + 1,
@@ -260,6 +264,7 @@ static void check_done(struct env_job *j)
     struct walk *w = container_of(j, struct walk, job);
     struct scrub *c = container_of(w, struct scrub, walk);
 
+    ASSERT(w->checking && c->s->busy > 0);
     c->s->busy--;
     w->checking = false;
     chunk_store_recount_end(c->s->cs, &w->recount);
@@ -270,15 +275,10 @@ static void check_done(struct env_job *j)
                 "node=%u pos=%llu", c->s->cfg.node, (unsigned long long)w->journal_bad);
         chunk_store_renew_journal(c->s->cs);
     }
-    if (w->index_status == -TC_E_DAMAGED) {
-        c->found++;
-        server_damaged(c->s, "the index is corrupt");
-        return;
-    }
-    if (w->index_status < 0) {
+    c->found += w->index_status == -TC_E_DAMAGED;
+    if (w->index_status < 0)
         LOG_ERR("storage", "cannot read all of the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(w->index_status));
-        chunk_store_disk_error(c->s->cs);
-    }
+    chunk_store_index_checked(c->s->cs, w->index_status);
     again(c);
 }
 
@@ -370,6 +370,7 @@ static void chunk_check(struct scrub *c, const struct chunk_key *key, uint32_t b
 {
     struct walk *w = &c->walk;
 
+    ASSERT(!w->reading && w->rate > 0);
     w->item = (struct chunk_read){.key = *key, .count = BLOCKS_PER_CHUNK, .data = true, .below = below};
     w->read = (struct chunk_read_op){.items = &w->item, .n = 1, .from_disk = true, .done = chunk_read_done};
     w->reading = true;
@@ -393,7 +394,9 @@ static bool page_next(struct scrub *c)
     bool resume = w->in_pg && w->n;
     int r;
 
+    ASSERT(c->n_pgs == s->map->pg_count && w->at >= w->n);
     if (w->in_pg && w->eof) {
+        ASSERT(w->pg < c->n_pgs);
         c->verified[w->pg] = MAX(leader_time(s), c->begun);
         w->pg++;
         w->in_pg = resume = false;

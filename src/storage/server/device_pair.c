@@ -14,6 +14,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/store/space_reserve.h"
+#include "storage/chunks/chunk_gaps.h"
 
 #define HALF_PREFIX "store-"
 #define COPY_BYTES (1u << 20)
@@ -184,7 +185,8 @@ static const char *find_home(const struct device_pair *h, const char *wanted)
 static bool lacks_index(const struct device_pair *h, const char *place)
 {
     char *half = place_dir(h, place);
-    bool lacks = h->id.start > 0 && vfs_has_name(h->fast_vfs, half, "kv") == 0;
+    bool lacks = h->id.start > 0 && vfs_has_name(h->fast_vfs, half, "kv") == 0 &&
+                 vfs_has_name(h->fast_vfs, half, INDEX_SALVAGE_DIR) == 0;
 
     free(half);
     return lacks;

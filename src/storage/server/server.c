@@ -13,9 +13,11 @@
 #include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
 #include "storage/server/server_space.h"
+#include "storage/repair/refill.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
 #define GIVING_MIN 2 /* peers have deadlines */
+#define STANDBY_SEGMENT_BYTES (64u << 10) /* That store never holds data. */
 #define WAIT_SWEEP_NS (100 * NS_PER_MS)
 
 /* ---- what peers copy takes turns, behind clients --------------------------------------------------------------- */
@@ -351,10 +353,15 @@ void server_fatal(struct storage_server *s, int err, const char *why)
 
 static void store_fatal(void *arg, int err, const char *why)
 {
-    if (err == -TC_E_DAMAGED)
-        server_damaged(arg, why);
+    struct storage_server *s = arg;
+    struct chunk_store_stats st;
+
+    chunk_store_stats(s->cs, &st);
+    s->failing_fast = s->failing_fast || (err == -TC_E_IO && st.fast_error);
+    if (err == -TC_E_DAMAGED && !TC_RULE(INDEX_SALVAGE))
+        server_damaged(s, why);
     else
-        server_fatal(arg, err, why);
+        server_fatal(s, err, why);
 }
 
 static void store_damaged(void *arg, const struct chunk_key *key)
@@ -394,11 +401,12 @@ static void store_hangs(void *arg)
 static int open_store(struct storage_server *s)
 {
     struct chunk_store_options opt = {
-        .dir = s->dir,
+        .dir = s->standby ? s->standby : s->dir,
         .fast_dir = s->fast.halves.half,
         .kv_open = s->cfg.kv_open,
         .kv_arg = s->cfg.kv_arg,
-        .journal = s->cfg.journal,
+        .journal = s->standby ? (struct journal_options){.segment_bytes = STANDBY_SEGMENT_BYTES} : s->cfg.journal,
+        .pg_count = s->map && s->map->pgs ? s->map->pg_count : 0,
         .used = s->id.start > 0,
         .reserve_bytes = s->cfg.reserve_bytes,
         .files_max = s->cfg.files_max,
@@ -451,22 +459,36 @@ static void forget_files(struct storage_server *s)
     durable_init(&s->joined_file, s->vfs, s->dir, "joined");
 }
 
+static int open_corrupt(struct storage_server *s)
+{
+    int r;
+
+    forget_files(s);
+    if (!TC_RULE(QUARANTINE_ASKS)) {
+        r = aside_put(s, true);
+        return r == 0 ? open_files(s) : r;
+    }
+    r = standby_prepare(s);
+    if (r == 0)
+        r = identity_load(s);
+    return r == 0 ? open_store(s) : r;
+}
+
 static int open_all(struct storage_server *s)
 {
     int r = open_dir(s);
 
     if (r == 0)
+        r = standby_remove(s);
+    if (r == 0)
         r = aside_put(s, false);
     if (r == 0)
         r = failing_load(s);
-    if (r == 0)
-        r = open_files(s);
-    if (r == -TC_E_DAMAGED) {
-        forget_files(s);
-        r = aside_put(s, true);
-        if (r == 0)
-            r = open_files(s);
-    }
+    if (r < 0)
+        return r;
+    r = open_files(s);
+    if (r == -TC_E_DAMAGED)
+        r = open_corrupt(s);
     if (r < 0)
         return r;
     r = env_listen(s->env, s->listen, on_msg, s, &s->port);
@@ -477,7 +499,10 @@ static int open_all(struct storage_server *s)
     keys_map_changed(s);
     s->aside = aside_keeper_new(s->env, s->dir, "damaged");
     node_space_open(s);
+    if (s->fast.vfs)
+        s->fast.aside = aside_keeper_new(s->env, s->fast.halves.half, "damaged");
     scrub_open(s);
+    refill_open(s);
     backups_open(s);
     log_receiver_open(s);
     r = recovery_open(s);
@@ -512,7 +537,7 @@ int storage_server_open(struct env *env, const struct storage_config *cfg, struc
     LOG_INFO("storage", "serving", "node=%u store=%016llx start=%llu listen=%s map=%llu", s->cfg.node,
              (unsigned long long)s->id.store, (unsigned long long)s->id.start, s->listen,
              (unsigned long long)(s->map ? s->map->epoch : 0));
-    if (s->empty && s->cfg.system_disk)
+    if (s->empty && !s->standby && s->cfg.system_disk)
         LOG_WARN("storage", "the new data directory is on the root filesystem; check that the node's own disk is mounted",
                  "node=%u dir=%s", s->cfg.node, s->dir);
     *ret_server = s;
@@ -526,6 +551,7 @@ void storage_server_close(struct storage_server *s)
     if (!s)
         return;
     s->closing = true;
+    refill_close(s);
     scrub_close(s);
     backups_close(s);
     node_space_close(s);
@@ -551,8 +577,10 @@ void storage_server_close(struct storage_server *s)
     durable_fini(&s->joined_file);
     joined_fini(s);
     s->aside = aside_keeper_free(s->aside);
+    s->fast.aside = aside_keeper_free(s->fast.aside);
     fast_close(s);
     vfs_close(s->lock);
+    free(s->standby);
     free(s->dir);
     free(s->listen);
     free(s->advertise);

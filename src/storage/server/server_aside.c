@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A directory whose index or journal is damaged: everything in it is put aside, and the node starts as a new, empty
- * store in the same place, which is filled like one whose disk was lost (PROTOCOL 6.1). Nothing is deleted: what was
+ * A node that cannot tell what it has lost, because its journal or the structure of its index is corrupt, first goes on *standby*: it
+ * leaves its files in place, and asks to be admitted as an empty store that lives in a subdirectory (PROTOCOL 4.15). Every start tries the
+ * files again. Once the leader agrees, everything in the directory is put aside, and the node starts as that new store in the same place,
+ * which is filled like one whose disk was lost (PROTOCOL 6.1). Nothing is deleted: what was
  * put aside lies in damaged-N until an operator removes it (tercet clean); it may be the last copy of something. Of four
  * such directories none is removed for a fifth: the node does not start until somebody has looked.
  *
@@ -18,6 +20,7 @@
 
 #define ASIDE_MAX 4 /* damaged so often, something is wrong with the machine */
 #define MARK DAMAGED_MARK
+#define STANDBY "standby"
 
 static bool goes(const void *arg TC_UNUSED, const char *name)
 {
@@ -28,7 +31,7 @@ static bool goes(const void *arg TC_UNUSED, const char *name)
 static int mark_read(struct storage_server *s, const char *path, uint64_t *ret_n)
 {
     struct vfs_file *f = NULL;
-    char text[24] = "";
+    char text[48] = "", *rest = NULL;
     int64_t got = 0;
     int r = vfs_open(s->vfs, path, VFS_RDONLY, &f);
 
@@ -39,16 +42,17 @@ static int mark_read(struct storage_server *s, const char *path, uint64_t *ret_n
     vfs_close(f);
     if (got < 0)
         return (int)got;
-    *ret_n = strtoull(text, NULL, 10);
+    *ret_n = strtoull(text, &rest, 10);
+    s->successor = strtoull(rest, NULL, 16);
     return 0;
 }
 
 static int mark_write(struct storage_server *s, uint64_t n)
 {
-    char text[24];
+    char text[48];
     int r;
 
-    snprintf(text, sizeof text, "%llu\n", (unsigned long long)n);
+    snprintf(text, sizeof text, "%llu\n%llx\n", (unsigned long long)n, (unsigned long long)(s->standby ? s->id.store : 0));
     r = vfs_write_text(s->vfs, s->dir, MARK, text);
     return r == 0 ? vfs_sync_dir(s->vfs, s->dir) : r;
 }
@@ -65,6 +69,39 @@ static int resume(struct storage_server *s, const char *mark, const char *to)
     if (r == 0)
         r = vfs_sync_dir(s->vfs, to);
     return r == -TC_E_NOENT ? 0 : r; /* the directory was not made yet */
+}
+
+static int refuse_another(const struct storage_server *s)
+{
+    LOG_ERR("storage", "files have been quarantined too many times; check the disk, then move the damaged-N directories to another "
+            "disk, because they may hold the last replica of some data", "dir=%s", s->dir);
+    return -TC_E_DAMAGED;
+}
+
+int standby_remove(struct storage_server *s)
+{
+    char *path = tc_asprintf("%s/" STANDBY, s->dir);
+    int r = vfs_tree_remove(s->vfs, path);
+
+    free(path);
+    return r;
+}
+
+int standby_prepare(struct storage_server *s)
+{
+    uint64_t last = 0;
+    uint32_t n_aside = 0;
+    int r = aside_count(s->vfs, s->dir, MARK, &n_aside, &last);
+
+    if (r < 0 || n_aside >= ASIDE_MAX)
+        return r < 0 ? r : refuse_another(s);
+    LOG_ERR("storage", "the journal or the index is corrupt, and it is not known what was lost; the files stay in place until the other "
+            "replicas are known to be enough", "node=%u dir=%s", s->cfg.node, s->dir);
+    s->standby = tc_asprintf("%s/" STANDBY, s->dir);
+    s->fast = (struct fast_device){0};
+    durable_fini(&s->id_file);
+    durable_init(&s->id_file, s->vfs, s->standby, "identity");
+    return vfs_mkdir(s->vfs, s->standby);
 }
 
 int aside_put(struct storage_server *s, bool damaged)
@@ -87,9 +124,7 @@ int aside_put(struct storage_server *s, bool damaged)
     if (r < 0 && r != -TC_E_NOENT)
         goto out;
     if (!n && n_aside >= ASIDE_MAX) {
-        LOG_ERR("storage", "files have been quarantined too many times; check the disk, then move the damaged-N directories to another "
-                "disk, because they may hold the last replica of some data", "dir=%s", s->dir);
-        r = -TC_E_DAMAGED;
+        r = refuse_another(s);
         goto out;
     }
     to = tc_asprintf("%s/" MARK "-%llu", s->dir, (unsigned long long)(n ? n : last + 1));

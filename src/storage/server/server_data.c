@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "storage/server/server_space.h"
+#include "storage/chunks/chunk_gaps.h"
 
 #define MANIFEST_MAX 4096
 
@@ -396,6 +397,9 @@ static void handle_manifest(struct request *q)
     items = need(q, n, sizeof(*items));
     if (r == 0 && (!d || !items || !n))
         r = -TC_E_LIMIT;
+    res.partial = chunk_store_gap(s->cs, req->pg).rows.any;
+    if (r == 0 && res.partial && !req->partial && TC_RULE(INDEX_GAP))
+        r = -TC_E_UNKNOWN_BLOCK;
     if (r == 0)
         r = chunk_store_manifest(s->cs, req->pg, req->resume ? &after : NULL, d, &n, &res.eof);
     if (r < 0) {

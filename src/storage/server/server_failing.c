@@ -10,6 +10,7 @@
 #include "storage/server/server_int.h"
 
 #define MARK DISK_ERROR_MARK
+#define FAST_PREFIX "fast device: "
 
 int failing_load(struct storage_server *s)
 {
@@ -18,7 +19,10 @@ int failing_load(struct storage_server *s)
     int r = vfs_open(s->vfs, path, VFS_RDONLY, &f);
 
     if (r == 0) {
+        char text[sizeof FAST_PREFIX] = "";
+
         s->failing = true;
+        s->failing_fast = vfs_pread(f, text, sizeof text - 1, 0) > 0 && strcmp(text, FAST_PREFIX) == 0;
         LOG_ERR("storage",
                 "this disk failed earlier, so the node accepts no new data; if the disk is healthy, delete this file and restart the node",
                 "node=%u file=%s", s->cfg.node, path);
@@ -30,12 +34,12 @@ int failing_load(struct storage_server *s)
 
 void failing_mark(struct storage_server *s, const char *why)
 {
-    char *path = tc_asprintf("%s/" MARK, s->dir);
+    char *path = tc_asprintf("%s/" MARK, s->dir), *text = tc_asprintf("%s%s", s->failing_fast ? FAST_PREFIX : "", why);
     struct vfs_file *f = NULL;
     int r = vfs_open(s->vfs, path, VFS_RDWR | VFS_CREATE, &f);
 
     if (r == 0)
-        r = vfs_pwrite(f, why, strlen(why), 0);
+        r = vfs_pwrite(f, text, strlen(text), 0);
     if (r == 0)
         r = vfs_sync(f);
     if (r == 0)
@@ -43,5 +47,6 @@ void failing_mark(struct storage_server *s, const char *why)
     if (r < 0)
         LOG_WARN("storage", "cannot write the disk error marker", "file=%s err=%s", path, tc_error_name(r));
     vfs_close(f);
+    free(text);
     free(path);
 }

@@ -13,6 +13,7 @@
  */
 #include "common/base/log.h"
 #include "common/env/vfs_split.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
 
 #define RENEW_NS (5 * NS_PER_S)
@@ -77,12 +78,14 @@ int server_save_identity(struct storage_server *s)
 /* A node that has data keeps serving it if the move is impossible. A new one must not quietly start without its fast device. */
 static int move(struct storage_server *s, const char *wanted)
 {
-    const char *to = *wanted ? wanted : s->dir;
+    const char *to = *wanted ? wanted : s->dir, *from = s->fast.halves.half ? s->fast.halves.half : s->dir;
     int refusal = -TC_E_NOENT, r = 0;
 
     if (!s->empty)
         LOG_INFO("storage", "moving the journal and index", "node=%u to=%s", s->cfg.node, to);
-    if (!s->cfg.fast_unmounted)
+    if (vfs_has_name(s->fast.halves.half ? s->fast.halves.fast_vfs : s->vfs, from, INDEX_SALVAGE_DIR) != 0)
+        refusal = -TC_E_BUSY; /* An interrupted salvage needs both indexes. */
+    else if (!s->cfg.fast_unmounted)
         r = device_pair_move(&s->fast.halves, wanted, &refusal);
     if (r < 0 || refusal == 0)
         return r;
@@ -157,17 +160,19 @@ void storage_server_stop(struct storage_server *s, void (*stopped)(void *arg), v
 
 struct aside server_quarantined(const struct storage_server *s)
 {
-    struct aside all = aside_keeper_now(s->aside);
+    struct aside all = aside_keeper_now(s->aside), salvaged = aside_keeper_now(s->fast.aside);
 
-    all.n += s->fast.replaced.n;
-    all.bytes += s->fast.replaced.bytes;
-    all.busy = all.busy || ((s->fast.running | s->fast.wanted) & FAST_CLEAN);
+    all.n += s->fast.replaced.n + salvaged.n;
+    all.bytes += s->fast.replaced.bytes + salvaged.bytes;
+    all.busy = all.busy || salvaged.busy || ((s->fast.running | s->fast.wanted) & FAST_CLEAN);
     return all;
 }
 
 void server_clean(struct storage_server *s)
 {
     aside_keeper_clean(s->aside);
+    if (s->fast.aside)
+        aside_keeper_clean(s->fast.aside);
     if (s->fast.vfs && s->registered) /* Otherwise this store may be the one that was replaced. */
         submit(s, FAST_CLEAN);
 }

@@ -66,6 +66,7 @@ struct fast_device { /* server_fast_device.c */
     unsigned running, wanted; /* FAST_x: the work of this job and of the next */
     uint64_t syncs;           /* of the journal, when the timer fired last */
     struct aside replaced;
+    struct aside_keeper *aside; /* of what salvages of the index have left on the fast device */
     void (*stopped)(void *arg); /* not NULL: the node is stopping, and acknowledges nothing */
     void *stopped_arg;
     /* These belong to the jobs. */
@@ -145,6 +146,9 @@ struct storage_server {
     bool closing;
     bool fatal_told;
     bool failing; /* the disk failed in an earlier life, or just now */
+    bool failing_fast; /* That disk is the fast device. */
+    char *standby;     /* The node's files are corrupt, and it runs as an empty store in this directory (server_aside.c). */
+    uint64_t successor; /* the ID under which the leader has admitted it in that state, if its files have just been quarantined */
 
     struct durable id_file, map_file, joined_file;
     struct identity id; /* Its token and places are current only in fast.halves. */
@@ -225,6 +229,7 @@ struct storage_server {
     uint32_t n_peers;
     struct recovery *recovery;
     struct scrub *scrub;
+    struct refill *refill; /* NULL: the index had no gaps when it was opened */
     struct backups *backups;
     struct log_receiver *log_receiver;
     struct node_space *space;
@@ -241,7 +246,7 @@ struct storage_server {
 
 /* server.c */
 void server_fatal(struct storage_server *s, int err, const char *why);
-/* Index or journal is damaged: the process ends, and the next start puts all files aside (server_aside.c). */
+/* The leader has said that the files cannot be used: the process ends, and the next start puts all files aside (server_aside.c). */
 void server_damaged(struct storage_server *s, const char *why);
 /* Takes @payload. */
 void request_reply(struct request *q, int status, const struct wire_schema *schema, const void *body, struct buf *payload);
@@ -266,6 +271,9 @@ void counts_tick(struct storage_server *s);
 #define DAMAGED_MARK "damaged"
 /* If marked, or @damaged: all files out of the way. */
 TC_MUST_CHECK int aside_put(struct storage_server *s, bool damaged);
+/* Leaves the corrupt files in place, and makes the directory s->standby for the identity and the chunk store. */
+TC_MUST_CHECK int standby_prepare(struct storage_server *s);
+TC_MUST_CHECK int standby_remove(struct storage_server *s);
 
 /* server_backup.c */
 void backups_open(struct storage_server *s); /* blocking */

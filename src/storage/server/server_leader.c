@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/devices.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/server/backup_files.h"
 #include "storage/server/server_space.h"
 
@@ -36,7 +37,7 @@ static int see_name(void *arg, const char *name)
 static int identity_make(struct storage_server *s)
 {
     bool found = false;
-    int r = vfs_list(s->vfs, s->dir, see_name, &found);
+    int r = vfs_list(s->vfs, s->id_file.dir, see_name, &found);
 
     if (r < 0)
         return r;
@@ -44,9 +45,10 @@ static int identity_make(struct storage_server *s)
         LOG_ERR("storage", "the data directory contains chunks but no identity file", "dir=%s", s->dir);
         return -TC_E_DAMAGED;
     }
-    do
+    s->id.store = s->successor;
+    s->successor = 0;
+    while (!s->id.store)
         s->id.store = env_random(s->env);
-    while (!s->id.store);
     s->empty = true;
     r = identity_save(&s->id_file, &s->id);
     return r < 0 ? r : identity_save(&s->id_file, &s->id); /* both copies, before the first chunk */
@@ -451,6 +453,10 @@ static void register_reply(struct storage_server *s, const struct store_register
         server_damaged(s, "the data directory is an outdated copy; the node will be rebuilt");
         return;
     }
+    if (s->standby) {
+        server_damaged(s, "the other replicas are enough, so the corrupt files will be quarantined and the node rebuilt");
+        return;
+    }
     s->id_new = s->id;
     memcpy(s->id_new.cluster, res->cluster.p, 16);
     s->id_new.start = res->start;
@@ -487,7 +493,8 @@ static void send_register(struct storage_server *s)
     struct chunk_store_stats st;
     struct store_register_req req = {.store = s->id.store, .start = s->id.start + 1, .node = s->cfg.node,
                                      .endpoint = wire_str_of(s->advertise), .zone = wire_str_of(s->zone),
-                                     .empty = s->empty, .run = s->run, .dir = wire_str_of(s->dir), .mounted = s->cfg.mounted};
+                                     .empty = s->empty, .run = s->run, .dir = wire_str_of(s->dir), .mounted = s->cfg.mounted,
+                                     .corrupt = s->standby != NULL};
 
     chunk_store_stats(s->cs, &st);
     req.capacity = s->empty ? s->opened_on : st.total; /* not that of a disk that was mounted meanwhile */
@@ -581,8 +588,8 @@ static void send_beat(struct storage_server *s)
                                  .gc_done = chunk_store_gc_cursor(s->cs), .behind = backlog.groups + backlog.chunks,
                                  .behind_groups = backlog.groups, .machine = wire_str_of(s->cfg.machine ? s->cfg.machine : "")};
 
-    /* The leader may hear a node that gets no replies. Such a node cannot follow the map, so nothing may rely on it. */
-    if (is_cut_off(s) && !req.behind)
+    /* The leader may hear a node that gets no replies. Nothing may rely on such a node, nor on one whose index has gaps. */
+    if ((is_cut_off(s) || chunk_store_gaps(s->cs)) && !req.behind)
         req.behind = req.behind_groups = 1;
     server_look(s);
     counts_tick(s);
@@ -605,6 +612,10 @@ static void send_beat(struct storage_server *s)
     req.disk = st.disk;
     if (st.disk_error || s->failing)
         req.flags |= STORE_DISK_ERROR;
+    if (st.fast_error || s->failing_fast)
+        req.flags |= STORE_FAST_ERROR;
+    if (chunk_store_gaps(s->cs))
+        req.flags |= STORE_INDEX_GAPS;
     if (s->cfg.system_disk)
         req.flags |= STORE_SYSTEM_DISK;
     node_space_beat(s, &st, &req);

@@ -22,7 +22,7 @@
 bool server_dir_other(struct storage_server *s)
 {
     struct identity id;
-    int r = identity_peek(s->vfs, s->dir, &id);
+    int r = identity_peek(s->vfs, s->id_file.dir, &id);
 
     return r == -TC_E_NOENT || (r == 0 && (id.store != s->id.store || id.token != s->fast.halves.id.token)) ||
            device_pair_displaced(&s->fast.halves);

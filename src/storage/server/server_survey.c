@@ -8,6 +8,7 @@
  * Replies come in pages with a cursor. Groups of which this node is not a current replica are skipped, and one that still has stale data
  * gives BUSY. Only the index is read, and nothing is changed.
  */
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
 
 #define FIRST_LISTING 4u /* a group often has no chunk in the range, and whatever is listed beyond the range is wasted */
@@ -26,6 +27,8 @@ static int list_group(struct storage_server *s, const struct chunk_survey_req *r
     struct chunk_key after = {p->next.pg, p->next.ino - (p->next.index == 0), p->next.index - 1, 0};
     bool eof = false;
 
+    if (chunk_store_gap(s->cs, p->next.pg).rows.any) /* The reply would leave out the lost chunks (PROTOCOL 4.15). */
+        return -TC_E_BUSY;
     if (p->next.ino < req->from)
         after = (struct chunk_key){p->next.pg, req->from - 1, UINT32_MAX, 0};
     for (uint32_t want = FIRST_LISTING; !eof; want = MIN(2 * want, (uint32_t)ARRAY_SIZE(listed))) {

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements chunk_gaps.h. Each gap is a row of the index, so a crash cannot keep its closing and lose the placeholders that were written
+ * before. While there is one, the totals have a version that earlier releases refuse, because they would take a lost chunk for absent.
+ */
+#include "common/base/le.h"
+#include "common/base/test_rules.h"
+#include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_salvage.h"
+
+enum { GAP_ROWS = 1, GAP_PACKED = 2, GAP_UNTRACED = 4 };
+enum { KEY_BYTES = 3, SPAN_BYTES = 24, AT_ROWS = 8, AT_PACKED = AT_ROWS + SPAN_BYTES, ROW_BYTES = AT_PACKED + SPAN_BYTES };
+
+_Static_assert(INDEX_PACKED_BLOCKS == PACKED_BLOCKS, "refill.c reads the blocks that can be packed");
+
+struct index_gap chunk_store_gap(const struct chunk_store *cs, uint64_t pg)
+{
+    return pg < cs->n_gap_slots ? cs->gaps[pg] : (struct index_gap){0};
+}
+
+uint32_t chunk_store_gaps(const struct chunk_store *cs)
+{
+    return cs->n_gaps;
+}
+
+bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b)
+{
+    return a->any && b->any && chunk_key_cmp(&a->first, &b->last) <= 0 && chunk_key_cmp(&b->first, &a->last) <= 0;
+}
+
+bool gaps_hide(const struct chunk_store *cs, const struct chunk_key *first, const struct chunk_key *last)
+{
+    ASSERT(first->pg == last->pg);
+    return first->pg < cs->n_gap_slots && spans_overlap(&cs->gaps[first->pg].rows, &(struct chunk_span){true, *first, *last}) &&
+           TC_RULE(INDEX_GAP);
+}
+
+static void gap_set(struct chunk_store *cs, uint64_t pg, struct index_gap gap)
+{
+    ASSERT(pg <= UINT16_MAX);
+    if (pg >= cs->n_gap_slots) {
+        uint32_t n = MAX((uint32_t)pg + 1, MIN(2 * cs->n_gap_slots, UINT16_MAX + 1u));
+
+        cs->gaps = tc_realloc(cs->gaps, n * sizeof(*cs->gaps));
+        memset(cs->gaps + cs->n_gap_slots, 0, (n - cs->n_gap_slots) * sizeof(*cs->gaps));
+        cs->n_gap_slots = n;
+    }
+    cs->n_gaps -= cs->gaps[pg].rows.any || cs->gaps[pg].packed.any;
+    cs->n_gaps += gap.rows.any || gap.packed.any;
+    cs->gaps[pg] = gap;
+}
+
+/* ---- rows ---- */
+
+static void span_encode(uint8_t *p, const struct chunk_span *span)
+{
+    put64(p, span->first.ino);
+    put64(p + 8, span->last.ino);
+    put32(p + 16, span->first.index);
+    put32(p + 20, span->last.index);
+}
+
+static struct chunk_span span_decode(const uint8_t *p, uint64_t pg, bool any)
+{
+    return (struct chunk_span){any, {pg, get64(p), get32(p + 16), 0}, {pg, get64(p + 8), get32(p + 20), 0}};
+}
+
+static void gap_put(struct chunk_store *cs, uint64_t pg, struct index_gap gap)
+{
+    const uint8_t key[KEY_BYTES] = {'a', (uint8_t)(pg >> 8), (uint8_t)pg};
+    uint8_t row[ROW_BYTES];
+
+    gap_set(cs, pg, gap);
+    put64(row, (gap.rows.any ? GAP_ROWS : 0u) | (gap.packed.any ? GAP_PACKED : 0u) | (gap.untraced ? GAP_UNTRACED : 0u));
+    span_encode(row + AT_ROWS, &gap.rows);
+    span_encode(row + AT_PACKED, &gap.packed);
+    if (gap.rows.any || gap.packed.any)
+        kv_batch_put(cs->batch, slice_of(key, sizeof key), slice_of(row, sizeof row));
+    else
+        kv_batch_del(cs->batch, slice_of(key, sizeof key));
+}
+
+/* A row that makes no sense stands for the loss of the whole group. */
+static struct index_gap gap_decode(uint64_t pg, struct slice row)
+{
+    struct chunk_span all = {true, {.pg = pg}, {pg, UINT64_MAX, UINT32_MAX, 0}};
+    const uint8_t *p = row.data;
+
+    if (row.len != ROW_BYTES)
+        return (struct index_gap){all, all, true};
+    return (struct index_gap){span_decode(p + AT_ROWS, pg, get64(p) & GAP_ROWS), span_decode(p + AT_PACKED, pg, get64(p) & GAP_PACKED),
+                              get64(p) & GAP_UNTRACED};
+}
+
+int gaps_load(struct chunk_store *cs)
+{
+    struct kv_iter *it = kv_iter_new(cs->kv, NULL, slice_of("a", 1), slice_of("b", 1));
+    int r;
+
+    gaps_free(cs);
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        const uint8_t *key = kv_iter_key(it).data;
+
+        if (kv_iter_key(it).len == KEY_BYTES) {
+            uint64_t pg = (uint64_t)key[1] << 8 | key[2];
+
+            gap_set(cs, pg, gap_decode(pg, kv_iter_value(it)));
+        }
+    }
+    r = kv_iter_error(it);
+    kv_iter_free(it);
+    return r;
+}
+
+void gaps_free(struct chunk_store *cs)
+{
+    free(TAKE(cs->gaps));
+    cs->n_gap_slots = cs->n_gaps = 0;
+}
+
+/* ---- opening and closing gaps ---- */
+
+static struct chunk_span span_union(struct chunk_span a, struct chunk_span b)
+{
+    if (!a.any || !b.any)
+        return a.any ? a : b;
+    return (struct chunk_span){true, chunk_key_cmp(&a.first, &b.first) < 0 ? a.first : b.first,
+                               chunk_key_cmp(&a.last, &b.last) > 0 ? a.last : b.last};
+}
+
+void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more)
+{
+    struct index_gap gap = chunk_store_gap(cs, pg);
+
+    gap.rows = span_union(gap.rows, more.rows);
+    gap.packed = span_union(gap.packed, more.packed);
+    gap.untraced = gap.untraced || more.untraced || spans_overlap(&gap.rows, &gap.packed);
+    gap_put(cs, pg, gap);
+}
+
+int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_value v = {0};
+    int r;
+
+    if (!gaps_hide(cs, key, key))
+        return 0;
+    chunk_key_put(bytes, 'c', key);
+    r = kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v);
+    kv_value_free(&v);
+    if (r != -TC_E_NOENT)
+        return r;
+    kv_batch_put(cs->batch, slice_of(bytes, sizeof bytes), slice_of("", 0));
+    return 1;
+}
+
+static int commit(struct chunk_store *cs)
+{
+    int r;
+
+    cs_meta_put(cs, false, 0);
+    r = kv_write(cs->kv, cs->batch);
+    if (r < 0)
+        cs_fail(cs, r, "index write failed");
+    return r;
+}
+
+/* A chunk that is in memory was loaded while the gap was open, so it is unknown already or has been repaired. */
+int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key)
+{
+    struct chunk *c;
+    int r;
+
+    ASSERT(key->gen == 0);
+    if (cs->failed || cs->kv_read_only)
+        return -TC_E_AGAIN;
+    HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
+    if (c)
+        return 0;
+    r = cs_kv_trouble(cs, gaps_put_placeholder(cs, key));
+    if (r <= 0)
+        return r;
+    cs->n_chunks++;
+    cs->n_chunks_kv++;
+    digests_forget(cs, key->pg);
+    return commit(cs);
+}
+
+int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed)
+{
+    struct index_gap gap = chunk_store_gap(cs, pg);
+    int r = cs->failed ? -TC_E_AGAIN : chunk_rows_flush(cs, pg);
+
+    if (r < 0 || cs->kv_read_only)
+        return r < 0 ? r : -TC_E_AGAIN;
+    *(packed ? &gap.packed : &gap.rows) = (struct chunk_span){0};
+    gap.untraced = gap.untraced && gap.rows.any;
+    gap_put(cs, pg, gap);
+    r = commit(cs);
+    if (r == 0 && !cs->n_gaps)
+        chunk_store_renew_journal(cs); /* After this checkpoint, earlier releases accept the index again. */
+    return r;
+}
+
+void chunk_store_index_checked(struct chunk_store *cs, int status)
+{
+    (void)cs_kv_trouble(cs, status);
+    cs->index_error = cs->index_error || (status < 0 && status != -TC_E_DAMAGED);
+}

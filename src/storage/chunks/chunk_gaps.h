@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Gaps in the index: the ranges of a placement group in which a salvage may have lost rows (PROTOCOL 4.15). A row that exists is valid
+ * there too, but a chunk without a row is unknown instead of absent. repair/refill.c closes the gaps.
+ */
+#pragma once
+
+#include "storage/chunks/chunk_store.h"
+
+#define INDEX_SALVAGE_DIR "kv-corrupt" /* the old index, next to the new one while it is being salvaged */
+#define INDEX_PACKED_BLOCKS 16u        /* Only the first blocks of a chunk can have their data in the index. */
+
+struct chunk_span {
+    bool any;
+    struct chunk_key first, last; /* with all their generations */
+};
+
+struct index_gap {
+    struct chunk_span rows;   /* Chunks may have lost their rows. */
+    struct chunk_span packed; /* Chunks may have lost data that was kept in the index. Their rows still have its versions. */
+    bool untraced;            /* A chunk with data may have lost both, so that nothing on this node shows that it existed. */
+};
+
+/* The gap of a placement group. It has no spans if nothing was lost. */
+struct index_gap chunk_store_gap(const struct chunk_store *cs, uint64_t pg);
+/* The number of placement groups that have one. */
+uint32_t chunk_store_gaps(const struct chunk_store *cs);
+/* Another replica has this chunk. If it is in a gap and has no row, it stays unknown after the gap has been closed. */
+TC_MUST_CHECK int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key);
+/* Every chunk that may have lost its row has been noted, or with @packed, every block that has lost its data has been read. */
+TC_MUST_CHECK int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed);
+
+/* Reports the result of chunk_store_check_index(). If the index is corrupt, the store fails, and salvages it when it is opened again. */
+void chunk_store_index_checked(struct chunk_store *cs, int status);

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the chunk store's files share about salvaging the index and about its gaps (chunk_gaps.h). */
+#pragma once
+
+#include "storage/chunks/chunk_gaps.h"
+#include "storage/chunks/chunk_impl.h"
+
+#define POSITION_LOST 1u /* as the index's journal position, where no record can be: the whole journal is replayed */
+#define META_VERSION_GAPS 3u
+
+/* chunk_salvage.c */
+/* Makes the next opening salvage the index. */
+void salvage_request(struct chunk_store *cs);
+/* Salvages the index, which must be closed, if that was requested or interrupted or with @force. Blocking. */
+TC_MUST_CHECK int salvage_index(struct chunk_store *cs, bool force);
+
+/* chunk_gaps.c */
+TC_MUST_CHECK int gaps_load(struct chunk_store *cs);
+void gaps_free(struct chunk_store *cs);
+/* Widens the group's gap so that it includes @more, and puts it in the batch. */
+void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more);
+bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b);
+/* Whether any of the chunks from @first to @last, which are in one group, may have lost its row. */
+bool gaps_hide(const struct chunk_store *cs, const struct chunk_key *first, const struct chunk_key *last);
+/* If @key is in a gap and has no row, this puts a placeholder in the batch and returns 1. It is read like any other corrupt row. */
+TC_MUST_CHECK int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key);
+
+/* chunk_rows.c */
+struct row_summary {
+    bool any; /* The chunk is not empty. */
+    uint32_t blocks, n_older;
+    uint64_t file;
+    const uint8_t *older; /* the key generations of its history, each as a little-endian u32 */
+};
+/* False if the row is corrupt. */
+bool chunk_row_summary(struct slice row, struct row_summary *out);

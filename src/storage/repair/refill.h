@@ -1,0 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Closes the gaps of a salvaged index in the background (PROTOCOL 4.15). */
+#pragma once
+
+#include "storage/server/server_int.h"
+
+void refill_open(struct storage_server *s);
+void refill_close(struct storage_server *s);
