@@ -24,6 +24,7 @@ admin_lib = static_library('tc_admin', files(
   'report_print.c',
   'report_space.c',
   'report_storage.c',
+  'quarantine.c',
   'rpc.c',
   'scrub.c',
   'shares.c',

@@ -9,6 +9,7 @@
  */
 #include <inttypes.h>
 
+#include "admin/quarantine.h"
 #include "admin/report.h"
 
 #define DISKS_NAMED 8
@@ -91,7 +92,12 @@ static const char *node_action(struct report *r, const struct status_node *n)
     const char *text;
     char size[16];
 
-    if (node_has_flag(n, NODE_FAST_DEVICE_LOW))
+    if (n->scrub.aside && !quarantine_needed_because(r->leader, n->node))
+        text = report_text(r, "delete its %s of quarantined files with `tercet clean node %u`", format_bytes(n->scrub.aside_bytes, size),
+                           n->node);
+    else if (n->scrub.aside && !r->leader->capacity.to_relieve.present)
+        text = "resolve the other problems, so that its quarantined files can be deleted";
+    else if (node_has_flag(n, NODE_FAST_DEVICE_LOW))
         text = report_text(r, "free up space on that device, or run `tercet node fast %u DIR` on its server with a larger one", n->node);
     else if (!r->leader->capacity.has.usable || n->state == NODE_DOWN)
         text = CURE_NODE_DISK;

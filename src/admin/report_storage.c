@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "admin/quarantine.h"
 #include "admin/status_documents.h"
 
 /* ---- one node ---- */
@@ -21,20 +22,24 @@ static void check_down(struct report *r, const struct status_node *n)
         remove = report_text(r, ", or run `tercet node remove %u`", n->node);
     p = problem_add(r, PROBLEM_NODE_DOWN, n->node, "storage node %u (%s) is %s: no heartbeat %s", n->node, n->endpoint, n->state_text,
                     since);
-    p->cure = report_text(r, "%s. If its disk has failed, mount a new one at the same path and start the node%s",
-                          report_look_at(r, "tercet-storage", n->node, n->endpoint), remove);
+    p->cure = report_look_at(r, "tercet-storage", n->node, n->endpoint);
+    if (!node_has_flag(n, NODE_FAST_DEVICE_ERROR))
+        p->cure = report_text(r, "%s. If its disk has failed, mount a new one at the same path and start the node%s", p->cure, remove);
 }
 
 /* Reports quarantined files, which occupy space that the node needs for its rebuild. */
 static void check_aside(struct report *r, const struct status_node *n)
 {
+    const char *needed = quarantine_needed_because(r->leader, n->node);
     char size[16];
-    struct status_problem *p = problem_add(r, PROBLEM_NODE_QUARANTINE, n->node, "storage node %u (%s) found corruption, restarted empty "
-                                           "and has quarantined %s of old files", n->node, n->endpoint,
-                                           format_bytes(n->scrub.aside_bytes, size));
+    struct status_problem *p = problem_add(r, PROBLEM_NODE_QUARANTINE, n->node, "storage node %u (%s) found corruption and has quarantined "
+                                           "%s of old files", n->node, n->endpoint, format_bytes(n->scrub.aside_bytes, size));
 
-    p->cure = report_text(r, "check its disk; once the cluster is otherwise healthy, delete the files with `tercet clean node %u`",
-                          n->node);
+    if (needed)
+        p->cure = report_text(r, "check its disk, and keep the files while %s, because they may hold the last replica of some data; "
+                              "afterwards run `tercet clean node %u`", needed, n->node);
+    else
+        p->cure = report_text(r, "the other replicas are complete, so run `tercet clean node %u` now, and check its disk", n->node);
     if (node_has_flag(n, NODE_FULL) || node_has_flag(n, NODE_NEARLY_FULL))
         p->severity = SEVERITY_WARNING;
 }
@@ -97,13 +102,35 @@ static void check_admin(struct report *r, const struct status_node *n)
     }
 }
 
+static void check_disk_error(struct report *r, const struct status_node *n)
+{
+    bool fast = node_has_flag(n, NODE_FAST_DEVICE_ERROR);
+    struct status_problem *p = problem_add(r, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u (%s) reports disk errors%s", n->node,
+                                           n->endpoint, fast ? " on its fast device" : report_data_device(r, n));
+
+    if (fast)
+        p->cure = report_text(r, "replace the fast device, not the data disk: mount a new one, and run `tercet node fast %u DIR --rebuild` "
+                              "on its server", n->node);
+}
+
+static void check_gaps(struct report *r, const struct status_node *n)
+{
+    struct status_problem *p = problem_add(r, PROBLEM_NODE_INDEX_GAPS, n->node, "storage node %u (%s) has lost entries of its index to "
+                                           "corruption, and serves the rest of its data", n->node, n->endpoint);
+
+    if (r->leader->n == 1)
+        p->cure = "if this persists, the lost entries cannot be identified, because there is no other replica; copy the readable files "
+                  "to a new cluster, and restore the others from a backup";
+}
+
 static void check_node(struct report *r, const struct status_node *n)
 {
     check_down(r, n);
     if (node_has_flag(n, NODE_DISK_ERROR)) /* This is also reported for a node that is down, because it may be the cause. */
-        problem_add(r, PROBLEM_NODE_DISK_ERROR, n->node, "storage node %u (%s) reports disk errors%s", n->node, n->endpoint,
-                    report_data_device(r, n));
+        check_disk_error(r, n);
     report_smart(r, n);
+    if (node_has_flag(n, NODE_INDEX_GAPS))
+        check_gaps(r, n);
     if (n->scrub.unrepaired)
         problem_add(r, PROBLEM_NODE_CORRUPT, n->node, "storage node %u (%s) has %" PRIu64 " corrupt chunks that cannot currently be "
                     "repaired", n->node, n->endpoint, n->scrub.unrepaired);

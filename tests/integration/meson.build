@@ -43,6 +43,7 @@ default_tests = [
   'scrub',
   'damaged',
   'lost-blocks',
+  'index',
   'gone',
   'restore-counters',
   'salvage',

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "admin/quarantine.h"
 #include "admin/scrub.h"
 #include "cli/cluster/data.h"
 
@@ -13,6 +14,7 @@
 #define POLLS_MAX 2400 /* ten minutes */
 
 static struct scrub_servers servers;
+static bool yes;
 
 static bool is_node(unsigned at)
 {
@@ -80,6 +82,7 @@ static int show(struct context *c)
 /* The daemon deletes the files in the background, so this polls until it has finished. */
 static int clean(struct context *c)
 {
+    const char *needed = c->daemon.storage ? quarantine_needed_because(storage_query_leader(&c->query), c->daemon.id) : NULL;
     const struct scrub_status *r;
     unsigned at = 0;
 
@@ -88,7 +91,12 @@ static int clean(struct context *c)
     if (at == servers.n)
         return cli_fail(c->cli, FAIL_NOT_FOUND, "%s %u is not running or does not exist", c->daemon.storage ? "node" : "member",
                         c->daemon.id);
-    r = ask(c, at, SCRUB_CLEAN);
+    r = ask(c, at, SCRUB_REPORT);
+    if (needed && !yes && r->aside)
+        return cli_fail(c->cli, FAIL_UNCONFIRMED, "the quarantined files of storage node %u may hold the last replica of some data, "
+                        "because %s; nothing was deleted. To delete them anyway, add --yes", c->daemon.id, needed);
+    if (r->present)
+        r = ask(c, at, SCRUB_CLEAN);
     for (unsigned i = 0; i < POLLS_MAX && r->cleaning; i++) {
         usleep(POLL_US);
         r = ask(c, at, SCRUB_REPORT);
@@ -112,12 +120,18 @@ static int run(struct context *c)
     return status;
 }
 
+static const struct cli_option options[] = {
+    {.name = "yes", .text = "delete a storage node's files even if they may hold the last replica of some data", .flag = &yes},
+    {0},
+};
+
 const struct family clean_command = {
     .name = "clean",
     .brief = "list and delete quarantined corrupt files",
     .summary = "List the corrupt files that daemons have quarantined, or delete those of one storage node or metadata server.\n"
-               "Delete them only when the cluster is healthy: until then, they may hold the last replica of some data.",
+               "Those of a storage node are deleted only if the other replicas are complete.",
     .examples = "tercet clean                            # list quarantined files\n"
                 "tercet clean node 2                     # delete those of storage node 2",
-    .commands = ONE_ROW(.args = "[DAEMON]", .needs = NEEDS_MAP, .changes = true, .run = run),
+    .options = options,
+    .commands = ONE_ROW(.args = "[DAEMON]", .options = "*", .needs = NEEDS_MAP, .changes = true, .run = run),
 };

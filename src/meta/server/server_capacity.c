@@ -18,7 +18,8 @@
 #define FILL_TARGET 0.70 /* Following the advice leads to this level. */
 #define CROWDED_DIVISOR 4u /* A node that can use less of its disk than this part is nearly full even at FILL_TARGET. */
 
-static struct space space_now(struct meta_server *s)
+/* With @cleaned, quarantined files count as free space. */
+static struct space space_measured(struct meta_server *s, bool cleaned)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct space space = {.n = g->n, .pgs = fsm_pg(s->fsm, 0), .pg_count = fsm_has_table(s->fsm) ? g->pg_count : 0};
@@ -33,6 +34,8 @@ static struct space space_now(struct meta_server *s)
         if (h && h->capacity)
             space.nodes[i] = (struct space_node){.disk = h->disk, .total = h->capacity, .free = h->room, .used = h->used,
                                                  .chunks = h->chunks, .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
+        if (h && cleaned)
+            space.nodes[i].free = MIN(space.nodes[i].free + h->aside_bytes, MAX(space.nodes[i].free, space.nodes[i].total));
     }
     space_measure(&space);
     if (fsm_unconverted(s->fsm)) { /* The table does not show the replicas that are still to come. */
@@ -41,6 +44,11 @@ static struct space space_now(struct meta_server *s)
         space.available = MIN(space.available, o.usable - MIN(o.usable, o.stored));
     }
     return space;
+}
+
+static struct space space_now(struct meta_server *s)
+{
+    return space_measured(s, false);
 }
 
 static void space_fini(struct space *space)
@@ -247,10 +255,14 @@ void capacity_status(struct meta_server *s, struct meta_status *d)
         }
     }
     if (o.usable && !stores_unheard(s)) {
-        bool stranded = o.stranded > o.usable / 100; /* Less than that is rounding. */
+        bool stranded;
 
         STATUS_SET(&d->capacity, usable, whole_bytes((double)o.usable));
         STATUS_SET(&d->capacity, available, whole_bytes((double)space.available));
+        space_fini(&space);
+        space = space_measured(s, true); /* Quarantined files are no reason to buy disks or to delete users' files. */
+        o = space_outlook(&space, moving);
+        stranded = o.stranded > o.usable / 100; /* Less than that is rounding. */
         STATUS_SET(&d->capacity, stranded, whole_bytes(stranded ? (double)o.stranded : 0));
         if (stranded)
             d->capacity.to_use_stranded = growth_to(s, d, &space, (double)o.complete);

@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A flipped bit in a RocksDB table costs only its block, and corrupt files stay until the other replicas are enough (PROTOCOL 4.15)."""
+import glob
+import os
+import random
+
+from cluster import Cluster, need_fuse, wait_until
+
+FILES = 100  # of 48 KiB, so that their data is kept in the index and overflows its write buffer
+
+
+def content(i):
+    return random.Random(i).randbytes(48 << 10)
+
+
+def check_files(m):
+    m.umount()
+    m.mount()
+    for i in range(FILES):
+        with open('%s/%d' % (m.path, i), 'rb') as f:
+            assert f.read() == content(i), i
+
+
+def nodes(c):
+    return {n['node']: n for n in (c.status_of('meta-1') or {}).get('stores', []) if n['state'] != 'replaced'}
+
+
+def problem(c, code, node):
+    return next((p for p in c.problems() if p['code'] == code and 'node %d' % node in p['what']), None)
+
+
+def tables(c, node):
+    return [t for t in glob.glob(c.data('storage-%d' % node) + '/kv/*.sst') if os.path.getsize(t) > 1 << 20]
+
+
+def flip(path, at):
+    with open(path, 'r+b') as f:
+        f.seek(at)
+        byte = f.read(1)[0]
+        f.seek(at)
+        f.write(bytes([byte ^ 1]))
+
+
+def corrupt_tables(c, *victims):
+    """The first block of a table has the rows of chunks, and its middle has packed data."""
+    for node in victims:
+        c.daemons['storage-%d' % node].stop()
+        table = tables(c, node)[0]
+        flip(table, 10)
+        flip(table, os.path.getsize(table) // 2)
+    for node in victims:
+        c.daemons['storage-%d' % node].start()
+    for node in victims:
+        def salvaged(node=node):
+            c.tercet('scrub', '--no-wait', 'node', str(node), check=False)
+            return nodes(c).get(node, {}).get('scrub', {}).get('aside')
+        wait_until('the salvage on node %d' % node, salvaged, 120, 0.5)
+
+
+def wait_restored(c, ids):
+    wait_until('the repair', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 120, 0.5)
+    assert {node: n['store'] for node, n in nodes(c).items()} == ids
+
+
+def while_a_node_is_down(c, ids):
+    c.daemons['storage-3'].stop()
+    corrupt_tables(c, 2)
+    wait_until('the gaps in status', lambda: problem(c, 'node_index_gaps', 2), 60, 0.5)
+    wait_until('a quorum', lambda: c.status_of('meta-1')['pgs']['unavailable'] == 0, 60, 0.5)
+    assert 'keep the files' in problem(c, 'node_quarantine', 2)['cure']
+    refusal = c.tercet('clean', 'node', '2', check=False)
+    assert refusal.returncode == 1 and 'last replica' in refusal.stdout, refusal
+    assert glob.glob(c.data('storage-2') + '/damaged-*')
+    c.daemons['storage-3'].start()
+    wait_restored(c, ids)
+    wait_until('the advice to clean', lambda: '`tercet clean node 2` now' in problem(c, 'node_quarantine', 2)['cure'], 60, 0.5)
+    c.tercet('clean', 'node', '2')
+    assert not glob.glob(c.data('storage-2') + '/damaged-*')
+    print('ok: a corrupt table while a node is down')
+
+
+def on_two_nodes(c, m, ids):
+    corrupt_tables(c, 1, 3)
+    wait_restored(c, ids)
+    check_files(m)
+    print('ok: corrupt tables on two nodes')
+
+
+def corrupt_manifest(c, ids):
+    top = c.data('storage-2')
+    c.daemons['storage-3'].stop()
+    c.daemons['storage-2'].stop()
+    flip(glob.glob(top + '/kv/MANIFEST-*')[0], 20)
+    c.daemons['storage-2'].start()
+    waiting = wait_until('the standby in status', lambda: problem(c, 'node_empty', 2), 60, 0.5)
+    assert 'is corrupt' in waiting['what'] and 'keep its files' in waiting['cure'], waiting
+    assert glob.glob(top + '/kv/*.sst') and not glob.glob(top + '/damaged*')
+    c.daemons['storage-3'].start()
+    wait_until('the replacement', lambda: c.tercet('node', 'replace', '2', check=False) and nodes(c)[2]['store'] != ids[2], 120, 0.5)
+    wait_until('the quarantine', lambda: nodes(c)[2]['scrub']['aside'], 60, 0.5)
+    print('ok: a corrupt manifest')
+
+
+def main():
+    need_fuse()
+    with Cluster(1, 3, cluster_conf='pg_count=64', extra_conf='[limits]\nmemory_max=96M\n') as c:
+        m = c.start().mount()
+        c.wait_healthy()
+        ids = {node: n['store'] for node, n in nodes(c).items()}
+        for i in range(FILES):
+            with open('%s/%d' % (m.path, i), 'wb') as f:
+                f.write(content(i))
+        m.umount()
+        m.mount()
+        wait_until('the tables', lambda: all(tables(c, node) for node in ids), 120, 0.5)
+        while_a_node_is_down(c, ids)
+        on_two_nodes(c, m, ids)
+        corrupt_manifest(c, ids)
+
+
+if __name__ == '__main__':
+    main()
