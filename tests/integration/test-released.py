@@ -7,7 +7,7 @@
 2. A metadata server, a storage node and a mount of the release run in one cluster with today's. Each mount must see what the other
    writes while each metadata server fails in turn. The daemons are then upgraded one by one, under a program that must see no error.
 3. Commands must print the same JSON and exit with the same status as those of the release.
-4. Keys, which the release does not support, must behave as docs/guide/upgrading.md describes.
+4. Keys, which the release does not support, must behave as the upgrade notes in CHANGELOG.md describe.
 """
 import json, os, stat, subprocess
 
