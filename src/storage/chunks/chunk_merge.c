@@ -6,10 +6,10 @@
  *                            └────────┴── error ──► (none, retried)                ROWS (turns of the loop)
  *
  * A round takes the chunks that are dirty when it begins, and the position up to which records are applied. FILES
- * writes pending blocks of chunks that have (or need) a file, and syncs them; HOLES frees their unused blocks; UNLINKS removes files that are no
- * chunk's; ROWS puts packed data and index rows in the kv, in batches, the position with the last one. FLUSH makes
- * the kv durable and trims the journal; only when enough has gathered. Chunks that change meanwhile are dirty again,
- * for the next round.
+ * writes pending blocks of chunks that have (or need) a file, and syncs them; HOLES frees their unused blocks;
+ * UNLINKS removes files that are no chunk's; ROWS puts packed data and index rows in the kv, in batches, the position
+ * with the last one. FLUSH makes the kv durable and trims the journal; only when enough has gathered. Chunks that
+ * change meanwhile are dirty again, for the next round.
  */
 #include "storage/chunks/chunk_impl.h"
 
