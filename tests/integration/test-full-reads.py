@@ -6,6 +6,7 @@ While the disks stay full, both mounts must read everything that was fsynced bef
 has. The files cover every way in which a storage node stores data.
 """
 import concurrent.futures, errno, mmap, os, random, subprocess
+import small_disks
 from cluster import Cluster, fails_with, need_fuse, need_root, sh, wait_until, write
 
 MIB = 1 << 20
@@ -17,7 +18,7 @@ class OwnDisks(Cluster):
         self.disks = [self.data('storage-%d' % i) for i in (1, 2, 3)]
         for disk in self.disks:
             os.makedirs(disk)
-            subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=400M', 'tmpfs', disk], check=True)
+            small_disks.mount(disk, 400)
 
     def __exit__(self, *exception):
         for disk in self.disks:

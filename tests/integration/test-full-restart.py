@@ -3,7 +3,9 @@
 """Storage nodes start on disks that have no free inode or no free byte, and whose reserved space is gone too. They serve reads, including
 those of data that is only in their journals, and deleting files makes the cluster writable again.
 
-    test-full-restart.py [inodes] [bytes]
+    test-full-restart.py [inodes] [bytes] [ext4|xfs|btrfs]
+
+Only tmpfs runs out of inodes soon enough.
 """
 import errno
 import glob
@@ -12,6 +14,7 @@ import os
 import subprocess
 import sys
 
+import small_disks
 from cluster import Cluster, need_fuse, need_root, sh, wait_until
 
 MIB = 1 << 20
@@ -41,14 +44,28 @@ def check(path):
 def take_everything(directory, resource):
     for piece in glob.glob(directory + '/ballast/*'):
         os.unlink(piece)
+    if resource == 'bytes':
+        small_disks.fill(directory + '/other')
+        assert os.statvfs(directory).f_bavail <= (0 if small_disks.FILESYSTEM in ('tmpfs', 'ext4') else MIB // 4096)
+        return
     try:
         for i in itertools.count():
-            with open('%s/other-%d' % (directory, i if resource == 'inodes' else 0), 'ab', buffering=0) as f:
-                f.write(bytes(MIB if resource == 'bytes' else 0))
+            open('%s/other-%d' % (directory, i), 'ab').close()
     except OSError as e:
         assert e.errno == errno.ENOSPC, e
-    left = os.statvfs(directory)
-    assert (left.f_favail if resource == 'inodes' else left.f_bavail) == 0
+    assert os.statvfs(directory).f_favail == 0
+
+
+def wait_for_space(c):
+    """Btrfs needs space even to overwrite a node's identity file, so the nodes can only wait, and must lose nothing."""
+    wait_until('stopped nodes', lambda: all(c.daemons[name].said('stopping until there is free space') for name in NODES))
+    for name in NODES:
+        os.unlink(c.data(name) + '/other')
+    second = c.mount('second')
+    for name in 'large-0', 'sparse', 'unclosed':
+        check(second.path + '/' + name)
+    second.umount()
+    print('ok: the nodes wait for space')
 
 
 def story(c, resource):
@@ -71,6 +88,8 @@ def story(c, resource):
     for name in NODES:
         take_everything(c.data(name), resource)
         c.daemons[name].start()
+    if small_disks.FILESYSTEM == 'btrfs':
+        return wait_for_space(c)
     wait_until('all nodes', lambda: all(node['state'] == 'up' and 'full' in node['flags'] for node in c.status_of('meta-1')['stores']))
 
     second = c.mount('second', 'wait=30s')
@@ -92,11 +111,11 @@ def story(c, resource):
 def main():
     need_fuse()
     need_root('mounting small filesystems')
-    for resource in sys.argv[1:] or ['inodes', 'bytes']:
+    for resource in small_disks.OTHER_ARGUMENTS or (['inodes', 'bytes'] if small_disks.FILESYSTEM == 'tmpfs' else ['bytes']):
         with Cluster(1, 3, cluster_conf='pg_count=16') as c:
             try:
                 for name in NODES:
-                    sh('mount -t tmpfs -o size=270M,nr_inodes=400 tmpfs ' + c.data(name))
+                    small_disks.mount(c.data(name), 270, ',nr_inodes=400')
                 story(c, resource)
             finally:
                 c.kill_all()

@@ -4,8 +4,11 @@
 
 Operations that need space must fail at once. Reading, deleting, truncating and renaming must keep working, even after the daemons have
 restarted on the full disk, and everything must work again once there is free space.
+
+    test-full-shared.py [ext4|xfs|btrfs]
 """
-import errno, os, random, subprocess, sys
+import os, random, subprocess, sys
+import small_disks
 from cluster import Cluster, make_tree, need_fuse, need_root, same_tree, sh, wait_until
 
 MIB = 1 << 20
@@ -14,17 +17,11 @@ MIB = 1 << 20
 class SharedDisk(Cluster):
     def prepare(self):
         os.mkdir(self.dir + '/data')
-        subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=900M', 'tmpfs', self.dir + '/data'], check=True)
+        small_disks.mount(self.dir + '/data', 900)
 
     def fill(self):
         """To the last byte, whoever frees something meanwhile."""
-        with open(self.dir + '/data/other', 'ab', buffering=0) as f:
-            for size in (MIB, 4096, 1):
-                try:
-                    while True:
-                        f.write(bytes(size))
-                except OSError as e:
-                    assert e.errno == errno.ENOSPC, e
+        small_disks.fill(self.dir + '/data/other')
 
     def room(self):
         os.unlink(self.dir + '/data/other')

@@ -4,6 +4,7 @@
 was written can be read, and space comes back after deletion, in time for who writes as much as he removes. One full store among
 three stops nobody."""
 import errno, hashlib, os, random, subprocess, sys, time
+import small_disks
 from cluster import Cluster, need_fuse, need_root, wait_until
 
 MIB = 1 << 20
@@ -175,7 +176,7 @@ def main():
         small = [c.data('storage-%d' % i) for i in (1, 2, 3)]
         try:
             for d in small:
-                subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=%dM' % SIZE, 'tmpfs', d], check=True)
+                small_disks.mount(d, SIZE)
             m = c.start().mount()
             c.wait_healthy()
             wait_until('df', lambda: free_mib(m.path) > 10, 30)

@@ -113,6 +113,63 @@ START_TEST(room_for_a_flush)
 }
 END_TEST
 
+/* ---- a filesystem that does not show the space that was freed ---- */
+
+static struct vfs_ops hiding_ops;
+static const struct vfs_ops *plain_ops;
+
+static int shows_nothing(struct vfs *under, const char *path, struct vfs_disk *ret)
+{
+    int r = plain_ops->disk(under, path, ret);
+
+    ret->free = 0;
+    return r;
+}
+
+static int allocates_nothing(struct vfs_file *f TC_UNUSED, uint64_t len TC_UNUSED)
+{
+    return -TC_E_NOSPC;
+}
+
+static void hide_free_space(void)
+{
+    (void)room();
+    others_fill();
+    plain_ops = sim_disk_vfs(disk)->ops;
+    hiding_ops = *plain_ops;
+    hiding_ops.disk = shows_nothing;
+    sim_disk_vfs(disk)->ops = &hiding_ops;
+}
+
+/* This is how root sees ext4 within the blocks that are kept for it, and how anybody sees Btrfs before it has committed. */
+START_TEST(hidden_space_is_used)
+{
+    int made;
+
+    hide_free_space();
+    made = vfs_make_room(v, "own", MIB / 4);
+    ck_assert_int_eq(made, SPACE_RESERVE_FILES / 4);
+    ck_assert_uint_ge(really_free(), MIB / 4);
+    ck_assert_uint_eq(space_reserve_held(v, "own"), MIB - MIB / 4);
+    for (unsigned i = 0; i < 2 * SPACE_RESERVE_FILES; i++) { /* Small flushes use up the pieces, but not their space. */
+        vfs_room_used(v, made, 1);
+        made = vfs_make_room(v, "own", MIB / 4);
+        ck_assert_int_ge(made, 0);
+    }
+    ck_assert_int_eq(vfs_make_room(v, "own", 2 * MIB), -TC_E_NOSPC);
+}
+END_TEST
+
+/* Another user cannot allocate those blocks of ext4. */
+START_TEST(unusable_space_is_not_promised)
+{
+    hide_free_space();
+    hiding_ops.allocate = allocates_nothing;
+    ck_assert_int_eq(vfs_make_room(v, "own", MIB / 4), -TC_E_NOSPC);
+    ck_assert_uint_ge(space_reserve_held(v, "own"), MIB / 2);
+}
+END_TEST
+
 /* Two directories on one disk: neither takes what the other gave up for itself. */
 START_TEST(side_by_side)
 {
@@ -214,6 +271,8 @@ int main(void)
     tcase_add_test(tc, sizes);
     tcase_add_test(tc, kept_back);
     tcase_add_test(tc, room_for_a_flush);
+    tcase_add_test(tc, hidden_space_is_used);
+    tcase_add_test(tc, unusable_space_is_not_promised);
     tcase_add_test(tc, side_by_side);
     tcase_add_test(tc, found_again);
     tcase_add_test(tc, files);

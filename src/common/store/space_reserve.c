@@ -11,6 +11,8 @@
 
 #include "common/base/log.h"
 
+#define SPARE_PIECES 2u /* are released beyond what was asked for, because the filesystem needs some space for its own structures */
+
 struct reserve {
     struct vfs vfs;
     struct vfs_ops ops;
@@ -51,12 +53,27 @@ static void look(struct reserve *b)
         }
         free(path);
     }
+    if (!b->looked) { /* A crash may have left the file of can_allocate(). */
+        char *path = tc_asprintf("%s/ballast/probe", b->dir);
+
+        (void)!vfs_unlink(b->under, path);
+        free(path);
+    }
     b->looked = true;
 }
 
 static unsigned pieces(const struct reserve *b)
 {
     return (unsigned)__builtin_popcount(b->have);
+}
+
+/* Deletes the file @path, and cuts that string down to its directory. */
+static int unlink_synced(struct reserve *b, char *path)
+{
+    int r = vfs_unlink(b->under, path);
+
+    *strrchr(path, '/') = '\0';
+    return r < 0 ? r : vfs_sync_dir(b->under, path); /* Some filesystems reuse the blocks only after this sync. */
 }
 
 /* Deletes one piece. Returns false if none was left. */
@@ -70,10 +87,7 @@ static bool give(struct reserve *b)
         if (!(b->have & 1u << i))
             continue;
         path = piece_path(b, i);
-        r = vfs_unlink(b->under, path);
-        *strrchr(path, '/') = '\0';
-        if (r == 0)
-            r = vfs_sync_dir(b->under, path); /* Some filesystems reuse the blocks only after this sync. */
+        r = unlink_synced(b, path);
         free(path);
         b->have &= ~(1u << i);
         if (r < 0)
@@ -272,30 +286,75 @@ static int b_space(struct vfs *v, const char *path, uint64_t *ret_total, uint64_
     return 0;
 }
 
+/* Whether this process can allocate @bytes. The caller holds the lock. */
+static bool can_allocate(struct reserve *b, uint64_t bytes)
+{
+    char *path = tc_asprintf("%s/ballast/probe", b->dir);
+    struct vfs_file *f;
+    int r = vfs_open(b->under, path, VFS_RDWR | VFS_CREATE, &f);
+
+    if (r == 0) {
+        r = vfs_allocate(f, bytes);
+        vfs_close(f);
+        if (unlink_synced(b, path) < 0)
+            r = -TC_E_IO; /* The next attempt reuses the file. */
+    }
+    free(path);
+    return r == 0;
+}
+
+/*
+ * Whether @bytes can be written, if the disk reports @d although at least @expected bytes should be free. statvfs() omits the blocks that
+ * ext4 keeps for root, and shows those that Btrfs and XFS have freed only after a while. Where it may be hiding released pieces, only an
+ * attempt tells. That is avoided otherwise, because a failing attempt briefly takes the space that another server has released for itself.
+ */
+static bool has_bytes(struct reserve *b, const struct vfs_disk *d, uint64_t expected, uint64_t bytes)
+{
+    uint64_t piece = space_reserve_size(d->total) / SPACE_RESERVE_FILES, released = (SPACE_RESERVE_FILES - pieces(b)) * piece;
+
+    if (d->free >= bytes)
+        return true;
+    return (d->free < piece || d->free < expected) && d->free + released >= bytes && can_allocate(b, bytes);
+}
+
 /*
  * On a nearly full disk, the free space may be what another server has just released for itself, so the space comes from this reserve as
- * far as possible. Nothing is released if even the whole reserve would not be enough.
+ * far as possible. Nothing is released if even the whole reserve would not be enough. If the released space does not become usable, as for
+ * a user other than root on an ext4 disk that root has filled, the rest of the reserve is kept.
  */
 static int b_make_room(struct vfs *v, const char *path, uint64_t bytes)
 {
     struct reserve *b = of(v);
-    uint64_t inodes = space_reserve_inodes_for(bytes);
+    uint64_t inodes = space_reserve_inodes_for(bytes), before;
     unsigned given = 0;
-    struct vfs_disk d;
+    struct vfs_disk d = {0};
     int r;
 
     pthread_mutex_lock(&b->lock);
     look(b);
     r = vfs_disk(b->under, path, &d);
-    if (r == 0 && (d.free + pieces(b) * b->piece < bytes || MIN(d.files_free, inodes) + pieces(b) < inodes))
+    before = d.free;
+    if (r == 0 && (MIN(d.files_free, inodes) + pieces(b) < inodes ||
+                   (d.free + pieces(b) * b->piece < bytes && !has_bytes(b, &d, 0, bytes))))
         r = -TC_E_NOSPC;
     while (r == 0) {
-        bool lacks = d.free < bytes || d.files_free < inodes;
-        bool borrows = d.free < bytes + space_reserve_size(d.total) && given * b->piece < bytes;
+        uint64_t released = given * b->piece;
+        bool lacks_bytes, futile;
 
-        if (!(lacks || borrows) || !give(b)) {
-            r = lacks ? -TC_E_NOSPC : (int)given;
-            break;
+        if (d.free >= bytes + space_reserve_size(d.total) || released >= bytes || !give(b)) {
+            lacks_bytes = !has_bytes(b, &d, before + released, bytes);
+            if (!lacks_bytes && d.files_free >= inodes) {
+                r = (int)given;
+                break;
+            }
+            futile = lacks_bytes && released >= bytes + SPARE_PIECES * b->piece;
+            if (futile)
+                LOG_WARN("disk", "released reserved space, but cannot use it; another program took it, or the filesystem keeps it for root",
+                         "dir=%s", b->dir);
+            if (futile || !give(b)) {
+                r = -TC_E_NOSPC;
+                break;
+            }
         }
         given++;
         r = vfs_disk(b->under, path, &d);
