@@ -164,6 +164,10 @@ void report_clocks(struct report *r)
             break;
     }
     check_synchronized(r);
+    STATUS_FOREACH(p, r->leader->problems) {
+        if (p->code == PROBLEM_CLOCK_AHEAD || p->code == PROBLEM_EXPIRY_DELAYED)
+            report_relay(r, &(struct status_problem_list){.items = (struct status_problem[]){*p}, .n = 1});
+    }
 }
 
 void report_print_clocks(const struct report *r)

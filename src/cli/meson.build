@@ -5,6 +5,7 @@ cli_sources = files(
   'cluster_known_servers.c',
   'cluster/cmd_clean.c',
   'cluster/cmd_client.c',
+  'cluster/cmd_clock.c',
   'cluster/cmd_damaged.c',
   'cluster/cmd_events.c',
   'cluster/cmd_inspect.c',

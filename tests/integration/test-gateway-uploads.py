@@ -391,6 +391,7 @@ def given_up(g, c, mount):
         d.args = ['env', *clock, *d.args]
         d.start()
     c.leader(120)
+    c.tercet('clock', 'confirm', '--yes')
     tomorrow = Gateway(c, clock).begin()
     wait_until('only the young one is left', lambda: hidden(mount) == ['young'])
     os.remove(f.name)

@@ -7,33 +7,11 @@ and none that the schedule retains is deleted. When a storage node is nearly ful
 """
 import json, os, re, subprocess, sys, time
 from callers import tercet_as
-from cluster import BUILD, Cluster, need_fuse, program, wait_until
+from clocks import ServerClocks
+from cluster import Cluster, need_fuse, program, wait_until
 
-SHIM = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
 USER = 1234
 WEEK = 7 * 86400
-
-
-class Clocks:
-    """Those of the members alone: a schedule goes by them."""
-    def __init__(self, c):
-        self.members = [d for n, d in c.daemons.items() if n.startswith('meta')]
-        for d in self.members:
-            d.args = ['env', 'LD_PRELOAD=' + SHIM, 'FAKE_CLOCK=0',
-                      'ASAN_OPTIONS=verify_asan_link_order=0:' + os.environ.get('ASAN_OPTIONS', '')] + d.args
-        self.set(3600 - int(time.time()) % 3600 + 600)  # Ten past the hour, so no hour begins unless the test says so.
-
-    def set(self, seconds):
-        self.seconds = seconds
-        for d in self.members:
-            d.args[2] = 'FAKE_CLOCK=%d' % seconds
-
-    def advance(self, seconds):
-        for member in self.members:
-            member.kill()
-        self.set(self.seconds + seconds)
-        for member in self.members:
-            member.start()
 
 
 def snapshot(*args, user=None):
@@ -72,7 +50,7 @@ def full():
     """Small stores: what a scheduled snapshot keeps alone makes way, and neither the newest one nor those made by hand."""
     with Cluster(metas=1, storages=3) as c:
         small = [c.data('storage-%d' % i) for i in (1, 2, 3)]
-        clocks = Clocks(c)
+        clocks = ServerClocks(c)
         try:
             for d in small:
                 subprocess.run(['mount', '-t', 'tmpfs', '-o', 'size=240M', 'tmpfs', d], check=True)
@@ -112,7 +90,7 @@ def full():
 def main():
     need_fuse()
     with Cluster() as c:
-        clocks = Clocks(c)
+        clocks = ServerClocks(c)
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other').path
         d = m + '/home'
@@ -142,6 +120,7 @@ def main():
             f.write('later')
         assert open('%s/.snapshots/%s/f' % (d, first['name'])).read() == 'then'
         clocks.advance(WEEK)
+        clocks.confirm()
         wait_until('one more', lambda: len(listed()) == 3, 90)
         time.sleep(3)
         assert len(listed()) == 3, listed()

@@ -176,6 +176,7 @@ void store_kill(struct store *s);
 void cluster_say(struct cluster *c, uint32_t store, uint32_t admin);
 /* An operator's word about a member (enum meta_change_op). @endpoint: of META_ADD and META_MOVE. */
 void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const char *endpoint);
+void cluster_say_clock(struct cluster *c, uint32_t op, uint64_t server_time); /* enum clock_op, and the time that it approves */
 void cluster_say_abandon(struct cluster *c, struct wire_u64s stores);
 void cluster_say_replication(struct cluster *c, struct replication to);
 void cluster_say_quota(struct cluster *c, const struct quota_req *req);

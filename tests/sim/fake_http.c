@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "client/clock.h"
+#include "common/wire/clock.h"
 #include "gateway/archive/archive.h"
 #include "gateway/http/http.h"
 #include "sim/check_client.h"
@@ -373,9 +374,10 @@ void sim_gateway_skip_time(struct actor *a, uint64_t ns)
             sim_node_set_wall(c->members[i].node, (int64_t)ns);
     }
     sim_node_set_wall(a->cl->node, (int64_t)ns);
-    while (tc_client_time(a->cl->tc) < target && !c->failed) {
+    while (tc_client_expiry_horizon(a->cl->tc) < target && !c->failed) {
         if (sim_now(c->s) > deadline)
             cluster_fail(c, "the client does not learn the cluster's time");
+        cluster_say_clock(c, CLOCK_OP_CONFIRM, tc_client_time(a->cl->tc));
         actor_sleep(a, 100 * NS_PER_MS);
     }
 }

@@ -80,6 +80,8 @@ CASES = {
     'MASK_UNCLEAN,WRITE_BACK': ('sim/test-cases-data', 'unfinished'),
     'EVERYWHERE': ('sim/test-cases-data', 'unfinished_on_full_disks'),
     'LEASE_READ': ('sim/test-cases-caching', 'lease_reads'),
+    'EXPIRY_HORIZON': ('sim/test-cases-expiry', 'all_clocks_jump'),
+    'CLOCK_RESET': ('sim/test-cases-expiry', 'reset'),
     'CLOCK,FSM_CLOCK': ('sim/test-cases', 'clocks'),
     'EXPIRY': ('sim/test-cases', 'expiry'),
     'FATE': ('sim/test-cases', 'fate'),

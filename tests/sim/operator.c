@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/wire/clients.h"
+#include "common/wire/clock.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "sim/keyring.h"
@@ -96,6 +97,11 @@ void cluster_say_member(struct cluster *c, uint32_t member, uint32_t op, const c
 void cluster_say_key(struct cluster *c, const struct key_admin_req *req)
 {
     say(c, MSG_KEY_ADMIN, req);
+}
+
+void cluster_say_clock(struct cluster *c, uint32_t op, uint64_t server_time)
+{
+    say(c, MSG_CLOCK_CHANGE, &(struct clock_req){.op = op, .server_time = server_time});
 }
 
 void cluster_say_abandon(struct cluster *c, struct wire_u64s stores)

@@ -9,6 +9,7 @@
 
 #include "common/auth/rights.h"
 #include "common/wire/clients.h"
+#include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
@@ -82,6 +83,7 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
     {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
+    {MSG_CLOCK, 'r'},          {MSG_CLOCK_CHANGE, 'o'},
     {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
     {MSG_CLIENT_LIST, 'r'},    {MSG_CLIENT_EVICT, 'o'},   {MSG_EVICT_PROGRESS, 'o'},
@@ -224,6 +226,8 @@ static const struct {
     {MSG_SECRETS, "-"},
     {MSG_DAMAGED_CHUNKS, "-"},
     {MSG_FILES_OF, "-"},
+    {MSG_CLOCK, "-"},
+    {MSG_CLOCK_CHANGE, "-"},
     {MSG_NOTIFY_SYNC, "-"},
     {MSG_NOTIFY_TEST, "-"},
     {MSG_POLL_SIZES, "files.ino"},

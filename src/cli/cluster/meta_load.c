@@ -15,6 +15,7 @@
 #include "common/env/vfs_tree.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/replica/kv_dump.h"
+#include "common/wire/clock.h"
 
 enum { ROW_MAX = 16 << 20, PIECE_BYTES = 256 << 10 };
 #define PIECE_MS 10000
@@ -328,7 +329,19 @@ int load_run(struct context *c, struct dump_input *in, bool begun)
     return cli_fail(c->cli, FAIL_NO_LEADER, "the dump was loaded completely, but no leader has been elected yet; see `tercet status`");
 }
 
-/* Times decide here, because a dump of a cluster that was rolled back can have a higher term than the changes that it lacks. */
+/*
+ * Times decide here, because a dump of a cluster that was rolled back can have a higher term than the changes that it lacks. A time in the
+ * future proves nothing, since the cluster time may have been reset after it (PROTOCOL 9.9), so the positions in the log decide then.
+ */
+static bool is_later(struct env *env, const struct backup_info *a, const struct dump_input *in)
+{
+    const struct backup_info dumped = {.term = in->head.term, .index = in->head.index, .time = in->head.time};
+
+    if (MAX(a->time, dumped.time) > env_realtime(env) + CLOCK_TOLERANCE_NS)
+        return backup_is_newer(a, &dumped);
+    return a->time > dumped.time;
+}
+
 static int newer_take(const struct saved_metadata *saved, const char *dir, struct dump_input *in)
 {
     const struct saved_backup *backup = NULL;
@@ -337,7 +350,8 @@ static int newer_take(const struct saved_metadata *saved, const char *dir, struc
 
     if (status == 0 && backup)
         status = saved_continue(saved, dir, &newer);
-    if (status == 0 && backup && newer.head.time > in->head.time) {
+    if (status == 0 && backup &&
+        is_later(saved->env, &(struct backup_info){.term = newer.head.term, .index = newer.head.index, .time = newer.head.time}, in)) {
         dump_input_fini(in);
         *in = newer;
         return 0;
@@ -356,7 +370,7 @@ static int newest_take(const struct cli *cli, struct env *env, const struct conf
     int status = saved_survey(&saved, config, &o);
 
     at = saved_newest(&saved).last;
-    if (status == 0 && at.time > dumped.time && !backup_is_same(&at, &dumped)) {
+    if (status == 0 && (is_later(env, &at, in) || backup_is_newer(&at, &dumped)) && !backup_is_same(&at, &dumped)) {
         if (!mkdtemp(dir)) {
             status = cli_fail(cli, failure_of(errno), "cannot create %s: %s; set TMPDIR to another directory", cli_quote(dir),
                               strerror(errno));

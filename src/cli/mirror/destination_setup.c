@@ -14,6 +14,7 @@
 #include "cli/mirror/destination.h"
 #include "cli/mount/mount_request.h"
 #include "cli/setup/setup.h"
+#include "common/wire/schedule.h"
 #include "namespace/acl.h"
 
 #define SCRATCH "scratch"        /* in state/new, where all other names are numbers */
@@ -176,15 +177,26 @@ struct history {
     bool pruned;
 };
 
+/* The earlier of the receiver's clock and the expiry horizon of the destination's cluster, which older releases do not tell. */
+static time_t expiry_time(const struct destination *d)
+{
+    struct snapshot_list_res res;
+    time_t now = time(NULL);
+
+    if (mount_request(d->state, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true, .after = INT32_MAX}, &res) != 0)
+        return 0; /* Nothing expires this time. */
+    return res.expiry_horizon ? MIN(now, (time_t)(res.expiry_horizon / NS_PER_S)) : now;
+}
+
 /*
  * Counts the receiver's snapshots that have not expired, and with @prune deletes the others. A snapshot expires when its successor has
- * reached the age of --keep by the receiver's clock. Neither many runs nor one after a long pause can therefore displace it early.
+ * reached the age of --keep by expiry_time(). Neither many runs nor one after a long pause can therefore displace it early.
  */
 static int count_retained(const struct destination *d, bool prune, struct history *ret)
 {
     int dir = openat(d->root, d->snapdir, O_PATH | O_DIRECTORY | O_CLOEXEC), count = 0;
     struct listing l = {0};
-    time_t now = time(NULL);
+    time_t now = expiry_time(d);
     bool expired = false;
 
     *ret = (struct history){0};

@@ -150,7 +150,7 @@ void inode_take_attr(struct tc_client *c, struct inode *i, const struct attr *a,
     if (ino_is_view(i->ino) && i->files && i->attr_known && a->below > i->attr.below)
         i->view_reused = true;
     /* What is written from here on is later. Else the group keeps this time, and stat() here said another one. */
-    c->link.last_time = MAX(c->link.last_time, a->ctime);
+    session_see_ctime(&c->link, a->ctime);
     /* Answers to our own mutations do not say so, and may be newer than the one that did. */
     if (i->x && i->phase == RECALL_COMMIT && (a->epoch > i->x->rec->epoch || (a->epoch == i->x->rec->epoch && (a->flags & ATTR_FREE))))
         i->x->over = true;

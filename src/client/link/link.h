@@ -215,6 +215,8 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     uint64_t greet_at; /* when the followers are next reminded of this client */
     bool ka_outstanding;
     int64_t time_offset; /* leader time - env_now */
+    int64_t expiry_offset; /* expiry horizon - env_now, if knows_expiry */
+    bool knows_expiry, time_was_reset;
     bool right_was; /* whether the caching window was open at the last check */
     uint64_t map_want, map_asked;
     bool map_getting, map_whole;
@@ -247,6 +249,7 @@ void session_fence_client(struct link *l, const char *why);
 bool session_valid(struct link *l); /* whether the session is valid now, by the client's own clock */
 bool session_caching(struct link *l); /* whether the caching window of the current generation is open */
 bool session_right(const struct link *l); /* the same, even if that generation is being left */
+void session_see_ctime(struct link *l, uint64_t ctime); /* makes session_time() return later times than this */
 uint64_t session_time(struct link *l); /* an estimate of the leader's clock, which never goes backwards */
 void session_see_term(struct link *l, uint64_t term);
 void session_listed(struct link *l, int status); /* The leader has answered the lease list. */

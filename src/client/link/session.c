@@ -20,6 +20,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 
+#define VOID_AHEAD_NS (30 * NS_PER_S) /* more than a keepalive reply is delayed, and less than any reset of the cluster time */
 #define STORES_HEARD_NS (2 * NS_PER_S) /* by a new leader */
 
 static void session_tick(struct env_timer *t);
@@ -57,6 +58,28 @@ uint64_t session_time(struct link *l)
         t = l->last_time + 1;
     l->last_time = t;
     return t;
+}
+
+/* Was @time issued by a wrong clock, from which the cluster time has since been set back (PROTOCOL 9.9)? */
+static bool time_is_void(struct link *l, uint64_t time)
+{
+    return l->time_was_reset && time > (uint64_t)((int64_t)env_now(l->env) + l->time_offset) + VOID_AHEAD_NS;
+}
+
+void session_see_ctime(struct link *l, uint64_t ctime)
+{
+    if (!time_is_void(l, ctime))
+        l->last_time = MAX(l->last_time, ctime);
+}
+
+static void time_take(struct link *l, const struct keepalive_res *res, uint64_t now)
+{
+    l->time_offset = (int64_t)res->time - (int64_t)now; /* never ahead: the group would lower what a commit says */
+    l->expiry_offset = (int64_t)(res->time - MIN(res->expiry_lag, res->time)) - (int64_t)now;
+    l->knows_expiry = true;
+    l->time_was_reset = res->time_was_reset;
+    if (time_is_void(l, l->last_time))
+        l->last_time = 0;
 }
 
 void session_see_term(struct link *l, uint64_t term)
@@ -368,7 +391,7 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
         resume_save_servers(l);
     }
     if (res->time)
-        l->time_offset = (int64_t)res->time - (int64_t)now; /* never ahead: the group would lower what a commit says */
+        time_take(l, res, now);
     l->session_map_epoch = MAX(l->session_map_epoch, res->map_epoch);
     if (res->map_epoch)
         map_need(l, res->map_epoch);

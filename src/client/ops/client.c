@@ -144,6 +144,11 @@ uint64_t tc_client_time(struct tc_client *c)
     return (uint64_t)((int64_t)env_now(c->link.env) + c->link.time_offset);
 }
 
+uint64_t tc_client_expiry_horizon(struct tc_client *c)
+{
+    return c->link.knows_expiry ? (uint64_t)((int64_t)env_now(c->link.env) + c->link.expiry_offset) : 0;
+}
+
 unsigned tc_client_members(const struct tc_client *c, const char **ret, unsigned max)
 {
     unsigned n = 0;

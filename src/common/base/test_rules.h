@@ -218,6 +218,8 @@
     X(SIZE_RECOVERY, "3.6: operations wait until the size is recovered (off: go on)") \
     X(REAP_REFS, "3.1: an open inode is not reaped (off: it is)") \
     X(CLOCK, "9.1: times in the log never fall (off: as the clock says)") \
+    X(EXPIRY_HORIZON, "9.9: retentions end by the expiry horizon (off: by the cluster time)") \
+    X(CLOCK_RESET, "9.9: entries that follow a reset carry the new time (off: the old one, until it is applied)") \
     X(FSM_CLOCK, "9.1: nor when a leader proposes an earlier one (off: taken as it is)") \
     X(WATERMARK, "2.1: at or below the watermark a request is ignored (off: applied)") \
     X(FSM_ONCE, "2.1: a request is applied once (off: as often as it comes)") \

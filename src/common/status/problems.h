@@ -159,6 +159,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_MIRROR_VERIFY_FAILED, "mirror_verify_failed", MIRROR, WARNING, NULL) \
     /* Clocks. */ \
     P(PROBLEM_CLOCK_OFFSET, "clock_offset", META, WARNING, "run `timedatectl` on both hosts and enable NTP (systemd-timesyncd or chrony)") \
+    P(PROBLEM_CLOCK_AHEAD, "clock_ahead", CLUSTER, WARNING, "if the servers' clocks are right, run `tercet clock reset`") \
+    P(PROBLEM_EXPIRY_DELAYED, "expiry_delayed", CLUSTER, INFO, \
+      "if that time is right, run `tercet clock confirm`; otherwise correct the clocks and run `tercet clock reset`") \
     P(PROBLEM_CLOCK_UNSYNCHRONIZED, "clock_unsynchronized", CLUSTER, INFO, \
       "enable NTP (systemd-timesyncd or chrony), unless these are virtual machines whose hypervisor sets the clock") \
     P(PROBLEM_TIME_SERVER_UNUSABLE, "time_server_unusable", HOST, INFO, \

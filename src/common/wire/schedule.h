@@ -44,7 +44,8 @@ WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
     F(u64, next, 4, false)          /* when the next scheduled snapshot is due */              \
     F(u64, dir, 5, false)                                                                      \
     S(dir_settings, settings, 10, false)                                                       \
-    F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */
+    F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */ \
+    F(u64, expiry_horizon, 25, false) /* PROTOCOL 9.9; older servers leave it out */
 WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
 
 /* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */

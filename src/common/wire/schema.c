@@ -7,6 +7,7 @@
 
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/clients.h"
+#include "common/wire/clock.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
@@ -52,6 +53,8 @@ WIRE_DEFINE(polled_file, POLLED_FILE)
 WIRE_DEFINE(poll_sizes_req, POLL_SIZES_REQ)
 WIRE_DEFINE(polled_size, POLLED_SIZE)
 WIRE_DEFINE(poll_sizes_res, POLL_SIZES_RES)
+WIRE_DEFINE(clock_req, CLOCK_REQ)
+WIRE_DEFINE(clock_res, CLOCK_RES)
 WIRE_DEFINE(client_req, CLIENT_REQ)
 WIRE_DEFINE(client_info, CLIENT_INFO)
 WIRE_DEFINE(client_list_res, CLIENT_LIST_RES)
@@ -322,6 +325,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
+    {MSG_CLOCK, "CLOCK", ANY(empty_msg), ANY(clock_res), NULL, RIGHT_READ},
+    {MSG_CLOCK_CHANGE, "CLOCK_CHANGE", ANY(clock_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_NOTIFY_SYNC, "NOTIFY_SYNC", ANY(notify_sync_req), ANY(notify_sync_res), NULL, RIGHT_SERVERS},
     {MSG_NOTIFY_TEST, "NOTIFY_TEST", ANY(notify_test_req), ANY(notify_test_res), NULL, RIGHT_ADMIN},
     {MSG_LOCK_NOTICE, "LOCK_NOTICE", NULL, NULL, ANY(lock_notice), RIGHT_SERVERS},
@@ -345,6 +350,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_SALVAGE, "CMD_SALVAGE", ANY(cmd_salvage), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLIENT_EVICT, "CMD_CLIENT_EVICT", ANY(client_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_MEMBERS, "CMD_MEMBERS", ANY(cmd_members), NULL, NULL, RIGHT_SERVERS},
+    {CMD_CLOCK, "CMD_CLOCK", ANY(clock_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LOAD, "CMD_LOAD", ANY(load_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LEVEL, "CMD_LEVEL", ANY(cmd_level), NULL, NULL, RIGHT_SERVERS},
     {CMD_KEYS, "CMD_KEYS", ANY(cluster_keys), NULL, NULL, RIGHT_SERVERS},
@@ -394,6 +400,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(poll_sizes_req),
     ANY(polled_size),
     ANY(poll_sizes_res),
+    ANY(clock_req),
+    ANY(clock_res),
     ANY(client_req),
     ANY(client_info),
     ANY(client_list_res),

@@ -372,7 +372,9 @@ WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
     F(boolean, takes_s, 31, false) /* the list may bear S (PROTOCOL 3.1) */ \
     F(boolean, trash, 32, false) /* what is removed may be kept: it is written out */ \
     F(boolean, clones, 33, false) /* files may share data (PROTOCOL 16.7) */ \
-    F(boolean, watched, 40, false) /* somebody looks on: stats about every second */
+    F(boolean, watched, 40, false) /* somebody looks on: stats about every second */ \
+    F(u64, expiry_lag, 54, false) /* how far the expiry horizon is behind `time` (PROTOCOL 9.9) */ \
+    F(boolean, time_was_reset, 55, false) /* Inodes may have a ctime in the future. */
 WIRE_DECLARE(keepalive_res, KEEPALIVE_RES)
 
 #define LEASE_ITEM(F, S, L)                                                                    \
@@ -1685,7 +1687,8 @@ WIRE_DECLARE(scrub_req, SCRUB_REQ)
     F(bin, body, 3, true)                                                                      \
     F(u64, term, 4, false) /* of the proposing leader: grant ids made by this entry are (term, log index) */ \
     F(u64, expected, 5, false)                                                                 \
-    F(u64, key, 6, false) /* a mutation's: number of the key that asked, or KEY_OF_SERVERS; from LEVEL_KEYS on (12.4) */
+    F(u64, key, 6, false) /* a mutation's: number of the key that asked, or KEY_OF_SERVERS; from LEVEL_KEYS on (12.4) */ \
+    F(u64, elapsed, 20, false) /* 1 + the monotonic ns since the previous entry (9.9); 0: its time is trusted */
 WIRE_DECLARE(command, COMMAND)
 #define KEY_OF_SERVERS UINT64_MAX
 #define KEY_OF_NOBODY (UINT64_MAX - 1) /* who opened the session is gone: he opens another */

@@ -25,7 +25,7 @@
 
 uint64_t cleanup_time(const struct fiber *f)
 {
-    return MIN(tc_client_time(f->fs->client), env_realtime(f->fs->env));
+    return MIN(tc_client_expiry_horizon(f->fs->client), env_realtime(f->fs->env));
 }
 
 /* ---- Uploads ---- */

@@ -10,7 +10,7 @@
 
 #include "gateway/files/files.h"
 
-/* The time by which age is judged: the earlier of the cluster's clock and the gateway's, so one that runs ahead deletes nothing early. */
+/* The time by which age is judged: the earlier of the expiry horizon and the gateway's clock, so a wrong clock deletes nothing early. */
 uint64_t cleanup_time(const struct fiber *f);
 
 /*

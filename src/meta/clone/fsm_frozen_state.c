@@ -89,9 +89,11 @@ static bool file_has_room(struct fsm *f, uint64_t file, uint32_t max, uint32_t p
 
     for (; kv_iter_valid(it); kv_iter_next(it), n++) {
         struct rowget g = rowget_of(kv_iter_value(it));
+        uint64_t made;
 
         (void)get_u64(&g);
-        lately += get_u64(&g) + HOUR_NS > f->now;
+        made = get_u64(&g);
+        lately += made + HOUR_NS > f->now && !time_is_void(f, made);
     }
     row_iter_end(f, it);
     return n < max && lately < per_hour;

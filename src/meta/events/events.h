@@ -41,6 +41,8 @@ void events_status(struct meta_server *s, struct meta_status *d);
 
 /* Adds the last early expiry of each cause to `protection`, and the recent ones to the problems. */
 void early_expiry_status(struct meta_server *s, struct meta_status *d);
+/* After a reset of the cluster time, makes sure that no new event is dated after @now on account of earlier ones. */
+void events_time_limit(struct meta_server *s, uint64_t now);
 
 /* Records something that happened. */
 TC_PRINTF(4, 5) void event_add(struct meta_server *s, struct event_source from, enum event_severity severity, const char *fmt, ...);

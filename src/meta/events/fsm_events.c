@@ -8,6 +8,7 @@
  * event of every source, from which a new leader learns that source's state, stays.
  */
 #include "meta/events/events.h"
+#include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
 
 #define ROW_PREFIX 'e' /* follows TAB_SETTINGS */
@@ -129,6 +130,33 @@ int op_events(struct fsm *f, const struct cmd_events *cmd)
         history_add(f, h, &cmd->items.items[i]);
     free(h);
     return 0;
+}
+
+struct redating {
+    struct fsm *f;
+    uint64_t next;
+};
+
+static void redate(void *arg, const struct cluster_event *e)
+{
+    struct redating *r = arg;
+    uint64_t source = (uint64_t)e->topic << 32 | e->subject;
+    struct cluster_event moved = *e;
+    struct buf *row;
+
+    if (e->time <= r->f->clock)
+        return;
+    moved.time = r->next++;
+    row = wire_encode(&cluster_event_schema, &moved);
+    row_del(r->f, event_key((struct event_id){source, e->time}));
+    row_put(r->f, event_key((struct event_id){source, moved.time}), row->data, row->len);
+    buf_unref(row);
+}
+
+/* Events from the future move to just before the reset. Each source keeps its order, so its newest event still tells its state. */
+void events_clock_reset(struct fsm *f)
+{
+    fsm_events(f, redate, &(struct redating){f, f->clock - MIN(f->clock, (uint64_t)EVENTS_MAX)});
 }
 
 /* The command that writes this entry runs while no server does, so no server can report it. */

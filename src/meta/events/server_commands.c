@@ -10,8 +10,10 @@
 #include <inttypes.h>
 
 #include "common/base/text.h"
+#include "common/base/timestamp.h"
 #include "common/base/units.h"
 #include "common/wire/clients.h"
+#include "common/wire/clock.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
@@ -100,6 +102,15 @@ static char *describe_replication(const struct replication_req *req)
                        req->to.w, req->to.r);
 }
 
+static char *describe_clock(struct meta_server *s, const struct clock_req *req)
+{
+    char from[TIME_TEXT], to[TIME_TEXT];
+
+    if (req->op == CLOCK_OP_CONFIRM)
+        return tc_asprintf("confirm that the time is %s", format_time(req->server_time, to));
+    return tc_asprintf("reset the cluster time from %s to %s", format_time(server_time(s), from), format_time(req->server_time, to));
+}
+
 /* Returns what the request asks for, which the caller frees, or NULL if it is not an operator's command. */
 static char *describe(struct meta_server *s, const struct request *q)
 {
@@ -122,6 +133,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return tc_strdup("accept the restored metadata");
     case MSG_CLIENT_EVICT:
         return tc_asprintf("evict client session %" PRIu64, ((const struct client_req *)q->msg)->session);
+    case MSG_CLOCK_CHANGE:
+        return describe_clock(s, q->msg);
     case MSG_DUMP:
         return tc_strdup("dump the metadata");
     case MSG_LOAD:

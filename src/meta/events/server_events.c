@@ -202,6 +202,17 @@ TC_PRINTF(4, 0) static void queue_add(struct meta_server *s, struct source *x, e
     q->event.text = (struct wire_str){q->text, text_take(q->text, text)};
 }
 
+void events_time_limit(struct meta_server *s, uint64_t now)
+{
+    struct events_server *ev = s->events;
+
+    for (struct source *x = ev->sources; x; x = x->hh.next)
+        x->time = MIN(x->time, now);
+    for (unsigned i = 0; i < ev->n_queued; i++)
+        ev->queue[i].event.time = MIN(ev->queue[i].event.time, now - ev->n_queued + i);
+    ev->last_time = MIN(ev->last_time, now);
+}
+
 void event_add(struct meta_server *s, struct event_source from, enum event_severity severity, const char *fmt, ...)
 {
     va_list ap;

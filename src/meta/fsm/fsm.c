@@ -7,6 +7,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/events/events.h"
+#include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
@@ -31,6 +32,8 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
     snapshots_open(f);
     trash_open(f);
     r = meta_load(f);
+    if (r == 0)
+        r = expiry_load(f);
     if (r == 0)
         r = cluster_load(f);
     if (r == 0)
@@ -299,6 +302,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_SCHEDULE,       cmd_schedule,       op_schedule) \
     X(CMD_QUOTA,          quota_req,          op_quota) \
     X(CMD_QUOTA_RELEASE,  cmd_reap,           op_quota_release) \
+    X(CMD_CLOCK,          clock_req,          op_clock) \
     X(CMD_CLONES,         empty_msg,          op_clones) \
     X(CMD_RECOVER,        cmd_recover,        op_recover)
 /* clang-format on */
@@ -331,10 +335,13 @@ static void obey(struct fsm *f, const struct command *cmd)
 static void apply_command(struct fsm *f, const struct command *cmd)
 {
     const struct wire_schema *schema = ns_op_find(cmd->type) ? schema_of((uint16_t)cmd->type, WIRE_REQUEST) : NULL;
+    uint64_t clock_before = f->clock;
 
     f->res->type = cmd->type;
     f->clock = TC_RULE(FSM_CLOCK) ? MAX(f->clock, cmd->time) : cmd->time;
     f->now = f->clock;
+    if (cmd->elapsed && f->formatted && !f->loading)
+        expiry_account(f, clock_before, cmd->elapsed - 1);
     f->term = cmd->term ? cmd->term : f->applied_term;
     f->expected = cmd->expected;
     f->asker = cmd->key;

@@ -22,6 +22,7 @@
 #include "common/wire/map.h"
 #include "common/wire/schedule.h"
 #include "meta/clone/clone.h"
+#include "meta/fsm/expiry_horizon.h"
 #include "meta/fsm/fsm.h"
 #include "meta/keys/keys.h"
 #include "meta/quota/quota.h"
@@ -261,6 +262,7 @@ struct fsm {
     struct buf *members_body;
     struct wire_arena members_arena;
     struct cluster_settings settings;
+    struct expiry_horizon expiry;
     struct session *sessions; /* in ascending order of ids */
     struct fsm_store *stores; /* in ascending order of ids */
     uint32_t n_stores;
@@ -312,6 +314,12 @@ struct fsm {
 static inline bool entry_is_batch(const struct fsm *f)
 {
     return f->res && f->res->type == MSG_STREAM;
+}
+
+/* Was the timestamp @time issued by a wrong clock, from which the cluster time has since been set back (PROTOCOL 9.9)? */
+static inline bool time_is_void(const struct fsm *f, uint64_t time)
+{
+    return f->expiry.resets && time > f->clock;
 }
 
 /* The kv could not be read, or holds what no entry has written. */
@@ -413,6 +421,8 @@ void fsm_reply(struct fsm *f, const struct wire_schema *schema, const void *body
 /* The inode was changed by this entry. */
 static inline void inode_touch(struct fsm *f, struct inode *in)
 {
+    if (time_is_void(f, in->ctime))
+        in->ctime = f->now;
     in->change = f->change_base + f->index;
     inode_dirty(f, in);
 }

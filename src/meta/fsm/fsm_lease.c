@@ -267,7 +267,7 @@ static void commit_values(struct fsm *f, struct inode *in, const struct commit_i
         in->bound = MAX(in->bound, in->size);
         if (mtime &&
             version_above(it->epoch, it->vseq, in)) /* back only from where utimes had put it */
-            in->mtime = in->utimes_epoch ? mtime : MAX(in->mtime, mtime);
+            in->mtime = in->utimes_epoch || time_is_void(f, in->mtime) ? mtime : MAX(in->mtime, mtime);
         in->ctime = MAX(in->ctime, MIN(mtime, f->now));
     }
     if (it->atime)
@@ -450,7 +450,7 @@ int op_size_recovered(struct fsm *f, const struct cmd_size_recovered *cmd)
 
         in->size = MAX(TC_RULE(RECOVER_MAX) ? in->size : 0, MIN(cmd->size, ended.reach));
         if (mtime && version_above(cmd->epoch, cmd->vseq, in))
-            in->mtime = in->utimes_epoch == cmd->epoch ? mtime : MAX(in->mtime, mtime);
+            in->mtime = in->utimes_epoch == cmd->epoch || time_is_void(f, in->mtime) ? mtime : MAX(in->mtime, mtime);
         in->ctime = MAX(in->ctime, MIN(mtime, f->now));
     }
     epoch_advance(f, in);

@@ -7,6 +7,7 @@
  * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded as such.
  * Snapshots (`h`, `j`, `z`) are loaded only on request, and then leap as they do in op_recover() (PROTOCOL 17.5).
  */
+#include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
 
@@ -116,6 +117,10 @@ static int load_end(struct fsm *f, const struct load_req *req)
         generation_skip(f);
     inode_cache_drop(f); /* the root that genesis made */
     busy_unload(f);
+    if (r == 0)
+        r = expiry_load(f);
+    if (r == 0) /* Nobody has measured the time since the dump. */
+        expiry_account(f, old.clock, 0);
     if (r == 0)
         r = cluster_load_rows(f);
     if (r == 0)

@@ -96,9 +96,15 @@ static uint64_t left(uint64_t limit, uint64_t used)
     return !limit ? QUOTA_NONE : used < limit ? limit - used : 0;
 }
 
+/* The grace period of a soft limit ends by the expiry horizon. */
+static uint64_t limit_in_force(const struct fsm *f, uint64_t hard, uint64_t soft, uint64_t over_since)
+{
+    return quota_limit_at(expiry_of_stamp(&f->expiry, over_since, f->clock), hard, soft, over_since);
+}
+
 static uint64_t files_left(const struct fsm *f, const struct quota *q, uint64_t used)
 {
-    return left(quota_limit_at(f->clock, q->limits.files, q->limits.soft_files, q->limits.files_since), used + q->credits * CREDIT_FILES);
+    return left(limit_in_force(f, q->limits.files, q->limits.soft_files, q->limits.files_since), used + q->credits * CREDIT_FILES);
 }
 
 /* Returns the space that is left below @dir, ignoring the quotas that are also above @except. No quota applies during the usage scan. */
@@ -109,7 +115,7 @@ static struct quota_room room_in(struct fsm *f, const struct inode *dir, const s
 
     while (!fsm_counting(f) && (q = quota_next(f, &dir))) {
         const struct quota_limits *l = &q->limits;
-        uint64_t limit = quota_limit_at(f->clock, l->bytes, l->soft_bytes, l->bytes_since), bytes;
+        uint64_t limit = limit_in_force(f, l->bytes, l->soft_bytes, l->bytes_since), bytes;
         struct fsm_below n;
 
         if (except && quota_is_below(f, q->dir, except))
@@ -581,8 +587,8 @@ static void tell(struct fsm *f, const struct quota *q, struct fsm_quota *ret)
 
     *ret = (struct fsm_quota){.dir = q->dir, .limits = *l, .used = usage_below(f, q->dir), .reserved = q->reserved + q->credit_bytes,
                               .deleted = q->deleted,
-                              .bytes_now = quota_limit_at(f->clock, l->bytes, l->soft_bytes, l->bytes_since),
-                              .files_now = quota_limit_at(f->clock, l->files, l->soft_files, l->files_since)};
+                              .bytes_now = limit_in_force(f, l->bytes, l->soft_bytes, l->bytes_since),
+                              .files_now = limit_in_force(f, l->files, l->soft_files, l->files_since)};
 }
 
 bool fsm_has_quotas(const struct fsm *f)

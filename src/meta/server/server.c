@@ -9,6 +9,7 @@
 #include "common/base/test_rules.h"
 #include "common/config/config.h"
 #include "common/env/vfs_tree.h"
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_history.h"
 #include "meta/server/server_notify.h"
 
@@ -24,9 +25,10 @@ uint64_t server_time(struct meta_server *s)
 
     if (!TC_RULE(CLOCK))
         return now;
+    expiry_follow_reset(s);
     if (s->time_told)
         now = MAX(now, s->time_told + (mono - s->time_told_at) / 2);
-    if (s->fsm)
+    if (s->fsm && !(s->lead && s->lead->clock_resetting))
         now = MAX(now, fsm_clock(s->fsm) + 1);
     now = MAX(now, s->last_time + 1);
     s->time_told = now;
@@ -52,6 +54,7 @@ int server_propose(struct meta_server *s, uint32_t type, struct slice body, void
     int r;
 
     cmd.time = server_time(s);
+    cmd.elapsed = expiry_elapsed(s);
     if (type == MSG_SESSION_OPEN)
         cmd.expected = s->cfg.session_ttl_ms;
     if (type == MSG_STREAM)
@@ -65,6 +68,7 @@ int server_propose(struct meta_server *s, uint32_t type, struct slice body, void
     if (r == 0) {
         ((struct meta_op *)cookie)->proposed_at = env_now(s->env);
         s->last_time = cmd.time;
+        expiry_proposed(s);
         s->n.proposals++;
     }
     return r;
@@ -151,6 +155,7 @@ static void on_tick(struct env_timer *t)
         return;
     backups_watch_keys(s);
     history_tick(s);
+    expiry_tick(s);
     if (s->lead)
         lead_tick(s);
     server_checkpoint_tick(s);

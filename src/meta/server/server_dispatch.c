@@ -5,6 +5,7 @@
  * Requests for the leader that arrive between its election and its first applied entry, or while its lease is
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
  */
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 
 #include "common/wire/snapshot_diff.h"
@@ -221,6 +222,12 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_POLL_SIZES:
         sizes_request(s, q);
         break;
+    case MSG_CLOCK:
+        clock_request(s, q);
+        break;
+    case MSG_CLOCK_CHANGE:
+        clock_change_request(s, q);
+        break;
     case MSG_CLIENT_LIST:
         client_list_request(s, q);
         break;
@@ -339,6 +346,8 @@ static void bad_message(struct meta_server *s, uint64_t peer, const struct wire_
 
 static bool for_storage_nodes(uint16_t type)
 {
+    if (type == MSG_CLOCK || type == MSG_CLOCK_CHANGE)
+        return false;
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
            type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST &&

@@ -155,6 +155,9 @@ struct lead {
     uint64_t term;
     uint64_t began;
     uint64_t clock_began; /* the time of the last log entry when this leadership began */
+    bool has_proposed;    /* server_expiry.c, like the next two */
+    bool clock_resetting; /* An entry that sets the cluster time back is in the log, but has not been applied. */
+    struct proposal clock_change;
     uint64_t awake_at; /* it was last seen to run */
     struct leases *leases;
     struct meta_session *sessions;
@@ -387,6 +390,12 @@ struct meta_server {
     uint64_t checkpoint_index;
     struct checkpoint_waiter *checkpoint_waiters;
 
+    struct { /* server_expiry.c */
+        uint64_t seen_clock, seen_at; /* the state machine's clock, and when it was first seen to have that value (env_now) */
+        uint64_t proposed_at;         /* when this server last proposed an entry (env_now) */
+        uint64_t local, local_at;     /* the local horizon, and when it was last advanced (env_now) */
+        uint64_t resets;              /* of the cluster time, that this server has followed */
+    } expiry;
     struct { /* server_clock.c */
         struct clock_watch watch;
         uint64_t looked, handed; /* handed: leadership was to go to a member whose clock is right, at this time */

@@ -5,6 +5,7 @@
  * A session's struct exists from lead_begin() (or the entry that opened it) to the entry that ends it. Times
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 #include "meta/server/server_lock_queue.h"
 #include "meta/server/server_salvage.h"
@@ -329,6 +330,8 @@ void keepalive(struct meta_server *s, const struct request *q)
         .keys_only = fsm_keys(s->fsm)->plaintext == PLAINTEXT_NEVER,
         .limits = keys_limits(s, q->peer),
     };
+    res.expiry_lag = res.time - MIN(server_expiry_horizon(s), res.time);
+    res.time_was_reset = fsm_expiry(s->fsm)->resets > 0;
     if (res.caching)
         x->lease.caching_until = x->heard_at + caching_ns(s);
     server_reply(s, q->peer, q->id, q->type, 0, &keepalive_res_schema, &res);

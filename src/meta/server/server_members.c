@@ -10,6 +10,7 @@
  * machine; a change of address is CMD_MEMBERS alone. One is under way at a time (s->change); it is answered when its entry is
  * applied. When the lead ends before that its fate is not known here: no answer, the tool looks.
  */
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 
 #include <stdio.h>
@@ -196,7 +197,7 @@ static struct buf *change_entry(struct meta_server *s, const struct meta_change_
 {
     struct member_info list[REPLICA_PEERS_MAX + 1];
     struct cmd_members body = {.members = {list, 0}};
-    struct command cmd = {.type = CMD_MEMBERS, .time = server_time(s), .term = s->lead->term};
+    struct command cmd = {.type = CMD_MEMBERS, .time = server_time(s), .term = s->lead->term, .elapsed = expiry_elapsed(s)};
     const struct member_info *now;
     struct buf *b, *e;
     uint32_t n, k = 0;
@@ -224,6 +225,7 @@ static struct buf *change_entry(struct meta_server *s, const struct meta_change_
     e = wire_encode(&command_schema, &cmd);
     buf_unref(b);
     s->last_time = cmd.time;
+    expiry_proposed(s);
     return e;
 }
 

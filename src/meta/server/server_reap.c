@@ -5,6 +5,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 
 #define FORGET_AFTER_NS (3600 * NS_PER_S)
@@ -141,10 +142,13 @@ static void forget(struct meta_server *s)
 {
     struct dead_session dead[64];
     struct cmd_sessions cmd = {{dead, 0}};
-    uint64_t now = server_time(s), horizon = fsm_evict_horizon(s->fsm);
+    struct expiry_view v = expiry_view(s);
+    uint64_t horizon = fsm_evict_horizon(s->fsm);
     struct fsm_session f;
 
     for (uint64_t after = 0; cmd.sessions.n < ARRAY_SIZE(dead) && fsm_session_next(s->fsm, after, &f); after = f.id) {
+        uint64_t now = MIN(expiry_of_stamp(&v.h, f.ended, v.now), v.limit);
+
         if (f.evicted && f.id >= horizon)
             continue;
         if (f.state != FSM_SESSION_LIVE && f.ended + (TC_RULE(REPLIES_STAY) ? FORGET_AFTER_NS : 0) < now && f.n_x == 0)

@@ -3,6 +3,7 @@
  * The leader's part of the status document: its view of the metadata servers, the storage nodes, the placement groups and the clients,
  * with the problems that it sees in them. Each feature adds its own part.
  */
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_clients.h"
 #include "meta/server/server_internal.h"
 
@@ -311,6 +312,7 @@ static void add_features(struct meta_server *s, struct meta_status *d)
     capacity_status(s, d);
     keys_status(s, d);
     quotas_status(s, d);
+    expiry_problems(s, d);
     d->unclean = MAX(s->lead->unclean_count, s->lead->unclean_seen) + add_silent(s, d);
     fenced_status(s, d);
     backups_status(s, d);

@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "meta/events/early_expiry.h"
+#include "meta/fsm/fsm_expiry.h"
 
 #define SCHEDULES_MAX 1024u
 #define ENDED_MAX 64u /* snapshots that one entry deletes; the rest follow with the next one */
@@ -220,24 +221,60 @@ static void judge(const struct schedule *schedule, struct periods seen[EVERY_MON
         ret->until = 0;
 }
 
-/* Fills in @fates, which is parallel to the list of all snapshots. @coming, unless NULL, is treated as if it had been taken. */
+/* The scheduled snapshots of @dir that count at one expiry horizon, at the cluster time @now. */
+struct group {
+    uint64_t dir, horizon, now;
+};
+
+static bool in_group(const struct group *g, const struct snapshot *s)
+{
+    return s->made <= g->horizon + CLOCK_TOLERANCE_NS;
+}
+
+static const struct snapshot *next_in_group(const struct past *p, const struct group *g, uint32_t *i)
+{
+    const struct snapshot *s;
+
+    do
+        s = next_older(p, g->dir, i);
+    while (s && !in_group(g, s));
+    return s;
+}
+
+/* Decides the fates of the snapshots to which the group's horizon applies. */
+static void judge_group(const struct fsm *f, const struct group *g, const struct schedule *schedule, const struct snapshot *coming,
+                        struct fate *fates)
+{
+    struct periods seen[EVERY_MONTH + 1] = {0};
+    uint32_t i = f->past->n, at;
+    const struct snapshot *s = next_in_group(f->past, g, &i), *older;
+    struct fate its;
+
+    if (coming && in_group(g, coming))
+        judge(schedule, seen, coming, s, &its);
+    for (at = i; s; s = older, at = i) {
+        older = next_in_group(f->past, g, &i);
+        judge(schedule, seen, s, older, &its);
+        if (expiry_of_stamp(&f->expiry, s->made, g->now) == g->horizon)
+            fates[at] = its;
+    }
+}
+
+/*
+ * Fills in @fates, which is parallel to the list of all snapshots. @coming, unless NULL, is treated as if it had been taken. A snapshot is
+ * replaced only by those that the expiry horizon of its own era has reached (PROTOCOL 9.9).
+ */
 static void judge_all(const struct fsm *f, uint64_t dir, const struct snapshot *coming, struct fate *fates)
 {
     const struct scheduled *d = find(f, dir);
-    struct periods seen[EVERY_MONTH + 1] = {0};
-    uint32_t i = f->past->n, at;
-    const struct snapshot *s = next_older(f->past, dir, &i), *older;
-    struct fate its;
+    uint64_t now = MAX(f->clock, coming ? coming->made : 0);
 
-    if (d && coming)
-        judge(&d->s, seen, coming, s, &its);
-    for (at = i; s; s = older, at = i) {
-        older = next_older(f->past, dir, &i);
-        if (d && next_due(&d->s) != UINT64_MAX)
-            judge(&d->s, seen, s, older, &fates[at]);
-        else
-            fates[at] = (struct fate){.known = true};
-    }
+    for (uint32_t i = f->past->n; next_older(f->past, dir, &i);)
+        fates[i] = (struct fate){.known = true};
+    if (!d || next_due(&d->s) == UINT64_MAX)
+        return;
+    for (uint64_t era = 0; era < f->expiry.n; era++)
+        judge_group(f, &(struct group){dir, expiry_of_era(&f->expiry.eras[era], now), now}, &d->s, coming, fates);
 }
 
 static uint32_t thin(struct fsm *f, uint64_t dir, const struct snapshot *coming)
@@ -335,6 +372,27 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     put(f, cmd->dir, &s);
     (void)thin(f, cmd->dir, NULL);
     return 0;
+}
+
+/* The snapshots keep their names, but now count for the current period, so the schedule neither waits for their dates nor keeps them. */
+void schedules_clock_reset(struct fsm *f)
+{
+    for (uint32_t i = 0; i < f->schedules->n; i++) {
+        struct scheduled d = f->schedules->list[i];
+
+        if (d.s.done <= f->clock)
+            continue;
+        d.s.done = f->clock;
+        put(f, d.dir, &d.s);
+    }
+    for (uint32_t i = 0; f->past && i < f->past->n; i++) {
+        struct snapshot *s = f->past->list[i];
+
+        if (!s->scheduled || s->state != SNAPSHOT_LIVE || s->made <= f->clock)
+            continue;
+        s->made = f->clock;
+        snapshot_save(f, s);
+    }
 }
 
 /* ---- queries for the leader ---- */

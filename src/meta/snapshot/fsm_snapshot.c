@@ -12,6 +12,7 @@
  * clones are enabled, and advances the counter after a restore of the metadata.
  */
 #include "meta/snapshot/snapshot_int.h"
+#include "meta/fsm/fsm_expiry.h"
 
 #define FORM 1
 #define FORM_OWNED 2 /* the format of a row that includes the owner; LEVEL_RETENTION */
@@ -245,6 +246,17 @@ bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
     if (truncate && fsm_level(f) >= LEVEL_RETENTION)
         return p->paced_cuts < f->now + (PACE_BURST_CUTS + (p->newest == p->made ? PACE_RESERVE_CUTS : 0)) * PACE_NS;
     return p->paced < f->now + PACE_BURST * PACE_NS;
+}
+
+void generations_clock_reset(struct fsm *f, uint64_t by_ns)
+{
+    struct past *p = f->past;
+
+    if (!p || MAX(p->paced, p->paced_cuts) <= f->clock)
+        return;
+    p->paced -= MIN(p->paced, by_ns);
+    p->paced_cuts -= MIN(p->paced_cuts, by_ns);
+    made_save(f);
 }
 
 void generation_begin(struct fsm *f, uint32_t gen, bool truncate)

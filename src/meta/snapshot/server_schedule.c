@@ -11,6 +11,7 @@
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include "common/wire/schedule.h"
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_shortage.h"
 
 #define LOOK_NS NS_PER_S
@@ -116,5 +117,6 @@ void snapshot_list(struct meta_server *s, const struct request *q)
     if (!session_of(s, q))
         return;
     r = fsm_snapshot_list(s->fsm, q->msg, &s->arena, &res);
+    res.expiry_horizon = server_expiry_horizon(s);
     server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_list_res_schema, r < 0 ? NULL : &res);
 }

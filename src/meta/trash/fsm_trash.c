@@ -30,11 +30,23 @@ static bool is_scratch(const struct fsm *f, const struct inode *in, const struct
 {
     bool empty = in->size == 0 && in->blocks == 0;
 
-    if (f->now >= in->btime + TRASH_SCRATCH_NS)
+    if (f->now >= in->btime + TRASH_SCRATCH_NS || time_is_void(f, in->btime))
         return false;
     if (fsm_level(f) < LEVEL_RETENTION)
         return S_ISDIR(in->mode) || in->nlink > 0 || empty;
     return S_ISREG(in->mode) && empty && !how->written && lease_check(f, in, f->res->session) == 0;
+}
+
+/* When a retention of @keep_ns ends. A client's operation may carry a time from before the last jump, which belongs to another era. */
+static uint64_t retention_end(const struct fsm *f, uint64_t keep_ns)
+{
+    return keep_ns ? MAX(f->now, f->expiry.eras[f->expiry.n - 1].began) + keep_ns : f->now;
+}
+
+/* When the last entry in the trash of @dir expires, as a deadline of the current era. */
+static uint64_t contents_end(const struct fsm *f, const struct inode *dir)
+{
+    return dir->trash.held ? dir->trash.until + expiry_carry(&f->expiry, dir->trash.first) : dir->trash.until;
 }
 
 /* Adds the entry @t to the totals of the trash of @dir. */
@@ -42,6 +54,8 @@ static void hold(struct fsm *f, struct inode *dir, const struct fsm_trash *t, ui
 {
     struct inode_trash *h = &dir->trash;
 
+    if (time_is_void(f, h->last))
+        h->last = 0;
     if (!h->first || began > h->last + TRASH_PAUSE_NS) {
         h->first = t->id;
         h->began = began;
@@ -68,7 +82,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
 {
     struct fsm_trash t = {.dir = dir->ino, .ino = in->ino, .mode = in->mode & S_IFMT, .removed = f->now, .name = name, .files = 1,
                           .session = f->res->session};
-    uint64_t began = f->now, keep;
+    uint64_t began = f->now, keep, contents = contents_end(f, in);
     bool holds = in->trash.held > 0, one_rule = fsm_level(f) >= LEVEL_RETENTION;
 
     if (fsm_level(f) < LEVEL_TRASH)
@@ -98,7 +112,7 @@ void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct i
         t.session = 0;
     }
     t.id = ++f->trash_id;
-    t.until = MAX(f->now + keep, holds ? in->trash.until : 0); /* A directory does not expire before its contents. */
+    t.until = MAX(retention_end(f, keep), holds ? contents : 0); /* A directory does not expire before its contents. */
     set_deleter(f, &t, how->by);
     trash_put(f, &t);
     hold(f, dir, &t, began, dir->mtime);
@@ -427,7 +441,7 @@ static uint64_t tree_until(struct fsm *f, const struct inode *dir, const struct 
         if (f->trash->keeps[i].seconds > seconds && dir_is_within(f, f->trash->keeps[i].dir, top))
             seconds = f->trash->keeps[i].seconds;
     }
-    return MAX(f->now + seconds * NS_PER_S, top->trash.until);
+    return MAX(retention_end(f, seconds * NS_PER_S), contents_end(f, top));
 }
 
 /* The directory @in moves to the trash with all its entries. NODATA: it has to be deleted entry by entry instead. */

@@ -216,6 +216,11 @@ int trash_dismantle(struct fsm *f, struct inode *top, uint64_t refused)
 
 /* ---- abandoned work ---- */
 
+static bool is_abandoned(const struct fsm *f, const struct tree_mark *mark, uint64_t now)
+{
+    return mark->stepped + ABANDONED_NS <= now || time_is_void(f, mark->stepped);
+}
+
 void trash_dismantle_abandoned(struct fsm *f, uint64_t ino)
 {
     struct tree_mark mark;
@@ -223,7 +228,7 @@ void trash_dismantle_abandoned(struct fsm *f, uint64_t ino)
 
     trash_cache_trim(f);
     top = fsm_inode_get(f, ino);
-    if (trash_mark_get(f, ino, &mark) == TREE_AT_REST || mark.stepped + ABANDONED_NS > f->now)
+    if (trash_mark_get(f, ino, &mark) == TREE_AT_REST || !is_abandoned(f, &mark, f->now))
         return;
     if (top && top->trash.names)
         (void)step(f, top, &mark); /* After a conflict, the leader proposes it again. */
@@ -241,7 +246,7 @@ uint64_t fsm_trash_abandoned(struct fsm *f, uint64_t now)
         uint64_t top = key_get_u64(kv_iter_key(it), 2);
         struct tree_mark mark;
 
-        if (trash_mark_get(f, top, &mark) != TREE_AT_REST && mark.stepped + ABANDONED_NS <= now)
+        if (trash_mark_get(f, top, &mark) != TREE_AT_REST && is_abandoned(f, &mark, now))
             found = top;
     }
     row_iter_end(f, it);

@@ -12,6 +12,7 @@
  */
 #include "common/store/space_reserve.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_shortage.h"
 
 #define DUE_MS 1000u
@@ -37,6 +38,7 @@ struct trash_lead {
     uint64_t going;     /* the evicted bytes that may still be on the storage nodes */
     uint64_t cursors[2]; /* fsm_shortage.cursor, for bytes and for names */
     uint64_t names_granted, grant_at; /* entries that may still go for the metadata servers, and when more may be granted */
+    struct trash_era_cursor eras[EXPIRY_ERAS_MAX];
     bool spent;         /* space is short, and the trash has nothing more to give */
 };
 
@@ -167,12 +169,32 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
 static uint32_t expired(struct meta_server *s, uint64_t *ret_pairs)
 {
     struct lead *l = s->lead;
-    uint32_t n = fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, server_time(s), ret_pairs, TRASH_PAIRS_MAX);
+    uint64_t horizon = server_expiry_horizon(s);
+    uint32_t n = fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, horizon, ret_pairs, TRASH_PAIRS_MAX);
 
     if (n || !l->trash->until)
         return n;
     l->trash->until = l->trash->id = 0; /* Start over, because newer entries may expire earlier. */
-    return fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, server_time(s), ret_pairs, TRASH_PAIRS_MAX);
+    return fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, horizon, ret_pairs, TRASH_PAIRS_MAX);
+}
+
+/* The entries that were added after a jump of the clocks, and so expire before the earliest horizon reaches their deadlines. */
+static uint32_t expired_by_era(struct meta_server *s, uint64_t *ret_pairs)
+{
+    struct expiry_view v = expiry_view(s);
+    uint32_t n = 0;
+
+    for (uint64_t i = 0; i < v.h.n && n == 0; i++) {
+        const struct expiry_era *era = &v.h.eras[i];
+        struct trash_era_cursor *c = &s->lead->trash->eras[i];
+        uint64_t after_id = i ? era[-1].last_id : 0, horizon = MIN(expiry_of_era(era, v.now), v.limit);
+
+        if (c->began != era->began || c->after_id != after_id || c->last_id != era->last_id)
+            *c = (struct trash_era_cursor){.began = era->began, .after_id = after_id, .last_id = era->last_id, .until = era->began};
+        if (horizon > expiry_earliest(&v.h, v.now))
+            n = fsm_trash_due_in_era(s->fsm, c, horizon, ret_pairs);
+    }
+    return n;
 }
 
 static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage *need, uint64_t *ret_pairs, uint32_t max)
@@ -182,7 +204,7 @@ static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage
 
     if (!need->wanted || !max)
         return 0;
-    need->now = server_time(s);
+    need->now = server_expiry_horizon(s);
     need->cursor = l->trash->cursors[need->names];
     n = fsm_trash_evict(s->fsm, need, ret_pairs, max);
     l->trash->cursors[need->names] = need->cursor;
@@ -234,6 +256,8 @@ void trash_tick(struct meta_server *s, uint64_t now)
     }
     n += cmd.early;
     l->trash->spent = bytes.spent;
+    if (n == 0 && (n = expired_by_era(s, pairs)) > 0)
+        l->trash->next = now;
     if (n == 0 && (pairs[1] = fsm_trash_abandoned(s->fsm, server_time(s))) != 0) {
         pairs[0] = TRASH_ABANDONED;
         l->trash->next = now + DISMANTLE_MS * NS_PER_MS;

@@ -115,3 +115,15 @@ void trash_tick(struct meta_server *s, uint64_t now);
 void trash_list(struct meta_server *s, const struct request *q);
 /* Returns true if it has refused @q because the feature level does not include the trash. */
 bool trash_refuses(struct meta_server *s, const struct request *q);
+
+/* ---- expiry by era (fsm_trash_eras.c) ---- */
+
+struct trash_era_cursor {
+    uint64_t began;             /* of the era */
+    uint64_t after_id, last_id; /* its entries */
+    uint64_t until, id;         /* where the search continues */
+};
+
+uint64_t fsm_trash_last_id(const struct fsm *f);
+/* Like fsm_trash_due(), for up to TRASH_PAIRS_MAX entries of one era. It may return 0 before it has reached @horizon. */
+uint32_t fsm_trash_due_in_era(struct fsm *f, struct trash_era_cursor *c, uint64_t horizon, uint64_t *ret_pairs);

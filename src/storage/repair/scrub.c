@@ -24,6 +24,7 @@
 #include "storage/repair/ino_check.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
+#include "common/wire/clock.h"
 
 #define RATE_DEFAULT (32u << 20)
 #define INTERVAL_NS (7 * 24 * 3600 * NS_PER_S)
@@ -460,6 +461,19 @@ static bool pass_due(const struct scrub *c)
     return every != UINT64_MAX && leader_time(c->s) > c->begun + every;
 }
 
+/* After a reset of the cluster time (PROTOCOL 9.9), the next pass must not wait for a date in the future. */
+static void follow_clock_reset(struct scrub *c)
+{
+    uint64_t now = leader_time(c->s);
+    bool unfinished = c->begun > c->ended;
+
+    if (MAX(c->begun, c->ended) <= now + CLOCK_TOLERANCE_NS)
+        return;
+    c->ended = MIN(c->ended, now - 1);
+    c->begun = unfinished ? now : MIN(c->begun, c->ended);
+    c->save_wanted = true;
+}
+
 static void tick(struct env_timer *t)
 {
     struct scrub *c = container_of(t, struct scrub, timer);
@@ -474,6 +488,7 @@ static void tick(struct env_timer *t)
             c->begun = c->ended = leader_time(s); /* a new store: nothing is old yet */
             c->save_wanted = true;
         }
+        follow_clock_reset(c);
         if (!c->walk.running && c->begun > c->ended)
             pass_begin(c, true);
         else if (!c->walk.running && pass_due(c))
