@@ -175,6 +175,7 @@ static void look_drain(struct node_progress *p, const struct meta_status *leader
         return;
     p->stuck = leader->placement.stuck;
     p->stuck_for = p->stuck && !leader->placement.waiting && !n->leaving ? p->stuck_for + 1 : 0;
+    p->waiting_for = left && p->begun && p->done == p->first - MIN(p->first, left) && leader->placement.idle ? p->waiting_for + 1 : 0;
     p->fresh = true;
     if (!p->begun)
         p->first = left;

@@ -41,6 +41,7 @@ struct node_progress {
     uint64_t done, of, moving; /* placement groups that are finished, in total, and being copied */
     uint64_t stuck;            /* placement groups in the whole cluster that have no node to move to */
     unsigned stuck_for;        /* the number of consecutive updates in which the drain was stuck */
+    unsigned waiting_for;      /* the same, for a drain that only waited for other nodes to verify their replicas */
     bool begun, end;
     bool fresh;   /* the latest update refreshed the figures */
     bool unheard; /* a new leader does not know of the replacement, so the caller must request it again */

@@ -39,6 +39,7 @@ default_tests = [
   'extremes',
   'nodes',
   'replicas',
+  'replicas corrupt',
   'lost-disk',
   'scrub',
   'damaged',

@@ -5,11 +5,13 @@
     test-replicas.py [online [PGS MIB]]   1 -> 3 -> 5 -> 3 under a verifying writer while servers die, and a restore of a dump from N=1
     test-replicas.py third                with daemons, a client and a dump of release 0.2.0
     test-replicas.py narrowed             a snapshot without a node that was writing, with a node and a client of release 0.2.0
+    test-replicas.py corrupt              a drain and 3 -> 1 while one node is silently corrupt
     test-replicas.py hosts                from `init --copies=1` through `join` to `rebuild` and `recover`
 
 The first form prints the longest stall of each step, but does not judge it.
 """
 import contextlib
+import glob
 import json
 import os
 import subprocess
@@ -248,6 +250,42 @@ def narrowed():
         assert read_tree(reader.path) == files | {'synced': 'other text'}
 
 
+def corrupt_files(c, name):
+    paths = glob.glob(c.data(name) + '/data/*/*')
+    for path in paths:
+        with open(path, 'r+b') as f:
+            byte = os.pread(f.fileno(), 1, 5000)
+            os.pwrite(f.fileno(), bytes([byte[0] ^ 1]), 5000)
+    return len(paths)
+
+
+def corrupt():
+    files = {'file%d' % i: '%04d' % i * (64 << 10) for i in range(24)}
+    with Cluster(metas=1, storages=4, cluster_conf='pg_count=16') as c:
+        mount = c.start().mount()
+        write_tree(mount.path + '/tree', files)
+        mount.umount()
+
+        def node(n):
+            return next(node for node in c.status_of(c.leader())['stores'] if node['node'] == n)
+
+        wait_until('all replicas are stored', lambda: sum(node(n)['chunks'] for n in range(1, 5)) == 3 * len(files))
+        wait_until('node 1 has its files', lambda: len(glob.glob(c.data('storage-1') + '/data/*/*')) == node(1)['chunks'])
+        assert corrupt_files(c, 'storage-1')
+        c.tercet('node', 'drain', '4')
+        assert node(4)['chunks'] == 0, 'the drain has ended before the node had retired its replicas'
+        wait_until('node 1 has found corruption', lambda: node(1)['scrub']['found'])
+        c.tercet('node', 'remove', '4')
+        c.daemons.pop('storage-4').kill()
+
+        assert corrupt_files(c, 'storage-2')
+        await_possible(c, 1)
+        replicas(c, '1', '--yes', '--wait')
+        mount.mount()
+        assert read_tree(mount.path + '/tree') == files
+        print('ok: every file is intact with one replica')
+
+
 def hosts():
     with Drill(servers=1, init='--copies=1') as d:
         d.make_files()
@@ -291,4 +329,4 @@ def hosts():
 if __name__ == '__main__':
     need_fuse()
     {'online': online, 'third': third, 'narrowed': narrowed,
-     'hosts': hosts}[sys.argv[1] if sys.argv[1:] else 'online'](*sys.argv[2:])
+     'corrupt': corrupt, 'hosts': hosts}[sys.argv[1] if sys.argv[1:] else 'online'](*sys.argv[2:])

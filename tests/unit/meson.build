@@ -219,6 +219,10 @@ test('test-storage-lost',
   executable('test-storage-lost', 'test-storage-lost.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+test('test-storage-retire',
+  executable('test-storage-retire', 'test-storage-retire.c', link_with: [storage_world_lib],
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-recovery',
   executable('test-storage-recovery', 'test-storage-recovery.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),

@@ -18,6 +18,7 @@
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
+#include "common/wire/verify.h"
 #include "common/wire/schedule.h"
 #include "common/wire/notify.h"
 #include "common/wire/poll_sizes.h"
@@ -83,6 +84,7 @@ static const struct {
     {MSG_SALVAGE_ACCEPT, 's'}, {MSG_CHUNK_SURVEY, 's'},
     {MSG_SECRETS, 's'},
     {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
+    {MSG_VERIFY, 's'},
     {MSG_CLOCK, 'r'},          {MSG_CLOCK_CHANGE, 'o'},
     {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
@@ -226,6 +228,7 @@ static const struct {
     {MSG_SECRETS, "-"},
     {MSG_DAMAGED_CHUNKS, "-"},
     {MSG_FILES_OF, "-"},
+    {MSG_VERIFY, "-"},
     {MSG_CLOCK, "-"},
     {MSG_CLOCK_CHANGE, "-"},
     {MSG_NOTIFY_SYNC, "-"},

@@ -15,6 +15,7 @@
 #define POLL_MS 250
 #define BAR_WIDTH 30
 #define STUCK_POLLS 12
+#define WAITING_POLLS (30000 / POLL_MS)
 #define WATCH_OUTAGE_MS 40000 /* a long move is watched through a restart of the metadata servers */
 
 struct node_cmd {
@@ -131,6 +132,9 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
         fprintf(stderr, "%stercet node: %" PRIu64 " placement groups have no node to move to: every other node is down, in maintenance, "
                 "failing, nearly full or already holds a replica. The move resumes once a node is available; see `tercet status`\n",
                 c->drawn ? "\n" : "", p->stuck);
+    if (p->waiting_for == WAITING_POLLS && !p->stuck)
+        fprintf(stderr, "%stercet node: storage node %u keeps its data until every node that now holds a replica has verified it. If the "
+                "drain does not advance, see `tercet status`\n", c->drawn ? "\n" : "", c->node);
     if (p->fresh)
         show(c, p);
     return p->end;

@@ -23,6 +23,9 @@
     X(MASK_UNCLEAN, "3.6: a read of an unclean inode writes what it found (off: plain)") \
     X(EXPIRY, "2.3: a client without keepalives suspends itself (off: goes on)") \
     X(SHED, "6.5: a newcomer drops what it has of a former time (off: keeps it)") \
+    X(VERIFY_STAYING, "6.12: before a live member leaves, a node that copies reads what it already has (off: it trusts its index)") \
+    X(RETIRE, "6.12: a former replica goes only after the members have verified theirs (off: on the word of the map)") \
+    X(DRAINED_EMPTY, "6.12: a node is drained when it has retired its replicas (off: when no group names it)") \
     X(NEXT_QUORUM, "4.3: in a transition W of C2 too acknowledge (off: W of C1 alone)") \
     X(NEWCOMER_READY, "6.3: C2 stands when newcomers are complete (off: at once)") \
     X(PG_EPOCH, "4.6: requests below the epoch of the group are refused (off: served)") \

@@ -113,6 +113,9 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_MAINTENANCE, "node_maintenance", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_DRAINING, "node_draining", STORAGE, INFO, NULL) \
     P(PROBLEM_NODE_DRAINED, "node_drained", STORAGE, INFO, NULL) \
+    P(PROBLEM_NODE_KEEPS_CHUNKS, "node_keeps_chunks", STORAGE, WARNING, \
+      "keep the node running and its disk as it is; it deletes them once the other nodes have space and intact copies, or the affected " \
+      "files have been deleted") \
     P(PROBLEM_NODE_SYSTEM_DISK, "node_system_disk", STORAGE, INFO, \
       "if it should have a dedicated disk, drain the node, mount the disk and restart the node") \
     P(PROBLEM_NODE_OLD_VERSION, "node_old_version", STORAGE, INFO, \

@@ -101,7 +101,7 @@ STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
     F(OPTIONAL, text, device) F(OPTIONAL, text, fast_device) F(OPTIONAL, state, smart, smart_verdict) \
     F(OPTIONAL, list, disks, status_node_disk) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
-    F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) \
+    F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) F(OPTIONAL, u64, kept_chunks) \
     F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded)
 STATUS_DECLARE(status_node, STATUS_NODE)
 

@@ -20,6 +20,7 @@
 #include "common/wire/schedule.h"
 #include "common/wire/secrets.h"
 #include "common/wire/poll_sizes.h"
+#include "common/wire/verify.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
@@ -325,6 +326,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
     {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
+    {MSG_VERIFY, "VERIFY", ANY(read_req), ANY(read_res), NULL, RIGHT_SERVERS},
     {MSG_CLOCK, "CLOCK", ANY(empty_msg), ANY(clock_res), NULL, RIGHT_READ},
     {MSG_CLOCK_CHANGE, "CLOCK_CHANGE", ANY(clock_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_NOTIFY_SYNC, "NOTIFY_SYNC", ANY(notify_sync_req), ANY(notify_sync_res), NULL, RIGHT_SERVERS},
@@ -635,6 +637,7 @@ uint64_t *request_store(uint32_t type, void *body)
     case MSG_RELAY:
         return &((struct relay_req *)body)->store;
     case MSG_READ:
+    case MSG_VERIFY:
         return &((struct read_req *)body)->store;
     case MSG_MANIFEST:
         return &((struct manifest_req *)body)->store;

@@ -1390,6 +1390,8 @@ WIRE_DECLARE(disk_report, DISK_REPORT)
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \
     S(shipped_log, log, 61, false)                                                             \
+    F(u32, held_groups, 64, false) /* placement groups that it belongs to, or whose former replica may still be needed (PROTOCOL 6.12) */ \
+    F(u64, kept_chunks, 65, false) /* of former replicas, because the current ones are corrupt or incomplete */ \
     F(u64, debt, 71, false) /* the shortage that users' writes have caused (PROTOCOL 6.13) */  \
     F(u64, shortfall, 72, false) /* of a node that refuses writes: what it needs freed */      \
     F(u32, notes, 73, false) /* enum store_notes */                                            \
@@ -1432,6 +1434,7 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(u32, sharing, 5, false)     /* stores that live on the same disk, itself counted; 0: not known */ \
     F(u64, clock, 6, false)       /* of most members, ns since 1970, as it is; `time` never falls. 0: not known */ \
     F(u32, beat_ms, 20, false)    /* the interval for further heartbeats; 0: the node's default */ \
+    F(boolean, draining, 23, false) /* The node is being drained, so it deletes its former replicas without delay. */ \
     F(boolean, retains, 30, false) /* a shortage could cost trash or scheduled snapshots */    \
     F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)

@@ -285,6 +285,8 @@ struct meta_store {
     struct node_devices devices;
     bool plain; /* its last beat came without a key */
     struct seen seen;
+    uint32_t held_groups; /* as in its heartbeats (PROTOCOL 6.12) */
+    uint64_t kept_chunks;
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */
     struct clock_state clock; /* as its last beat said ... */
     bool has_clock;           /* ... if it did */
@@ -664,6 +666,8 @@ struct net_port *store_port(struct meta_server *s, uint64_t id);
 bool stores_tight(struct meta_server *s);
 uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node below store_relieved_at(); 0: there is none */
 bool store_holds_groups(struct meta_server *s, uint64_t store);
+/* How many placement groups the node may still hold data of that has not been verified elsewhere. 0 for a node that is down. */
+uint32_t store_held_groups(struct meta_server *s, const struct fsm_store *st);
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */
 bool stores_space_is_settled(struct meta_server *s); /* The reported free space reflects all writes and deletions. */
 void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_free, uint64_t *ret_used);

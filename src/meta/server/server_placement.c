@@ -466,13 +466,37 @@ static bool drain_fits(struct meta_server *s, uint32_t node)
     return takers >= fsm_genesis(s->fsm)->n;
 }
 
+/* A node that this leader has not heard yet may have anything. */
+uint32_t store_held_groups(struct meta_server *s, const struct fsm_store *st)
+{
+    const struct meta_store *h = store_find_health(s, st->store);
+
+    if (st->state == STORE_REPLACED || !TC_RULE(DRAINED_EMPTY) || silent_ms(s, st->store) >= s->cfg.store_down_ms)
+        return 0;
+    return h && h->heard_at >= s->lead->began ? h->held_groups : 1;
+}
+
+/* Returns the reason why @node cannot be removed yet, or 0. The entry checks that no group names it (PROTOCOL 6.12). */
+static int removal_refusal(struct meta_server *s, uint32_t node)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].node == node && store_held_groups(s, &st[i]))
+            return store_up(s, st[i].store) ? -TC_E_BUSY : -TC_E_AGAIN;
+    }
+    return 0;
+}
+
 void node_admin(struct meta_server *s, const struct request *q)
 {
     const struct node_admin_req *req = q->msg;
     struct lead *l = s->lead;
+    int refusal = req->admin == STORE_REMOVE ? removal_refusal(s, req->node) : 0;
 
-    if (l->node_admin.in_flight) {
-        server_reply(s, q->peer, q->id, q->type, -TC_E_AGAIN, NULL, NULL);
+    if (l->node_admin.in_flight || refusal) {
+        server_reply(s, q->peer, q->id, q->type, l->node_admin.in_flight ? -TC_E_AGAIN : refusal, NULL, NULL);
         return;
     }
     if (req->admin == STORE_DRAIN && !drain_fits(s, req->node)) {

@@ -142,6 +142,7 @@ static void add_health(struct meta_server *s, const struct fsm_store *st, const 
     n->flags = flags_of(h->flags);
     n->map_epoch = h->map_epoch;
     n->share = h->quota;
+    n->kept_chunks = h->kept_chunks;
     n->reached = h->reach.start == st->start && store_reached(h);
     n->scrub = (struct status_node_scrub){.found = h->found, .repaired = h->repaired, .unrepaired = h->unrepaired, .scrubbed = h->scrubbed,
                                           .permille = h->scrub_permille, .aside = h->aside, .aside_bytes = h->aside_bytes};
@@ -162,6 +163,9 @@ static void check_node(struct meta_status *d, const struct status_node *n)
     if (n->scrub.unrepaired)
         problem_add(d, PROBLEM_NODE_CORRUPT, n->node, "storage node %u has %" PRIu64 " corrupt chunks that could not be repaired", n->node,
                     n->scrub.unrepaired);
+    if (n->kept_chunks)
+        problem_add(d, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u keeps %" PRIu64 " chunks whose current replicas are corrupt or "
+                    "incomplete", n->node, n->kept_chunks);
     if (n->scrub.aside)
         problem_add(d, PROBLEM_NODE_QUARANTINE, n->node, "storage node %u has quarantined %" PRIu64 " MiB of corrupt files", n->node,
                     n->scrub.aside_bytes >> 20);
@@ -185,6 +189,8 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
                               .capacity = st->capacity, .seen = uptime_of_store(s, h), .pgs = c->pgs, .leaving = c->leaving,
                               .coming = c->coming};
     n->admin = st->admin == STORE_DRAIN ? ADMIN_DRAIN : st->admin == STORE_MAINTENANCE ? ADMIN_MAINTENANCE : ADMIN_IN;
+    if (st->admin == STORE_DRAIN) /* A drain also waits for the former replicas, whichever release is watching it (PROTOCOL 6.12). */
+        n->pgs = MAX(n->pgs + n->coming, (uint64_t)store_held_groups(s, st)) - n->coming;
     if (h) {
         add_health(s, st, h, n);
         add_devices(d, &h->devices, n);

@@ -341,6 +341,8 @@ void store_beat(struct meta_server *s, const struct request *q)
     (void)machine_name_take(h->machine, req->machine);
     devices_from_beat(req, &h->devices);
     h->gc_done = req->gc_done;
+    h->held_groups = req->held_groups;
+    h->kept_chunks = req->kept_chunks;
     h->down = false;
     shortage_beat(s, h, req, &res);
     store_served(s, h, st);
@@ -350,6 +352,7 @@ void store_beat(struct meta_server *s, const struct request *q)
         placement_ready(s);
     }
     res.sharing = sharing(s, h);
+    res.draining = st->admin == STORE_DRAIN;
     res.gc.items = gc;
     if (!req->map_epoch || req->map_epoch >= fsm_trim_barrier(s->fsm)) /* A node without a map trims nothing. */
         res.gc.n = snapshots_of_gc(s, gc, fsm_gc(s->fsm, req->gc_done, gc, GC_BATCH));

@@ -18,6 +18,7 @@ static void written(struct chunk_write_op *op)
     struct copy_batch *b = container_of(op, struct copy_batch, write);
 
     for (uint32_t i = 0; i < op->n; i++) {
+        ASSERT(b->item_of[i] < b->n);
         if (op->items[i].status < 0)
             b->items[b->item_of[i]].copied = false;
     }
@@ -30,6 +31,7 @@ static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_b
     for (uint32_t i = 0; i < b->items[item].blocks; i++) {
         uint8_t *sum = b->sums + 8 * (size_t)b->n_sums++;
 
+        ASSERT(b->n_sums <= COPY_BATCH_BLOCKS && blocks[i].kind == RUN_DATA); /* The caller has limited the blocks of the batch. */
         put64(sum, blocks[i].sum);
         if (i && version_cmp(&blocks[i - 1], &blocks[i]) == 0) {
             b->writes[b->write.n - 1].count++;
@@ -89,6 +91,7 @@ void copy_batch_start(struct copy_batch *b)
     struct read_item items[COPY_BATCH_BLOCKS];
     struct read_req req = {.barrier = b->s->map->epoch, .items = {items, b->n}, .store = b->source};
 
+    ASSERT(b->n > 0 && b->n <= COPY_BATCH_BLOCKS && b->n_sums == 0 && b->source != b->s->id.store);
     b->write = (struct chunk_write_op){.items = b->writes, .done = written};
     if (!link) {
         chunk_store_write(b->s->cs, &b->write); /* It is empty, and only defers the end. */

@@ -31,12 +31,14 @@ static struct buf *encode(const uint64_t *joined, uint32_t n)
 
 static void decode(const struct buf *b, uint64_t *joined, uint32_t n)
 {
+    ASSERT(b->len == 8 + n * 8);
     for (uint32_t i = 0; i < n; i++)
         joined[i] = get64(b->data + 8 + 8 * (size_t)i);
 }
 
 static void allocate(struct storage_server *s, uint32_t n)
 {
+    ASSERT(!s->joined && n > 0);
     s->n_joined = n;
     s->joined = tc_calloc(n, sizeof(*s->joined));
     s->joined_next = tc_calloc(n, sizeof(*s->joined_next));
@@ -105,11 +107,13 @@ void joined_plan(struct storage_server *s, const struct map *m)
 
     if (!m->pgs)
         return;
+    ASSERT(!s->joined_map_bytes); /* Only one map is being saved at a time. */
     if (!s->joined)
         allocate(s, m->pg_count);
     for (uint32_t i = 0; i < s->n_joined; i++) {
         uint64_t next = next_of(s, m, i);
 
+        ASSERT(map_is_voter(&m->pgs[i], s->id.store) || next == 0); /* A node that has left must purge before it rejoins. */
         changed = changed || next != s->joined_next[i];
         s->joined_next[i] = next;
     }
@@ -150,6 +154,7 @@ static void job_done(struct env_job *j)
 {
     struct storage_server *s = container_of(j, struct storage_server, joined_job);
 
+    ASSERT(s->busy > 0 && s->joined_bytes);
     s->busy--;
     if (s->joined_status < 0) {
         server_fatal(s, s->joined_status, "cannot save the list of placement groups");

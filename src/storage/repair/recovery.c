@@ -9,6 +9,8 @@
  *             not have alike goes, then comes BACKFILL
  *   DROP      this store is no voter any more: what it has goes, after a while: it may be wanted again
  *
+ * SHED and DROP delete a chunk only after the group's members have verified their copies of it (recovery_former.c).
+ *
  * A few PGs run at a time. Groups that this store is to become a voter of come first, and of these such as have a voter that does not
  * answer.
  *
@@ -31,6 +33,7 @@
 #define LOOK_NS (250 * NS_PER_MS)
 #define PROBE_NS (10 * NS_PER_MS) /* groups without a quorum take turns: retrying thousands twice a second would keep a CPU busy */
 #define SHED_PLACES 16 /* beyond PGS_AT_ONCE, which long backfills may all occupy */
+#define DROPS_AT_ONCE 8 /* They wait for the disks of other nodes, and must leave places for rebuilds. */
 #define DROP_AFTER_NS (30 * NS_PER_S)
 #define NO_SPACE_PROBE_NS (200 * NS_PER_MS) /* Groups take turns on a full disk, where most of what they fetch is refused. */
 #define SPACE_BACK_NS (3 * NS_PER_S) /* The other replicas get this long to finish the same trims, or their garbage would be copied back. */
@@ -46,6 +49,7 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
 {
     struct pg_state *p = &r->pgs[pg];
 
+    ASSERT(pg < r->n_pgs && (p->want == WORK_NONE || r->n_want > 0));
     r->n_want += kind != WORK_NONE;
     r->n_want -= p->want != WORK_NONE;
     r->n_fill += fills(kind);
@@ -56,8 +60,9 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
     r->n_shed -= p->want == WORK_SHED;
     r->n_drop += kind == WORK_DROP;
     r->n_drop -= p->want == WORK_DROP;
+    ASSERT(r->n_fill + r->n_digest + r->n_drop <= r->n_want && r->n_shed <= r->n_fill);
     if (kind == WORK_DROP && p->want != WORK_DROP)
-        p->retry_at = env_now(r->s->env) + (r->tight ? 0 : DROP_AFTER_NS);
+        p->retry_at = env_now(r->s->env) + (r->tight || r->draining ? 0 : DROP_AFTER_NS);
     else if (p->want == WORK_DROP && kind != WORK_DROP)
         p->retry_at = 0;
     p->want = (uint8_t)kind;
@@ -88,7 +93,12 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
     struct pg_state *p = &r->pgs[pg];
     bool current = s->map->pgs[pg].epoch == epoch;
 
+    ASSERT(p->running && kind != WORK_NONE && kind != WORK_DIGEST);
     p->running = false;
+    if (current && (kind == WORK_DROP || kind == WORK_SHED))
+        status = former_pass_end(r, pg, kind, status);
+    if (kind == WORK_DROP)
+        r->scan_from = MIN(r->scan_from, (unsigned)PRIORITY_OTHER); /* Another may be waiting for its place. */
     p->stalls = current && status == -TC_E_UNKNOWN_BLOCK ? (uint8_t)MIN(p->stalls + 1, STALLS_MAX) : 0;
     if (p->no_quorum && status == 0)
         retry_without_quorum(r);
@@ -99,17 +109,19 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
     } else if (status == 0 && current) {
         if (kind == WORK_BACKFILL)
             p->ready = epoch;
-        if (kind == WORK_DROP)
-            p->vacant = !r->tight; /* A drop that did not wait may have overtaken the last writes. */
         if (kind == WORK_SHED)
             s->shed[pg] = epoch; /* durable, then BACKFILL (survey) */
         want(r, pg, p->again ? WORK_DIGEST : WORK_NONE);
         r->done++;
+    } else if (current && kind == WORK_DROP) {
+        p->retry_at = env_now(s->env) + former_retry_ns(&p->former);
+        if (former_must_stay(&s->map->pgs[pg]))
+            want(r, pg, WORK_NONE);
     } else if (current) {
         if (p->routine)
             p->routine--;
         p->retry_at = env_now(s->env) + (RETRY_NS << p->stalls);
-        if (p->no_quorum || (r->no_space_at && kind != WORK_DROP)) {
+        if (p->no_quorum || r->no_space_at) {
             r->probe_at = MAX(r->probe_at, env_now(s->env)) + (p->no_quorum ? PROBE_NS : NO_SPACE_PROBE_NS);
             p->retry_at = MAX(p->retry_at, r->probe_at);
         }
@@ -226,7 +238,7 @@ static bool start_groups(struct recovery *r, enum priority priority)
             return false;
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
-            !recovery_spares_space(r, pg, p->want, 0))
+            !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE))
             group_start(r, pg, p->want);
     }
     return true;
@@ -313,11 +325,13 @@ static void measure(struct recovery *r)
 double recovery_former_share(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;
-    uint64_t held = r->n_drop;
+    uint64_t held = r->n_drop, going = 0;
 
-    for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++)
+    for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++) {
         held += map_is_voter(&s->map->pgs[i], s->id.store);
-    return held ? (double)r->n_drop / (double)held : 0;
+        going += r->pgs[i].want == WORK_DROP && !r->pgs[i].former.failures; /* What had to be kept promises no space. */
+    }
+    return held ? (double)going / (double)held : 0;
 }
 
 double recovery_speed(const struct storage_server *s)
@@ -353,7 +367,10 @@ static void survey(struct recovery *r)
         struct pg_state *p = &r->pgs[i];
 
         r->n_copying += map_must_copy(pg, s->id.store);
-        p->vacant = p->vacant && !map_is_voter(pg, s->id.store);
+        if (map_is_voter(pg, s->id.store))
+            former_set_remains(r, i, REMAINS_SOME);
+        if (map_is_voter(pg, s->id.store) && !joined_has_leftovers(s, i))
+            former_rejoined(r, i);
         if (map_is_c1(pg, s->id.store)) {
             if (map_must_copy(pg, s->id.store) && p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
@@ -366,7 +383,9 @@ static void survey(struct recovery *r)
             } else if (p->ready != pg->epoch)
                 want(r, i, WORK_BACKFILL);
         } else {
-            want(r, i, p->vacant || pg->n_next || replication_narrowed(pg->quorums) ? WORK_NONE : WORK_DROP);
+            bool leave = p->former.remains == REMAINS_NONE || (former_must_stay(pg) && p->former.remains != REMAINS_UNKNOWN);
+
+            want(r, i, leave ? WORK_NONE : WORK_DROP);
         }
     }
 }
@@ -381,7 +400,7 @@ void recovery_map_changed(struct storage_server *s)
         r->n_pgs = s->map->pg_count;
         r->pgs = tc_calloc(r->n_pgs, sizeof(*r->pgs));
         for (uint32_t i = 0; i < r->n_pgs; i++)
-            r->pgs[i].vacant = r->began_empty;
+            former_set_remains(r, i, r->began_empty ? REMAINS_NONE : REMAINS_UNKNOWN);
         r->full_at = env_now(s->env) + FULL_EVERY_NS;
         r->quick_at = env_now(s->env) + s->cfg.quick_compare_ns;
     }
@@ -434,6 +453,13 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
             to[n++] = (struct pg_ready){pg, p->epoch};
     }
     return n;
+}
+
+bool recovery_has_verified(const struct storage_server *s, const struct chunk_key *key)
+{
+    const struct recovery *r = s->recovery;
+
+    return key->pg < r->n_pgs && verified_range_has(&r->pgs[key->pg].verified, s->map->pgs[key->pg].epoch, env_now(s->env), key);
 }
 
 int recovery_open(struct storage_server *s)

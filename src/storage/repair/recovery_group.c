@@ -13,9 +13,10 @@
  * deletes the chunks of those inodes unless a snapshot needs them. It copies the others to this node, the small ones in batches, and does
  * fewer at once while clients are being served (pace.h).
  *
- * A purge skips CHECKING. It deletes all chunks of a PG that this node has left (WORK_DROP), or those that differ in one that it rejoins
- * (WORK_SHED). A quick comparison never lists. The work ends with an error if the PG's epoch changes, a quorum is missing or space is
- * short.
+ * If a member that is leaving the PG has answered, a rebuild also reads the chunks that this node already has (verify.h). A purge passes
+ * chunks to recovery_former.c: all of a PG that this node has left (WORK_DROP), or those that differ in one that it rejoins (WORK_SHED,
+ * which skips CHECKING). A quick comparison never lists. The work ends with an error if the PG's epoch changes, a quorum is missing or
+ * space is short.
  *
  * These steps are repeated for one range of keys after another, so the memory needed does not depend on the size of a PG. A range ends with
  * the page that ends first: up to there, every list is complete.
@@ -30,6 +31,7 @@
 #define PAGE_MAX 1024
 #define CALL_NS (5 * NS_PER_S)
 #define INOS_MAX 512
+#define DROP_CHUNKS_MAX 4 /* of one group at once */
 #define QUICK_CHANGES_MAX 64u /* of each replica, that a quick comparison looks at */
 
 enum work_state { RECENT, LISTING, CHECKING, HEALING };
@@ -37,6 +39,8 @@ enum work_state { RECENT, LISTING, CHECKING, HEALING };
 struct due_work { /* only while the chunk is being copied or dropped */
     uint64_t begun;
     struct heal heal;
+    struct verify verify;
+    struct removal removal;
     struct chunk_drop_op drop;
     struct copy_batch *batch; /* of which this chunk is the first */
 };
@@ -50,6 +54,7 @@ struct due {
     bool local;      /* this node has some version of the chunk */
     bool differ;
     bool dead;
+    bool unread;     /* The local replica has to be read before the index is believed. */
     struct due_work *work;
     struct pg_work *w;
 };
@@ -74,6 +79,7 @@ struct pg_work {
     struct chunk_key after, last; /* the current range of keys: after @after, up to and including @last */
     bool resume, more;            /* whether there is an @after, and a @last */
     bool local_done;
+    bool verifying; /* the local chunks of the current range */
     struct due *chunks; /* a hash table, in order of arrival */
     struct due *next_due, *check_from;
     uint32_t n_due, healing;
@@ -104,6 +110,10 @@ static void chunks_free(struct pg_work *w)
             counts_copy(w->r->s, false, false);
             copy_batch_free(d->work->batch);
         }
+        if (d->work) {
+            verify_cancel(&d->work->verify);
+            retire_cancel(&d->work->removal.retire);
+        }
         free(d->work);
         free(d);
     }
@@ -118,7 +128,9 @@ static void work_free(struct pg_work *w)
     env_defer_cancel(w->r->s->env, &w->task);
     chunks_free(w);
     DL_DELETE(w->r->works, w);
+    ASSERT(w->r->n_running > 0 && w->r->n_due >= w->n_due);
     w->r->n_running--;
+    w->r->n_dropping -= w->kind == WORK_DROP;
     w->r->n_due -= w->n_due;
     free(w);
 }
@@ -129,6 +141,7 @@ static void work_end(struct pg_work *w, int status)
     uint64_t pg = w->pg, epoch = w->epoch;
     enum work_kind kind = w->kind;
 
+    ASSERT(w->healing == 0 && (status < 0 || w->n_due == 0)); /* The chunk store may still refer to a chunk that is under way. */
     work_free(w);
     recovery_group_done(r, pg, epoch, kind, status);
 }
@@ -289,8 +302,24 @@ static void dues_begin(struct pg_work *w)
     w->n_due += HASH_COUNT(w->chunks);
     w->r->n_due += HASH_COUNT(w->chunks);
     w->next_due = w->check_from = w->chunks;
-    w->state = w->kind == WORK_DROP || w->kind == WORK_SHED ? HEALING : CHECKING;
+    w->state = w->kind == WORK_SHED ? HEALING : CHECKING;
     env_defer(w->r->s->env, &w->task);
+}
+
+/* Only then is there redundancy to lose, so a rebuild after a failure reads nothing extra (PROTOCOL 6.12). */
+static bool leaver_has_answered(const struct pg_work *w)
+{
+    const struct map_pg *pg = &w->r->s->map->pgs[w->pg];
+
+    for (uint32_t i = 0; i < w->n_sources; i++) {
+        bool stays = false;
+
+        for (unsigned k = 0; k < pg->n_next; k++)
+            stays = stays || pg->next[k] == w->sources[i].store;
+        if (!stays && w->sources[i].status == 0)
+            return true;
+    }
+    return false;
 }
 
 static int listing_end(struct pg_work *w)
@@ -306,13 +335,18 @@ static int listing_end(struct pg_work *w)
         return w->status;
     if (w->kind != WORK_DROP && ok < heal_sources(pg))
         return -TC_E_NO_QUORUM;
+    if (w->kind == WORK_DROP && w->chunks && former_must_stay(pg))
+        return -TC_E_BUSY;
+    w->verifying = w->kind == WORK_BACKFILL && leaver_has_answered(w) && TC_RULE(VERIFY_STAYING);
     HASH_ITER(hh, w->chunks, d, tmp) {
         bool same = d->local && !d->differ && d->seen == answered;
         bool due = w->kind == WORK_DROP || (!same && (w->kind != WORK_SHED || d->local));
 
         if (d->local || d->differ || d->seen != answered)
             d->blocks = 0;
-        if (due && !beyond_range(w, &d->key))
+        d->differ = !same;
+        d->unread = w->verifying && d->local && !recovery_has_verified(w->r->s, &d->key);
+        if ((due || d->unread) && !beyond_range(w, &d->key))
             continue;
         HASH_DEL(w->chunks, d);
         free(d);
@@ -364,6 +398,7 @@ static bool check_more(struct pg_work *w)
 
 static void due_settled(struct pg_work *w)
 {
+    ASSERT(w->n_due > 0 && w->r->n_due >= w->n_due);
     w->n_due--;
     w->r->n_due--;
 }
@@ -372,8 +407,9 @@ static void turn_begin(struct due *d)
 {
     struct recovery *r = d->w->r;
 
+    ASSERT(!d->work && d->w->state == HEALING && r->s->map->pgs[d->key.pg].epoch == d->w->epoch);
     d->w->healing++;
-    r->healing++;
+    r->healing += d->w->kind != WORK_DROP;
     d->work = tc_calloc(1, sizeof(*d->work));
     d->work->begun = env_now(r->s->env);
     pace_copied(&r->s->pace, d->work->begun);
@@ -385,10 +421,12 @@ static void turn_end(struct due *d)
     struct recovery *r = w->r;
     uint64_t now = env_now(r->s->env);
 
+    ASSERT(w->healing > 0 && (w->kind == WORK_DROP || r->healing >= w->healing));
     w->healing--;
-    r->healing--;
+    r->healing -= w->kind != WORK_DROP;
     pace_copied(&r->s->pace, now);
-    r->paused = MAX(r->paused, now + pace_pause(&r->s->pace, now, now - d->work->begun));
+    if (w->kind != WORK_DROP)
+        r->paused = MAX(r->paused, now + pace_pause(&r->s->pace, now, now - d->work->begun));
     free(TAKE(d->work));
     if (r->paused > now && r->paused < r->timer.at)
         env_timer_set(r->s->env, &r->timer, r->paused);
@@ -489,11 +527,49 @@ static void drop_done(struct chunk_drop_op *op, int status)
     due_end(op->owner, status);
 }
 
-/* Whether the pacing and the memory budget allow another chunk to start. */
-static bool heal_turn(struct recovery *r)
+static void verify_done(struct verify *v, int status)
 {
+    struct due *d = v->arg;
+
+    d->unread = false;
+    if (status < 0 || (v->intact && !d->differ)) {
+        due_end(d, status);
+        return;
+    }
+    due_again(d);
+    turn_end(d);
+}
+
+static void removal_done(struct removal *m, int status)
+{
+    due_end(m->arg, status);
+}
+
+/* A node that rejoins must not wait for a member that is down, so it asks those that have listed the chunk's range. */
+static void removal_begin(struct due *d)
+{
+    const struct pg_work *w = d->w;
+    const struct map_pg *pg = &w->r->s->map->pgs[w->pg];
+    struct removal *m = &d->work->removal;
+
+    *m = (struct removal){.retire = {.s = w->r->s, .key = d->key, .one_suffices = w->kind == WORK_SHED}, .done = removal_done, .arg = d};
+    ASSERT(w->kind == WORK_DROP || w->n_sources == pg->n);
+    for (unsigned i = 0; i < pg->n; i++) {
+        if (w->kind == WORK_DROP || w->sources[i].status == 0)
+            m->retire.members[m->retire.n_members++] = pg->voters[i];
+    }
+    removal_start(m);
+}
+
+/* Whether the pacing and the memory budget allow another chunk to start. */
+static bool heal_turn(const struct pg_work *w)
+{
+    const struct recovery *r = w->r;
     uint64_t now = env_now(r->s->env);
 
+    /* The members pace their reads. A drop takes no slot, because it would hold up the rebuild while it waits for one that has failed. */
+    if (w->kind == WORK_DROP)
+        return w->healing < DROP_CHUNKS_MAX && now >= r->paused && !chunk_store_congested(r->s->cs);
     if (chunk_store_congested(r->s->cs) || (uint64_t)r->healing * CHUNK_SIZE >= r->s->cfg.memory.reads) /* each may fetch a whole chunk */
         return false;
     return now >= r->paused && (!r->healing || (r->healing + 1) * PACE_ONE <= pace_window(&r->s->pace, now));
@@ -516,9 +592,10 @@ static bool heal_more(struct pg_work *w)
     struct storage_server *s = r->s;
 
     /* Writes may be waiting for stale data to be purged, so that work always gets one slot. */
-    while (w->next_due && (heal_turn(r) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0 &&
+    while (w->next_due && (heal_turn(w) || (w->kind == WORK_SHED && !w->healing)) && w->status == 0 &&
            !recovery_spares_space(r, w->pg, w->kind, (uint64_t)r->healing * CHUNK_SIZE)) {
         struct due *d = w->next_due;
+        bool purge = w->kind == WORK_DROP || w->kind == WORK_SHED;
 
         w->next_due = d->hh.next;
         if ((d->dead && !d->local) || left_to_full_comparison(d)) { /* The former is never copied (PROTOCOL 5.4). */
@@ -526,16 +603,25 @@ static bool heal_more(struct pg_work *w)
             continue;
         }
         turn_begin(d);
-        if (d->dead || w->kind == WORK_DROP || w->kind == WORK_SHED) {
+        if (purge && !d->dead && TC_RULE(RETIRE)) {
+            removal_begin(d);
+            continue;
+        }
+        if (d->dead || purge) {
             int status;
 
             d->work->drop = (struct chunk_drop_op){.key = d->key, .done = drop_done, .owner = d};
             status = chunk_store_drop(s->cs, &d->work->drop);
             if (status < 0) {
                 w->healing--;
-                r->healing--;
+                r->healing -= w->kind != WORK_DROP;
                 w->status = status;
             }
+            continue;
+        }
+        if (d->unread) {
+            d->work->verify = (struct verify){.s = s, .key = d->key, .done = verify_done, .arg = d};
+            verify_start(&d->work->verify);
             continue;
         }
         counts_copy(s, true, false);
@@ -578,6 +664,10 @@ static void work_step(struct pg_work *w)
             w->status = -TC_E_NOSPC;
         if (heal_more(w))
             return;
+        /* A new replica records nothing, because it has not read what it has just copied. */
+        if (w->status == 0 && !w->undecided && w->verifying && map_is_c1(&w->r->s->map->pgs[w->pg], w->r->s->id.store))
+            verified_range_add(&w->r->pgs[w->pg].verified, w->epoch, env_now(w->r->s->env), w->resume ? &w->after : NULL,
+                               w->more ? &w->last : NULL);
         if (w->status < 0 || !w->more) {
             work_end(w, w->status == 0 && w->undecided ? -TC_E_UNKNOWN_BLOCK : w->status);
             return;
@@ -610,6 +700,7 @@ static void range_start(struct pg_work *w)
     const struct map_pg *p = &s->map->pgs[w->pg];
     bool enough = enough_heard(s, p);
 
+    ASSERT(p->epoch == w->epoch && !w->chunks && !w->healing);
     w->state = LISTING;
     w->more = w->local_done = false;
     w->n_sources = 0;
@@ -653,6 +744,8 @@ void group_start(struct recovery *r, uint64_t pg, enum work_kind kind)
     const struct map_pg *p = &s->map->pgs[pg];
     struct pg_work *w = tc_calloc(1, sizeof(*w));
 
+    ASSERT(!r->pgs[pg].running && kind != WORK_NONE && kind != WORK_DIGEST);
+    ASSERT(kind != WORK_DROP || !map_is_voter(p, s->id.store));
     w->r = r;
     w->pg = pg;
     w->epoch = p->epoch;
@@ -660,7 +753,10 @@ void group_start(struct recovery *r, uint64_t pg, enum work_kind kind)
     w->kind = kind;
     w->task.fn = work_task;
     r->pgs[pg].running = true;
+    r->pgs[pg].former.keeping = 0;
+    r->pgs[pg].former.needed = false;
     r->n_running++;
+    r->n_dropping += kind == WORK_DROP;
     DL_APPEND(r->works, w);
     w->recent = (struct recent_check){.s = s, .pg = pg, .epoch = p->epoch, .skip_silent = enough_heard(s, p),
                                       .max = r->pgs[pg].quick ? QUICK_CHANGES_MAX : MAX(r->page, QUICK_CHANGES_MAX),
@@ -684,7 +780,7 @@ void groups_resume(struct recovery *r)
     struct pg_work *w;
 
     DL_FOREACH(r->works, w) {
-        if (w->state == HEALING && w->next_due && (heal_turn(r) || r->s->map->pgs[w->pg].epoch != w->epoch))
+        if (w->state == HEALING && w->next_due && (heal_turn(w) || r->s->map->pgs[w->pg].epoch != w->epoch))
             env_defer(r->s->env, &w->task);
     }
 }

@@ -9,6 +9,8 @@
 #pragma once
 
 #include "storage/repair/compare.h"
+#include "storage/repair/retire.h"
+#include "storage/repair/verify.h"
 
 #define PGS_AT_ONCE 64 /* Most have few chunks, and spend their time waiting for replies. */
 
@@ -18,6 +20,23 @@ enum work_kind { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP,
 enum priority { PRIORITY_SHED, PRIORITY_ENDANGERED, PRIORITY_FILL, PRIORITY_OTHER, PRIORITIES };
 
 struct pg_work;
+
+/* What this node has of a group. */
+enum remains {
+    REMAINS_NONE,
+    REMAINS_UNKNOWN,     /* It has not looked since it started. */
+    REMAINS_SOME,        /* It is a member, or has a former replica that may still be needed. */
+    REMAINS_LAST_RESORT, /* only chunks that it keeps although they cannot repair the group (retire.h) */
+    REMAINS_LATE_WRITES, /* at most the unacknowledged writes that a drop without delay has overtaken */
+};
+
+struct former_replica {
+    uint32_t kept;    /* chunks that the last pass did not delete */
+    uint32_t keeping; /* the same, of the current pass */
+    bool needed;      /* One of those is RETIRE_NEEDED. */
+    uint8_t remains;  /* enum remains */
+    uint8_t failures; /* consecutive passes that left something */
+};
 
 struct pg_state {
     uint64_t ready; /* the epoch at which this new replica was complete */
@@ -31,7 +50,8 @@ struct pg_state {
     bool running;
     bool endangered; /* A replica does not answer. */
     bool no_quorum;  /* at the last attempt */
-    bool vacant;     /* This node is known to have nothing of the group, so there is nothing to drop. */
+    struct former_replica former;
+    struct verified_range verified;
 };
 
 struct recovery {
@@ -48,8 +68,12 @@ struct recovery {
     uint64_t n_drop;        /* of n_want: groups that wait for WORK_DROP */
     uint64_t n_fill;        /* of n_want: groups that this node is joining */
     uint32_t n_copying;     /* groups whose transition waits for a report from this node */
+    uint32_t n_dropping;    /* of n_running: WORK_DROP */
+    uint32_t n_held;        /* groups with REMAINS_UNKNOWN or REMAINS_SOME */
+    uint64_t n_kept;        /* the sum of former.kept */
+    bool draining;          /* as the leader said last */
     bool began_empty;       /* The data directory was new when this process started. */
-    uint32_t healing;       /* chunks and batches under way */
+    uint32_t healing;       /* chunks and batches under way, except in drops */
     uint32_t page;          /* chunks in a page of a manifest */
     uint64_t paused;        /* No chunk is started before this time. */
     uint64_t probe_at;      /* the last turn that was given to a group without a quorum */
@@ -75,6 +99,22 @@ bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind
 void recovery_run(struct recovery *r); /* starts whatever can start now */
 /* The group's work has ended and has been freed. */
 void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status);
+
+/* recovery_former.c */
+struct removal { /* deletes one chunk of a former replica, unless it must be kept */
+    struct retire retire; /* The caller fills in what precedes its `done`, and sets one_suffices for WORK_SHED. */
+    struct chunk_drop_op drop;
+    void (*done)(struct removal *m, int status); /* as in struct retire; keeping the chunk is no error */
+    void *arg;
+};
+void removal_start(struct removal *m);
+/* Whether the group is moving or has too few members, so that its former replicas are left alone. */
+bool former_must_stay(const struct map_pg *pg);
+void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains);
+void former_rejoined(struct recovery *r, uint64_t pg); /* The node is a member again, and its purge is over. */
+/* Takes the result of a WORK_DROP or WORK_SHED in the current epoch. Returns @status, or an error if chunks were kept. */
+int former_pass_end(struct recovery *r, uint64_t pg, enum work_kind kind, int status);
+uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that has failed */
 
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);

@@ -86,7 +86,7 @@ void request_free(struct request *q)
     env_defer_cancel(s->env, &q->task);
     if (q->type == MSG_WRITE)
         env_defer_cancel(s->env, &q->op.write.task);
-    else if (q->type == MSG_READ || q->type == MSG_SCRUB || q->type == MSG_CHUNK_SURVEY)
+    else if (q->type == MSG_READ || q->type == MSG_VERIFY || q->type == MSG_SCRUB || q->type == MSG_CHUNK_SURVEY)
         env_defer_cancel(s->env, &q->op.read.task);
     if (q->type == MSG_CHUNK_SURVEY)
         chunk_read_op_fini(&q->op.read);
@@ -198,6 +198,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_WRITE:
         return &write_req_schema;
     case MSG_READ:
+    case MSG_VERIFY:
         return &read_req_schema;
     case MSG_MANIFEST:
         return &manifest_req_schema;

@@ -291,6 +291,8 @@ static void read_done(struct chunk_read_op *op)
         r->status = tc_error_to_wire(op->items[i].status);
         ok = op->items[i].status < 0 || read_fill(q, &op->items[i], r);
     }
+    if (q->type == MSG_VERIFY)
+        op->payload = buf_unref(op->payload);
     if (op->payload)
         served(q, PACE_READ, op->payload);
     res.items.items = results;
@@ -316,6 +318,12 @@ static bool read_fits(const struct request *q, uint64_t blocks)
     return (!others || (others + blocks) * BLOCK_SIZE <= s->cfg.memory.reads) && !env_backlogged(s->port, q->peer, s->cfg.memory.unsent);
 }
 
+static bool reads_data(const struct request *q, const struct read_item *it)
+{
+    return it->data && !(q->type == MSG_VERIFY && recovery_has_verified(q->s, &(struct chunk_key){it->pg, it->ino, it->index, 0}));
+}
+
+/* Also serves VERIFY (verify.h in common/wire). */
 static void handle_read(struct request *q)
 {
     struct storage_server *s = q->s;
@@ -328,7 +336,7 @@ static void handle_read(struct request *q)
     if (request_admit(q, req->session, req->incarnation, req->barrier))
         return;
     for (uint32_t i = 0; i < req->items.n; i++)
-        blocks += req->items.items[i].data ? req->items.items[i].count : 0;
+        blocks += reads_data(q, &req->items.items[i]) ? req->items.items[i].count : 0;
     if (blocks && !read_fits(q, blocks)) {
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
         return;
@@ -356,7 +364,7 @@ static void handle_read(struct request *q)
             results[i].pg_epoch = s->map->pgs[it->pg].epoch;
         if (r == 0) {
             ((struct chunk_read *)q->items)[k] = (struct chunk_read){
-                .key = {it->pg, it->ino, it->index, it->gen}, .first = it->first, .count = it->count, .data = it->data,
+                .key = {it->pg, it->ino, it->index, it->gen}, .first = it->first, .count = it->count, .data = reads_data(q, it),
                 .below = it->below};
             q->slots[k++] = i;
         }
@@ -368,7 +376,7 @@ static void handle_read(struct request *q)
     if (!req->session && blocks && !request_turn(q))
         return;
     q->results = results;
-    q->op.read = (struct chunk_read_op){.items = q->items, .n = k, .done = read_done};
+    q->op.read = (struct chunk_read_op){.items = q->items, .n = k, .from_disk = q->type == MSG_VERIFY, .done = read_done};
     chunk_store_read(s->cs, &q->op.read);
 }
 
@@ -469,6 +477,7 @@ void handle_data(struct request *q)
         handle_relay(q);
         return;
     case MSG_READ:
+    case MSG_VERIFY:
         handle_read(q);
         return;
     case MSG_MANIFEST:

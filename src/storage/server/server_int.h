@@ -36,6 +36,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/salvage.h"
 #include "common/wire/map.h"
+#include "common/wire/verify.h"
 #include "common/base/stats.h"
 #include "common/auth/secrets.h"
 #include "storage/chunks/chunk_store.h"
@@ -421,6 +422,12 @@ struct recovery_backlog {
 struct recovery_backlog recovery_backlog(const struct storage_server *s);
 /* Up to @max placement groups that this newcomer has complete. */
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max);
+/* Whether this node has just read the chunk from its disk for the group's last transition (PROTOCOL 6.12). */
+bool recovery_has_verified(const struct storage_server *s, const struct chunk_key *key);
+
+/* recovery_former.c */
+void recovery_beat(const struct storage_server *s, struct store_beat_req *req);
+void recovery_set_draining(struct storage_server *s, bool draining);
 
 /* scrub.c, scrub_repair.c */
 void scrub_open(struct storage_server *s);

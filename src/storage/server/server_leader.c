@@ -538,6 +538,7 @@ static void beat_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
         chunk_store_sharing(s->cs, res.sharing);
         node_space_on_beat(s, &res);
         leader_want_map(s, res.map_epoch);
+        recovery_set_draining(s, res.draining);
         server_gc_take(s, &res);
         beat_later(s, res.unknown);
     } else {
@@ -619,6 +620,7 @@ static void send_beat(struct storage_server *s)
     if (s->cfg.system_disk)
         req.flags |= STORE_SYSTEM_DISK;
     node_space_beat(s, &st, &req);
+    recovery_beat(s, &req);
     scrub_beat(s, &req);
     backups_beat(s, &req);
     req.log = log_receiver_report(s);

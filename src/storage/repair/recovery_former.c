@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * This node's former replicas: what it still has of the placement groups that it has left, or is rejoining (PROTOCOL 6.5 and 6.12).
+ *
+ * recovery_group.c passes each of their chunks to removal_start(), which deletes it only if the group does not need it (retire.h). A pass
+ * that has kept a chunk is repeated, at growing intervals. Heartbeats report what is left, so that a drain ends only when the node is
+ * empty, and so that the status can name a node that keeps chunks.
+ */
+#include "common/base/log.h"
+#include "storage/repair/recovery_int.h"
+
+#define RETRY_NS (500 * NS_PER_MS)
+#define DOUBLINGS_NEEDED 5      /* to 16 s: a drain may be waiting */
+#define DOUBLINGS_LAST_RESORT 8 /* to 128 s: only a read error that passes, or the file's deletion, changes anything */
+
+/* ---- one chunk ---- */
+
+static void dropped(struct chunk_drop_op *op, int status)
+{
+    struct removal *m = container_of(op, struct removal, drop);
+
+    m->done(m, status);
+}
+
+static void judged(struct retire *retire, int status)
+{
+    struct removal *m = container_of(retire, struct removal, retire);
+    struct pg_state *p = &retire->s->recovery->pgs[retire->key.pg];
+    bool rejoining = retire->one_suffices;
+
+    if (status < 0 || (rejoining && !retire->foreign)) { /* The latter chunk stays, and the backfill completes it. */
+        m->done(m, status);
+        return;
+    }
+    /* A chunk that is no use to the group does not keep a node from rejoining it. */
+    if (retire->need == RETIRE_NEEDED || (retire->need == RETIRE_LAST_RESORT && !rejoining)) {
+        p->former.keeping++;
+        p->former.needed = p->former.needed || retire->need == RETIRE_NEEDED;
+        m->done(m, 0);
+        return;
+    }
+    ASSERT(rejoining || !map_is_voter(&retire->s->map->pgs[retire->key.pg], retire->s->id.store));
+    m->drop = (struct chunk_drop_op){.key = retire->key, .done = dropped};
+    status = chunk_store_drop(retire->s->cs, &m->drop);
+    if (status < 0)
+        m->done(m, status);
+}
+
+void removal_start(struct removal *m)
+{
+    m->retire.done = judged;
+    retire_start(&m->retire);
+}
+
+/* ---- one group ---- */
+
+static bool holds_up_a_drain(enum remains remains)
+{
+    return remains == REMAINS_UNKNOWN || remains == REMAINS_SOME;
+}
+
+void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains)
+{
+    struct former_replica *f = &r->pgs[pg].former;
+
+    r->n_held += holds_up_a_drain(remains);
+    r->n_held -= holds_up_a_drain(f->remains);
+    f->remains = (uint8_t)remains;
+}
+
+static void set_kept(struct recovery *r, uint64_t pg, uint32_t kept)
+{
+    struct former_replica *f = &r->pgs[pg].former;
+
+    ASSERT(r->n_kept >= f->kept);
+    if (kept && !f->kept)
+        LOG_WARN("storage", "keeping chunks of a former replica, because the current replicas are corrupt or incomplete",
+                 "pg=%llu chunks=%u", (unsigned long long)pg, kept);
+    r->n_kept = r->n_kept - f->kept + kept;
+    f->kept = kept;
+}
+
+bool former_must_stay(const struct map_pg *pg)
+{
+    return pg->n_next || pg->n < pg->quorums.n;
+}
+
+void former_rejoined(struct recovery *r, uint64_t pg)
+{
+    set_kept(r, pg, 0);
+    r->pgs[pg].former.failures = 0;
+}
+
+int former_pass_end(struct recovery *r, uint64_t pg, enum work_kind kind, int status)
+{
+    struct former_replica *f = &r->pgs[pg].former;
+
+    ASSERT(kind == WORK_DROP || kind == WORK_SHED);
+    set_kept(r, pg, status == 0 ? f->keeping : MAX(f->kept, f->keeping));
+    if (kind == WORK_DROP && status == 0 && f->keeping)
+        former_set_remains(r, pg, f->needed ? REMAINS_SOME : REMAINS_LAST_RESORT);
+    else if (kind == WORK_DROP && status == 0)
+        former_set_remains(r, pg, r->tight || r->draining ? REMAINS_LATE_WRITES : REMAINS_NONE);
+    else if (f->remains == REMAINS_UNKNOWN)
+        former_set_remains(r, pg, REMAINS_SOME);
+    if (status == 0 && f->keeping)
+        status = -TC_E_UNKNOWN_BLOCK;
+    f->failures = status == 0 ? 0 : (uint8_t)MIN(f->failures + 1, DOUBLINGS_LAST_RESORT + 1);
+    return status;
+}
+
+uint64_t former_retry_ns(const struct former_replica *f)
+{
+    ASSERT(f->failures > 0);
+    return RETRY_NS << MIN(f->failures - 1, f->remains == REMAINS_LAST_RESORT ? DOUBLINGS_LAST_RESORT : DOUBLINGS_NEEDED);
+}
+
+/* ---- the leader ---- */
+
+void recovery_beat(const struct storage_server *s, struct store_beat_req *req)
+{
+    req->held_groups = s->recovery->n_held;
+    req->kept_chunks = s->recovery->n_kept;
+}
+
+/* A node that is being drained will not be wanted again, and an operator is waiting for it. */
+void recovery_set_draining(struct storage_server *s, bool draining)
+{
+    struct recovery *r = s->recovery;
+
+    for (uint32_t i = 0; i < r->n_pgs && draining && !r->draining; i++) {
+        if (r->pgs[i].want == WORK_DROP)
+            r->pgs[i].retry_at = 0;
+    }
+    r->draining = draining;
+}
