@@ -90,6 +90,7 @@ CASES = {
     'VERIFY_STAYING': ('sim/test-cases-retire', 'fewer_replicas'),
     'RETIRE': ('unit/test-storage-retire', 'corrupt_members_get_the_block'),
     'DRAINED_EMPTY': ('sim/test-cases-retire', 'drained_node_stays_until_it_is_empty'),
+    'BACKUP_READ_BACK': ('sim/test-cases-backup', 'corrupt_on_arrival'),
     'NEXT_QUORUM': ('unit/test-quorum', 'map_changes'),
     'NEWCOMER_READY': ('unit/test-meta-server', 'transitions'),
     'JOIN_EPOCH': ('unit/test-meta-server', 'transitions'),

@@ -280,6 +280,50 @@ START_TEST(corrupt_copy)
 }
 END_TEST
 
+START_TEST(corrupt_on_arrival)
+{
+    struct scene s = {0};
+    struct store *store;
+
+    start(&s);
+    store = &s.c->stores[0];
+    actor_new(&s.c->clients[0], changer, &s);
+    scene_run(&s, 5000);
+    for (unsigned ms = 0; !sim_disk_flip(sim_node_disk(store->node), BACKUPS "/" BACKUP_PARTIAL, BACKUP_PIECE_BYTES / 2, 1); ms++) {
+        ck_assert_uint_lt(ms, 60000);
+        scene_run(&s, 1);
+    }
+    scene_run(&s, 500);
+    ck_assert_uint_eq(intact(store).n, BACKUP_GENERATIONS);
+    s.ended = true;
+    scene_run(&s, 15000);
+    ck_assert(is_current(&s, 0));
+}
+END_TEST
+
+/* A node that is short of space gives up its older backup only for a newer one that is intact. */
+START_TEST(making_space_keeps_an_intact_one)
+{
+    struct scene s = {0};
+
+    start(&s);
+    actor_new(&s.c->clients[0], changer, &s);
+    scene_run(&s, 5000);
+    for (unsigned corrupt = 0; corrupt < 2; corrupt++) {
+        struct store *store = &s.c->stores[corrupt];
+        struct backup_list before = intact(store);
+        char *newest = backup_path(BACKUPS, &before.items[0]);
+
+        ck_assert_uint_eq(before.n, BACKUP_GENERATIONS);
+        ck_assert(sim_disk_flip(sim_node_disk(store->node), newest, before.items[0].bytes / 2, (uint8_t)corrupt));
+        ck_assert_int_eq(backup_files_keep_one(vfs_of(store), BACKUPS), 0);
+        ck_assert_uint_eq(intact(store).n, 1);
+        ck_assert_uint_eq(intact(store).items[0].index, before.items[corrupt].index);
+        free(newest);
+    }
+}
+END_TEST
+
 START_TEST(nearly_full)
 {
     struct scene s = {0};
@@ -362,7 +406,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {faults, idle, keys_do_not_wait, keys_survive_a_failover, frequent_restarts, old_feature_level,
-                                  corrupt_copy, nearly_full, trims_wait_for_the_map};
+                                  corrupt_copy, corrupt_on_arrival, making_space_keeps_an_intact_one, nearly_full, trims_wait_for_the_map};
 
     return cases_run("backup", tests, ARRAY_SIZE(tests));
 }

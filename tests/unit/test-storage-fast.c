@@ -308,6 +308,30 @@ START_TEST(impossible_moves_leave_the_node_running)
 }
 END_TEST
 
+static const struct vfs_ops *honest_ops;
+
+static int write_wrongly(struct vfs_file *f, const struct iovec *iov, int n, uint64_t off)
+{
+    uint8_t wrong = *(const uint8_t *)iov[0].iov_base ^ 1;
+    int r = honest_ops->pwritev(f, iov, n, off);
+
+    return r == 0 && iov[0].iov_len > BLOCK_SIZE ? honest_ops->pwritev(f, &(struct iovec){&wrong, 1}, 1, off) : r;
+}
+
+START_TEST(a_corrupt_copy_does_not_replace_the_original)
+{
+    struct vfs *ssd = sim_disk_vfs(disks[SSD]);
+    struct vfs_ops faulty = *ssd->ops;
+
+    honest_ops = ssd->ops;
+    faulty.pwritev = write_wrongly;
+    ssd->ops = &faulty;
+    start("a");
+    ssd->ops = honest_ops;
+    expect_only_in(NULL);
+}
+END_TEST
+
 START_TEST(appends_spare_the_data_disk)
 {
     uint64_t flushes, ops;
@@ -407,6 +431,7 @@ int main(void)
         {missing_data_disk_and_swapped_halves, 1},
         {mounted_elsewhere_while_running, 1},
         {impossible_moves_leave_the_node_running, 1},
+        {a_corrupt_copy_does_not_replace_the_original, 1},
         {appends_spare_the_data_disk, 1},
         {either_device_is_full, DISKS},
         {small_files_limit_the_room, 1},

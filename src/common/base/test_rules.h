@@ -26,6 +26,7 @@
     X(VERIFY_STAYING, "6.12: before a live member leaves, a node that copies reads what it already has (off: it trusts its index)") \
     X(RETIRE, "6.12: a former replica goes only after the members have verified theirs (off: on the word of the map)") \
     X(DRAINED_EMPTY, "6.12: a node is drained when it has retired its replicas (off: when no group names it)") \
+    X(BACKUP_READ_BACK, "17.2: a backup is read back before it supersedes an older one (off: it is only synced)") \
     X(NEXT_QUORUM, "4.3: in a transition W of C2 too acknowledge (off: W of C1 alone)") \
     X(NEWCOMER_READY, "6.3: C2 stands when newcomers are complete (off: at once)") \
     X(PG_EPOCH, "4.6: requests below the epoch of the group are refused (off: served)") \

@@ -4,8 +4,10 @@
 
 #include <inttypes.h>
 
+#include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
-#include "common/store/dump_file.h"
+
+#define CHECK_AHEAD_BYTES (UINT64_C(2) << 20) /* more than a step of the check reads, which takes a short read for the end */
 
 char *backup_path(const char *dir, const struct backup_info *b)
 {
@@ -99,12 +101,49 @@ void backup_files_prune(struct vfs *vfs, const char *dir, const struct backup_li
     vfs_names_free(&names);
 }
 
-int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, const struct backup_info *b)
+int backup_read_back(struct dump_check *check, struct vfs_file *file, uint64_t synced)
+{
+    int r = -TC_E_AGAIN;
+
+    vfs_uncache(file);
+    while (r == -TC_E_AGAIN && check->offset + CHECK_AHEAD_BYTES <= synced && TC_RULE(BACKUP_READ_BACK))
+        r = dump_check_step(check, file);
+    return r == -TC_E_AGAIN ? 0 : r;
+}
+
+int backup_files_keep_one(struct vfs *vfs, const char *dir)
+{
+    struct backup_list list = backup_files_list(vfs, dir);
+    struct dump_check check = {0};
+    struct vfs_file *file = NULL;
+    char *path;
+    int r;
+
+    if (list.n < BACKUP_GENERATIONS)
+        return 0;
+    path = backup_path(dir, &list.items[0]);
+    r = vfs_open(vfs, path, VFS_RDONLY, &file);
+    if (r == 0)
+        r = backup_read_back(&check, file, BACKUP_WHOLE);
+    dump_check_fini(&check);
+    vfs_close(file);
+    free(path);
+    if (r < 0 && r != -TC_E_DAMAGED)
+        return r;
+    list.items[0] = list.items[r == 0 ? 0 : 1];
+    list.n = 1;
+    backup_files_prune(vfs, dir, &list);
+    return 0;
+}
+
+int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, struct dump_check *check, const struct backup_info *b)
 {
     char *from = tc_asprintf("%s/" BACKUP_PARTIAL, dir), *to = backup_path(dir, b);
     struct backup_list list;
     int r = vfs_sync(partial);
 
+    if (r == 0)
+        r = backup_read_back(check, partial, BACKUP_WHOLE);
     if (r == 0)
         r = vfs_rename(vfs, from, to);
     if (r == 0)

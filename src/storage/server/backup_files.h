@@ -7,6 +7,7 @@
 #pragma once
 
 #include "common/env/vfs.h"
+#include "common/store/dump_file.h"
 #include "common/wire/schema.h"
 
 #define BACKUP_DIR "backup"
@@ -27,7 +28,16 @@ TC_MUST_CHECK int backup_file_read(struct vfs *vfs, const char *dir, const struc
                                    struct buf **ret);
 /* The same for any file, whose size is returned too. */
 TC_MUST_CHECK int backup_read_piece(struct vfs *vfs, const char *path, uint64_t offset, uint32_t max, struct buf **ret, uint64_t *ret_size);
-/* Makes @partial the backup @b, durably, and then deletes the generations that are no longer needed. */
-TC_MUST_CHECK int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, const struct backup_info *b);
+/*
+ * Continues to verify the checksums of @file on the disk. @synced is the number of bytes that are durable so far, or BACKUP_WHOLE. Returns
+ * 0 if no fault has been found, DAMAGED, or an I/O error.
+ */
+#define BACKUP_WHOLE UINT64_MAX
+TC_MUST_CHECK int backup_read_back(struct dump_check *check, struct vfs_file *file, uint64_t synced);
+/* Deletes one of the two generations: the older if the newer is intact, and the newer if it is corrupt. On an error both remain. */
+TC_MUST_CHECK int backup_files_keep_one(struct vfs *vfs, const char *dir);
+/* Makes @partial the backup @b, durably, if @check finds it intact, and then deletes the generations that are no longer needed. */
+TC_MUST_CHECK int backup_file_commit(struct vfs *vfs, const char *dir, struct vfs_file *partial, struct dump_check *check,
+                                     const struct backup_info *b);
 /* Deletes everything in @dir that is not in @keep. */
 void backup_files_prune(struct vfs *vfs, const char *dir, const struct backup_list *keep);

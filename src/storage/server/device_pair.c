@@ -307,6 +307,25 @@ struct copy {
     char *from, *to;
 };
 
+/* The source is deleted after the move, so both files are read from their devices once more. Returns IO if they differ. */
+static int compare_files(struct vfs_file *source, struct vfs_file *copy)
+{
+    uint8_t *expected = tc_malloc(COPY_BYTES), *found = tc_malloc(COPY_BYTES);
+    int64_t n = COPY_BYTES;
+    int r = 0;
+
+    vfs_uncache(source);
+    vfs_uncache(copy);
+    for (uint64_t at = 0; r == 0 && n == COPY_BYTES; at += COPY_BYTES) {
+        n = vfs_pread(source, expected, COPY_BYTES, at);
+        if (n < 0 || vfs_pread(copy, found, COPY_BYTES, at) != n || memcmp(expected, found, (size_t)n) != 0)
+            r = -TC_E_IO;
+    }
+    free(expected);
+    free(found);
+    return r;
+}
+
 static int copy_file(const struct copy *c, const char *name)
 {
     char *from = tc_asprintf("%s/%s", c->from, name), *to = tc_asprintf("%s/%s", c->to, name);
@@ -323,6 +342,8 @@ static int copy_file(const struct copy *c, const char *name)
     }
     if (r == 0)
         r = vfs_sync(out);
+    if (r == 0)
+        r = compare_files(in, out);
     vfs_close(in);
     vfs_close(out);
     free(piece);

@@ -44,6 +44,7 @@ struct backups {
     struct transfer transfer; /* belongs to the job while `writing` is set */
     struct env_job write_job;
     struct request *piece;    /* being written; NULL: the job only abandons the transfer */
+    struct dump_check read_back; /* of the transfer; it keeps up with the syncs, so that the last piece is not delayed for long */
     struct backup_list written;
     int write_status;
     bool writing;
@@ -57,6 +58,7 @@ struct backups {
         uint64_t scrubbed; /* the end of the last scrub that was seen */
         int status;
         bool seen;
+        bool suspect; /* The backup has failed the check once. */
     } check;
 };
 
@@ -75,12 +77,9 @@ static int partial_open(struct backups *b)
     int r = vfs_make_dir(b->s->vfs, b->dir);
 
     vfs_close(TAKE(t->file));
-    if (t->freed) {
-        b->written = backup_files_list(b->s->vfs, b->dir);
-        b->written.n = MIN(b->written.n, 1U);
-        if (b->written.n)
-            backup_files_prune(b->s->vfs, b->dir, &b->written);
-    }
+    dump_check_fini(&b->read_back);
+    if (r == 0 && t->freed)
+        r = backup_files_keep_one(b->s->vfs, b->dir);
     if (r == 0)
         r = vfs_open(b->s->vfs, path, VFS_RDWR | VFS_CREATE | VFS_TRUNC | VFS_GROWS, &t->file);
     free(path);
@@ -104,10 +103,12 @@ static int piece_write(struct backups *b, const struct backup_put_req *req)
     if (r == 0 && req->data.n)
         r = vfs_pwrite(t->file, req->data.p, req->data.n, req->offset);
     if (r == 0 && req->last) {
-        r = backup_file_commit(b->s->vfs, b->dir, t->file, &t->backup);
+        r = backup_file_commit(b->s->vfs, b->dir, t->file, &b->read_back, &t->backup);
         vfs_close(TAKE(t->file));
     } else if (r == 0 && req->offset / SYNC_BYTES != (req->offset + req->data.n) / SYNC_BYTES) {
         r = vfs_sync(t->file);
+        if (r == 0)
+            r = backup_read_back(&b->read_back, t->file, req->offset + req->data.n);
     }
     return r;
 }
@@ -266,6 +267,11 @@ static void check_run(struct env_job *job)
     if (r == 0)
         r = dump_check_step(&b->check.state, f);
     vfs_close(f);
+    if (r == -TC_E_DAMAGED && !b->check.suspect) { /* A read error may pass, so it takes two to delete a backup. */
+        b->check.suspect = true;
+        dump_check_fini(&b->check.state);
+        r = -TC_E_AGAIN;
+    }
     if (r == -TC_E_DAMAGED)
         (void)!vfs_unlink(vfs, path); /* If this fails, the next scrub tries again. */
     if (r != -TC_E_AGAIN)
@@ -286,6 +292,7 @@ static void check_done(struct env_job *job)
                      "node=%u err=%s", b->s->cfg.node, tc_error_name(r));
         b->held = b->check.left;
         b->check.todo.n--;
+        b->check.suspect = false;
         dump_check_fini(&b->check.state);
     }
     if (b->check.todo.n)
@@ -350,6 +357,7 @@ void backups_close(struct storage_server *s)
         return;
     env_timer_cancel(s->env, &b->check.timer);
     dump_check_fini(&b->check.state);
+    dump_check_fini(&b->read_back);
     vfs_close(b->transfer.file);
     free(b->dir);
     free(b);
