@@ -90,7 +90,7 @@ static void try_change(struct actor *a, struct oracle_file *f, enum change how, 
 {
     int r = change(a, f, how, first, count);
 
-    require(a, r == -TC_E_IO || r == -TC_E_NOSPC ? 0 : r, "changing a file");
+    require(a, r == -TC_E_IO || r == -TC_E_DAMAGED || r == -TC_E_NOSPC ? 0 : r, "changing a file");
 }
 
 static void create(struct actor *a, bool large)
@@ -312,7 +312,7 @@ static void verify_run(struct actor *a, const struct target *t, uint32_t first, 
 
     if (r == 0 || !is_protected(t))
         return;
-    if (fate == FATE_READABLE || r != -TC_E_IO) {
+    if (fate == FATE_READABLE || r != -TC_E_DAMAGED) {
         char what[64];
 
         (void)snprintf(what, sizeof what, "%s in a read of %u blocks", tc_error_name(r), count);
