@@ -40,9 +40,10 @@ static inline void flip_block(struct sim_disk *disk, const char *dir, uint32_t b
     ck_assert_uint_gt(f.files, 0);
 }
 
-/* Overwrites the index row of every chunk. The node has taken a checkpoint and is stopped. */
-static inline void lose_rows(struct sim_disk *disk, const char *dir)
+/* Overwrites every row of a table of the index. The node has taken a checkpoint and is stopped. */
+static inline void overwrite_rows(struct sim_disk *disk, const char *dir, char table)
 {
+    char next = (char)(table + 1);
     struct kv_batch *batch;
     struct kv_iter *it;
     struct kv *kv;
@@ -52,7 +53,7 @@ static inline void lose_rows(struct sim_disk *disk, const char *dir)
     sim_disk_reopen(disk);
     ck_assert_int_eq(kv_open_mem(sim_disk_vfs(disk), path, &kv), 0);
     batch = kv_batch_new(kv);
-    for (it = kv_iter_new(kv, NULL, slice_of("c", 1), slice_of("d", 1)); kv_iter_valid(it); kv_iter_next(it))
+    for (it = kv_iter_new(kv, NULL, slice_of(&table, 1), slice_of(&next, 1)); kv_iter_valid(it); kv_iter_next(it))
         kv_batch_put(batch, kv_iter_key(it), slice_of("junk", 4));
     kv_iter_free(it);
     ck_assert_uint_gt(kv_batch_count(batch), 0);
@@ -60,4 +61,9 @@ static inline void lose_rows(struct sim_disk *disk, const char *dir)
     ck_assert_int_eq(kv_flush(kv), 0);
     kv_batch_free(batch);
     kv_close(kv);
+}
+
+static inline void lose_rows(struct sim_disk *disk, const char *dir)
+{
+    overwrite_rows(disk, dir, 'c');
 }

@@ -291,12 +291,36 @@ START_TEST(one_replica_knows_the_versions)
 }
 END_TEST
 
+/* The index that a restart finds may still call the corrupt bytes intact, in the live chunk and in its history. */
+START_TEST(repair_of_packed_data_survives_a_crash)
+{
+    single_replica();
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, 1, 1, 1, 0), 0);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, 1, SECOND_GENERATION, 1, 0), 0);
+    storage_server_checkpoint(w->server[1]);
+    world_run(w, 1000);
+    world_kill(w, 1);
+    overwrite_rows(sim_node_disk(w->s[1]), "d", 'd');
+    world_start(w, 1);
+    world_settle(w);
+    expect_unknown(1, 0, SECOND_GENERATION, 0);
+    expect_unknown(1, 0, 1, 1);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, 1, SECOND_GENERATION, 1, WRITE_REPAIR), 0);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, 1, 1, 1, WRITE_REPAIR), 0);
+    world_kill(w, 1);
+    world_start(w, 1);
+    world_settle(w);
+    world_expect(w, 1, INO, 0, 0, 1, SECOND_GENERATION, 1);
+    world_expect_below(w, 1, INO, 0, 0, 1, 1, 1, 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *cases[] = {only_replica_keeps_its_version, older_version_does_not_return, rebuild_records_the_loss,
                             unacknowledged_version_of_a_snapshot_is_forgotten, rebuild_records_the_loss_in_a_snapshot,
                             rebuild_waits_for_a_silent_replica, reconciliation_finishes, lost_versions, lost_versions_in_a_snapshot,
-                            one_replica_knows_the_versions};
+                            one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash};
     Suite *suite = suite_create("storage-lost");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

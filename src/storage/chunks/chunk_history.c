@@ -128,7 +128,8 @@ static void clear(struct chunk_store *cs, struct chunk *c, struct chunk *p, uint
 }
 
 /* Stores version @v of block @b in the history chunk of its generation, unless that has a newer one. Its data may be in @buf. */
-static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct block v, struct buf *buf, const uint8_t *data)
+static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct block v, struct buf *buf, const uint8_t *data,
+                const struct rec_item *it)
 {
     uint32_t key = epoch_gen(v.vepoch) + 1;
     struct chunk *p = older_get(cs, c, key, true);
@@ -139,6 +140,8 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
         return;
     chunk_grow(cs, p, b + 1);
     cmp = version_cmp(&v, &p->blocks[b]);
+    if (cmp == 0 && it && buf && rec_repairs(it, p, b))
+        cmp = 1;
     if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind != RUN_ZERO && !buf && !block_would_be_lent(&v))))) {
         if (block_is_lent(p, b))
             history_set_lent(c, b, true);
@@ -190,7 +193,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
         if (!packed_copy(cs, c, b, buf->data))
             buf = buf_unref(buf);
     }
-    set(cs, c, b, block_as_retained(c, b, buf != NULL), buf, data);
+    set(cs, c, b, block_as_retained(c, b, buf != NULL), buf, data, NULL);
     buf_unref(buf);
 }
 
@@ -200,7 +203,7 @@ void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item 
 {
     struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it)};
 
-    set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data);
+    set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data, it);
 }
 
 /* Whether the history has a version of block @b from generation @gen or later. */

@@ -502,6 +502,11 @@ static inline uint8_t rec_kind(const struct rec_item *it)
 {
     return it->lost ? RUN_UNKNOWN : it->zero ? RUN_ZERO : RUN_DATA;
 }
+/* Whether the item's data replaces stored bytes of the same version. In a replay, the index may predate their corruption. */
+static inline bool rec_repairs(const struct rec_item *it, const struct chunk *c, uint32_t b)
+{
+    return it->repair && it->inl && (block_in_own_file(c, b) || block_in_index(c, b));
+}
 
 /* chunk_lost.c */
 void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);

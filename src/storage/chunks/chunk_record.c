@@ -141,7 +141,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
             continue;
         }
         if (cmp == 0) { /* the same content: it can only lend its data */
-            bool lost = block_lacks_data(c, b) || (block_in_own_file(c, b) && it->repair && it->inl);
+            bool lost = block_lacks_data(c, b) || rec_repairs(it, c, b);
             bool recorded = blk->kind == RUN_UNKNOWN && !blk->sum; /* as lost, without its checksum */
 
             if (rec_kind(it) != RUN_DATA || (blk->sum != sum && !recorded) || !lost)
