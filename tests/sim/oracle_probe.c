@@ -111,8 +111,10 @@ static bool report_row(struct look *l, const struct chunk_key *key, struct slice
 {
     static struct chunk_store scratch; /* It takes the charge for the memory of the decoded row. */
     struct chunk c = {.key = *key};
-    bool whole = chunk_row_decode(&scratch, &c, row.data, row.len) && report(l, &c);
+    bool whole;
 
+    scratch.cache_bytes = chunk_memory(&c);
+    whole = chunk_row_decode(&scratch, &c, row.data, row.len) && report(l, &c);
     history_release(&c);
     free(c.blocks);
     return whole;
