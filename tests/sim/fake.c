@@ -640,6 +640,20 @@ struct tc_call *tc_trash(struct tc_client *c TC_UNUSED, const struct trash_req *
     return NULL;
 }
 
+struct tc_call *tc_schedule(struct tc_client *c TC_UNUSED, uint64_t dir TC_UNUSED, uint32_t uid TC_UNUSED,
+                            const struct schedule *schedule TC_UNUSED, tc_bytes_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload sets a schedule");
+    return NULL;
+}
+
+struct tc_call *tc_fallocate(struct tc_client *c TC_UNUSED, struct tc_file *f TC_UNUSED, uint32_t mode TC_UNUSED, uint64_t off TC_UNUSED,
+                             uint64_t len TC_UNUSED, tc_status_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload punches holes");
+    return NULL;
+}
+
 struct tc_call *tc_clone(struct tc_client *c TC_UNUSED, struct tc_file *to TC_UNUSED, struct tc_file *from TC_UNUSED,
                          uint64_t off TC_UNUSED, uint64_t len TC_UNUSED, tc_write_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
