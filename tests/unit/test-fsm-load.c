@@ -3,6 +3,7 @@
  * Tests loading a metadata dump into a new cluster (PROTOCOL 1.10). Every counter must continue above the values that the old cluster could
  * have issued, whatever the clients and storage nodes remember of it.
  */
+#include "meta/fsm/fsm_expiry.h"
 #include "meta/quota/quota.h"
 #include "unit/fsm-world.h"
 
@@ -102,6 +103,20 @@ START_TEST(leaps)
     world_reopen(&new);
     ck_assert_uint_eq(w_attr(&new, INO_ROOT).change, before);
     ck_assert_uint_gt(fsm_term_floor(new.f), 7);
+}
+END_TEST
+
+/* Nobody has measured the age of a dump, so it ends no retention. Deadlines that are set after the restore do not wait for it. */
+START_TEST(age_is_a_jump)
+{
+    uint64_t dumped = fsm_clock(old.f), now;
+
+    new.now = old.now + UINT64_C(100) * 86400 * NS_PER_S;
+    restore(LEVEL_EVIDENCE);
+    world_reopen(&new);
+    now = fsm_clock(new.f);
+    ck_assert_uint_eq(expiry_earliest(fsm_expiry(new.f), now), dumped);
+    ck_assert_uint_eq(expiry_of_stamp(fsm_expiry(new.f), now, now), now);
 }
 END_TEST
 
@@ -392,6 +407,7 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 20);
     tcase_add_test(tc, leaps);
+    tcase_add_test(tc, age_is_a_jump);
     tcase_add_test(tc, without_the_level);
     tcase_add_test(tc, masks);
     tcase_add_test(tc, masks_what_truncate_adds);

@@ -254,6 +254,40 @@ START_TEST(soft_limit)
 }
 END_TEST
 
+/* An entry after which the cluster time is @jump_ns further, although only @measured_ns have passed. */
+static void tick(uint64_t jump_ns, uint64_t measured_ns)
+{
+    struct buf *body = wire_encode(&empty_msg_schema, &(struct empty_msg){0}), *entry;
+
+    w.now += jump_ns;
+    entry = wire_encode(&command_schema, &(struct command){.type = CMD_TICK, .time = w.now, .body = {body->data, body->len},
+                                                           .elapsed = 1 + measured_ns});
+    ck_assert_int_eq(world_apply_bytes(&w, slice_of(entry->data, entry->len)), 0);
+    buf_unref(entry);
+    buf_unref(body);
+}
+
+/* One grace period begins before a jump of the clocks, and one after it. Each lasts for its own seven days (PROTOCOL 9.9). */
+START_TEST(grace_and_clock_jump)
+{
+    struct quota_req soft = {.mask = QUOTA_BYTES | QUOTA_SOFT_BYTES, .bytes = MIB, .soft_bytes = 100 * KIB};
+
+    start();
+    ck_assert(grow(make(dir, "a"), 200 * KIB) && grow(make(other, "b"), 200 * KIB));
+    ck_assert_int_eq(quota(dir, soft), 0);
+    tick(365 * DAY_NS, 3 * DAY_NS);
+    ck_assert_int_eq(quota(other, soft), 0);
+    world_reopen(&w);
+    tick(3 * DAY_NS, 3 * DAY_NS);
+    ck_assert(of(dir).bytes_now == MIB && of(other).bytes_now == MIB);
+    tick(DAY_NS, DAY_NS);
+    ck_assert(of(dir).bytes_now == 100 * KIB && of(other).bytes_now == MIB);
+    tick(3 * DAY_NS, 3 * DAY_NS);
+    ck_assert_uint_eq(of(other).bytes_now, 100 * KIB);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(names)
 {
     start();
@@ -548,6 +582,7 @@ int main(void)
     tcase_add_test(tc, links);
     tcase_add_test(tc, dead_writer);
     tcase_add_test(tc, soft_limit);
+    tcase_add_test(tc, grace_and_clock_jump);
     tcase_add_test(tc, names);
     tcase_add_test(tc, tree_removed);
     tcase_add_test(tc, deleted_files);
