@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/wire/clock.h"
 #include "common/wire/schedule.h"
 #include "meta/snapshot/diff.h"
 #include "namespace/lineage.h"
@@ -18,7 +19,7 @@
 #include "unit/op-batch.h"
 #include "unit/wire-gen.h"
 
-enum { COPIES = 8, INODES = 2000 };
+enum { COPIES = 8, INODES = 2000, STEADY_RUNS = 12, RUNS_WITH_RESETS = 4 };
 
 struct copy {
     uint32_t k, slot; /* 0: free */
@@ -438,6 +439,19 @@ static void world_end(void)
     world_close(&w);
 }
 
+/* The servers' clocks jump forward, or the cluster time is set back by more or less than that. */
+static void any_clock_change(void)
+{
+    uint64_t by = (roll(3) + 1) * UINT64_C(3600) * NS_PER_S;
+
+    if (roll(2)) {
+        w.now += by;
+        return;
+    }
+    w.now -= by;
+    ck_assert_int_eq(world_apply(&w, CMD_CLOCK, &clock_req_schema, &(struct clock_req){CLOCK_OP_RESET, w.now}), 0);
+}
+
 static void run(int i, unsigned reopen, uint64_t *ret_hash)
 {
     bool streams = i % 4;
@@ -445,7 +459,11 @@ static void run(int i, unsigned reopen, uint64_t *ret_hash)
     seed = (uint64_t)i * 7919 + 1;
     w.cookie_mask = i % 2 ? 3 : 0;
     world_setup(streams);
+    if (i >= STEADY_RUNS)
+        ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_EVIDENCE}), 0);
     for (unsigned n = 0; n < 900; n++) {
+        if (i >= STEADY_RUNS && roll(50) == 0)
+            any_clock_change();
         if (roll(40) == 0)
             any_snapshot();
         else if (streams && roll(4) == 0)
@@ -749,7 +767,7 @@ int main(void)
     tcase_add_test(c, test_ancestors);
     tcase_add_test(c, test_settings);
     tcase_add_loop_test(c, test_diff_while_swept, 0, 2);
-    tcase_add_loop_test(c, test_random, 0, 12);
+    tcase_add_loop_test(c, test_random, 0, STEADY_RUNS + RUNS_WITH_RESETS);
     suite_add_tcase(s, c);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/wire/clock.h"
 #include "common/wire/schedule.h"
 #include "meta/events/early_expiry.h"
 #include "unit/fsm-world.h"
@@ -186,6 +187,68 @@ START_TEST(clock_leaps)
     w.now = at("2026-12-20 01:00"); /* it is right again; the cluster's time does not go back */
     look();
     ck_assert_uint_eq(count(), 24 + 2);
+}
+END_TEST
+
+static void reset_clock_to(uint64_t time)
+{
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_EVIDENCE}), 0);
+    w.now = time;
+    ck_assert_int_eq(world_apply(&w, CMD_CLOCK, &clock_req_schema, &(struct clock_req){CLOCK_OP_RESET, time}), 0);
+    world_reopen(&w);
+}
+
+static bool shows(const char *name, uint64_t ino)
+{
+    struct fsm_snapshot s = {0};
+    struct attr attr;
+
+    do
+        ck_assert(fsm_snapshot_next(w.f, s.k, &s));
+    while (s.name.n != strlen(name) || memcmp(s.name.p, name, s.name.n) != 0);
+    return fsm_getattr(w.f, 0, INO_VIEW | (uint64_t)s.slot << INO_VIEW_SLOT | ino, &w.a, &attr) == 0;
+}
+
+static uint64_t new_directory(const char *name)
+{
+    ck_assert_int_eq(w_make(&w, INO_ROOT, name, S_IFDIR | 0755, 0), 0);
+    return w.entry.attr.ino;
+}
+
+/* A reset of the cluster time changes no snapshot's contents, and later snapshots include what was created under the wrong clock. */
+START_TEST(contents_after_a_reset)
+{
+    uint64_t first, second, third, fourth;
+
+    w.now = at("2027-12-18 13:30");
+    set((struct schedule){.hourly = 24});
+    first = new_directory("first");
+    hours_until(at("2027-12-18 15:00"));
+    second = new_directory("second");
+    reset_clock_to(at("2026-12-18 15:30"));
+    third = new_directory("third");
+    by_hand("later");
+    fourth = new_directory("fourth");
+    for (int i = 0; i < 2; i++) {
+        ck_assert(shows("2027-12-18_1430", first) && !shows("2027-12-18_1430", second) && !shows("2027-12-18_1430", third));
+        ck_assert(shows("later", first) && shows("later", second) && shows("later", third) && !shows("later", fourth));
+        if (i == 0)
+            ck_assert_int_eq(w_unlink(&w, INO_ROOT, "first", true), 0);
+        reset_clock_to(w.now - (600 * NS_PER_S));
+    }
+}
+END_TEST
+
+/* The clocks were a year ahead for five days. The snapshots of those days keep their ages, and so their retention. */
+START_TEST(retention_after_a_reset)
+{
+    w.now = at("2027-12-17 23:30");
+    set((struct schedule){.daily = 6});
+    hours_until(at("2027-12-22 12:00"));
+    new_directory("d");
+    reset_clock_to(at("2026-12-22 12:30"));
+    hours_until(at("2026-12-24 12:00"));
+    ck_assert_str_eq(names(), "2027-12-19_0030 2027-12-20_0030 2027-12-21_0030 2027-12-22_0030 2026-12-23_0030 2026-12-24_0030");
 }
 END_TEST
 
@@ -419,6 +482,8 @@ int main(void)
     tcase_add_test(c, off_for_a_week);
     tcase_add_test(c, asked_twice);
     tcase_add_test(c, clock_leaps);
+    tcase_add_test(c, contents_after_a_reset);
+    tcase_add_test(c, retention_after_a_reset);
     tcase_add_test(c, retention);
     tcase_add_test(c, each_month);
     tcase_add_test(c, only_its_own);

@@ -84,8 +84,8 @@ static void clock_reset(struct fsm *f, uint64_t to)
 
     expiry_reset(&f->expiry, (struct expiry_step){from, to, f->trash_id});
     f->clock = f->now = to;
-    schedules_clock_reset(f);
-    generations_clock_reset(f, from - to);
+    snapshots_clock_reset(f, from - to);
+    schedules_clock_reset(f, from - to);
     events_clock_reset(f);
 }
 

@@ -17,6 +17,6 @@ void expiry_account(struct fsm *f, uint64_t from, uint64_t elapsed_ns);
 int op_clock(struct fsm *f, const struct clock_req *cmd);
 
 /* After a reset, these bring what lies beyond the new cluster time back to it. The cluster time went back by @by_ns. */
-void schedules_clock_reset(struct fsm *f);
-void generations_clock_reset(struct fsm *f, uint64_t by_ns);
+void snapshots_clock_reset(struct fsm *f, uint64_t by_ns); /* first, because it records the snapshots' original times */
+void schedules_clock_reset(struct fsm *f, uint64_t by_ns);
 void events_clock_reset(struct fsm *f);

@@ -227,10 +227,10 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
     }
 }
 
-/* Returns the number of the first snapshot that is not older than @born. The list is in the order of time. */
-static uint32_t first_since(const struct past *p, uint64_t born)
+/* Returns the number of the first snapshot that is not older than @in. */
+static uint32_t first_since(const struct past *p, const struct inode *in)
 {
-    uint32_t at = LOWER_BOUND(i, p->n, p->list[i]->made < born);
+    uint32_t at = LOWER_BOUND(i, p->n, !snapshot_follows(p, p->list[i], in));
 
     return at < p->n ? p->list[at]->k : UINT32_MAX;
 }
@@ -245,7 +245,7 @@ static const struct viewers *viewers_of(struct fsm *f, const struct inode *in)
     *s = (struct viewers){0};
     if (in->made_by != f->index) { /* No snapshot contains an inode that this entry has created. */
         viewers_walk(f, in, s);
-        s->from = first_since(p, in->btime);
+        s->from = first_since(p, in);
         if (s->top < s->from)
             s->top = 0;
     }

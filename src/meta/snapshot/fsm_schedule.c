@@ -374,9 +374,14 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     return 0;
 }
 
-/* The snapshots keep their names, but now count for the current period, so the schedule neither waits for their dates nor keeps them. */
-void schedules_clock_reset(struct fsm *f)
+/*
+ * Snapshots from the future keep their names and their ages, so that the schedule neither waits for their dates nor takes them all for one
+ * period. Those that would then precede an older one count for the current period.
+ */
+void schedules_clock_reset(struct fsm *f, uint64_t by_ns)
 {
+    uint64_t previous = 0;
+
     for (uint32_t i = 0; i < f->schedules->n; i++) {
         struct scheduled d = f->schedules->list[i];
 
@@ -388,10 +393,13 @@ void schedules_clock_reset(struct fsm *f)
     for (uint32_t i = 0; f->past && i < f->past->n; i++) {
         struct snapshot *s = f->past->list[i];
 
-        if (!s->scheduled || s->state != SNAPSHOT_LIVE || s->made <= f->clock)
+        if (!s->scheduled || s->state != SNAPSHOT_LIVE)
             continue;
-        s->made = f->clock;
-        snapshot_save(f, s);
+        if (s->made > f->clock) {
+            s->made = s->made >= previous + by_ns ? s->made - by_ns : f->clock;
+            snapshot_save(f, s);
+        }
+        previous = s->made;
     }
 }
 

@@ -17,6 +17,7 @@
 #define FORM 1
 #define FORM_OWNED 2 /* the format of a row that includes the owner; LEVEL_RETENTION */
 #define FORM_FAULTS 3 /* the format that also has the faults of a mirror; LEVEL_SAFEGUARDS */
+#define FORM_BIRTHS 4 /* the format that also has a struct births; LEVEL_EVIDENCE */
 #define LEAP 4096u /* generations that a restore skips: more than can have been begun since the dump */
 /*
  * Rate limits for the generations that clones and truncates begin (PROTOCOL 16.5). Their half of the numbers lasts for 8 years or more, and
@@ -104,7 +105,7 @@ void snapshots_close(struct fsm *f)
 /* Row 0 has the generation counter. The other rows are the snapshots, by number. */
 static void made_put(struct fsm *f, bool whole)
 {
-    uint8_t row[1 + 4 + 1 + 8 + 8];
+    uint8_t row[1 + 4 + 1 + 8 + 8 + 8];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, FORM);
@@ -113,8 +114,10 @@ static void made_put(struct fsm *f, bool whole)
         put_u8(&b, f->past->used);
         put_u64(&b, f->past->paced);
     }
-    if (whole && f->past->paced_cuts)
+    if (whole && (f->past->paced_cuts || f->past->reset_ino))
         put_u64(&b, f->past->paced_cuts);
+    if (whole && f->past->reset_ino)
+        put_u64(&b, f->past->reset_ino);
     row_put(f, key_u64(TAB_SNAPSHOT, 0), row, (size_t)(b.p - row));
 }
 
@@ -135,29 +138,37 @@ static bool made_decode(struct fsm *f, struct slice row)
     p->used = g.p == g.end || get_u8(&g);
     p->paced = g.p == g.end ? 0 : get_u64(&g);
     p->paced_cuts = g.p == g.end ? 0 : get_u64(&g);
+    p->reset_ino = g.p == g.end ? 0 : get_u64(&g);
     return !g.bad;
 }
 
 void snapshot_save(struct fsm *f, const struct snapshot *s)
 {
-    uint8_t row[3 + 4 + 4 * 8 + NAME_LEN_MAX];
+    const struct births *births = &f->past->births[s->slot];
+    uint8_t form = births->from_ino || births->to_ino ? FORM_BIRTHS : s->faults ? FORM_FAULTS : s->owner ? FORM_OWNED : FORM;
+    uint8_t row[3 + 4 + 7 * 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
 
-    put_u8(&b, s->faults ? FORM_FAULTS : s->owner ? FORM_OWNED : FORM);
+    put_u8(&b, form);
     put_u8(&b, s->state);
     put_u32(&b, s->slot);
     put_u64(&b, s->dir);
     put_u64(&b, s->made);
     put_u64(&b, s->scheduled);
-    if (s->owner || s->faults)
+    if (form >= FORM_OWNED)
         put_u64(&b, s->owner);
-    if (s->faults)
+    if (form >= FORM_FAULTS)
         put_u8(&b, s->faults);
+    if (form >= FORM_BIRTHS) {
+        put_u64(&b, births->from_ino);
+        put_u64(&b, births->to_ino);
+        put_u64(&b, births->time);
+    }
     put_bytes(&b, s->name, s->name_len);
     row_put(f, key_u64(TAB_SNAPSHOT, s->k), row, (size_t)(b.p - row));
 }
 
-static bool snapshot_decode(struct slice row, struct snapshot *s)
+static bool snapshot_decode(struct slice row, struct snapshot *s, struct births *births)
 {
     struct rowget g = rowget_of(row);
     uint8_t form = get_u8(&g);
@@ -168,8 +179,13 @@ static bool snapshot_decode(struct slice row, struct snapshot *s)
     s->made = get_u64(&g);
     s->scheduled = get_u64(&g);
     s->owner = form >= FORM_OWNED ? get_u64(&g) : 0;
-    s->faults = form == FORM_FAULTS ? get_u8(&g) : 0;
-    if (g.bad || form < FORM || form > FORM_FAULTS || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
+    s->faults = form >= FORM_FAULTS ? get_u8(&g) : 0;
+    if (form >= FORM_BIRTHS) {
+        births->from_ino = get_u64(&g);
+        births->to_ino = get_u64(&g);
+        births->time = get_u64(&g);
+    }
+    if (g.bad || form < FORM || form > FORM_BIRTHS || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
         return false;
     s->name_len = (uint8_t)(g.end - g.p);
     memcpy(s->name, g.p, s->name_len);
@@ -179,11 +195,13 @@ static bool snapshot_decode(struct slice row, struct snapshot *s)
 static int load_snapshot(struct fsm *f, uint64_t k, struct slice row)
 {
     struct snapshot s = {.k = (uint32_t)k};
+    struct births births = {0};
 
     if (s.k == 0)
         return made_decode(f, row) ? 0 : -TC_E_DAMAGED;
-    if (!snapshot_decode(row, &s) || !f->past || f->past->slots[s.slot])
+    if (!snapshot_decode(row, &s, &births) || !f->past || f->past->slots[s.slot])
         return -TC_E_DAMAGED;
+    f->past->births[s.slot] = births;
     snapshot_add(f->past, &s);
     return 0;
 }
@@ -248,15 +266,34 @@ bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
     return p->paced < f->now + PACE_BURST * PACE_NS;
 }
 
-void generations_clock_reset(struct fsm *f, uint64_t by_ns)
+void snapshots_clock_reset(struct fsm *f, uint64_t by_ns)
 {
-    struct past *p = f->past;
+    struct past *p = past_of(f);
 
-    if (!p || MAX(p->paced, p->paced_cuts) <= f->clock)
-        return;
-    p->paced -= MIN(p->paced, by_ns);
-    p->paced_cuts -= MIN(p->paced_cuts, by_ns);
+    if (MAX(p->paced, p->paced_cuts) > f->clock) {
+        p->paced -= MIN(p->paced, by_ns);
+        p->paced_cuts -= MIN(p->paced_cuts, by_ns);
+    }
+    p->reset_ino = f->next_ino;
     made_save(f);
+    for (uint32_t i = 0; i < p->n; i++) {
+        struct births *births = &p->births[p->list[i]->slot];
+
+        if (births->to_ino)
+            continue;
+        births->to_ino = p->reset_ino;
+        births->time = p->list[i]->made;
+        snapshot_save(f, p->list[i]);
+    }
+}
+
+bool snapshot_follows(const struct past *p, const struct snapshot *s, const struct inode *in)
+{
+    const struct births *births = &p->births[s->slot];
+
+    if (ino_count(in->ino) < births->from_ino)
+        return true;
+    return births->to_ino ? ino_count(in->ino) < births->to_ino && in->btime <= births->time : in->btime <= s->made;
 }
 
 void generation_begin(struct fsm *f, uint32_t gen, bool truncate)
@@ -386,6 +423,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
     s.slot = slot_free(p);
     s.owner = fsm_level(f) >= LEVEL_RETENTION ? owner : 0;
     s.faults = mirror_faults(f, &s);
+    p->births[s.slot] = (struct births){.from_ino = p->reset_ino};
     p->made++;
     p->used = true;
     made_save(f);

@@ -96,7 +96,7 @@ bool view_inode(const struct fsm *f, struct inode *in)
 
     in->has_lease = false; /* A directory may still record the delegation of a session that has ended. */
     in->lease = (struct inode_lease){0};
-    return snap && in->btime <= snap->made;
+    return snap && snapshot_follows(f->past, snap, in);
 }
 
 void view_forget(struct fsm *f, uint32_t slot)

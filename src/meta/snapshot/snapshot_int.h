@@ -41,17 +41,29 @@ struct schedules {
     uint32_t n;
 };
 
+/*
+ * Which inodes existed when a snapshot was taken. Their creation times tell that, unless the cluster time was set back in between (PROTOCOL
+ * 9.9). Inode numbers never go back, so they tell on which side of a reset an inode was created. All fields are 0 without a reset.
+ */
+struct births {
+    uint64_t from_ino; /* Lower numbers were issued before the last reset that preceded the snapshot. */
+    uint64_t to_ino;   /* This and higher numbers were issued after the first reset that followed it. */
+    uint64_t time;     /* with to_ino: when it was taken, by the clock that dated the inodes in between */
+};
+
 /* All snapshots of the filesystem, and the generation counter. */
 struct past {
     uint32_t made;          /* the highest generation that a file may have, and number that a snapshot has had */
     bool used;              /* The cluster relies on the storage nodes to keep older generations. */
     uint64_t paced;         /* the rate limit for clones: each new generation advances this leader time by a minute */
     uint64_t paced_cuts;    /* the same for truncates, from LEVEL_RETENTION on */
+    uint64_t reset_ino;     /* the first inode number after the last reset of the cluster time; 0: there was none */
     uint32_t newest;        /* the number of the newest live snapshot; 0: none */
     uint64_t trim_barrier;  /* see fsm_trim_barrier(); only the leader reads it, so it need not be the same on all servers */
     uint32_t n;             /* the length of `list`, which has the snapshots in all states, by ascending k */
     struct snapshot **list;
     struct snapshot *slots[SNAPSHOTS_MAX + 1];
+    struct births births[SNAPSHOTS_MAX + 1]; /* by slot */
     struct snap_dir *dirs;  /* the directories that have live snapshots */
     struct kept_row *fresh; /* pre-images of the entry being applied, which the database does not show yet */
     uint64_t memo_ino, memo_index;
@@ -81,6 +93,8 @@ const struct snapshot *viewers_newest(const struct past *p, const struct viewers
 /* Returns the live snapshot of @dir itself that has @name, or NULL. */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name);
 void snapshot_save(struct fsm *f, const struct snapshot *s);
+/* Returns whether @in may have existed when @s was taken. If so, that also holds for all newer snapshots. */
+bool snapshot_follows(const struct past *p, const struct snapshot *s, const struct inode *in);
 /* Returns whether a user other than root is recorded as the owner of @s. */
 static inline bool snapshot_by_user(const struct snapshot *s)
 {

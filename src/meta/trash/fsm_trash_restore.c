@@ -37,7 +37,7 @@ struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t sh
     in->epoch = f->epoch_floor;
     in->atime = old->atime;
     in->mtime = old->mtime;
-    in->btime = old->btime;
+    in->btime = time_is_void(f, old->btime) ? f->now : old->btime; /* or snapshots would leave it out */
     in->ctime = f->now;
     in->clean = true;
     in->tells = S_ISDIR(in->mode);
