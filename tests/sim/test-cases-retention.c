@@ -263,6 +263,43 @@ END_TEST
 
 /* ---- users' writes ---- */
 
+static void add_reported_for_metadata(void *sum, const struct cluster_event *e)
+{
+    char text[EVENT_TEXT_MAX + 1];
+
+    if (e->topic != EVENT_EXPIRY)
+        return;
+    (void)snprintf(text, sizeof text, "%.*s", (int)e->text.n, e->text.p);
+    ck_assert_msg(strstr(text, "because the metadata servers' disks were too full"), "%s", text);
+    *(uint64_t *)sum += strtoull(strchr(text, ':') + 1, NULL, 10);
+}
+
+/* The trash is large enough to end the shortage, but gives way only after an operation has been refused. */
+START_TEST(new_files_displace_the_trash)
+{
+    enum { ENTRIES = 8000 };
+    struct story t = {.s.stores = 3};
+    uint64_t sum = 0;
+
+    start(&t, 0, 0);
+    for (unsigned i = 0; i < ENTRIES; i += 1000)
+        ck_assert_int_eq(perform(&t, link_and_delete, i, 1000), 0);
+    for (unsigned i = 0; i < 3; i++) {
+        struct sim_disk *disk = sim_node_disk(t.s.c->members[i].node);
+
+        sim_disk_set_limit(disk, sim_disk_used(disk));
+    }
+    scene_run(&t.s, 5000);
+    ck_assert_uint_eq(in_the_trash(&t), ENTRIES);
+    ck_assert_int_eq(perform(&t, link_and_delete, 0, 1), -TC_E_NOSPC);
+    await_problem(&t, PROBLEM_EXPIRED_EARLY, SEVERITY_WARNING, 5);
+    scene_run(&t.s, 35000);
+    ck_assert_uint_ge(in_the_trash(&t), 1000);
+    fsm_events(leader_fsm(&t), add_reported_for_metadata, &sum);
+    ck_assert_uint_eq(sum, ENTRIES - in_the_trash(&t));
+}
+END_TEST
+
 /* The leader dies as soon as the first file has gone, before it has stored any event. */
 START_TEST(writes_displace_the_trash)
 {
@@ -405,8 +442,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {rebuild_pauses_for_the_trash, others_fill_the_disks, others_fill_the_metadata_disks,
-                                  writes_displace_the_trash, a_write_waits_for_the_trash, log_on_a_full_cluster, reserve_is_missed,
-                                  scrub_is_missed};
+                                  new_files_displace_the_trash, writes_displace_the_trash, a_write_waits_for_the_trash,
+                                  log_on_a_full_cluster, reserve_is_missed, scrub_is_missed};
 
     return cases_run("retention", tests, ARRAY_SIZE(tests));
 }
