@@ -163,6 +163,9 @@ static void compare_next(struct damage_search *s)
     }
     named = &s->page.files.items[s->next_file];
     v->c.file = layers_of(&named->attr);
+    v->clean[0] = named->attr.data_state == DATA_CLEAN && !(named->attr.flags & ATTR_HELD);
+    for (unsigned i = 1; i < v->c.file.n_layers; i++)
+        v->clean[i] = named->attr.bases.items[i - 1].clean;
     v->c.at = 0;
     v->chunk = UINT32_MAX;
     s->file = (struct damaged_file){.in_trash = named->in_trash, .inode = v->c.file.ino, .size = v->c.file.size};

@@ -116,6 +116,7 @@ struct verify {
     /* If this is set, it gets c.arg and each block that a reader cannot get, in ascending order. See DAMAGED_RANGE for @lost. */
     void (*unreadable)(void *arg, uint64_t offset, bool lost);
     uint8_t fate[DATA_CHUNK_BLOCKS]; /* of the chunk's blocks, for that function */
+    bool clean[BASES_MAX + 1];       /* The caller sets this for each layer that is clean, for which one vote is enough (PROTOCOL 7). */
 };
 void verify_init(struct verify *v, const struct data_file *f);
 bool verify_same(const struct verify *v); /* the replicas that could be read are intact and identical */

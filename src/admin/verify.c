@@ -90,23 +90,28 @@ static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct 
 
 enum fate { READABLE, UNAVAILABLE, LOST };
 
-/* A corrupt block is a vote for its version, but one whose version is lost too is no vote at all (PROTOCOL 4.9). */
-static enum fate fate_of(const struct copy *c, const struct chunk_replicas *k, uint32_t b)
+/* The verdict of a reader (PROTOCOL 4.9 and 4.13). A corrupt block is a vote for its version, unless that is lost too. */
+static enum fate fate_of(const struct copy *c, const struct chunk_replicas *k, uint32_t b, bool clean)
 {
     const struct copy *best = newest(c, k->n, b);
-    unsigned answers = 0, votes = 0;
-    bool newest_corrupt = false;
+    unsigned votes = 0, above = 0;
+    bool corrupt = false, silent = false;
 
     for (unsigned i = 0; i < k->n; i++) {
+        silent = silent || (c[i].status < 0 && k->stores[i]->state != STORE_REPLACED);
         if (c[i].status < 0)
             continue;
-        answers++;
-        votes += c[i].kind[b] != RUN_UNKNOWN || c[i].epoch[b];
-        newest_corrupt = newest_corrupt || (c[i].kind[b] == RUN_UNKNOWN && (!best || newer(&c[i], best, b)));
+        corrupt = corrupt || c[i].kind[b] == RUN_UNKNOWN;
+        if (!best || (c[i].kind[b] == RUN_UNKNOWN && !c[i].epoch[b]))
+            continue;
+        if (newer(&c[i], best, b))
+            above++;
+        else
+            votes++;
     }
-    if (!newest_corrupt && (votes == answers || votes >= map_read_quorum(k->p)))
+    if (!corrupt || votes >= (clean && !above ? 1 : map_read_quorum(k->p)))
         return READABLE;
-    return answers == k->n ? LOST : UNAVAILABLE;
+    return silent ? UNAVAILABLE : LOST;
 }
 
 static void report_fates(struct replica_walk *walk)
@@ -126,7 +131,7 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
 
     v->covered[b] = best && best->kind[b] != RUN_NONE;
     v->blocks += v->covered[b];
-    v->fate[b] = (uint8_t)fate_of(c, k, b);
+    v->fate[b] = (uint8_t)fate_of(c, k, b, v->clean[k->layer - v->c.file.layers]);
     v->covered[b] = v->covered[b] || v->fate[b] != READABLE;
     for (unsigned i = 0; i < k->n; i++) {
         if (c[i].status < 0)

@@ -32,6 +32,7 @@ unit_tests = {
   'test-notify': [notify_dep],
   'test-devices': [status_dep],
   'test-tolerance': [admin_dep],
+  'test-verify': [admin_dep],
   'test-quorum': [client_dep, sim_dep],
   'test-writeback-log': [client_dep, sim_dep],
   'test-fiber': [pathfs_dep, sim_dep],
