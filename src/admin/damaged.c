@@ -32,6 +32,7 @@ struct damage_search {
     struct files_of_res page;
     uint32_t next_file;
     struct damaged_file file; /* the one that is being compared */
+    void (*compare)(struct replica_walk *c, const struct chunk_replicas *k); /* that of verify.c */
     void (*done)(void *arg);
     void *arg;
 };
@@ -55,12 +56,33 @@ static void finish(struct damage_search *s)
     }
     if (report->files.n)
         qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
-    report->complete = !report->truncated && !report->unanswered_nodes.n;
+    report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;
     free(s->chunks);
     RPC_FINISH(s);
 }
 
+static void note_unanswered(struct damage_search *s, uint32_t node)
+{
+    STATUS_FOREACH(known, s->d->report.unanswered_nodes) {
+        if (*known == node)
+            return;
+    }
+    *STATUS_APPEND(s->pool, s->d->report.unanswered_nodes) = node;
+}
+
 /* ---- COMPARE ---- */
+
+/* A node that has listed a chunk may fail before it is asked for the blocks, and the other replicas then show no damage. */
+static void on_replicas(struct replica_walk *c, const struct chunk_replicas *k)
+{
+    struct damage_search *s = c->arg;
+
+    for (unsigned i = 0; i < k->n; i++) {
+        if (k->versions[i].status < 0 && k->stores[i]->state != STORE_REPLACED)
+            note_unanswered(s, k->stores[i]->node);
+    }
+    s->compare(c, k);
+}
 
 static int chunk_cmp(const void *a, const void *b)
 {
@@ -253,7 +275,7 @@ static void on_chunks(void *arg)
         s->chunks[s->n_chunks++] = res.chunks.items[i];
     }
     if (r < 0)
-        *STATUS_APPEND(s->pool, s->d->report.unanswered_nodes) = s->query->map->stores[s->store].node;
+        note_unanswered(s, s->query->map->stores[s->store].node);
     s->listing = r == 0 && res.has_next ? res.next : (struct damaged_chunks_req){0};
     s->store += r < 0 || !res.has_next;
     rpc_answers_fini(&s->answer, 1);
@@ -292,6 +314,10 @@ static void on_open(void *arg)
         return;
     }
     s->leader = status_format(s->pool, "%s", s->query->members.endpoints[s->query->status.leader]);
+    STATUS_FOREACH(n, storage_query_leader(s->query)->nodes) {
+        if (n->state != NODE_REPLACED && node_has_flag(n, NODE_INDEX_GAPS))
+            *STATUS_APPEND(s->pool, s->d->report.nodes_with_gaps) = n->node;
+    }
     storage_query_probe(s->query, true, chunks_ask, s);
 }
 
@@ -302,6 +328,8 @@ void damaged_start(struct env *env, const struct tool_members *m, struct damaged
     verify_init(&d->verify, &(struct data_file){0});
     d->verify.c.data = false;
     d->verify.c.next_chunk = next_listed;
+    s->compare = d->verify.c.chunk;
+    d->verify.c.chunk = on_replicas;
     d->verify.c.arg = s;
     d->verify.unreadable = on_unreadable;
     s->d = d;

@@ -20,10 +20,13 @@ STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
     F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range)
 STATUS_DECLARE(damaged_file, DAMAGED_FILE)
 
-/* The list is `complete` if all nodes have answered and it is not `truncated` by one of the limits above. */
+/*
+ * The list is `complete` if all nodes have answered, none has a gap in its index, in which it cannot list what it has lost (PROTOCOL 4.15),
+ * and it is not `truncated` by one of the limits above.
+ */
 #define DAMAGE_REPORT(F) \
     F(ALWAYS, list, files, damaged_file) F(ALWAYS, u64, corrupt_chunks) F(ALWAYS, numbers, unanswered_nodes) F(ALWAYS, flag, truncated) \
-    F(ALWAYS, flag, complete)
+    F(ALWAYS, numbers, nodes_with_gaps) F(ALWAYS, flag, complete)
 STATUS_DECLARE(damage_report, DAMAGE_REPORT)
 
 struct damaged {

@@ -54,7 +54,7 @@ def main():
         top = c.mount().path
         home = top + '/home'
         os.makedirs(home + '/sub')
-        assert damaged(c) == dict(files=[], corrupt_chunks=0, unanswered_nodes=[], truncated=False, complete=True)
+        assert damaged(c) == dict(files=[], corrupt_chunks=0, unanswered_nodes=[], nodes_with_gaps=[], truncated=False, complete=True)
         sizes = {'sub/big': 2 * CHUNK, 'deleted': CHUNK // 4, 'renamed': CHUNK // 4, ODD: CHUNK // 4 + 100, 'repairable': CHUNK // 4}
         for name, size in sizes.items():
             put(f'{home}/{name}', os.urandom(size))

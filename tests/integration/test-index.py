@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A flipped bit in a RocksDB table costs only its block, and corrupt files stay until the other replicas are enough (PROTOCOL 4.15)."""
 import glob
+import json
 import os
 import random
 
@@ -68,6 +69,7 @@ def while_a_node_is_down(c, ids):
     corrupt_tables(c, 2)
     wait_until('the gaps in status', lambda: problem(c, 'node_index_gaps', 2), 60, 0.5)
     wait_until('a quorum', lambda: c.status_of('meta-1')['pgs']['unavailable'] == 0, 60, 0.5)
+    assert json.loads(c.tercet('damaged', '--json', check=False).stdout)['nodes_with_gaps'] == [2]
     assert 'keep the files' in problem(c, 'node_quarantine', 2)['cure']
     refusal = c.tercet('clean', 'node', '2', check=False)
     assert refusal.returncode == 1 and 'last replica' in refusal.stdout, refusal

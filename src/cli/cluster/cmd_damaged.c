@@ -39,11 +39,13 @@ static void print_report(const struct damage_report *r)
         printf("Reading a lost range fails with EIO; the rest of the file is readable. If a disk or its cable may be at fault, fix that\n"
                "and run `tercet scrub`. Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or\n"
                "delete it. A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
-    if (!r->files.n && r->corrupt_chunks)
+    if (!r->files.n && r->corrupt_chunks && r->complete)
         printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n", r->corrupt_chunks,
                r->corrupt_chunks == 1 ? " has" : "s have");
     STATUS_FOREACH(node, r->unanswered_nodes)
         printf("The list may be incomplete: storage node %" PRIu64 " is down, unreachable or of an older version.\n", *node);
+    STATUS_FOREACH(node, r->nodes_with_gaps)
+        printf("The list may be incomplete: storage node %" PRIu64 " has lost entries of its index; see `tercet status`.\n", *node);
     if (r->truncated)
         printf("The list is incomplete, because there is too much damage. Run this command again after dealing with these files.\n");
 }
