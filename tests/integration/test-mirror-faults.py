@@ -291,6 +291,20 @@ def unreadable_files(c):
     assert p.returncode == 1 and 'restore from ' + far in p.stderr and '--repair' not in p.stderr, p
 
 
+def unreadable_clone(c):
+    """A file with a lost block can be moved by cloning and deleting it, as S3 clients do. Its only good copy must survive that."""
+    source, far = c.add('moving')
+    write_tree(source, {'file': 'good' * 5000, 'dir/file': 'also good' * 5000})
+    c.run('moving')
+    c.tercet('clone', source + '/file', source + '/one')
+    c.tercet('clone', source + '/dir/file', source + '/two')
+    sh('rm -r {0}/file {0}/dir'.format(source))
+    assert sorted(skipped(c, 'moving', *failing_reads())) == ['one', 'two'] and not os.listdir(far + '/tree')
+    kept = glob.glob(far + '/displaced/*/*.file') + glob.glob(far + '/displaced/*/*.dir/file')
+    assert list(map(read, kept)) == ['good' * 5000, 'also good' * 5000], kept
+    converges(c, 'moving', source, far)
+
+
 def unreadable_database(c):
     """Only the database has a lost block. Its log stays as old as its copy, and one that the source has deleted is preserved."""
     source, far = c.add('bank')
@@ -683,9 +697,9 @@ def source_is_lost(c):
 
 
 PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, loses_power, resumes, cannot_apply_for_a_while,
-         abandons_resume, refused_files, unreadable_files, unreadable_database, refused_names, too_many_links, xfs_and_btrfs, full_disk,
-         killed_while_skipping, emptied_copy, interrupted_refill, incomplete_restore, repairs_preserve, retention, unprivileged_receiver,
-         source_is_recovered, source_is_lost]
+         abandons_resume, refused_files, unreadable_files, unreadable_clone, unreadable_database, refused_names, too_many_links,
+         xfs_and_btrfs, full_disk, killed_while_skipping, emptied_copy, interrupted_refill, incomplete_restore, repairs_preserve, retention,
+         unprivileged_receiver, source_is_recovered, source_is_lost]
 
 with MirrorCluster() as cluster:
     for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:

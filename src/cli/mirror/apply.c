@@ -293,17 +293,22 @@ static int displace(struct destination *d)
     return r;
 }
 
-/* The plan of a run may move directories, so the file does not keep its path, but gets the number of its item before its name. */
-static int displace_journal(struct destination *d, struct plan_tree *t TC_UNUSED, uint32_t index)
+/* The plan of a run may move directories, so an item does not keep its path, but gets its number before its name. */
+static int displace_preserved(struct destination *d)
 {
     char name[NAME_MAX + 1];
-    int dir, r;
+    int dir = -1, r = 0;
 
-    if (!d->plan.items[index].is_preserved || !is_displaced(d, index))
-        return 0;
-    (void)snprintf(name, sizeof(name), "%u.%.240s", index, d->plan.items[index].at[OLD].name);
-    dir = displaced_open(d, d->pending);
-    r = dir < 0 || renameat(d->held, number_of(index), dir, name) < 0 ? -1 : fsync(dir);
+    for (uint32_t i = 1; r == 0 && i < d->plan.n; i++) {
+        if (!d->plan.items[i].is_preserved || !is_displaced(d, i))
+            continue;
+        (void)snprintf(name, sizeof(name), "%u.%.240s", i, d->plan.items[i].at[OLD].name);
+        dir = dir < 0 ? displaced_open(d, d->pending) : dir;
+        if (dir < 0 || renameat(d->held, number_of(i), dir, name) < 0)
+            r = plan_fail(&d->plan, i, "preserve");
+    }
+    if (r == 0 && dir >= 0 && fsync(dir) < 0)
+        r = mirror_fail_errno("cannot preserve the files in %s/state/held", cli_quote(d->options.path));
     close_fd(&dir);
     return r;
 }
@@ -327,7 +332,7 @@ static int build(struct destination *d, struct plan_tree *t)
         return -1;
     if (for_each_item(d, t, set_attributes, "set the attributes of") < 0 || displace(d) < 0)
         return -1;
-    return for_each_item(d, t, displace_journal, "preserve");
+    return displace_preserved(d);
 }
 
 static int run_phase(struct destination *d, int side, int (*phase)(struct destination *d, struct plan_tree *t))

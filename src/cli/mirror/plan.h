@@ -48,7 +48,7 @@ struct item {
     uint16_t skip, error; /* enum item_skip, and the errno that explains it */
     bool is_linked;       /* at the receiver: it is a new file that other items are links to */
     bool stays;           /* at the receiver: it is not removed, because its replacement is absent */
-    bool is_preserved;    /* at the receiver: it is a removed journal, which the older copy of its skipped database may need */
+    bool is_preserved;    /* at the receiver: it is removed, but a skipped file may need it, so it moves to DEST/displaced */
     struct attributes attrs; /* in the new tree; only the type is always known */
     uint64_t old_size;
     struct timespec old_mtime;

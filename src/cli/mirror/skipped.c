@@ -91,12 +91,24 @@ static void skip_whole_databases(struct plan *p)
     free(skipped);
 }
 
+/* A file that cannot be read may be a clone of one that the plan removes, whose copy is then the only good one (PROTOCOL 18.8). */
+static void preserve_if_unreadable(struct plan *p)
+{
+    bool unreadable = false;
+
+    for (const struct item *it = p->items; it < p->items + p->n; it++)
+        unreadable = unreadable || ((it->skip & SKIP_SOURCE) && (it->skip & SKIP_DATA));
+    for (struct item *it = p->items; unreadable && it < p->items + p->n; it++)
+        it->is_preserved = !item_in(it, NEW);
+}
+
 void skipped_settle(struct plan *p)
 {
     struct item **absent = NULL;
     size_t n = 0;
 
     skip_whole_databases(p);
+    preserve_if_unreadable(p);
     for (struct item *it = p->items; it < p->items + p->n; it++) {
         if ((it->flags & ITEM_LINK) && item_is_absent(&p->items[it->link]))
             item_skip(it, p->items[it->link].skip & (SKIP_MISSING | SKIP_DATA | SKIP_SOURCE), p->items[it->link].error);
