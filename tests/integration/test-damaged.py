@@ -97,6 +97,9 @@ def main():
         if 'href' in job:
             job = wait_until('its job', lambda: gateway.json(job['href']).get('result'))
         assert ranges(job) == want
+        status, _, body = gateway.request('GET', '/files/link')
+        assert status == 500 and b'tercet damaged' in body, body
+        assert gateway.ask('GET', '/files/link', Range='bytes=%d-%d' % (BLOCK, CHUNK)) == 206
 
         c.daemons['storage-3'].stop()
         doc = damaged(c)

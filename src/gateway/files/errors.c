@@ -63,6 +63,7 @@ const struct http_failure *http_failure_of(int status)
         {TC_E_NOSPC, 507, "full", "the cluster is out of space", "delete files, or add storage capacity"},
         {TC_E_DQUOT, 507, "quota", "the quota of this directory or of a parent directory is exceeded",
          "delete files, or ask an administrator to raise the quota"},
+        {TC_E_DAMAGED, 500, "failed", "stored data is corrupt", "run `tercet damaged` to list the files that have lost data"},
         {TC_E_FBIG, 413, "too_large", "the file exceeds the maximum file size", "split it into smaller files"},
     };
 
