@@ -15,13 +15,13 @@ const LIMIT = 5000, ROWS = 200; // entries that are kept in memory, and rows tha
 let at = {here: '', filter: '', shown: ROWS};
 
 // Tells a user who is about to delete or replace @what whether that can be undone, by the retention of each of @directories.
-/** @param {string[]} directories @param {string} what */
-export async function retention(directories, what) {
+/** @param {string[]} directories @param {string} what @param {string} otherwise what follows if the trash is off */
+export async function retention(directories, what, otherwise = 'this cannot be undone') {
   const lists = await Promise.all([...new Set(directories)].map(d => fetchJson(`${d}?removed`, {wait: 10000}))).catch(() => null);
   if (!lists) return 'The trash could not be checked, so this may be permanent.';
   const periods = lists.map(l => l.keep_seconds), shortest = Math.min(...periods), differ = periods.some(p => p !== shortest);
   if (shortest) return `You can restore ${what} from the trash for ${differ ? 'at least ' : ''}${duration(shortest)}.`;
-  return `The trash is turned off ${differ ? 'for some of them' : 'here'}, so this cannot be undone.`;
+  return `The trash is turned off ${differ ? 'for some of them' : 'here'}, so ${otherwise}.`;
 }
 
 /** @param {string} address */
