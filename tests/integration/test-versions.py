@@ -285,9 +285,11 @@ def keeps_what_it_replaces(g, d):
     assert b'"journal"' in g.curl(href, '-X', 'POST')[2]
     assert balances(path) == {0: 900, 5: 1100}
     run('trash', 'keep', d + '/bank', 'off')
-    assert b'"not_kept"' in g.curl(href, '-X', 'POST')[2]
-    snap(d + '/bank', 'closing')
     assert g.ask('POST', href) == 204 and balances(path) == {}
+    kept, = [name for name in os.listdir(d + '/bank') if name.startswith('db.replaced-')]
+    assert balances(d + '/bank/' + kept) == {0: 900, 5: 1100}
+    snap(d + '/bank', 'closing')
+    assert g.ask('POST', href) == 204 and [name for name in os.listdir(d + '/bank') if 'replaced' in name] == [kept]
     print('ok: a restore keeps what it replaces')
 
 

@@ -61,7 +61,7 @@ int files_restore_version(struct request *rq, const struct path *path)
         return r;
     if (!S_ISREG(version.node.mode))
         return exchange_error(rq->x, 409, "no_file", "access it through a mount", "this is not a regular file in that snapshot");
-    r = version_check_replaceable(rq, path);
+    r = version_prepare_replacement(rq, path);
     if (r < 0)
         return r;
     if (files_resolve(rq, path, PATHFS_OPTIONAL, &current) < 0)

@@ -171,7 +171,7 @@ int files_restore_deleted(struct request *rq, const struct path *path)
     if (r == -TC_E_NOENT)
         return exchange_error(rq->x, 409, "no_parent", "restore the parent directory first", "the parent directory no longer exists");
     if (r == 0 && flag_is_set(rq->x, "over")) {
-        r = version_check_replaceable(rq, path);
+        r = version_prepare_replacement(rq, path);
         return r < 0 ? r : restore_over(rq, pathfs_last(&p));
     }
     r = r < 0 ? r : change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */

@@ -11,9 +11,10 @@
 
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
+#include "gateway/upload/upload.h"
 #include "namespace/journal_rule.h"
 #include "namespace/versions.h"
-#include "pathfs/reader.h"
+#include "pathfs/copy.h"
 
 /* The `it` of a struct file_version. */
 struct origin {
@@ -138,7 +139,26 @@ static int has_active_journal(struct fiber *f, struct pathfs_name at, enum journ
     return n <= 0 ? (int)n : journal_is_active(head, (size_t)n);
 }
 
-int version_check_replaceable(struct request *rq, const struct path *path)
+/* Copies the file @at to NAME.replaced-NUMBER. The copy has no ACL, so only the owner may use it if the original may have one. */
+static int keep_beside(struct request *rq, struct pathfs_name at)
+{
+    struct fiber *f = rq->f;
+    const char *name = fiber_own(f, tc_asprintf("%.200s.replaced-%08" PRIx32, at.name, (uint32_t)env_random(rq->files->fs.env)));
+    struct node file = {0}, copy;
+    struct pathfs_reader *in;
+    struct tc_file *out;
+    int r = pathfs_probe(f, 0, at.dir, at.name, &file);
+
+    r = r < 0 ? r : upload_check_target(rq->x, &file);
+    if (r < 0 || !file.ino)
+        return r;
+    r = pathfs_reader_open(f, file.ino, &in);
+    file.mode &= file.xattrs ? 0700 : 0777;
+    r = r < 0 ? r : pathfs_create(f, at.dir, name, file.mode, (struct tc_cred){.uid = file.uid, .gid = file.gid}, &out, &copy);
+    return r < 0 ? r : pathfs_copy_file(in, copy.ino, out, true);
+}
+
+int version_prepare_replacement(struct request *rq, const struct path *path)
 {
     struct pathfs_path p;
     int r = files_resolve(rq, path, PATHFS_PARENT, &p);
@@ -151,10 +171,7 @@ int version_check_replaceable(struct request *rq, const struct path *path)
         return exchange_error(rq->x, 409, "journal", "close the database, or rename its -journal or -wal file",
                               "SQLite would corrupt the restored version with the current journal; nothing was restored");
     r = r < 0 ? r : is_kept(rq, path, pathfs_last(&p));
-    if (r == 0)
-        return exchange_error(rq->x, 409, "not_kept", "rename or delete the current file first",
-                              "the current version would be lost, because the trash is disabled here; nothing was restored");
-    return MIN(r, 0);
+    return r == 0 ? keep_beside(rq, pathfs_last(&p)) : MIN(r, 0);
 }
 
 static void merge(void *newer, void *older)

@@ -13,7 +13,7 @@
 /* Returns the path of @path, which is not the root, in the snapshot @name of its directory. The result belongs to the fiber. */
 const struct path *version_path(struct fiber *f, const struct path *path, const char *name);
 /*
- * Refuses the request if a restore over @path would lose the current content, which neither the trash nor a snapshot would keep, or if
- * SQLite would apply the current journal to the restored version (PROTOCOL 1.14).
+ * Precedes a restore over @path. It copies the current file to another name if neither the trash nor a snapshot would keep it, and refuses
+ * the request if SQLite would apply the current journal to the restored version (PROTOCOL 1.14).
  */
-int version_check_replaceable(struct request *rq, const struct path *path);
+int version_prepare_replacement(struct request *rq, const struct path *path);

@@ -43,7 +43,6 @@ const TEXTS = {
   too_large: it => [`${it} exceeds the maximum upload size.`],
   not_removed: it => [`${it} is no longer in the trash.`],
   no_version: it => [`That version of ${it} no longer exists.`],
-  not_kept: it => [`${it} was not restored, because its current version would be lost.`, 'Rename or delete it first.'],
   journal: it => [`${it} was not restored, because its SQLite journal would corrupt it.`, 'Close the database first.'],
   no_job: () => ['The gateway has lost track of this operation.', 'The Servers page shows its result.'],
   too_many_jobs: () => ['Too many operations are in progress.', 'Try again when some have finished.'],

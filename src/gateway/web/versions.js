@@ -32,7 +32,7 @@ const when = v => timestamp(v.when, {seconds: true});
 
 /** @param {Entry} file @param {Version} v */
 async function restore({name, href}, v) {
-  const undo = await retention([parent(href)], 'the replaced version', 'this works only if a snapshot has the current version');
+  const undo = await retention([parent(href)], 'the replaced version', 'it is kept under another name unless a snapshot has it');
   const text = `The current version will be replaced by that of ${when(v)}. ${undo}`;
   if (!await question({title: `Restore this version of ${quoted(name)}?`, text, buttons: [['yes', 'Restore', 'main']]})) return;
   await fetchJson(`${href}?${v.snapshot ? `version=${v.href.match(/\/\.snapshots\/([^/]+)/)?.[1]}` : `restore=${v.id}&over`}`,
