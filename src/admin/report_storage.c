@@ -38,6 +38,9 @@ static void check_aside(struct report *r, const struct status_node *n)
     if (needed)
         p->cure = report_text(r, "check its disk, and keep the files while %s, because they may hold the last replica of some data; "
                               "afterwards run `tercet clean node %u`", needed, n->node);
+    else if (r->leader->n == 1)
+        p->cure = report_text(r, "there is no other replica, so check its disk and your files, and only then run `tercet clean node %u`",
+                              n->node);
     else
         p->cure = report_text(r, "the other replicas are complete, so run `tercet clean node %u` now, and check its disk", n->node);
     if (node_has_flag(n, NODE_FULL) || node_has_flag(n, NODE_NEARLY_FULL))
@@ -72,7 +75,9 @@ static void check_behind(struct report *r, const struct status_node *n)
     else /* older releases report only the sum */
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement groups and "
                         "chunks left to check", n->node, n->endpoint, n->behind);
-    if (node_has_flag(n, NODE_NEARLY_FULL))
+    if (node_has_flag(n, NODE_INDEX_GAPS) && r->leader->n == 1)
+        p->cure = "it cannot finish while entries of its index are lost";
+    else if (node_has_flag(n, NODE_NEARLY_FULL))
         p->cure = "it may need more free space to finish";
     else if (r->leader->pgs.unavailable)
         p->cure = cannot_catch_up(r, p->cure);
