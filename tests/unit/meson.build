@@ -186,7 +186,7 @@ test('test-storage-server',
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-salvage',
-  executable('test-storage-salvage', 'test-storage-salvage.c', link_with: [storage_world_lib],
+  executable('test-storage-salvage', 'test-storage-salvage.c', '../sim/kv_faults.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-fast',

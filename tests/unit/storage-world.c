@@ -194,10 +194,14 @@ static int slow_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 }
 
 /* @arg: the world if this is node 1, whose lookups can be slow. */
+void (*world_index_opened)(struct kv *kv);
+
 static int open_mem(void *arg, struct env *env, const char *path, struct kv **ret_kv)
 {
     int r = kv_open_mem(env_vfs(env), path, ret_kv);
 
+    if (r == 0 && world_index_opened)
+        world_index_opened(*ret_kv);
     if (r == 0 && arg) {
         slow_world = arg;
         mem_ops = (*ret_kv)->ops;

@@ -71,6 +71,9 @@ struct world {
     int64_t waited_ns;
 };
 
+struct kv;
+extern void (*world_index_opened)(struct kv *kv); /* If set, this is called for each index that a node opens. */
+
 /* @n stores are started and registered; the table is made on the first three. */
 struct world *world_new(uint64_t seed, int n);
 void world_free(struct world *w);

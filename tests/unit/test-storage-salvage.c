@@ -4,8 +4,10 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
+#include "sim/kv_faults.h"
 #include "storage-world.h"
 #include "storage/chunks/chunk_gaps.h"
+#include "storage/chunks/chunk_impl.h"
 
 enum { FIRST = 10, END = 30, PUNCHED = 40, SPOILED_PG = 1 };
 
@@ -169,6 +171,56 @@ START_TEST(two_nodes_lose_the_same_data)
         discover(node);
     for (int node = 1; node <= 2; node++)
         expect_restored(node, stores[node]);
+    world_free(w);
+}
+END_TEST
+
+/* Makes node 1's rows of every second chunk in @table fail their checksums, beginning with the first. Returns those inodes as a set. */
+static uint64_t spoil_alternate_chunks(uint8_t table)
+{
+    uint64_t spoiled = 0, previous = 0;
+    struct kv *kv = NULL;
+    struct kv_batch *batch;
+    struct kv_iter *it;
+    bool bad = false;
+
+    world_kill(w, 1);
+    ck_assert_int_eq(kv_open_mem(disk(1), "d/kv", &kv), 0);
+    batch = kv_batch_new(kv);
+    it = kv_iter_new(kv, NULL, slice_of(&table, 1), slice_of((uint8_t[]){table + 1}, 1));
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        struct chunk_key key;
+
+        chunk_key_get(kv_iter_key(it).data, &key);
+        bad = key.ino == previous ? bad : !bad;
+        previous = key.ino;
+        if (!bad)
+            continue;
+        kv_batch_put(batch, kv_iter_key(it), kv_faults_bad_value());
+        spoiled |= key.ino < END ? UINT64_C(1) << key.ino : 0;
+    }
+    kv_iter_free(it);
+    ck_assert(kv_write(kv, batch) == 0 && kv_flush(kv) == 0);
+    kv_batch_free(batch);
+    kv_close(kv);
+    ck_assert_int_eq(vfs_write_text(disk(1), "d/kv", "CORRUPT", ""), 0);
+    return spoiled;
+}
+
+/* The search for the end of a gap leaps over some of these rows, and no other replica could restore them. */
+START_TEST(intact_rows_within_a_gap_survive)
+{
+    uint64_t spoiled;
+
+    populate(1);
+    spoiled = spoil_alternate_chunks(_i ? 'd' : 'c');
+    ck_assert(spoiled);
+    world_index_opened = kv_faults_install;
+    world_start(w, 1);
+    world_run(w, 1000);
+    for (uint64_t ino = FIRST; ino < END; ino++)
+        ck_assert_uint_eq(kind_of(1, ino, 0), spoiled >> ino & 1 ? RUN_UNKNOWN : RUN_DATA);
+    world_index_opened = NULL;
     world_free(w);
 }
 END_TEST
@@ -347,7 +399,7 @@ int main(void)
         int loops;
     } tests[] = {{lost_rows_are_restored, 5}, {two_nodes_lose_the_same_data, 1},   {a_lost_row_is_never_absent, 1},
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
-                 {files_stay_until_the_leader_agrees, 1}};
+                 {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");
     TCase *tc = tcase_create("storage-salvage");

@@ -244,6 +244,31 @@ int kv_salvage_run(struct kv_salvage *s)
     return r < 0 ? r : kv_salvage_save(s);
 }
 
+static int gap_cmp(const void *key, const void *element)
+{
+    const struct kv_gap *gap = element;
+
+    if (slice_cmp(*(const struct slice *)key, kv_bound_key(&gap->from)) < 0)
+        return -1;
+    return slice_cmp(*(const struct slice *)key, kv_bound_key(&gap->to)) >= 0;
+}
+
+/* Outside the gaps, files may have been released, so a lookup could find an old value. */
+int kv_salvage_rescue(struct kv_salvage *s, struct slice key)
+{
+    struct kv_value v = {0};
+    int r;
+
+    if (!s->n_gaps || !bsearch(&key, s->gaps, s->n_gaps, sizeof *s->gaps, gap_cmp))
+        return 0;
+    r = kv_get(s->target, key, &v);
+    kv_value_free(&v);
+    if (r != -TC_E_NOENT)
+        return r;
+    r = rescue_row(s, key, slice_of(NULL, 0));
+    return r < 0 ? r : kv_write(s->target, s->batch);
+}
+
 /* ---- an open store as a source ---- */
 
 struct plain_source {

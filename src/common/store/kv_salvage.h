@@ -72,3 +72,8 @@ TC_MUST_CHECK int kv_salvage_resume(struct kv_salvage *s);
 TC_MUST_CHECK int kv_salvage_save(struct kv_salvage *s);
 /* An I/O error makes no gap: it is returned, and the copy can be resumed. */
 TC_MUST_CHECK int kv_salvage_run(struct kv_salvage *s);
+/*
+ * A gap may hide intact rows between two corrupt blocks. If @key is in a gap and can be looked up, this copies its row, after
+ * kv_salvage_run(). The target has the row at once.
+ */
+TC_MUST_CHECK int kv_salvage_rescue(struct kv_salvage *s, struct slice key);

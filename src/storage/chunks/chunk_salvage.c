@@ -9,6 +9,7 @@
  *
  * A chunk with data leaves a *trace* outside its row: a chunk file, packed data, or a row of another generation. Every chunk in a gap that
  * has a trace but no row gets a placeholder, which keeps it unknown and protects its file from the sweep, whatever other replicas say.
+ * Its row is looked up in the old index first, and so is the packed data of each row, because a gap may include intact rows.
  */
 #include "storage/chunks/chunk_salvage.h"
 
@@ -100,52 +101,94 @@ static int record_gaps(struct chunk_store *cs, const struct kv_salvage *s, bool 
 
 /* ---- traces ---- */
 
-static int trace(struct chunk_store *cs, struct chunk_key key)
-{
-    int r = key.gen ? gaps_put_placeholder(cs, &key) : 0;
+struct tracer {
+    struct chunk_store *cs;
+    struct kv_salvage *salvage;
+};
 
+/* Copies the chunk's row if it is intact after all, and otherwise writes a placeholder. */
+static int trace_row(struct tracer *t, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    int r;
+
+    chunk_key_put(bytes, 'c', key);
+    r = kv_salvage_rescue(t->salvage, slice_of(bytes, sizeof bytes));
+    if (r == 0)
+        r = gaps_put_placeholder(t->cs, key);
+    return r < 0 ? r : kv_write(t->cs->kv, t->cs->batch);
+}
+
+/* The live chunk's row names its other generations. */
+static int trace(struct tracer *t, struct chunk_key key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_value v = {0};
+    struct row_summary row;
+    int r;
+
+    if (!gaps_hide(t->cs, &key, &key))
+        return 0;
+    r = key.gen ? trace_row(t, &key) : 0;
     key.gen = 0;
-    if (r >= 0)
-        r = gaps_put_placeholder(cs, &key);
-    return r < 0 ? r : kv_write(cs->kv, cs->batch);
+    chunk_key_put(bytes, 'c', &key);
+    if (r == 0)
+        r = trace_row(t, &key);
+    if (r == 0)
+        r = kv_get(t->cs->kv, slice_of(bytes, sizeof bytes), &v);
+    if (r == 0 && chunk_row_summary(slice_of(v.data, v.len), &row)) {
+        for (uint32_t i = 0; i < row.n_older && r == 0; i++) {
+            key.gen = get32(row.older + 4 * (size_t)i);
+            r = trace_row(t, &key);
+        }
+    }
+    kv_value_free(&v);
+    return r;
 }
 
 static int trace_file(void *arg, const char *name)
 {
-    struct chunk_store *cs = arg;
+    struct tracer *t = arg;
     struct chunk_key key;
     uint64_t file;
 
     if (!chunk_file_name_parse(name, &key, &file))
         return 0;
-    cs->file_last = MAX(cs->file_last, file);
-    return trace(cs, key);
+    t->cs->file_last = MAX(t->cs->file_last, file);
+    return trace(t, key);
 }
 
-static int trace_rows(struct chunk_store *cs, char table, const struct chunk_span *span)
+static int rescue_packed(struct tracer *t, struct chunk_key key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES + 1];
+    int r = 0;
+
+    chunk_key_put(bytes, 'd', &key);
+    for (uint32_t b = 0; b < PACKED_BLOCKS && r == 0; b++) {
+        bytes[CHUNK_KEY_BYTES] = (uint8_t)b;
+        r = kv_salvage_rescue(t->salvage, slice_of(bytes, sizeof bytes));
+    }
+    return r;
+}
+
+static int for_rows(struct tracer *t, char table, const struct chunk_span *span, int (*fn)(struct tracer *t, struct chunk_key key))
 {
     uint8_t from[CHUNK_KEY_BYTES], to[CHUNK_KEY_BYTES];
     struct chunk_key key = span->last;
     struct kv_iter *it;
     int r = 0;
 
+    if (!span->any)
+        return 0;
     key.gen = UINT32_MAX;
     chunk_key_put(from, table, &span->first);
     chunk_key_put(to, table, &key);
-    it = kv_iter_new(cs->kv, NULL, slice_of(from, sizeof from), slice_of(to, sizeof to));
+    it = kv_iter_new(t->cs->kv, NULL, slice_of(from, sizeof from), slice_of(to, sizeof to));
     for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
-        struct row_summary row;
-
         if (kv_iter_key(it).len < CHUNK_KEY_BYTES)
             continue;
         chunk_key_get(kv_iter_key(it).data, &key);
-        r = trace(cs, key);
-        if (table != 'c' || !chunk_row_summary(kv_iter_value(it), &row))
-            continue;
-        for (uint32_t i = 0; i < row.n_older && r == 0; i++) {
-            key.gen = get32(row.older + 4 * (size_t)i);
-            r = trace(cs, key);
-        }
+        r = fn(t, key);
     }
     if (r == 0)
         r = kv_iter_error(it);
@@ -153,17 +196,19 @@ static int trace_rows(struct chunk_store *cs, char table, const struct chunk_spa
     return r;
 }
 
-static int follow_traces(struct chunk_store *cs)
+static int follow_traces(struct chunk_store *cs, struct kv_salvage *s)
 {
+    struct tracer t = {cs, s};
     int r = 0;
 
     for (int i = 0; i < FILE_DIRS && r == 0; i++)
-        r = vfs_list(cs->vfs, cs->file_dirs[i], trace_file, cs);
+        r = vfs_list(cs->vfs, cs->file_dirs[i], trace_file, &t);
     for (uint32_t pg = 0; pg < cs->n_gap_slots && r == 0; pg++) {
-        if (cs->gaps[pg].rows.any)
-            r = trace_rows(cs, 'c', &cs->gaps[pg].rows);
-        if (cs->gaps[pg].rows.any && r == 0)
-            r = trace_rows(cs, 'd', &cs->gaps[pg].rows);
+        r = for_rows(&t, 'c', &cs->gaps[pg].rows, trace);
+        if (r == 0)
+            r = for_rows(&t, 'd', &cs->gaps[pg].rows, trace);
+        if (r == 0)
+            r = for_rows(&t, 'c', &cs->gaps[pg].packed, rescue_packed);
     }
     return r;
 }
@@ -216,7 +261,7 @@ static int old_row_read(struct kv_source *source, const char *key, struct old_ro
     return r == -TC_E_NOENT || out->lost ? 0 : r;
 }
 
-static int finish(struct chunk_store *cs, const struct kv_salvage *s)
+static int finish(struct chunk_store *cs, struct kv_salvage *s)
 {
     struct old_row position, totals, older;
     int r = old_row_read(s->source, "m", &position);
@@ -232,7 +277,7 @@ static int finish(struct chunk_store *cs, const struct kv_salvage *s)
     cs->older_used = older.lost || older.words[0];
     r = record_gaps(cs, s, totals.lost || totals.words[0] == META_VERSION_GAPS);
     if (r == 0)
-        r = follow_traces(cs);
+        r = follow_traces(cs, s);
     if (r == 0)
         r = recount(cs);
     if (r < 0)
