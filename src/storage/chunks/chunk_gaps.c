@@ -23,7 +23,7 @@ uint32_t chunk_store_gaps(const struct chunk_store *cs)
     return cs->n_gaps;
 }
 
-bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b)
+static bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b)
 {
     return a->any && b->any && chunk_key_cmp(&a->first, &b->last) <= 0 && chunk_key_cmp(&b->first, &a->last) <= 0;
 }
@@ -128,13 +128,22 @@ static struct chunk_span span_union(struct chunk_span a, struct chunk_span b)
                                chunk_key_cmp(&a.last, &b.last) > 0 ? a.last : b.last};
 }
 
+/* The first chunk of a span is that of the last readable key before it, so that one has left a trace. */
+static bool may_lack_traces(const struct index_gap *gap)
+{
+    const struct chunk_span *a = &gap->rows, *b = &gap->packed;
+    const struct chunk_key *first = chunk_key_cmp(&a->first, &b->first) > 0 ? &a->first : &b->first;
+
+    return a->any && b->any && chunk_key_cmp(first, &a->last) < 0 && chunk_key_cmp(first, &b->last) < 0;
+}
+
 void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more)
 {
     struct index_gap gap = chunk_store_gap(cs, pg);
 
     gap.rows = span_union(gap.rows, more.rows);
     gap.packed = span_union(gap.packed, more.packed);
-    gap.untraced = gap.untraced || more.untraced || spans_overlap(&gap.rows, &gap.packed);
+    gap.untraced = gap.untraced || more.untraced || may_lack_traces(&gap);
     gap_put(cs, pg, gap);
 }
 

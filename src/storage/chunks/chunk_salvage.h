@@ -19,7 +19,6 @@ TC_MUST_CHECK int gaps_load(struct chunk_store *cs);
 void gaps_free(struct chunk_store *cs);
 /* Widens the group's gap so that it includes @more, and puts it in the batch. */
 void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more);
-bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b);
 /* Whether any of the chunks from @first to @last, which are in one group, may have lost its row. */
 bool gaps_hide(const struct chunk_store *cs, const struct chunk_key *first, const struct chunk_key *last);
 /* If @key is in a gap and has no row, this puts a placeholder in the batch and returns 1. It is read like any other corrupt row. */
