@@ -257,6 +257,8 @@ int heal_judge(struct heal_work *w)
             break;
         }
     }
+    if (w->unsure) /* The transition waits anyway, and a doubt would cost this node its vote for the blocks that it waits for. */
+        w->records = false;
     for (uint32_t i = 0; i < w->n; i++) {
         if (w->parties[i].target)
             lack_pair(w, &w->parties[i]);
