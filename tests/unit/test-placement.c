@@ -174,6 +174,35 @@ START_TEST(test_add)
 }
 END_TEST
 
+static uint32_t size_of_converted_group(void)
+{
+    const struct map_pg pg = {.epoch = 1, .n = 3, .voters = {10, 20, 30}};
+    const uint8_t quorum = 2, outdated = PLACEMENT_C1_OUTDATED;
+    struct placement_task t = {.stores = s, .n_stores = n_stores, .n = 5, .quorum = 3, .pgs = &pg, .pg_count = 1, .quorums = &quorum,
+                               .outdated = &outdated, .moving_max = 32};
+    struct placement_plan p;
+    uint32_t size;
+
+    placement_plan(&t, &p);
+    size = p.n_moves ? p.moves[0].n_next : 0;
+    placement_plan_fini(&p);
+    return size;
+}
+
+/* While three replicas become five, only a failure justifies a set of three, in which reads and repairs would need every member. */
+START_TEST(test_drain_during_a_conversion)
+{
+    stores(4, NULL);
+    s[0].role = PLACEMENT_OUT;
+    ck_assert_uint_eq(size_of_converted_group(), 0);
+    s[0].alive = false;
+    ck_assert_uint_eq(size_of_converted_group(), 3);
+    stores(5, NULL);
+    s[0].role = PLACEMENT_OUT;
+    ck_assert_uint_eq(size_of_converted_group(), 4);
+}
+END_TEST
+
 /* A drained store is emptied, a few groups at a time, each moved once; called off, what was under way ends. */
 START_TEST(test_drain)
 {
@@ -493,6 +522,7 @@ int main(void)
     tcase_add_test(tc, test_capacity);
     tcase_add_test(tc, test_add);
     tcase_add_test(tc, test_drain);
+    tcase_add_test(tc, test_drain_during_a_conversion);
     tcase_add_test(tc, test_dead_and_back);
     tcase_add_test(tc, test_second_failure);
     tcase_add_test(tc, test_failing_disk);

@@ -368,11 +368,14 @@ static uint32_t pick_member(const struct planner *p, const struct map_pg *g, con
     return best;
 }
 
-/* A group waits until it can have all n replicas, unless it has a member to replace and can do that without shrinking. */
+/*
+ * A group waits until it can have all n replicas, unless it has a member to replace and can do that without shrinking. Only a failure
+ * justifies a set so small that reads need all of it, because that set cannot repair the loss of one index row.
+ */
 static void resize_look(struct planner *p, uint32_t pg, struct urgency *u)
 {
     const struct map_pg *g = &p->t->pgs[pg];
-    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive = 0, out = 0;
+    uint32_t *to = &p->target[(size_t)pg * p->t->n], alive = 0, out = 0, least;
     bool failing = false;
 
     for (uint32_t i = 0; i < g->n; i++) {
@@ -389,7 +392,8 @@ static void resize_look(struct planner *p, uint32_t pg, struct urgency *u)
         if (to[i] != NOBODY)
             p->seats[to[i]].groups++;
     }
-    if (alive < quorum_of(p, pg) || count_filled(p, to) < (out ? MIN((uint32_t)g->n, p->t->n) : p->t->n)) {
+    least = !out ? p->t->n : alive == g->n && !failing ? MAX((uint32_t)g->n, p->t->quorum + 1) : g->n;
+    if (alive < quorum_of(p, pg) || count_filled(p, to) < MIN(least, p->t->n)) {
         p->plan->stuck++;
         return;
     }
