@@ -8,6 +8,7 @@
 
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
+#include "common/store/kv_mem.h"
 #include "storage-world.h"
 #include "storage/repair/recovery_int.h"
 
@@ -262,6 +263,37 @@ START_TEST(purge_saves_the_last_copy)
 }
 END_TEST
 
+static void lose_index_rows(const int *nodes)
+{
+    for (; *nodes; nodes++) {
+        struct sim_disk *disk = sim_node_disk(w->s[*nodes]);
+
+        storage_server_checkpoint(w->server[*nodes]);
+        world_run(w, 300);
+        world_kill(w, *nodes);
+        sim_disk_reopen(disk);
+        ck_assert_int_eq(kv_mem_spoil(sim_disk_vfs(disk), "d/kv", slice_of("c", 1), slice_of("d", 1)), 0);
+        ck_assert_int_eq(vfs_write_text(sim_disk_vfs(disk), "d/kv", "CORRUPT", ""), 0);
+    }
+}
+
+/* The leaver has the last intact copy, but nobody can tell whether it is current. That neither keeps the node out nor destroys the copy. */
+START_TEST(purge_quarantines_what_the_members_have_lost)
+{
+    struct vfs *vfs = sim_disk_vfs(sim_node_disk(w->s[LEAVER]));
+
+    move(BEFORE, AFTER);
+    lose_index_rows(AFTER);
+    for (const int *node = AFTER; *node; node++)
+        world_start(w, *node);
+    world_run(w, 3000);
+    move(AFTER, BEFORE);
+    world_run(w, 1000);
+    ck_assert_uint_eq(w->leader.aside_of[LEAVER], 1);
+    ck_assert_uint_ge(vfs_tree_bytes(vfs, "d/damaged-1"), (uint64_t)BLOCKS * BLOCK_SIZE);
+}
+END_TEST
+
 START_TEST(purge_does_not_wait_for_a_member_that_is_down)
 {
     move(BEFORE, AFTER);
@@ -335,7 +367,7 @@ int main(void)
                             abandoned_write_is_not_handed_over, canceled_transition, undersized_group_keeps_its_former_replica,
                             purge_saves_the_last_copy, purge_does_not_wait_for_a_member_that_is_down, rejoining_node_reads_what_it_has,
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
-                            verified_range_has_no_gaps_and_expires};
+                            verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

@@ -81,7 +81,7 @@ struct aside_keeper {
     struct env_queue queue;
     struct env_job job;
     struct aside now, measured;
-    bool wanted, cleaning, orphan;
+    bool wanted, cleaning, orphan, outdated;
     int err;
 };
 
@@ -110,7 +110,7 @@ static void keeper_start(struct aside_keeper *k, bool clean)
 {
     k->now.busy = true;
     k->cleaning = clean;
-    k->wanted = false;
+    k->wanted = k->outdated = false;
     k->job = (struct env_job){.run = keeper_run, .done = keeper_done};
     env_job_submit(k->env, &k->queue, &k->job);
 }
@@ -128,8 +128,8 @@ static void keeper_done(struct env_job *job)
         LOG_ERR("aside", "cannot delete quarantined files", "dir=%s err=%s", k->dir, tc_error_name(k->err));
     else if (k->cleaning)
         LOG_INFO("aside", "deleted quarantined files", "dir=%s", k->dir);
-    if (k->wanted)
-        keeper_start(k, true);
+    if (k->wanted || k->outdated)
+        keeper_start(k, k->wanted);
 }
 
 struct aside_keeper *aside_keeper_new(struct env *env, const char *dir, const char *prefix)
@@ -163,6 +163,14 @@ struct aside_keeper *aside_keeper_free(struct aside_keeper *k)
 struct aside aside_keeper_now(const struct aside_keeper *k)
 {
     return k ? k->now : (struct aside){0};
+}
+
+void aside_keeper_measure(struct aside_keeper *k)
+{
+    if (k->now.busy)
+        k->outdated = true;
+    else
+        keeper_start(k, false);
 }
 
 void aside_keeper_clean(struct aside_keeper *k)

@@ -25,4 +25,5 @@ struct aside_keeper;
 struct aside_keeper *aside_keeper_new(struct env *env, const char *dir, const char *prefix); /* blocking, short */
 struct aside_keeper *aside_keeper_free(struct aside_keeper *k);                              /* accepts NULL, returns NULL */
 struct aside aside_keeper_now(const struct aside_keeper *k);                                 /* accepts NULL */
+void aside_keeper_measure(struct aside_keeper *k); /* Files were added. */
 void aside_keeper_clean(struct aside_keeper *k); /* remove all of it, in the background */

@@ -4,11 +4,13 @@
  *
  *   LOOK ──► ASK ──► READ ──► GIVE ──► ASK_AGAIN
  *    ▲        │        │                  │
- *    └────────┴────────┴──────────────────┘  the next generation, or done
+ *    ├────────┴────────┴──────────────────┤  the next generation, or done
+ *    └─────────── QUARANTINE ◄────────────┘
  *
  * LOOK takes the versions from the local index. ASK has the members verify their copies as of that generation, and usually settles it.
  * Otherwise READ reads the local copy from the disk, GIVE writes its intact blocks to the members that lack them, and ASK_AGAIN sees what
  * that has achieved. An acknowledgement is not enough, because a member also acknowledges a repair that it has no use for.
+ * On a node that rejoins the group, QUARANTINE saves the intact blocks that the group has lost and cannot take back.
  *
  * Every request names the epoch at which the work began, so all evidence is about one set of members.
  */
@@ -17,8 +19,9 @@
 #include "common/base/le.h"
 #include "common/wire/verify.h"
 #include "storage/repair/heal_int.h"
+#include "storage/repair/quarantine_blocks.h"
 
-enum retire_state { RETIRE_LOOK, RETIRE_ASK, RETIRE_READ, RETIRE_GIVE, RETIRE_ASK_AGAIN };
+enum retire_state { RETIRE_LOOK, RETIRE_ASK, RETIRE_READ, RETIRE_GIVE, RETIRE_ASK_AGAIN, RETIRE_QUARANTINE };
 
 struct member {
     struct retire_work *w;
@@ -48,6 +51,7 @@ struct retire_work {
     uint32_t first, count; /* the range that covers its blocks */
     struct chunk_block own[BLOCKS_PER_CHUNK]; /* Those of other generations are RUN_NONE. */
     const uint8_t *data[BLOCKS_PER_CHUNK];    /* within read.payload, after READ */
+    struct quarantine_blocks quarantine;
     struct member members[];
 };
 
@@ -295,17 +299,53 @@ static bool give(struct retire_work *w)
     return w->left > 0;
 }
 
+/* ---- blocks that cannot be handed over ---- */
+
+static void quarantined(struct quarantine_blocks *q, int status)
+{
+    struct retire_work *w = container_of(q, struct retire_work, quarantine);
+
+    if (status < 0)
+        w->r->need = RETIRE_NEEDED;
+    part_done(w, 0);
+}
+
+/* Keeping such blocks in place would keep the node out of the group for ever. Returns false if there are none. */
+static bool quarantine(struct retire_work *w)
+{
+    struct quarantine_blocks *q = &w->quarantine;
+    bool any = false;
+
+    *q = (struct quarantine_blocks){.s = w->s, .key = w->r->key, .pg_epoch = w->pg_epoch, .done = quarantined};
+    q->key.gen = w->generation;
+    for (uint32_t b = w->first; b < w->first + w->count; b++) {
+        if (w->own[b].kind != RUN_DATA || !judge_block(w, b).unproven)
+            continue;
+        ASSERT(w->state != RETIRE_ASK && w->data[b]); /* The block is needed, so it has been read. */
+        q->data[b] = w->data[b];
+        any = true;
+    }
+    if (!any)
+        return false;
+    w->state = RETIRE_QUARANTINE;
+    w->left = 1;
+    quarantine_blocks_start(q);
+    return true;
+}
+
 /* ---- the steps ---- */
 
 static void generation_end(struct retire_work *w)
 {
     struct retire *r = w->r;
 
+    if (r->one_suffices && w->state != RETIRE_QUARANTINE && quarantine(w))
+        return;
     for (uint32_t b = w->first; b < w->first + w->count; b++) {
         struct block_verdict v = judge_block(w, b);
 
         r->foreign = r->foreign || v.foreign;
-        if (!r->one_suffices || !v.has_intact_copy)
+        if (!r->one_suffices || !(v.has_intact_copy || v.unproven))
             r->need = MAX(r->need, v.need);
     }
     for (uint32_t i = 0; w->count && i < r->n_members; i++)
@@ -348,6 +388,7 @@ static void step(struct env_task *task)
         ask(w, RETIRE_ASK_AGAIN);
         return;
     case RETIRE_ASK_AGAIN:
+    case RETIRE_QUARANTINE:
         generation_end(w);
         return;
     }

@@ -43,6 +43,7 @@ struct block_verdict {
     enum retire_need need;
     bool foreign;
     bool has_intact_copy; /* Some member has this version or a newer one intact. */
+    bool unproven;        /* It is needed, but no member can confirm that it is current. */
     uint32_t give;        /* bit i: member i lacks this version, and may be given it */
 };
 

@@ -62,7 +62,8 @@ struct block_verdict retire_judge(const struct chunk_block *own, const struct ch
         v.give = h.older | h.corrupt;
     } else if (!intact) {
         /* A member that has lost the version may have had this one, but it may also have had a newer one. */
-        v.need = own->kind != RUN_UNKNOWN && h.without_version ? RETIRE_NEEDED : RETIRE_LAST_RESORT;
+        v.unproven = own->kind != RUN_UNKNOWN && h.without_version;
+        v.need = v.unproven ? RETIRE_NEEDED : RETIRE_LAST_RESORT;
     }
     return v;
 }

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Saves blocks that the cluster cannot use, but that may be the last of their data, among the node's quarantined files (PROTOCOL 6.12).
+ * Only `tercet clean` deletes them.
+ */
+#pragma once
+
+#include "storage/server/server_int.h"
+
+struct quarantine_blocks {
+    struct storage_server *s;
+    struct chunk_key key;                  /* with the generation of the blocks */
+    uint64_t pg_epoch;                     /* It tells this copy from earlier ones. */
+    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL: nothing to save. The bytes must stay until the end. */
+    void (*done)(struct quarantine_blocks *q, int status); /* 0: the blocks are durable */
+    struct env_job job;
+    int status;
+};
+
+/* The server counts as busy until the end, so this is never cancelled. */
+void quarantine_blocks_start(struct quarantine_blocks *q);
