@@ -41,6 +41,7 @@ struct custody {
     bool loaded;   /* The initial files are written. */
     bool paused;   /* The users do nothing for now. */
     bool no_data;  /* They only read, delete and take snapshots. */
+    bool bulk;     /* They are going to write a file that needs the space of the trash and of snapshots. */
     bool finished; /* They stop after their current operation. */
     unsigned n_snapshots;
     /* the faults */

@@ -137,6 +137,7 @@ static struct actor *load(struct custody *k)
         wait_ms(k, 5500);
     if (custody_has(k, FULL) && !k->c->failed) {
         k->no_data = sim_below(&k->rng, 3);
+        k->bulk = !k->no_data && k->c->opt.seed % 2;
         custody_squeeze(k);
     }
     k->paused = false;

@@ -11,6 +11,7 @@
 
 /* Only the first SPAN blocks of each chunk are used. A write of LARGE_MIN blocks bypasses the journal, and SMALL_MAX blocks are packed. */
 enum { SPAN = 48, LARGE_MIN = 32, SMALL_MAX = 6, FIRST_FILES = 10, FIRST_DELETED = 3, FIRST_TURNS = 6, SNAPSHOTS_TAKEN_MAX = 6 };
+enum { BULK_CHUNKS = 3 }; /* for each node */
 
 /* The file in a snapshot or, if that is NULL, in the directory. */
 struct target {
@@ -35,11 +36,15 @@ static void require(struct actor *a, int status, const char *what)
 void custody_prepare(struct actor *a)
 {
     struct custody *k = a->arg;
+    int r;
 
     require(a, a_make(a, tc_client_root(a->cl->tc), "d", S_IFDIR | 0755, true), "creating the directory");
     k->options.dir = a->ino;
     require(a, a_sync(a), "syncing the directory");
-    require(a, a_schedule(a, k->options.dir, &(struct schedule){.hourly = k->options.hourly}), "setting the schedule");
+    /* The leader cannot raise the feature level before it has heard from every server of the new cluster. */
+    while ((r = a_schedule(a, k->options.dir, &(struct schedule){.hourly = k->options.hourly})) == -TC_E_OPNOTSUPP)
+        actor_sleep(a, 100 * NS_PER_MS);
+    require(a, r, "setting the schedule");
 }
 
 /* ---- changes ---- */
@@ -194,6 +199,28 @@ static void take_turn(struct actor *a)
         modify(a, f);
 }
 
+/* Writes so much that every node gets more than its margin (PROTOCOL 6.13). The oracle does not follow this file's blocks. */
+static void write_bulk(struct actor *a)
+{
+    static uint8_t data[CHUNK_SIZE];
+    struct custody *k = a->arg;
+    struct tc_file *handle;
+    int r = 0;
+
+    memset(data, 0xff, sizeof data);
+    require(a, a_make(a, tc_client_root(a->cl->tc), "bulk", S_IFREG | 0644, true), "creating a large file");
+    if (a->c->failed || a_open(a, a->ino, TC_OPEN_WRITE, &handle) < 0)
+        return;
+    oracle_write_begin(k->o);
+    for (uint64_t i = 0; i < BULK_CHUNKS * a->c->opt.n_store / a->c->opt.n && r == 0; i++)
+        r = a_write(a, handle, data, sizeof data, i * CHUNK_SIZE, false);
+    if (r == 0)
+        r = a_fsync(a, handle);
+    oracle_write_end(k->o);
+    tc_release(a->cl->tc, handle);
+    require(a, r == -TC_E_IO || r == -TC_E_NOSPC ? 0 : r, "writing a large file");
+}
+
 void custody_write(struct actor *a)
 {
     struct custody *k = a->arg;
@@ -206,6 +233,10 @@ void custody_write(struct actor *a)
         take_turn(a);
     k->loaded = true;
     while (!k->finished && !a->c->failed) {
+        if (k->bulk && below(a, 8) == 0) {
+            k->bulk = false;
+            write_bulk(a);
+        }
         if (!k->paused)
             take_turn(a);
         actor_sleep(a, (50 + below(a, 700)) * NS_PER_MS);

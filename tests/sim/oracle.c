@@ -371,10 +371,22 @@ void oracle_image_hold(struct oracle *o, const struct oracle_image *image, bool 
         version_hold(o, image->versions[b], hold);
 }
 
+void oracle_write_begin(struct oracle *o)
+{
+    ASSERT(!o->writing);
+    o->writing = true;
+}
+
+void oracle_write_end(struct oracle *o)
+{
+    o->writing = false;
+    o->written_at = sim_now(o->c->s);
+}
+
 void oracle_change_begin(struct oracle *o, struct oracle_file *f, uint32_t first, uint32_t count)
 {
-    ASSERT(f->state == FILE_LIVE && first + count <= ORACLE_BLOCKS && !o->writing);
-    o->writing = true;
+    ASSERT(f->state == FILE_LIVE && first + count <= ORACLE_BLOCKS);
+    oracle_write_begin(o);
     for (uint32_t b = first; b < first + count; b++) {
         version_hold(o, f->image.versions[b], false);
         f->image.versions[b] = VERSION_UNSURE;
@@ -392,8 +404,7 @@ static bool has_reached_a_disk(const struct oracle_version *v)
 
 void oracle_change_end(struct oracle *o, struct oracle_file *f, uint32_t first, uint32_t count, const uint16_t *versions, int status)
 {
-    o->writing = false;
-    o->written_at = sim_now(o->c->s);
+    oracle_write_end(o);
     for (uint32_t i = 0; i < count && status == 0; i++) {
         uint16_t id = versions ? versions[i] : VERSION_HOLE;
 

@@ -66,7 +66,8 @@ enum { VERSION_HOLE = 0, VERSION_UNSURE = UINT16_MAX };
     X(TRANSITIONS, "transitions of placement groups")                                      \
     X(TRASHED, "files moved to the trash")                                                 \
     X(EXPIRED, "retentions that ran out")                                                  \
-    X(EVICTED, "retentions ended early for users' writes")                                 \
+    X(TRASH_EVICTED, "trash items evicted for users' writes")                              \
+    X(SNAPSHOT_EVICTED, "snapshots evicted for users' writes")                             \
     X(SNAPSHOTS, "snapshots taken by the user")                                            \
     X(SCHEDULED, "snapshots taken by the schedule")
 
@@ -184,6 +185,9 @@ void oracle_fail(struct oracle *o, enum oracle_verdict verdict, const char *fmt,
 struct oracle_file *oracle_file_new(struct oracle *o, uint64_t ino, const char *name);
 /* Returns a version, whose data is to be written to @block. */
 const struct oracle_version *oracle_version_new(struct oracle *o, struct oracle_file *f, uint32_t block);
+/* The user writes to a file that the oracle does not follow. */
+void oracle_write_begin(struct oracle *o);
+void oracle_write_end(struct oracle *o);
 /* The user is about to overwrite, truncate or punch these blocks. */
 void oracle_change_begin(struct oracle *o, struct oracle_file *f, uint32_t first, uint32_t count);
 /* The change was synced, or has failed with @status. The blocks now have @versions, or are holes if that is NULL. */

@@ -43,13 +43,13 @@ void oracle_watch_space(struct oracle *o)
 }
 
 /* Returns whether a retention that began at true time @since may end now. Expiry may run up to a tenth fast. */
-static bool may_end(struct oracle *o, uint64_t since, uint64_t retention)
+static bool may_end(struct oracle *o, uint64_t since, uint64_t retention, enum oracle_count evicted)
 {
     uint64_t elapsed = sim_now(o->c->s) - since;
     bool over = elapsed + elapsed / 10 + SLACK_NS >= retention;
 
     if (over || o->users_need_space)
-        o->counts[over ? COUNT_EXPIRED : COUNT_EVICTED]++;
+        o->counts[over ? COUNT_EXPIRED : evicted]++;
     return over || o->users_need_space;
 }
 
@@ -72,7 +72,7 @@ static void item_ends(struct oracle *o, struct oracle_file *f, uint64_t clock)
 {
     uint64_t retention = o->c->opt.trash * NS_PER_S;
 
-    if (!may_end(o, f->deleted_at, retention))
+    if (!may_end(o, f->deleted_at, retention, COUNT_TRASH_EVICTED))
         fail_early(o, false, f->name, f->deleted_at, retention, clock - f->deleted_clock);
     cluster_log(o->c, "oracle: %s has left the trash", f->name);
     f->state = FILE_GONE;
@@ -170,7 +170,7 @@ static void follow_snapshot(struct oracle *o, struct fsm *fsm, struct oracle_sna
         return;
     if (!s->scheduled)
         oracle_fail(o, VERDICT_SNAPSHOT_LOST, "snapshot %s was deleted, although no user asked for that", s->name);
-    else if (!may_end(o, s->made_at, s->retention))
+    else if (!may_end(o, s->made_at, s->retention, COUNT_SNAPSHOT_EVICTED))
         fail_early(o, true, s->name, s->made_at, s->retention, fsm_clock(fsm) - s->made_clock);
     oracle_snapshot_release(o, s);
 }
