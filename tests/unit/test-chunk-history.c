@@ -13,6 +13,7 @@
 
 #include "common/base/log.h"
 #include "sim/digest_audit.h"
+#include "sim/lost_data.h"
 #include "unit/lone-store.h"
 
 #define CHUNKS 3
@@ -432,6 +433,32 @@ START_TEST(corrupt_lent_block)
 }
 END_TEST
 
+/* The journal has the copy that made way for a newer version, but no longer that version. Only the lost row said which is the live one. */
+START_TEST(replay_into_a_lost_row)
+{
+    struct life *l = life_new(8);
+    struct lone_read r;
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    snapshot(l);
+    write_one(l, 1, 2, 4, false);
+    rest(l);
+    write_one(l, 1, 10, 1, false);
+    lone_store_stop(&l->at);
+    sim_disk_power_loss(sim_node_disk(l->at.node), SIM_LOSS_ALL);
+    lose_rows(sim_node_disk(l->at.node), "store");
+    start_store(l);
+    lone_store_read(&l->at, key_of(1), 0, &r);
+    for (uint32_t b = 0; b < 64; b++) {
+        ck_assert_uint_eq(r.item.blocks[b].vseq, b == 10 ? 3 : 0);
+        ck_assert_uint_eq(r.item.blocks[b].kind, b == 10 ? RUN_DATA : RUN_UNKNOWN);
+    }
+    chunk_read_op_fini(&r.op);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -599,6 +626,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, holes_free_space);
     tcase_add_test(tc, scrub_frees_space);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);

@@ -479,6 +479,7 @@ struct rec_item {
     const uint8_t *sums;
     bool repair; /* replayed: what the file has may be damaged */
     bool lost;   /* It has no data (chunk_lost.c). */
+    bool superseded; /* The chunk had a newer version of some block, so a replay must not fill a lost row from it. */
 };
 enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3 };
 #define REC_HEAD 8
@@ -486,6 +487,7 @@ enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3 };
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */
 void rec_put_item(uint8_t *p, const struct rec_item *it);
+bool rec_is_superseded(const struct chunk *c, const struct rec_item *it);
 /* Applies to @c; data is of the item's first block, within @buf (NULL: in the file). Returns new blocks. */
 uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, struct buf *buf,
                    const uint8_t *data);

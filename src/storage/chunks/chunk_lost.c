@@ -67,11 +67,15 @@ int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op)
     size_t len = REC_HEAD;
     uint16_t items = 0;
     uint8_t *record;
+    struct chunk *c;
     int r;
 
     ASSERT(!op->key.gen);
     if (cs->failed || was_removed(cs, op->key.ino))
         return cs->failed ? -TC_E_IO : -TC_E_FENCED;
+    r = chunk_get(cs, &op->key, true, &c);
+    if (r < 0)
+        return r;
     record = tc_calloc(1, REC_HEAD + (size_t)(BLOCKS_PER_CHUNK + 1) * (REC_ITEM + 8));
     if (op->history) {
         rec_put_item(record + len, &it);
@@ -88,11 +92,13 @@ int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op)
             continue;
         it.vepoch = v->vepoch;
         it.vseq = v->vepoch ? v->vseq : 1;
+        it.superseded = v->vepoch && rec_is_superseded(c, &it);
         generations = generations || epoch_gen(v->vepoch);
         rec_put_item(record + len, &it);
         len += REC_ITEM + (size_t)it.count * 8;
         items++;
     }
+    chunk_put(cs, c);
     ASSERT(items > 0);
     rec_put_head(record, REC_WRITE, items);
     if (generations)

@@ -19,7 +19,7 @@
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
 #define TRIM_BYTES 60
-enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4, ITEM_LOST = 8 };
+enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4, ITEM_LOST = 8, ITEM_SUPERSEDED = 16 };
 
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n)
 {
@@ -51,7 +51,7 @@ void rec_put_item(uint8_t *p, const struct rec_item *it)
 {
     put_key(p, &it->key);
     p[2] = (uint8_t)((it->zero ? ITEM_ZERO : 0) | (it->inl ? ITEM_INLINE : 0) | (it->repair ? ITEM_REPAIR : 0) |
-                     (it->lost ? ITEM_LOST : 0));
+                     (it->lost ? ITEM_LOST : 0) | (it->superseded ? ITEM_SUPERSEDED : 0));
     p[3] = 0;
     put_le(p + 20, it->first, 2);
     put_le(p + 22, it->count, 2);
@@ -73,6 +73,7 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
         return -TC_E_DAMAGED;
     *it = (struct rec_item){.key = get_key(q), .zero = q[2] & ITEM_ZERO, .inl = q[2] & ITEM_INLINE, .repair = q[2] & ITEM_REPAIR};
     it->lost = q[2] & ITEM_LOST;
+    it->superseded = q[2] & ITEM_SUPERSEDED;
     it->first = (uint32_t)get_le(q + 20, 2);
     it->count = (uint32_t)get_le(q + 22, 2);
     it->file = get_le(q + 24, 8);
@@ -95,6 +96,21 @@ static int version_cmp(uint64_t ae, uint64_t as, uint64_t be, uint64_t bs)
     if (ae != be)
         return ae < be ? -1 : 1;
     return as == bs ? 0 : as < bs ? -1 : 1;
+}
+
+/* An item that fills a block without a version is proven to be its newest, and has to do so again in a replay. */
+bool rec_is_superseded(const struct chunk *c, const struct rec_item *it)
+{
+    bool superseded = false;
+
+    for (uint32_t b = it->first; b < it->first + it->count; b++) {
+        struct block blk = chunk_block_get(c, b);
+
+        if (blk.kind == RUN_UNKNOWN && !blk.vepoch)
+            return false;
+        superseded = superseded || version_cmp(it->vepoch, it->vseq, blk.vepoch, blk.vseq) < 0;
+    }
+    return superseded;
 }
 
 /* A file without a block of data in it only takes space. */
@@ -131,6 +147,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
+        if (it->superseded && blk->kind == RUN_UNKNOWN && !blk->vepoch)
+            continue;
         if (c->older && blk->kind == RUN_NONE && history_covers(cs, c, b, epoch_gen(it->vepoch))) {
             history_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
             continue;

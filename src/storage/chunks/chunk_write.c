@@ -242,7 +242,7 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
                   const uint8_t *data, uint64_t file)
 {
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
-                          w->flags & WRITE_ZERO, buf != NULL, NULL, false, false};
+                          w->flags & WRITE_ZERO, buf != NULL, NULL, false, false, false};
     uint64_t blocks = cs->n_blocks, chunks = cs->n_chunks;
 
     if (w->makes_way && !history_is_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
@@ -347,8 +347,9 @@ static void record_append(struct chunk_store *cs, struct chunk_write_op *op, con
         struct chunk_write *w = &op->items[parts[i].item];
         uint32_t skip = parts[i].first - w->first, count = parts[i].count;
         struct rec_item it = {w->key, parts[i].first, count, w->vepoch, w->vseq, w->pair, 0,
-                              !w->data, w->data != NULL, NULL, w->flags & WRITE_REPAIR, false};
+                              !w->data, w->data != NULL, NULL, w->flags & WRITE_REPAIR, false, false};
 
+        it.superseded = rec_is_superseded(w->chunk, &it);
         if (epoch_gen(w->vepoch))
             rec_put_newer(wr->head);
         rec_put_item(p, &it);
@@ -462,7 +463,7 @@ static void direct_on_file(struct file_write *fw, int status)
     struct direct *d = container_of(fw, struct direct, write);
     struct chunk_store *cs = d->op->cs;
     struct chunk_write *w = d->item;
-    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false, false};
+    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false, false, false};
     struct iovec iov;
 
     if (status < 0 && !fw->written) {
