@@ -459,6 +459,31 @@ START_TEST(replay_into_a_lost_row)
 }
 END_TEST
 
+static void ignore_read(struct chunk_read_op *op TC_UNUSED)
+{
+}
+
+/* One request reads a corrupt block of the index for the live file and for a snapshot. */
+START_TEST(corrupt_block_read_twice)
+{
+    struct chunk_read items[] = {{.key = key_of(0), .count = 2, .data = true}, {.key = key_of(0), .count = 2, .data = true, .below = 1}};
+    struct chunk_read_op op = {.items = items, .n = ARRAY_SIZE(items), .done = ignore_read};
+    struct life *l = life_new(9);
+
+    write_one(l, 0, 0, 1, false);
+    rest(l);
+    lone_store_stop(&l->at);
+    overwrite_rows(sim_node_disk(l->at.node), "store", 'd');
+    start_store(l);
+    chunk_store_read(l->at.cs, &op);
+    rest(l);
+    for (size_t i = 0; i < ARRAY_SIZE(items); i++)
+        ck_assert(items[i].status == 0 && items[i].blocks[0].kind == RUN_UNKNOWN);
+    chunk_read_op_fini(&op);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -627,6 +652,7 @@ int main(void)
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
     tcase_add_test(tc, replay_into_a_lost_row);
+    tcase_add_test(tc, corrupt_block_read_twice);
     tcase_add_test(tc, holes_free_space);
     tcase_add_test(tc, scrub_frees_space);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);

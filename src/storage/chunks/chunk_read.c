@@ -304,6 +304,8 @@ static bool gather(struct chunk_store *cs, struct chunk_read *rd, struct chunk *
             to += BLOCK_SIZE;
             continue;
         }
+        if (blk.kind != RUN_DATA) /* An earlier item of this operation has found it corrupt since it was looked up. */
+            return true;
         switch (block_source(c, b)) {
         case SOURCE_MEMORY:
             memcpy(to, c->pend[b].data, BLOCK_SIZE);
