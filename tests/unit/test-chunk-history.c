@@ -484,6 +484,39 @@ START_TEST(corrupt_block_read_twice)
 }
 END_TEST
 
+/* Bad sectors take seconds to fail, so the readers of one chunk must not occupy one disk thread after another. */
+START_TEST(one_recheck_at_a_time)
+{
+    struct chunk_read item = {.key = key_of(1), .count = 8};
+    struct chunk_read_op op = {.items = &item, .n = 1, .done = ignore_read};
+    struct lone_read second = {.item = item};
+    struct life *l = life_new(10);
+    uint64_t began;
+    char path[256];
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    flip_blocks(l, path, 8);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), 8);
+    rest(l);
+    sim_disk_slow(sim_node_disk(l->at.node), SIM_DISK_READ, NS_PER_S);
+    chunk_store_read(l->at.cs, &op);
+    began = sim_now(l->at.sim) + 2 * NS_PER_S;
+    sim_run_until(l->at.sim, began);
+    lone_store_read_item(&l->at, &second);
+    ck_assert_uint_lt(sim_now(l->at.sim) - began, NS_PER_S);
+    chunk_read_op_fini(&second.op);
+
+    sim_disk_slow(sim_node_disk(l->at.node), SIM_DISK_READ, 0);
+    flip_blocks(l, path, 8);
+    rest(l);
+    chunk_read_op_fini(&op);
+    verify_all(l);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -653,6 +686,7 @@ int main(void)
     tcase_add_test(tc, corrupt_lent_block);
     tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, corrupt_block_read_twice);
+    tcase_add_test(tc, one_recheck_at_a_time);
     tcase_add_test(tc, holes_free_space);
     tcase_add_test(tc, scrub_frees_space);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);

@@ -3,8 +3,8 @@
  * Reads suspect blocks again (PROTOCOL 4.14). A loose cable or a controller's reset can make a read fail although the disk has the right
  * bytes, and there may be no other replica. A block that matches its checksum again is therefore revived.
  *
- * Any read that meets a suspect block first waits for this. A bad sector can take seconds to fail, so a chunk is rechecked at most once a
- * second, unless the read is a scrub's.
+ * Any read that meets a suspect block first waits for this. A bad sector can take seconds to fail, so a chunk is not rechecked again
+ * until a second after that has ended, unless the read is a scrub's.
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -23,6 +23,7 @@ struct suspect {
 struct recheck {
     struct env_job job;
     struct chunk_store *cs;
+    struct chunk *live;   /* referenced */
     struct chunk_key key; /* of the live chunk */
     void (*done)(void *arg);
     void *arg;
@@ -98,18 +99,15 @@ static void recheck_done(struct env_job *j)
 {
     struct recheck *r = container_of(j, struct recheck, job);
     struct chunk_store *cs = r->cs;
-    struct chunk *live;
 
     cs_job_done(cs, j);
-    if (chunk_get(cs, &r->key, false, &live) == 0) {
-        live->recheck_at = env_now(cs->env) + RECHECK_NS;
-        for (uint32_t i = 0; i < r->n; i++) {
-            if (r->suspects[i].intact)
-                revive_if_unchanged(cs, live, &r->suspects[i]);
-        }
-        chunk_audit(cs, live);
-        chunk_put(cs, live);
+    r->live->recheck_at = env_now(cs->env) + RECHECK_NS;
+    for (uint32_t i = 0; i < r->n; i++) {
+        if (r->suspects[i].intact)
+            revive_if_unchanged(cs, r->live, &r->suspects[i]);
     }
+    chunk_audit(cs, r->live);
+    chunk_put(cs, r->live);
     r->done(r->arg);
     free(r);
 }
@@ -161,11 +159,13 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
             any = take(r, live, rd->from ? rd->from[i] : 0, rd->first + i) || any;
     }
     ASSERT(r->n <= n);
-    live->recheck_at = env_now(cs->env) + RECHECK_NS;
-    chunk_put(cs, live);
-    if (any)
-        cs_job(cs, &cs->disk, &r->job);
-    else
+    if (!any) {
+        chunk_put(cs, live);
         free(r);
-    return any;
+        return false;
+    }
+    r->live = live;
+    live->recheck_at = UINT64_MAX;
+    cs_job(cs, &cs->disk, &r->job);
+    return true;
 }
