@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "common/base/le.h"
 #include "common/base/log.h"
 #include "sim/digest_audit.h"
 #include "sim/lost_data.h"
@@ -517,6 +518,51 @@ START_TEST(one_recheck_at_a_time)
 }
 END_TEST
 
+/* Gives the first run of blocks in the only row the version (0, 1). */
+static void misread_first_run(struct life *l)
+{
+    enum { RUN_VERSION_AT = 52 };
+    struct kv_batch *batch;
+    struct kv_iter *it;
+    uint8_t row[1024];
+    struct kv *kv;
+    size_t len;
+
+    sim_disk_reopen(sim_node_disk(l->at.node));
+    ck_assert_int_eq(kv_open_mem(sim_disk_vfs(sim_node_disk(l->at.node)), "store/kv", &kv), 0);
+    it = kv_iter_new(kv, NULL, slice_of("c", 1), slice_of("d", 1));
+    len = kv_iter_value(it).len;
+    ck_assert_uint_le(len, sizeof row);
+    memcpy(row, kv_iter_value(it).data, len);
+    put64(row + RUN_VERSION_AT, 0);
+    put64(row + RUN_VERSION_AT + 8, 1);
+    put64(row + len - 8, XXH3_64bits(row, len - 8));
+    batch = kv_batch_new(kv);
+    kv_batch_put(batch, kv_iter_key(it), slice_of(row, len));
+    kv_iter_free(it);
+    ck_assert_int_eq(kv_write(kv, batch), 0);
+    ck_assert_int_eq(kv_flush(kv), 0);
+    kv_batch_free(batch);
+    kv_close(kv);
+}
+
+/* An earlier release replays the record of blocks without a version as data. Its row must not cost the chunk's other blocks. */
+START_TEST(row_of_a_rollback)
+{
+    struct life *l = life_new(11);
+
+    write_one(l, 1, 0, 32, false);
+    write_one(l, 1, 32, 32, false);
+    rest(l);
+    lone_store_stop(&l->at);
+    misread_first_run(l);
+    start_store(l);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), 32);
+    count_anew(l);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -687,6 +733,7 @@ int main(void)
     tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, corrupt_block_read_twice);
     tcase_add_test(tc, one_recheck_at_a_time);
+    tcase_add_test(tc, row_of_a_rollback);
     tcase_add_test(tc, holes_free_space);
     tcase_add_test(tc, scrub_frees_space);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);

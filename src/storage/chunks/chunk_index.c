@@ -173,6 +173,18 @@ int cs_kv_trouble(struct chunk_store *cs, int r)
     return r;
 }
 
+static void correct_misread(struct chunk_store *cs, struct chunk *c)
+{
+    for (uint32_t b = 0; b < c->n; b++) {
+        if (!block_is_misread(c, &c->blocks[b]))
+            continue;
+        block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
+        cs->corrupt++;
+        chunk_mark_dirty(cs, c);
+        cs_damaged(cs, &c->key);
+    }
+}
+
 static int load(struct chunk_store *cs, struct chunk *c)
 {
     uint8_t key[CHUNK_KEY_BYTES];
@@ -213,6 +225,7 @@ static int load(struct chunk_store *cs, struct chunk *c)
     c->exists_kv = true;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);
+    correct_misread(cs, c);
     if (!chunk_any_in_file(c))
         c->file = 0; /* of a write that came to nothing: it is swept away */
     c->file_durable = c->file != 0;

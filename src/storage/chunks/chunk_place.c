@@ -89,6 +89,11 @@ bool block_is_valid(const struct chunk *c, const struct block *blk)
     return false;
 }
 
+bool block_is_misread(const struct chunk *c, const struct block *blk)
+{
+    return !c->key.gen && blk->kind == RUN_DATA && blk->place == PLACE_FILE && !blk->vepoch && blk->vseq == 1;
+}
+
 struct block block_as_retained(const struct chunk *c, uint32_t b, bool in_memory)
 {
     struct block v = chunk_block_get(c, b);

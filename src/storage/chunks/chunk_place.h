@@ -41,6 +41,8 @@ bool block_is_suspect(const struct chunk *c, uint32_t b);
 bool block_lacks_data(const struct chunk *c, uint32_t b);
 /* Whether the chunk @c could have this block. A row that fails this test is corrupt. */
 bool block_is_valid(const struct chunk *c, const struct block *blk);
+/* Whether an earlier release has replayed a lost block without a version as data (chunk_lost.c). Only a row can have such a block. */
+bool block_is_misread(const struct chunk *c, const struct block *blk);
 /* The live chunk's block @b as its history chunk has to store it. @in_memory says that the caller has a copy of the bytes for it. */
 struct block block_as_retained(const struct chunk *c, uint32_t b, bool in_memory);
 /* The block that a write stores in a history chunk or in the live chunk. @in_file says that the live chunk's file has the bytes. */

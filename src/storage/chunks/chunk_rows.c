@@ -148,11 +148,12 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
         return false;
     for (uint32_t i = 0; i < runs; i++) {
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
+        const struct block run = {get64(q + 4), get64(q + 12), 0, q[2], q[3]};
         uint32_t count = (uint32_t)(q[0] | q[1] << 8);
 
         blocks += count;
         sums += has_sum(q[2]) ? count : 0;
-        if (!block_is_valid(c, &(struct block){get64(q + 4), get64(q + 12), 0, q[2], q[3]}))
+        if (!block_is_valid(c, &run) && !block_is_misread(c, &run))
             return false;
     }
     if (blocks > BLOCKS_PER_CHUNK || n != ROW_HEAD + runs * ROW_RUN + sums * 8 + older + 8)
