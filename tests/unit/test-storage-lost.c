@@ -127,6 +127,20 @@ START_TEST(only_replica_keeps_its_version)
 }
 END_TEST
 
+/* Otherwise status and tercet damaged would be silent about it until the next scrub. */
+START_TEST(loss_is_known_after_a_crash)
+{
+    single_replica();
+    write_chunk(1, 1, 2);
+    corrupt(1, 1);
+    world_run(w, 10000);
+    world_kill(w, 1);
+    sim_disk_power_loss(sim_node_disk(w->s[1]), SIM_LOSS_ALL);
+    world_start(w, 1);
+    ck_assert_uint_eq(unknown_on(1), 1);
+}
+END_TEST
+
 START_TEST(older_version_does_not_return)
 {
     write_chunk(1, 3, 1);
@@ -320,7 +334,7 @@ int main(void)
     const TTest *cases[] = {only_replica_keeps_its_version, older_version_does_not_return, rebuild_records_the_loss,
                             unacknowledged_version_of_a_snapshot_is_forgotten, rebuild_records_the_loss_in_a_snapshot,
                             rebuild_waits_for_a_silent_replica, reconciliation_finishes, lost_versions, lost_versions_in_a_snapshot,
-                            one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash};
+                            one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash, loss_is_known_after_a_crash};
     Suite *suite = suite_create("storage-lost");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

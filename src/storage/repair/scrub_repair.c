@@ -78,6 +78,7 @@ static void later(struct patient *p, bool failed)
     if (failed && !p->failed) {
         p->failed = true;
         c->n_failed++;
+        chunk_store_checkpoint(c->s->cs); /* The journal does not record corruption, so a crash would hide it until the next scrub. */
         if (p->heal.lost)
             LOG_ERR("storage", "no replica of a block is intact; tercet damaged names the file", "ino=%llu index=%u",
                     (unsigned long long)p->key.ino, p->key.index);
