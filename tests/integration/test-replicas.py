@@ -168,7 +168,9 @@ def third():
         c.mounts.append(client)
         with_programs_of(client, old)
         write_tree(client.mount().path, FILES)
+        client.umount()  # A restore would save a copy of each file that still had a write lease.
         c.tercet('meta', 'dump', c.dir + '/dump')
+        client.mount()
         assert 'older version' in replicas(c, '3', status=1)['message']
         restart('meta-1', BUILD)
         wait_until('both refusals', lambda: refusals(c, 3) == {'version', 'clients'})
