@@ -15,7 +15,7 @@ CLONE_NEWNS = 0x20000
 EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
 BRIEF = EMULATED or bool(os.environ.get('TERCET_BRIEF'))
 # For a shell in a mount namespace of its own. That has copies of all mounts, and the daemon of a copied one does not end.
-LET_GO = """awk '$3 == "fuse.tercet" { print $2 }' /proc/self/mounts | xargs -r umount -i -l || :
+LET_GO = """awk '$3 == "fuse.tercet" { print $2 }' /proc/self/mounts | while read -r m; do umount -i -l "$(printf %b "$m")" || :; done
 """
 
 

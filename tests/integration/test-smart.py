@@ -4,7 +4,7 @@
 import json
 import os
 
-from cluster import Cluster, have_root, read, skip, wait_until
+from cluster import LET_GO, Cluster, have_root, read, skip, wait_until
 
 # The output of `smartctl --json --info --health` from smartmontools 7.3, without some of the disk's properties.
 OUTPUT = '''{
@@ -26,8 +26,8 @@ SCRIPTS = {1: "cat <<'END'\n%s\nEND" % (OUTPUT % (0, 'true')), 2: "cat <<'END'\n
 class Disks(Cluster):
     def within(self, name):
         if name == 'storage-4':  # It finds what tercet-smart.service saves, in a /run of its own.
-            return ['unshare', '--mount', 'sh', '-ec', 'mount -t tmpfs tmpfs /run; mkdir /run/tercet-smart; for d in $(ls /sys/block); do '
-                    'printf %s "$0" >/run/tercet-smart/$d.json; done; exec "$@"', OUTPUT % (0, 'true')]
+            return ['unshare', '--mount', 'sh', '-ec', LET_GO + 'mount -t tmpfs tmpfs /run; mkdir /run/tercet-smart; '
+                    'for d in $(ls /sys/block); do printf %s "$0" >/run/tercet-smart/$d.json; done; exec "$@"', OUTPUT % (0, 'true')]
         return ['env', 'PATH=%s/%s:%s' % (self.dir, name, os.environ['PATH'])] if name.startswith('storage') else []
 
 
