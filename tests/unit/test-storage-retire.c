@@ -304,6 +304,36 @@ START_TEST(purge_does_not_wait_for_a_member_that_is_down)
 }
 END_TEST
 
+static bool leaver_has_purged(void *arg TC_UNUSED)
+{
+    struct chunk_store_stats stats;
+
+    chunk_store_stats(storage_server_chunks(w->server[LEAVER]), &stats);
+    return stats.blocks < BLOCKS + 1;
+}
+
+/* Node 4 is down and may lack any block, so the purge takes only the abandoned write. */
+START_TEST(purge_spares_what_a_member_may_lack)
+{
+    struct chunk_store_stats stats;
+
+    write_at((int[]){LEAVER, 0}, BLOCKS, 1, 5);
+    world_kill(w, LEAVER);
+    move(BEFORE, AFTER);
+    world_kill(w, 4);
+    world_place(w, AFTER, BEFORE);
+    world_start(w, LEAVER);
+    world_wait(w, leaver_has_purged);
+    chunk_store_stats(storage_server_chunks(w->server[LEAVER]), &stats);
+    ck_assert_uint_eq(stats.blocks, BLOCKS);
+    move(AFTER, BEFORE);
+    world_kill(w, LEAVER);
+    world_start(w, LEAVER);
+    world_expect(w, LEAVER, INO, 0, 0, BLOCKS, 1, 1);
+    world_expect(w, LEAVER, INO, 0, BLOCKS, 1, 0, 0);
+}
+END_TEST
+
 static uint64_t corruption_found_on_rejoining(bool leaver_is_up)
 {
     struct chunk_store_stats stats;
@@ -367,7 +397,8 @@ int main(void)
                             abandoned_write_is_not_handed_over, canceled_transition, undersized_group_keeps_its_former_replica,
                             purge_saves_the_last_copy, purge_does_not_wait_for_a_member_that_is_down, rejoining_node_reads_what_it_has,
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
-                            verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost};
+                            verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
+                            purge_spares_what_a_member_may_lack};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

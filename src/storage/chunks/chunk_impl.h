@@ -500,6 +500,9 @@ void chunk_drop_one(struct chunk_store *cs, struct chunk *c);
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
 TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE record */
+/* Ends the append of a WRITE record, and applies it if @status is 0. Returns the result. */
+int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct iovec record, int status);
+uint32_t record_blocks_max(const struct chunk_store *cs); /* with data, in one WRITE record */
 static inline uint8_t rec_kind(const struct rec_item *it)
 {
     return it->lost ? RUN_UNKNOWN : it->zero ? RUN_ZERO : RUN_DATA;

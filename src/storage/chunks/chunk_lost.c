@@ -39,18 +39,8 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
 static void record_done(struct journal_req *req, int status)
 {
     struct chunk_lost_op *op = container_of(req, struct chunk_lost_op, req);
-    struct chunk_store *cs = op->cs;
 
-    cs_append_done(cs);
-    if (status == 0) {
-        status = rec_apply_write(cs, op->iov.iov_base, op->iov.iov_len);
-        if (status < 0)
-            cs_fail(cs, status, "index write failed");
-        cs_apply_pos(cs, req->end);
-        merge_kick(cs);
-    } else if (status != -TC_E_NOSPC) {
-        cs_fail(cs, status, "journal write failed");
-    }
+    status = rec_write_done(op->cs, req, op->iov, status);
     free(TAKE(op->iov.iov_base));
     op->done(op, status);
 }

@@ -330,6 +330,21 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
     return r;
 }
 
+int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct iovec record, int status)
+{
+    cs_append_done(cs);
+    if (status == 0) {
+        status = rec_apply_write(cs, record.iov_base, record.iov_len);
+        if (status < 0)
+            cs_fail(cs, status, "index write failed");
+        cs_apply_pos(cs, req->end);
+        merge_kick(cs);
+    } else if (status != -TC_E_NOSPC) {
+        cs_fail(cs, status, "journal write failed");
+    }
+    return status;
+}
+
 static int replay_drop(struct chunk_store *cs, const uint8_t *p, size_t len)
 {
     struct chunk_key key;

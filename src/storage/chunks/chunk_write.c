@@ -377,7 +377,7 @@ static void record_append(struct chunk_store *cs, struct chunk_write_op *op, con
     record_free(wr);
 }
 
-static uint32_t record_blocks_max(const struct chunk_store *cs)
+uint32_t record_blocks_max(const struct chunk_store *cs)
 {
     uint64_t segment = cs->opt.journal.segment_bytes ? cs->opt.journal.segment_bytes : 16u << 20;
     uint64_t bytes = MIN(segment / 4, (uint64_t)RECORD_BYTES_MAX);

@@ -15,9 +15,9 @@
 
 /* ---- one chunk ---- */
 
-static void dropped(struct chunk_drop_op *op, int status)
+static void purged(struct chunk_purge_op *op, int status)
 {
-    struct removal *m = container_of(op, struct removal, drop);
+    struct removal *m = container_of(op, struct removal, purge);
 
     m->done(m, status);
 }
@@ -40,8 +40,8 @@ static void judged(struct retire *retire, int status)
         return;
     }
     ASSERT(rejoining || !map_is_voter(&retire->s->map->pgs[retire->key.pg], retire->s->id.store));
-    m->drop = (struct chunk_drop_op){.key = retire->key, .done = dropped};
-    status = chunk_store_drop(retire->s->cs, &m->drop);
+    m->purge = (struct chunk_purge_op){.key = retire->key, .spared = retire->spared, .n_spared = retire->n_spared, .done = purged};
+    status = chunk_store_purge(retire->s->cs, &m->purge);
     if (status < 0)
         m->done(m, status);
 }

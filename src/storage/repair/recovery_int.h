@@ -103,7 +103,7 @@ void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum w
 /* recovery_former.c */
 struct removal { /* deletes one chunk of a former replica, unless it must be kept */
     struct retire retire; /* The caller fills in what precedes its `done`, and sets one_suffices for WORK_SHED. */
-    struct chunk_drop_op drop;
+    struct chunk_purge_op purge;
     void (*done)(struct removal *m, int status); /* as in struct retire; keeping the chunk is no error */
     void *arg;
 };

@@ -10,7 +10,8 @@
  * LOOK takes the versions from the local index. ASK has the members verify their copies as of that generation, and usually settles it.
  * Otherwise READ reads the local copy from the disk, GIVE writes its intact blocks to the members that lack them, and ASK_AGAIN sees what
  * that has achieved. An acknowledgement is not enough, because a member also acknowledges a repair that it has no use for.
- * On a node that rejoins the group, QUARANTINE saves the intact blocks that the group has lost and cannot take back.
+ * On a node that rejoins the group, QUARANTINE saves the intact blocks that the group has lost and cannot take back. If that node has
+ * to purge the chunk while a member may lack one of its blocks, all steps are repeated to collect those blocks.
  *
  * Every request names the epoch at which the work began, so all evidence is about one set of members.
  */
@@ -20,6 +21,8 @@
 #include "common/wire/verify.h"
 #include "storage/repair/heal_int.h"
 #include "storage/repair/quarantine_blocks.h"
+
+#define SPARED_MAX (16 * BLOCKS_PER_CHUNK) /* They are all in memory, and then in the queue of the journal. */
 
 enum retire_state { RETIRE_LOOK, RETIRE_ASK, RETIRE_READ, RETIRE_GIVE, RETIRE_ASK_AGAIN, RETIRE_QUARANTINE };
 
@@ -45,6 +48,8 @@ struct retire_work {
     struct chunk_read_op read;
     struct chunk_pair pair;
     bool pair_in_use;      /* A member has the same size record. */
+    bool any_scarce;       /* Some block is scarce: see is_scarce(). */
+    bool collecting;       /* This is the pass that collects them. */
     uint32_t below;        /* of the local view; 0: the newest versions */
     uint32_t next_below;   /* of the view after this one; 0: there is none */
     uint32_t generation;   /* the highest in that view */
@@ -69,10 +74,11 @@ static void work_free(struct retire_work *w)
 static void finish(struct retire_work *w, int status)
 {
     struct retire *r = w->r;
+    struct spared_block *spared = r->spared;
 
-    r->foreign = r->foreign || !w->pair_in_use;
     work_free(w);
     r->done(r, status);
+    free(spared);
 }
 
 static void part_done(struct retire_work *w, int status)
@@ -236,10 +242,19 @@ static struct block_verdict judge_block(const struct retire_work *w, uint32_t b)
     return retire_judge(&w->own[b], theirs, w->r->n_members, w->read_quorum);
 }
 
+/* Whether a rejoining node has an intact block that the group uses, and that not every one of its N replicas is known to have. */
+static bool is_scarce(const struct retire_work *w, uint32_t b)
+{
+    struct block_verdict v = judge_block(w, b);
+
+    return w->r->one_suffices && w->own[b].kind == RUN_DATA && !v.foreign &&
+           (v.need != RETIRE_NOT_NEEDED || w->r->n_members < w->s->map->pgs[w->r->key.pg].quorums.n);
+}
+
 static bool any_need(const struct retire_work *w)
 {
     for (uint32_t b = w->first; b < w->first + w->count; b++) {
-        if (judge_block(w, b).need != RETIRE_NOT_NEEDED)
+        if (judge_block(w, b).need != RETIRE_NOT_NEEDED || (w->collecting && is_scarce(w, b)))
             return true;
     }
     return false;
@@ -333,7 +348,35 @@ static bool quarantine(struct retire_work *w)
     return true;
 }
 
+static void collect(struct retire_work *w)
+{
+    struct retire *r = w->r;
+
+    r->spared = tc_realloc(r->spared, ((size_t)r->n_spared + w->count + 1) * sizeof(*r->spared));
+    for (uint32_t b = w->first; b < w->first + w->count && r->n_spared < SPARED_MAX; b++) {
+        if (!is_scarce(w, b))
+            continue;
+        ASSERT(w->state != RETIRE_ASK && w->data[b]);
+        r->spared[r->n_spared].block = b;
+        r->spared[r->n_spared].version = w->own[b];
+        memcpy(r->spared[r->n_spared++].data, w->data[b], BLOCK_SIZE);
+    }
+}
+
 /* ---- the steps ---- */
+
+static void pass_end(struct retire_work *w)
+{
+    struct retire *r = w->r;
+
+    r->foreign = r->foreign || !w->pair_in_use;
+    if (w->collecting || !w->any_scarce || !r->foreign || r->need == RETIRE_NEEDED) {
+        finish(w, 0);
+        return;
+    }
+    w->collecting = true;
+    read_own(w, RETIRE_LOOK);
+}
 
 static void generation_end(struct retire_work *w)
 {
@@ -345,16 +388,19 @@ static void generation_end(struct retire_work *w)
         struct block_verdict v = judge_block(w, b);
 
         r->foreign = r->foreign || v.foreign;
+        w->any_scarce = w->any_scarce || is_scarce(w, b);
         if (!r->one_suffices || !(v.has_intact_copy || v.unproven))
             r->need = MAX(r->need, v.need);
     }
     for (uint32_t i = 0; w->count && i < r->n_members; i++)
         w->pair_in_use = w->pair_in_use || (w->members[i].pair.vepoch == w->pair.vepoch && w->members[i].pair.vseq == w->pair.vseq);
+    if (w->collecting)
+        collect(w);
     w->below = w->next_below;
     if (w->below)
         read_own(w, RETIRE_LOOK);
     else
-        finish(w, 0);
+        pass_end(w);
 }
 
 static void step(struct env_task *task)
@@ -415,11 +461,15 @@ void retire_start(struct retire *r)
     r->work = w;
     r->need = RETIRE_NOT_NEEDED;
     r->foreign = false;
+    r->spared = NULL;
+    r->n_spared = 0;
     read_own(w, RETIRE_LOOK);
 }
 
 void retire_cancel(struct retire *r)
 {
-    if (r->work)
-        work_free(r->work);
+    if (!r->work)
+        return;
+    work_free(r->work);
+    free(TAKE(r->spared));
 }

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "storage/chunks/chunk_purge.h"
 #include "storage/server/server_int.h"
 
 /* In ascending order. A chunk has the highest need of its blocks. */
@@ -30,6 +31,9 @@ struct retire {
     void (*done)(struct retire *r, int status);
     enum retire_need need;
     bool foreign; /* The replica has a version that the group does not use, so it must not become part of the group (PROTOCOL 6.5). */
+    /* With one_suffices: the blocks that a purge must spare, because a member may lack them. They last until the callback returns. */
+    struct spared_block *spared;
+    uint32_t n_spared;
     struct retire_work *work;
 };
 

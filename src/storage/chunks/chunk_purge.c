@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements chunk_purge.h with records that every release knows: a DROP, followed by WRITEs of the spared blocks. They are appended in one
+ * turn of the loop, so they normally share a sync of the journal.
+ */
+#include "storage/chunks/chunk_purge.h"
+
+#include "common/base/le.h"
+#include "storage/chunks/chunk_impl.h"
+
+struct rewrite {
+    struct journal_req req;
+    struct chunk_purge_op *op;
+    struct iovec iov;
+    uint8_t record[];
+};
+
+static void part_done(struct chunk_purge_op *op, int status)
+{
+    ASSERT(op->left > 0);
+    if (status < 0)
+        op->status = status;
+    if (--op->left == 0)
+        op->done(op, op->status);
+}
+
+static void dropped(struct chunk_drop_op *drop, int status)
+{
+    part_done(container_of(drop, struct chunk_purge_op, drop), status);
+}
+
+static void rewritten(struct journal_req *req, int status)
+{
+    struct rewrite *w = container_of(req, struct rewrite, req);
+    struct chunk_purge_op *op = w->op;
+
+    status = rec_write_done(op->drop.cs, req, w->iov, status);
+    free(w);
+    part_done(op, status);
+}
+
+static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const struct spared_block *blocks, uint32_t n)
+{
+    size_t head = REC_HEAD + (size_t)n * (REC_ITEM + 8), len = head + (size_t)n * BLOCK_SIZE;
+    struct rewrite *w = tc_calloc(1, sizeof(*w) + len);
+    int r;
+
+    rec_put_head(w->record, REC_WRITE, (uint16_t)n);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct chunk_block *v = &blocks[i].version;
+        uint8_t *item = w->record + REC_HEAD + (size_t)i * (REC_ITEM + 8);
+
+        ASSERT(v->kind == RUN_DATA && v->vepoch);
+        if (epoch_gen(v->vepoch))
+            rec_put_newer(w->record);
+        rec_put_item(item, &(struct rec_item){.key = op->key, .first = blocks[i].block, .count = 1, .vepoch = v->vepoch, .vseq = v->vseq,
+                                              .inl = true, .repair = true});
+        put64(item + REC_ITEM, v->sum);
+        memcpy(w->record + head + (size_t)i * BLOCK_SIZE, blocks[i].data, BLOCK_SIZE);
+    }
+    w->req.done = rewritten;
+    w->op = op;
+    w->iov = (struct iovec){w->record, len};
+    r = cs_append(cs, &w->iov, 1, &w->req);
+    if (r < 0)
+        free(w);
+    return r;
+}
+
+int chunk_store_purge(struct chunk_store *cs, struct chunk_purge_op *op)
+{
+    uint32_t max = record_blocks_max(cs);
+    int r = op->n_spared ? cs_no_space(cs, (uint64_t)op->n_spared * BLOCK_SIZE, NULL, true) : 0;
+
+    op->drop = (struct chunk_drop_op){.key = op->key, .done = dropped};
+    if (r == 0)
+        r = chunk_store_drop(cs, &op->drop);
+    if (r < 0)
+        return r;
+    op->left = 1;
+    op->status = 0;
+    for (uint32_t i = 0; i < op->n_spared && op->status == 0; i += max) {
+        op->status = rewrite(cs, op, op->spared + i, MIN(max, op->n_spared - i));
+        op->left += op->status == 0;
+    }
+    return 0;
+}
