@@ -111,6 +111,21 @@ static unsigned struck_too_late(const struct oracle *o, const struct oracle_vers
     return n;
 }
 
+/* A fault in a row has left no member that can vouch for the version, so nobody can tell whether a former replica's copy is current. */
+static bool group_has_forgotten(const struct oracle *o, const struct oracle_version *v)
+{
+    bool struck = false;
+
+    for (unsigned i = 0; i < ORACLE_NODES; i++) {
+        const struct oracle_replica *r = &v->chunk->replicas[i];
+
+        if (is_member(o, v->chunk->pg, i) && v->copies[i].listed && !r->damaged)
+            return false;
+        struck = struck || r->damaged || (r->struck && v->copies[i].struck_at);
+    }
+    return struck;
+}
+
 const char *oracle_describe(const struct oracle *o, const struct oracle_version *v)
 {
     static char text[800];
@@ -153,6 +168,9 @@ static void judge_discard(struct oracle *o, const struct oracle_version *v, unsi
         verdict = VERDICT_PURGED_BELOW_FACTOR;
     if (left >= factor)
         o->counts[COUNT_DISCARDED]++;
+    else if (!is_member(o, v->chunk->pg, node) && group_has_forgotten(o, v) &&
+             probe_quarantined(&o->c->stores[node], v->block % BLOCKS_PER_CHUNK, v->data))
+        o->counts[COUNT_QUARANTINED]++;
     else if (occasion != AFTER_NEW_IDENTITY && left + struck_too_late(o, v, node) >= factor)
         o->counts[COUNT_EXCUSED_LATE]++;
     else if (verdict == VERDICT_READ_ERROR_PERMANENT && left)
@@ -175,6 +193,8 @@ static void see_block(void *arg, const struct probe_block *b)
     while (v && v->sum != b->sum)
         v = v->next;
     copy = v ? &v->copies[b->store - b->store->c->stores] : NULL;
+    if (copy)
+        copy->listed = true;
     for (enum probe_source source = 0; copy && !copy->seen && source < PROBE_SOURCES; source++)
         copy->seen = has_bytes(b, source, v);
 }
@@ -188,7 +208,7 @@ static void update_copy(struct oracle *o, struct oracle_version *v, unsigned nod
     copy->seen = false;
     if (copy->intact && !was_intact) {
         o->counts[COUNT_REPAIRED] += copy->struck_at != 0;
-        *copy = (struct oracle_copy){.intact = true};
+        *copy = (struct oracle_copy){.intact = true, .listed = true};
     } else if (was_intact && !copy->intact && (occasion == AFTER_FAULT || row_fault)) {
         o->counts[COUNT_LOST_WITH_ROW] += row_fault;
         copy->struck_at = sim_now(o->c->s);
@@ -200,10 +220,15 @@ static void update_copy(struct oracle *o, struct oracle_version *v, unsigned nod
 static void scan_chunk(struct oracle *o, struct oracle_chunk *chunk, unsigned node, enum occasion occasion)
 {
     struct oracle_replica *r = &chunk->replicas[node];
-    bool damaged = !probe_blocks(&o->c->stores[node], chunk->id, see_block, chunk) && r->struck;
     bool restarted = occasion == AFTER_RESTART || occasion == AFTER_NEW_IDENTITY;
-    bool row_fault = damaged || r->damaged || (r->latent && restarted);
+    bool damaged, row_fault;
 
+    for (uint32_t b = 0; b < chunk->blocks; b++) {
+        for (struct oracle_version *v = chunk->versions[b]; v; v = v->next)
+            v->copies[node].listed = false;
+    }
+    damaged = !probe_blocks(&o->c->stores[node], chunk->id, see_block, chunk) && r->struck;
+    row_fault = damaged || r->damaged || (r->latent && restarted);
     r->stale = false;
     r->damaged = damaged;
     r->latent = r->latent && !restarted;
@@ -480,7 +505,7 @@ void oracle_note_read(struct oracle *o, struct oracle_version *v, unsigned node,
 enum oracle_fate oracle_fate(const struct oracle *o, const struct oracle_version *v)
 {
     for (unsigned i = 0; i < ORACLE_NODES; i++) {
-        if (v->copies[i].intact && !v->chunk->replicas[i].damaged && !struck_too_late(o, v, i))
+        if (v->copies[i].intact && !v->chunk->replicas[i].damaged && !struck_too_late(o, v, i) && !group_has_forgotten(o, v))
             return FATE_READABLE;
     }
     return intact_copies(v) ? FATE_DOUBTFUL : FATE_LOST;

@@ -63,6 +63,7 @@ enum { VERSION_HOLE = 0, VERSION_UNSURE = UINT16_MAX };
     X(DISCARDED, "surplus copies discarded")                                               \
     X(EXCUSED_LATE, "discards excused by corruption during the move")                      \
     X(EXCUSED_UNREADABLE, "discards excused by a failed read")                             \
+    X(QUARANTINED, "unusable copies quarantined")                                          \
     X(TRANSITIONS, "transitions of placement groups")                                      \
     X(TRASHED, "files moved to the trash")                                                 \
     X(EXPIRED, "retentions that ran out")                                                  \
@@ -80,6 +81,7 @@ extern const char *const oracle_count_names[COUNTS];
 
 struct oracle_copy {
     bool intact;        /* The node's index lists the version, and the disk has exactly its bytes. */
+    bool listed;        /* The index lists it, whatever the disk has. */
     bool seen;          /* by the scan in progress */
     bool read_failed;   /* The node's last attempt to read it failed. */
     uint64_t struck_at; /* when a fault destroyed it; 0 if it is intact, or if no fault did */

@@ -9,11 +9,12 @@
 
 #include <xxhash.h>
 
+#include "common/env/vfs_tree.h"
 #include "common/wire/map.h"
 #include "sim/kv_faults.h"
 #include "storage/chunks/chunk_impl.h"
 
-enum { PATH_BYTES = 256 };
+enum { PATH_BYTES = 256, QUARANTINES_MAX = 16 };
 
 struct look {
     struct store *store;
@@ -177,6 +178,29 @@ bool probe_chunk_of_path(const char *path, struct probe_chunk *ret)
     ret->ino = strtoull(dash + 1, &end, 16);
     ret->index = (uint32_t)strtoul(end + 1, NULL, 16);
     return true;
+}
+
+bool probe_quarantined(struct store *s, uint32_t block, const uint8_t *data)
+{
+    struct sim_disk *disk = sim_node_disk(s->node);
+    bool found = false;
+
+    for (unsigned n = 1; n <= QUARANTINES_MAX && !found; n++) {
+        char *dir = tc_asprintf("store/damaged-%u", n);
+        struct vfs_names names = {0};
+        int r = vfs_names(sim_disk_vfs(disk), dir, &names);
+
+        for (size_t i = 0; r == 0 && i < names.n && !found; i++) {
+            char *path = tc_asprintf("%s/%s", dir, names.list[i]);
+            const uint8_t *bytes = strncmp(names.list[i], "inode-", strlen("inode-")) == 0 ? sim_disk_peek(disk, path, block) : NULL;
+
+            found = bytes && memcmp(bytes, data, BLOCK_SIZE) == 0;
+            free(path);
+        }
+        vfs_names_free(&names);
+        free(dir);
+    }
+    return found;
 }
 
 /* ---- corruption ---- */

@@ -36,6 +36,8 @@ bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn,
 void probe_fingerprints(struct store *s, probe_print_fn *fn, void *arg);
 /* Returns whether @path is a chunk file, and if so, of which chunk. */
 bool probe_chunk_of_path(const char *path, struct probe_chunk *ret);
+/* Whether the node has quarantined these BLOCK_SIZE bytes as @block of a purged chunk. */
+bool probe_quarantined(struct store *s, uint32_t block, const uint8_t *data);
 
 /* Flips a bit of b->bytes[@source] where it is stored, which must not be the journal. */
 void probe_corrupt_block(const struct probe_block *b, enum probe_source source, struct sim_rng *rng);
