@@ -36,7 +36,7 @@ struct arguments {
     const char *faults; /* NULL: each seed chooses */
     uint32_t fault_bits, without_bits;
     const char *without;
-    bool keep_going, verbose, coverage, exhaustive;
+    bool keep_going, verbose, coverage, require_coverage, exhaustive;
 };
 
 struct totals {
@@ -346,7 +346,7 @@ static bool parse_argument(const char *arg, struct arguments *out)
         const char *name;
         bool *value;
     } flags[] = {{"--keep-going", &out->keep_going}, {"--verbose", &out->verbose}, {"--coverage", &out->coverage},
-                 {"--exhaustive", &out->exhaustive}};
+                 {"--require-coverage", &out->require_coverage}, {"--exhaustive", &out->exhaustive}};
 
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++) {
         if (strcmp(arg, flags[i].name) != 0)
@@ -378,6 +378,26 @@ static void print_totals(const struct totals *totals, bool coverage)
     }
 }
 
+/* A few events take hundreds of seeds to reach, and are not required. */
+static bool is_covered(const struct totals *totals)
+{
+    const char *missing = NULL;
+
+    for (unsigned i = 0; i < COUNTS; i++) {
+        bool rare = i == COUNT_EXCUSED_LATE || i == COUNT_EXCUSED_UNREADABLE || i == COUNT_QUARANTINED || i == COUNT_SNAPSHOT_EVICTED;
+
+        if (!totals->counts[i] && !rare)
+            missing = oracle_count_names[i];
+    }
+    for (unsigned i = 0; i < TALLIES; i++) {
+        if (!totals->tally[i])
+            missing = tally_names[i];
+    }
+    if (missing)
+        printf("FAILED: no seed has reached this: %s\n", missing);
+    return !missing;
+}
+
 int main(int argc, char **argv)
 {
     struct totals *totals = mmap(NULL, sizeof *totals, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -389,8 +409,8 @@ int main(int argc, char **argv)
         if (parse_argument(argv[i], &args))
             continue;
         (void)fprintf(stderr, "usage: %s [--seed=N] [--runs=N] [--time=SECONDS] [--faults=LIST] [--without=LIST] [--keep-going] "
-                      "[--coverage] [--exhaustive] [--verbose]\nLIST: all, none, or some of rot,rows,index,read-errors,full,clock,"
-                      "reboot,replicas,move\n", argv[0]);
+                      "[--coverage] [--require-coverage] [--exhaustive] [--verbose]\nLIST: all, none, or some of rot,rows,index,"
+                      "read-errors,full,clock,reboot,replicas,move\n", argv[0]);
         return 2;
     }
     for (uint64_t seed = args.seed; seed < args.seed + args.runs && (args.keep_going || !failed); seed++) {
@@ -401,5 +421,5 @@ int main(int argc, char **argv)
                args.faults ? args.faults : "", args.without ? " " : "", args.without ? args.without : "");
     }
     print_totals(totals, args.coverage);
-    return failed;
+    return failed || (args.require_coverage && !is_covered(totals));
 }

@@ -89,6 +89,8 @@ oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_rete
   include_directories: tests_inc, dependencies: [sim_dep])
 sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
+test('sim custody', sim_custody, args: sanitized ? ['--runs=3'] : ['--runs=60', '--require-coverage'], suite: 'sim', timeout: 600,
+  env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.
 foreach faults : ['none', 'all', 'net,kill-store,partition', 'kill-meta,pause,power', 'kill-client,partition,clock']
