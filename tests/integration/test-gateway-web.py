@@ -691,8 +691,8 @@ def main():
                                (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
                                (quiet, ()), (several, ()), (errors, ()), (error_codes, ()),
                                (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
-                               (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)), (public_buckets, (c,)),
-                               (outage, (c,)),
+                               (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)),
+                               (public_buckets, (c,)), (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
                 if sys.argv[1:] and what.__name__ not in sys.argv:
                     continue

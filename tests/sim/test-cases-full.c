@@ -294,7 +294,7 @@ START_TEST(trash_of_a_new_leader)
     scene_cut(&s, 1, true, true, true);
     member_kill(cluster_leader(s.c));
     sim_disk_set_limit(sim_node_disk(s.c->stores[0].node), UINT64_C(180) << 20);
-    s.n = 4 * TRASHED_BYTES;
+    s.n = UINT64_C(4) * TRASHED_BYTES;
     actor_new(&s.c->clients[0], appender, &s);
     scene_run(&s, 15000);
     ck_assert(s.written);

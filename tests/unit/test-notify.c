@@ -5,8 +5,8 @@
 #include "common/base/json_any.h"
 #include "notify/message.h"
 
-#define DELAY_MS 30000u
-#define ROUND_MS 5000u
+#define DELAY_MS UINT64_C(30000)
+#define ROUND_MS UINT64_C(5000)
 
 struct host {
     struct watch watch;

@@ -90,7 +90,7 @@ bool salvage_withholds(struct fsm *f, uint64_t dir, struct wire_str name, uint64
 unsigned fsm_salvage_next_database(struct fsm *f, struct cmd_salvage *cmd, uint64_t out[SALVAGE_DATABASE_INOS])
 {
     const struct salvage_row row = fsm_salvage(f);
-    struct database db;
+    struct database db = {0};
     unsigned n = 0;
 
     inode_cache_trim(f);
@@ -102,6 +102,7 @@ unsigned fsm_salvage_next_database(struct fsm *f, struct cmd_salvage *cmd, uint6
     }
     if (!cmd->database)
         return 0;
+    ASSERT(db.dir);
     out[n++] = cmd->dir = db.dir->ino;
     out[n++] = cmd->database;
     for (enum journal_kind kind = JOURNAL_ROLLBACK; kind < JOURNAL_SHM; kind++) {

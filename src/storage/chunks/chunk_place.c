@@ -224,9 +224,11 @@ void chunk_audit(const struct chunk_store *cs, const struct chunk *c)
         return;
     chunk_check(c);
     for (uint32_t i = 0; c->older && i < c->older->n; i++) {
-        struct chunk_key key = {c->key.pg, c->key.ino, c->key.index, c->older->keys[i]};
+        struct chunk_key key = c->key;
         const struct chunk *p;
 
+        key.gen = c->older->keys[i];
+        /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): the analyzer cannot read a struct as bytes. */
         HASH_FIND(hh, cs->chunks, &key, sizeof key, p); /* Loading it would change the run. */
         if (!p)
             continue;

@@ -263,7 +263,7 @@ static int old_row_read(struct kv_source *source, const char *key, struct old_ro
 
 static int finish(struct chunk_store *cs, struct kv_salvage *s)
 {
-    struct old_row position, totals, older;
+    struct old_row position = {0}, totals = {0}, older = {0};
     int r = old_row_read(s->source, "m", &position);
 
     if (r == 0)
@@ -403,6 +403,7 @@ static int begin(struct chunk_store *cs, const char *old)
         r = source_open(cs, cs->kv_dir, &source);
     if (r < 0)
         return r;
+    ASSERT(source);
     source->close(source);
     LOG_WARN("storage", "the index is corrupt; salvaging it before the node starts", "dir=%s", cs->kv_dir);
     salvage_request(cs);

@@ -18,7 +18,7 @@
 
 enum refill_state { IDLE, READING, LISTING };
 
-struct refill {
+struct refill { /* NOLINT(clang-analyzer-optin.performance.Padding): a node has only one. */
     struct storage_server *s;
     struct env_timer timer;
     enum refill_state state;
