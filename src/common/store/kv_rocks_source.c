@@ -126,17 +126,17 @@ static bool table_overlaps(const rocksdb_livefiles_t *files, int i, const struct
 }
 
 /*
- * The C interface cannot read a table by itself. A repair makes a database of whatever tables a directory has, so @view gets a link to
+ * The C interface cannot read a table by itself. A repair makes a database of whatever tables a directory has, so @view gets a hard link to
  * this one. If the table is corrupt, that database is empty.
  */
 static int open_view(struct rocks_source *s, const char *view, const char *table, rocksdb_t **ret_db)
 {
-    char *target = tc_asprintf("..%s", table), *name = tc_asprintf("%s%s", view, table), *err = NULL;
+    char *target = tc_asprintf("%s%s", s->path, table), *name = tc_asprintf("%s%s", view, table), *err = NULL;
     int r = vfs_tree_remove(vfs_posix(), view);
 
     if (r == 0)
         r = vfs_mkdir(vfs_posix(), view);
-    if (r == 0 && symlink(target, name) < 0)
+    if (r == 0 && link(target, name) < 0)
         r = -TC_E_IO;
     if (r == 0)
         rocksdb_repair_db(s->options, view, &err);
