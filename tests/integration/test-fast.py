@@ -176,7 +176,7 @@ def full(c):
     c.start_node()
     c.verify()
     shutil.rmtree(c.top + '/small')
-    wait_until('the shortage ends', lambda: shutil.disk_usage(c.top).free > 16 * MIB, 120)
+    wait_until('the trash gives way to a write', lambda: not fails_with(errno.ENOSPC, write, c.top + '/more', os.urandom(20 * MIB)), 120)
     c.add_files()
     c.tercet('trash', 'empty', c.top)  # Files that were deleted after the shortage had ended are still in the trash.
     wait_until('the space is free again', lambda: shutil.disk_usage(c.top).free > 500 * MIB, 120)
