@@ -291,6 +291,68 @@ START_TEST(traces_outlast_the_gap)
 }
 END_TEST
 
+/* These chunks were only in the journal, so the only replica has lost nothing of them, although they lie in its gap. */
+START_TEST(new_chunks_in_a_gap_keep_their_holes)
+{
+    uint64_t epoch = (UINT64_C(1) << EPOCH_GEN_SHIFT) + 2, filed, packed, reordered;
+
+    populate(1);
+    w->leader.single = true;
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = epoch};
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    world_place(w, (int[]){1, 0}, NULL);
+    ck_assert_int_eq(world_write(w, 1, first_in(2000, SPOILED_PG), 0, 0, 1, 1, 1, 0), 0); /* The gap reaches this far. */
+    checkpoint(1);
+    filed = first_in(1000, SPOILED_PG);
+    packed = first_in(filed + 1, SPOILED_PG);
+    reordered = first_in(packed + 1, SPOILED_PG);
+    ck_assert_int_eq(world_write(w, 1, filed, 0, 1, 40, epoch, 1, 0), 0);
+    ck_assert_int_eq(world_write(w, 1, packed, 0, 1, 2, epoch, 1, 0), 0);
+    ck_assert_int_eq(world_write(w, 1, reordered, 0, 1, 1, epoch, 2, 0), 0);
+    ck_assert_int_eq(world_write(w, 1, reordered, 0, 0, 2, epoch, 1, 0), 0);
+    spoil_group(1, 'c');
+    ck_assert_int_eq(vfs_write_text(disk(1), "d/kv", "CORRUPT", ""), 0);
+    for (int start = 0; start < 2; start++) {
+        world_start(w, 1);
+        world_run(w, 15000);
+        world_expect(w, 1, filed, 0, 1, 40, epoch, 1);
+        world_expect(w, 1, packed, 0, 1, 2, epoch, 1);
+        for (uint32_t below = 0; below < 3; below++) {
+            ck_assert_uint_eq(kind_of(1, filed, below), RUN_NONE);
+            ck_assert_uint_eq(kind_of(1, packed, below), RUN_NONE);
+        }
+        ck_assert_uint_eq(kind_of(1, reordered, 0), RUN_UNKNOWN); /* The replay could not use the write of this block. */
+        for (uint64_t ino = FIRST; ino < END; ino++)
+            ck_assert_uint_eq(kind_of(1, ino, 0), map_pg_of(w->map, ino, 0) == SPOILED_PG ? RUN_UNKNOWN : RUN_DATA);
+        world_kill(w, 1);
+    }
+    world_free(w);
+}
+END_TEST
+
+/* The lost row had only zero markers, and the chunk's file is newer, so only the other replicas show that there was a row. */
+START_TEST(zero_markers_under_a_new_file_are_never_absent)
+{
+    uint64_t ino;
+
+    populate(3);
+    ino = first_in(PUNCHED, SPOILED_PG);
+    w->leader.held = true;
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = 1};
+    ck_assert_int_eq(world_write(w, 1, ino, 0, 8, 40, 1, 2, 0), 0);
+    spoil_group(1, 'c');
+    ck_assert_int_eq(vfs_write_text(disk(1), "d/kv", "CORRUPT", ""), 0);
+    world_start(w, 1);
+    world_run(w, 5000);
+    ck_assert_uint_eq(chunk_store_gaps(storage_server_chunks(w->server[1])), 0);
+    ck_assert_uint_eq(kind_of(1, ino, 0), RUN_UNKNOWN);
+    w->leader.held = false;
+    world_run(w, 40000);
+    ck_assert_uint_eq(kind_of(1, ino, 0), RUN_ZERO);
+    world_free(w);
+}
+END_TEST
+
 START_TEST(a_lost_row_of_a_snapshot)
 {
     uint64_t later = (UINT64_C(1) << EPOCH_GEN_SHIFT) + 2, ino;
@@ -399,7 +461,8 @@ int main(void)
         int loops;
     } tests[] = {{lost_rows_are_restored, 5}, {two_nodes_lose_the_same_data, 1},   {a_lost_row_is_never_absent, 1},
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
-                 {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2}};
+                 {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2},
+                 {new_chunks_in_a_gap_keep_their_holes, 1}, {zero_markers_under_a_new_file_are_never_absent, 1}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");
     TCase *tc = tcase_create("storage-salvage");

@@ -8,6 +8,7 @@
 #include "storage/chunks/chunk_impl.h"
 
 #include "common/base/log.h"
+#include "storage/chunks/chunk_salvage.h"
 
 #define UNREADABLE_MAX 20 /* blocks in an hour: above, the disk counts as failing */
 #define HOUR_NS (3600 * NS_PER_S)
@@ -51,6 +52,7 @@ void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, con
 
         if (!refuted[b].vepoch)
             continue;
+        gaps_confirm_loss(cs, key);
         if (blk.kind == RUN_UNKNOWN && blk.vepoch == refuted[b].vepoch && blk.vseq == refuted[b].vseq)
             block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
         if (c->older)

@@ -2,6 +2,9 @@
 /*
  * Implements chunk_gaps.h. Each gap is a row of the index, so a crash cannot keep its closing and lose the placeholders that were written
  * before. While there is one, the totals have a version that earlier releases refuse, because they would take a lost chunk for absent.
+ *
+ * A chunk that is read, written or replayed in a gap gets a row with unknown blocks, although it would have been absent after the gap if
+ * nothing had touched it. Such a chunk is *provisional*. This is kept only in memory, because a chunk that is not marked stays unknown.
  */
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
@@ -10,6 +13,12 @@
 
 enum { GAP_ROWS = 1, GAP_PACKED = 2, GAP_UNTRACED = 4 };
 enum { KEY_BYTES = 3, SPAN_BYTES = 24, AT_ROWS = 8, AT_PACKED = AT_ROWS + SPAN_BYTES, ROW_BYTES = AT_PACKED + SPAN_BYTES };
+enum { PROVISIONAL_MAX = 4096 }; /* This limits the work of closing a gap. */
+
+struct provisional {
+    struct chunk_key key;
+    UT_hash_handle hh;
+};
 
 _Static_assert(INDEX_PACKED_BLOCKS == PACKED_BLOCKS, "refill.c reads the blocks that can be packed");
 
@@ -48,6 +57,84 @@ static void gap_set(struct chunk_store *cs, uint64_t pg, struct index_gap gap)
     cs->n_gaps -= cs->gaps[pg].rows.any || cs->gaps[pg].packed.any;
     cs->n_gaps += gap.rows.any || gap.packed.any;
     cs->gaps[pg] = gap;
+}
+
+/* ---- provisional chunks ---- */
+
+static bool is_provisional(const struct chunk_store *cs, const struct chunk_key *key)
+{
+    struct provisional *p;
+
+    HASH_FIND(hh, cs->provisional, key, sizeof(*key), p);
+    return p != NULL;
+}
+
+void gaps_mark_provisional(struct chunk_store *cs, const struct chunk_key *key)
+{
+    struct provisional *p;
+
+    ASSERT(!key->gen && gaps_hide(cs, key, key));
+    if (is_provisional(cs, key) || HASH_COUNT(cs->provisional) == PROVISIONAL_MAX)
+        return;
+    p = tc_calloc(1, sizeof(*p));
+    p->key = *key;
+    HASH_ADD(hh, cs->provisional, key, sizeof(p->key), p);
+}
+
+void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key)
+{
+    struct chunk_key live = {key->pg, key->ino, key->index, 0};
+    struct provisional *p;
+
+    HASH_FIND(hh, cs->provisional, &live, sizeof live, p);
+    if (!p)
+        return;
+    HASH_DEL(cs->provisional, p);
+    free(p);
+}
+
+/* Lists the group's provisional chunks in a new array, because loading one of them may change the table. */
+static uint32_t list_provisional(const struct chunk_store *cs, uint64_t pg, struct chunk_key **ret_keys)
+{
+    uint32_t n = 0;
+
+    *ret_keys = tc_calloc(HASH_COUNT(cs->provisional) + 1, sizeof(**ret_keys));
+    for (const struct provisional *p = cs->provisional; p; p = p->hh.next) {
+        if (p->key.pg == pg)
+            (*ret_keys)[n++] = p->key;
+    }
+    return n;
+}
+
+static void unmark_group(struct chunk_store *cs, uint64_t pg)
+{
+    struct chunk_key *keys;
+    uint32_t n = list_provisional(cs, pg, &keys);
+
+    for (uint32_t i = 0; i < n; i++)
+        gaps_confirm_loss(cs, &keys[i]);
+    free(keys);
+}
+
+void chunk_store_gap_listed(struct chunk_store *cs, uint64_t pg)
+{
+    bool all[BLOCKS_PER_CHUNK];
+    struct chunk_key *keys;
+    uint32_t n = list_provisional(cs, pg, &keys);
+
+    memset(all, true, sizeof all);
+    for (uint32_t i = 0; i < n && !cs->failed && !cs->kv_read_only; i++) {
+        struct chunk *c;
+
+        if (chunk_get(cs, &keys[i], false, &c) < 0)
+            continue;
+        if (is_provisional(cs, &keys[i])) { /* Loading it may have found its new row corrupt. */
+            chunk_store_absent(cs, &keys[i], all);
+            chunk_store_compared(cs, &keys[i]);
+        }
+        chunk_put(cs, c);
+    }
+    free(keys);
 }
 
 /* ---- rows ---- */
@@ -114,6 +201,8 @@ int gaps_load(struct chunk_store *cs)
 
 void gaps_free(struct chunk_store *cs)
 {
+    while (cs->provisional)
+        unmark_group(cs, cs->provisional->key.pg);
     free(TAKE(cs->gaps));
     cs->n_gap_slots = cs->n_gaps = 0;
 }
@@ -184,6 +273,7 @@ int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key)
     ASSERT(key->gen == 0);
     if (cs->failed || cs->kv_read_only)
         return -TC_E_AGAIN;
+    gaps_confirm_loss(cs, key);
     HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
     if (c)
         return 0;
@@ -205,6 +295,8 @@ int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed)
         return r < 0 ? r : -TC_E_AGAIN;
     *(packed ? &gap.packed : &gap.rows) = (struct chunk_span){0};
     gap.untraced = gap.untraced && gap.rows.any;
+    if (!packed)
+        unmark_group(cs, pg);
     gap_put(cs, pg, gap);
     r = commit(cs);
     if (r == 0 && !cs->n_gaps)

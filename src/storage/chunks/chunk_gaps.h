@@ -27,6 +27,8 @@ struct index_gap chunk_store_gap(const struct chunk_store *cs, uint64_t pg);
 uint32_t chunk_store_gaps(const struct chunk_store *cs);
 /* Another replica has this chunk. If it is in a gap and has no row, it stays unknown after the gap has been closed. */
 TC_MUST_CHECK int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key);
+/* The other replicas have listed the gap. What is unknown only because of the gap becomes absent, as a chunk without a row will. */
+void chunk_store_gap_listed(struct chunk_store *cs, uint64_t pg);
 /* Every chunk that may have lost its row has been noted, or with @packed, every block that has lost its data has been read. */
 TC_MUST_CHECK int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed);
 

@@ -225,6 +225,7 @@ struct chunk_store {
     uint64_t salvage_needs; /* The kv is corrupt, and read-only until this much space is free. */
     struct index_gap *gaps; /* by placement group (chunk_gaps.c) */
     uint32_t n_gap_slots, n_gaps;
+    struct provisional *provisional; /* chunks that are unknown only because they lie in a gap (chunk_gaps.c) */
     struct kv_batch *batch;
     struct journal *journal;
     struct env_queue disk;  /* parallel: reads, writes, merges */

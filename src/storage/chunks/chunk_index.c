@@ -206,6 +206,8 @@ static int load(struct chunk_store *cs, struct chunk *c)
         c->stored = digest_share(c);
     else
         digests_forget(cs, c->key.pg);
+    if (!whole)
+        gaps_confirm_loss(cs, &c->key);
     if (!whole && c->key.gen) {
         chunk_mark_dirty(cs, c); /* what it had is not known: all of its kind are in doubt */
         cs->corrupt++;
@@ -221,6 +223,8 @@ static int load(struct chunk_store *cs, struct chunk *c)
                 (unsigned long long)c->key.ino, c->key.index);
         cs_damaged(cs, &c->key);
         history_find(cs, c);
+        if (r == -TC_E_NOENT && !(c->older && c->older->n))
+            gaps_mark_provisional(cs, &c->key);
     }
     c->exists_kv = true;
     c->counted_kv = !chunk_is_empty(c);

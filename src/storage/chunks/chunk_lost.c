@@ -8,6 +8,8 @@
  */
 #include "storage/chunks/chunk_impl.h"
 
+#include "storage/chunks/chunk_salvage.h"
+
 static bool is_bare(const struct block *blk)
 {
     return blk->kind == RUN_UNKNOWN && !blk->vepoch;
@@ -18,6 +20,7 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
     bool was_empty = chunk_is_empty(c);
 
     ASSERT(it->lost);
+    gaps_confirm_loss(cs, &c->key);
     for (uint32_t b = it->first; b < it->first + it->count; b++)
         cs->corrupt += chunk_block_get(c, b).kind == RUN_NONE || chunk_block_get(c, b).vepoch < it->vepoch;
     cs->corrupt += !it->count;

@@ -15,6 +15,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "storage/chunks/chunk_salvage.h"
 
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
@@ -147,8 +148,10 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
-        if (it->superseded && blk->kind == RUN_UNKNOWN && !blk->vepoch)
+        if (it->superseded && blk->kind == RUN_UNKNOWN && !blk->vepoch) {
+            gaps_confirm_loss(cs, &c->key); /* The block has been written, so it must never become absent. */
             continue;
+        }
         if (c->older && blk->kind == RUN_NONE && history_covers(cs, c, b, epoch_gen(it->vepoch))) {
             history_put(cs, c, it, i, buf, data ? data + (size_t)i * BLOCK_SIZE : NULL);
             continue;

@@ -10,6 +10,7 @@
  * A chunk with data leaves a *trace* outside its row: a chunk file, packed data, or a row of another generation. Every chunk in a gap that
  * has a trace but no row gets a placeholder, which keeps it unknown and protects its file from the sweep, whatever other replicas say.
  * Its row is looked up in the old index first, and so is the packed data of each row, because a gap may include intact rows.
+ * A file that is newer than the old index is no trace, because no lost row can have named it.
  */
 #include "storage/chunks/chunk_salvage.h"
 
@@ -104,6 +105,7 @@ static int record_gaps(struct chunk_store *cs, const struct kv_salvage *s, bool 
 struct tracer {
     struct chunk_store *cs;
     struct kv_salvage *salvage;
+    uint64_t file_last; /* No row of the old index names a file with a higher number. */
 };
 
 /* Copies the chunk's row if it is intact after all, and otherwise writes a placeholder. */
@@ -149,13 +151,17 @@ static int trace(struct tracer *t, struct chunk_key key)
 static int trace_file(void *arg, const char *name)
 {
     struct tracer *t = arg;
+    uint8_t bytes[CHUNK_KEY_BYTES];
     struct chunk_key key;
     uint64_t file;
 
     if (!chunk_file_name_parse(name, &key, &file))
         return 0;
     t->cs->file_last = MAX(t->cs->file_last, file);
-    return trace(t, key);
+    if (key.gen || file <= t->file_last)
+        return trace(t, key);
+    chunk_key_put(bytes, 'c', &key);
+    return kv_salvage_rescue(t->salvage, slice_of(bytes, sizeof bytes));
 }
 
 static int rescue_packed(struct tracer *t, struct chunk_key key)
@@ -196,9 +202,9 @@ static int for_rows(struct tracer *t, char table, const struct chunk_span *span,
     return r;
 }
 
-static int follow_traces(struct chunk_store *cs, struct kv_salvage *s)
+static int follow_traces(struct chunk_store *cs, struct kv_salvage *s, uint64_t file_last)
 {
-    struct tracer t = {cs, s};
+    struct tracer t = {cs, s, file_last};
     int r = 0;
 
     for (int i = 0; i < FILE_DIRS && r == 0; i++)
@@ -276,8 +282,8 @@ static int finish(struct chunk_store *cs, struct kv_salvage *s)
     cs->file_last = MAX(totals.words[3], 1u); /* Any number above 0 starts a new series of digests. */
     cs->older_used = older.lost || older.words[0];
     r = record_gaps(cs, s, totals.lost || totals.words[0] == META_VERSION_GAPS);
-    if (r == 0)
-        r = follow_traces(cs, s);
+    if (r == 0) /* Every batch of rows includes the totals. */
+        r = follow_traces(cs, s, totals.words[0] ? totals.words[3] : UINT64_MAX);
     if (r == 0)
         r = recount(cs);
     if (r < 0)

@@ -23,6 +23,10 @@ void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more);
 bool gaps_hide(const struct chunk_store *cs, const struct chunk_key *first, const struct chunk_key *last);
 /* If @key is in a gap and has no row, this puts a placeholder in the batch and returns 1. It is read like any other corrupt row. */
 TC_MUST_CHECK int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key);
+/* This chunk has been loaded as unknown only because it has no row and lies in a gap. */
+void gaps_mark_provisional(struct chunk_store *cs, const struct chunk_key *key);
+/* The chunk, of which @key may name any generation, has another reason to be unknown. */
+void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key);
 
 /* chunk_rows.c */
 struct row_summary {

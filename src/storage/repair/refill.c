@@ -184,6 +184,8 @@ static void list_next(struct refill *f)
         return;
     }
     if (f->at == f->n_peers || f->complete >= heal_sources(&s->map->pgs[f->pg])) {
+        if (is_enough(f, 0))
+            chunk_store_gap_listed(s->cs, f->pg);
         end(f, is_enough(f, 0) ? 0 : -TC_E_NO_QUORUM);
         return;
     }
