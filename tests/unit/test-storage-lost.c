@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What storage nodes do with a block that no replica has intact (PROTOCOL 4.9 and 4.13). */
 #include "common/base/log.h"
+#include "common/store/kv_mem.h"
 #include "sim/lost_data.h"
 #include "storage-world.h"
+#include "storage/chunks/chunk_impl.h"
 #include "storage/repair/recovery_int.h"
 
 enum { INO = 10, BAD = 7 };
 #define SECOND_GENERATION ((UINT64_C(1) << EPOCH_GEN_SHIFT) + 2)
+#define GENERATION(g) (((uint64_t)(g) << EPOCH_GEN_SHIFT) + 10 + (g))
 
 static struct world *w;
 
@@ -289,6 +292,84 @@ START_TEST(lost_versions_in_a_snapshot)
 }
 END_TEST
 
+static void take_snapshot(void)
+{
+    w->leader.kept[w->leader.n_kept++] = ++w->leader.made;
+}
+
+/*
+ * Loses the versions that snapshot 1 sees. The blocks up to BAD are then written in generations 1 to 3, and the others from generation 2
+ * on, so that snapshot 2 sees their loss too.
+ */
+static void write_after_a_loss(void)
+{
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = 2};
+    single_replica();
+    write_chunk(1, 1, 2);
+    take_snapshot();
+    lose_versions(1, 1);
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, BAD + 1, GENERATION(1), 1, WRITE_REPLACE), 0);
+    take_snapshot();
+    ck_assert_int_eq(world_write(w, 1, INO, 0, 0, BLOCKS_PER_CHUNK, GENERATION(2), 1, WRITE_REPLACE), 0);
+    take_snapshot();
+    write_chunk(1, 1, GENERATION(3));
+}
+
+/* Delayed repairs bring versions that may be older than the lost ones, so no snapshot must see them. */
+static void expect_only_later_versions(int node)
+{
+    ck_assert_int_eq(world_write(w, node, INO, 0, BAD, 2, 1, 1, WRITE_REPAIR), 0);
+    ck_assert_int_eq(world_write(w, node, INO, 0, BAD, 2, GENERATION(1) - 1, 1, WRITE_REPAIR), 0);
+    expect_unknown(node, BAD, 0, 1);
+    expect_unknown(node, BAD + 1, 0, 1);
+    expect_unknown(node, BAD + 1, 0, 2);
+    ck_assert_uint_eq(read_block(node, BAD, 2).kind, RUN_DATA);
+    world_expect_below(w, node, INO, 0, 0, BAD + 1, GENERATION(1), 1, 2);
+    world_expect_below(w, node, INO, 0, 0, BLOCKS_PER_CHUNK, GENERATION(2), 1, 3);
+}
+
+START_TEST(snapshots_after_a_loss_are_readable)
+{
+    write_after_a_loss();
+    expect_only_later_versions(1);
+    world_kill(w, 1);
+    world_start(w, 1);
+    world_settle(w);
+    expect_only_later_versions(1);
+    move((int[]){1, 0}, (int[]){4, 0});
+    expect_only_later_versions(4);
+    world_run(w, 70000);
+    expect_only_later_versions(4);
+}
+END_TEST
+
+/* The row of generation 2 becomes corrupt, or an earlier release has deleted it as corrupt. Generation 1 must not take its place. */
+START_TEST(a_second_loss_ends_the_bound)
+{
+    struct chunk_key key = {map_pg_of(w->map, INO, 0), INO, 0, 3};
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_batch *batch;
+    struct kv *kv = NULL;
+
+    write_after_a_loss();
+    world_kill(w, 1);
+    sim_disk_reopen(sim_node_disk(w->s[1]));
+    ck_assert_int_eq(kv_open_mem(sim_disk_vfs(sim_node_disk(w->s[1])), "d/kv", &kv), 0);
+    batch = kv_batch_new(kv);
+    chunk_key_put(bytes, 'c', &key);
+    if (_i)
+        kv_batch_del(batch, slice_of(bytes, sizeof bytes));
+    else
+        kv_batch_put(batch, slice_of(bytes, sizeof bytes), slice_of("bad", 3));
+    ck_assert(kv_write(kv, batch) == 0 && kv_flush(kv) == 0);
+    kv_batch_free(batch);
+    kv_close(kv);
+    world_start(w, 1);
+    world_settle(w);
+    expect_unknown(1, BAD, 0, 3);
+}
+END_TEST
+
 /* The one replica that still knows the versions may have missed a write, unless the file is clean. It is kept either way. */
 START_TEST(one_replica_knows_the_versions)
 {
@@ -334,7 +415,8 @@ int main(void)
     const TTest *cases[] = {only_replica_keeps_its_version, older_version_does_not_return, rebuild_records_the_loss,
                             unacknowledged_version_of_a_snapshot_is_forgotten, rebuild_records_the_loss_in_a_snapshot,
                             rebuild_waits_for_a_silent_replica, reconciliation_finishes, lost_versions, lost_versions_in_a_snapshot,
-                            one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash, loss_is_known_after_a_crash};
+                            one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash, loss_is_known_after_a_crash,
+                            snapshots_after_a_loss_are_readable};
     Suite *suite = suite_create("storage-lost");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");
@@ -345,6 +427,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
         tcase_add_test(tcase, cases[i]);
+    tcase_add_loop_test(tcase, a_second_loss_ends_the_bound, 0, 2);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -21,7 +21,8 @@
  *    must not release its journal record (cs->hold).
  *
  * If an index row is lost, the chunk's history is unknown, or "in doubt". This replica then does not count towards a quorum for it until it
- * has been compared with a quorum of the others.
+ * has been compared with a quorum of the others. Versions that have been in the live chunk since the loss still count: each block has a
+ * *bound*, the generation from which its history is complete (PROTOCOL 4.13).
  *
  * history_trim() applies truncations and deletions to the live chunk as well as to its history. This file also encodes the list of history
  * chunks in the live chunk's row of the index database, and rebuilds that list if the row is lost.
@@ -31,6 +32,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
+#include "storage/chunks/chunk_doubt.h"
 
 #define NEVER UINT32_MAX /* as the generation that replaced a version: it is still the newest */
 
@@ -43,7 +45,7 @@ static int version_cmp(const struct block *a, const struct block *b)
 
 /* ---- the list of history chunks ---- */
 
-static struct chunk_history *older_of(struct chunk *c)
+struct chunk_history *history_of(struct chunk *c)
 {
     if (!c->older)
         c->older = tc_calloc(1, sizeof(*c->older));
@@ -52,15 +54,17 @@ static struct chunk_history *older_of(struct chunk *c)
 
 void history_release(struct chunk *c)
 {
-    if (c->older)
+    if (c->older) {
         free(c->older->keys);
+        free(c->older->bounds);
+    }
     free(c->older);
     c->older = NULL;
 }
 
 static void link_key(struct chunk_store *cs, struct chunk *c, uint32_t key)
 {
-    struct chunk_history *o = older_of(c);
+    struct chunk_history *o = history_of(c);
     uint32_t at = o->n;
 
     ASSERT(key && !c->key.gen);
@@ -105,7 +109,7 @@ bool history_has_lent(const struct chunk *c)
 
 void history_set_lent(struct chunk *c, uint32_t b, bool on)
 {
-    uint64_t bit = UINT64_C(1) << (b % 64), *word = &older_of(c)->lent[b / 64];
+    uint64_t bit = UINT64_C(1) << (b % 64), *word = &history_of(c)->lent[b / 64];
 
     *word = on ? *word | bit : *word & ~bit;
 }
@@ -179,7 +183,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
     const uint8_t *data = NULL;
 
     if (v.kind == RUN_UNKNOWN && !v.vepoch) {
-        history_doubt(cs, c);
+        history_doubt_block(cs, c, b);
         return;
     }
     if (block_source(c, b) == SOURCE_MEMORY) {
@@ -195,6 +199,9 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
     }
     set(cs, c, b, block_as_retained(c, b, buf != NULL), buf, data, NULL);
     buf_unref(buf);
+    /* This version was newer than any that the history has lost, and has answered for all later snapshots until now. */
+    if (c->older && c->older->doubt && epoch_gen(v.vepoch) < doubt_bound(c->older, b))
+        doubt_set_bound(c->older, b, epoch_gen(v.vepoch));
 }
 
 /* Stores block @i of a write directly in the history, because the live chunk has a version from a later generation. */
@@ -299,7 +306,7 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 
     look_at(rd, c);
     rd->older = history_below(c, rd->below);
-    for (uint32_t k = o ? o->n : 0; k-- > 0 && !o->doubt;) {
+    for (uint32_t k = o ? o->n : 0; k-- > 0 && (!o->doubt || o->bounds);) {
         struct chunk *p;
 
         if (o->keys[k] > rd->below)
@@ -314,8 +321,12 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
     }
     if (!o || !o->doubt) /* Loading a history chunk may just have found its row corrupt. */
         return;
-    rd->older = 0;
-    memset(rd->blocks, 0, rd->count * sizeof(*rd->blocks));
+    /* A node that copies this chunk must get every generation that counts, and then go on until it learns of the doubt. */
+    rd->older = o->bounds ? MAX(rd->older, (uint32_t)(rd->below > 1)) : 0;
+    for (uint32_t i = 0; i < rd->count; i++) {
+        if (epoch_gen(rd->blocks[i].vepoch) < doubt_bound(o, rd->first + i))
+            rd->blocks[i] = (struct chunk_block){0};
+    }
     look_at(rd, c); /* What the live chunk has is still newer than anything in the history. */
     for (uint32_t i = 0; i < rd->count; i++) {
         if (rd->blocks[i].kind == RUN_NONE)
@@ -363,6 +374,8 @@ void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_tr
         next[b] = NEVER;
         if (blk.kind == RUN_NONE)
             continue;
+        if (!blk.vepoch && c->older && c->older->doubt) /* What snapshots see of such a block is not spared below. */
+            history_doubt_block(cs, c, b);
         if (goes(op, &blk, start + (uint64_t)b * BLOCK_SIZE, epoch_gen(blk.vepoch), NEVER)) {
             block_clear(cs, c, b);
         } else {
@@ -412,20 +425,10 @@ void history_drop(struct chunk_store *cs, struct chunk *c)
     }
     memset(o->lent, 0, sizeof o->lent);
     o->swept = true;
-    o->doubt = false;
+    doubt_end(o);
 }
 
 /* ---- history that is in doubt ---- */
-
-void history_doubt(struct chunk_store *cs, struct chunk *c)
-{
-    if (older_of(c)->doubt)
-        return;
-    c->older->doubt = true;
-    cs->older_used = true;
-    chunk_mark_dirty(cs, c);
-    cs_damaged(cs, &c->key);
-}
 
 /* Puts a chunk's history in doubt, because the row of its history chunk @key is corrupt. */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key)
@@ -469,7 +472,7 @@ void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const s
     if (blk.kind == RUN_UNKNOWN && blk.vepoch == v->vepoch && blk.vseq == v->vseq) {
         clear(cs, c, p, b);
         chunk_changed(cs, p, false);
-        history_doubt(cs, c);
+        history_doubt_block(cs, c, b);
     }
     chunk_put(cs, p);
 }
@@ -481,7 +484,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
     if (!cs->older_used || chunk_get(cs, key, false, &c) < 0)
         return;
     if (c->older && c->older->doubt) {
-        c->older->doubt = false;
+        doubt_end(c->older);
         chunk_mark_dirty(cs, c);
     }
     chunk_put(cs, c);
@@ -516,7 +519,7 @@ void history_find(struct chunk_store *cs, struct chunk *c)
         if (p->key.gen && p->key.pg == c->key.pg && p->key.ino == c->key.ino && p->key.index == c->key.index)
             link_key(cs, c, p->key.gen);
     }
-    memset(older_of(c)->lent, 0xff, sizeof c->older->lent);
+    memset(history_of(c)->lent, 0xff, sizeof c->older->lent);
     history_doubt(cs, c);
 }
 
@@ -567,7 +570,7 @@ void history_row_encode(const struct chunk *c, uint8_t *p)
 
 void history_row_decode(struct chunk *c, const uint8_t *p, uint32_t n, bool doubt)
 {
-    struct chunk_history *o = older_of(c);
+    struct chunk_history *o = history_of(c);
 
     o->doubt = doubt;
     for (uint32_t i = 0; i < 4; i++)

@@ -62,6 +62,7 @@ struct chunk_history { /* what older generations left (chunk_history.c) */
     uint32_t *keys; /* key generations of the chunks that have it, ascending */
     uint32_t n, cap;
     uint64_t lent[4]; /* blocks of this chunk's file that they may have LENT */
+    uint32_t *bounds; /* While in doubt, each block's history is complete from this generation on. NULL: all are DOUBT_UNBOUNDED. */
     bool doubt;       /* an index entry was lost: what there was nobody knows */
     bool swept;       /* some may have nothing left */
 };
@@ -428,7 +429,7 @@ uint32_t history_below(const struct chunk *c, uint32_t below); /* the highest ke
 /* A trim that says what snapshots see, or of a chunk that has something older. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
 void history_drop(struct chunk_store *cs, struct chunk *c);
-void history_doubt(struct chunk_store *cs, struct chunk *c);
+void history_doubt(struct chunk_store *cs, struct chunk *c); /* of every block and generation */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
 uint32_t history_unknown(struct chunk_store *cs, struct chunk *c);
 void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v);

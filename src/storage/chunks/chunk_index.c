@@ -11,6 +11,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_doubt.h"
 #include "storage/chunks/chunk_salvage.h"
 
 #define CHUNK_OVERHEAD (sizeof(struct chunk) + 64)
@@ -202,6 +203,12 @@ static int load(struct chunk_store *cs, struct chunk *c)
         return cs_kv_trouble(cs, r);
     }
     whole = chunk_row_decode(cs, c, v.data, v.len);
+    if (whole)
+        r = history_bounds_check(cs, c);
+    if (whole && r < 0) {
+        kv_value_free(&v);
+        return r;
+    }
     if (whole)
         c->stored = digest_share(c);
     else

@@ -4,10 +4,12 @@
  *
  * The record is an ordinary WRITE whose items have the flag `lost` and claim that their data is in the chunk's file, with the checksum 0.
  * An earlier release ignores the flag, and finds the blocks corrupt when it reads them. A block whose version is lost has the version
- * (0, 1) in the record, so that such a release does not skip it. An item without blocks puts the chunk's history in doubt.
+ * (0, 1) in the record, so that such a release does not skip it. An item without blocks puts the chunk's history in doubt, and has
+ * the bound of a range of blocks in place of its sequence number.
  */
 #include "storage/chunks/chunk_impl.h"
 
+#include "storage/chunks/chunk_doubt.h"
 #include "storage/chunks/chunk_salvage.h"
 
 static bool is_bare(const struct block *blk)
@@ -21,16 +23,17 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
 
     ASSERT(it->lost);
     gaps_confirm_loss(cs, &c->key);
+    if (!it->count) {
+        cs->corrupt += history_doubt_range(cs, c, it->vseq);
+        return;
+    }
     for (uint32_t b = it->first; b < it->first + it->count; b++)
         cs->corrupt += chunk_block_get(c, b).kind == RUN_NONE || chunk_block_get(c, b).vepoch < it->vepoch;
-    cs->corrupt += !it->count;
     cs_damaged(cs, &c->key);
     if (it->vepoch) {
         (void)rec_apply(cs, c, it, NULL, NULL);
         return;
     }
-    if (!it->count)
-        history_doubt(cs, c);
     for (uint32_t b = it->first; b < it->first + it->count; b++) {
         if (chunk_block_get(c, b).kind == RUN_NONE)
             block_store(cs, c, b, (struct block){.kind = RUN_UNKNOWN});
@@ -69,13 +72,14 @@ int chunk_store_record_lost(struct chunk_store *cs, struct chunk_lost_op *op)
     r = chunk_get(cs, &op->key, true, &c);
     if (r < 0)
         return r;
-    record = tc_calloc(1, REC_HEAD + (size_t)(BLOCKS_PER_CHUNK + 1) * (REC_ITEM + 8));
-    if (op->history) {
+    record = tc_calloc(1, REC_HEAD + (size_t)BLOCKS_PER_CHUNK * (REC_ITEM + 8));
+    for (uint32_t b = 0; op->history && b < BLOCKS_PER_CHUNK;) {
+        b = history_bound_pack(op->bounds, b, &it.vseq);
         rec_put_item(record + len, &it);
         len += REC_ITEM;
         items++;
     }
-    for (it.first = 0; it.first < BLOCKS_PER_CHUNK; it.first += it.count) {
+    for (it.first = 0; !op->history && it.first < BLOCKS_PER_CHUNK; it.first += it.count) {
         const struct chunk_block *v = &op->blocks[it.first];
 
         it.count = 1;
@@ -117,7 +121,7 @@ void chunk_store_clear_beyond(struct chunk_store *cs, const struct chunk_key *ke
         if (start + (uint64_t)b * BLOCK_SIZE < size || !is_bare(&c->blocks[b]))
             continue;
         if (retained)
-            history_doubt(cs, c);
+            history_doubt_block(cs, c, b);
         block_clear(cs, c, b);
         cs->repaired++;
         any = true;

@@ -12,6 +12,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "storage/chunks/chunk_doubt.h"
 #include "storage/chunks/chunk_salvage.h"
 
 #define ROW_VERSION 1
@@ -89,6 +90,21 @@ static uint64_t file_of_row(const struct chunk *c)
     return c->file_durable || chunk_any_in_file(c) ? c->file : 0;
 }
 
+/* The bounds of a doubt are runs without blocks, which earlier releases skip, and drop when they rewrite the row. */
+static uint32_t bounds_encode(const uint32_t *bounds, uint8_t *p)
+{
+    uint32_t runs = 0;
+
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; runs++, p += ROW_RUN) {
+        uint64_t packed;
+
+        b = history_bound_pack(bounds, b, &packed);
+        memset(p, 0, ROW_RUN);
+        put64(p + 12, packed);
+    }
+    return runs;
+}
+
 static size_t row_encode(const struct chunk *c, uint8_t *p)
 {
     size_t at = ROW_HEAD;
@@ -113,6 +129,10 @@ static size_t row_encode(const struct chunk *c, uint8_t *p)
         put64(p + at + 12, c->blocks[b].vseq);
         at += ROW_RUN;
         runs++;
+    }
+    if (c->older && c->older->bounds) {
+        runs += bounds_encode(c->older->bounds, p + at);
+        at = ROW_HEAD + (size_t)runs * ROW_RUN;
     }
     p[2] = (uint8_t)(runs & 0xff);
     p[3] = (uint8_t)(runs >> 8);
@@ -169,6 +189,8 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
         uint32_t count = (uint32_t)(q[0] | q[1] << 8);
 
+        if (!count)
+            history_bound_decode(c, get64(q + 12));
         for (; count; count--, b++) {
             c->blocks[b] = (struct block){get64(q + 4), get64(q + 12), 0, q[2], q[3]};
             if (!has_sum(q[2]))
@@ -263,7 +285,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     chunk_key_put(key, 'c', &c->key);
     empty = chunk_is_empty(c) && !file_of_row(c) && !c->older;
     if (c->older)
-        row = tc_malloc(sizeof fixed + history_row_bytes(c));
+        row = tc_malloc(sizeof fixed + history_row_bytes(c) + (c->older->bounds ? BLOCKS_PER_CHUNK * ROW_RUN : 0));
     cs->n_chunks_kv -= c->counted_kv;
     cs->n_blocks_kv -= c->blocks_kv;
     if (!empty)

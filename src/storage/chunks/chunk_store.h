@@ -234,11 +234,14 @@ void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, con
  */
 void chunk_store_clear_beyond(struct chunk_store *cs, const struct chunk_key *key, uint64_t size, bool retained);
 
+#define DOUBT_UNBOUNDED UINT32_MAX
+
 /* Durably records blocks that are lost on every replica, so that they are never taken for holes or older versions (PROTOCOL 4.13). */
 struct chunk_lost_op {
     struct chunk_key key;
     struct chunk_block blocks[BLOCKS_PER_CHUNK]; /* those of the kind UNKNOWN, with epoch 0 if the version is lost too */
-    bool history;                                /* It is also unknown what older generations had. */
+    bool history;                                /* Instead, it is unknown what each block had in the generations ... */
+    uint32_t bounds[BLOCKS_PER_CHUNK];           /* ... below this one, which may be DOUBT_UNBOUNDED. */
     struct chunk_pair pair;
     void (*done)(struct chunk_lost_op *op, int status);
     /* the store's own */

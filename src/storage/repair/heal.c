@@ -249,15 +249,34 @@ static uint32_t hidden_below(const struct heal_work *w)
     return (uint64_t)next << EPOCH_GEN_SHIFT > w->h->from_epoch ? next : 0;
 }
 
+static void record_loss(struct heal_work *w)
+{
+    if (w->s->map->pgs[w->h->key.pg].epoch != w->pg_epoch)
+        finish(w, -TC_E_STALE_EPOCH);
+    else
+        heal_record(w);
+}
+
 /* One generation is the same everywhere it should be: now what is under it. */
 static void pass_end(struct heal_work *w)
 {
     uint32_t next = TC_RULE(ALL_GENERATIONS) ? hidden_below(w) : 0;
 
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        if (!w->skipped[b] && w->newest[b].vepoch && w->newest[b].vepoch >= w->h->from_epoch)
+            w->bounds[b] = epoch_gen(w->newest[b].vepoch);
+    }
     if (next) {
         w->below = next;
         w->tries = 0;
         look(w);
+        return;
+    }
+    if (w->doubts && !w->unsure) {
+        w->doubts = false;
+        w->records = w->record.history = true;
+        memcpy(w->record.bounds, w->bounds, sizeof w->bounds);
+        record_loss(w);
         return;
     }
     if (!w->unsure && !w->in_doubt && !w->h->from_epoch && map_is_voter(&w->s->map->pgs[w->h->key.pg], w->s->id.store))
@@ -295,12 +314,10 @@ static bool forget_refuted(struct heal_work *w)
 /* The intact blocks of one generation are where they should be. */
 static void copies_done(struct heal_work *w)
 {
-    if (!w->records)
-        pass_end(w);
-    else if (w->s->map->pgs[w->h->key.pg].epoch != w->pg_epoch)
-        finish(w, -TC_E_STALE_EPOCH);
+    if (w->records)
+        record_loss(w);
     else
-        heal_record(w);
+        pass_end(w);
 }
 
 /* Everything that was asked has answered. */
@@ -391,6 +408,8 @@ void heal_start(struct heal *h)
     w->pg_epoch = pg->epoch;
     w->barrier = s->map->epoch;
     w->need = heal_sources(pg); /* so many must know each block */
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
+        w->bounds[b] = DOUBT_UNBOUNDED;
     w->task.fn = step;
     h->work = w;
     if (h->mode == HEAL_ALL && joined_has_leftovers(s, h->key.pg))

@@ -46,6 +46,8 @@ struct heal_work {
     bool must_copy;    /* A transition waits for this node, and may leave it as the only replica. */
     bool unsure;       /* In some generation, a block could not be brought up to date and is not known to be lost. */
     bool in_doubt;     /* In some generation, this node has not learnt the version of a block. */
+    bool doubts;       /* The history is to be put in doubt after the last generation, with these bounds: */
+    uint32_t bounds[BLOCKS_PER_CHUNK]; /* the oldest generation of each block that this node has got without skipping one */
     bool skipped[BLOCKS_PER_CHUNK]; /* Older generations of these blocks are left alone, or one would pass for the newest. */
     struct chunk_block refuted[BLOCKS_PER_CHUNK]; /* this node's corrupt versions that were never acknowledged; epoch 0: none */
     struct chunk_lost_op record;                  /* the lost blocks that this node has to record */

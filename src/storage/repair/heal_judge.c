@@ -164,10 +164,8 @@ static void plan_found(struct heal_work *w, uint32_t b)
 
 static void record(struct heal_work *w, uint32_t b)
 {
-    if (w->below && !w->newest[b].vepoch)
-        w->record.history = true;
-    else
-        w->record.blocks[b] = w->newest[b];
+    ASSERT(!w->below || w->newest[b].vepoch);
+    w->record.blocks[b] = w->newest[b];
     w->records = true;
 }
 
@@ -187,6 +185,8 @@ static void plan_lost(struct heal_work *w, struct party *self, uint32_t b)
         skip(w, b);
         if (w->must_copy && lost->vepoch) /* This may be the newest version, and its replica may leave the group. */
             w->unsure = true;
+        else if (w->must_copy && w->below) /* The only replica has nothing to learn from its own answer. */
+            w->doubts = w->doubts || w->n > 1;
         else if (w->must_copy && has->kind == RUN_NONE)
             record(w, b);
     } else if (is_bare(has) && w->h->unsettled && !w->below) {
