@@ -410,13 +410,40 @@ START_TEST(repair_of_packed_data_survives_a_crash)
 }
 END_TEST
 
+/* The journal has the repaired blocks, but neither the holes nor the end of the doubt. The other replicas are not there to ask again. */
+START_TEST(repair_of_a_row_survives_a_crash)
+{
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = SECOND_GENERATION};
+    take_snapshot();
+    for (int node = 1; node <= 3; node++) {
+        ck_assert_int_eq(world_write(w, node, INO, 0, 0, 1, 1, 1, 0), 0);
+        ck_assert_int_eq(world_write(w, node, INO, 0, 0, 1, SECOND_GENERATION, 1, 0), 0);
+        storage_server_checkpoint(w->server[node]);
+    }
+    world_run(w, 1000);
+    w->leader.held = true;
+    lose_versions(1, 1);
+    world_run(w, 1000);
+    w->leader.held = false;
+    for (int i = 0; i < 400 && unknown_on(1); i++)
+        world_run(w, 100);
+    ck_assert_uint_eq(unknown_on(1), 0);
+    world_run(w, 300);
+    for (int node = 1; node <= 3; node++)
+        world_kill(w, node);
+    world_start(w, 1);
+    world_run(w, 1000);
+    ck_assert_uint_eq(unknown_on(1), 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *cases[] = {only_replica_keeps_its_version, older_version_does_not_return, rebuild_records_the_loss,
                             unacknowledged_version_of_a_snapshot_is_forgotten, rebuild_records_the_loss_in_a_snapshot,
                             rebuild_waits_for_a_silent_replica, reconciliation_finishes, lost_versions, lost_versions_in_a_snapshot,
                             one_replica_knows_the_versions, repair_of_packed_data_survives_a_crash, loss_is_known_after_a_crash,
-                            snapshots_after_a_loss_are_readable};
+                            snapshots_after_a_loss_are_readable, repair_of_a_row_survives_a_crash};
     Suite *suite = suite_create("storage-lost");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

@@ -65,7 +65,7 @@ void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, con
 void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, const bool *absent)
 {
     struct chunk *c;
-    bool was_empty;
+    bool was_empty, any = false;
 
     if (chunk_get(cs, key, false, &c) < 0)
         return;
@@ -75,8 +75,11 @@ void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, con
             continue;
         block_clear(cs, c, b);
         cs->repaired++;
+        any = true;
     }
     chunk_changed(cs, c, was_empty);
+    if (any)
+        chunk_store_checkpoint(cs); /* The journal does not record this. */
     chunk_put(cs, c);
 }
 

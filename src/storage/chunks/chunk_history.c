@@ -486,6 +486,7 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
     if (c->older && c->older->doubt) {
         doubt_end(c->older);
         chunk_mark_dirty(cs, c);
+        chunk_store_checkpoint(cs); /* The journal does not record this. */
     }
     chunk_put(cs, c);
 }
