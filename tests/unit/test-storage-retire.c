@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
+#include "sim/lost_data.h"
 #include "storage-world.h"
 #include "storage/repair/recovery_int.h"
 
@@ -294,6 +295,30 @@ START_TEST(purge_quarantines_what_the_members_have_lost)
 }
 END_TEST
 
+/* The member that is down can confirm the leaver's copy when it returns, and the transition has to wait for it anyway. */
+START_TEST(purge_quarantines_nothing_while_a_member_is_down)
+{
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = 1, .clean = true};
+    move(BEFORE, AFTER);
+    for (const int *node = AFTER; *node; node++)
+        storage_server_checkpoint(w->server[*node]);
+    world_run(w, 300);
+    world_kill(w, 4);
+    for (int node = 1; node <= 2; node++) {
+        world_kill(w, node);
+        lose_rows(sim_node_disk(w->s[node]), "d");
+        world_start(w, node);
+    }
+    world_place(w, AFTER, BEFORE);
+    world_run(w, 20000);
+    ck_assert_uint_eq(w->leader.aside_of[LEAVER], 0);
+    world_start(w, 4);
+    move(AFTER, BEFORE);
+    ck_assert_uint_eq(w->leader.aside_of[LEAVER], 0);
+    world_expect(w, LEAVER, INO, 0, 0, BLOCKS, 1, 1);
+}
+END_TEST
+
 START_TEST(purge_does_not_wait_for_a_member_that_is_down)
 {
     move(BEFORE, AFTER);
@@ -398,7 +423,7 @@ int main(void)
                             purge_saves_the_last_copy, purge_does_not_wait_for_a_member_that_is_down, rejoining_node_reads_what_it_has,
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
                             verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
-                            purge_spares_what_a_member_may_lack};
+                            purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

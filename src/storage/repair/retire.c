@@ -325,7 +325,23 @@ static void quarantined(struct quarantine_blocks *q, int status)
     part_done(w, 0);
 }
 
-/* Keeping such blocks in place would keep the node out of the group for ever. Returns false if there are none. */
+/* Whether a member that was not asked may still return. */
+static bool member_is_missing(const struct retire_work *w)
+{
+    const struct map_pg *pg = &w->s->map->pgs[w->r->key.pg];
+
+    for (uint32_t i = 0; i < pg->n; i++) {
+        bool asked = false;
+
+        for (uint32_t k = 0; k < w->r->n_members; k++)
+            asked = asked || w->members[k].store == pg->voters[i];
+        if (!asked && map_store_there(w->s->map, pg->voters[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Keeping such blocks in place would keep the node out of the group for ever. Returns false if there is nothing to wait for. */
 static bool quarantine(struct retire_work *w)
 {
     struct quarantine_blocks *q = &w->quarantine;
@@ -342,6 +358,10 @@ static bool quarantine(struct retire_work *w)
     }
     if (!any)
         return false;
+    if (member_is_missing(w)) { /* It may know the version, and the transition waits for it anyway (PROTOCOL 4.13). */
+        w->r->need = RETIRE_NEEDED;
+        return false;
+    }
     w->state = RETIRE_QUARANTINE;
     w->left = 1;
     quarantine_blocks_start(q);
