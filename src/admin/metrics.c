@@ -117,7 +117,7 @@ static void backups(struct metrics *m, const struct meta_status *leader)
     FIELD_GAUGE(m, "backup_log_stale", leader->backup, log_stale, "1 if too few copies of the metadata log are up to date.");
     FIELD_GAUGE(m, "rebuild_paused", leader->protection, paused, "1 if a rebuild waits in order to spare the trash or snapshots.");
     EACH(m, "early_expiry_timestamp_seconds", METRIC_GAUGE, e, leader->protection.expired_early, true, LABELS("cause", e->cause),
-         (double)e->time / (double)NS_PER_S, "Time at which trash, versions or scheduled snapshots last expired early.");
+         (double)e->time / (double)NS_PER_S, "Time at which trash, versions or scheduled snapshots last expired early, or 0.");
     MIRROR_GAUGE("mirror_lag_seconds", lag_s, "Age of a mirror's copy, or the time since it was added if it has none yet.");
     MIRROR_GAUGE("mirror_late", late, "1 if a mirror is three of its intervals behind.");
     MIRROR_GAUGE("mirror_run_failed", run_failed, "1 if the last run of a mirror failed or did not copy everything.");

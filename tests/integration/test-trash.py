@@ -303,7 +303,7 @@ def nearly_full():
         assert left >= 30, left
         assert [p['severity'] for p in c.problems() if p['code'] == 'expired_early'] == ['warning']
         wait_until('the event', lambda: 'because writes needed the space on storage node 1' in c.tercet('events', '--type=expiry').stdout)
-        assert 'tercet_early_expiry_timestamp_seconds{cause="trash_space"}' in c.tercet('metrics').stdout
+        assert 'tercet_early_expiry_timestamp_seconds{cause="trash_space"} 1' in c.tercet('metrics').stdout
     print('ok: %d of 40 files stay in the trash of a store that was nearly full' % left)
 
 

@@ -84,10 +84,8 @@ void early_expiry_status(struct meta_server *s, struct meta_status *d)
         struct status_problem *p;
         char when[TIME_TEXT];
 
-        if (!time)
-            continue;
         *STATUS_APPEND(&d->pool, d->protection.expired_early) = (struct status_early_expiry){.cause = causes[cause].word, .time = time};
-        if (age >= NOTICE_NS)
+        if (!time || age >= NOTICE_NS)
             continue;
         p = problem_add(d, PROBLEM_EXPIRED_EARLY, 0, "%s expired early, last at %s, because %s", causes[cause].what,
                         format_time(time, when), causes[cause].why);
