@@ -61,7 +61,8 @@ def main():
                     assert f.read() == data, i
                 os.unlink('%s/f%d' % (m.path, i))
             c.tercet('trash', 'empty', m.path)
-            wait_until('room comes back', lambda: os.statvfs(m.path).f_bavail * st.f_frsize // MIB > free - 12, 60)
+            # The first df may have come before the nodes created their reserve and backups, so this compares with what has fitted.
+            wait_until('room comes back', lambda: os.statvfs(m.path).f_bavail * st.f_frsize // MIB > 4 * n - 12, 60)
             assert all(d.alive() for d in c.daemons.values())
             for d in small:
                 assert not os.path.exists(d + '/disk-error')
