@@ -180,6 +180,38 @@ START_TEST(unacknowledged_version_of_a_snapshot_is_forgotten)
 }
 END_TEST
 
+static void trimmed(struct chunk_trim_op *op TC_UNUSED, int status)
+{
+    ck_assert_int_eq(status, 0);
+}
+
+/* The other nodes have overwritten and truncated the block, so they have it only for the snapshot. That does not disprove it. */
+START_TEST(truncated_version_of_a_snapshot_is_kept)
+{
+    static const uint32_t kept = 1;
+    struct chunk_trim_op trims[2];
+
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = kept;
+    write_chunk(1, 3, 1);
+    corrupt(1, 3);
+    world_kill(w, 1);
+    for (int node = 2; node <= 3; node++)
+        ck_assert_int_eq(world_write(w, node, INO, 0, BAD, 1, SECOND_GENERATION, 1, 0), 0);
+    for (int i = 0; i < 2; i++) {
+        trims[i] = (struct chunk_trim_op){.ino = INO, .size = (uint64_t)BAD * BLOCK_SIZE, .epoch = SECOND_GENERATION + 1, .to = 1,
+                                          .kept = &kept, .n_kept = 1, .made = kept, .pg_count = PGS, .done = trimmed};
+        ck_assert_int_eq(chunk_store_trim(w->server[2 + i]->cs, &trims[i]), 0);
+    }
+    world_run(w, 1000);
+    world_start(w, 1);
+    world_run(w, 70000);
+    expect_unknown(1, BAD, 1, 1);
+    flip(1, 1); /* Its bytes were kept too. */
+    world_run(w, 70000);
+    world_expect_below(w, 1, INO, 0, BAD, 1, 1, 1, 1);
+}
+END_TEST
+
 START_TEST(rebuild_records_the_loss)
 {
     write_chunk(1, 3, 1);
@@ -454,6 +486,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
         tcase_add_test(tcase, cases[i]);
+    tcase_add_test(tcase, truncated_version_of_a_snapshot_is_kept);
     tcase_add_loop_test(tcase, a_second_loss_ends_the_bound, 0, 2);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);

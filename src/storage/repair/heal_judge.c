@@ -118,6 +118,19 @@ static void lack_pair(struct heal_work *w, struct party *t)
         lack(w, t, (uint32_t)pick);
 }
 
+/*
+ * A replica that has applied a truncation answers for the live file without the versions that it retains for snapshots. Only its answer for
+ * an older generation shows whether it lacks @v.
+ */
+static bool may_be_retained(const struct heal_work *w, const struct chunk_block *v)
+{
+    for (uint32_t i = 0; i < w->n && !w->below; i++) {
+        if (!w->parties[i].self && w->parties[i].status == 0 && w->parties[i].older > epoch_gen(v->vepoch))
+            return true;
+    }
+    return false;
+}
+
 static void refute(struct heal_work *w, const struct party *self, uint32_t b)
 {
     ASSERT(w->h->idle && self->self && self->blocks[b].kind == RUN_UNKNOWN && self->blocks[b].vepoch);
@@ -144,7 +157,7 @@ static void plan_found(struct heal_work *w, uint32_t b)
 
         if (!p->target || (p->self && w->skipped[b] && w->below) || (has->kind != RUN_UNKNOWN && cmp >= 0))
             continue;
-        if (unacknowledged && p->self && w->h->idle) {
+        if (unacknowledged && p->self && w->h->idle && !may_be_retained(w, has)) {
             refute(w, p, b);
         } else if (unacknowledged || (p->self && is_bare(has) && w->h->unsettled && !w->below)) {
             /* This may become the only replica, so the transition has to wait for the repair (PROTOCOL 6.9). */
