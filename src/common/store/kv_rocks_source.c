@@ -3,6 +3,7 @@
  * A corrupt RocksDB store as the source of a salvage (kv_salvage.h). It is opened without the checks that would refuse a missing or
  * truncated table, and without compactions or a block cache. Checksums are verified on every read.
  */
+#include <errno.h>
 #include <unistd.h>
 
 #include <rocksdb/c.h>
@@ -127,7 +128,7 @@ static bool table_overlaps(const rocksdb_livefiles_t *files, int i, const struct
 
 /*
  * The C interface cannot read a table by itself. A repair makes a database of whatever tables a directory has, so @view gets a hard link to
- * this one. If the table is corrupt, that database is empty.
+ * this one. If the table is corrupt, that database is empty. If it is missing, the result is DAMAGED.
  */
 static int open_view(struct rocks_source *s, const char *view, const char *table, rocksdb_t **ret_db)
 {
@@ -137,7 +138,7 @@ static int open_view(struct rocks_source *s, const char *view, const char *table
     if (r == 0)
         r = vfs_mkdir(vfs_posix(), view);
     if (r == 0 && link(target, name) < 0)
-        r = -TC_E_IO;
+        r = errno == ENOENT ? -TC_E_DAMAGED : errno == ENOSPC || errno == EDQUOT ? -TC_E_NOSPC : -TC_E_IO;
     if (r == 0)
         rocksdb_repair_db(s->options, view, &err);
     if (r == 0 && !err)
