@@ -23,6 +23,9 @@ class ServerClocks:
         for d in self.members:
             d.args[2] = 'FAKE_CLOCK=%d' % seconds
 
+    def now(self):
+        return time.time() + self.seconds
+
     def advance(self, seconds):
         for member in self.members:
             member.kill()

@@ -8,22 +8,23 @@ passed, `tercet clock confirm` lets the retentions end.
 import json
 import os
 import sys
-import time
 
 from clocks import ServerClocks
 from cluster import Cluster, need_fuse, wait_until, write
 
 YEAR = 365 * 86400
+TOLERANCE = 300  # Below five minutes, the cluster time does not count as ahead.
 
 
 def codes(c):
     return {p['code'] for p in json.loads(c.tercet('status', '--json', check=False).stdout)['problems']}
 
 
-def is_current(path):
+def is_dated(path, now):
+    """Whether a write to the file gives it timestamps near this time."""
     write(path, 'new')
     st = os.stat(path)
-    return abs(st.st_mtime - time.time()) < 7200 and abs(st.st_ctime - time.time()) < 7200
+    return abs(st.st_mtime - now) < TOLERANCE and abs(st.st_ctime - now) < TOLERANCE
 
 
 def main():
@@ -53,7 +54,7 @@ def main():
 
         wrong = next_snapshot(YEAR)
         assert 'expiry_delayed' in codes(c) and snapshots() == [retained, wrong]
-        assert not is_current(m + '/file')
+        assert not is_dated(m + '/file', clocks.now() - YEAR)
         clocks.advance(-YEAR)
         wait_until('the warning', lambda: 'clock_ahead' in codes(c))
         for refused in ['confirm', '--yes'], ['reset']:
@@ -62,10 +63,11 @@ def main():
         print(c.tercet('clock').stdout)
         c.tercet('clock', 'reset', '--yes')
         assert not codes(c) & {'clock_ahead', 'expiry_delayed'}
-        wait_until('the client follows', lambda: is_current(m + '/file'))
+        wait_until('the client follows', lambda: is_dated(m + '/file', clocks.now()))
         assert 'thesis' in trash() and retained in snapshots()
-        events = wait_until('the event', lambda: [e for e in c.tercet('events', '--until=@%d' % (time.time() + 7200)).stdout.splitlines()
-                                                  if 'reset the cluster time' in e])
+        until = '--until=@%d' % (clocks.now() + TOLERANCE)
+        events = wait_until('the event',
+                            lambda: [e for e in c.tercet('events', until).stdout.splitlines() if 'reset the cluster time' in e])
         print(events)
 
         later = next_snapshot(3600)  # The schedule does not wait for a year.

@@ -102,7 +102,7 @@ def main():
             return json.loads(said('list', d, '--json'))
 
         def remaining():
-            return 3600 - (time.time() + clocks.seconds) % 3600
+            return 3600 - clocks.now() % 3600
         with open(d + '/f', 'w') as f:
             f.write('then')
         out = said('schedule', d, 'hourly=3', 'daily=2')
