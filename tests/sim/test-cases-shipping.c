@@ -163,6 +163,22 @@ START_TEST(gaps_are_bridged)
 }
 END_TEST
 
+/* The pause after a failed transfer does not delay the backup for a new target. */
+START_TEST(new_target_after_a_failure)
+{
+    struct scene s = {.stores = 5};
+
+    start(&s);
+    ck_assert_int_eq(vfs_write_text(vfs_of(s.c->stores[3].node), "store", BACKUP_DIR, ""), 0); /* A file is in the way. */
+    store_kill(&s.c->stores[0]);
+    scene_run(&s, 30000);
+    ck_assert(status_has(&s, "the transfer to storage node 4 failed") && status_has(&s, "\"log_copies\":2"));
+    store_kill(&s.c->stores[3]);
+    scene_run(&s, 10000);
+    check_complete(&s, 4, 5);
+}
+END_TEST
+
 START_TEST(failed_writes)
 {
     struct scene s = {0};
@@ -336,8 +352,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {faults, idle_disks, gaps_are_bridged, failed_writes, full_disks, pruning, rolled_back, noticed_late,
-                                  failover_does_not_wait};
+    const TTest *const tests[] = {faults, idle_disks, gaps_are_bridged, new_target_after_a_failure, failed_writes, full_disks, pruning,
+                                  rolled_back, noticed_late, failover_does_not_wait};
 
     return cases_run("shipping", tests, ARRAY_SIZE(tests));
 }

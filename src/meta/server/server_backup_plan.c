@@ -43,7 +43,9 @@ struct backups {
     struct backup_send *send; /* NULL: none is running */
     struct backup_targets targets; /* of the log, as chosen at `chosen_at` */
     uint64_t chosen_at;
-    uint64_t bridge_at; /* A gap in the log causes no backup before this, because the last attempt fell short. */
+    uint64_t bridge_at; /* A gap in the log causes no backup before this ... */
+    uint64_t retry_at;  /* ... nor before this, because an attempt fell short, unless there is a new target. */
+    struct backup_targets tried; /* when the last attempt began, including those that had the backup already */
     uint64_t at_risk_since, short_since; /* The log has had fewer than two current copies, or fewer than its targets; 0: it has not. */
     uint64_t look_at;
     uint64_t due_since; /* 0: no backup is due */
@@ -197,8 +199,7 @@ static void attempt_done(struct meta_server *s, const struct backup_info *backup
             nodes[n++] = t->node;
         }
     }
-    if (b->error[0])
-        b->bridge_at = env_now(s->env) + MIN(interval, RETRY_NS);
+    b->retry_at = b->error[0] ? env_now(s->env) + MIN(interval, RETRY_NS) : 0;
     all = holdings_of(s);
     if (!b->error[0] && (!n || all.copies < all.wanted))
         snprintf(b->error, sizeof b->error, "too few storage nodes can take it; the others are down, failing or run an older version");
@@ -226,6 +227,7 @@ static void attempt_done(struct meta_server *s, const struct backup_info *backup
 
 static void attempt_begin(struct meta_server *s, struct backups *b, const struct backup_targets *targets)
 {
+    b->tried = targets_choose(s, backups_wanted(s));
     if (targets->n)
         b->send = backup_send_new(s, targets, attempt_done);
     else
@@ -270,6 +272,17 @@ static void log_tick(struct meta_server *s, struct backups *b)
     b->short_since = true_since(log.current < log.able, b->short_since, now);
 }
 
+static bool has_new_target(const struct backups *b)
+{
+    uint32_t known = 0;
+
+    for (uint32_t i = 0; i < b->targets.n; i++) {
+        for (uint32_t k = 0; k < b->tried.n; k++)
+            known += b->targets.items[i].store == b->tried.items[k].store;
+    }
+    return known < b->targets.n;
+}
+
 /*
  * A log is of no use without a backup that it continues. While two targets have both, a third waits for a while, so that a node that
  * keeps restarting does not cause one backup after another.
@@ -278,7 +291,7 @@ static bool log_needs_backup(struct meta_server *s, const struct backups *b)
 {
     struct shipping_state log = shipping_state(s, &b->targets);
 
-    if (log.complete == log.targets && !log.too_long)
+    if ((log.complete == log.targets && !log.too_long) || (env_now(s->env) < b->retry_at && !has_new_target(b)))
         return false;
     return env_now(s->env) >= b->bridge_at && (log.too_long || log.complete < 2 || holdings_of(s).age >= START_DELAY_NS ||
                                                holdings_of(s).newest.bytes < SMALL_BYTES);
