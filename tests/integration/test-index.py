@@ -15,6 +15,18 @@ def content(i):
     return random.Random(i).randbytes(48 << 10)
 
 
+def write_clean_files(c, m):
+    """One replica can restore two others only if all have acknowledged the file (PROTOCOL 7), which a slow node would prevent."""
+    c.tercet('replicas', '3', '--write=3', '--yes', '--wait')
+    for i in range(FILES):
+        with open('%s/%d' % (m.path, i), 'wb') as f:
+            f.write(content(i))
+    m.umount()
+    m.mount()
+    c.tercet('replicas', '3', '--write=2', '--yes', '--wait')
+    c.wait_healthy()
+
+
 def check_files(m):
     m.umount()
     m.mount()
@@ -43,13 +55,20 @@ def flip(path, at):
         f.write(bytes([byte ^ 1]))
 
 
+def middle_of_a_file(table):
+    """A file's first or last block would leave a gap between two chunks, which two nodes cannot close from one replica (PROTOCOL 4.15)."""
+    with open(table, 'rb') as f:
+        data = f.read()
+    return next(at for i in range(FILES) if (at := data.find(content(i)[26 << 10:][:32])) >= 0)
+
+
 def corrupt_tables(c, *victims):
-    """The first block of a table has the rows of chunks, and its middle has packed data."""
+    """Corrupts the first block of a table, which has the rows of chunks, and a block of packed data."""
     for node in victims:
         c.daemons['storage-%d' % node].stop()
-        table = tables(c, node)[0]
+        table = min(tables(c, node))
         flip(table, 10)
-        flip(table, os.path.getsize(table) // 2)
+        flip(table, middle_of_a_file(table))
     for node in victims:
         c.daemons['storage-%d' % node].start()
     for node in victims:
@@ -110,11 +129,7 @@ def main():
         m = c.start().mount()
         c.wait_healthy()
         ids = {node: n['store'] for node, n in nodes(c).items()}
-        for i in range(FILES):
-            with open('%s/%d' % (m.path, i), 'wb') as f:
-                f.write(content(i))
-        m.umount()
-        m.mount()
+        write_clean_files(c, m)
         wait_until('the tables', lambda: all(tables(c, node) for node in ids), 120, 0.5)
         while_a_node_is_down(c, ids)
         on_two_nodes(c, m, ids)
