@@ -21,6 +21,7 @@ MIB = 1 << 20
 NODES = ['storage-1', 'storage-2', 'storage-3']
 BLOCK = os.urandom(4096)
 CHUNKS = 20  # more than there are placement groups, so that recovering a file's size lists the index
+DISK_MIB = 400  # The files take 140 MiB, twice while they are in the journal, and a node keeps 64 MiB free.
 
 
 def write_chunks(f, data):
@@ -115,7 +116,7 @@ def main():
         with Cluster(1, 3, cluster_conf='pg_count=16') as c:
             try:
                 for name in NODES:
-                    small_disks.mount(c.data(name), 270, ',nr_inodes=400')
+                    small_disks.mount(c.data(name), DISK_MIB, ',nr_inodes=400')
                 story(c, resource)
             finally:
                 c.kill_all()
