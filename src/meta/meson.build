@@ -59,6 +59,7 @@ meta_fsm_sources = files(
   'snapshot/fsm_snapshot_policy.c',
   'snapshot/fsm_snapshot_set.c',
   'snapshot/fsm_snapshot_space.c',
+  'snapshot/fsm_file_sizes.c',
   'snapshot/fsm_files_of.c',
   'snapshot/fsm_view.c',
   'trash/fsm_trash.c',

@@ -54,3 +54,19 @@ WIRE_DECLARE(named_file, NAMED_FILE)
     L(named_file, files, 1, false) \
     S(files_cursor, next, 2, true)
 WIRE_DECLARE(files_of_res, FILES_OF_RES)
+
+/* A storage node that has lost part of its index asks the leader which files in a range of inodes may have chunks (PROTOCOL 4.15). */
+enum { MSG_FILE_SIZES = 139 }; /* of enum msg_type */
+
+#define FILE_SIZES_REQ(F, S, L) F(u64, first, 1, false) F(u64, last, 2, false)
+WIRE_DECLARE(file_sizes_req, FILE_SIZES_REQ)
+
+#define FILE_SIZE(F, S, L) \
+    F(u64, ino, 1, true) \
+    F(u64, size, 2, true) /* the largest that the file, a snapshot or a clone shows, or that a writer has reserved; never 0 */
+WIRE_DECLARE(file_size, FILE_SIZE)
+
+#define FILE_SIZES_RES(F, S, L) \
+    L(file_size, files, 1, false) \
+    F(u64, next, 2, false) /* the first inode of the next page; 0 at the end */
+WIRE_DECLARE(file_sizes_res, FILE_SIZES_RES)

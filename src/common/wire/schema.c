@@ -231,6 +231,9 @@ WIRE_DEFINE(files_cursor, FILES_CURSOR)
 WIRE_DEFINE(files_of_req, FILES_OF_REQ)
 WIRE_DEFINE(named_file, NAMED_FILE)
 WIRE_DEFINE(files_of_res, FILES_OF_RES)
+WIRE_DEFINE(file_sizes_req, FILE_SIZES_REQ)
+WIRE_DEFINE(file_size, FILE_SIZE)
+WIRE_DEFINE(file_sizes_res, FILE_SIZES_RES)
 WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
 WIRE_DEFINE(risk_item, RISK_ITEM)
 WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
@@ -324,6 +327,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CHUNK_SURVEY, "CHUNK_SURVEY", ANY(chunk_survey_req), ANY(chunk_survey_res), NULL, RIGHT_SERVERS},
     {MSG_SECRETS, "SECRETS", ANY(secrets_req), ANY(secrets_res), NULL, RIGHT_SERVERS},
     {MSG_PEER_PROBE, "PEER_PROBE", NULL, NULL, ANY(peer_probe), RIGHT_SERVERS},
+    {MSG_FILE_SIZES, "FILE_SIZES", ANY(file_sizes_req), ANY(file_sizes_res), NULL, RIGHT_SERVERS},
     {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
     {MSG_VERIFY, "VERIFY", ANY(read_req), ANY(read_res), NULL, RIGHT_SERVERS},
@@ -556,6 +560,9 @@ static const struct wire_schema *const schemas[] = {
     ANY(files_of_req),
     ANY(named_file),
     ANY(files_of_res),
+    ANY(file_sizes_req),
+    ANY(file_size),
+    ANY(file_sizes_res),
     ANY(risk_scan_req),
     ANY(risk_item),
     ANY(risk_scan_res),

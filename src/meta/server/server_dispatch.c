@@ -350,7 +350,7 @@ static bool for_storage_nodes(uint16_t type)
         return false;
     return type >= MSG_WRITE && type != MSG_SCRUB && type != MSG_BACKUP && type != MSG_RISK_SCAN && type != MSG_ABANDON_NODES &&
            type != MSG_EVENTS && type != MSG_SALVAGE_ACCEPT && type != MSG_FILES_OF && type != MSG_SECRETS && type != MSG_POLL_SIZES &&
-           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST &&
+           type != MSG_NOTIFY_SYNC && type != MSG_NOTIFY_TEST && type != MSG_FILE_SIZES &&
            type != MSG_CLIENT_LIST && type != MSG_CLIENT_EVICT && type != MSG_EVICT_PROGRESS;
 }
 

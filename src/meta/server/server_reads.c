@@ -14,6 +14,7 @@
 #include "meta/server/server_contention.h"
 #include "meta/server/server_lock_queue.h"
 #include "meta/server/server_narrow.h"
+#include "meta/snapshot/file_sizes.h"
 
 #define ATTR_BLOCK 4096u
 
@@ -394,6 +395,14 @@ static void ino_check(struct meta_server *s, struct request *q)
     read_done(s, q, 0, &ino_check_res_schema, &res);
 }
 
+static void file_sizes(struct meta_server *s, struct request *q)
+{
+    struct file_sizes_res res;
+    int r = fsm_file_sizes(s->fsm, q->msg, &s->arena, &res);
+
+    read_done(s, q, r, r == 0 ? &file_sizes_res_schema : NULL, &res);
+}
+
 static void lock_look(struct meta_server *s, struct request *q)
 {
     uint64_t session;
@@ -491,6 +500,9 @@ void read_request(struct meta_server *s, struct request *q)
         break;
     case MSG_INO_CHECK:
         ino_check(s, q);
+        break;
+    case MSG_FILE_SIZES:
+        file_sizes(s, q);
         break;
     default:
         read_done(s, q, -TC_E_BAD_MESSAGE, NULL, NULL);
