@@ -75,9 +75,7 @@ static void check_behind(struct report *r, const struct status_node *n)
     else /* older releases report only the sum */
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement groups and "
                         "chunks left to check", n->node, n->endpoint, n->behind);
-    if (node_has_flag(n, NODE_INDEX_GAPS) && r->leader->n == 1)
-        p->cure = "it cannot finish while entries of its index are lost";
-    else if (node_has_flag(n, NODE_NEARLY_FULL))
+    if (node_has_flag(n, NODE_NEARLY_FULL))
         p->cure = "it may need more free space to finish";
     else if (r->leader->pgs.unavailable)
         p->cure = cannot_catch_up(r, p->cure);
@@ -124,8 +122,7 @@ static void check_gaps(struct report *r, const struct status_node *n)
                                            "corruption, and serves the rest of its data", n->node, n->endpoint);
 
     if (r->leader->n == 1)
-        p->cure = "if this persists, the lost entries cannot be identified, because there is no other replica; copy the readable files "
-                  "to a new cluster, and restore the others from a backup";
+        p->cure = "check its disk; when this warning has cleared, `tercet damaged` lists the files that have lost data";
 }
 
 static void check_node(struct report *r, const struct status_node *n)

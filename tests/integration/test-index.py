@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A flipped bit in a RocksDB table costs only its block, and corrupt files stay until the other replicas are enough (PROTOCOL 4.15)."""
+import errno
 import glob
 import json
 import os
@@ -15,14 +16,18 @@ def content(i):
     return random.Random(i).randbytes(48 << 10)
 
 
-def write_clean_files(c, m):
-    """One replica can restore two others only if all have acknowledged the file (PROTOCOL 7), which a slow node would prevent."""
-    c.tercet('replicas', '3', '--write=3', '--yes', '--wait')
-    for i in range(FILES):
+def write_files(m, numbers):
+    for i in numbers:
         with open('%s/%d' % (m.path, i), 'wb') as f:
             f.write(content(i))
     m.umount()
     m.mount()
+
+
+def write_clean_files(c, m):
+    """One replica can restore two others only if all have acknowledged the file (PROTOCOL 7), which a slow node would prevent."""
+    c.tercet('replicas', '3', '--write=3', '--yes', '--wait')
+    write_files(m, range(FILES))
     c.tercet('replicas', '3', '--write=2', '--yes', '--wait')
     c.wait_healthy()
 
@@ -55,11 +60,18 @@ def flip(path, at):
         f.write(bytes([byte ^ 1]))
 
 
-def middle_of_a_file(table):
-    """A file's first or last block would leave a gap between two chunks, which two nodes cannot close from one replica (PROTOCOL 4.15)."""
+def start_of_a_file(table):
+    """This leaves a gap between two of the first chunks, where a whole chunk may have been lost without a trace (PROTOCOL 4.15)."""
     with open(table, 'rb') as f:
         data = f.read()
-    return next(at for i in range(FILES) if (at := data.find(content(i)[26 << 10:][:32])) >= 0)
+    return sorted(at for i in range(FILES) if (at := data.find(content(i)[2 << 10:][:32])) >= 0)[1]
+
+
+def wait_salvaged(c, node):
+    def salvaged():
+        c.tercet('scrub', '--no-wait', 'node', str(node), check=False)
+        return nodes(c).get(node, {}).get('scrub', {}).get('aside')
+    wait_until('the salvage on node %d' % node, salvaged, 120, 0.5)
 
 
 def corrupt_tables(c, *victims):
@@ -68,14 +80,11 @@ def corrupt_tables(c, *victims):
         c.daemons['storage-%d' % node].stop()
         table = min(tables(c, node))
         flip(table, 10)
-        flip(table, middle_of_a_file(table))
+        flip(table, start_of_a_file(table))
     for node in victims:
         c.daemons['storage-%d' % node].start()
     for node in victims:
-        def salvaged(node=node):
-            c.tercet('scrub', '--no-wait', 'node', str(node), check=False)
-            return nodes(c).get(node, {}).get('scrub', {}).get('aside')
-        wait_until('the salvage on node %d' % node, salvaged, 120, 0.5)
+        wait_salvaged(c, node)
 
 
 def wait_restored(c, ids):
@@ -123,6 +132,48 @@ def corrupt_manifest(c, ids):
     print('ok: a corrupt manifest')
 
 
+def is_readable(m, i):
+    try:
+        with open('%s/%d' % (m.path, i), 'rb') as f:
+            assert f.read() == content(i), i
+    except OSError as e:
+        assert e.errno == errno.EIO, e
+        return False
+    return True
+
+
+def wait_checkpoint(c, m):
+    """Overwrites a file until the journal no longer has what was written before, because a replay would restore that."""
+    segments = glob.glob(c.data('storage-1') + '/journal/*.seg')
+    with open(m.path + '/filler', 'wb') as f:
+        def trimmed():
+            os.pwrite(f.fileno(), b'x' * (4 << 20), 0)
+            os.fsync(f.fileno())
+            return not any(map(os.path.exists, segments))
+        wait_until('a checkpoint', trimmed, 120, 0.05)
+
+
+def the_only_replica(c):
+    """Bad sectors take the rows of some files together with their data, so only the metadata knows that they existed."""
+    m = c.start().mount()
+    write_files(m, range(FILES))
+    wait_checkpoint(c, m)
+    c.daemons['storage-1'].stop()
+    with open(min(tables(c, 1)), 'r+b') as f:
+        f.write(bytes(512 << 10))
+    c.daemons['storage-1'].start()
+    wait_salvaged(c, 1)
+
+    def damaged():
+        report = json.loads(c.tercet('damaged', '--json', check=False).stdout)
+        return report.get('complete') and {int(f['path'][1:]) for f in report['files'] if f['path'] != '/filler'}
+    lost = wait_until('the names of the lost files', damaged, 60, 0.5)
+    assert lost == {i for i in range(FILES) if not is_readable(m, i)}
+    write_files(m, lost)
+    check_files(m)
+    print('ok: the only replica loses rows and data')
+
+
 def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64', extra_conf='[limits]\nmemory_max=96M\n') as c:
@@ -134,6 +185,8 @@ def main():
         while_a_node_is_down(c, ids)
         on_two_nodes(c, m, ids)
         corrupt_manifest(c, ids)
+    with Cluster(1, 1, cluster_conf='pg_count=64\nn=1\nw=1\nr=1', extra_conf='[limits]\nmemory_max=96M\n') as c:
+        the_only_replica(c)
 
 
 if __name__ == '__main__':

@@ -12,7 +12,8 @@
 #include "storage/chunks/chunk_salvage.h"
 
 enum { GAP_ROWS = 1, GAP_PACKED = 2, GAP_UNTRACED = 4 };
-enum { KEY_BYTES = 3, SPAN_BYTES = 24, AT_ROWS = 8, AT_PACKED = AT_ROWS + SPAN_BYTES, ROW_BYTES = AT_PACKED + SPAN_BYTES };
+enum { KEY_BYTES = 3, SPAN_BYTES = 24, AT_ROWS = 8, AT_PACKED = AT_ROWS + SPAN_BYTES, AT_UNTRACED = AT_PACKED + SPAN_BYTES };
+enum { ROW_BYTES = AT_UNTRACED + SPAN_BYTES };
 enum { PROVISIONAL_MAX = 4096 }; /* This limits the work of closing a gap. */
 
 struct provisional {
@@ -32,15 +33,18 @@ uint32_t chunk_store_gaps(const struct chunk_store *cs)
     return cs->n_gaps;
 }
 
-static bool spans_overlap(const struct chunk_span *a, const struct chunk_span *b)
+struct chunk_span chunk_span_common(struct chunk_span a, struct chunk_span b)
 {
-    return a->any && b->any && chunk_key_cmp(&a->first, &b->last) <= 0 && chunk_key_cmp(&b->first, &a->last) <= 0;
+    struct chunk_key first = chunk_key_cmp(&a.first, &b.first) > 0 ? a.first : b.first;
+    struct chunk_key last = chunk_key_cmp(&a.last, &b.last) < 0 ? a.last : b.last;
+
+    return (struct chunk_span){a.any && b.any && chunk_key_cmp(&first, &last) <= 0, first, last};
 }
 
 bool gaps_hide(const struct chunk_store *cs, const struct chunk_key *first, const struct chunk_key *last)
 {
     ASSERT(first->pg == last->pg);
-    return first->pg < cs->n_gap_slots && spans_overlap(&cs->gaps[first->pg].rows, &(struct chunk_span){true, *first, *last}) &&
+    return first->pg < cs->n_gap_slots && chunk_span_common(cs->gaps[first->pg].rows, (struct chunk_span){true, *first, *last}).any &&
            TC_RULE(INDEX_GAP);
 }
 
@@ -159,9 +163,10 @@ static void gap_put(struct chunk_store *cs, uint64_t pg, struct index_gap gap)
     uint8_t row[ROW_BYTES];
 
     gap_set(cs, pg, gap);
-    put64(row, (gap.rows.any ? GAP_ROWS : 0u) | (gap.packed.any ? GAP_PACKED : 0u) | (gap.untraced ? GAP_UNTRACED : 0u));
+    put64(row, (gap.rows.any ? GAP_ROWS : 0u) | (gap.packed.any ? GAP_PACKED : 0u) | (gap.untraced.any ? GAP_UNTRACED : 0u));
     span_encode(row + AT_ROWS, &gap.rows);
     span_encode(row + AT_PACKED, &gap.packed);
+    span_encode(row + AT_UNTRACED, &gap.untraced);
     if (gap.rows.any || gap.packed.any)
         kv_batch_put(cs->batch, slice_of(key, sizeof key), slice_of(row, sizeof row));
     else
@@ -175,9 +180,9 @@ static struct index_gap gap_decode(uint64_t pg, struct slice row)
     const uint8_t *p = row.data;
 
     if (row.len != ROW_BYTES)
-        return (struct index_gap){all, all, true};
+        return (struct index_gap){all, all, all};
     return (struct index_gap){span_decode(p + AT_ROWS, pg, get64(p) & GAP_ROWS), span_decode(p + AT_PACKED, pg, get64(p) & GAP_PACKED),
-                              get64(p) & GAP_UNTRACED};
+                              span_decode(p + AT_UNTRACED, pg, get64(p) & GAP_UNTRACED)};
 }
 
 int gaps_load(struct chunk_store *cs)
@@ -219,12 +224,12 @@ static struct chunk_span span_union(struct chunk_span a, struct chunk_span b)
 }
 
 /* The first chunk of a span is that of the last readable key before it, so that one has left a trace. */
-static bool may_lack_traces(const struct index_gap *gap)
+static struct chunk_span without_traces(const struct index_gap *gap)
 {
-    const struct chunk_span *a = &gap->rows, *b = &gap->packed;
-    const struct chunk_key *first = chunk_key_cmp(&a->first, &b->first) > 0 ? &a->first : &b->first;
+    struct chunk_span both = chunk_span_common(gap->rows, gap->packed);
 
-    return a->any && b->any && chunk_key_cmp(first, &a->last) < 0 && chunk_key_cmp(first, &b->last) < 0;
+    both.any = both.any && chunk_key_cmp(&both.first, &both.last) < 0;
+    return both;
 }
 
 void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more)
@@ -233,7 +238,7 @@ void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more)
 
     gap.rows = span_union(gap.rows, more.rows);
     gap.packed = span_union(gap.packed, more.packed);
-    gap.untraced = gap.untraced || more.untraced || may_lack_traces(&gap);
+    gap.untraced = span_union(gap.untraced, without_traces(&gap));
     gap_put(cs, pg, gap);
 }
 
@@ -295,7 +300,7 @@ int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed)
     if (r < 0 || cs->kv_read_only)
         return r < 0 ? r : -TC_E_AGAIN;
     *(packed ? &gap.packed : &gap.rows) = (struct chunk_span){0};
-    gap.untraced = gap.untraced && gap.rows.any;
+    gap.untraced.any = gap.untraced.any && gap.rows.any;
     if (!packed)
         unmark_group(cs, pg);
     gap_put(cs, pg, gap);

@@ -16,18 +16,21 @@ struct chunk_span {
 };
 
 struct index_gap {
-    struct chunk_span rows;   /* Chunks may have lost their rows. */
-    struct chunk_span packed; /* Chunks may have lost data that was kept in the index. Their rows still have its versions. */
-    bool untraced;            /* A chunk with data may have lost both, so that nothing on this node shows that it existed. */
+    struct chunk_span rows;     /* Chunks may have lost their rows. */
+    struct chunk_span packed;   /* Chunks may have lost data that was kept in the index. Their rows still have its versions. */
+    struct chunk_span untraced; /* Chunks may have lost both, so that nothing on this node shows that they existed. */
 };
+
+/* The chunks that are in both spans. */
+struct chunk_span chunk_span_common(struct chunk_span a, struct chunk_span b);
 
 /* The gap of a placement group. It has no spans if nothing was lost. */
 struct index_gap chunk_store_gap(const struct chunk_store *cs, uint64_t pg);
 /* The number of placement groups that have one. */
 uint32_t chunk_store_gaps(const struct chunk_store *cs);
-/* Another replica has this chunk. If it is in a gap and has no row, it stays unknown after the gap has been closed. */
+/* This chunk may have existed. If it is in a gap and has no row, it stays unknown after the gap has been closed. */
 TC_MUST_CHECK int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key);
-/* The other replicas have listed the gap. What is unknown only because of the gap becomes absent, as a chunk without a row will. */
+/* All such chunks have been noted. What is unknown only because of the gap becomes absent, as a chunk without a row will. */
 void chunk_store_gap_listed(struct chunk_store *cs, uint64_t pg);
 /* Every chunk that may have lost its row has been noted, or with @packed, every block that has lost its data has been read. */
 TC_MUST_CHECK int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed);

@@ -5,15 +5,19 @@
  *
  *   IDLE ──► READING, a chunk at a time ──► IDLE      Packed data may be lost, which reading the blocks reveals.
  *     └────► LISTING, a page at a time ───► IDLE      Rows may be lost, so the other replicas are asked which chunks exist.
+ *
+ * If too few replicas can tell, the group is set aside. After the last group, the leader is asked about all of those (refill_files.h), and
+ * the next round closes their gaps.
  */
 #include "storage/repair/refill.h"
 
 #include "common/base/log.h"
 #include "storage/chunks/chunk_digests.h"
-#include "storage/chunks/chunk_gaps.h"
+#include "storage/repair/refill_files.h"
 
 #define CALL_NS (2 * NS_PER_S)
 #define RETRY_NS (250 * NS_PER_MS)
+#define LEADER_RETRY_NS (2 * NS_PER_S)
 #define PAGE_CHUNKS 256u
 
 enum refill_state { IDLE, READING, LISTING };
@@ -38,6 +42,11 @@ struct refill { /* NOLINT(clang-analyzer-optin.performance.Padding): a node has 
     uint32_t n_peers, at;
     uint32_t complete, failed; /* peers that have listed the span and have no gap of their own; peers that have not listed it */
     bool partial;              /* The current peer has a gap. */
+    bool replaced;             /* A member has been replaced, so it never answers. */
+
+    struct chunk_span *unlisted; /* for each group, the part of its gap that only the metadata can list; NULL if there is none */
+    bool leader_listed;          /* all of those */
+    struct refill_files files;
 };
 
 static void wake(struct refill *f, uint64_t delay_ns)
@@ -109,11 +118,38 @@ static void read_next(struct refill *f)
 
 /*
  * Whether the gap can be closed if @more further peers list it completely. A read quorum of the others has every chunk that was
- * acknowledged. Without one, it is enough that all of them have answered if every lost chunk with data has left a trace here.
+ * acknowledged. Without one, all of them have to answer, and the traces or the metadata supply the rest.
  */
 static bool is_enough(const struct refill *f, uint32_t more)
 {
-    return f->complete + more >= heal_sources(&f->s->map->pgs[f->pg]) || (!f->failed && !chunk_store_gap(f->s->cs, f->pg).untraced);
+    return f->complete + more >= heal_sources(&f->s->map->pgs[f->pg]) || !f->failed;
+}
+
+static void close_rows(struct refill *f)
+{
+    chunk_store_gap_listed(f->s->cs, f->pg);
+    end(f, 0);
+}
+
+/* A replaced node may return with data that a lost row has superseded, so traces are not enough without its answer. */
+static void list_end(struct refill *f)
+{
+    struct storage_server *s = f->s;
+    struct chunk_span unlisted = f->replaced ? f->span : chunk_store_gap(s->cs, f->pg).untraced;
+
+    if (!is_enough(f, 0)) {
+        end(f, -TC_E_NO_QUORUM);
+    } else if (f->complete >= heal_sources(&s->map->pgs[f->pg]) || !unlisted.any) {
+        close_rows(f);
+    } else {
+        if (!f->unlisted)
+            f->unlisted = tc_calloc(s->map->pg_count, sizeof(*f->unlisted));
+        if (!f->leader_listed) /* Otherwise it waits for the next round. */
+            f->unlisted[f->pg] = unlisted;
+        f->pg++;
+        f->state = IDLE;
+        wake(f, 0);
+    }
 }
 
 static void peer_done(struct refill *f, int status)
@@ -184,9 +220,7 @@ static void list_next(struct refill *f)
         return;
     }
     if (f->at == f->n_peers || f->complete >= heal_sources(&s->map->pgs[f->pg])) {
-        if (is_enough(f, 0))
-            chunk_store_gap_listed(s->cs, f->pg);
-        end(f, is_enough(f, 0) ? 0 : -TC_E_NO_QUORUM);
+        list_end(f);
         return;
     }
     req.store = f->peers[f->at];
@@ -205,12 +239,16 @@ static void list_begin(struct refill *f)
 
     f->epoch = pg->epoch;
     f->n_peers = f->at = f->complete = f->failed = 0;
-    f->partial = false;
+    f->partial = f->replaced = false;
     for (unsigned v = 0; v < pg->n; v++) {
         struct rpc_link *link;
 
         if (pg->voters[v] == f->s->id.store)
             continue;
+        if (!map_store_there(f->s->map, pg->voters[v])) {
+            f->replaced = true;
+            continue;
+        }
         link = server_peer(f->s, pg->voters[v]);
         f->peers[f->n_peers++] = pg->voters[v];
         if (!link || rpc_silent(link)) {
@@ -222,6 +260,35 @@ static void list_begin(struct refill *f)
 
 /* ---- choosing the next gap ---- */
 
+static void files_done(struct refill_files *pass, int status)
+{
+    struct refill *f = container_of(pass, struct refill, files);
+
+    f->leader_listed = status == 0;
+    if (status < 0)
+        free(TAKE(f->unlisted));
+    wake(f, status < 0 ? LEADER_RETRY_NS : 0);
+}
+
+static void round_end(struct refill *f)
+{
+    struct storage_server *s = f->s;
+
+    if (f->closed_any)
+        recovery_cut_off(s); /* The comparison hands the unknown chunks to the repair. */
+    if (f->leader_listed)
+        free(TAKE(f->unlisted));
+    f->closed_any = f->leader_listed = false;
+    f->pg = 0;
+    f->files.spans = f->unlisted;
+    if (f->unlisted)
+        refill_files_start(&f->files);
+    else if (chunk_store_gaps(s->cs))
+        wake(f, RETRY_NS);
+    else
+        LOG_INFO("storage", "the index has no gaps any more", "node=%u", s->cfg.node);
+}
+
 static void begin(struct refill *f)
 {
     struct storage_server *s = f->s;
@@ -230,14 +297,7 @@ static void begin(struct refill *f)
     while (!gap.rows.any && !gap.packed.any && f->pg <= UINT16_MAX)
         gap = chunk_store_gap(s->cs, ++f->pg);
     if (f->pg > UINT16_MAX) {
-        if (f->closed_any)
-            recovery_cut_off(s); /* The comparison hands the unknown chunks to the repair. */
-        if (!chunk_store_gaps(s->cs))
-            LOG_INFO("storage", "the index has no gaps any more", "node=%u", s->cfg.node);
-        else
-            wake(f, RETRY_NS);
-        f->closed_any = false;
-        f->pg = 0;
+        round_end(f);
         return;
     }
     f->state = gap.packed.any ? READING : LISTING;
@@ -245,6 +305,11 @@ static void begin(struct refill *f)
     rewind_span(f);
     if (f->pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[f->pg], s->id.store)) {
         end(f, 0); /* If this node joins the group again, it does so as a new replica (PROTOCOL 6.5). */
+        return;
+    }
+    if (f->leader_listed && f->unlisted[f->pg].any) {
+        ASSERT(f->state == LISTING); /* Gaps grow only while the node is stopped. */
+        close_rows(f);
         return;
     }
     if (f->state == LISTING)
@@ -276,6 +341,7 @@ void refill_open(struct storage_server *s)
     s->refill = tc_calloc(1, sizeof(*s->refill));
     s->refill->s = s;
     s->refill->timer.fn = tick;
+    s->refill->files = (struct refill_files){.s = s, .done = files_done};
     wake(s->refill, 0);
 }
 
@@ -287,6 +353,8 @@ void refill_close(struct storage_server *s)
         return;
     env_timer_cancel(s->env, &f->timer);
     rpc_cancel(&f->call);
+    refill_files_cancel(&f->files);
+    free(f->unlisted);
     if (f->reading) {
         env_defer_cancel(s->env, &f->read.task);
         chunk_read_op_fini(&f->read);

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements refill_files.h.
+ *
+ *   ask the leader for a page ──► go through the chunks of its files, in bounded steps ──► done
+ *               ▲                                     │
+ *               └─────────────────────────────────────┘
+ */
+#include "storage/repair/refill_files.h"
+
+#define CALL_NS (2 * NS_PER_S)
+#define STEP_WORK 65536u /* Finding the placement group of a chunk counts as 1. */
+#define NOTE_WORK 256u
+
+static void finish(struct refill_files *pass, int status)
+{
+    refill_files_cancel(pass);
+    pass->done(pass, status);
+}
+
+static void on_page(struct rpc_call *call, const struct rpc_reply *reply)
+{
+    struct refill_files *pass = container_of(call, struct refill_files, call);
+    int r = reply->status;
+
+    if (pass->s->closing)
+        return;
+    wire_arena_reset(&pass->arena);
+    if (r == 0)
+        r = wire_decode(reply->body, &file_sizes_res_schema, &pass->arena, &pass->page);
+    if (r == 0 && pass->page.next && pass->page.next <= pass->req.first)
+        r = -TC_E_BAD_MESSAGE;
+    pass->index = pass->file = 0;
+    if (r < 0)
+        finish(pass, r);
+    else
+        env_timer_set(pass->s->env, &pass->timer, env_now(pass->s->env));
+}
+
+static void ask(struct refill_files *pass, uint64_t first)
+{
+    pass->req.first = first;
+    pass->call.done = on_page;
+    rpc_call(leader_current(pass->s), &pass->call, MSG_FILE_SIZES, &file_sizes_req_schema, &pass->req, NULL, CALL_NS);
+}
+
+static void step(struct env_timer *t)
+{
+    struct refill_files *pass = container_of(t, struct refill_files, timer);
+    struct storage_server *s = pass->s;
+    int r = 0;
+
+    for (uint32_t work = 0; work < STEP_WORK && pass->file < pass->page.files.n && r == 0; work++) {
+        const struct file_size *file = &pass->page.files.items[pass->file];
+        struct chunk_key key = {map_pg_of(s->map, file->ino, (uint32_t)pass->index), file->ino, (uint32_t)pass->index, 0};
+
+        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any) {
+            r = chunk_store_gap_note(s->cs, &key);
+            work += NOTE_WORK;
+        }
+        if (++pass->index > UINT32_MAX || pass->index * CHUNK_SIZE >= file->size) {
+            pass->file++;
+            pass->index = 0;
+        }
+    }
+    if (r == 0 && pass->file < pass->page.files.n)
+        env_timer_set(s->env, &pass->timer, env_now(s->env));
+    else if (r == 0 && pass->page.next)
+        ask(pass, pass->page.next);
+    else
+        finish(pass, r);
+}
+
+void refill_files_start(struct refill_files *pass)
+{
+    uint64_t first = UINT64_MAX, last = 0;
+
+    for (const struct chunk_span *span = pass->spans; span < pass->spans + pass->s->map->pg_count; span++) {
+        if (!span->any)
+            continue;
+        first = MIN(first, span->first.ino);
+        last = MAX(last, span->last.ino);
+    }
+    ASSERT(first <= last);
+    pass->timer.fn = step;
+    pass->req.last = last;
+    ask(pass, first);
+}
+
+void refill_files_cancel(struct refill_files *pass)
+{
+    env_timer_cancel(pass->s->env, &pass->timer);
+    rpc_cancel(&pass->call);
+    wire_arena_fini(&pass->arena);
+    pass->arena = (struct wire_arena){0};
+}
