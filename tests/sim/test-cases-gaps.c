@@ -182,6 +182,19 @@ START_TEST(the_only_replica_loses_its_traces)
 }
 END_TEST
 
+/* After the first loss, the chunks have rows but no data. The second takes their markers, and the third their rows. */
+START_TEST(a_loss_outlasts_its_row)
+{
+    begin(1, create_files);
+    for (unsigned loss = 0; loss < 3; loss++) {
+        lose_tables(NODES, loss < 2 ? "d" : "c", loss < 2 ? "e" : "d");
+        settle();
+    }
+    expected = -TC_E_DAMAGED;
+    run(1, read_files);
+}
+END_TEST
+
 START_TEST(two_replicas_lose_their_traces)
 {
     begin(3, create_live);
@@ -219,7 +232,8 @@ END_TEST
 
 int main(void)
 {
-    const TTest *const tests[] = {the_only_replica_loses_its_traces, two_replicas_lose_their_traces, another_replica_is_being_replaced};
+    const TTest *const tests[] = {the_only_replica_loses_its_traces, two_replicas_lose_their_traces, another_replica_is_being_replaced,
+                                  a_loss_outlasts_its_row};
 
     return cases_run("gaps", tests, ARRAY_SIZE(tests));
 }

@@ -46,7 +46,17 @@ static void checkpoint(int nodes)
     world_run(w, 1000);
 }
 
-/* Only the first @nodes get the data, and the others are stopped. One chunk has only zero markers, so it leaves no trace. */
+static void delete_marker(int node, uint64_t ino)
+{
+    struct chunk_store *cs = storage_server_chunks(w->server[node]);
+    uint8_t key[CHUNK_KEY_BYTES + 1] = {[CHUNK_KEY_BYTES] = UINT8_MAX};
+
+    chunk_key_put(key, 'd', &(struct chunk_key){.pg = SPOILED_PG, .ino = ino});
+    kv_batch_del(cs->batch, slice_of(key, sizeof key));
+    ck_assert(kv_write(cs->kv, cs->batch) == 0 && kv_flush(cs->kv) == 0);
+}
+
+/* Only the first @nodes get the data, and the others are stopped. One chunk has only zero markers and, as in release 0.3.0, no trace. */
 static void populate(int nodes)
 {
     w = world_new(1, 3);
@@ -58,6 +68,8 @@ static void populate(int nodes)
         ck_assert_int_eq(world_write(w, node, first_in(PUNCHED, SPOILED_PG), 0, 0, 4, 1, 1, WRITE_ZERO), 0);
     }
     checkpoint(nodes);
+    for (int node = 1; node <= nodes; node++)
+        delete_marker(node, first_in(PUNCHED, SPOILED_PG));
 }
 
 static void spoil(int node, struct slice from, struct slice to)
@@ -291,6 +303,38 @@ START_TEST(traces_outlast_the_gap)
 }
 END_TEST
 
+/* In a clone, an absent chunk would show the data that the zero markers have replaced. A deleted chunk leaves nothing. */
+START_TEST(zero_markers_leave_a_trace)
+{
+    uint64_t kept, deleted;
+    struct answer a;
+
+    populate(1);
+    w->leader.single = true;
+    world_place(w, (int[]){1, 0}, NULL);
+    deleted = first_in(1000, SPOILED_PG);
+    kept = first_in(deleted + 1, SPOILED_PG);
+    ck_assert_int_eq(world_write(w, 1, kept, 0, 0, 4, 1, 1, WRITE_ZERO), 0);
+    ck_assert_int_eq(world_write(w, 1, deleted, 0, 0, 4, 1, 1, WRITE_ZERO), 0);
+    checkpoint(1);
+    world_kill(w, 1);
+    world_start(w, 1);
+    world_run(w, 1000);
+    w->leader.dead_ino = deleted;
+    world_ask(w, 1, MSG_SCRUB, &(struct scrub_req){.action = SCRUB_START}, NULL, &a);
+    answer_free(&a);
+    world_run(w, 5000);
+    w->leader.dead_ino = 0;
+    checkpoint(1);
+    spoil_group(1, 'c');
+    discover(1);
+    world_run(w, 5000);
+    ck_assert_uint_eq(kind_of(1, kept, 0), RUN_UNKNOWN);
+    ck_assert_uint_eq(kind_of(1, deleted, 0), RUN_NONE);
+    world_free(w);
+}
+END_TEST
+
 /* These chunks were only in the journal, so the only replica has lost nothing of them, although they lie in its gap. */
 START_TEST(new_chunks_in_a_gap_keep_their_holes)
 {
@@ -462,7 +506,8 @@ int main(void)
     } tests[] = {{lost_rows_are_restored, 5}, {two_nodes_lose_the_same_data, 1},   {a_lost_row_is_never_absent, 1},
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
                  {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2},
-                 {new_chunks_in_a_gap_keep_their_holes, 1}, {zero_markers_under_a_new_file_are_never_absent, 1}};
+                 {new_chunks_in_a_gap_keep_their_holes, 1}, {zero_markers_under_a_new_file_are_never_absent, 1},
+                 {zero_markers_leave_a_trace, 1}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");
     TCase *tc = tcase_create("storage-salvage");

@@ -256,6 +256,7 @@ int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key)
     if (r != -TC_E_NOENT)
         return r;
     kv_batch_put(cs->batch, slice_of(bytes, sizeof bytes), slice_of("", 0));
+    chunk_marker_put(cs, key);
     return 1;
 }
 

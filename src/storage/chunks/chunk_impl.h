@@ -92,6 +92,7 @@ struct chunk {
     struct digest_sum stored; /* its row's share of the group's digest */
     uint64_t file;      /* number of the chunk's file, never reused; 0: none */
     uint16_t kv_have;   /* packed blocks that have a row in the kv */
+    bool marked;        /* The kv may have its trace marker (chunk_marker_put()). */
     bool exists_kv;     /* has a row in the kv ... */
     bool counted_kv;    /* ... which says that something is there (else: a file, being written) ... */
     uint32_t blocks_kv; /* ... and counts so many data blocks */

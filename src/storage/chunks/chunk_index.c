@@ -233,6 +233,7 @@ static int load(struct chunk_store *cs, struct chunk *c)
         if (r == -TC_E_NOENT && !(c->older && c->older->n))
             gaps_mark_provisional(cs, &c->key);
     }
+    c->marked = c->marked || !whole;
     c->exists_kv = true;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);

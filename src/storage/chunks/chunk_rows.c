@@ -154,6 +154,21 @@ static bool row_checks(const uint8_t *p, size_t n)
     return n >= ROW_HEAD + 8 && (p[0] == ROW_VERSION || p[0] == ROW_VERSION_OLDER) && get64(p + n - 8) == XXH3_64bits(p, n - 8);
 }
 
+/* Whether the row records a loss or only zero markers. If such a row is lost, there may be no data to show that the chunk existed. */
+static bool row_needs_marker(const uint8_t *p)
+{
+    bool unknown = p[1], zeros = false, data = false;
+
+    for (uint32_t i = 0; i < get_le(p + 2, 2); i++) {
+        uint8_t kind = p[ROW_HEAD + i * ROW_RUN + 2];
+
+        unknown = unknown || kind == RUN_UNKNOWN;
+        zeros = zeros || kind == RUN_ZERO;
+        data = data || kind == RUN_DATA;
+    }
+    return unknown || (zeros && !data);
+}
+
 /* Fill the (empty) chunk from a row; false: the row is damaged, nothing of it is used. */
 bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p, size_t n)
 {
@@ -180,6 +195,7 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
         return false;
     if (older)
         history_row_decode(c, p + n - 8 - older, get32(p + 4), p[1]);
+    c->marked = row_needs_marker(p);
     c->file = get64(p + 8);
     c->pair = (struct chunk_pair){get64(p + 16), get64(p + 24), get64(p + 32), get64(p + 40)};
     if (blocks)
@@ -233,6 +249,7 @@ bool chunk_row_summary(struct slice row, struct row_summary *out)
     *out = (struct row_summary){0};
     if (!row_count(row, &out->any, &out->blocks))
         return false;
+    out->needs_marker = row_needs_marker(p);
     out->file = get64(p + 8);
     out->n_older = p[0] == ROW_VERSION_OLDER ? get32(p + 4) : 0;
     if (out->n_older > (row.len - ROW_HEAD - 8) / 4)
@@ -255,6 +272,31 @@ static void packed_put(struct chunk_store *cs, struct chunk *c, uint32_t b)
     key[CHUNK_KEY_BYTES] = (uint8_t)b;
     kv_batch_put(cs->batch, slice_of(key, sizeof key), slice_of(data, n));
     c->kv_have = (uint16_t)(c->kv_have | 1u << b);
+}
+
+static struct slice marker_key(uint8_t out[CHUNK_KEY_BYTES + 1], const struct chunk_key *key)
+{
+    chunk_key_put(out, 'd', key);
+    out[CHUNK_KEY_BYTES] = UINT8_MAX;
+    return slice_of(out, CHUNK_KEY_BYTES + 1);
+}
+
+void chunk_marker_put(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES + 1];
+
+    kv_batch_put(cs->batch, marker_key(bytes, key), slice_of("", 0));
+}
+
+static void marker_update(struct chunk_store *cs, struct chunk *c, bool needed)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES + 1];
+
+    if (needed)
+        chunk_marker_put(cs, &c->key);
+    else if (c->marked)
+        kv_batch_del(cs->batch, marker_key(bytes, &c->key));
+    c->marked = needed;
 }
 
 void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
@@ -292,6 +334,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
         kv_batch_put(cs->batch, slice_of(key, CHUNK_KEY_BYTES), slice_of(row, row_encode(c, row)));
     else if (c->exists_kv)
         kv_batch_del(cs->batch, slice_of(key, CHUNK_KEY_BYTES));
+    marker_update(cs, c, !empty && row_needs_marker(row));
     if (row != fixed)
         free(row);
     if (c->key.gen)

@@ -7,7 +7,7 @@
  *
  * The next start continues wherever a crash has interrupted this. The new index has a progress row from its first batch until its last.
  *
- * A chunk with data leaves a *trace* outside its row: a chunk file, packed data, or a row of another generation. Every chunk in a gap that
+ * A chunk leaves a *trace* outside its row: a chunk file, packed data, a marker, or a row of another generation. Every chunk in a gap that
  * has a trace but no row gets a placeholder, which keeps it unknown and protects its file from the sweep, whatever other replicas say.
  * Its row is looked up in the old index first, and so is the packed data of each row, because a gap may include intact rows.
  * A file that is newer than the old index is no trace, because no lost row can have named it.
@@ -164,10 +164,25 @@ static int trace_file(void *arg, const char *name)
     return kv_salvage_rescue(t->salvage, slice_of(bytes, sizeof bytes));
 }
 
+static int restore_marker(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_value v = {0};
+    struct row_summary row;
+    int r;
+
+    chunk_key_put(bytes, 'c', key);
+    r = kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v);
+    if (r == 0 && (!chunk_row_summary(slice_of(v.data, v.len), &row) || row.needs_marker))
+        chunk_marker_put(cs, key);
+    kv_value_free(&v);
+    return r < 0 ? r : kv_write(cs->kv, cs->batch);
+}
+
 static int rescue_packed(struct tracer *t, struct chunk_key key)
 {
     uint8_t bytes[CHUNK_KEY_BYTES + 1];
-    int r = 0;
+    int r = restore_marker(t->cs, &key);
 
     chunk_key_put(bytes, 'd', &key);
     for (uint32_t b = 0; b < PACKED_BLOCKS && r == 0; b++) {

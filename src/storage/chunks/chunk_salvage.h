@@ -31,9 +31,12 @@ void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key);
 /* chunk_rows.c */
 struct row_summary {
     bool any; /* The chunk is not empty. */
+    bool needs_marker;
     uint32_t blocks, n_older;
     uint64_t file;
     const uint8_t *older; /* the key generations of its history, each as a little-endian u32 */
 };
 /* False if the row is corrupt. */
 bool chunk_row_summary(struct slice row, struct row_summary *out);
+/* Puts a *trace marker* in the batch: an empty value among the packed data, which is the trace of a row that may have no data. */
+void chunk_marker_put(struct chunk_store *cs, const struct chunk_key *key);
