@@ -356,6 +356,14 @@ START_TEST(new_chunks_in_a_gap_keep_their_holes)
     ck_assert_int_eq(world_write(w, 1, reordered, 0, 0, 2, epoch, 1, 0), 0);
     spoil_group(1, 'c');
     ck_assert_int_eq(vfs_write_text(disk(1), "d/kv", "CORRUPT", ""), 0);
+    if (_i) { /* The node stores their rows and restarts while the gap is open. */
+        sim_net_cut(w->sim, w->s[1], w->m, true);
+        world_start(w, 1);
+        checkpoint(1);
+        ck_assert_uint_gt(chunk_store_gaps(storage_server_chunks(w->server[1])), 0);
+        world_kill(w, 1);
+        sim_net_cut(w->sim, w->s[1], w->m, false);
+    }
     for (int start = 0; start < 2; start++) {
         world_start(w, 1);
         world_run(w, 15000);
@@ -506,7 +514,7 @@ int main(void)
     } tests[] = {{lost_rows_are_restored, 5}, {two_nodes_lose_the_same_data, 1},   {a_lost_row_is_never_absent, 1},
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
                  {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2},
-                 {new_chunks_in_a_gap_keep_their_holes, 1}, {zero_markers_under_a_new_file_are_never_absent, 1},
+                 {new_chunks_in_a_gap_keep_their_holes, 2}, {zero_markers_under_a_new_file_are_never_absent, 1},
                  {zero_markers_leave_a_trace, 1}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");

@@ -4,7 +4,7 @@
  * before. While there is one, the totals have a version that earlier releases refuse, because they would take a lost chunk for absent.
  *
  * A chunk that is read, written or replayed in a gap gets a row with unknown blocks, although it would have been absent after the gap if
- * nothing had touched it. Such a chunk is *provisional*. This is kept only in memory, because a chunk that is not marked stays unknown.
+ * nothing had touched it. Such a chunk is *provisional*. That is stored together with the chunk's row, until the gap closes.
  */
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
@@ -96,6 +96,35 @@ void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key)
         return;
     HASH_DEL(cs->provisional, p);
     free(p);
+}
+
+/* A loss that is confirmed without a change of the row comes from a listing, which a restart repeats. */
+void gaps_row_put(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+
+    if (key->gen || !gaps_hide(cs, key, key))
+        return;
+    chunk_key_put(bytes, 'a', key);
+    if (is_provisional(cs, key))
+        kv_batch_put(cs->batch, slice_of(bytes, sizeof bytes), slice_of("", 0));
+    else
+        kv_batch_del(cs->batch, slice_of(bytes, sizeof bytes));
+}
+
+static int delete_marks(struct chunk_store *cs, uint64_t pg)
+{
+    uint8_t from[CHUNK_KEY_BYTES], to[CHUNK_KEY_BYTES];
+    struct kv_iter *it;
+    int r;
+
+    chunk_key_put(from, 'a', &(struct chunk_key){.pg = pg});
+    chunk_key_put(to, 'a', &(struct chunk_key){pg, UINT64_MAX, UINT32_MAX, UINT32_MAX});
+    for (it = kv_iter_new(cs->kv, NULL, slice_of(from, sizeof from), slice_of(to, sizeof to)); kv_iter_valid(it); kv_iter_next(it))
+        kv_batch_del(cs->batch, kv_iter_key(it));
+    r = kv_iter_error(it);
+    kv_iter_free(it);
+    return cs_kv_trouble(cs, r);
 }
 
 /* Lists the group's provisional chunks in a new array, because loading one of them may change the table. */
@@ -198,6 +227,12 @@ int gaps_load(struct chunk_store *cs)
             uint64_t pg = (uint64_t)key[1] << 8 | key[2];
 
             gap_set(cs, pg, gap_decode(pg, kv_iter_value(it)));
+        } else if (kv_iter_key(it).len == CHUNK_KEY_BYTES) { /* These follow the row of their gap. */
+            struct chunk_key chunk;
+
+            chunk_key_get(key, &chunk);
+            if (!chunk.gen && gaps_hide(cs, &chunk, &chunk))
+                gaps_mark_provisional(cs, &chunk);
         }
     }
     r = kv_iter_error(it);
@@ -298,8 +333,12 @@ int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed)
     struct index_gap gap = chunk_store_gap(cs, pg);
     int r = cs->failed ? -TC_E_AGAIN : chunk_rows_flush(cs, pg);
 
-    if (r < 0 || cs->kv_read_only)
-        return r < 0 ? r : -TC_E_AGAIN;
+    if (r == 0 && cs->kv_read_only)
+        r = -TC_E_AGAIN;
+    if (r == 0 && !packed)
+        r = delete_marks(cs, pg);
+    if (r < 0)
+        return r;
     *(packed ? &gap.packed : &gap.rows) = (struct chunk_span){0};
     gap.untraced.any = gap.untraced.any && gap.rows.any;
     if (!packed)

@@ -340,6 +340,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     if (c->key.gen)
         cs->n_older_kv += (uint64_t)chunk_data_blocks(c) - c->blocks_kv; /* modulo 2^64: it may be less */
     digests_row_put(cs, c);
+    gaps_row_put(cs, &c->key);
     c->exists_kv = !empty;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);

@@ -27,6 +27,8 @@ TC_MUST_CHECK int gaps_put_placeholder(struct chunk_store *cs, const struct chun
 void gaps_mark_provisional(struct chunk_store *cs, const struct chunk_key *key);
 /* The chunk, of which @key may name any generation, has another reason to be unknown. */
 void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key);
+/* The chunk's row is being put in the batch. This adds whether the chunk is provisional. */
+void gaps_row_put(struct chunk_store *cs, const struct chunk_key *key);
 
 /* chunk_rows.c */
 struct row_summary {
