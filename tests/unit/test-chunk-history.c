@@ -563,6 +563,32 @@ START_TEST(row_of_a_rollback)
 }
 END_TEST
 
+/* The versions of the first 32 blocks are lost. Truncating one must not cost the snapshot its other blocks or its holes. */
+START_TEST(doubt_about_one_block)
+{
+    struct life *l = life_new(12);
+    struct chunk_key key = key_of(1);
+
+    write_one(l, 1, 0, 32, false);
+    write_one(l, 1, 32, 32, false);
+    rest(l);
+    lone_store_stop(&l->at);
+    misread_first_run(l);
+    start_store(l);
+    snapshot(l);
+    write_one(l, 1, 40, 4, false);
+    chunk_store_clear_beyond(l->at.cs, &key, CHUNK_SIZE + 31 * BLOCK_SIZE, true);
+    for (int start = 0; start < 2; start++) {
+        ck_assert_uint_eq(unknown_blocks(l, 1, 0), 31);
+        ck_assert_uint_eq(unknown_blocks(l, 1, 1), 32);
+        rest(l);
+        lone_store_stop(&l->at);
+        start_store(l);
+    }
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -730,6 +756,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_test(tc, doubt_about_one_block);
     tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, corrupt_block_read_twice);
     tcase_add_test(tc, one_recheck_at_a_time);

@@ -24,13 +24,18 @@ void doubt_end(struct chunk_history *o)
     free(TAKE(o->bounds));
 }
 
+static uint64_t bound_pack(uint32_t first, uint32_t end, uint32_t bound)
+{
+    return (uint64_t)bound << 32 | end << 16 | first;
+}
+
 uint32_t history_bound_pack(const uint32_t *bounds, uint32_t first, uint64_t *ret_packed)
 {
     uint32_t end = first + 1;
 
     while (end < BLOCKS_PER_CHUNK && bounds[end] == bounds[first])
         end++;
-    *ret_packed = (uint64_t)bounds[first] << 32 | end << 16 | first;
+    *ret_packed = bound_pack(first, end, bounds[first]);
     return end;
 }
 
@@ -90,12 +95,7 @@ void history_doubt(struct chunk_store *cs, struct chunk *c)
 
 void history_doubt_block(struct chunk_store *cs, struct chunk *c, uint32_t b)
 {
-    if (!history_of(c)->doubt) {
-        history_doubt(cs, c);
-    } else if (doubt_bound(c->older, b) != DOUBT_UNBOUNDED) {
-        doubt_set_bound(c->older, b, DOUBT_UNBOUNDED);
-        chunk_mark_dirty(cs, c);
-    }
+    (void)history_doubt_range(cs, c, bound_pack(b, b + 1, DOUBT_UNBOUNDED));
 }
 
 /* This never lowers a bound, because a replay may find a row that knows of a later loss. */

@@ -11,11 +11,11 @@ uint32_t doubt_bound(const struct chunk_history *o, uint32_t b);
 void doubt_set_bound(struct chunk_history *o, uint32_t b, uint32_t bound);
 void doubt_end(struct chunk_history *o);
 
-/* Puts every generation of block @b in doubt. If there was no doubt yet, it covers the whole chunk. */
+/* Puts every generation of block @b in doubt. */
 void history_doubt_block(struct chunk_store *cs, struct chunk *c, uint32_t b);
 /* A range of blocks with the same bound, as one number for a row or a journal record. Returns the end of the range from @first. */
 uint32_t history_bound_pack(const uint32_t *bounds, uint32_t first, uint64_t *ret_packed);
-/* Raises the bounds of such a range, and returns whether that changed anything. A new doubt needs ranges that cover the whole chunk. */
+/* Raises the bounds of such a range, and returns whether that changed anything. A new doubt leaves the other blocks complete. */
 bool history_doubt_range(struct chunk_store *cs, struct chunk *c, uint64_t packed);
 void history_bound_decode(struct chunk *c, uint64_t packed);
 /* Checks the bounds of a chunk that has just been loaded. */

@@ -329,7 +329,7 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
     }
     look_at(rd, c); /* What the live chunk has is still newer than anything in the history. */
     for (uint32_t i = 0; i < rd->count; i++) {
-        if (rd->blocks[i].kind == RUN_NONE)
+        if (rd->blocks[i].kind == RUN_NONE && doubt_bound(o, rd->first + i) > 0)
             rd->blocks[i].kind = RUN_UNKNOWN;
     }
 }
