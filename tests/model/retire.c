@@ -8,7 +8,7 @@
  * retire_judge(). Corruption that arises after a copy has been read is not modelled, because no rule can exclude it.
  *
  * Checked: the deletion leaves an intact copy of an acknowledged version or a newer one; it leaves one on every member if the leaver's copy
- * was intact and the newest; and an abandoned version reaches no member.
+ * was the newest, even if it was unreadable, which may pass; and an abandoned version reaches no member.
  */
 #include "storage/repair/retire.h"
 #include "model/explore.h"
@@ -25,7 +25,7 @@ static const struct model_rule rules[] = {
     {"all", "every member must answer, not only a read quorum"},
     {"in-use", "only a version that a member names is handed over"},
     {"again", "the members are asked again after a block was handed over"},
-    {"last-resort", "a corrupt copy is kept while no member has an intact one"},
+    {"last-resort", "a corrupt copy is kept while a member lacks an intact one"},
 };
 
 struct copy {
@@ -85,8 +85,8 @@ static void delete_own(const struct state *s, struct explorer *x)
     }
     if (s->acknowledged && !intact)
         model_violation(x, "the leaver deletes its copy, and no member has an intact one");
-    if (s->acknowledged && s->own == INTACT && !newer && intact < s->n)
-        model_violation(x, "the leaver deletes its intact copy, and only %u members have one", intact);
+    if (s->acknowledged && !newer && intact < s->n)
+        model_violation(x, "the leaver deletes its copy, and only %u members have an intact one", intact);
     model_emit(x, &n, "the leaver deletes its copy");
 }
 

@@ -14,7 +14,7 @@
 /* In ascending order. A chunk has the highest need of its blocks. */
 enum retire_need {
     RETIRE_NOT_NEEDED,
-    RETIRE_LAST_RESORT, /* No member has a block intact, and the copy here cannot replace it, because it is corrupt too or is outdated. */
+    RETIRE_LAST_RESORT, /* A member lacks a block, and the copy here cannot supply it, because it is unreadable too or is outdated. */
     RETIRE_NEEDED,      /* A block is intact here, and a member that lacks it could not be given it. */
 };
 

@@ -60,7 +60,7 @@ struct block_verdict retire_judge(const struct chunk_block *own, const struct ch
     if (own->kind != RUN_UNKNOWN && in_use) {
         v.need = RETIRE_NEEDED;
         v.give = h.older | h.corrupt;
-    } else if (!intact) {
+    } else if (!intact || in_use) {
         /* A member that has lost the version may have had this one, but it may also have had a newer one. */
         v.unproven = own->kind != RUN_UNKNOWN && h.without_version;
         v.need = v.unproven ? RETIRE_NEEDED : RETIRE_LAST_RESORT;
