@@ -434,6 +434,28 @@ START_TEST(corrupt_lent_block)
 }
 END_TEST
 
+/* A read error gets its full time to pass, even if that of another chunk is nearly over. */
+START_TEST(each_chunk_has_its_own_hold)
+{
+    struct life *l = life_new(13);
+
+    write_one(l, 1, 0, 64, false);
+    write_one(l, 2, 0, 64, false);
+    rest(l);
+    flip_block(sim_node_disk(l->at.node), "store", 0);
+    snapshot(l);
+    write_one(l, 1, 0, 8, false);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 550 * NS_PER_S);
+    write_one(l, 2, 0, 8, false);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + 150 * NS_PER_S);
+    flip_block(sim_node_disk(l->at.node), "store", 0);
+    rest(l);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 1);
+    ck_assert_uint_eq(unknown_blocks(l, 2, 1), 0);
+    life_free(l);
+}
+END_TEST
+
 /* The journal has the copy that made way for a newer version, but no longer that version. Only the lost row said which is the live one. */
 START_TEST(replay_into_a_lost_row)
 {
@@ -756,6 +778,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);
     tcase_add_test(tc, replay_into_a_lost_row);
     tcase_add_test(tc, corrupt_block_read_twice);

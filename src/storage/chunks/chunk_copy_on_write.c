@@ -44,6 +44,8 @@ static void finish(struct lent_move *m, int status)
     void (*done)(void *arg, int status) = m->done;
     void *arg = m->arg;
 
+    if (status == 0 && m->chunk->older)
+        m->chunk->older->held_until = 0;
     buf_unref(m->write.payload);
     chunk_put(m->cs, m->chunk);
     free(m->reads);
@@ -69,10 +71,11 @@ static void written(struct chunk_write_op *op)
 }
 
 /* Whether the journal may keep growing for the sake of a suspect block. A restart must be able to replay it. */
-static bool may_hold(const struct chunk_store *cs)
+static bool may_hold(const struct chunk_store *cs, struct chunk_history *history)
 {
-    return !cs_short(cs) && cs->replay_bytes <= cs->opt.memory.replay &&
-           (!cs->held_since || env_now(cs->env) - cs->held_since < HOLD_NS_MAX);
+    if (!history->held_until)
+        history->held_until = env_now(cs->env) + HOLD_NS_MAX;
+    return !cs_short(cs) && cs->replay_bytes <= cs->opt.memory.replay && env_now(cs->env) < history->held_until;
 }
 
 /* Writes the blocks that were read. Those that are corrupt make the chunk wait, or are recorded as lost and are no longer lent. */
@@ -91,7 +94,7 @@ static void have_read(struct chunk_read_op *op)
         for (uint32_t b = 0; rd->status == 0 && b < rd->count; b++) {
             const struct chunk_block *v = &rd->blocks[b];
 
-            if (v->kind == RUN_UNKNOWN && may_hold(m->cs) && TC_RULE(READ_ERROR_PASSES)) {
+            if (v->kind == RUN_UNKNOWN && m->chunk->older && may_hold(m->cs, m->chunk->older) && TC_RULE(READ_ERROR_PASSES)) {
                 status = status ? status : -TC_E_UNKNOWN_BLOCK;
                 continue;
             }

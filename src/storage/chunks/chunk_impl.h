@@ -63,6 +63,7 @@ struct chunk_history { /* what older generations left (chunk_history.c) */
     uint32_t n, cap;
     uint64_t lent[4]; /* blocks of this chunk's file that they may have LENT */
     uint32_t *bounds; /* While in doubt, each block's history is complete from this generation on. NULL: all are DOUBT_UNBOUNDED. */
+    uint64_t held_until; /* Merges may leave the chunk out for a suspect lent block until then; 0 if the last one did not. */
     bool doubt;       /* an index entry was lost: what there was nobody knows */
     bool swept;       /* some may have nothing left */
 };
@@ -272,7 +273,6 @@ struct chunk_store {
     struct merge *merge; /* the round, NULL: none */
     struct env_timer merge_timer;
     uint64_t last_write, last_merge; /* times */
-    uint64_t held_since;  /* Since then, merges have left a chunk out for a suspect lent block; 0 if the last one did not. */
     uint64_t merge_after; /* none begins before: the last one failed */
     bool checkpoint_wanted;
     bool packed_deleted; /* Blocks were deleted from the index since its last flush, which is what frees their space. */

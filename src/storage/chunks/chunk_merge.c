@@ -413,14 +413,14 @@ static void merge_end(struct merge *m)
         c->merge_filed = c->merge_wait = false;
         if (status < 0 || c->n_pend)
             chunk_mark_dirty(cs, c);
+        else if (c->older)
+            c->older->held_until = 0;
         chunk_put(cs, c);
     }
-    if (status == 0)
-        cs->held_since = !m->held ? 0 : cs->held_since ? cs->held_since : cs->last_merge;
+    if (status < 0 || m->held)
+        cs->merge_after = cs->last_merge + (delay = MERGE_RETRY_NS);
     free(m->chunks);
     free(m);
-    if (status < 0 || cs->held_since)
-        cs->merge_after = cs->last_merge + (delay = MERGE_RETRY_NS);
     env_timer_set(cs->env, &cs->merge_timer, env_now(cs->env) + delay);
     chunk_evict(cs, HASH_COUNT(cs->chunks));
     write_resume(cs);
