@@ -245,7 +245,25 @@ void probe_corrupt_block(const struct probe_block *b, enum probe_source source, 
         ASSERT(sim_disk_flip(sim_node_disk(b->store->node), b->paths[source], off, any_bit(rng)));
 }
 
-bool probe_corrupt_row(struct store *s, struct probe_chunk chunk, bool detected, struct sim_rng *rng)
+/* Makes all of the chunk's rows and packed data fail the database's checksum, which may leave no trace of it. */
+static bool corrupt_all_rows(struct store *s, struct probe_chunk chunk)
+{
+    struct chunk_store *cs = storage_server_chunks(s->server);
+    struct kv_snapshot *snap = kv_snapshot_new(cs->kv);
+    bool found = false;
+
+    for (const char *table = "cd"; *table; table++) {
+        struct kv_iter *it = rows_of(cs, snap, *table, key_of(s, chunk, 0));
+
+        for (; kv_iter_valid(it); kv_iter_next(it), found = true)
+            replace_value(cs->kv, kv_iter_key(it), kv_faults_bad_value());
+        kv_iter_free(it);
+    }
+    kv_snapshot_free(cs->kv, snap);
+    return found;
+}
+
+static bool corrupt_one_row(struct store *s, struct probe_chunk chunk, bool detected, struct sim_rng *rng)
 {
     struct chunk_store *cs = storage_server_chunks(s->server);
     struct kv_snapshot *snap = kv_snapshot_new(cs->kv);
@@ -268,4 +286,9 @@ bool probe_corrupt_row(struct store *s, struct probe_chunk chunk, bool detected,
     kv_iter_free(it);
     kv_snapshot_free(cs->kv, snap);
     return found;
+}
+
+bool probe_corrupt_row(struct store *s, struct probe_chunk chunk, bool detected, struct sim_rng *rng)
+{
+    return detected && sim_below(rng, 4) == 0 ? corrupt_all_rows(s, chunk) : corrupt_one_row(s, chunk, detected, rng);
 }

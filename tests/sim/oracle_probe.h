@@ -43,6 +43,6 @@ bool probe_quarantined(struct store *s, uint32_t block, const uint8_t *data);
 void probe_corrupt_block(const struct probe_block *b, enum probe_source source, struct sim_rng *rng);
 /*
  * Corrupts one of the chunk's rows in the database, and returns false if it has none. With @detected, the database's own checksum fails for
- * that row (kv_faults.h). Otherwise the database returns a value with a flipped bit.
+ * that row (kv_faults.h), or sometimes for all of them. Otherwise the database returns a value with a flipped bit.
  */
 bool probe_corrupt_row(struct store *s, struct probe_chunk chunk, bool detected, struct sim_rng *rng);
