@@ -21,6 +21,7 @@ static const int BEFORE[] = {1, 2, 3, 0}, AFTER[] = {1, 2, 4, 0};
 static struct world *w;
 static bool earlier_releases; /* No node knows VERIFY. */
 static bool lose_gifts;       /* The leaver's writes are lost. */
+static bool lose_verifies;
 static unsigned verifies;
 
 static uint64_t on_message(void *arg TC_UNUSED, struct sim_node *from, struct sim_node *to TC_UNUSED, struct buf *head)
@@ -32,6 +33,8 @@ static uint64_t on_message(void *arg TC_UNUSED, struct sim_node *from, struct si
     if (h.kind != WIRE_REQUEST)
         return 0;
     verifies += h.type == MSG_VERIFY;
+    if (h.type == MSG_VERIFY && lose_verifies)
+        return UINT64_MAX;
     if (h.type == MSG_VERIFY && earlier_releases) {
         struct buf *unknown = wire_encode_frame(&(struct wire_header){.kind = WIRE_REQUEST, .type = MSG_LOOKUP, .id = h.id}, NULL, NULL);
 
@@ -359,6 +362,37 @@ START_TEST(purge_spares_what_a_member_may_lack)
 }
 END_TEST
 
+static void read_from_disk(int node)
+{
+    struct chunk_read item = {.key = {map_pg_of(w->map, INO, 0), INO, 0, 0}, .count = BLOCKS, .data = true};
+    struct chunk_read_op op = {.items = &item, .n = 1, .from_disk = true, .done = chunk_read_op_fini};
+
+    chunk_store_read(storage_server_chunks(w->server[node]), &op);
+    world_run(w, 2000);
+}
+
+/* The purge waits for answers about the blocks that it has seen, and would delete any that a repair has added since. */
+START_TEST(no_repair_before_the_purge)
+{
+    struct chunk_store_stats stats;
+
+    move(BEFORE, AFTER);
+    write_at(AFTER, BLOCKS, 1, 2);
+    flip((int[]){LEAVER, 0});
+    lose_verifies = true;
+    world_place(w, AFTER, BEFORE);
+    world_run(w, 1000);
+    ck_assert_uint_gt(verifies, 0);
+    read_from_disk(LEAVER);
+    chunk_store_stats(storage_server_chunks(w->server[LEAVER]), &stats);
+    ck_assert(stats.corrupt == 1 && stats.blocks == BLOCKS - 1);
+    lose_verifies = false;
+    move(AFTER, BEFORE);
+    world_expect(w, LEAVER, INO, 0, 0, BLOCKS, 1, 1);
+    world_expect(w, LEAVER, INO, 0, BLOCKS, 1, 2, 1);
+}
+END_TEST
+
 static uint64_t corruption_found_on_rejoining(bool leaver_is_up)
 {
     struct chunk_store_stats stats;
@@ -423,7 +457,8 @@ int main(void)
                             purge_saves_the_last_copy, purge_does_not_wait_for_a_member_that_is_down, rejoining_node_reads_what_it_has,
                             rebuild_after_a_failure_reads_nothing_extra, version_that_a_quorum_disproves,
                             verified_range_has_no_gaps_and_expires, purge_quarantines_what_the_members_have_lost,
-                            purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down};
+                            purge_spares_what_a_member_may_lack, purge_quarantines_nothing_while_a_member_is_down,
+                            no_repair_before_the_purge};
     Suite *suite = suite_create("storage-retire");
     SRunner *runner = srunner_create(suite);
     TCase *tcase = tcase_create("all");

@@ -222,7 +222,7 @@ static void patient_start(struct patient *p)
     uint32_t bare, n = chunk_store_unknown(s->cs, &p->key, &bare);
 
     ASSERT(p->state == WAITING && bare <= n);
-    if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store)) {
+    if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store) || joined_has_leftovers(s, p->key.pg)) {
         patient_free(p); /* it goes, or is filled as a newcomer's */
         return;
     }
