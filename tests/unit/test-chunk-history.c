@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "sim/digest_audit.h"
 #include "sim/lost_data.h"
+#include "storage/chunks/chunk_purge.h"
 #include "unit/lone-store.h"
 
 #define CHUNKS 3
@@ -611,6 +612,41 @@ START_TEST(doubt_about_one_block)
 }
 END_TEST
 
+static void ignore_purge(struct chunk_purge_op *op TC_UNUSED, int status TC_UNUSED)
+{
+}
+
+/* The power fails while the records of a purge are written. Either the purge has happened or it has not, and the spared blocks remain. */
+START_TEST(power_fails_during_a_purge)
+{
+    static struct spared_block spared[8];
+    struct chunk_purge_op op = {.key = key_of(1), .spared = spared, .n_spared = ARRAY_SIZE(spared), .done = ignore_purge};
+    struct life *l = life_new(20 + (uint64_t)_i);
+    struct lone_read r;
+
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    lone_store_read(&l->at, key_of(1), 0, &r);
+    for (uint32_t b = 0; b < ARRAY_SIZE(spared); b++) {
+        spared[b] = (struct spared_block){.block = b, .version = r.item.blocks[b]};
+        memcpy(spared[b].data, r.op.payload->data + (size_t)b * BLOCK_SIZE, BLOCK_SIZE);
+    }
+    chunk_read_op_fini(&r.op);
+    sim_disk_crash_after(sim_node_disk(l->at.node), (uint64_t)_i % 3);
+    ck_assert_int_eq(chunk_store_purge(l->at.cs, &op), 0);
+    sim_run_until(l->at.sim, sim_now(l->at.sim) + NS_PER_S);
+    lone_store_stop(&l->at);
+    sim_disk_power_loss(sim_node_disk(l->at.node), SIM_LOSS_RANDOM);
+    start_store(l);
+    lone_store_read(&l->at, key_of(1), 0, &r);
+    for (uint32_t b = 0; b < ARRAY_SIZE(spared); b++)
+        ck_assert_uint_eq(r.item.blocks[b].kind, RUN_DATA);
+    ck_assert(_i % 3 < 2 || r.item.blocks[ARRAY_SIZE(spared)].kind == RUN_NONE);
+    chunk_read_op_fini(&r.op);
+    life_free(l);
+}
+END_TEST
+
 /* How many blocks of the disk the only chunk file takes. Simulated files are sparse where they have been punched or truncated. */
 static uint64_t file_blocks(struct life *l, const char *path)
 {
@@ -778,6 +814,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 12);
     tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);
     tcase_add_test(tc, replay_into_a_lost_row);

@@ -486,6 +486,7 @@ struct rec_item {
 };
 enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3 };
 #define REC_HEAD 8
+#define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
 #define REC_ITEM 80
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */

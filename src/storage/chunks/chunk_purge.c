@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Implements chunk_purge.h with records that every release knows: a DROP, followed by WRITEs of the spared blocks. They are appended in one
- * turn of the loop, so they normally share a sync of the journal.
+ * Implements chunk_purge.h with records that every release knows: a DROP, followed by WRITEs of the spared blocks. A crash or a full disk
+ * may come between them, so the DROP is only for earlier releases, and this one deletes the chunk as it applies the first WRITE.
  */
 #include "storage/chunks/chunk_purge.h"
 
@@ -29,6 +29,23 @@ static void dropped(struct chunk_drop_op *drop, int status)
     part_done(container_of(drop, struct chunk_purge_op, drop), status);
 }
 
+static void announced(struct journal_req *req, int status)
+{
+    struct chunk_drop_op *drop = container_of(req, struct chunk_drop_op, req);
+
+    cs_append_done(drop->cs); /* The WRITE that follows advances the position, or meets the same error. */
+    dropped(drop, status);
+}
+
+static int announce(struct chunk_store *cs, struct chunk_drop_op *drop)
+{
+    drop->cs = cs;
+    drop->req = (struct journal_req){.done = announced};
+    drop->iov = (struct iovec){drop->record, rec_put_drop(drop->record, &drop->key)};
+    drop->record[REC_AT_PURGE] = 1;
+    return cs_append(cs, &drop->iov, 1, &drop->req);
+}
+
 static void rewritten(struct journal_req *req, int status)
 {
     struct rewrite *w = container_of(req, struct rewrite, req);
@@ -46,6 +63,7 @@ static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const stru
     int r;
 
     rec_put_head(w->record, REC_WRITE, (uint16_t)n);
+    w->record[REC_AT_PURGE] = blocks == op->spared;
     for (uint32_t i = 0; i < n; i++) {
         const struct chunk_block *v = &blocks[i].version;
         uint8_t *item = w->record + REC_HEAD + (size_t)i * (REC_ITEM + 8);
@@ -74,7 +92,7 @@ int chunk_store_purge(struct chunk_store *cs, struct chunk_purge_op *op)
 
     op->drop = (struct chunk_drop_op){.key = op->key, .done = dropped};
     if (r == 0)
-        r = chunk_store_drop(cs, &op->drop);
+        r = op->n_spared ? announce(cs, &op->drop) : chunk_store_drop(cs, &op->drop);
     if (r < 0)
         return r;
     op->left = 1;

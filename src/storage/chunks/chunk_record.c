@@ -322,6 +322,8 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
         r = chunk_get(cs, &it.key, true, &c);
         if (r < 0)
             break;
+        if (i == 0 && p[REC_AT_PURGE])
+            chunk_drop_one(cs, c);
         if (it.lost)
             lost_apply(cs, c, &it);
         else
@@ -389,7 +391,7 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         free(trim.own);
         return r;
     case REC_DROP:
-        return replay_drop(cs, p, rec.len);
+        return p[REC_AT_PURGE] ? 0 : replay_drop(cs, p, rec.len);
     default:
         LOG_ERR("storage", "journal record of unknown type", "pos=%llu type=%u", (unsigned long long)pos, p[0]);
         return -TC_E_VERSION;
