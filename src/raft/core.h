@@ -48,6 +48,7 @@ struct raft_progress {
     uint64_t echo;        /* newest sent_at it answered */
     uint64_t echo_at;     /* when that answer came (for a test switch only) */
     bool paused;          /* probe: one message is out */
+    uint32_t database;    /* enum raft_database, from its newest answer */
     /* In flight, oldest first. */
     struct {
         uint64_t last;
@@ -60,6 +61,7 @@ struct raft_progress {
     uint64_t snap_refused; /* the id of the last one it refused, 0: none since one was begun */
     uint32_t snap_refusals; /* in a row: each is followed by twice the wait of the one before */
     uint64_t snap_retry_at;
+    uint64_t snap_min_index; /* Its log may no longer continue from an older snapshot. */
     bool snap_wanted; /* the driver was asked for what comes next */
 };
 
@@ -100,6 +102,7 @@ struct raft {
     uint64_t save_seq;
     uint64_t save_since; /* when the oldest save under way began */
     uint64_t commit, applied, apply_asked;
+    enum raft_database database;
 
     struct raft_config_at *configs; /* [0] is as of the base or before it */
     uint32_t n_configs, cap_configs;
@@ -228,6 +231,9 @@ void follower_ack(struct raft *r, bool always);
 void follower_heard(struct raft *r, const struct raft_msg *m, uint64_t sent_at);
 
 /* snapshot.c */
+bool snapshot_is_due(const struct raft *r, const struct raft_progress *p);
+void snapshot_database_reported(struct raft *r, struct raft_progress *p, uint32_t database);
+void snapshot_restart(struct raft *r, struct raft_progress *p);
 void snapshot_begin(struct raft *r, struct raft_progress *p);
 void snapshot_want(struct raft *r, struct raft_progress *p);
 void snapshot_tick(struct raft *r, struct raft_progress *p);

@@ -121,7 +121,7 @@ void on_append(struct raft *r, const struct raft_msg *m)
         return;
     follower_heard(r, m, m->append.sent_at);
     follower_rolled_back(r, m);
-    if (r->snap.installing) {
+    if (r->snap.installing && r->snap.index > r->commit) {
         follower_ack(r, true); /* the log is about to be replaced */
         return;
     }

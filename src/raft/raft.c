@@ -36,6 +36,7 @@ struct raft_msg *raft_send(struct raft *r, uint64_t to, uint32_t type)
     m->to = to;
     m->term = r->term;
     m->incarnation = r->incarnation;
+    m->database = r->database;
     return m;
 }
 
@@ -150,6 +151,16 @@ int raft_restore_done(struct raft *r, uint64_t applied)
         raft_state_changed(r);
     }
     return 0;
+}
+
+void raft_degrade_database(struct raft *r, enum raft_database database)
+{
+    r->database = MAX(r->database, database);
+}
+
+enum raft_database raft_database(const struct raft *r)
+{
+    return r->database;
 }
 
 /* -- time ----------------------------------------------------------------------------------- */
@@ -267,10 +278,10 @@ static void step_compact(struct raft *r, uint64_t index)
         for (uint32_t i = 0; i < r->n_peers; i++) {
             struct raft_progress *p = &r->peers[i];
 
-            if (p->state != RAFT_PEER_SNAPSHOT || p->snap_id == 0)
+            if (!snapshot_is_due(r, p) || p->snap_id == 0)
                 continue;
             if (r->log.bytes > r->cfg.log_bytes_max / 2 && p->snap_index < index && TC_RULE(FILL_HALF))
-                snapshot_begin(r, p); /* too slow: the next one saves it what is dropped now */
+                snapshot_restart(r, p); /* too slow: the next one saves it what is dropped now */
             else
                 index = MIN(index, p->snap_index);
         }
@@ -381,7 +392,7 @@ static void update_fill(struct raft *r, struct raft_update *up)
         r->flags |= RAFT_SEND;
     }
     apply = MIN(r->commit, r->persisted);
-    if (apply > r->apply_asked && !r->snap.installing) {
+    if (apply > r->apply_asked && !r->snap.installing && r->database != RAFT_DATABASE_LOST) {
         r->apply_asked = up->apply_to = apply;
         r->flags |= RAFT_APPLY;
     }

@@ -44,6 +44,13 @@ enum {
 
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
+/* The condition of a server's state machine, from best to worst. It affects neither votes nor acknowledgements (PROTOCOL 1.5). */
+enum raft_database {
+    RAFT_DATABASE_INTACT = 0,
+    RAFT_DATABASE_CORRUPT = 1, /* It stays in use until a snapshot replaces it. */
+    RAFT_DATABASE_LOST = 2,    /* Nothing is applied or read until a snapshot replaces it. */
+};
+
 enum raft_entry_type {
     RAFT_ENTRY_NOOP = 1,   /* the first entry of a leader's term */
     RAFT_ENTRY_DATA = 2,   /* for the state machine */
@@ -97,6 +104,7 @@ struct raft_msg {
     uint64_t from, to;
     uint64_t term;        /* the sender's current term, in a pre-vote too */
     uint64_t incarnation; /* of the sender */
+    uint32_t database;    /* of the sender; enum raft_database */
     union {
         struct {
             uint64_t term; /* the term asked for: term + 1 in a pre-vote */
@@ -210,6 +218,7 @@ struct raft_want {
     uint64_t snap_id;
     uint64_t offset;
     uint64_t refused; /* the last one that this follower refused, or 0: perhaps it is damaged where it was made */
+    uint64_t min_index; /* An existing snapshot that is older than this must not be reused. */
 };
 
 /* The applied state is now no older than the RAFT_EV_READ of that number was; or nobody can say (failed). */
@@ -296,6 +305,10 @@ TC_MUST_CHECK int raft_restore_entry(struct raft *r, const struct raft_entry *e)
 /* @applied is the state machine's durable position.
  * Errors: -TC_E_DAMAGED if entries are missing in between, or before @applied. */
 TC_MUST_CHECK int raft_restore_done(struct raft *r, uint64_t applied);
+
+/* Requests a snapshot, whose installation may move the applied index back. LOST can only be set before the first step. */
+void raft_degrade_database(struct raft *r, enum raft_database database);
+enum raft_database raft_database(const struct raft *r);
 
 /*
  * Errors, of those events that can fail: -TC_E_NOT_LEADER, -TC_E_BUSY (a configuration change or

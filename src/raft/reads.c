@@ -103,6 +103,8 @@ int read_begin(struct raft *r, uint64_t id)
 
     if (r->role != RAFT_LEADER && (r->role != RAFT_FOLLOWER || r->leader == 0))
         return -TC_E_NOT_LEADER;
+    if (r->database == RAFT_DATABASE_LOST)
+        return -TC_E_NOT_LEADER;
     if (!read_add(r, id, r->cfg.id))
         return -TC_E_BACKPRESSURE;
     if (r->role == RAFT_LEADER) {

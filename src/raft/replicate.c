@@ -361,6 +361,8 @@ bool progress_heard(struct raft *r, struct raft_progress *p, const struct raft_m
     }
     p->incarnation = m->incarnation;
     p->heard_at = r->now;
+    if (sent_at >= p->echo)
+        snapshot_database_reported(r, p, m->database);
     if (sent_at <= r->now && sent_at > p->echo) {
         p->echo = sent_at;
         p->echo_at = r->now;
@@ -438,7 +440,7 @@ int leader_transfer(struct raft *r, uint64_t to)
 
         if (p->id == r->cfg.id || !progress_counts(r, p) || (to != 0 && p->id != to))
             continue;
-        if (p->echo + r->cfg.election_max < r->now)
+        if (p->echo + r->cfg.election_max < r->now || p->database > r->database)
             continue;
         if (!best || p->match > best->match)
             best = p;
@@ -450,6 +452,19 @@ int leader_transfer(struct raft *r, uint64_t to)
     r->transfer_deadline = r->now + r->cfg.election_max;
     r->flags |= RAFT_ROLE;
     return 0;
+}
+
+/*
+ * A server without an intact database still stands for election, because its log may be the only one that can win. It leads until a voter
+ * with a better database has caught up.
+ */
+static void transfer_to_better_database(struct raft *r)
+{
+    for (const struct raft_progress *p = r->peers; p < r->peers + r->n_peers && !r->transferring; p++) {
+        if (p->database < r->database && p->state == RAFT_PEER_REPLICATE && p->match >= r->term_start &&
+            p->match + RAFT_BATCH_MAX >= log_last(r))
+            (void)leader_transfer(r, p->id); /* This refuses learners and silent servers. */
+    }
 }
 
 void leader_tick(struct raft *r)
@@ -467,6 +482,7 @@ void leader_tick(struct raft *r)
     if (r->save_n > 0 && r->now - r->save_since > r->cfg.disk_stall && !r->transferring &&
         r->n_peers > 1 && raft_rule(r, RAFT_RULE_STALL))
         (void)leader_transfer(r, 0); /* nobody to take over: goes on, and tries again */
+    transfer_to_better_database(r);
     leader_mend_members(r);
     if (r->now >= r->heartbeat_at) {
         r->heartbeat_at = r->now + r->cfg.heartbeat;
@@ -475,6 +491,6 @@ void leader_tick(struct raft *r)
                 heartbeat_send(r, &r->peers[i]);
     }
     for (uint32_t i = 0; i < r->n_peers; i++)
-        if (r->peers[i].state == RAFT_PEER_SNAPSHOT)
+        if (snapshot_is_due(r, &r->peers[i]))
             snapshot_tick(r, &r->peers[i]);
 }

@@ -3,17 +3,37 @@
  * The snapshot transfer. The leader's driver makes a snapshot and reads its pieces when asked
  * (raft_want); the follower's stores and installs them (RAFT_STORE_PIECE). One piece is in flight;
  * the follower says which byte it wants next. Pieces of different ids never mix (PROTOCOL 1.7).
+ *
+ * A snapshot also replaces a follower's corrupt database (PROTOCOL 1.5). Replication continues during such a transfer, because the quorum
+ * may need that follower, and the follower keeps its log and applies it again from the snapshot's index.
  */
 #include "common/base/test_rules.h"
 #include "raft/core.h"
 
 #define REFUSALS_WAIT_MAX 6 /* a member that goes on refusing is tried every 64 election timeouts */
 
+bool snapshot_is_due(const struct raft *r, const struct raft_progress *p)
+{
+    if (p->state == RAFT_PEER_SNAPSHOT)
+        return r->database != RAFT_DATABASE_LOST;
+    return p->database != RAFT_DATABASE_INTACT && r->database == RAFT_DATABASE_INTACT;
+}
+
+/* The driver keeps one snapshot, so asking for a newer one would interrupt the transfers in progress. */
+static uint64_t snapshot_min_index(const struct raft *r, const struct raft_progress *p)
+{
+    for (uint32_t i = 0; i < r->n_peers; i++) {
+        if (r->peers[i].snap_id != 0)
+            return 0;
+    }
+    return p->database == RAFT_DATABASE_INTACT ? 0 : p->snap_min_index;
+}
+
 void snapshot_want(struct raft *r, struct raft_progress *p)
 {
     ASSERT(r->n_wants < RAFT_MEMBERS_MAX);
     p->snap_wanted = true;
-    r->wants[r->n_wants++] = (struct raft_want){p->id, p->snap_id, p->snap_offset, p->snap_refused};
+    r->wants[r->n_wants++] = (struct raft_want){p->id, p->snap_id, p->snap_offset, p->snap_refused, snapshot_min_index(r, p)};
     r->flags |= RAFT_WANT;
 }
 
@@ -21,8 +41,24 @@ void snapshot_begin(struct raft *r, struct raft_progress *p)
 {
     progress_probe(r, p, p->next);
     p->state = RAFT_PEER_SNAPSHOT;
-    p->snap_offset = 0;
+    snapshot_restart(r, p);
+}
+
+void snapshot_restart(struct raft *r, struct raft_progress *p)
+{
+    p->snap_id = p->snap_offset = 0;
+    p->snap_wanted = false;
+    p->snap_min_index = r->applied;
     p->snap_retry_at = r->now; /* the next tick asks */
+}
+
+void snapshot_database_reported(struct raft *r, struct raft_progress *p, uint32_t database)
+{
+    if (p->database != database && p->state != RAFT_PEER_SNAPSHOT) {
+        snapshot_restart(r, p);
+        p->snap_refusals = 0;
+    }
+    p->database = database;
 }
 
 void snapshot_tick(struct raft *r, struct raft_progress *p)
@@ -30,7 +66,7 @@ void snapshot_tick(struct raft *r, struct raft_progress *p)
     if (p->heard_at + 10 * r->cfg.election_max < r->now) {
         p->snap_refusals = 0; /* as it comes back it may be another */
         if (p->snap_id != 0) /* gone: its snapshot must not hold the log back */
-            snapshot_begin(r, p);
+            snapshot_restart(r, p);
         return;
     }
     if (!p->snap_wanted && r->now >= p->snap_retry_at)
@@ -41,7 +77,7 @@ static struct raft_progress *snapshot_peer(struct raft *r, const struct raft_eve
 {
     struct raft_progress *p = progress_find(r, ev->peer);
 
-    if (r->role != RAFT_LEADER || !p || p->state != RAFT_PEER_SNAPSHOT || !p->snap_wanted)
+    if (r->role != RAFT_LEADER || !p || !snapshot_is_due(r, p) || !p->snap_wanted)
         return NULL;
     p->snap_wanted = false;
     p->snap_retry_at = r->now + 2 * r->cfg.election_max;
@@ -72,7 +108,7 @@ void snapshot_piece(struct raft *r, const struct raft_event *ev)
     if (!p)
         return;
     if (ev->type == RAFT_EV_SNAP_FAILED) {
-        snapshot_begin(r, p);
+        snapshot_restart(r, p);
         p->snap_retry_at = r->now + r->cfg.election_max;
         return;
     }
@@ -97,7 +133,7 @@ void on_snapshot_res(struct raft *r, const struct raft_msg *m)
 
     if (r->role != RAFT_LEADER || !p || !progress_heard(r, p, m, m->snapshot_res.sent_at))
         return;
-    if (p->state != RAFT_PEER_SNAPSHOT || p->snap_id == 0 || m->snapshot_res.id != p->snap_id)
+    if (!snapshot_is_due(r, p) || p->snap_id == 0 || m->snapshot_res.id != p->snap_id)
         return;
     if (m->snapshot_res.done) {
         if (m->snapshot_res.match <= log_last(r))
@@ -107,7 +143,7 @@ void on_snapshot_res(struct raft *r, const struct raft_msg *m)
         leader_commit(r);
     } else if (m->snapshot_res.failed) {
         p->snap_refused = p->snap_id;
-        snapshot_begin(r, p);
+        snapshot_restart(r, p);
         p->snap_retry_at = r->now + (r->cfg.election_max << (TC_RULE(SNAPSHOT_SELDOM) ? MIN(p->snap_refusals, REFUSALS_WAIT_MAX) : 0));
         p->snap_refusals++;
     } else if (m->snapshot_res.offset != p->snap_offset) {
@@ -139,6 +175,20 @@ static void snapshot_done(struct raft *r, uint64_t id, uint64_t index)
     m->snapshot_res.match = MIN(r->persisted, r->verified);
 }
 
+/* Returns whether to store a piece of a snapshot whose entries the log already has, and otherwise answers it. */
+static bool snapshot_repairs(struct raft *r, uint64_t id, uint64_t index)
+{
+    if (r->database == RAFT_DATABASE_INTACT) {
+        snapshot_done(r, id, index);
+        return false;
+    }
+    if (index < r->log.base_index) {
+        snapshot_answer(r, id)->snapshot_res.failed = true;
+        return false;
+    }
+    return index <= r->persisted; /* A database is never ahead of its log. The leader sends the piece again. */
+}
+
 void on_snapshot(struct raft *r, const struct raft_msg *m)
 {
     uint64_t index = m->snapshot.index;
@@ -151,8 +201,10 @@ void on_snapshot(struct raft *r, const struct raft_msg *m)
         return; /* the leader sends it again */
     if (index <= r->commit || raft_term_at(r, index) == m->snapshot.index_term) {
         r->commit = MAX(r->commit, index);
-        snapshot_done(r, m->snapshot.id, index);
-        return;
+        if (!snapshot_repairs(r, m->snapshot.id, index))
+            return;
+        if (raft_term_at(r, index) != m->snapshot.index_term)
+            return; /* It contradicts a committed entry; see append_parts(). */
     }
     if (r->snap.id != m->snapshot.id && r->snap.offset == m->snapshot.offset && !raft_rule(r, RAFT_RULE_SNAPSHOT_ID))
         r->snap.id = m->snapshot.id;
@@ -189,14 +241,16 @@ void snapshot_installed(struct raft *r, const struct raft_event *ev)
 
     if (!r->snap.installing || ev->snap_id != r->snap.id)
         return;
-    ASSERT(index > r->commit);
+    ASSERT(index > r->commit || (r->database != RAFT_DATABASE_INTACT && raft_term_at(r, index) == r->snap.term));
     if (raft_term_at(r, index) != r->snap.term) {
         log_reset(r, index, r->snap.term);
         r->n_configs = 0;
         config_push(r, index, &r->snap.config);
         r->flags |= RAFT_LOG_RESET;
     }
-    r->commit = r->applied = r->apply_asked = index;
+    r->commit = MAX(r->commit, index);
+    r->applied = r->apply_asked = index;
+    r->database = RAFT_DATABASE_INTACT;
     r->snap.busy = r->snap.installing = false;
     r->snap.id = 0;
     election_reset(r);

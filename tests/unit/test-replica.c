@@ -339,7 +339,7 @@ static bool converged(void)
         if (!l || !members[i].r)
             return false;
         replica_get_status(members[i].r, &s);
-        if (!s.voter || s.applied != replica_last(l->r) || members[i].hash != l->hash)
+        if (!s.voter || s.damage || s.applied != replica_last(l->r) || members[i].hash != l->hash)
             return false;
     }
     return true;
@@ -581,7 +581,7 @@ START_TEST(damage)
     boot(m);
     replica_get_status(m->r, &s);
     ck_assert_int_eq(s.damage != NULL, damages[_i].damage);
-    ck_assert_int_eq(s.voter, !damages[_i].damage);
+    ck_assert_int_eq(s.voter, !damages[_i].damage || (damages[_i].remove && strcmp(damages[_i].remove, "kv") == 0));
     (void)propose(10);
     settle();
     kill_member(m); /* and it stays mended */
@@ -779,8 +779,7 @@ START_TEST(wrong_directory)
 }
 END_TEST
 
-/* A store that is damaged beside a whole log is made anew from it: the member keeps its vote. A log that no longer goes
- * back to the first entry is not enough. */
+/* A corrupt database is rebuilt from a complete log, or else replaced by the leader. The server keeps its log and its vote. */
 START_TEST(damaged_store)
 {
     struct replica_status s;
@@ -801,16 +800,108 @@ START_TEST(damaged_store)
     damage_expected = _i == 1;
     boot(m);
     replica_get_status(m->r, &s);
-    ck_assert_int_eq(s.voter, _i == 0);
+    ck_assert(s.voter);
     ck_assert_str_eq(s.damage ? s.damage : "none", _i == 1 ? "a test" : "none");
-    ck_assert(aside_has(m, "kv-1"));
-    ck_assert_int_eq(aside_has(m, "log-1"), _i == 1);
+    ck_assert_int_eq(aside_has(m, "kv-1"), _i == 0);
     (void)propose(10);
     settle();
+    ck_assert(aside_has(m, "kv-1") && !aside_has(m, "log-1"));
     kill_member(m); /* the mark is gone */
     damage_expected = false;
     boot(m);
     settle();
+    world_end();
+}
+END_TEST
+
+static void world_compacted(uint64_t seed)
+{
+    keep_entries = 5;
+    world_new(seed, true);
+    (void)propose(50);
+    settle();
+    for (int i = 0; i < MEMBERS; i++)
+        checkpoint(&members[i]);
+    run_ms(100);
+    damage_expected = true;
+}
+
+static void lose_database(struct member *m)
+{
+    kill_member(m);
+    sim_disk_reopen(sim_node_disk(m->node));
+    ck_assert_int_eq(replica_mark_damaged(sim_disk_vfs(sim_node_disk(m->node)), "meta", REPLICA_DAMAGE_KV, "a test"), 0);
+    boot(m);
+}
+
+static void keeps_committing(unsigned rounds)
+{
+    for (unsigned i = 0; i < rounds; i++) {
+        unsigned before = acked;
+
+        ck_assert_uint_eq(propose(1), 1);
+        run_ms(100);
+        ck_assert_uint_eq(acked, before + 1);
+    }
+}
+
+/* One server is down. In the second run, the server without a database has the longer log, so the intact one cannot win an election. */
+START_TEST(database_lost_and_server_down)
+{
+    struct member *victim, *intact, *down;
+
+    world_compacted(60);
+    victim = leader();
+    intact = &members[victim->id % MEMBERS];
+    down = &members[intact->id % MEMBERS];
+    if (_i)
+        kill_member(intact);
+    keeps_committing(3);
+    kill_member(down);
+    lose_database(victim);
+    if (_i)
+        boot(intact);
+    ck_assert_ptr_eq(wait_leader(), intact);
+    keeps_committing(30);
+    ck_assert_uint_eq(victim->installed, 1);
+    boot(down);
+    settle();
+    world_end();
+}
+END_TEST
+
+/* Without an intact database nothing is served or discarded, and one that becomes readable again is enough. */
+START_TEST(all_databases_lost)
+{
+    world_compacted(61);
+    for (int i = 0; i < MEMBERS; i++)
+        lose_database(&members[i]);
+    run_ms(5000);
+    for (int i = 0; i < MEMBERS; i++)
+        ck_assert(!members[i].leads && !replica_leads(members[i].r) && members[i].applied == 0 && !aside_has(&members[i], "kv-1"));
+    ck_assert_int_eq(vfs_unlink(env_vfs(members[0].env), "meta/damaged"), 0);
+    kill_member(&members[0]);
+    boot(&members[0]);
+    settle();
+    world_end();
+}
+END_TEST
+
+/* A scrub finds corruption on the leader and on _i followers. They keep serving, and are repaired if one server is intact. */
+START_TEST(corrupt_databases_keep_serving)
+{
+    uint32_t first;
+
+    world_compacted(62);
+    first = leader()->id - 1;
+    for (uint32_t i = 0; i <= (uint32_t)_i; i++)
+        replica_replace_database(members[(first + i) % MEMBERS].r, "a test");
+    run_ms(200);
+    keeps_committing(30);
+    for (uint32_t i = 0; i <= (uint32_t)_i; i++)
+        ck_assert_int_eq(aside_has(&members[(first + i) % MEMBERS], "kv-1"), _i + 1 < MEMBERS);
+    if (_i + 1 < MEMBERS)
+        settle();
     world_end();
 }
 END_TEST
@@ -1173,6 +1264,48 @@ START_TEST(random_runs)
 }
 END_TEST
 
+/* Two servers lose their databases again and again, under load and amid checkpoints and power failures. */
+START_TEST(random_database_faults)
+{
+    const char *n = getenv("TC_REPLICA_SEEDS");
+
+    for (uint64_t seed = 0; seed < (n ? strtoull(n, NULL, 10) : 2); seed++) {
+        world_compacted(2000 + seed);
+        sim_net_set(sim, &(struct sim_net_options){.latency_ns = 5 * NS_PER_MS, .loss_ppm = 10000, .dup_ppm = 10000,
+                                                   .reorder_ppm = 10000, .reorder_ns = 50 * NS_PER_MS});
+        for (int k = 0; k < 2000; k++) {
+            struct member *m = &members[1 + sim_below(sim_rng(sim), 2)];
+            uint64_t dice = sim_below(sim_rng(sim), 400);
+
+            (void)propose(2);
+            run_ms(5);
+            if (dice == 0) {
+                lose_database(m);
+            } else if (dice == 1) {
+                kill_member(m);
+                sim_disk_power_loss(sim_node_disk(m->node), SIM_LOSS_ALL);
+                boot(m);
+            } else if (dice < 10) {
+                replica_set_full(m->r, dice < 5); /* It then compacts its log during the transfer. */
+                replica_replace_database(m->r, "a test");
+            } else if (dice < 20) {
+                checkpoint(&members[0]);
+            } else if (dice < 60 && leader() == &members[0]) { /* The intact server must be able to catch up from the log. */
+                checkpoint(m);
+            }
+        }
+        settle();
+        for (int i = 0; i < MEMBERS; i++) {
+            struct replica_status s;
+
+            replica_get_status(members[i].r, &s);
+            ck_assert_uint_eq(s.incarnation, 0);
+        }
+        world_end();
+    }
+}
+END_TEST
+
 static void no_line(void *arg, const char *line)
 {
     (void)arg;
@@ -1208,10 +1341,14 @@ int main(void)
     tcase_add_test(tc, unreadable_at_the_start);
     tcase_add_test(tc, wrong_directory);
     tcase_add_loop_test(tc, damaged_store, 0, 2);
+    tcase_add_loop_test(tc, database_lost_and_server_down, 0, 2);
+    tcase_add_test(tc, all_databases_lost);
+    tcase_add_loop_test(tc, corrupt_databases_keep_serving, 0, MEMBERS);
     tcase_add_test(tc, full_disk);
     tcase_add_test(tc, full_disk_and_snapshot);
     tcase_add_test(tc, failed_disk);
     tcase_add_test(random, random_runs);
+    tcase_add_test(random, random_database_faults);
     tcase_set_timeout(random, 120);
     tcase_set_timeout(loss, 120);
     tcase_add_test(loss, aside_through_power_loss);

@@ -30,7 +30,12 @@ static void take(struct meta_server *s, uint64_t index)
 
 void keys_unapplied_load(struct meta_server *s)
 {
-    for (uint64_t i = fsm_applied(s->fsm) + 1; i <= replica_last(s->replica); i++)
+    struct replica_status r;
+
+    replica_get_status(s->replica, &r);
+    if (r.database_lost)
+        return; /* It accepts no client keys at all. */
+    for (uint64_t i = fsm_applied(s->fsm) + 1; i <= r.last; i++)
         take(s, i);
 }
 

@@ -114,7 +114,7 @@ static void pack_snapshot_res(const struct raft_msg *m, struct raft_wire *w)
 
 struct buf *raft_wire_encode(const struct raft_msg *m, const struct raft_wire_sender *from, struct buf **ret_payload)
 {
-    struct raft_wire w = {.type = m->type, .from = m->from, .to = m->to, .term = m->term,
+    struct raft_wire w = {.type = m->type, .from = m->from, .to = m->to, .term = m->term, .database = m->database,
                           .incarnation = m->incarnation, .level = from->level, .need = from->need, .clock = from->clock,
                           .full = from->full, .clock_off = from->clock_off, .clock_error = from->clock_error};
     struct wire_header h = {.kind = WIRE_NOTICE, .cluster = from->cluster,
@@ -269,6 +269,7 @@ int raft_wire_decode(struct slice body, const struct buf *payload,
     m.from = w.from;
     m.to = w.to;
     m.term = w.term;
+    m.database = w.database;
     m.incarnation = w.incarnation;
     scratch->endpoint = w.endpoint;
     scratch->level = MAX(w.level, (uint32_t)LEVEL_RELEASED);

@@ -50,7 +50,8 @@
     F(i64, clock_off, 36, false) /* ns that the receiver's clock is ahead of most members', as the leader found ... */ \
     F(u64, clock_error, 37, false) /* ... give or take so much; 0: it does not know */                  \
     F(boolean, rolled_back, 38, false) /* the receiver has lost entries that it acknowledged ... */ \
-    F(u64, rolled_back_incarnation, 39, false) /* ... in this incarnation */
+    F(u64, rolled_back_incarnation, 39, false) /* ... in this incarnation */ \
+    F(u32, database, 40, false) /* of the sender; enum raft_database */
 WIRE_DECLARE(raft_wire, RAFT_WIRE)
 
 enum { RAFT_WIRE_ENTRY_HEADER = 16 };

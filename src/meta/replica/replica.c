@@ -65,7 +65,7 @@ static void replica_role(struct replica *r)
 {
     struct raft_status s;
 
-    raft_get_status(r->core, &s);
+    replica_visible_status(r, &s);
     if (r->leading != 0 && (s.role != RAFT_LEADER || s.term != r->leading))
         lose_all(r);
     r->leading = s.role == RAFT_LEADER ? s.term : 0;
@@ -332,7 +332,7 @@ static void work_role(struct replica *r)
     if (!r->role_changed)
         return;
     r->role_changed = false;
-    raft_get_status(r->core, &s);
+    replica_visible_status(r, &s);
     self = s.role == RAFT_LEADER;
     if (r->told_any && r->told_term == s.term && r->told_leader == s.leader && r->told_self == self)
         return;
@@ -360,6 +360,11 @@ static void work_installed(struct replica *r)
     r->apply_to = MAX(r->apply_to, r->applied);
     LOG_INFO("raft", "installed a Raft snapshot", "index=%" PRIu64, r->in.index);
     r->ops->snapshot_installed(r->arg, r->kv_path, r->in.index, r->in.term);
+    if (r->in.repaired) {
+        replica_reads_revoke(r);
+        replica_database_replaced(r);
+        r->members_changed = true;
+    }
     replica_dir_remove(env_vfs(r->env), old);
     free(old);
 }
@@ -369,7 +374,7 @@ static void work_mended(struct replica *r)
     struct raft_status s;
 
     raft_get_status(r->core, &s);
-    if (!s.voter || s.last == 0)
+    if (!s.voter || s.last == 0 || raft_database(r->core) != RAFT_DATABASE_INTACT)
         return;
     LOG_INFO("raft", "this server has been rebuilt and is voting again", "was=\"%s\"", r->damage);
     r->damage = NULL;
@@ -532,7 +537,8 @@ int replica_open(struct env *env, const struct replica_config *cfg, char *why, s
         replica_close(r);
         return err;
     }
-    r->kv_path = tc_asprintf("%s/kv-%" PRIu64, r->dir, r->base.kv_gen);
+    /* No base record names kv-0, so it is empty after every start. */
+    r->kv_path = tc_asprintf("%s/kv-%" PRIu64, r->dir, raft_database(r->core) == RAFT_DATABASE_LOST ? 0 : r->base.kv_gen);
     *ret = r;
     return 0;
 }
@@ -631,6 +637,10 @@ void replica_compact(struct replica *r, uint64_t index)
 {
     uint64_t bytes = 0, keep = 0;
 
+    if (r->in.installed)
+        return; /* The checkpoint is of the database that was just replaced. */
+    if (raft_database(r->core) != RAFT_DATABASE_INTACT && !r->full && raft_log_bytes(r->core) < r->raft_cfg.log_bytes_max / 2)
+        return; /* The log has to continue from the snapshot that is on its way. */
     index = MIN(index, r->applied);
     /* For members that are a little behind: some entries, and not too many bytes. */
     while (keep < r->keep && keep < index) {
@@ -653,15 +663,18 @@ void replica_compact(struct replica *r, uint64_t index)
 int replica_start(struct replica *r, uint64_t applied)
 {
     struct raft_event ev = {.type = RAFT_EV_FLUSH};
-    int err = raft_restore_done(r->core, applied);
+    int err;
 
     ASSERT(!r->started);
+    if (raft_database(r->core) == RAFT_DATABASE_LOST)
+        applied = r->base.index;
+    err = raft_restore_done(r->core, applied);
     if (err == -TC_E_DAMAGED) {
         char why[REPLICA_WHY_MAX];
         int marked;
 
         snprintf(why, sizeof why, "the Raft log does not match the database, which is at entry %" PRIu64, applied);
-        marked = replica_mark_damaged(env_vfs(r->env), r->dir, REPLICA_DAMAGE_ALL, why);
+        marked = replica_mark_damaged(env_vfs(r->env), r->dir, applied < r->base.index ? REPLICA_DAMAGE_KV : REPLICA_DAMAGE_ALL, why);
         if (marked < 0)
             return marked;
     }

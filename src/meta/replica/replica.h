@@ -86,7 +86,7 @@ TC_MUST_CHECK int replica_open(struct env *env, const struct replica_config *cfg
 /* Where the state machine's store is (or is to be created). Borrowed until an installation. */
 const char *replica_kv_path(const struct replica *r);
 /* @applied: the durable position of that store, 0 if it is new. Errors: DAMAGED (log and store do not meet, and are
- * marked as damaged; close and open anew, and the member starts as one that does not vote), others of env_connect(). */
+ * marked as damaged; close it and open it again), others of env_connect(). */
 TC_MUST_CHECK int replica_start(struct replica *r, uint64_t applied);
 /* Between open and start: the cluster the files are of (0: not known), and the term of the log's entry @index (0: not
  * in the log). */
@@ -95,13 +95,17 @@ uint64_t replica_term_at(const struct replica *r, uint64_t index);
 
 enum replica_damage_kind {
     REPLICA_DAMAGE_ALL,     /* log and store go aside */
-    REPLICA_DAMAGE_KV,      /* the store; and the log too, if it does not go back to the first entry */
+    REPLICA_DAMAGE_KV,      /* only the database; unless the log is complete, the owner gets an empty one until a snapshot arrives */
     REPLICA_DAMAGE_FOREIGN, /* as ALL, and the cluster is learnt anew */
 };
 enum { REPLICA_WHY_MAX = 256 };
-/* The owner found damage in the directory @dir: the next replica_open() sets it aside. Blocking, short. */
+/* The owner found damage in the directory @dir: the next replica_open() acts on it. Blocking, short. */
 TC_MUST_CHECK int replica_mark_damaged(struct vfs *vfs, const char *dir, enum replica_damage_kind kind,
                                        const char *what);
+/* The database is corrupt but still usable. It is quarantined once a snapshot from an intact server has replaced it. */
+void replica_replace_database(struct replica *r, const char *why);
+/* Whether the log on disk starts with the first entry, so that it can rebuild the database. */
+bool replica_log_is_complete(const struct replica *r);
 /* The newest directory of damaged files, and why they are there. Returns: caller frees; NULL: none. */
 char *replica_aside_newest(struct vfs *vfs, const char *dir, char *why, size_t why_size);
 /* At once, as a crash would; nothing is called any more. The owner closes its kv after it. Accepts NULL,
@@ -244,7 +248,9 @@ struct replica_status {
     bool parted; /* the leader has other entries where these here are committed: nothing of it is taken */
     bool outgrown; /* the group uses what this program does not know */
     int refused; /* why the last snapshot could not be taken; 0: it could, or there was none */
-    const char *damage; /* why this member started as one that does not vote; NULL: it did not, or votes again */
+    const char *damage; /* what is corrupt; NULL if nothing is, or it has been repaired */
+    bool database_corrupt; /* It is waiting for a snapshot to replace its database ... */
+    bool database_lost;    /* ... which it cannot use until then. */
     uint64_t first, last, persisted, commit, applied;
     uint64_t config_index; /* of the entry that the list of peers is from */
     uint64_t cluster, incarnation;

@@ -6,8 +6,10 @@
  *   found while it runs, or by the owner   replica_mark_damaged() writes the file `damaged`; close, open anew
  *   found by opening, or so marked         replica_set_aside(): log-*, kv-* and base go to aside-N, with WHY
  *
- * A crash in between leaves a directory that is judged damaged again. A store that is damaged beside a log
- * that still begins with the first entry is made again from the log: then nothing else is lost.
+ * A crash in between leaves a directory that is judged damaged again.
+ *
+ * A corrupt database costs neither the log nor the vote. It is rebuilt from the log if that is complete. Otherwise it stays in place, and
+ * so does the mark, until a snapshot has replaced it (PROTOCOL 1.5).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -100,8 +102,8 @@ static int write_why(struct vfs *vfs, const char *aside, const char *why)
     return err;
 }
 
-/* Move what begins with @prefixes to a new aside-N. The last argument of a life: nothing reads it again. */
-static int aside_move(struct replica *r, const char *const *prefixes)
+/* Moves the files that @matches selects to a new aside-N. */
+static int aside_move(struct replica *r, bool (*matches)(const void *arg, const char *name), const void *arg)
 {
     struct vfs *vfs = env_vfs(r->env);
     struct vfs_names l = {0};
@@ -112,7 +114,7 @@ static int aside_move(struct replica *r, const char *const *prefixes)
 
     if (err == 0)
         err = vfs_names(vfs, r->dir, &l);
-    vfs_names_keep(&l, begins, prefixes);
+    vfs_names_keep(&l, matches, arg);
     if (err < 0 || l.n == 0) {
         vfs_names_free(&l);
         return err;
@@ -124,8 +126,7 @@ static int aside_move(struct replica *r, const char *const *prefixes)
     if (err == 0)
         err = aside_fill(vfs, r->dir, aside, &l);
     if (err == 0)
-        LOG_WARN("raft", "quarantined corrupt files; this server will be rebuilt from the others",
-                 "to=%s why=\"%s\"", aside, r->damage ? r->damage : "");
+        LOG_WARN("raft", "quarantined corrupt files", "to=%s why=\"%s\"", aside, r->damage ? r->damage : "");
     free(aside);
     vfs_names_free(&l);
     return err;
@@ -172,7 +173,7 @@ int replica_set_aside(struct replica *r)
     r->state.seq++;
     err = replica_state_write(vfs, r->dir, &r->state); /* first of all: it votes no more */
     if (err == 0)
-        err = aside_move(r, what);
+        err = aside_move(r, begins, what);
     if (err == 0)
         err = replica_base_write(vfs, r->dir, &r->base);
     return err < 0 ? err : unmark(r);
@@ -186,17 +187,46 @@ int replica_set_kv_aside(struct replica *r)
     ASSERT(r->base.index == 0);
     r->base.kv_gen = next_gen(r, "kv", r->base.kv_gen, &err);
     if (err == 0)
-        err = aside_move(r, what);
+        err = aside_move(r, begins, what);
     if (err == 0)
         err = replica_base_write(env_vfs(r->env), r->dir, &r->base);
     return err < 0 ? err : unmark(r);
+}
+
+void replica_replace_database(struct replica *r, const char *why)
+{
+    if (raft_database(r->core) != RAFT_DATABASE_INTACT || r->in.installed)
+        return;
+    raft_degrade_database(r->core, RAFT_DATABASE_CORRUPT);
+    replica_damaged(r, why);
+    LOG_ERR("raft", "this server keeps running until an intact one has replaced its database; check the disk", "dir=%s why=\"%s\"",
+            r->dir, why);
+}
+
+static bool is_previous_database(const void *base, const char *name)
+{
+    uint64_t gen;
+
+    return vfs_name_numbered(name, "kv", &gen) && gen + 1 == ((const struct replica_base *)base)->kv_gen;
+}
+
+/* The move also makes the deletion of the mark durable. A mark that survives a crash only causes another replacement. */
+void replica_database_replaced(struct replica *r)
+{
+    int err = unmark(r);
+
+    if (err == 0)
+        err = aside_move(r, is_previous_database, &r->base);
+    if (err < 0)
+        LOG_WARN("raft", "cannot quarantine the database that was replaced", "dir=%s error=%s", r->dir, tc_error_name(err));
+    r->damage = NULL;
 }
 
 int replica_set_state_aside(struct replica *r)
 {
     static const char *const what[] = {"state-", NULL};
 
-    return aside_move(r, what);
+    return aside_move(r, begins, what);
 }
 
 char *replica_aside_newest(struct vfs *vfs, const char *dir, char *why, size_t why_size)

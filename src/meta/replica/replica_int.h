@@ -195,6 +195,7 @@ struct replica {
         uint64_t id, index, term;
         struct raft_config config;
         bool fresh_log;   /* the log is replaced, too */
+        bool repaired;    /* it has replaced a corrupt database */
         bool installed;   /* the owner is to be told */
         int refused;      /* why the last one was not taken, 0: it was */
         uint64_t kv_gen, log_gen;
@@ -212,6 +213,10 @@ void replica_fail(struct replica *r, int err, const char *what);
 bool replica_job_over(struct replica *r);
 void replica_work(struct replica *r); /* callbacks are due: next turn */
 void replica_core_new(struct replica *r); /* of state and base as they are, without entries */
+
+/* replica_status.c */
+/* The core's status as the owner sees it. A leader without a database only passes on its log, so it appears as a candidate. */
+void replica_visible_status(const struct replica *r, struct raft_status *out);
 
 /* replica_peers.c */
 struct replica_peer_link *replica_link(struct replica *r, uint64_t id);
@@ -241,6 +246,7 @@ void replica_clock_heard(struct replica *r, struct replica_peer_link *l, const s
 /* replica_reads.c */
 void replica_reads_ask(struct replica *r); /* end of the turn: one question for all that came in it */
 void replica_reads_told(struct replica *r, const struct raft_update *up);
+void replica_reads_revoke(struct replica *r); /* The applied state has moved back, so confirmed reads fail. */
 void replica_reads_work(struct replica *r);
 
 /* replica_open.c */
@@ -271,6 +277,7 @@ bool replica_marked(struct replica *r, enum replica_damage_kind *ret_kind);
 TC_MUST_CHECK int replica_set_aside(struct replica *r);
 TC_MUST_CHECK int replica_set_kv_aside(struct replica *r); /* the log goes back to its first entry */
 TC_MUST_CHECK int replica_set_state_aside(struct replica *r);
+void replica_database_replaced(struct replica *r); /* The owner has closed the corrupt one. */
 void replica_foreign(struct replica *r, uint64_t from, uint64_t tag, bool leads);
 
 /* replica_snap.c */

@@ -170,13 +170,16 @@ static int log_open(struct replica *r, bool aside, char *why, size_t why_size)
     bool marked = replica_marked(r, &kind), kv_only;
     int err = 0;
 
-    kv_only = marked && kind == REPLICA_DAMAGE_KV && !aside && r->base.index == 0;
+    kv_only = marked && kind == REPLICA_DAMAGE_KV && !aside;
     aside = aside || (marked && !kv_only);
     if (!aside) {
         err = log_replay(r);
         if (err == -TC_E_DAMAGED) {
             replica_damaged(r, "the Raft log is corrupt");
             aside = true;
+        } else if (err == 0 && kv_only && !replica_log_is_complete(r)) {
+            raft_degrade_database(r->core, RAFT_DATABASE_LOST);
+            return refuse_alone(r, why, why_size);
         } else if (err == 0 && kv_only) {
             err = replica_set_kv_aside(r);
             r->damage = NULL; /* all of it is in the log */
@@ -227,7 +230,10 @@ int replica_log_open(struct replica *r, char *why, size_t why_size)
         r->state.incarnation = fresh_incarnation(r);
         replica_core_new(r);
     }
-    if (r->damage)
+    if (raft_database(r->core) == RAFT_DATABASE_LOST && !stateless)
+        LOG_ERR("raft", "this server keeps its log and its vote, but serves no requests until the leader has replaced its database",
+                "dir=%s why=\"%s\"", r->dir, r->damage);
+    else if (r->damage)
         LOG_ERR("raft", "this server starts as a non-voter until it has been rebuilt from the others", "dir=%s why=\"%s\"", r->dir,
                 r->damage);
     replica_dir_clean(vfs, r->dir, "log", r->base.log_gen);

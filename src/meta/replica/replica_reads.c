@@ -51,6 +51,14 @@ void replica_reads_told(struct replica *r, const struct raft_update *up)
         reads_over(r, up->reads[i].seq, up->reads[i].failed ? -TC_E_NOT_LEADER : 0);
 }
 
+void replica_reads_revoke(struct replica *r)
+{
+    for (size_t i = 0; i < r->n_reads; i++) {
+        if (r->reads[i].over)
+            r->reads[i].err = -TC_E_NOT_LEADER;
+    }
+}
+
 void replica_reads_work(struct replica *r)
 {
     size_t n = 0;

@@ -101,6 +101,8 @@ static void export_done(struct env_job *j)
                      s->size);
         else
             LOG_WARN("raft", "cannot create a Raft snapshot; retrying", "error=%s", tc_error_name(s->err));
+        if (s->err == -TC_E_DAMAGED)
+            replica_replace_database(r, "the database (kv) is corrupt: detected while creating a Raft snapshot");
         out_tell(r);
     }
     pthread_mutex_destroy(&s->lock);
@@ -298,7 +300,7 @@ static void make_begin(struct replica *r, const struct raft_want *w)
     if (r->out.state == SNAP_OUT_EXPORTING || r->out.verifying)
         return;
     /* One that still meets the log serves another member, too. */
-    if (r->out.state != SNAP_OUT_READY || r->out.index + 1 < s.first)
+    if (r->out.state != SNAP_OUT_READY || r->out.index + 1 < s.first || r->out.index < w->min_index)
         export_begin(r);
     else if (w->refused == r->out.id && TC_RULE(SNAPSHOT_READ_AGAIN))
         verify_begin(r, w->peer);
@@ -444,8 +446,8 @@ void replica_snap_store(struct replica *r, const struct raft_msg *m)
     env_job_submit(r->env, &r->queue, &s->job);
 }
 
-/* The store is there. Whether the log goes on or begins anew is as the core will decide it: the log does
- * not change while a snapshot is being installed. */
+/* The store is there. Whether the log goes on or begins anew is as the core will decide it: the entry at the
+ * snapshot's index does not change during an installation. */
 struct install_job {
     struct env_job job;
     struct replica *r;
@@ -466,7 +468,9 @@ static void install_end(struct replica *r, const struct replica_base *base)
     uint64_t old_gen = r->base.log_gen;
 
     r->base = *base;
-    r->compact_to = MAX(r->compact_to, base->index);
+    r->compact_to = base->index; /* The previous database may have been ahead of this one. */
+    r->apply_to = r->in.index;
+    r->in.repaired = raft_database(r->core) != RAFT_DATABASE_INTACT;
     if (r->in.log) {
         char *old = tc_asprintf("%s/log-%" PRIu64, r->dir, old_gen);
 
@@ -517,6 +521,10 @@ void replica_snap_install(struct replica *r)
     int err = 0;
 
     r->install_waits = false;
+    if (r->in.index < r->base.index) { /* The log was compacted during the transfer. */
+        in_refuse(r, -TC_E_AGAIN);
+        return;
+    }
     r->in.fresh_log = raft_term_at(r->core, r->in.index) != r->in.term;
     r->in.log_gen = r->base.log_gen;
     if (r->in.fresh_log) {
@@ -537,8 +545,10 @@ void replica_snap_install(struct replica *r)
     s->job.run = install_run;
     s->job.done = install_done;
     s->r = r;
-    s->base = (struct replica_base){r->in.kv_gen, r->in.log_gen, r->in.index, r->in.term,
-                                    r->in.config};
+    s->base = r->base;
+    s->base.kv_gen = r->in.kv_gen;
+    if (r->in.fresh_log)
+        s->base = (struct replica_base){r->in.kv_gen, r->in.log_gen, r->in.index, r->in.term, r->in.config};
     r->base_busy = true;
     r->jobs++;
     env_job_submit(r->env, &r->queue, &s->job);

@@ -6,6 +6,20 @@
 #define WRONG_CLUSTER_TOLD (10 * NS_PER_S) /* so long it is a problem in status */
 #define OUTGROWN_TOLD (10 * NS_PER_S)      /* likewise */
 
+void replica_visible_status(const struct replica *r, struct raft_status *out)
+{
+    raft_get_status(r->core, out);
+    if (out->role == RAFT_LEADER && raft_database(r->core) == RAFT_DATABASE_LOST) {
+        out->role = RAFT_CANDIDATE;
+        out->leader = 0;
+    }
+}
+
+bool replica_log_is_complete(const struct replica *r)
+{
+    return r->base.index == 0 && r->compact_to == 0;
+}
+
 bool replica_leads(const struct replica *r)
 {
     return r->leading != 0 && !r->failed;
@@ -33,7 +47,7 @@ uint32_t replica_leader(const struct replica *r)
 {
     struct raft_status s;
 
-    raft_get_status(r->core, &s);
+    replica_visible_status(r, &s);
     return (uint32_t)s.leader;
 }
 
@@ -103,7 +117,7 @@ void replica_get_status(const struct replica *r, struct replica_status *ret)
 {
     struct raft_status s;
 
-    raft_get_status(r->core, &s);
+    replica_visible_status(r, &s);
     *ret = (struct replica_status){
         .id = r->id,
         .leader = (uint32_t)s.leader,
@@ -115,8 +129,10 @@ void replica_get_status(const struct replica *r, struct replica_status *ret)
         .installing = s.installing,
         .parted = s.parted,
         .outgrown = r->outgrown_at && env_now(r->env) - r->outgrown_at < OUTGROWN_TOLD,
-        .refused = r->applied < r->in.index ? r->in.refused : 0,
+        .refused = r->applied < r->in.index || raft_database(r->core) != RAFT_DATABASE_INTACT ? r->in.refused : 0,
         .damage = r->damage,
+        .database_corrupt = raft_database(r->core) != RAFT_DATABASE_INTACT,
+        .database_lost = raft_database(r->core) == RAFT_DATABASE_LOST,
         .first = s.first,
         .last = s.last,
         .persisted = s.persisted,

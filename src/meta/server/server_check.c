@@ -3,14 +3,15 @@
  * A member reads its own files again while it runs, now and then and by command (tercet scrub): the log (replica_check.c),
  * then the store. So damage is found while the others are whole.
  *
- * What the log's files hold is in memory and written anew at once. A damaged store ends this life of the member: the next
- * one sets it aside and is filled by the others. The only member of a group goes on, and says so: nobody could fill it.
+ * What the log's files hold is in memory and written anew at once. A corrupt database stays in use until an intact server has replaced
+ * it, unless a restart can rebuild it from the log. The only server of a cluster keeps running and reports the corruption.
  */
 #include <stdio.h>
 
 #include "common/base/log.h"
 #include "meta/server/server_internal.h"
 
+#define FOUND_CORRUPT "the database (kv) is corrupt: detected during verification"
 #define FIRST_NS (3600 * NS_PER_S) /* times the id: not all at once, and also where nothing runs for a week */
 
 static void check_end(struct meta_server *s)
@@ -48,11 +49,13 @@ void check_store_done(struct meta_server *s, int status)
 
     replica_get_status(s->replica, &r);
     s->check.found += status < 0;
-    s->check.store_bad = status < 0 || (s->check.store_bad && r.n_peers <= 1);
+    s->check.store_bad = status < 0 || r.database_corrupt || (s->check.store_bad && r.n_peers <= 1);
     if (status < 0 && status != -TC_E_DAMAGED && r.n_peers > 1)
         LOG_ERR("meta", "cannot read all of the database (kv); check the disk", "dir=%s error=%s", s->dir, tc_error_name(status));
+    else if (status < 0 && r.n_peers > 1 && replica_log_is_complete(s->replica))
+        server_fail(s, -TC_E_DAMAGED, FOUND_CORRUPT);
     else if (status < 0 && r.n_peers > 1)
-        server_fail(s, -TC_E_DAMAGED, "the database (kv) is corrupt: detected during verification");
+        replica_replace_database(s->replica, FOUND_CORRUPT);
     else if (status < 0)
         LOG_ERR("meta", "the database (kv) is corrupt, and there is no other metadata server to rebuild from; run tercet meta dump now",
                 "dir=%s error=%s",
@@ -62,6 +65,13 @@ void check_store_done(struct meta_server *s, int status)
 
 void check_tick(struct meta_server *s)
 {
+    if (s->check.replaced) {
+        s->check.replaced = false;
+        free(s->aside);
+        s->aside = replica_aside_newest(env_vfs(s->env), s->dir, s->aside_why, sizeof s->aside_why);
+        if (s->aside)
+            aside_keeper_measure(s->kept);
+    }
     if (!s->cfg.check_interval_ns)
         return;
     if (!s->check.due)

@@ -406,6 +406,7 @@ struct meta_server {
 
     struct { /* server_check.c */
         bool running, store, store_bad; /* store: the next checkpoint is to read it */
+        bool replaced;                  /* A snapshot was installed, so the previous database may have been quarantined. */
         uint32_t found;                 /* damaged files */
         uint64_t due, ended;            /* env_now; server_time, 0: never */
     } check;

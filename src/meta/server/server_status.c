@@ -14,6 +14,10 @@
 #include "meta/server/server_notify.h"
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
+#define REPLACED_CURE "check its disk, and keep it running, because it still votes. Its database is replaced automatically once a " \
+                      "server with an intact one and this version is the leader. If no database is intact, "
+#define CORRUPT_CURE REPLACED_CURE "try to back up the metadata now with `tercet meta dump FILE`"
+#define LOST_CURE REPLACED_CURE "restore the metadata as the backup and recovery guide describes"
 
 #define PARTED "the leader is missing changes that were committed here, because it belongs to the servers that `tercet meta recover` " \
                "abandoned"
@@ -56,11 +60,16 @@ static void add_trouble(struct meta_status *d, const char *what, const char *cur
 static void add_damage(struct meta_server *s, struct meta_status *d, const struct replica_status *r)
 {
     struct aside aside = aside_keeper_now(s->kept);
+    bool unreported = s->check.store_bad && !s->failed && !r->database_corrupt;
 
     if (s->failed)
         add_trouble(d, "its disk has failed", "check its log, replace the disk if it is faulty, and restart the server");
     else if (r->parted)
         add_trouble(d, PARTED, PARTED_CURE);
+    else if (r->database_lost)
+        add_trouble(d, r->damage, LOST_CURE);
+    else if (r->database_corrupt)
+        add_trouble(d, r->damage, s->n_members > 1 ? CORRUPT_CURE : STORE_BAD_CURE);
     else if (r->damage)
         add_trouble(d, r->damage, "check its disk; it is rebuilt automatically as long as a majority of the metadata servers is running. "
                     "The corrupt files are quarantined in aside-N in its data directory");
@@ -68,9 +77,9 @@ static void add_damage(struct meta_server *s, struct meta_status *d, const struc
     if (d->loading)
         problem_add(d, PROBLEM_METADATA_LOADING, 0, "a metadata dump is being loaded; clients are blocked until it is complete");
     d->check = (struct status_check){.running = s->check.running, .found = s->check.found, .ended = s->check.ended};
-    if (s->check.store_bad && !s->failed && s->n_members > 1) /* Corruption would have stopped it. */
+    if (unreported && s->n_members > 1)
         add_trouble(d, "part of its database (kv) cannot be read", "check its disk, and replace the server if the next scrub fails too");
-    else if (s->check.store_bad && !s->failed)
+    else if (unreported)
         add_trouble(d, "its database (kv) is corrupt on disk", STORE_BAD_CURE);
     if (s->aside && (aside.n || aside.busy)) {
         STATUS_SET(d, aside_bytes, aside.bytes);

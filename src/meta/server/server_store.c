@@ -140,8 +140,12 @@ static void on_snapshot_installed(void *arg, const char *kv_path, uint64_t index
         return;
     }
     LOG_INFO("meta", "rebuilt from the leader's snapshot", "index=%llu", (unsigned long long)index);
+    s->checkpoint_index = index;
+    s->check.store_bad = false;
+    s->check.replaced = true;
     server_formatted(s);
     members_refresh(s);
+    keys_unapplied_load(s);
 }
 
 static void on_failed(void *arg, int err)
@@ -191,7 +195,8 @@ static void flush_done(struct env_job *j)
         LOG_ERR("meta", "checkpoint failed; the Raft log is kept until one succeeds", "error=\"%s\"", tc_strerror(f->status));
     } else if (s) {
         s->checkpoint_index = f->index;
-        replica_compact(s->replica, f->index);
+        if (f->check_status != -TC_E_DAMAGED)
+            replica_compact(s->replica, f->index);
     }
     if (s && !f->orphan)
         checkpoint_done(s, f->status);
