@@ -200,6 +200,7 @@ full_tests = [
   'mirror-drill',
   'bad-disk',
   'corrupt-meta',
+  'corrupt-database',
   'broken',
   'shallow-clone',
   's3-clients faults',
