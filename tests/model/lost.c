@@ -11,6 +11,8 @@
  *
  * Checked: no read returns less than the newest acknowledged version, no read fails that a further answer would have completed, repair
  * never forgets that version, and the change of replicas can finish whenever every replica answers and knows its version.
+ *
+ * The operator may accept a version that too few replicas vote for. That gives up the acknowledged version only if no replica knows it.
  */
 #include "common/base/base.h"
 #include "model/explore.h"
@@ -19,7 +21,7 @@ enum { NODES = 4, VERSIONS = 2, FIRST_SET = 7 };
 enum health { INTACT, CORRUPT, RECORDED, BARE }; /* RECORDED has a version but never had its bytes. BARE has lost the version. */
 enum verdict { FOUND, LOST, UNDECIDED };
 enum { OFF_OLDER = 1 << 0, OFF_EVERYONE = 1 << 1, OFF_REFUTED = 1 << 2, OFF_IDLE = 1 << 3, OFF_RECORD = 1 << 4, OFF_AROUND = 1 << 5,
-       OFF_OUTDATED = 1 << 6, OFF_AGAIN = 1 << 7 };
+       OFF_OUTDATED = 1 << 6, OFF_AGAIN = 1 << 7, OFF_ACCEPT_ALL = 1 << 8, OFF_ACCEPT_IDLE = 1 << 9 };
 
 static const struct model_rule rules[] = {
     {"older", "a vote for a newer, corrupt version does not support an older one"},
@@ -30,6 +32,8 @@ static const struct model_rule rules[] = {
     {"around", "the change of replicas finishes around a lost block"},
     {"outdated", "a write replaces a lost version only if no later write has completed"},
     {"again", "a later write in flight must then be acknowledged again"},
+    {"accept-all", "an acceptance applies only when every replica has answered"},
+    {"accept-idle", "it applies only when no writer is left"},
 };
 
 struct state {
@@ -117,6 +121,25 @@ static void repair(struct state n, unsigned i, struct judgement j, unsigned off,
     model_emit(x, &n, "node %u repairs the block", i);
 }
 
+/* Node @i takes the newest known version, or records it as lost. */
+static void accept_newest(struct state n, unsigned i, unsigned asked, struct judgement j, unsigned off, struct explorer *x)
+{
+    bool intact = false, known = false;
+
+    if (n.health[i] != BARE || !j.votes || j.votes >= n.quorum)
+        return;
+    if ((asked != n.set && !(off & OFF_ACCEPT_ALL)) || (!n.writer_gone && !(off & OFF_ACCEPT_IDLE)))
+        return;
+    for (unsigned k = 0; k < NODES; k++) {
+        intact = intact || (votes(&n, asked, k) && n.health[k] == INTACT && n.version[k] == j.version);
+        known = known || (votes(&n, n.set, k) && n.version[k] >= n.acknowledged);
+    }
+    if (!known)
+        n.acknowledged = j.version;
+    put(&n, i, j.version, intact ? INTACT : RECORDED);
+    model_emit(x, &n, "node %u accepts version %u", i, j.version);
+}
+
 /* Node @i copies from the replicas that have answered. Returns whether it is complete. */
 static bool copy(struct state *n, unsigned i, struct judgement j, unsigned off)
 {
@@ -161,8 +184,10 @@ static void ask(const struct state *s, unsigned asked, unsigned off, struct expl
     if (j.verdict == LOST && judge(s, s->set, off).verdict == FOUND)
         model_violation(x, "a read of the nodes %#x fails although the block is readable", asked);
     for (unsigned i = 0; i < NODES; i++) {
-        if (asked >> i & 1)
+        if (asked >> i & 1) {
             repair(*s, i, j, off, x);
+            accept_newest(*s, i, asked, j, off, x);
+        }
         if (s->set == FIRST_SET && ((asked >> i & 1) || !(s->set >> i & 1)))
             shrink(s, i, j, off, x);
     }

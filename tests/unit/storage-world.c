@@ -397,7 +397,7 @@ void world_ask(struct world *w, int node, uint16_t type, const void *body, struc
         ask.schema = &status_res_schema;
         break;
     default:
-        schema = &reconcile_req_schema;
+        schema = schema_of(type, WIRE_REQUEST);
     }
     rpc_call(w->link[node], &ask.call, type, schema, body, payload, 20 * NS_PER_S);
     ck_assert(sim_run(w->sim, sim_now(w->sim) + 30 * NS_PER_S, is_done, a));

@@ -36,7 +36,7 @@ struct fake_leader { /* runs on any env */
     uint64_t behind[STORES + 1];
     uint64_t dead_ino;
     bool unsure; /* it does not know of any inode */
-    bool held; /* all inodes are said to be in X */
+    uint8_t held; /* said of all inodes: true if they have a write lease, or HELD_UNRECONCILED */
     struct ino_trim trims[4]; /* said of the first inode that is asked for */
     uint32_t n_trims;
     uint64_t kept[4]; /* snapshots that see it */

@@ -11,6 +11,7 @@
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
+#include "common/wire/accept.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/events.h"
@@ -85,7 +86,7 @@ static const struct {
     {MSG_SECRETS, 's'},
     {MSG_FILE_SIZES, 's'},
     {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
-    {MSG_VERIFY, 's'},
+    {MSG_VERIFY, 's'},         {MSG_ACCEPT_CHUNKS, 'o'},
     {MSG_CLOCK, 'r'},          {MSG_CLOCK_CHANGE, 'o'},
     {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
@@ -231,6 +232,7 @@ static const struct {
     {MSG_DAMAGED_CHUNKS, "-"},
     {MSG_FILES_OF, "-"},
     {MSG_VERIFY, "-"},
+    {MSG_ACCEPT_CHUNKS, "-"},
     {MSG_CLOCK, "-"},
     {MSG_CLOCK_CHANGE, "-"},
     {MSG_NOTIFY_SYNC, "-"},

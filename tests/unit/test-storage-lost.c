@@ -418,6 +418,97 @@ START_TEST(one_replica_knows_the_versions)
 }
 END_TEST
 
+static void accept_on(int first, int last)
+{
+    struct accept_chunks_req req = {.chunks = {(struct chunk_id[]){{INO, 0}, {INO, 1}}, 2}}; /* The second does not exist. */
+    struct answer a;
+
+    for (int node = first; node <= last; node++) {
+        world_ask(w, node, MSG_ACCEPT_CHUNKS, &req, NULL, &a);
+        ck_assert_int_eq(a.status, 0);
+        answer_free(&a);
+    }
+    world_run(w, 3000);
+}
+
+/* The file has three generations and ends with a hole. It is settled, clean, unclean, or has a block that the survivor has lost too. */
+START_TEST(accepting_the_survivor_ends_a_transition)
+{
+    const uint32_t written = 100, bad = 50; /* The history may keep its first blocks in the index. */
+    const bool lost = _i == 3;
+
+    w->leader.facts = (struct ino_facts){.size = CHUNK_SIZE, .epoch = GENERATION(2), .clean = _i == 1};
+    w->leader.held = _i == 2 ? HELD_UNRECONCILED : 0;
+    for (uint32_t gen = 0; gen < 3; gen++) {
+        for (int node = 1; node <= 3; node++) {
+            ck_assert_int_eq(world_write(w, node, INO, 0, 0, written, GENERATION(gen), 1, 0), 0);
+            storage_server_checkpoint(w->server[node]);
+        }
+        world_run(w, 1000);
+        take_snapshot();
+    }
+    for (int node = 1; node <= 3; node++) /* The copies for the last snapshot leave the journal too. */
+        storage_server_checkpoint(w->server[node]);
+    world_run(w, 1000);
+    if (lost)
+        flip_block(sim_node_disk(w->s[3]), "d", bad);
+    lose_versions(1, 2);
+    world_place(w, (int[]){1, 2, 3, 0}, (int[]){1, 2, 4, 0});
+    world_run(w, 70000);
+    ck_assert(!fourth_ready(w));
+    accept_on(1, 4);
+    world_wait(w, fourth_ready);
+    for (int node = 1; node <= 4; node++) {
+        for (uint32_t gen = 0; gen < 3; gen++) {
+            world_expect_below(w, node, INO, 0, 0, bad, GENERATION(gen), 1, gen + 1);
+            ck_assert_uint_eq(read_block(node, written, gen + 1).kind, RUN_NONE);
+            ck_assert_msg(read_block(node, bad, gen + 1).kind == (lost ? RUN_UNKNOWN : RUN_DATA), "node %d, generation %u", node, gen);
+        }
+        ck_assert_uint_eq(unknown_on(node), lost ? 3 : 0);
+    }
+}
+END_TEST
+
+START_TEST(acceptance_does_not_revert_a_known_version)
+{
+    write_chunk(1, 3, 1);
+    write_chunk(1, 2, 2);
+    w->leader.held = true;
+    corrupt(1, 2);
+    lose_versions(1, 1);
+    w->leader.held = false;
+    accept_on(1, 3);
+    expect_unknown(1, BAD, 2, 0);
+    expect_unknown(2, BAD, 2, 0);
+}
+END_TEST
+
+/* It has no effect while there is an obstacle, nor afterwards. */
+START_TEST(acceptance_does_not_linger)
+{
+    enum { WRITER, SILENT_REPLICA, NO_CONFIRMATION, MORE_CORRUPTION };
+
+    write_chunk(1, 3, 1);
+    lose_versions(1, 2);
+    w->leader.held = _i == WRITER;
+    w->leader.unsure = _i >= NO_CONFIRMATION;
+    if (_i == SILENT_REPLICA)
+        world_kill(w, 2);
+    accept_on(1, 1);
+    if (_i == SILENT_REPLICA)
+        world_start(w, 2);
+    if (_i == NO_CONFIRMATION)
+        world_run(w, 10000);
+    if (_i == MORE_CORRUPTION)
+        cs_damaged(w->server[1]->cs, &(struct chunk_key){map_pg_of(w->map, INO, 0), INO, 0, 0});
+    w->leader.held = w->leader.unsure = false;
+    world_run(w, 70000);
+    expect_unknown(1, BAD, 0, 0);
+    accept_on(1, 1);
+    world_expect(w, 1, INO, 0, 0, BLOCKS_PER_CHUNK, 1, 1);
+}
+END_TEST
+
 /* The index that a restart finds may still call the corrupt bytes intact, in the live chunk and in its history. */
 START_TEST(repair_of_packed_data_survives_a_crash)
 {
@@ -488,6 +579,9 @@ int main(void)
         tcase_add_test(tcase, cases[i]);
     tcase_add_test(tcase, truncated_version_of_a_snapshot_is_kept);
     tcase_add_loop_test(tcase, a_second_loss_ends_the_bound, 0, 2);
+    tcase_add_loop_test(tcase, accepting_the_survivor_ends_a_transition, 0, 4);
+    tcase_add_test(tcase, acceptance_does_not_revert_a_known_version);
+    tcase_add_loop_test(tcase, acceptance_does_not_linger, 0, 4);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

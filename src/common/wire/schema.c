@@ -6,6 +6,7 @@
 #include "common/wire/schema.h"
 
 #include "common/wire/snapshot_diff.h"
+#include "common/wire/accept.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/damage.h"
@@ -225,6 +226,7 @@ WIRE_DEFINE(cmd_salvage, CMD_SALVAGE_BODY)
 WIRE_DEFINE(salvage_row, SALVAGE_ROW)
 WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
 WIRE_DEFINE(chunk_id, CHUNK_ID)
+WIRE_DEFINE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
 WIRE_DEFINE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
 WIRE_DEFINE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 WIRE_DEFINE(files_cursor, FILES_CURSOR)
@@ -331,6 +333,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_DAMAGED_CHUNKS, "DAMAGED_CHUNKS", ANY(damaged_chunks_req), ANY(damaged_chunks_res), NULL, RIGHT_ADMIN},
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
     {MSG_VERIFY, "VERIFY", ANY(read_req), ANY(read_res), NULL, RIGHT_SERVERS},
+    {MSG_ACCEPT_CHUNKS, "ACCEPT_CHUNKS", ANY(accept_chunks_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_CLOCK, "CLOCK", ANY(empty_msg), ANY(clock_res), NULL, RIGHT_READ},
     {MSG_CLOCK_CHANGE, "CLOCK_CHANGE", ANY(clock_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_NOTIFY_SYNC, "NOTIFY_SYNC", ANY(notify_sync_req), ANY(notify_sync_res), NULL, RIGHT_SERVERS},
@@ -556,6 +559,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(chunk_id),
     ANY(damaged_chunks_req),
     ANY(damaged_chunks_res),
+    ANY(accept_chunks_req),
     ANY(files_cursor),
     ANY(files_of_req),
     ANY(named_file),
@@ -652,6 +656,8 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct digests_req *)body)->store;
     case MSG_RECENT_CHUNKS:
         return &((struct recent_chunks_req *)body)->store;
+    case MSG_ACCEPT_CHUNKS:
+        return &((struct accept_chunks_req *)body)->store;
     case MSG_DAMAGED_CHUNKS:
         return &((struct damaged_chunks_req *)body)->store;
     case MSG_CHUNK_SURVEY:

@@ -6,6 +6,7 @@
  * size recovery; and a request for S waits in the inode's queue. Then it becomes a meta_op and is run again
  * from its frame when the wait is over.
  */
+#include "common/wire/accept.h"
 #include "meta/server/server_internal.h"
 #include "meta/server/server_salvage.h"
 
@@ -389,6 +390,8 @@ static void ino_check(struct meta_server *s, struct request *q)
         facts = (struct ino_facts){.size = attr.size, .epoch = attr.epoch, .clean = attr.data_state == DATA_CLEAN};
         res.facts.items = &facts;
         res.facts.n = 1;
+        if (attr.data_state == DATA_UNCLEAN && !(attr.flags & ATTR_HELD))
+            held[0] = HELD_UNRECONCILED;
     }
     snapshots_of_inos(s, req, states, held, &res);
     salvage_of_inos(s, req, states, held, &res);

@@ -399,7 +399,7 @@ void heal_start(struct heal *h)
     struct heal_work *w = tc_calloc(1, sizeof(*w) + ((size_t)pg->n + pg->n_next) * sizeof(struct party));
 
     ASSERT(h->key.pg < s->map->pg_count && !h->key.gen);
-    ASSERT(!h->idle || (h->mode == HEAL_LOCAL && !h->unsettled));
+    ASSERT(!(h->idle || h->accepted) || (h->mode == HEAL_LOCAL && !h->unsettled));
     ASSERT(h->idle || !h->clean);
     h->lost = false;
     w->must_copy = h->mode == HEAL_LOCAL && map_must_copy(pg, s->id.store);
@@ -421,6 +421,11 @@ void heal_start(struct heal *h)
     for (unsigned i = 0; i < pg->n_next && h->mode == HEAL_ALL; i++)
         party_add(w, pg->next[i], true);
     look(w);
+}
+
+bool heal_is_recording(const struct heal *h)
+{
+    return h->work && h->work->state == RECORD;
 }
 
 void heal_cancel(struct heal *h)

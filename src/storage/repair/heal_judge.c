@@ -67,7 +67,8 @@ static enum verdict judge_block(struct heal_work *w, uint32_t b, bool everyone)
             intact = v;
     }
     if (intact) {
-        bool one_will_do = w->h->clean && everyone && !w->below && version_cmp(intact, &newest) == 0; /* PROTOCOL 7 */
+        bool trusted = w->h->accepted || (w->h->clean && !w->below); /* PROTOCOL 4.13 and 7 */
+        bool one_will_do = trusted && everyone && version_cmp(intact, &newest) == 0;
 
         w->newest[b] = *intact;
         if (votes_up_to(w, b, intact) >= (one_will_do ? 1 : w->need))
@@ -194,7 +195,7 @@ static void plan_lost(struct heal_work *w, struct party *self, uint32_t b)
     if (!has || w->h->mode == HEAL_ALL) {
         if (!has || !has->vepoch)
             skip(w, b);
-    } else if (votes_up_to(w, b, lost) < w->need) {
+    } else if (votes_up_to(w, b, lost) < (w->h->accepted ? 1 : w->need)) {
         skip(w, b);
         if (w->must_copy && lost->vepoch) /* This may be the newest version, and its replica may leave the group. */
             w->unsure = true;

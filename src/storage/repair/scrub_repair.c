@@ -13,6 +13,7 @@
  *
  * A chunk with a lost block stays a patient, and is tried again at growing intervals. It becomes whole when the bytes are readable again,
  * or when the file is overwritten, truncated or deleted (PROTOCOL 4.13).
+ * If too few replicas vote for an intact version, the operator can accept it, which holds for one attempt.
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -22,6 +23,7 @@
 #define HEALS_MAX 4
 #define RETRY_NS (500 * NS_PER_MS)
 #define RETRY_NS_MAX (30 * NS_PER_S)
+#define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
 enum patient_state { WAITING, ASKING, HEALING, DROPPING };
 
@@ -34,6 +36,7 @@ struct patient {
     bool failed; /* and was not enough */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
     uint64_t retry_at, delay;
+    uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
         uint64_t epoch; /* No lost version has a higher one. 0: not known */
         uint64_t kept;  /* No higher snapshot sees the history that is in doubt. */
@@ -80,7 +83,7 @@ static void later(struct patient *p, bool failed)
         c->n_failed++;
         chunk_store_checkpoint(c->s->cs); /* The journal does not record corruption, so a crash would hide it until the next scrub. */
         if (p->heal.lost)
-            LOG_ERR("storage", "no replica of a block is intact; tercet damaged names the file", "ino=%llu index=%u",
+            LOG_ERR("storage", "a block is lost or unconfirmed; tercet damaged names the file", "ino=%llu index=%u",
                     (unsigned long long)p->key.ino, p->key.index);
         else
             LOG_WARN("storage", "cannot repair a corrupt chunk yet; check that its other replicas are up", "ino=%llu index=%u",
@@ -113,10 +116,10 @@ static void heal_done(struct heal *h, int status)
         later(p, settled || status < 0);
 }
 
-static void heal(struct patient *p, bool idle, bool clean)
+static void heal(struct patient *p, bool idle, bool clean, bool accepted)
 {
-    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle, .clean = idle && clean,
-                            .done = heal_done, .arg = p};
+    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle && !accepted, .idle = idle,
+                            .clean = idle && clean, .accepted = accepted, .done = heal_done, .arg = p};
     p->state = HEALING;
     heal_start(&p->heal);
 }
@@ -170,13 +173,28 @@ static void clear_obsolete(struct patient *p, const struct ino_check_res *res, b
         chunk_store_compared(cs, &p->key);
 }
 
+/* Uses up the operator's acceptance, and returns whether it applies. Reconciliation may itself be waiting for this repair. */
+static bool take_acceptance(struct patient *p, uint8_t held)
+{
+    bool valid = env_now(p->c->s->env) < p->accepted_until, writer = held && held != HELD_UNRECONCILED;
+
+    p->accepted_until = 0;
+    if (valid && writer)
+        LOG_WARN("storage", "cannot accept the surviving replica of a chunk while its file has a writer", "ino=%llu index=%u",
+                 (unsigned long long)p->key.ino, p->key.index);
+    else if (valid)
+        LOG_WARN("storage", "repairing a chunk from its surviving replica, which the operator has accepted", "ino=%llu index=%u",
+                 (unsigned long long)p->key.ino, p->key.index);
+    return valid && !writer;
+}
+
 static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
 {
     struct patient *p = container_of(call, struct patient, ask);
     struct wire_arena a = {0};
     struct ino_check_res res;
     enum ino_state state = INO_UNKNOWN;
-    bool held = true, clean = false;
+    bool held = true, clean = false, accepted = false;
 
     if (p->c->s->closing)
         return;
@@ -189,11 +207,15 @@ static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
         clean = res.facts.items[0].clean;
         clear_obsolete(p, &res, held);
     }
+    if (state == INO_ALIVE && res.held.n == 1 && !p->disturbed)
+        accepted = take_acceptance(p, res.held.p[0]);
     wire_arena_fini(&a);
     if (state == INO_DEAD) {
         drop(p);
     } else if (state == INO_ALIVE && (!held || !TC_RULE(ALIVE_WAITS))) {
-        heal(p, true, clean);
+        heal(p, true, clean, accepted);
+    } else if (accepted) {
+        heal(p, false, false, true);
     } else if (!whole(p)) {
         p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
         later(p, true);
@@ -231,7 +253,7 @@ static void patient_start(struct patient *p)
         p->state = HEALING;
         (void)whole(p);
     } else if (!p->tried && n > bare) {
-        heal(p, false, false);
+        heal(p, false, false, false);
     } else {
         ask(p, bare);
     }
@@ -290,4 +312,52 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
         env_timer_set(s->env, &c->timer, p->retry_at);
     }
     c->save_wanted = true;
+}
+
+static struct patient *patient_find(const struct storage_server *s, const struct chunk_key *key)
+{
+    struct patient *p = NULL;
+
+    if (s->scrub)
+        HASH_FIND(hh, s->scrub->patients, key, sizeof(*key), p);
+    return p;
+}
+
+void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key)
+{
+    struct patient *p = patient_find(s, key);
+
+    if (p && !heal_is_recording(&p->heal)) {
+        p->accepted_until = 0;
+        p->heal.accepted = false;
+    }
+    scrub_damaged(s, key);
+}
+
+static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
+{
+    struct chunk_key key = {map_pg_of(s->map, id->ino, id->index), id->ino, id->index, 0};
+    uint64_t now = env_now(s->env);
+    struct patient *p;
+
+    if (!map_is_c1(&s->map->pgs[key.pg], s->id.store) || !chunk_store_unknown(s->cs, &key, NULL))
+        return;
+    scrub_damaged(s, &key); /* This also voids an answer that the leader gave before the acceptance. */
+    p = patient_find(s, &key);
+    if (!p)
+        return;
+    p->accepted_until = now + ACCEPT_NS;
+    p->retry_at = now;
+    p->delay = 0;
+    env_timer_set(s->env, &p->c->timer, now);
+}
+
+void handle_accept_chunks(struct request *q)
+{
+    const struct accept_chunks_req *req = &q->accept_chunks;
+    int r = !q->s->map || !q->s->map->pgs ? -TC_E_NO_MAP : req->chunks.n > ACCEPT_CHUNKS_MAX ? -TC_E_INVAL : 0;
+
+    for (uint32_t i = 0; r == 0 && i < req->chunks.n; i++)
+        accept_chunk(q->s, &req->chunks.items[i]);
+    request_reply(q, r, r == 0 ? &empty_msg_schema : NULL, &(struct empty_msg){0}, NULL);
 }

@@ -216,6 +216,7 @@ static const struct wire_schema *request_schema(uint16_t type)
         return &status_req_schema;
     case MSG_SCRUB:
         return &scrub_req_schema;
+    case MSG_ACCEPT_CHUNKS:
     case MSG_CHUNK_SURVEY:
     case MSG_DAMAGED_CHUNKS:
     case MSG_DIGESTS:
@@ -367,7 +368,7 @@ static void store_fatal(void *arg, int err, const char *why)
 
 static void store_damaged(void *arg, const struct chunk_key *key)
 {
-    scrub_damaged(arg, key);
+    scrub_newly_damaged(arg, key);
 }
 
 static int open_dir(struct storage_server *s)

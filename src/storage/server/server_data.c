@@ -486,6 +486,9 @@ void handle_data(struct request *q)
     case MSG_DAMAGED_CHUNKS:
         handle_damaged_chunks(q);
         return;
+    case MSG_ACCEPT_CHUNKS:
+        handle_accept_chunks(q);
+        return;
     case MSG_CHUNK_SURVEY:
         handle_chunk_survey(q);
         return;

@@ -32,6 +32,7 @@
 
 #include "common/status/status.h"
 #include "common/store/aside.h"
+#include "common/wire/accept.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/salvage.h"
@@ -93,6 +94,7 @@ struct request {
         struct digests_req digests;
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
+        struct accept_chunks_req accept_chunks;
         struct recent_chunks_req recent_chunks;
     };
     union {
@@ -398,6 +400,7 @@ struct heal {
     /* The leader has confirmed that no writer is left, and nothing has become corrupt since. The caller may clear these at any time. */
     bool idle;  /* A corrupt version that a read quorum lacks may be forgotten (PROTOCOL 4.9). */
     bool clean; /* The file was also clean, so one replica's vote is enough if no other can be had. */
+    bool accepted; /* The operator has made one vote enough, in every generation (PROTOCOL 4.13). */
     bool lost;  /* result: some block is lost (PROTOCOL 4.13), which alone is no error */
     void (*done)(struct heal *h, int status); /* on the loop, never from inside heal_start(); h is the caller's */
     void *arg;
@@ -405,6 +408,7 @@ struct heal {
 };
 void heal_start(struct heal *h);
 void heal_cancel(struct heal *h); /* no done() comes */
+bool heal_is_recording(const struct heal *h); /* It is recording lost blocks, which the chunk store reports as corruption. */
 
 /* recovery.c */
 int recovery_open(struct storage_server *s);
@@ -434,6 +438,9 @@ void scrub_open(struct storage_server *s);
 void scrub_close(struct storage_server *s);
 /* Blocks of this chunk are damaged here: repair it. */
 void scrub_damaged(struct storage_server *s, const struct chunk_key *key);
+/* The same for corruption that was not known before. */
+void scrub_newly_damaged(struct storage_server *s, const struct chunk_key *key);
+void handle_accept_chunks(struct request *q);
 void scrub_beat(struct storage_server *s, struct store_beat_req *req);
 uint32_t scrub_permille(const struct storage_server *s);
 void handle_scrub(struct request *q);

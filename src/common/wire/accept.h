@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The request behind `tercet damaged accept` (PROTOCOL 4.13). ACCEPT_CHUNKS lets a storage node make one attempt to repair these chunks
+ * from fewer replicas than a read quorum. The node replies at once, and ignores the chunks that it does not have or that are intact.
+ */
+#pragma once
+
+#include "common/wire/damage.h"
+
+enum { MSG_ACCEPT_CHUNKS = 143 }; /* of enum msg_type */
+
+/* This value of `held` in the reply to INO_CHECK says that the file has no write lease, and only awaits reconciliation (PROTOCOL 3.6 b). */
+enum { HELD_UNRECONCILED = 2 };
+
+#define ACCEPT_CHUNKS_MAX 256u /* Each may cost an index lookup on the node's event loop. */
+
+#define ACCEPT_CHUNKS_REQ(F, S, L) L(chunk_id, chunks, 1, false) F(u64, store, 20, false)
+WIRE_DECLARE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
