@@ -197,6 +197,15 @@ static void check_disks(struct report *r)
     }
 }
 
+static bool any_unrepaired(const struct meta_status *leader)
+{
+    STATUS_FOREACH(n, leader->nodes) {
+        if (n->state == NODE_UP && n->scrub.unrepaired)
+            return true;
+    }
+    return false;
+}
+
 static void check_pgs(struct report *r, bool nodes_absent)
 {
     const struct meta_status *leader = r->leader;
@@ -227,6 +236,8 @@ static void check_pgs(struct report *r, bool nodes_absent)
         p = problem_add(r, PROBLEM_PGS_MOVING, 0, "%" PRIu64 " placement groups are moving to other storage nodes", pgs->moving);
         if (leader->placement.stalled || leader->protection.paused)
             p->cure = "some of the new nodes are short of space; the copying completes once they have enough";
+        else if (any_unrepaired(leader))
+            p->cure = "if the copying does not finish, it may be waiting for corrupt chunks; `tercet damaged` shows how to resolve them";
     }
 }
 
