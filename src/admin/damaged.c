@@ -11,8 +11,6 @@
  */
 #include "admin/damaged.h"
 
-#include "common/wire/damage.h"
-
 STATUS_DEFINE(damaged_range, DAMAGED_RANGE)
 STATUS_DEFINE(damaged_file, DAMAGED_FILE)
 STATUS_DEFINE(damage_report, DAMAGE_REPORT)
@@ -57,7 +55,7 @@ static void finish(struct damage_search *s)
     if (report->files.n)
         qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
     report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;
-    free(s->chunks);
+    s->d->chunks = s->chunks;
     RPC_FINISH(s);
 }
 
@@ -84,7 +82,7 @@ static void on_replicas(struct replica_walk *c, const struct chunk_replicas *k)
     s->compare(c, k);
 }
 
-static int chunk_cmp(const void *a, const void *b)
+int chunk_id_cmp(const void *a, const void *b)
 {
     const struct chunk_id *x = a, *y = b;
 
@@ -105,7 +103,7 @@ static uint32_t next_listed(void *arg, const struct data_file *f, uint32_t from)
         while (low < high) {
             uint32_t middle = low + (high - low) / 2;
 
-            if (chunk_cmp(&s->chunks[middle], &key) < 0)
+            if (chunk_id_cmp(&s->chunks[middle], &key) < 0)
                 low = middle + 1;
             else
                 high = middle;
@@ -116,18 +114,23 @@ static uint32_t next_listed(void *arg, const struct data_file *f, uint32_t from)
     return first;
 }
 
-static void on_unreadable(void *arg, uint64_t offset, bool lost)
+static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint64_t ino)
 {
     struct damage_search *s = arg;
     struct damaged_file *f = &s->file;
     struct damaged_range *last = f->ranges.n ? &f->ranges.items[f->ranges.n - 1] : NULL;
-    uint64_t length = MIN((uint64_t)BLOCK_SIZE, f->size - offset);
+    struct damaged_range r = {.offset = offset, .length = MIN((uint64_t)BLOCK_SIZE, f->size - offset), .lost = fate == FATE_LOST,
+                              .unconfirmed = fate == FATE_UNCONFIRMED || fate == FATE_UNCONFIRMED_HOLE};
 
-    *(lost ? &f->lost_bytes : &f->unavailable_bytes) += length;
-    if (last && last->offset + last->length == offset && last->lost == lost)
-        last->length += length;
+    if (r.unconfirmed) {
+        STATUS_SET(&r, hole, fate == FATE_UNCONFIRMED_HOLE);
+        STATUS_SET(&r, of_inode, ino);
+    }
+    *(r.lost ? &f->lost_bytes : r.unconfirmed ? &f->unconfirmed_bytes : &f->unavailable_bytes) += r.length;
+    if (last && last->offset + last->length == offset && last->lost == r.lost && last->hole == r.hole && last->of_inode == r.of_inode)
+        last->length += r.length;
     else if (f->ranges.n < DAMAGED_RANGES_MAX)
-        *STATUS_APPEND(s->pool, f->ranges) = (struct damaged_range){.offset = offset, .length = length, .lost = lost};
+        *STATUS_APPEND(s->pool, f->ranges) = r;
     else
         s->d->report.truncated = true;
 }
@@ -248,9 +251,9 @@ static void chunks_sort(struct damage_search *s)
 {
     uint32_t n = 0;
 
-    qsort(s->chunks, s->n_chunks, sizeof(*s->chunks), chunk_cmp);
+    qsort(s->chunks, s->n_chunks, sizeof(*s->chunks), chunk_id_cmp);
     for (uint32_t i = 0; i < s->n_chunks; i++) {
-        if (!n || chunk_cmp(&s->chunks[n - 1], &s->chunks[i]) != 0)
+        if (!n || chunk_id_cmp(&s->chunks[n - 1], &s->chunks[i]) != 0)
             s->chunks[n++] = s->chunks[i];
     }
     s->d->report.truncated = s->d->report.truncated || n > DAMAGED_CHUNKS_MAX;
@@ -348,6 +351,7 @@ json_t *damaged_json(const struct damaged *d)
 
 void damaged_fini(struct damaged *d)
 {
+    free(d->chunks);
     status_pool_fini(&d->verify.c.pool);
     storage_query_fini(&d->verify.c.d);
 }

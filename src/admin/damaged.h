@@ -6,18 +6,21 @@
 #pragma once
 
 #include "admin/replica_walk.h"
+#include "common/wire/damage.h"
 
 #define DAMAGED_CHUNKS_MAX 65536u
 #define DAMAGED_FILES_MAX 10000u
 #define DAMAGED_RANGES_MAX 1000u /* of one file */
 
-/* A range is `lost` if every replica has answered. Otherwise one that has not may still have it. */
-#define DAMAGED_RANGE(F) F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost)
+/* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store an unconfirmed range. */
+#define DAMAGED_RANGE(F) \
+    F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost) F(ALWAYS, flag, unconfirmed) F(OPTIONAL, flag, hole) \
+    F(OPTIONAL, u64, of_inode)
 STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
 
 #define DAMAGED_FILE(F) \
     F(ALWAYS, text, path) F(OPTIONAL, text, snapshot) F(ALWAYS, flag, in_trash) F(ALWAYS, u64, inode) F(ALWAYS, u64, size) \
-    F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range)
+    F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unconfirmed_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range)
 STATUS_DECLARE(damaged_file, DAMAGED_FILE)
 
 /*
@@ -31,6 +34,7 @@ STATUS_DECLARE(damage_report, DAMAGE_REPORT)
 
 struct damaged {
     struct damage_report report;
+    struct chunk_id *chunks; /* the report's `corrupt_chunks`, in the order of chunk_id_cmp() */
     bool stop;       /* The caller may set this to end the search early. */
     int status;      /* not 0 if there is no report */
     const char *why; /* the explanation of that */
@@ -41,3 +45,4 @@ struct damaged {
 void damaged_start(struct env *env, const struct tool_members *m, struct damaged *d, void (*done)(void *arg), void *arg);
 json_t *damaged_json(const struct damaged *d);
 void damaged_fini(struct damaged *d);
+int chunk_id_cmp(const void *a, const void *b);

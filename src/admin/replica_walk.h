@@ -101,6 +101,14 @@ json_t *explain_json(const struct explain *e, const char *name);
 #define VERIFY_PROBLEM(F) F(ALWAYS, u32, chunk) F(ALWAYS, u32, block) F(ALWAYS, u64, node) F(ALWAYS, text, what)
 STATUS_DECLARE(verify_problem, VERIFY_PROBLEM)
 
+enum block_fate {
+    FATE_READABLE,
+    FATE_UNAVAILABLE,      /* A replica that has not answered may have it. */
+    FATE_LOST,             /* The newest known version has no intact replica. */
+    FATE_UNCONFIRMED,      /* It has one, but too few replicas vote to rule out a newer version (PROTOCOL 4.13). */
+    FATE_UNCONFIRMED_HOLE, /* The same, and that replica has no data there. */
+};
+
 struct verify {
     struct replica_walk c; /* the walk that feeds it */
     uint64_t blocks;       /* the number of blocks whose newest version holds data or is marked as zeros */
@@ -113,9 +121,10 @@ struct verify {
     uint32_t chunk;                  /* the chunk whose layers are being compared */
     bool covered[DATA_CHUNK_BLOCKS]; /* its blocks that an upper layer has overwritten */
     struct verify_problem_list problems;
-    /* If this is set, it gets c.arg and each block that a reader cannot get, in ascending order. See DAMAGED_RANGE for @lost. */
-    void (*unreadable)(void *arg, uint64_t offset, bool lost);
+    /* If this is set, it gets c.arg and each block that a reader cannot get, in ascending order. The inode @ino stores it. */
+    void (*unreadable)(void *arg, uint64_t offset, enum block_fate fate, uint64_t ino);
     uint8_t fate[DATA_CHUNK_BLOCKS]; /* of the chunk's blocks, for that function */
+    uint8_t layer[DATA_CHUNK_BLOCKS];
     bool clean[BASES_MAX + 1];       /* The caller sets this for each layer that is clean, for which one vote is enough (PROTOCOL 7). */
 };
 void verify_init(struct verify *v, const struct data_file *f);

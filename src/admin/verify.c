@@ -88,10 +88,8 @@ static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct 
     }
 }
 
-enum fate { READABLE, UNAVAILABLE, LOST };
-
 /* The verdict of a reader (PROTOCOL 4.9 and 4.13). A corrupt block is a vote for its version, unless that is lost too. */
-static enum fate fate_of(const struct copy *c, const struct chunk_replicas *k, uint32_t b, bool clean)
+static enum block_fate fate_of(const struct copy *c, const struct chunk_replicas *k, uint32_t b, bool clean)
 {
     const struct copy *best = newest(c, k->n, b);
     unsigned votes = 0, above = 0;
@@ -110,8 +108,12 @@ static enum fate fate_of(const struct copy *c, const struct chunk_replicas *k, u
             votes++;
     }
     if (!corrupt || votes >= (clean && !above ? 1 : map_read_quorum(k->p)))
-        return READABLE;
-    return silent ? UNAVAILABLE : LOST;
+        return FATE_READABLE;
+    if (silent)
+        return FATE_UNAVAILABLE;
+    if (!best || above)
+        return FATE_LOST;
+    return best->kind[b] == RUN_DATA ? FATE_UNCONFIRMED : FATE_UNCONFIRMED_HOLE;
 }
 
 static void report_fates(struct replica_walk *walk)
@@ -119,10 +121,11 @@ static void report_fates(struct replica_walk *walk)
     struct verify *v = container_of(walk, struct verify, c);
 
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS && v->unreadable; b++) {
-        if (v->fate[b] != READABLE)
-            v->unreadable(walk->arg, (uint64_t)walk->at * DATA_CHUNK_BYTES + (uint64_t)b * BLOCK_SIZE, v->fate[b] == LOST);
+        if (v->fate[b] != FATE_READABLE)
+            v->unreadable(walk->arg, (uint64_t)walk->at * DATA_CHUNK_BYTES + (uint64_t)b * BLOCK_SIZE, v->fate[b],
+                          walk->file.layers[v->layer[b]].ino);
     }
-    memset(v->fate, READABLE, sizeof v->fate);
+    memset(v->fate, FATE_READABLE, sizeof v->fate);
 }
 
 static void compare_block(struct verify *v, uint32_t index, uint32_t b, const struct copy *c, const struct chunk_replicas *k)
@@ -131,8 +134,9 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
 
     v->covered[b] = best && best->kind[b] != RUN_NONE;
     v->blocks += v->covered[b];
-    v->fate[b] = (uint8_t)fate_of(c, k, b, v->clean[k->layer - v->c.file.layers]);
-    v->covered[b] = v->covered[b] || v->fate[b] != READABLE;
+    v->layer[b] = (uint8_t)(k->layer - v->c.file.layers);
+    v->fate[b] = (uint8_t)fate_of(c, k, b, v->clean[v->layer[b]]);
+    v->covered[b] = v->covered[b] || v->fate[b] != FATE_READABLE;
     for (unsigned i = 0; i < k->n; i++) {
         if (c[i].status < 0)
             continue;

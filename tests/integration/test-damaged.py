@@ -1,13 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """`tercet damaged` names exactly the files and ranges that have no intact replica: under each hard link, in clones, snapshots and the
-trash, but not where another replica or a newer version has the data. It tells lost data from data on a node that is down."""
+trash, but not where another replica or a newer version has the data. It tells lost data from data on a node that is down,
+and from unconfirmed data, which `tercet damaged accept` makes readable."""
+import ctypes
+import ctypes.util
+import errno
 import glob
 import json
 import os
+import pathlib
+import shutil
+import struct
 import sys
 
-from cluster import Cluster, need_fuse, wait_until
+from cluster import Cluster, fails_with, need_fuse, wait_until
 from gateway import Gateway
 
 BLOCK, CHUNK = 4096, 1 << 20
@@ -47,11 +54,89 @@ def ranges(doc):
     return found
 
 
+def lose_rows(directory, keys):
+    """Overwrites rows in the index of a stopped node."""
+    rocks, error = ctypes.CDLL(ctypes.util.find_library('rocksdb')), ctypes.c_char_p()
+
+    def call(name, *args):
+        function = getattr(rocks, 'rocksdb_' + name)
+        function.restype = ctypes.c_void_p
+        result = function(*args)
+        assert not error.value, error.value
+        return ctypes.c_void_p(result)
+    db = call('open', call('options_create'), (directory + '/kv').encode(), ctypes.byref(error))
+    for key in keys:
+        call('put', db, call('writeoptions_create'), key, ctypes.c_size_t(len(key)), b'junk', ctypes.c_size_t(4), ctypes.byref(error))
+    call('flush', db, call('flushoptions_create'), ctypes.byref(error))
+    call('close', db)
+
+
+def accept(c, *args, code=None):
+    done = c.tercet('damaged', 'accept', '--json', *args, check=False)
+    doc = json.loads(done.stdout[done.stdout.index('{'):])  # An error message precedes the document.
+    assert doc.get('code') == code and bool(done.returncode) == bool(code), done
+    return doc
+
+
+def accepts_the_survivor(c, mount):
+    """Node 3 misses the writes and gets a new disk, and node 1 loses its rows, so only node 2 knows the files."""
+    top, data = pathlib.Path(mount.path, 'late'), os.urandom(CHUNK // 4)
+    c.daemons['storage-3'].stop()
+    top.mkdir()
+    put(top / 'file', data, CHUNK - BLOCK)
+    c.tercet('snapshot', 'create', top, 'old')
+    c.tercet('clone', top / 'file', top / 'clone')
+    put(top / 'file', b'new', CHUNK)
+    for name in ('file2', 'rotten'):
+        put(top / name, data)
+    ino = {name: (top / name).stat().st_ino for name in ('file', 'file2', 'rotten')}
+    keys = [struct.pack('>cHQII', b'c', chunk['pg'], ino[name], chunk['index'], 0)
+            for name in ino for chunk in json.loads(c.tercet('locate', '--json', top / name, check=False).stdout)['chunks']]
+    want = {name: (top / name).read_bytes() for name in ('file', 'clone', '.snapshots/old/file')}
+    (top / 'file2').unlink()
+    flip(c, ino['rotten'], 0, nodes=(1, 2))
+    tables = set(glob.glob(c.data('storage-1') + '/kv/*.sst'))
+    c.tercet('verify', top / 'rotten', check=False)  # A failed repair starts a checkpoint, so the journal cannot restore the rows.
+    wait_until('a checkpoint', lambda: set(glob.glob(c.data('storage-1') + '/kv/*.sst')) - tables)
+    accept(c, '--all', '--yes', code='unreachable')
+    mount.umount()
+    c.daemons['storage-1'].stop()
+    lose_rows(c.data('storage-1'), keys)
+    c.daemons['storage-1'].start()
+    shutil.rmtree(c.data('storage-3'))
+    c.daemons['storage-3'].start()
+    mount.mount()
+
+    def listed():
+        c.tercet('node', 'replace', '3', '--no-wait', check=False)
+        doc = damaged(c)
+        return doc['complete'] and len(doc['files']) == 5 and sum(f['size'] - f['unconfirmed_bytes'] for f in doc['files']) == BLOCK
+    wait_until('the unconfirmed ranges', listed, 60, 0.2)
+    wait_until('the advice', lambda: any(p['code'] == 'pgs_moving' and 'tercet damaged' in p['cure'] for p in c.status()['problems']))
+    said = c.tercet('damaged', check=False).stdout
+    assert 'tercet damaged accept' in said and said.count(': lost') == 1, said
+    assert 'read as zeros' in c.tercet('damaged', 'accept', '/late/', check=False).stdout
+    for path in ('/lat', ''):
+        accept(c, path, '--yes', code='not_found')
+    accept(c, '--all', '--yes', top, code='usage')
+    plan = accept(c, '/late/file', code='confirmation_required')
+    assert ranges(plan) == {('/late/' + name, False): [(0, CHUNK - BLOCK, False), (CHUNK - BLOCK, len(data), False)] for name in want}, plan
+    assert fails_with(errno.EIO, (top / 'file').read_bytes)
+    accept(c, '/late/file', '--yes')
+    assert all((top / name).read_bytes() == content for name, content in want.items())
+    assert set(ranges(damaged(c))) == {('/late/file2', True), ('/late/rotten', False)}
+    flip(c, ino['rotten'], BLOCK, nodes=(2,))  # Only the repair finds this.
+    accept(c, '--all', '--yes', code='corrupt')
+    assert ranges(damaged(c)) == {('/late/rotten', False): [(0, 2 * BLOCK, True)]} and fails_with(errno.EIO, (top / 'rotten').read_bytes)
+    wait_until('the rebuild', lambda: not c.status_of('meta-1')['pgs']['moving'], 60)
+
+
 def main():
     need_fuse()
     with Cluster(metas=1, cluster_conf='pg_count=16\nrebuild_after_ms=3600000') as c:
         c.start()
-        top = c.mount().path
+        mount = c.mount()
+        top = mount.path
         home = top + '/home'
         os.makedirs(home + '/sub')
         assert damaged(c) == dict(files=[], corrupt_chunks=0, unanswered_nodes=[], nodes_with_gaps=[], truncated=False, complete=True)
@@ -112,6 +197,7 @@ def main():
             flip(c, *fault, nodes=(2,))
         c.tercet('scrub', check=False, timeout=120)
         wait_until('no damaged files', lambda: not damaged(c)['files'], 60, 0.5)
+        accepts_the_survivor(c, mount)
     return 0
 
 

@@ -11,15 +11,20 @@ static const struct {
     const char *verdict;
 } cases[] = {
     {"ooo", false, "readable"},    {"occ", false, "readable"}, {"ccc", true, "lost"},        {"cc-", true, "unavailable"},
-    {"oc-", false, "readable"},    {"oo?", false, "readable"}, {"o??", false, "lost"},       {"o??", true, "readable"},
+    {"oc-", false, "readable"},    {"oo?", false, "readable"}, {"o??", false, "unconfirmed"}, {"o??", true, "readable"},
     {"o?-", false, "unavailable"}, {"???", true, "lost"},      {"ooC", false, "readable"},   {"oCC", true, "lost"},
     {"oC-", true, "unavailable"},  {"oC?", true, "lost"},      {"cR-", true, "unavailable"}, {"ccR", true, "lost"},
+    {"o?R", false, "unconfirmed"}, {"c??", false, "lost"},     {"oC?", false, "lost"},       {"_??", false, "hole"}, /* _ is absent */
 };
 
-static void on_unreadable(void *arg, uint64_t offset, bool lost)
+static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint64_t ino)
 {
+    static const char *const names[] = {
+        [FATE_UNAVAILABLE] = "unavailable", [FATE_LOST] = "lost", [FATE_UNCONFIRMED] = "unconfirmed", [FATE_UNCONFIRMED_HOLE] = "hole"};
+
+    ck_assert_uint_eq(ino, 7);
     ck_assert_uint_eq(offset, 0);
-    *(const char **)arg = lost ? "lost" : "unavailable";
+    *(const char **)arg = names[fate];
 }
 
 START_TEST(agrees_with_readers)
@@ -44,6 +49,8 @@ START_TEST(agrees_with_readers)
 
         stores[i] = (struct map_store){.node = i + 1, .state = is == 'R' ? STORE_REPLACED : STORE_UP};
         runs[i] = (struct version_run){.count = 1, .kind = is == 'o' ? RUN_DATA : RUN_UNKNOWN, .vepoch = is == '?' ? 0 : is == 'C' ? 2 : 1};
+        if (is == '_')
+            runs[i] = (struct version_run){.count = 1, .kind = RUN_NONE};
         results[i] = (struct read_result){.runs = {&runs[i], 1}, .sums = {sum, sizeof sum}};
         k.stores[i] = &stores[i];
         k.versions[i] = (struct replica_version){.status = is == '-' || is == 'R' ? -TC_E_UNREACHABLE : 0, .res.items = {&results[i], 1}};

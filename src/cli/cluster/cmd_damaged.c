@@ -1,14 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tercet damaged: lists the files and byte ranges that have no intact replica, and says how to get them back. */
+/* tercet damaged: lists the files and byte ranges that corruption has made unreadable, and says how to get them back. */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "admin/damaged.h"
-#include "cli/tercet.h"
+#include "cli/cluster/cmd_damaged.h"
 
 #define RANGES_SHOWN 8u
 
-static void print_file(const struct damaged_file *f)
+static bool all, yes;
+
+static const char *range_state(const struct damaged_range *r)
+{
+    if (r->unconfirmed)
+        return r->hole ? "unconfirmed; the surviving replica has no data here" : "unconfirmed; an intact replica survives";
+    return r->lost ? "lost" : "unavailable; a node that did not answer may have them";
+}
+
+void damaged_print_file(const struct damaged_file *f)
 {
     char size[16];
 
@@ -17,31 +25,37 @@ static void print_file(const struct damaged_file *f)
         const struct damaged_range *r = &f->ranges.items[i];
 
         printf("  bytes %" PRIu64 " to %" PRIu64 " (%s): %s\n", r->offset, r->offset + r->length - 1, format_bytes(r->length, size),
-               r->lost ? "lost" : "unavailable; a node that did not answer may have them");
+               range_state(r));
     }
     if (f->ranges.n > RANGES_SHOWN)
-        printf("  and further ranges, %s in all; --json lists them\n", format_bytes(f->lost_bytes + f->unavailable_bytes, size));
+        printf("  and further ranges, %s in all; --json lists them\n",
+               format_bytes(f->lost_bytes + f->unconfirmed_bytes + f->unavailable_bytes, size));
 }
 
 static void print_report(const struct damage_report *r)
 {
-    bool lost = false;
+    bool lost = false, unconfirmed = false;
 
     STATUS_FOREACH(f, r->files) {
-        print_file(f);
+        damaged_print_file(f);
+        unconfirmed = unconfirmed || f->unconfirmed_bytes;
         lost = lost || f->lost_bytes;
     }
     if (r->files.n)
         printf("\n%zu damaged file%s.\n", r->files.n, plural(r->files.n));
     else
         printf("No damaged files were found%s.\n", r->complete ? "" : " so far");
+    if (unconfirmed)
+        printf("Reading an unconfirmed range fails with EIO, because the other replicas can no longer confirm that the surviving one\n"
+               "is up to date. To use it anyway, run `tercet damaged accept PATH` or `tercet damaged accept --all`.\n");
     if (lost)
         printf("Reading a lost range fails with EIO; the rest of the file is readable. If a disk or its cable may be at fault, fix that\n"
                "and run `tercet scrub`. Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or\n"
                "delete it. A snapshot or the trash keeps its damaged copy until that is deleted too.\n");
     if (!r->files.n && r->corrupt_chunks && r->complete)
-        printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n", r->corrupt_chunks,
-               r->corrupt_chunks == 1 ? " has" : "s have");
+        printf("%" PRIu64 " chunk%s a corrupt replica, but no file depends on it.\n"
+               "If `tercet status` keeps reporting corrupt chunks, run `tercet damaged accept --all`.\n",
+               r->corrupt_chunks, r->corrupt_chunks == 1 ? " has" : "s have");
     STATUS_FOREACH(node, r->unanswered_nodes)
         printf("The list may be incomplete: storage node %" PRIu64 " is down, unreachable or of an older version.\n", *node);
     STATUS_FOREACH(node, r->nodes_with_gaps)
@@ -50,32 +64,67 @@ static void print_report(const struct damage_report *r)
         printf("The list is incomplete, because there is too much damage. Run this command again after dealing with these files.\n");
 }
 
-static int run(struct context *c)
+int damaged_search(struct context *c, struct damaged *out)
+{
+    RPC_AWAIT(c->env, damaged_start, c->env, &c->members, out);
+    if (out->status == 0)
+        return 0;
+    return cli_fail(c->cli, out->status == -TC_E_PERM ? FAIL_KEY : failure_of(out->status), "cannot list the damaged files: %s", out->why);
+}
+
+static int run_list(struct context *c)
 {
     struct damaged *d = tc_calloc(1, sizeof(*d));
-    int status;
+    int status = damaged_search(c, d);
 
-    RPC_AWAIT(c->env, damaged_start, c->env, &c->members, d);
-    status = d->report.files.n || !d->report.complete ? CLI_FAILED : 0;
-    if (d->status < 0)
-        status = cli_fail(c->cli, d->status == -TC_E_PERM ? FAIL_KEY : failure_of(d->status), "cannot list the damaged files: %s", d->why);
-    else if (c->json)
-        json_print(damaged_json(d));
-    else
-        print_report(&d->report);
+    if (status == 0) {
+        if (c->json)
+            json_print(damaged_json(d));
+        else
+            print_report(&d->report);
+        status = d->report.files.n || !d->report.complete ? CLI_FAILED : 0;
+    }
     damaged_fini(d);
     free(d);
     return status;
 }
 
+static int run_accept(struct context *c)
+{
+    int status = context_connect(c, NEEDS_CLUSTER);
+
+    return status != 0 ? status : damaged_accept(c, yes);
+}
+
+static const struct cli_option options[] = {
+    {.name = "all", .text = "accept every unconfirmed range", .flag = &all},
+    {.name = "yes", .text = "carry out the plan, although the surviving replica may be out of date", .flag = &yes},
+    {0},
+};
+
+/* A path must not select the cluster for `accept`, where it would look like a limit on --all, so those rows connect by themselves. */
+static const struct subcommand commands[] = {
+    {"list", NULL, "list the damaged files and ranges", .needs = NEEDS_CLUSTER, .run = run_list},
+    {"accept", "PATH...", "repair the unconfirmed ranges at or below these paths from the surviving replica", "yes servers",
+     .needs = NEEDS_MOUNT, .changes = true, .run = run_accept},
+    {"accept --all", NULL, "repair all corrupt chunks from their surviving replicas", "yes servers", .needs = NEEDS_MOUNT, .changes = true,
+     .run = run_accept},
+    {0},
+};
+
 const struct family damaged_command = {
     .name = "damaged",
-    .brief = "list the files that have lost data",
-    .summary = "List the files and byte ranges that have no intact replica, also in snapshots, clones and the trash.\n"
+    .brief = "list the files that have lost data, or accept a surviving replica",
+    .summary = "List the files and byte ranges that corruption has made unreadable, also in snapshots, clones and the trash.\n"
                "Paths start at the root of the filesystem. Only corruption that a read or a scrub has found is known.\n"
                "The exit status is 1 if a file is damaged or the list is incomplete.",
+    .notes = "A lost range has no intact replica. An unconfirmed range has one, but nothing confirms that it is the newest.\n"
+             "Accepting it requires that all storage nodes respond and that no client is writing the file.",
     .examples = "tercet damaged\n"
-                "tercet scrub; tercet damaged   # check all data first\n"
-                "tercet damaged --json",
-    .commands = ONE_ROW(.needs = NEEDS_CLUSTER, .run = run),
+                "tercet scrub; tercet damaged          # check all data first\n"
+                "tercet damaged accept /home/db        # show the plan\n"
+                "tercet damaged accept --all --yes",
+    .by_default = "list",
+    .options = options,
+    .commands = commands,
 };

@@ -10,20 +10,26 @@ const FILES_SHOWN = 100, RANGES_SHOWN = 3;
 const EVERY = 300000; // Finding the names reads the whole namespace.
 
 /** @param {DamagedFile} file */
-function row({path, in_trash: inTrash, lost_bytes: lost, unavailable_bytes: unavailable, ranges}) {
+function row({path, in_trash: inTrash, lost_bytes: lost, unconfirmed_bytes: unconfirmed, unavailable_bytes: unavailable, ranges}) {
   const shown = ranges.slice(0, RANGES_SHOWN).map(r => `${number(r.offset)} to ${number(r.offset + r.length - 1)}`);
   const more = ranges.length > RANGES_SHOWN ? [`${number(ranges.length - RANGES_SHOWN)} more`] : [];
   return h('tr', null, h('th', {scope: 'row'}, visible(path), inTrash && h('small', null, 'In the trash')),
-    cell('Data', lost > 0 && state('error', `${size(lost)} lost`), unavailable > 0 && state('warning', `${size(unavailable)} unavailable`)),
+    cell('Data', lost > 0 && state('error', `${size(lost)} lost`), unconfirmed > 0 && state('warning', `${size(unconfirmed)} unconfirmed`),
+      unavailable > 0 && state('warning', `${size(unavailable)} unavailable`)),
     cell('Bytes', joined([...shown, ...more])));
 }
 
 /** @param {DamageReport} report */
 function files({files: list, complete}) {
-  const advice = 'Restore these files from a snapshot that is not listed, a mirror or a backup, or delete them.';
+  const advice = [
+    list.some(f => f.unconfirmed_bytes) && 'Unconfirmed data has an intact replica, but nothing confirms that it is the newest. ' +
+      'To use it anyway, run `tercet damaged accept --all`.',
+    list.some(f => f.lost_bytes) &&
+      'Restore files with lost data from a snapshot that is not listed, a mirror or a backup, or delete them.',
+    list.some(f => f.unavailable_bytes) && 'A storage node that did not answer may have the unavailable data.'].filter(Boolean).join(' ');
   return [
     list.length ? table('Damaged files', ['File', 'Data', 'Bytes'], list.slice(0, FILES_SHOWN).map(row)) : null,
-    h('p', {class: 'soft'}, list.length ? advice : 'No file is known to have lost data.',
+    h('p', {class: 'soft'}, list.length ? withCommands(advice) : 'No file is known to have lost data.',
       list.length > FILES_SHOWN && withCommands(` Run \`tercet damaged\` to see all ${plural(list.length, 'file')}.`),
       !complete && withCommands(' The list may be incomplete; `tercet damaged` says why.'))];
 }

@@ -90,7 +90,8 @@ interface DashboardPage {path: string, title: string, key?: string, show(cluster
 interface Action {name: string, title: string, text: string, shell: string, address: string, kind?: string, started?: string}
 
 interface DamagedFile {
-  path: string, in_trash: boolean, lost_bytes: number, unavailable_bytes: number, ranges: {offset: number, length: number}[],
+  path: string, in_trash: boolean, lost_bytes: number, unconfirmed_bytes: number, unavailable_bytes: number,
+  ranges: {offset: number, length: number}[],
 }
 interface DamageReport {files: DamagedFile[], complete: boolean}
 interface ClusterEvent {time: number, severity: string, type: string, text: string, omitted: number}
