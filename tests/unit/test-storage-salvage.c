@@ -435,6 +435,33 @@ START_TEST(a_lost_row_of_a_snapshot)
 }
 END_TEST
 
+/* The merge has copied a snapshot's blocks to a new file, but their row was never flushed. The replay recreates it, so nothing is lost. */
+START_TEST(a_new_file_of_a_snapshot_is_no_trace)
+{
+    uint64_t later = (UINT64_C(1) << EPOCH_GEN_SHIFT) + 2, ino;
+    uint8_t from[CHUNK_KEY_BYTES];
+    size_t files;
+
+    populate(1);
+    ino = first_in(1000, SPOILED_PG);
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    ck_assert_int_eq(world_write(w, 1, ino, 0, 0, 40, 1, 1, 0), 0);
+    ck_assert_int_eq(world_write(w, 1, first_in(2000, SPOILED_PG), 0, 0, 1, 1, 1, 0), 0);
+    checkpoint(1);
+    files = count_files(1);
+    ck_assert_int_eq(world_write(w, 1, ino, 0, 30, 4, later, 1, 0), 0);
+    world_run(w, 10000);
+    ck_assert_uint_eq(count_files(1), files + 1);
+    chunk_key_put(from, 'c', &(struct chunk_key){.pg = SPOILED_PG, .ino = 2000});
+    spoil(1, slice_of(from, sizeof from), slice_of((uint8_t[]){'c', 0, SPOILED_PG + 1}, 3));
+    ck_assert_int_eq(vfs_write_text(disk(1), "d/kv", "CORRUPT", ""), 0);
+    world_start(w, 1);
+    world_expect_below(w, 1, ino, 0, 0, 40, 1, 1, 1);
+    world_expect_below(w, 1, ino, 0, 40, 1, 0, 0, 1);
+    world_free(w);
+}
+END_TEST
+
 static void crash_after(struct sim_disk *d, void *arg)
 {
     sim_disk_crash_after(d, *(uint64_t *)arg);
@@ -515,7 +542,7 @@ int main(void)
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
                  {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2},
                  {new_chunks_in_a_gap_keep_their_holes, 2}, {zero_markers_under_a_new_file_are_never_absent, 1},
-                 {zero_markers_leave_a_trace, 1}};
+                 {zero_markers_leave_a_trace, 1}, {a_new_file_of_a_snapshot_is_no_trace, 1}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");
     TCase *tc = tcase_create("storage-salvage");

@@ -158,7 +158,7 @@ static int trace_file(void *arg, const char *name)
     if (!chunk_file_name_parse(name, &key, &file))
         return 0;
     t->cs->file_last = MAX(t->cs->file_last, file);
-    if (key.gen || file <= t->file_last)
+    if (file <= t->file_last)
         return trace(t, key);
     chunk_key_put(bytes, 'c', &key);
     return kv_salvage_rescue(t->salvage, slice_of(bytes, sizeof bytes));
