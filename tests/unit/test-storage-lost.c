@@ -280,6 +280,31 @@ START_TEST(reconciliation_finishes)
 }
 END_TEST
 
+/* Once reconciliation has succeeded, readers return the older version without rewriting it. */
+START_TEST(unacknowledged_version_does_not_outlive_reconciliation)
+{
+    struct reconcile_req req = {.barrier = w->map->epoch, .ino = INO, .from_epoch = 2, .indexes = {(uint64_t[]){0}, 1}};
+    struct answer a = {.status = -1};
+
+    w->leader.held = HELD_UNRECONCILED;
+    write_chunk(1, 3, 1);
+    write_chunk(1, 1, 2);
+    corrupt(1, 1);
+    world_run(w, 5000);
+    for (int i = 0; i < 40 && a.status < 0; i++) {
+        world_run(w, 1000);
+        world_ask(w, 1 + i % 3, MSG_RECONCILE, &req, NULL, &a);
+        answer_free(&a);
+    }
+    ck_assert_int_eq(a.status, 0);
+    w->leader.held = false;
+    world_expect(w, 2, INO, 0, BAD, 1, 1, 1);
+    flip(1, 1);
+    world_run(w, 70000);
+    ck_assert_uint_eq(read_block(1, BAD, 0).vepoch, 1);
+}
+END_TEST
+
 /* Without a version, a block stays unknown through a rebuild, until it is overwritten or is known to be outside the file. */
 START_TEST(lost_versions)
 {
@@ -582,6 +607,7 @@ int main(void)
     tcase_add_loop_test(tcase, accepting_the_survivor_ends_a_transition, 0, 4);
     tcase_add_test(tcase, acceptance_does_not_revert_a_known_version);
     tcase_add_loop_test(tcase, acceptance_does_not_linger, 0, 4);
+    tcase_add_test(tcase, unacknowledged_version_does_not_outlive_reconciliation);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -121,12 +121,12 @@ static void lack_pair(struct heal_work *w, struct party *t)
 
 /*
  * A replica that has applied a truncation answers for the live file without the versions that it retains for snapshots. Only its answer for
- * an older generation shows whether it lacks @v.
+ * an older generation shows whether it lacks @v, which @holder has.
  */
-static bool may_be_retained(const struct heal_work *w, const struct chunk_block *v)
+static bool may_be_retained(const struct heal_work *w, const struct party *holder, const struct chunk_block *v)
 {
     for (uint32_t i = 0; i < w->n && !w->below; i++) {
-        if (!w->parties[i].self && w->parties[i].status == 0 && w->parties[i].older > epoch_gen(v->vepoch))
+        if (&w->parties[i] != holder && w->parties[i].status == 0 && w->parties[i].older > epoch_gen(v->vepoch))
             return true;
     }
     return false;
@@ -158,11 +158,14 @@ static void plan_found(struct heal_work *w, uint32_t b)
 
         if (!p->target || (p->self && w->skipped[b] && w->below) || (has->kind != RUN_UNKNOWN && cmp >= 0))
             continue;
-        if (unacknowledged && p->self && w->h->idle && !may_be_retained(w, has)) {
+        if (unacknowledged && p->self && w->h->idle && !may_be_retained(w, p, has)) {
             refute(w, p, b);
         } else if (unacknowledged || (p->self && is_bare(has) && w->h->unsettled && !w->below)) {
             /* This may become the only replica, so the transition has to wait for the repair (PROTOCOL 6.9). */
             w->unsure = w->unsure || w->must_copy;
+            /* So does a reconciliation, because the version would reappear if its bytes came back (PROTOCOL 4.14). */
+            if (w->h->mode == HEAL_ALL && has->vepoch >= w->h->from_epoch && !may_be_retained(w, p, has))
+                w->unsure = true;
             if (!unacknowledged)
                 skip(w, b);
             continue;

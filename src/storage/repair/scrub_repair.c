@@ -118,7 +118,7 @@ static void heal_done(struct heal *h, int status)
 
 static void heal(struct patient *p, bool idle, bool clean, bool accepted)
 {
-    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle && !accepted, .idle = idle,
+    p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle,
                             .clean = idle && clean, .accepted = accepted, .done = heal_done, .arg = p};
     p->state = HEALING;
     heal_start(&p->heal);
@@ -174,9 +174,9 @@ static void clear_obsolete(struct patient *p, const struct ino_check_res *res, b
 }
 
 /* Uses up the operator's acceptance, and returns whether it applies. Reconciliation may itself be waiting for this repair. */
-static bool take_acceptance(struct patient *p, uint8_t held)
+static bool take_acceptance(struct patient *p, bool writer)
 {
-    bool valid = env_now(p->c->s->env) < p->accepted_until, writer = held && held != HELD_UNRECONCILED;
+    bool valid = env_now(p->c->s->env) < p->accepted_until;
 
     p->accepted_until = 0;
     if (valid && writer)
@@ -194,7 +194,7 @@ static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
     struct wire_arena a = {0};
     struct ino_check_res res;
     enum ino_state state = INO_UNKNOWN;
-    bool held = true, clean = false, accepted = false;
+    bool held = true, writer = true, clean = false, accepted = false;
 
     if (p->c->s->closing)
         return;
@@ -202,20 +202,19 @@ static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
     if (ino_check_decode(reply, 1, &a, &res)) {
         state = res.states.p[0];
         held = res.held.n != 1 || res.held.p[0] || p->disturbed;
+        writer = held && (res.held.n != 1 || res.held.p[0] != HELD_UNRECONCILED || p->disturbed);
     }
     if (state == INO_ALIVE && res.facts.n == 1 && !p->disturbed) {
         clean = res.facts.items[0].clean;
         clear_obsolete(p, &res, held);
     }
     if (state == INO_ALIVE && res.held.n == 1 && !p->disturbed)
-        accepted = take_acceptance(p, res.held.p[0]);
+        accepted = take_acceptance(p, writer);
     wire_arena_fini(&a);
     if (state == INO_DEAD) {
         drop(p);
-    } else if (state == INO_ALIVE && (!held || !TC_RULE(ALIVE_WAITS))) {
+    } else if (state == INO_ALIVE && (!writer || !TC_RULE(ALIVE_WAITS))) {
         heal(p, true, clean, accepted);
-    } else if (accepted) {
-        heal(p, false, false, true);
     } else if (!whole(p)) {
         p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
         later(p, true);
