@@ -10,7 +10,7 @@ import os
 import sys
 
 from clocks import ServerClocks
-from cluster import Cluster, need_fuse, wait_until, write
+from cluster import Cluster, need_fuse, read, wait_until, write
 
 YEAR = 365 * 86400
 TOLERANCE = 300  # Below five minutes, the cluster time does not count as ahead.
@@ -55,6 +55,9 @@ def main():
         wrong = next_snapshot(YEAR)
         assert 'expiry_delayed' in codes(c) and snapshots() == [retained, wrong]
         assert not is_dated(m + '/file', clocks.now() - YEAR)
+        write(m + '/draft', 'first')
+        os.unlink(m + '/draft')
+        wait_until('the trash', lambda: 'draft' in trash())
         clocks.advance(-YEAR)
         wait_until('the warning', lambda: 'clock_ahead' in codes(c))
         for refused in ['confirm', '--yes'], ['reset']:
@@ -65,6 +68,10 @@ def main():
         assert not codes(c) & {'clock_ahead', 'expiry_delayed'}
         wait_until('the client follows', lambda: is_dated(m + '/file', clocks.now()))
         assert 'thesis' in trash() and retained in snapshots()
+        write(m + '/draft', 'second')
+        os.unlink(m + '/draft')
+        c.tercet('trash', 'restore', m + '/draft')
+        assert read(m + '/draft') == 'second'
         until = '--until=@%d' % (clocks.now() + TOLERANCE)
         events = wait_until('the event',
                             lambda: [e for e in c.tercet('events', until).stdout.splitlines() if 'reset the cluster time' in e])

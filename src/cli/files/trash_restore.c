@@ -35,11 +35,14 @@ static void entry_choose(struct restoring *r)
     for (size_t i = 0; i < l->n; i++) {
         const struct trash_entry *e = &l->items[i];
 
-        if (!r->entry && e->removed >= r->t->since && (!r->t->id || e->id == r->t->id))
+        if (e->removed < r->t->since || (r->t->id && e->id != r->t->id))
+            continue;
+        /* The entries are sorted by time, but after a reset of the cluster time only their IDs show which is the newest. */
+        if (!r->entry || (e->dir == r->entry->dir && r->entry->id && e->id > r->entry->id))
             r->entry = e;
-        else if (!r->t->id)
-            r->report.older++;
     }
+    if (!r->t->id)
+        r->report.older += l->n - (r->entry != NULL);
 }
 
 static void not_found(struct restoring *r)
