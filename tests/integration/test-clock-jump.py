@@ -10,7 +10,7 @@ import os
 import sys
 
 from clocks import ServerClocks
-from cluster import Cluster, need_fuse, read, wait_until, write
+from cluster import Cluster, have_root, need_fuse, read, wait_until, write
 
 YEAR = 365 * 86400
 TOLERANCE = 300  # Below five minutes, the cluster time does not count as ahead.
@@ -58,6 +58,9 @@ def main():
         write(m + '/draft', 'first')
         os.unlink(m + '/draft')
         wait_until('the trash', lambda: 'draft' in trash())
+        mirrored = have_root("a mirror's snapshot")
+        if mirrored:
+            c.tercet('snapshot', 'create', m, 'mirror.stopped.3600.copy')
         clocks.advance(-YEAR)
         wait_until('the warning', lambda: 'clock_ahead' in codes(c))
         for refused in ['confirm', '--yes'], ['reset']:
@@ -66,6 +69,7 @@ def main():
         print(c.tercet('clock').stdout)
         c.tercet('clock', 'reset', '--yes')
         assert not codes(c) & {'clock_ahead', 'expiry_delayed'}
+        assert ('mirror_late' in codes(c)) == mirrored
         wait_until('the client follows', lambda: is_dated(m + '/file', clocks.now()))
         assert 'thesis' in trash() and retained in snapshots()
         write(m + '/draft', 'second')

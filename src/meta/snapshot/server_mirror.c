@@ -19,7 +19,7 @@ void snapshot_diff_request(struct meta_server *s, const struct request *q)
     server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_diff_res_schema, r < 0 ? NULL : &res);
 }
 
-static void add_problems(struct meta_status *d, const struct status_mirror *m, const char *dir, bool recovered)
+static void add_problems(struct meta_status *d, const struct status_mirror *m, const char *dir, bool recovered, bool in_future)
 {
     const char *name = m->name;
     char lag[DURATION_TEXT];
@@ -45,7 +45,12 @@ static void add_problems(struct meta_status *d, const struct status_mirror *m, c
                                 "and the source is right", name);
         p->subject.name = name;
     }
-    if (m->late) {
+    if (m->late && in_future) {
+        p = problem_add(d, PROBLEM_MIRROR_LATE, 0, "mirror %s of %s may be out of date: it has not run since the cluster time was reset",
+                        name, dir);
+        p->cure = status_format(&d->pool, "on the host that sends it, run `tercet mirror run %s`", name);
+        p->subject.name = name;
+    } else if (m->late) {
         p = problem_add(d, PROBLEM_MIRROR_LATE, 0,
                         m->copied ? "mirror %s of %s is %s behind, and its snapshot holds the space of everything deleted since"
                                   : "mirror %s of %s has no complete copy yet, %s after it was added",
@@ -65,7 +70,7 @@ void mirrors_status(struct meta_server *s, struct meta_status *d)
     status_keep(&d->pool, mirrors);
     for (const struct fsm_mirror *m = mirrors; m < mirrors + n; m++) {
         struct status_mirror *o = STATUS_APPEND(&d->pool, d->snapshots.mirrors);
-        uint64_t lag_s = (MAX(now, m->made) - m->made) / NS_PER_S;
+        uint64_t lag_s = (MAX(now, m->made) - MIN(now, m->made)) / NS_PER_S; /* A time in the future must not hide a stopped mirror. */
         const char *quoted = status_keep(&d->pool, survey_path_quoted(s, m->dir));
 
         *o = (struct status_mirror){.name = m->name.mirror, .directory = survey_path(s, d, m->dir), .interval_s = m->name.interval_s,
@@ -73,6 +78,6 @@ void mirrors_status(struct meta_server *s, struct meta_status *d)
                                     .run_failed = m->faults & MIRROR_RUN_FAILED,
                                     .verify_failed = m->faults & (MIRROR_UNVERIFIED | MIRROR_RECOVERED)};
         o->directory = o->directory ? o->directory : quoted;
-        add_problems(d, o, quoted, m->faults & MIRROR_RECOVERED);
+        add_problems(d, o, quoted, m->faults & MIRROR_RECOVERED, m->made > now);
     }
 }
