@@ -13,7 +13,8 @@
 struct watched {
     uint64_t id, subject;
     uint64_t first_ms, last_ms;
-    enum severity severity;
+    enum severity severity, worst; /* in the last observation, and within the delay */
+    uint64_t worst_first_ms, worst_last_ms;
     json_t *problem; /* NULL if it was absent from the last observation */
     UT_hash_handle hh;
 };
@@ -105,6 +106,12 @@ static void observe_problem(struct watch *w, const struct status_problem *p)
     x->problem = problem;
     x->severity = p->severity;
     x->last_ms = w->ended_ms;
+    if (x->severity > x->worst || (x->severity < x->worst && x->last_ms - x->worst_last_ms >= w->delay_ms)) {
+        x->worst = x->severity;
+        x->worst_first_ms = x->last_ms;
+    }
+    if (x->severity == x->worst)
+        x->worst_last_ms = x->last_ms;
 }
 
 void watch_observe(struct watch *w, const struct observation *o)
@@ -206,6 +213,16 @@ static bool plan_resolved(const struct watch *w, const struct ledger *l, uint64_
     return due;
 }
 
+/* Whether the problem is more severe than it was announced in the open entry @e. */
+static bool has_worsened(const struct watched *x, const struct ledger_entry *e)
+{
+    json_t *told = json_loads(e->problem, 0, NULL);
+    enum severity before = (enum severity)status_word_value(severity_words, json_text(told, "severity", ""));
+
+    json_decref(told);
+    return before != SEVERITY_UNKNOWN && x->severity > before;
+}
+
 /* Half of the target's entries are reserved for errors, so that a flood of warnings cannot hide one. Returns whether any is due. */
 static bool plan_appeared(const struct watch *w, const struct ledger *l, uint64_t wall_ms, struct plan *p, size_t open)
 {
@@ -214,15 +231,16 @@ static bool plan_appeared(const struct watch *w, const struct ledger *l, uint64_
     for (enum severity severity = SEVERITY_ERROR; severity >= SEVERITY_INFO; severity--) {
         for (const struct watched *x = w->problems; x; x = x->hh.next) {
             const struct ledger_entry *e = ledger_find(l, w->target, x->id);
-            uint64_t age_ms = x->last_ms - x->first_ms;
+            bool is_open = e && e->problem;
+            uint64_t age_ms = x->last_ms - (is_open ? x->worst_first_ms : x->first_ms);
 
-            if (!x->problem || x->severity != severity || (e && e->problem) || age_ms < w->delay_ms / 2)
+            if (!x->problem || x->severity != severity || age_ms < w->delay_ms / 2 || (is_open && !has_worsened(x, e)))
                 continue;
-            if (open >= (severity == SEVERITY_ERROR ? LEDGER_TARGET_MAX : LEDGER_TARGET_MAX / 2)) {
+            if (!is_open && open >= (severity == SEVERITY_ERROR ? LEDGER_TARGET_MAX : LEDGER_TARGET_MAX / 2)) {
                 p->omitted++;
                 continue;
             }
-            open++;
+            open += !is_open;
             due = due || age_ms >= w->delay_ms;
             json_array_append(p->appeared, x->problem);
             add_entry(p, l, (struct notify_entry){.target = w->target, .id = x->id, .subject = x->subject,

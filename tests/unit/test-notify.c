@@ -127,6 +127,26 @@ START_TEST(blips_and_notices_are_silent_and_flapping_is_one_problem)
 }
 END_TEST
 
+START_TEST(a_warning_that_becomes_an_error_is_announced_once_more)
+{
+    struct status_problem *p = add(PROBLEM_NODE_FULL, 1);
+
+    for (unsigned i = 0; i < 6; i++) {
+        p->severity = SEVERITY_WARNING;
+        run(&a, 2 * DELAY_MS);
+        p->severity = SEVERITY_ERROR;
+        run(&a, i < 3 ? 2 * ROUND_MS : 2 * DELAY_MS);
+        ck_assert_uint_eq(sent.messages, i < 3 ? 1 : 2);
+    }
+    ck_assert_int_eq(sent.last.severity, SEVERITY_ERROR);
+    share(&a, &b);
+    run(&b, 2 * DELAY_MS);
+    clear();
+    run(&b, 2 * DELAY_MS);
+    SENT(3, 2, 1);
+}
+END_TEST
+
 START_TEST(any_code_and_subject_is_its_own_problem)
 {
     static const char *const codes[] = {"from_the_future", "also_new"}, *const names[] = {"/a", "/b"};
@@ -313,6 +333,7 @@ int main(void)
     tcase_add_checked_fixture(all, setup, teardown);
     tcase_add_test(all, once_each_way_whatever_the_text);
     tcase_add_test(all, blips_and_notices_are_silent_and_flapping_is_one_problem);
+    tcase_add_test(all, a_warning_that_becomes_an_error_is_announced_once_more);
     tcase_add_test(all, any_code_and_subject_is_its_own_problem);
     tcase_add_test(all, what_cannot_be_seen_is_not_resolved);
     tcase_add_test(all, another_notifier_takes_over);
