@@ -139,8 +139,10 @@ def main():
         top = mount.path
         home = top + '/home'
         os.makedirs(home + '/sub')
+        os.makedirs(home + '/a/b')
         assert damaged(c) == dict(files=[], corrupt_chunks=0, unanswered_nodes=[], nodes_with_gaps=[], truncated=False, complete=True)
         sizes = {'sub/big': 2 * CHUNK, 'deleted': CHUNK // 4, 'renamed': CHUNK // 4, ODD: CHUNK // 4 + 100, 'repairable': CHUNK // 4}
+        sizes['a/b/c'] = CHUNK // 4
         for name, size in sizes.items():
             put(f'{home}/{name}', os.urandom(size))
         ino = {name: os.stat(f'{home}/{name}').st_ino for name in sizes}
@@ -151,6 +153,7 @@ def main():
         c.tercet('clone', home + '/sub/big', top + '/clone')
         put(top + '/clone', os.urandom(BLOCK), CHUNK + BLOCK)  # The clone no longer needs one of the blocks.
         os.unlink(home + '/deleted')
+        shutil.rmtree(home + '/a')
         c.tercet('snapshot', 'create', home, 'first')
         os.rename(home + '/renamed', home + '/sub/moved')
         for i in range(SNAPSHOTS):
@@ -158,7 +161,7 @@ def main():
         c.tercet('snapshot', 'create', top + '/many', 'unrelated')
 
         faults = [(ino['sub/big'], 10), (ino['sub/big'], CHUNK + BLOCK), (ino['sub/big'], CHUNK + 2 * BLOCK), (ino['deleted'], BLOCK),
-                  (ino['renamed'], 0), (ino[ODD], CHUNK // 4)]
+                  (ino['renamed'], 0), (ino[ODD], CHUNK // 4), (ino['a/b/c'], 0)]
         for fault in faults:
             flip(c, *fault)
         flip(c, ino['repairable'], 0, nodes=(1, 2))
@@ -170,6 +173,7 @@ def main():
         for i in range(SNAPSHOTS):
             live.update({f'/home/sub/.snapshots/s{i}/big': big, f'/home/sub/.snapshots/s{i}/moved': first})
         want = {(path, False): r for path, r in live.items()} | {('/home/deleted', True): [(BLOCK, BLOCK, True)]}
+        want['/home/a/b/c', True] = first
         doc = damaged(c)
         assert ranges(doc) == want and doc['complete'], sorted(set(map(str, ranges(doc).items())) ^ set(map(str, want.items())))
         assert all(f.get('snapshot', '') == f['path'].partition('/.snapshots/')[2].split('/')[0] for f in doc['files']), doc

@@ -17,6 +17,7 @@
 #define PAGE_WORK 8192u /* A page ends after the name or snapshot at which it has done this much. */
 #define SEEK_WORK 8u    /* A step of an iterator counts as 1. */
 #define PATH_BYTES 4096
+#define TRASH_ITEMS_MAX 128u /* that are examined to find the name of a deleted directory */
 
 struct search {
     struct fsm *f;
@@ -102,6 +103,27 @@ static void path_prepend(struct path *p, struct wire_str name)
     memcpy(p->text + p->start + 1, name.p, name.n);
 }
 
+/* Returns whether it has found the name. A directory enters its parent's trash soon after the last run of deletions in it has begun. */
+static bool path_prepend_deleted(struct search *s, struct path *p, const struct inode *dir)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(s->f, &bounds, key_trash(TRASH_NAMES, dir->parent, dir->trash.first),
+                                  key_trash(TRASH_NAMES, dir->parent, UINT64_MAX));
+    bool found = false;
+
+    for (uint32_t n = 0; !found && n < TRASH_ITEMS_MAX && kv_iter_valid(it); kv_iter_next(it), n++, s->work += SEEK_WORK) {
+        struct kv_value row = {0};
+        struct fsm_trash item;
+
+        found = trash_get(s->f, dir->parent, key_get_u64(kv_iter_key(it), 10), &row, &item) == 0 && item.ino == dir->ino;
+        if (found)
+            path_prepend(p, item.name);
+        kv_value_free(&row);
+    }
+    row_iter_end(s->f, it);
+    return found;
+}
+
 /* A deleted directory has no entry, and one from before usage was counted does not know where its entry is. */
 static void path_prepend_dir(struct search *s, struct path *p, const struct inode *dir)
 {
@@ -114,7 +136,7 @@ static void path_prepend_dir(struct search *s, struct path *p, const struct inod
     if (dir->cookie && row_get(s->f, key_u64x2(TAB_DENTRY, view_beside(dir->ino, dir->parent), dir->cookie), &v) == 0 &&
         dslot_decode(value_slice(&v), &ino, &mode, &name) && view_beside(dir->ino, ino) == dir->ino) {
         path_prepend(p, name);
-    } else {
+    } else if (ino_is_view(dir->ino) || !dir->trash.names || !path_prepend_deleted(s, p, dir)) {
         snprintf(text, sizeof text, "(directory %" PRIu64 ")", ino_is_view(dir->ino) ? view_true_ino(s->f, dir->ino) : dir->ino);
         path_prepend(p, wire_str_of(text));
     }
