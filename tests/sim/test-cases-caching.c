@@ -577,11 +577,22 @@ static void busy_holder(struct actor *a)
         actor_sleep(a, 200 * NS_PER_MS);
 }
 
+/* A client that is expired within its caching window would go on serving files that others have changed. */
+static void expect_silence_before_expiry(const char *line)
+{
+    const char *silent = strstr(line, "silent_ms=");
+
+    count_expiries(line);
+    if (strstr(line, "expiring a client session"))
+        ck_assert_msg(silent && strtoul(silent + strlen("silent_ms="), NULL, 10) >= 2000, "%s", line);
+}
+
 START_TEST(deaf_holder)
 {
     struct scene s = {0};
 
     ck_assert(scene_start(&s, 2, NULL));
+    s.c->watch_log = expect_silence_before_expiry;
     s.holds[0] = (struct hold){MSG_RECALL, WIRE_NOTICE, s.c->clients[0].node, UINT64_MAX, 1000000};
     actor_new(&s.c->clients[0], busy_holder, &s);
     ck_assert(scene_wait(&s, &s.written, 1000));
@@ -591,6 +602,7 @@ START_TEST(deaf_holder)
     ck_assert(scene_wait(&s, &s.replaced, 30000));
     s.ended = true;
     scene_run(&s, 1000);
+    ck_assert_uint_eq(expiries, 1);
 }
 END_TEST
 

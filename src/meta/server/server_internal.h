@@ -144,6 +144,7 @@ struct meta_session {
     char *stats; /* as the mount told last (stats.h); NULL: nothing yet */
     uint32_t locked_files; /* according to its last keepalive, like the next */
     bool fenced;
+    bool overdue;  /* It has ignored a recall, so it gets no more answers, and is expired once its leases have lapsed. */
     bool expiring; /* proposed: no keepalive is answered any more */
     bool taking;   /* the same, until the entry is applied that takes something from it (server_suspended_clients.c) */
     bool unheard;  /* it was not told of its incarnation yet */

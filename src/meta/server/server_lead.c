@@ -128,7 +128,8 @@ struct meta_session *session_of(struct meta_server *s, const struct request *q)
 {
     struct meta_session *x = lead_session(s, q->ctx->session);
 
-    if (!x || (x->expiring && TC_RULE(EXPIRING_SILENCE)) || (x->taking && TC_RULE(TAKING_SILENCE)) || session_is_evicting(s, x)) {
+    if (!x || (x->expiring && TC_RULE(EXPIRING_SILENCE)) || (x->taking && TC_RULE(TAKING_SILENCE)) || x->overdue ||
+        session_is_evicting(s, x)) {
         struct fsm_session f;
         bool known = fsm_session(s->fsm, q->ctx->session, &f);
 
@@ -506,6 +507,10 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
         session_expire(s, x, "evicted by an administrator");
         return;
     }
+    if (x->overdue && leases_lapsed(s, x, now)) {
+        session_expire(s, x, "a lease recall was not acknowledged");
+        return;
+    }
     if (now - x->heard_at >= s->cfg.session_idle_ms * NS_PER_MS && TC_RULE(IDLE_EXPIRY)) {
         session_expire(s, x, "unresponsive for too long");
         return;
@@ -522,10 +527,8 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
             c->disowned_at = now;
             release_unknown_x(s, x, c->ino);
         }
-        if (now - c->progress_at > s->cfg.recall_timeout_ms * NS_PER_MS && TC_RULE(RECALL_LIMIT)) {
-            session_expire(s, x, "a lease recall was not acknowledged");
-            return;
-        }
+        if (now - c->progress_at > s->cfg.recall_timeout_ms * NS_PER_MS && TC_RULE(RECALL_LIMIT))
+            x->overdue = true;
     }
 }
 
