@@ -108,6 +108,17 @@ static void overwrite(struct actor *a)
     finish(a, f);
 }
 
+static bool read_replacement;
+
+static void wait_for_replacement(struct actor *a)
+{
+    struct tc_file *f = open_file(a);
+
+    expect(a, f, 'a', 0, SIZE);
+    a_release(a, f, a->cl->kills);
+    read_replacement = true;
+}
+
 static void write_in_part(struct actor *a)
 {
     struct tc_file *f = open_file(a);
@@ -240,6 +251,19 @@ START_TEST(reads_wait_for_a_silent_replica)
 }
 END_TEST
 
+/* The overwrite ends well before the leader would expire the reader's session. */
+START_TEST(a_waiting_read_gives_way_to_a_recall)
+{
+    begin();
+    store_kill(&s.c->stores[2]);
+    flip(2);
+    launch(1, wait_for_replacement);
+    ck_assert(!scene_wait(&s, &read_replacement, 3000));
+    run(2, overwrite, 15000);
+    ck_assert(scene_wait(&s, &read_replacement, 10000));
+}
+END_TEST
+
 START_TEST(truncation_masks_the_loss)
 {
     begin();
@@ -341,7 +365,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {reads_fail_at_once, reads_wait_for_a_silent_replica, truncation_masks_the_loss, snapshots_and_clones,
-                                  dead_writer, dead_writer_and_lost_versions, truncation_clears_lost_versions, replication_changes};
+                                  dead_writer, dead_writer_and_lost_versions, truncation_clears_lost_versions, replication_changes,
+                                  a_waiting_read_gives_way_to_a_recall};
 
     return cases_run("lost", tests, ARRAY_SIZE(tests));
 }

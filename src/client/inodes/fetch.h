@@ -24,6 +24,7 @@ struct fetch {
     bool single; /* for a partial write */
     bool horizon;
     bool has_lost; /* Some block was lost when it was read. That may pass, so later reads do not use this fetch. */
+    bool overdue;  /* It has delayed a recall for too long, so reads stop waiting for it. */
     bool known; /* versions of a chunk (known.c) */
     struct qblock *expect; /* q.expect */
     struct clone_read *layers; /* of a clone: they are read in the place of @q, and fill it in */
@@ -44,7 +45,7 @@ void clone_read_closed(struct clone_read *l); /* the engine is: what runs will n
 void clone_read_free(struct clone_read *l);   /* accepts NULL */
 
 /* Blocks [first, first+count) of one chunk. Returns: one reference, dropped with fetch_unref(); another is held while it
- * runs. f->wq is woken at its end. */
+ * runs. f->wq is woken at its end, and when it becomes overdue. */
 struct fetch *fetch_start(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count, bool versions_only);
 /* The same for a read: of one voter alone, where the versions are known (known.c). */
 struct fetch *fetch_data(struct tc_client *c, struct inode *i, uint64_t first, uint32_t count);

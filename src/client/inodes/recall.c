@@ -16,6 +16,7 @@
  */
 #include "client/inodes/early_release.h"
 #include "client/inodes/dentry_revocation.h"
+#include "client/inodes/fetch.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"
@@ -117,6 +118,7 @@ static void recall_simple(struct tc_client *c, struct recall *rc)
 }
 
 #define TRUNCATE_WAIT_NS (200 * NS_PER_MS)
+#define READERS_WAIT_NS (10 * NS_PER_S) /* well below the time after which the leader expires the session */
 
 /* ---- the machine ---------------------------------------------------------------------------------------------------- */
 
@@ -251,6 +253,36 @@ static void drain_again(struct tc_client *c, struct inode *i, uint64_t until)
     env_timer_set(c->env, &i->drain_timer, until);
 }
 
+/* A read may wait for a storage node indefinitely, but the leader does not wait that long for the lease (PROTOCOL 3.4). */
+static void readers_timeout(struct env_timer *t)
+{
+    struct inode *i = container_of(t, struct inode, drain_timer);
+    struct fetch *f;
+
+    DL_FOREACH(i->c->fetches, f)
+    {
+        if (f->ino != i)
+            continue;
+        f->overdue = true;
+        waitq_wake(&f->wq);
+    }
+    recall_progress(i->c, i);
+}
+
+/* Returns whether no call is using the lease any more, and limits the wait otherwise. */
+static bool users_have_left(struct tc_client *c, struct inode *i)
+{
+    if (i->readers == 0 && i->writers == 0) {
+        env_timer_cancel(c->env, &i->drain_timer);
+        return true;
+    }
+    if (!env_timer_armed(&i->drain_timer)) {
+        i->drain_timer.fn = readers_timeout;
+        env_timer_set(c->env, &i->drain_timer, env_now(c->env) + READERS_WAIT_NS);
+    }
+    return false;
+}
+
 /* A truncate of ours is under way. Either it was applied before the recall began, and its answer comes at once;
  * or it waits behind the recall, and must not be waited for: then it is as if X had ended before it. */
 static bool truncate_passed(struct tc_client *c, struct inode *i)
@@ -315,7 +347,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         lease_set_phase(i, RECALL_BLOCK);
         return true;
     case RECALL_BLOCK:
-        if (i->readers > 0 || i->writers > 0)
+        if (!users_have_left(c, i))
             return false;
         lease_set_phase(i, RECALL_PURGE2);
         if (i->purge_read_gen != i->read_gen)

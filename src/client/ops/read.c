@@ -295,15 +295,20 @@ static enum step read_enter(struct read_call *r)
 static enum step read_gathered(struct read_call *r)
 {
     struct tc_call *call = &r->call;
+    bool gives_way = false;
     int status = 0;
 
-    for (unsigned k = 0; k < r->n; k++) {
-        if (r->part[k]->running) {
+    for (unsigned k = 0; k < r->n && !gives_way; k++) {
+        if (!r->part[k]->running)
+            continue;
+        /* During an update of the kernel's size, the read would be admitted again at once. */
+        gives_way = r->part[k]->overdue && call->ino->phase == RECALL_BLOCK && !call->ino->size_update;
+        if (!gives_way) {
             call_wait(call, &r->part[k]->wq);
             return STEP_OUT;
         }
     }
-    if (!lease_unbroken(call->c, call->ino, r->breaks)) {
+    if (gives_way || !lease_unbroken(call->c, call->ino, r->breaks)) {
         read_anew(r);
         call_leave(call);
         return STEP_AGAIN;
