@@ -24,6 +24,7 @@ enum custody_fault { ROT, ROWS, INDEX, READ_ERRORS, FULL, CLOCK, REBOOT, REPLICA
     X(VERIFIED, "blocks read back correctly")                     \
     X(LOST, "lost blocks that gave EIO")                          \
     X(DOUBTFUL, "doubtful blocks that gave EIO")                  \
+    X(ACCEPTED, "surviving replicas accepted by the operator")    \
     X(OVERWRITTEN, "lost blocks overwritten")                     \
     X(RESTORED, "files restored from the trash")
 
@@ -81,4 +82,6 @@ void custody_faults_stop(struct custody *k);
 bool custody_placed(struct custody *k);
 /* Sends @action, an enum scrub_action, to a node if it is running. */
 void custody_scrub(struct custody *k, unsigned node, uint32_t action);
+/* Does what `tercet damaged accept` does, but only for chunks that the oracle finds without a quorum of votes. */
+void custody_accept(struct custody *k);
 struct replication custody_draw_factor(struct sim_rng *rng, unsigned nodes);

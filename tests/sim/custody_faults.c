@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "common/store/space_reserve.h"
+#include "common/wire/accept.h"
 #include "meta/fsm/fsm.h"
 #include "sim/custody.h"
 #include "storage/chunks/chunk_store.h"
@@ -248,19 +249,41 @@ struct store *custody_add_node(struct custody *k)
     return s;
 }
 
-void custody_scrub(struct custody *k, unsigned node, uint32_t action)
+/* Returns false if the node is not running. */
+static bool send_to_node(struct custody *k, unsigned node, uint16_t type, const struct wire_schema *schema, const void *body)
 {
     struct store *s = &k->c->stores[node];
     const struct map *map = s->server ? storage_server_map(s->server) : NULL;
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_SCRUB, .id = ++k->requests};
+    struct wire_header h = {.kind = WIRE_REQUEST, .type = type, .id = ++k->requests};
 
     if (!map)
-        return;
+        return false;
     h.cluster = map_cluster_tag(map->cluster);
     if (!k->ports[node])
         ASSERT(env_connect(k->operator_env, s->endpoint, ignore_reply, NULL, &k->ports[node]) == 0);
-    (void)env_send(k->ports[node], 0, wire_encode_frame(&h, &scrub_req_schema, &(struct scrub_req){.action = action}), NULL);
-    k->tally[TALLY_SCRUBS] += k->striking;
+    (void)env_send(k->ports[node], 0, wire_encode_frame(&h, schema, body), NULL);
+    return true;
+}
+
+void custody_scrub(struct custody *k, unsigned node, uint32_t action)
+{
+    if (send_to_node(k, node, MSG_SCRUB, &scrub_req_schema, &(struct scrub_req){.action = action}))
+        k->tally[TALLY_SCRUBS] += k->striking;
+}
+
+void custody_accept(struct custody *k)
+{
+    for (uint32_t i = 0; i < k->o->n_files * ORACLE_CHUNKS; i++) {
+        const struct oracle_chunk *chunk = &k->o->files[i / ORACLE_CHUNKS]->chunks[i % ORACLE_CHUNKS];
+        struct chunk_id id = {chunk->id.ino, chunk->id.index};
+
+        if (!oracle_lacks_votes(k->o, chunk))
+            continue;
+        cluster_log(k->c, "operator: the survivor of ino=%" PRIu64 " index=%u is accepted", id.ino, id.index);
+        for (unsigned node = 0; node < k->c->opt.n_store; node++)
+            (void)send_to_node(k, node, MSG_ACCEPT_CHUNKS, &accept_chunks_req_schema, &(struct accept_chunks_req){.chunks = {&id, 1}});
+        k->tally[TALLY_ACCEPTED]++;
+    }
 }
 
 struct replication custody_draw_factor(struct sim_rng *rng, unsigned nodes)

@@ -22,6 +22,7 @@
 #define FIRST_HOUR_S 2800U /* A simulated wall clock shows the first full hour at this true time. */
 #define STEP_MS 250U
 #define SETTLE_MS 150000U /* for placement and for repairs, each */
+#define ACCEPT_MS 100000U /* The operator intervenes only if the cluster has not settled by then. */
 #define DELETION_MS 40000U
 #define RESCRUB_MS 20000U
 #define PROMPT_NS (10 * NS_PER_S) /* for any call, once the cluster has settled */
@@ -170,6 +171,8 @@ static void await_placement(struct custody *k)
 {
     for (unsigned ms = 0; !k->c->failed && !custody_placed(k); ms += STEP_MS) {
         wait_ms(k, STEP_MS);
+        if (ms == ACCEPT_MS)
+            custody_accept(k);
         if (ms > SETTLE_MS)
             fail_stuck(k);
     }
@@ -185,6 +188,8 @@ static void await_replication(struct custody *k)
             custody_scrub(k, i, SCRUB_START);
             custody_scrub(k, i, SCRUB_COMPARE);
         }
+        if (ms == ACCEPT_MS)
+            custody_accept(k);
         if (ms > SETTLE_MS)
             oracle_fail(k->o, VERDICT_NOT_REPLICATED, "%s", oracle_describe(k->o, v));
         wait_ms(k, STEP_MS);
@@ -390,7 +395,7 @@ static bool is_covered(const struct totals *totals)
             missing = oracle_count_names[i];
     }
     for (unsigned i = 0; i < TALLIES; i++) {
-        if (!totals->tally[i])
+        if (!totals->tally[i] && i != TALLY_ACCEPTED)
             missing = tally_names[i];
     }
     if (missing)

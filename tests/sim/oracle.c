@@ -520,6 +520,24 @@ bool oracle_holes_doubtful(const struct oracle_chunk *chunk)
     return false;
 }
 
+static void ignore_block(void *arg TC_UNUSED, const struct probe_block *b TC_UNUSED)
+{
+}
+
+bool oracle_lacks_votes(const struct oracle *o, const struct oracle_chunk *chunk)
+{
+    unsigned votes = 0;
+
+    if (!oracle_holes_doubtful(chunk))
+        return false;
+    for (unsigned i = 0; i < o->c->opt.n_store; i++) {
+        struct store *s = &o->c->stores[i];
+
+        votes += is_member(o, chunk->pg, i) && (!probe_index(s) || probe_blocks(s, chunk->id, ignore_block, NULL));
+    }
+    return votes < map_read_quorum(&o->pgs[chunk->pg].map);
+}
+
 const struct oracle_version *oracle_underreplicated(const struct oracle *o)
 {
     for (uint32_t id = 1; id <= o->n_versions; id++) {

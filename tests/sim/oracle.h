@@ -225,6 +225,8 @@ enum oracle_fate {
 enum oracle_fate oracle_fate(const struct oracle *o, const struct oracle_version *v);
 /* Whether an index fault may have destroyed the knowledge of which blocks are holes. */
 bool oracle_holes_doubtful(const struct oracle_chunk *chunk);
+/* Whether a fault in a row has left the chunk with fewer than R members that know all its versions (PROTOCOL 4.13). */
+bool oracle_lacks_votes(const struct oracle *o, const struct oracle_chunk *chunk);
 /* Returns a protected and readable version that is not intact on every member of its placement group, or NULL. */
 const struct oracle_version *oracle_underreplicated(const struct oracle *o);
 /* Whether a node outside its placement group still has a protected version. */
