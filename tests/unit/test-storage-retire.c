@@ -267,6 +267,34 @@ START_TEST(purge_saves_the_last_copy)
 }
 END_TEST
 
+enum { IN_THE_FILE, IN_A_SNAPSHOT, UNDER_AN_ABANDONED_WRITE, UNREADABLE_CASES };
+
+/* No member has the block intact, and the leaver cannot read its copy until after the purge. */
+START_TEST(purge_keeps_an_unreadable_copy)
+{
+    w->leader.kept[w->leader.n_kept++] = w->leader.made = 1;
+    flip((int[]){LEAVER, 0});
+    if (_i != UNDER_AN_ABANDONED_WRITE) /* That case loses the copy, but must not leave the file without the block. */
+        write_at((int[]){LEAVER, 0}, BLOCKS, 1, 5);
+    if (_i != IN_THE_FILE)
+        write_at(_i == IN_A_SNAPSHOT ? BEFORE : (int[]){LEAVER, 0}, BAD, 1, NEXT_GENERATION);
+    world_kill(w, LEAVER);
+    move(BEFORE, AFTER);
+    world_run(w, 10000); /* The members move the snapshot's block out of their journals. */
+    flip(AFTER);
+    world_place(w, AFTER, BEFORE);
+    world_start(w, LEAVER);
+    move(AFTER, BEFORE);
+    world_kill(w, LEAVER);
+    world_start(w, LEAVER);
+    flip((int[]){_i == UNDER_AN_ABANDONED_WRITE ? 1 : LEAVER, 0});
+    world_run(w, DROP_MS);
+    world_expect_below(w, LEAVER, INO, 0, 0, BLOCKS, 1, 1, 1);
+    world_expect(w, LEAVER, INO, 0, BLOCKS, 1, 0, 0);
+    world_expect(w, LEAVER, INO, 0, BAD, 1, _i == IN_A_SNAPSHOT ? NEXT_GENERATION : 1, 1);
+}
+END_TEST
+
 static void lose_index_rows(const int *nodes)
 {
     for (; *nodes; nodes++) {
@@ -468,6 +496,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
         tcase_add_test(tcase, cases[i]);
+    tcase_add_loop_test(tcase, purge_keeps_an_unreadable_copy, 0, UNREADABLE_CASES);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -408,9 +408,10 @@ void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_tr
     chunk_changed(cs, c, was_empty);
 }
 
-void history_drop(struct chunk_store *cs, struct chunk *c)
+void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge)
 {
     struct chunk_history *o = c->older;
+    bool lent[BLOCKS_PER_CHUNK] = {0};
 
     for (uint32_t i = 0; i < o->n; i++) {
         struct chunk *p = older_get(cs, c, o->keys[i], false);
@@ -418,12 +419,16 @@ void history_drop(struct chunk_store *cs, struct chunk *c)
 
         if (!p)
             continue;
-        for (uint32_t b = 0; b < p->n; b++)
-            clear(cs, c, p, b);
+        for (uint32_t b = 0; b < p->n; b++) {
+            if (!rec_purge_keeps(purge, p, b))
+                clear(cs, c, p, b);
+            lent[b] = lent[b] || block_is_lent(p, b);
+        }
         chunk_changed(cs, p, was_empty);
         chunk_put(cs, p);
     }
-    memset(o->lent, 0, sizeof o->lent);
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
+        history_set_lent(c, b, lent[b]);
     o->swept = true;
     doubt_end(o);
 }

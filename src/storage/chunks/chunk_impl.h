@@ -429,7 +429,7 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 uint32_t history_below(const struct chunk *c, uint32_t below); /* the highest key below, or 0 */
 /* A trim that says what snapshots see, or of a chunk that has something older. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
-void history_drop(struct chunk_store *cs, struct chunk *c);
+void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge); /* as chunk_drop_one() */
 void history_doubt(struct chunk_store *cs, struct chunk *c); /* of every block and generation */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
 uint32_t history_unknown(struct chunk_store *cs, struct chunk *c);
@@ -499,7 +499,9 @@ size_t rec_trim_bytes(const struct chunk_trim_op *op);
 void rec_put_trim(uint8_t *p, const struct chunk_trim_op *op);
 size_t rec_put_drop(uint8_t *p, const struct chunk_key *key);
 void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
-void chunk_drop_one(struct chunk_store *cs, struct chunk *c);
+/* @purge is empty, or has the items of the record that purges the chunk. The blocks that its leading lost items name stay in place. */
+void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge);
+bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b);
 /* Some of it was taken away; @was_empty: it had nothing before. Counts, and drops a file without data. */
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 int rec_replay(void *arg, uint64_t pos, struct slice rec);

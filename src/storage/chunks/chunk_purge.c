@@ -56,28 +56,56 @@ static void rewritten(struct journal_req *req, int status)
     part_done(op, status);
 }
 
-static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const struct spared_block *blocks, uint32_t n)
+/* Appends the items of those among @n blocks that are of @kind, and returns the new length of the record. */
+static size_t put_items(struct rewrite *w, size_t len, const struct spared_block *blocks, uint32_t n, uint8_t kind)
 {
-    size_t head = REC_HEAD + (size_t)n * (REC_ITEM + 8), len = head + (size_t)n * BLOCK_SIZE;
-    struct rewrite *w = tc_calloc(1, sizeof(*w) + len);
-    int r;
+    for (const struct spared_block *b = blocks; b < blocks + n; b++) {
+        const struct chunk_block *v = &b->version;
 
-    rec_put_head(w->record, REC_WRITE, (uint16_t)n);
-    w->record[REC_AT_PURGE] = blocks == op->spared;
-    for (uint32_t i = 0; i < n; i++) {
-        const struct chunk_block *v = &blocks[i].version;
-        uint8_t *item = w->record + REC_HEAD + (size_t)i * (REC_ITEM + 8);
-
-        ASSERT(v->kind == RUN_DATA && v->vepoch);
+        ASSERT((v->kind == RUN_DATA || v->kind == RUN_UNKNOWN) && v->vepoch);
+        if (v->kind != kind)
+            continue;
         if (epoch_gen(v->vepoch))
             rec_put_newer(w->record);
-        rec_put_item(item, &(struct rec_item){.key = op->key, .first = blocks[i].block, .count = 1, .vepoch = v->vepoch, .vseq = v->vseq,
-                                              .inl = true, .repair = true});
-        put64(item + REC_ITEM, v->sum);
-        memcpy(w->record + head + (size_t)i * BLOCK_SIZE, blocks[i].data, BLOCK_SIZE);
+        rec_put_item(w->record + len, &(struct rec_item){.key = w->op->key, .first = b->block, .count = 1, .vepoch = v->vepoch,
+                                                         .vseq = v->vseq, .inl = kind == RUN_DATA, .lost = kind != RUN_DATA,
+                                                         .repair = true});
+        put64(w->record + len + REC_ITEM, v->sum);
+        len += REC_ITEM + 8;
+    }
+    return len;
+}
+
+static uint32_t count_kind(const struct spared_block *blocks, uint32_t n, uint8_t kind)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        count += blocks[i].version.kind == kind;
+    return count;
+}
+
+/* The first record also names every block that stays in place. Earlier releases find those corrupt, and repair them. */
+static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const struct spared_block *blocks, uint32_t n)
+{
+    uint32_t named = blocks == op->spared ? op->n_spared : 0;
+    uint32_t items = count_kind(blocks, named, RUN_UNKNOWN) + count_kind(blocks, n, RUN_DATA);
+    struct rewrite *w = tc_calloc(1, sizeof(*w) + REC_HEAD + (size_t)items * (REC_ITEM + 8) + (size_t)n * BLOCK_SIZE);
+    size_t len;
+    int r;
+
+    w->op = op;
+    rec_put_head(w->record, REC_WRITE, (uint16_t)items);
+    w->record[REC_AT_PURGE] = blocks == op->spared;
+    len = put_items(w, REC_HEAD, blocks, named, RUN_UNKNOWN);
+    len = put_items(w, len, blocks, n, RUN_DATA);
+    for (uint32_t i = 0; i < n; i++) {
+        if (blocks[i].version.kind != RUN_DATA)
+            continue;
+        memcpy(w->record + len, blocks[i].data, BLOCK_SIZE);
+        len += BLOCK_SIZE;
     }
     w->req.done = rewritten;
-    w->op = op;
     w->iov = (struct iovec){w->record, len};
     r = cs_append(cs, &w->iov, 1, &w->req);
     if (r < 0)

@@ -6,7 +6,7 @@
 
 struct spared_block {
     uint32_t block;
-    struct chunk_block version; /* of the kind RUN_DATA */
+    struct chunk_block version; /* A block of the kind RUN_DATA is written again. One of the kind RUN_UNKNOWN stays in place. */
     uint8_t data[BLOCK_SIZE];
 };
 

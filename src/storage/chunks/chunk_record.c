@@ -226,15 +226,29 @@ void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_
     chunk_changed(cs, c, was_empty);
 }
 
-void chunk_drop_one(struct chunk_store *cs, struct chunk *c)
+bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b)
+{
+    const uint8_t *q = purge.data, *end = q + purge.len;
+    struct rec_item it;
+
+    while (c->blocks[b].vepoch && get_item(&q, end, &it) == 0 && it.lost) {
+        if (it.first == b && it.vepoch == c->blocks[b].vepoch && it.vseq == c->blocks[b].vseq)
+            return true;
+    }
+    return false;
+}
+
+void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge)
 {
     bool was_empty = chunk_is_empty(c);
 
-    for (uint32_t b = 0; b < c->n; b++)
-        block_clear(cs, c, b);
+    for (uint32_t b = 0; b < c->n; b++) {
+        if (!rec_purge_keeps(purge, c, b))
+            block_clear(cs, c, b);
+    }
     c->pair = (struct chunk_pair){0};
     if (c->older)
-        history_drop(cs, c);
+        history_drop(cs, c, purge);
     chunk_changed(cs, c, was_empty);
 }
 
@@ -323,10 +337,10 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
         if (r < 0)
             break;
         if (i == 0 && p[REC_AT_PURGE])
-            chunk_drop_one(cs, c);
-        if (it.lost)
+            chunk_drop_one(cs, c, slice_of(p + REC_HEAD, len - REC_HEAD - inline_bytes));
+        if (it.lost && !p[REC_AT_PURGE])
             lost_apply(cs, c, &it);
-        else
+        else if (!it.lost)
             (void)rec_apply(cs, c, &it, it.inl ? buf : NULL, it.inl ? data : NULL);
         data = it.inl ? data + (size_t)it.count * BLOCK_SIZE : data;
         chunk_put(cs, c);
@@ -362,7 +376,7 @@ static int replay_drop(struct chunk_store *cs, const uint8_t *p, size_t len)
     r = chunk_get(cs, &key, false, &c);
     if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
-    chunk_drop_one(cs, c);
+    chunk_drop_one(cs, c, slice_of("", 0));
     chunk_put(cs, c);
     return 0;
 }

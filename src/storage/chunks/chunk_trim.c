@@ -179,7 +179,7 @@ static void drop_done(struct journal_req *req, int status)
     if (status == 0) {
         r = chunk_get(cs, &op->key, false, &c);
         if (r == 0) {
-            chunk_drop_one(cs, c);
+            chunk_drop_one(cs, c, slice_of("", 0));
             chunk_put(cs, c);
         } else if (r != -TC_E_NOENT) {
             cs_fail(cs, r, "index write failed");

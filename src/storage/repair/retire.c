@@ -56,6 +56,7 @@ struct retire_work {
     uint32_t first, count; /* the range that covers its blocks */
     struct chunk_block own[BLOCKS_PER_CHUNK]; /* Those of other generations are RUN_NONE. */
     const uint8_t *data[BLOCKS_PER_CHUNK];    /* within read.payload, after READ */
+    bool uncovered[BLOCKS_PER_CHUNK];         /* This pass has seen a newer version, for which the group has no replacement. */
     struct quarantine_blocks quarantine;
     struct member members[];
 };
@@ -242,12 +243,16 @@ static struct block_verdict judge_block(const struct retire_work *w, uint32_t b)
     return retire_judge(&w->own[b], theirs, w->r->n_members, w->read_quorum);
 }
 
-/* Whether a rejoining node has an intact block that the group uses, and that not every one of its N replicas is known to have. */
+/*
+ * Whether a rejoining node has a block that the group uses, and that not every one of its N replicas is known to have. An unreadable one
+ * counts too, because the error may pass. It can only stay where it is, so not in the history if it has to become the live version.
+ */
 static bool is_scarce(const struct retire_work *w, uint32_t b)
 {
     struct block_verdict v = judge_block(w, b);
+    bool can_be_spared = w->own[b].kind == RUN_DATA || (w->own[b].kind == RUN_UNKNOWN && !w->uncovered[b]);
 
-    return w->r->one_suffices && w->own[b].kind == RUN_DATA && !v.foreign &&
+    return w->r->one_suffices && can_be_spared && !v.foreign &&
            (v.need != RETIRE_NOT_NEEDED || w->r->n_members < w->s->map->pgs[w->r->key.pg].quorums.n);
 }
 
@@ -376,10 +381,12 @@ static void collect(struct retire_work *w)
     for (uint32_t b = w->first; b < w->first + w->count && r->n_spared < SPARED_MAX; b++) {
         if (!is_scarce(w, b))
             continue;
-        ASSERT(w->state != RETIRE_ASK && w->data[b]);
+        ASSERT(w->state != RETIRE_ASK);
         r->spared[r->n_spared].block = b;
         r->spared[r->n_spared].version = w->own[b];
-        memcpy(r->spared[r->n_spared++].data, w->data[b], BLOCK_SIZE);
+        if (w->own[b].kind == RUN_DATA)
+            memcpy(r->spared[r->n_spared].data, w->data[b], BLOCK_SIZE);
+        r->n_spared++;
     }
 }
 
@@ -395,6 +402,7 @@ static void pass_end(struct retire_work *w)
         return;
     }
     w->collecting = true;
+    memset(w->uncovered, 0, sizeof w->uncovered);
     read_own(w, RETIRE_LOOK);
 }
 
@@ -408,6 +416,7 @@ static void generation_end(struct retire_work *w)
         struct block_verdict v = judge_block(w, b);
 
         r->foreign = r->foreign || v.foreign;
+        w->uncovered[b] = w->uncovered[b] || (v.foreign && !v.has_intact_copy);
         w->any_scarce = w->any_scarce || is_scarce(w, b);
         if (!r->one_suffices || !(v.has_intact_copy || v.unproven))
             r->need = MAX(r->need, v.need);
