@@ -16,7 +16,7 @@ bool snapshot_is_due(const struct raft *r, const struct raft_progress *p)
 {
     if (p->state == RAFT_PEER_SNAPSHOT)
         return r->database != RAFT_DATABASE_LOST;
-    return p->database != RAFT_DATABASE_INTACT && r->database == RAFT_DATABASE_INTACT;
+    return p->database != RAFT_DATABASE_INTACT && r->database == RAFT_DATABASE_INTACT && r->applied > 0;
 }
 
 /* The driver keeps one snapshot, so asking for a newer one would interrupt the transfers in progress. */

@@ -344,7 +344,9 @@ static void want(struct net *net, struct net_node *n, const struct raft_want *w)
         struct raft_status s;
 
         raft_get_status(n->core, &s);
-        if (n->snap_id == 0 || n->snap_index + 1 < s.first || n->snap_life != n->life) { /* else it still meets the log */
+        if (n->database_lost)
+            violate(net, "node %" PRIu64 " takes a snapshot without a database", n->id);
+        if (n->snap_id == 0 || n->snap_index + 1 < s.first || n->snap_index < w->min_index || n->snap_life != n->life) {
             n->snap_id = net_random(net, UINT64_MAX - 1) + 1;
             n->snap_index = n->applied;
             n->snap_hash = n->hash;
@@ -415,6 +417,7 @@ static void obey(struct net *net, struct net_node *n, const struct raft_update *
     if (up->flags & RAFT_APPLY) {
         e = event_new(net, EV_APPLY, n, net->now + net_random(net, net->disk_spread + 1));
         e->a = up->apply_to;
+        e->b = n->installs;
         heap_push(net, e);
     }
     for (uint32_t i = 0; i < up->n_wants; i++)
@@ -474,13 +477,23 @@ static void install(struct net *net, struct net_node *n, const struct net_event 
         node_step(net, n, &step);
         return;
     }
+    if (m->snapshot.index < n->base_index) {
+        step.type = RAFT_EV_SNAP_REFUSED;
+        node_step(net, n, &step);
+        return;
+    }
     net->snapshots++;
-    n->fsm_index = n->base_index = m->snapshot.index;
+    n->installs++;
+    n->database_lost = false;
+    n->snap_id = 0;
+    n->fsm_index = m->snapshot.index;
     n->fsm_hash = n->in_hash;
-    n->base_term = m->snapshot.index_term;
-    n->base_config = e->config;
-    if (raft_term_at(n->core, m->snapshot.index) != m->snapshot.index_term)
+    if (raft_term_at(n->core, m->snapshot.index) != m->snapshot.index_term) {
+        n->base_index = m->snapshot.index;
+        n->base_term = m->snapshot.index_term;
+        n->base_config = e->config;
         recs_drop_front(n, n->n_recs);
+    }
     fsm_set(net, n, n->fsm_index, n->fsm_hash);
     n->seen_commit = n->fsm_index;
     step.type = RAFT_EV_SNAP_INSTALLED;
@@ -562,7 +575,8 @@ static void run_event(struct net *net, struct net_event *e)
         node_step(net, n, &step);
         break;
     case EV_APPLY:
-        apply(net, n, e->a);
+        if (e->b == n->installs)
+            apply(net, n, e->a);
         break;
     case EV_PIECE:
         install(net, n, e);
@@ -647,6 +661,8 @@ void net_start(struct net *net, uint32_t i)
     for (size_t k = 0; k < n->n_recs; k++)
         if (raft_restore_entry(n->core, &n->recs[k].e) < 0)
             violate(net, "node %" PRIu64 ": bad entry in its log", n->id);
+    if (n->database_lost)
+        raft_degrade_database(n->core, RAFT_DATABASE_LOST);
     if (raft_restore_done(n->core, n->fsm_index) < 0) {
         violate(net, "node %" PRIu64 ": damaged log", n->id);
         n->core = raft_free(n->core);
@@ -688,6 +704,7 @@ void net_wipe(struct net *net, uint32_t i)
     recs_drop_back(n, 0);
     n->term = n->vote = n->base_index = n->base_term = n->fsm_index = n->fsm_hash = 0;
     n->base_config.n = 0;
+    n->database_lost = false;
     n->incarnation = net_random(net, UINT64_MAX - 1) + 1;
 }
 
@@ -804,7 +821,7 @@ void net_compact(struct net *net, uint32_t i, uint64_t keep)
     if (!n->core || n->applied <= keep)
         return;
     raft_get_status(n->core, &s);
-    if (s.installing)
+    if (s.installing && raft_database(n->core) == RAFT_DATABASE_INTACT)
         return;
     n->fsm_index = n->applied;
     n->fsm_hash = n->hash;
@@ -872,7 +889,7 @@ bool net_converged(const struct net *net)
             return false;
         raft_get_status(n->core, &s);
         if (!s.voter || s.applied != s.last || s.last != net->commit || n->applied != s.applied ||
-            n->hash != net->nodes[0].hash)
+            n->hash != net->nodes[0].hash || raft_database(n->core) != RAFT_DATABASE_INTACT)
             return false;
     }
     return true;
@@ -991,6 +1008,47 @@ static void fault(struct net *net)
     }
 }
 
+/* Corrupts or loses a database, or compacts a log while a repair may be in progress. */
+static void database_fault(struct net *net)
+{
+    uint32_t i = (uint32_t)net_random(net, net->n);
+    struct net_node *n = &net->nodes[i];
+
+    if (chance(net, 500)) {
+        net_compact(net, i, net_random(net, 8));
+    } else if (n->core && chance(net, 600)) {
+        raft_degrade_database(n->core, RAFT_DATABASE_CORRUPT);
+    } else if (n->base_index > 0) {
+        net_crash(net, i);
+        n->database_lost = true;
+        n->fsm_index = n->base_index;
+        n->fsm_hash = 0; /* Applying an entry to this state is a violation. */
+        net_start(net, i);
+    }
+}
+
+/* A repair needs an intact voter that can catch up from the leader (PROTOCOL 1.5). If none is left, the leader gets its database back. */
+static void rescue_database(struct net *net)
+{
+    int leader = net_leader(net);
+    struct raft_status s;
+    struct net_node *n;
+
+    if (leader < 0 || raft_database(net->nodes[leader].core) == RAFT_DATABASE_INTACT)
+        return;
+    n = &net->nodes[leader];
+    raft_get_status(n->core, &s);
+    for (const struct raft_peer_status *p = s.peers; p < s.peers + s.n_peers; p++) {
+        if (p->member_role == RAFT_VOTER && !p->blank && p->state != RAFT_PEER_SNAPSHOT &&
+            raft_database(net->nodes[p->id - 1].core) == RAFT_DATABASE_INTACT)
+            return;
+    }
+    net_crash(net, (uint32_t)leader);
+    n->database_lost = false;
+    n->fsm_hash = net->applied_hash[n->fsm_index];
+    net_start(net, (uint32_t)leader);
+}
+
 static void draw_options(struct net *net)
 {
     static const uint32_t losses[] = {0, 0, 10, 100};
@@ -1033,6 +1091,7 @@ static void calm(struct net *net)
     for (int k = 0; k < 60 && !net->violation[0]; k++) {
         net_run(net, 500);
         bring_back(net);
+        rescue_database(net);
         if (k > 4 && net_converged(net))
             return;
     }
@@ -1066,7 +1125,10 @@ bool net_random_run(uint64_t seed, uint32_t rules_off, char *ret_violation, size
             if (chance(net, 200))
                 (void)net_read(net, i % net->n);
         }
-        fault(net);
+        if (seed % 5 < 2 && rules_off == 0 && chance(net, 400))
+            database_fault(net);
+        else
+            fault(net);
     }
     if (!net->violation[0] && rules_off == 0)
         calm(net); /* without a rule only safety is asked for: it must fail in earnest */

@@ -34,10 +34,12 @@ struct net_node {
     uint64_t base_index, base_term;
     struct raft_config base_config;
     uint64_t fsm_index, fsm_hash;
+    bool database_lost;
     struct net_rec *recs;
     size_t n_recs, cap_recs, n_synced;
     /* In memory. */
     uint64_t applied, hash;
+    uint64_t installs;                       /* Each one cancels the pending requests to apply entries. */
     uint64_t snap_id, snap_index, snap_hash; /* made for others */
     uint32_t snap_life;
     uint64_t in_hash;                        /* being received */
