@@ -55,14 +55,19 @@ bool progress_counts(const struct raft *r, const struct raft_progress *p)
            (p->incarnation == m->incarnation || !raft_rule(r, RAFT_RULE_INCARNATION));
 }
 
-void progress_probe(struct raft *r, struct raft_progress *p, uint64_t next)
+static void probe_from(struct raft_progress *p, uint64_t next)
 {
-    (void)r;
     p->state = RAFT_PEER_PROBE;
     p->next = MAX(next, p->match + 1);
     p->paused = false;
     p->window_n = 0;
     p->window_bytes = 0;
+}
+
+void progress_probe(struct raft *r, struct raft_progress *p, uint64_t next)
+{
+    (void)r;
+    probe_from(p, next);
     p->snap_id = 0;
     p->snap_wanted = false;
 }
@@ -396,7 +401,7 @@ static void append_rejected(struct raft *r, struct raft_progress *p, const struc
     next = log_find_conflict(r, m->append_res.hint_index, m->append_res.hint_term) + 1;
     if (m->append_res.hint_index < r->log.base_index)
         next = MIN(next, r->log.base_index); /* cannot be checked here: a snapshot */
-    progress_probe(r, p, MIN(next, m->append_res.prev_index));
+    probe_from(p, MIN(next, m->append_res.prev_index)); /* A repair continues, because a full log causes rejections until it ends. */
 }
 
 void on_append_res(struct raft *r, const struct raft_msg *m)

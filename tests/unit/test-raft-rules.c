@@ -294,6 +294,30 @@ START_TEST(being_filled_holds_half)
 }
 END_TEST
 
+/* 1.5: the quorum needs a follower that has no database, and whose log is full because it applies nothing. */
+START_TEST(repair_with_a_full_log)
+{
+    struct net *net = led(3, 6, 3000);
+    struct net_node *victim = &net->nodes[1];
+
+    net_compact(net, 1, 0);
+    net_crash(net, 2);
+    for (int k = 0; k < 100; k++) {
+        propose(net, 1);
+        net_run(net, 5);
+        net_compact(net, 0, 0);
+    }
+    net_crash(net, 1);
+    victim->database_lost = true;
+    net->disk_min = 100 * NS_PER_MS; /* Reading a piece takes longer than the interval between heartbeats. */
+    net_start(net, 1);
+    net_run(net, 5000);
+    ck_assert_str_eq(net->violation, "");
+    ck_assert(!victim->database_lost);
+    net_free(net);
+}
+END_TEST
+
 /* 1.8: who has just been elected does not know yet what is committed. */
 START_TEST(read_waits_for_own_entry)
 {
@@ -350,6 +374,7 @@ int main(void)
     tcase_add_test(tc, promoted_when_nearly_caught_up);
     tcase_add_test(tc, left_out_may_lead);
     tcase_add_test(tc, being_filled_holds_half);
+    tcase_add_test(tc, repair_with_a_full_log);
     tcase_add_test(tc, read_waits_for_own_entry);
     tcase_add_test(tc, read_waits_until_applied);
     suite_add_tcase(s, tc);
