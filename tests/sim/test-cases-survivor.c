@@ -431,6 +431,27 @@ START_TEST(lost_servers_return_behind_a_partition)
 }
 END_TEST
 
+/* The record of the recovery is in the database, and the entry that made it has been compacted away. */
+START_TEST(lost_servers_return_to_a_lost_database)
+{
+    struct disaster d = {.s.keep_entries = 1};
+    struct replica_status status;
+    struct member *m;
+
+    recover_all(&d);
+    m = &d.s.c->members[0];
+    meta_server_checkpoint(m->server);
+    scene_run(&d.s, 1000);
+    ck_assert_int_eq(replica_mark_damaged(sim_disk_vfs(sim_node_disk(m->node)), "meta", REPLICA_DAMAGE_KV, "a test"), 0);
+    member_power_cycle(m);
+    meta_server_group(m->server, &status);
+    ck_assert(status.database_lost);
+    lost_servers_start(d.s.c);
+    scene_run(&d.s, 5000);
+    ck_assert(!d.s.c->members[1].server && !d.s.c->members[2].server);
+}
+END_TEST
+
 /* A writer keeps the old map and its lease, and the abandoned nodes return to acknowledge its write. */
 START_TEST(abandoned_nodes_acknowledge_a_write)
 {
@@ -571,7 +592,7 @@ int main(void)
     const TTest *const tests[] = {reads_at_once_and_writes_on_two_nodes, a_node_that_is_up_is_not_abandoned, the_operator_gives_up,
                                   both_lost_servers_return_with_a_client, lost_servers_return_behind_a_partition,
                                   abandoned_nodes_acknowledge_a_write, the_survivor_dies_at_each_step, a_new_node_dies_while_it_copies,
-                                  groups_without_a_replica};
+                                  groups_without_a_replica, lost_servers_return_to_a_lost_database};
 
     return cases_run("survivor", tests, ARRAY_SIZE(tests));
 }

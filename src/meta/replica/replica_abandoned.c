@@ -21,9 +21,18 @@
     "this metadata server was abandoned when the cluster was recovered without it. Its files are intact, and may hold changes that " \
     "the cluster lost, so keep them. To use this host again, see the backup and recovery guide"
 
+static void save_term(struct replica *r)
+{
+    if (r->started && r->state.abandoned_up_to)
+        replica_save_state(r, r->state_seq, r->state.term, r->state.vote);
+}
+
 void replica_set_abandoned(struct replica *r, uint64_t up_to)
 {
-    r->abandoned_up_to = up_to;
+    if (up_to <= r->state.abandoned_up_to)
+        return;
+    r->state.abandoned_up_to = up_to;
+    save_term(r);
 }
 
 static struct buf *notice_of(const struct replica *r, struct abandoned_msg msg)
@@ -35,14 +44,14 @@ static struct buf *notice_of(const struct replica *r, struct abandoned_msg msg)
 
 struct buf *replica_abandoned_verdict(const struct replica *r)
 {
-    return notice_of(r, (struct abandoned_msg){.up_to = r->abandoned_up_to});
+    return notice_of(r, (struct abandoned_msg){.up_to = r->state.abandoned_up_to});
 }
 
 bool replica_from_abandoned(const struct replica *r, const struct raft_msg *m)
 {
     bool voter = m->type == RAFT_MSG_PREVOTE || m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_SNAPSHOT;
 
-    return voter && r->abandoned_up_to && m->term <= r->abandoned_up_to;
+    return voter && r->state.abandoned_up_to && m->term <= r->state.abandoned_up_to;
 }
 
 bool replica_abandoned_recv(struct replica *r, const struct wire_header *h, struct slice body)
@@ -56,9 +65,9 @@ bool replica_abandoned_recv(struct replica *r, const struct wire_header *h, stru
     if (err < 0 || !r->started || r->closing || r->failed || !h->cluster || h->cluster != r->state.cluster)
         return false;
     if (!msg.up_to)
-        return r->abandoned_up_to && msg.term <= r->abandoned_up_to;
+        return r->state.abandoned_up_to && msg.term <= r->state.abandoned_up_to;
     raft_get_status(r->core, &s);
-    if (s.voter && s.term <= msg.up_to && r->abandoned_up_to < msg.up_to) {
+    if (s.voter && s.term <= msg.up_to && r->state.abandoned_up_to < msg.up_to) {
         /* If the marker cannot be written, the next start asks again. */
         if (vfs_write_text(env_vfs(r->env), r->dir, MARKER, EXPLANATION ".\n") == 0)
             (void)!vfs_sync_dir(env_vfs(r->env), r->dir);
@@ -92,6 +101,7 @@ static void ask(struct env_timer *t)
 
 void replica_abandoned_ask(struct replica *r)
 {
+    save_term(r); /* So that a term which only the database had survives its loss. */
     r->abandoned_timer.fn = ask;
     ask(&r->abandoned_timer);
 }

@@ -99,6 +99,7 @@ static int state_read_one(struct vfs *vfs, const char *dir, char which, struct r
     memcpy(&ret->incarnation, b + 32, 8);
     memcpy(&ret->term, b + 40, 8);
     memcpy(&ret->vote, b + 48, 8);
+    memcpy(&ret->abandoned_up_to, b + 56, 8);
     return 0;
 }
 
@@ -151,6 +152,7 @@ int replica_state_write(struct vfs *vfs, const char *dir, const struct replica_s
     memcpy(b + 32, &s->incarnation, 8);
     memcpy(b + 40, &s->term, 8);
     memcpy(b + 48, &s->vote, 8);
+    memcpy(b + 56, &s->abandoned_up_to, 8);
     put_sum(b, STATE_BYTES - 8);
     for (char which = 'a'; which <= 'b' && err == 0; which++) {
         char *path = tc_asprintf("%s/state-%c", dir, which);

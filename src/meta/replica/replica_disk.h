@@ -18,6 +18,7 @@ struct replica_state {
     uint64_t cluster; /* tag; 0 not known yet */
     uint64_t incarnation;
     uint64_t term, vote;
+    uint64_t abandoned_up_to; /* The highest term given to replica_set_abandoned(), because the database can be lost. */
 };
 
 /* Makes the two alike if one is not readable or older. Errors: NOENT (never written), DAMAGED (written, and neither is

@@ -122,7 +122,6 @@ struct replica {
     const char *damage; /* damage_text, or NULL: the files were whole, or the member votes again */
     char damage_text[REPLICA_WHY_MAX];
     bool parted; /* said in the log */
-    uint64_t abandoned_up_to; /* replica_set_abandoned() */
     struct env_timer abandoned_timer;
     unsigned abandoned_asked;
     struct env_timer probe_timer;
