@@ -1159,6 +1159,37 @@ START_TEST(full_disk_and_snapshot)
 }
 END_TEST
 
+/* The snapshot does not fit beside the lost database, while the quorum needs this server. */
+START_TEST(full_disk_and_repair)
+{
+    char *big = calloc(1, 200 << 10);
+    struct replica_status s;
+    struct member *victim;
+    struct sim_disk *d;
+
+    world_compacted(63);
+    for (int i = 0; i < 10; i++) {
+        ck_assert_int_eq(replica_propose(leader()->r, slice_of(big, 200 << 10), NULL, NULL), 0);
+        run_ms(50);
+    }
+    victim = &members[leader()->id % MEMBERS];
+    d = sim_node_disk(victim->node);
+    lose_database(victim);
+    sim_disk_set_limit(d, sim_disk_used(d) + (_i ? 3 << 20 : 1 << 20));
+    run_ms(200);
+    kill_member(&members[victim->id % MEMBERS]);
+    keeps_committing(30);
+    replica_get_status(victim->r, &s);
+    ck_assert(s.database_lost && s.refused == -TC_E_NOSPC && !aside_has(victim, "kv-1"));
+    sim_disk_set_limit(d, 0);
+    boot(&members[victim->id % MEMBERS]);
+    settle();
+    ck_assert(aside_has(victim, "kv-1"));
+    free(big);
+    world_end();
+}
+END_TEST
+
 /* A sync that fails: the member can promise nothing any more and says so. */
 START_TEST(failed_disk)
 {
@@ -1346,6 +1377,7 @@ int main(void)
     tcase_add_loop_test(tc, corrupt_databases_keep_serving, 0, MEMBERS);
     tcase_add_test(tc, full_disk);
     tcase_add_test(tc, full_disk_and_snapshot);
+    tcase_add_loop_test(tc, full_disk_and_repair, 0, 2);
     tcase_add_test(tc, failed_disk);
     tcase_add_test(random, random_runs);
     tcase_add_test(random, random_database_faults);
