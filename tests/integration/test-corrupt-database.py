@@ -7,6 +7,7 @@ import os
 from cluster import Cluster, need_fuse, read, wait_until, write
 
 SERVERS = ('meta-1', 'meta-2', 'meta-3')
+NO_DATABASE = 'has no usable database'
 
 
 def compact_logs(c, path):
@@ -42,6 +43,13 @@ def corrupt_and_scrub(c, names):
     raise AssertionError('the scrub found nothing')
 
 
+def lose_database(c, name):
+    c.daemons[name].kill()
+    for table in glob.glob(c.data(name) + '/kv-*/*.sst'):
+        os.truncate(table, 0)
+    c.daemons[name].start()
+
+
 def wait_repaired(c, name):
     wait_until('a new database on ' + name, lambda: quarantined(c, name), 60)
     assert not quarantined(c, name, 'log') and not c.daemons[name].said('non-voter')
@@ -64,14 +72,20 @@ def main():
         print('ok: two corrupt databases', flush=True)
 
         c.daemons[follower].kill()
-        c.daemons[third].kill()
-        for table in glob.glob(c.data(third) + '/kv-*/*.sst'):
-            os.truncate(table, 0)
-        c.daemons[third].start()
+        os.mkdir(c.data(third) + '/snap-in')  # This prevents the repair.
+        lose_database(c, third)
+        wait_until('the reason from ready', lambda: NO_DATABASE in c.tercet('ready', *third.split('-'), check=False).stdout)
+        os.rmdir(c.data(third) + '/snap-in')
         wait_repaired(c, third)
         write(path + '/after', 'after')
         assert read(c.mount('second').path + '/before') == 'before'
         print('ok: a database that cannot be opened while another server is down', flush=True)
+
+        c.daemons[leader].kill()
+        lose_database(c, third)
+        recover = ('recover', '--id=' + third[-1], '--no-systemd', '--state=' + c.dir)
+        wait_until('the reason from recover', lambda: NO_DATABASE in c.tercet(*recover, check=False).stdout)
+        print('ok: a survivor without a database', flush=True)
 
 
 if __name__ == '__main__':

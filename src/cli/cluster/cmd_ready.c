@@ -65,6 +65,8 @@ static struct verdict judge_own(struct check *c, const struct meta_status *leade
     c->own_at = c->own_at ? c->own_at : env_now(c->x->env);
     if (!c->node.present && !c->server.present)
         return (struct verdict){.fault = "does not respond at its address"};
+    if (!c->storage && c->server.id == c->id && status_lacks_database(&c->server))
+        return (struct verdict){.fault = "has no usable database"};
     if (c->storage ? c->node.store != node->store : c->server.id != c->id || strcmp(c->server.cluster, leader->cluster) != 0)
         return (struct verdict){.fault = "does not respond at its address, where a daemon with other data is running"};
     if (c->storage)

@@ -86,6 +86,11 @@ static int survivor_check(const struct recover *r, const struct tool_status *s, 
     for (unsigned i = 0; i < s->n; i++) {
         if (!s->servers[i].formatted)
             continue;
+        if (status_lacks_database(&s->servers[i]))
+            return cli_fail(cli, FAIL_REFUSED, "metadata server %" PRIu32 " has no usable database; nothing was changed. Start a server "
+                            "whose database is intact. If there is still no leader, stop server %" PRIu32 " and run this command on the "
+                            "intact server's host. If no database is intact, rebuild from the data disks as the backup and recovery guide "
+                            "describes", r->c->members.ids[i], r->c->members.ids[i]);
         up++;
         other = &s->servers[i] == own ? other : r->c->members.ids[i];
         if (!newest->present || more_recent(&s->servers[i], newest)) {

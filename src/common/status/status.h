@@ -372,6 +372,12 @@ const struct status_problem *status_find_problem(const struct status_problem_lis
 /* Decodes the cluster ID. Returns false, and zeroes @out, if @status has none. */
 bool status_cluster_id(const struct meta_status *status, uint8_t out[16]);
 
+/* Whether a metadata server has a log, but has lost the database that names its cluster (PROTOCOL 1.5). */
+static inline bool status_lacks_database(const struct meta_status *status)
+{
+    return status->formatted && status->has.trouble && !status->has.cluster;
+}
+
 /* Whether a metadata server says that it is not formatted. One that has not replied, or does not say, is not taken to be blank. */
 static inline bool status_is_blank(const struct meta_status *status)
 {
