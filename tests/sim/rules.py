@@ -15,7 +15,7 @@ A = '--faults=all'
 L = '--faults=kill-client,partition,net'
 # rule: (arguments, seeds known to notice, budget of seeds)
 RULES = {
-    'WRITE_QUORUM': ([A], [3], 40),
+    'WRITE_QUORUM': ([A], [2], 40),
     'READ_QUORUM': ([A], [1], 40),
     'DURABLE_ACK': ([A], [2], 40),
     'HORIZON': (['--faults=none'], [1], 10),
@@ -31,10 +31,10 @@ RULES = {
     'HORIZON_COVER': ([A], [2], 10),
     'TRIM_EPOCH': ([A], [1], 10),
     'ZERO_TAIL': ([A], [1], 10),
-    'ACK_NUMBER': ([A], [31], 40),
+    'ACK_NUMBER': ([A], [13], 40),
     'GENERATION': ([A], [3], 20),
     'RECALL_ANY_ID': ([A], [2], 20),
-    'VOTE_UP_TO_DATE': (['--faults=kill-meta,partition,net', '--work=names', '--strike=4'], [10], 60),
+    'VOTE_UP_TO_DATE': (['--faults=kill-meta,partition,net', '--work=names', '--strike=4'], [17], 60),
     'LOCKS_RECALL': ([L, '--work=locks'], [1], 10),
     'LOCKS_REGISTER': ([L, '--work=locks'], [1], 10),
     'LOCKS_EXPIRE': ([L, '--work=locks'], [1], 10),
