@@ -92,6 +92,7 @@ void frame_encode(struct journal_id id, uint64_t pos, uint64_t synced, uint32_t 
     } else {
         XXH3_state_t st;
 
+        XXH3_INITSTATE(&st);
         (void)XXH3_64bits_reset_withSeed(&st, seed); /* these fail only for NULL */
         for (uint32_t i = 0; i < n; i++)
             (void)XXH3_64bits_update(&st, iov[i].iov_base, iov[i].iov_len);
