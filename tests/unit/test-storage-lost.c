@@ -305,6 +305,33 @@ START_TEST(unacknowledged_version_does_not_outlive_reconciliation)
 }
 END_TEST
 
+static void reconciled(struct rpc_call *call, const struct rpc_reply *reply)
+{
+    ck_assert_int_eq(reply->status, 0);
+    call->done = NULL;
+}
+
+/* Node 1 forgets a version while the others are still writing it. With a read quorum of one, readers would get either version. */
+START_TEST(repair_does_not_undo_reconciliation)
+{
+    struct reconcile_req req = {.barrier = w->map->epoch, .ino = INO, .from_epoch = 2, .indexes = {(uint64_t[]){0}, 1}};
+    struct rpc_call call = {.done = reconciled};
+
+    w->leader.held = HELD_UNRECONCILED;
+    write_chunk(1, 3, 1);
+    write_chunk(1, 1, 2);
+    for (int node = 2; node <= 3; node++)
+        sim_disk_slow(sim_node_disk(w->s[node]), SIM_DISK_SYNC, 400 * NS_PER_MS);
+    rpc_call(w->link[2], &call, MSG_RECONCILE, &reconcile_req_schema, &req, NULL, 10 * NS_PER_S);
+    world_run(w, 100);
+    corrupt(1, 1);
+    while (call.done)
+        world_run(w, 10);
+    for (int node = 1; node <= 3; node++)
+        ck_assert_uint_eq(read_block(node, BAD, 0).vepoch, 2);
+}
+END_TEST
+
 /* Without a version, a block stays unknown through a rebuild, until it is overwritten or is known to be outside the file. */
 START_TEST(lost_versions)
 {
@@ -608,6 +635,7 @@ int main(void)
     tcase_add_test(tcase, acceptance_does_not_revert_a_known_version);
     tcase_add_loop_test(tcase, acceptance_does_not_linger, 0, 4);
     tcase_add_test(tcase, unacknowledged_version_does_not_outlive_reconciliation);
+    tcase_add_test(tcase, repair_does_not_undo_reconciliation);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -269,6 +269,7 @@ static void pass_end(struct heal_work *w)
     if (next) {
         w->below = next;
         w->tries = 0;
+        w->looked_again = false;
         look(w);
         return;
     }
@@ -314,10 +315,14 @@ static bool forget_refuted(struct heal_work *w)
 /* The intact blocks of one generation are where they should be. */
 static void copies_done(struct heal_work *w)
 {
-    if (w->records)
+    if (w->records) {
         record_loss(w);
-    else
+    } else if (w->h->mode == HEAL_ALL && w->state == WRITE && !w->looked_again) {
+        w->looked_again = true; /* A repair may have replaced the source's version while the others still lacked it (PROTOCOL 3.6 b). */
+        look(w);
+    } else {
         pass_end(w);
+    }
 }
 
 /* Everything that was asked has answered. */

@@ -43,6 +43,7 @@ struct heal_work {
     uint64_t pg_epoch, barrier;
     uint32_t need;
     uint32_t below;    /* versions of lower generations are compared now; 0: the newest */
+    bool looked_again; /* A reconciliation has copied this generation, and is comparing it a second time. */
     bool must_copy;    /* A transition waits for this node, and may leave it as the only replica. */
     bool unsure;       /* In some generation, a block could not be brought up to date and is not known to be lost. */
     bool in_doubt;     /* In some generation, this node has not learnt the version of a block. */
