@@ -305,6 +305,21 @@ START_TEST(unacknowledged_version_does_not_outlive_reconciliation)
 }
 END_TEST
 
+START_TEST(forgotten_version_does_not_return_after_a_crash)
+{
+    write_chunk(1, 3, 1);
+    write_chunk(1, 1, 2);
+    corrupt(1, 1);
+    world_run(w, 1000);
+    world_expect(w, 1, INO, 0, BAD, 1, 1, 1);
+    w->leader.held = true; /* This prevents a second repair. */
+    world_kill(w, 1);
+    world_start(w, 1);
+    world_settle(w);
+    world_expect(w, 1, INO, 0, BAD, 1, 1, 1);
+}
+END_TEST
+
 static void reconciled(struct rpc_call *call, const struct rpc_reply *reply)
 {
     ck_assert_int_eq(reply->status, 0);
@@ -636,6 +651,7 @@ int main(void)
     tcase_add_loop_test(tcase, acceptance_does_not_linger, 0, 4);
     tcase_add_test(tcase, unacknowledged_version_does_not_outlive_reconciliation);
     tcase_add_test(tcase, repair_does_not_undo_reconciliation);
+    tcase_add_test(tcase, forgotten_version_does_not_return_after_a_crash);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

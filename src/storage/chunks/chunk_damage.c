@@ -59,6 +59,7 @@ void chunk_store_forget(struct chunk_store *cs, const struct chunk_key *key, con
             history_forget(cs, c, b, &refuted[b]);
     }
     chunk_mark_dirty(cs, c);
+    chunk_store_checkpoint(cs); /* The journal does not record this, and a replay would ignore the older version that follows. */
     chunk_put(cs, c);
 }
 
