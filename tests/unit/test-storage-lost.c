@@ -309,7 +309,13 @@ START_TEST(forgotten_version_does_not_return_after_a_crash)
 {
     write_chunk(1, 3, 1);
     write_chunk(1, 1, 2);
-    corrupt(1, 1);
+    flip(1, 1);
+    if (_i) { /* A merge of another chunk is under way. */
+        ck_assert_int_eq(world_write(w, 1, INO, 1, BLOCKS_PER_CHUNK - 1, 1, 1, 1, 0), 0);
+        sim_disk_slow(sim_node_disk(w->s[1]), SIM_DISK_SYNC, 50 * NS_PER_MS);
+        storage_server_checkpoint(w->server[1]);
+    }
+    expect_unknown(1, BAD, 2, 0);
     world_run(w, 1000);
     world_expect(w, 1, INO, 0, BAD, 1, 1, 1);
     w->leader.held = true; /* This prevents a second repair. */
@@ -651,7 +657,7 @@ int main(void)
     tcase_add_loop_test(tcase, acceptance_does_not_linger, 0, 4);
     tcase_add_test(tcase, unacknowledged_version_does_not_outlive_reconciliation);
     tcase_add_test(tcase, repair_does_not_undo_reconciliation);
-    tcase_add_test(tcase, forgotten_version_does_not_return_after_a_crash);
+    tcase_add_loop_test(tcase, forgotten_version_does_not_return_after_a_crash, 0, 2);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -275,6 +275,7 @@ struct chunk_store {
     uint64_t last_write, last_merge; /* times */
     uint64_t merge_after; /* none begins before: the last one failed */
     bool checkpoint_wanted;
+    bool checkpoint_late; /* It was requested after the current merge began, which lacks the changes made since. */
     bool packed_deleted; /* Blocks were deleted from the index since its last flush, which is what frees their space. */
     uint64_t flushed; /* position of the last flush */
     uint64_t replay_bytes; /* memory that a restart would need for what was merged since then */

@@ -483,7 +483,8 @@ static void rows_end(struct merge *m)
         merge_end(m);
         return;
     }
-    cs->checkpoint_wanted = cs->packed_deleted = false;
+    cs->checkpoint_wanted = cs->checkpoint_late;
+    cs->packed_deleted = false;
     m->state = MERGE_FLUSH;
     m->job.run = flush_run;
     m->job.done = flush_done;
@@ -543,7 +544,7 @@ static void merge_start(struct chunk_store *cs)
     m->cs = cs;
     m->state = MERGE_FILES;
     m->pos = cs->applied;
-    cs->hold = false;
+    cs->hold = cs->checkpoint_late = false;
     m->chunks = cs->dirty;
     m->n = cs->n_dirty;
     m->task.fn = merge_task;

@@ -402,5 +402,6 @@ bool chunk_store_congested(const struct chunk_store *cs)
 void chunk_store_checkpoint(struct chunk_store *cs)
 {
     cs->checkpoint_wanted = true;
+    cs->checkpoint_late = cs->merge && cs->n_dirty;
     merge_kick(cs);
 }
