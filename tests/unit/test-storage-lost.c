@@ -353,6 +353,28 @@ START_TEST(repair_does_not_undo_reconciliation)
 }
 END_TEST
 
+START_TEST(many_lost_chunks_share_checkpoints)
+{
+    enum { CHUNKS = 200 };
+    struct sim_disk *disk = sim_node_disk(w->s[1]);
+    uint64_t flushes;
+
+    single_replica();
+    for (uint32_t i = 0; i < CHUNKS; i++)
+        ck_assert_int_eq(world_write(w, 1, INO, i, 0, 1, 2, 1, 0), 0);
+    write_chunk(1, 1, 3);
+    sim_net_lag(w->sim, w->m, w->s[1], 20 * NS_PER_MS);
+    lose_versions(1, 1);
+    flushes = sim_disk_flushes(disk);
+    for (uint32_t i = 0; i < CHUNKS; i++) {
+        ck_assert(chunk_store_unknown(w->server[1]->cs, &(struct chunk_key){map_pg_of(w->map, INO, i), INO, i, 0}, NULL));
+        world_run(w, 10);
+    }
+    world_run(w, 3000);
+    ck_assert_uint_lt(sim_disk_flushes(disk) - flushes, CHUNKS / 5);
+}
+END_TEST
+
 /* Without a version, a block stays unknown through a rebuild, until it is overwritten or is known to be outside the file. */
 START_TEST(lost_versions)
 {
@@ -658,6 +680,7 @@ int main(void)
     tcase_add_test(tcase, unacknowledged_version_does_not_outlive_reconciliation);
     tcase_add_test(tcase, repair_does_not_undo_reconciliation);
     tcase_add_loop_test(tcase, forgotten_version_does_not_return_after_a_crash, 0, 2);
+    tcase_add_test(tcase, many_lost_chunks_share_checkpoints);
     suite_add_tcase(suite, tcase);
     srunner_run_all(runner, CK_ENV);
     failed = srunner_ntests_failed(runner);

@@ -45,6 +45,8 @@ struct scrub {
     struct walk walk;
     struct patient *patients; /* hash */
     uint32_t n_healing, n_failed;
+    bool checkpoint_wanted;    /* A repair has failed since the last checkpoint that was requested for that reason. */
+    uint64_t checkpoint_after; /* The next one is not requested before this time. */
     /* kept on disk */
     struct durable file;
     struct env_job save_job;

@@ -23,6 +23,7 @@
 #define HEALS_MAX 4
 #define RETRY_NS (500 * NS_PER_MS)
 #define RETRY_NS_MAX (30 * NS_PER_S)
+#define CHECKPOINT_PAUSE_NS (10 * NS_PER_MS) /* for each chunk that could not be repaired */
 #define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
 enum patient_state { WAITING, ASKING, HEALING, DROPPING };
@@ -81,7 +82,7 @@ static void later(struct patient *p, bool failed)
     if (failed && !p->failed) {
         p->failed = true;
         c->n_failed++;
-        chunk_store_checkpoint(c->s->cs); /* The journal does not record corruption, so a crash would hide it until the next scrub. */
+        c->checkpoint_wanted = true; /* The journal does not record corruption, so a crash would hide it until the next scrub. */
         if (p->heal.lost)
             LOG_ERR("storage", "a block is lost or unconfirmed; tercet damaged names the file", "ino=%llu index=%u",
                     (unsigned long long)p->key.ino, p->key.index);
@@ -263,10 +264,21 @@ uint32_t patients_count(const struct scrub *c)
     return HASH_COUNT(c->patients);
 }
 
+/* Each checkpoint adds a table to the index, so they become rarer as more chunks fail. Returns when to call this again. */
+static uint64_t checkpoint_failures(struct scrub *c, uint64_t now)
+{
+    if (c->checkpoint_wanted && now >= c->checkpoint_after) {
+        c->checkpoint_wanted = false;
+        c->checkpoint_after = now + MIN(c->n_failed * CHECKPOINT_PAUSE_NS, RETRY_NS_MAX);
+        chunk_store_checkpoint(c->s->cs);
+    }
+    return c->checkpoint_wanted ? c->checkpoint_after : UINT64_MAX;
+}
+
 uint64_t patients_run(struct scrub *c)
 {
     struct storage_server *s = c->s;
-    uint64_t now = env_now(s->env), next = UINT64_MAX;
+    uint64_t now = env_now(s->env), next = checkpoint_failures(c, now);
     struct patient *p, *tmp;
 
     if (!c->patients)
