@@ -498,13 +498,17 @@ void chunk_store_compared(struct chunk_store *cs, const struct chunk_key *key)
 
 /* ---- rows ---------------------------------------------------------------------------------------------------------------- */
 
+uint32_t *history_loaded(struct chunk_store *cs, const struct chunk_key *key)
+{
+    return &cs->history_loaded[(key->ino * 31 + key->index) % ARRAY_SIZE(cs->history_loaded)];
+}
+
 /* Rebuilds the list of history chunks from the index and from memory, after the row of @c was lost. */
 void history_find(struct chunk_store *cs, struct chunk *c)
 {
     struct chunk_key from = c->key, to = c->key;
     uint8_t first[CHUNK_KEY_BYTES], end[CHUNK_KEY_BYTES];
     struct kv_iter *it;
-    struct chunk *p, *tmp;
 
     if (!cs->older_used)
         return;
@@ -520,8 +524,7 @@ void history_find(struct chunk_store *cs, struct chunk *c)
         link_key(cs, c, from.gen);
     }
     kv_iter_free(it);
-    HASH_ITER(hh, cs->chunks, p, tmp)
-    {
+    for (const struct chunk *p = *history_loaded(cs, &c->key) ? cs->chunks : NULL; p; p = p->hh.next) {
         if (p->key.gen && p->key.pg == c->key.pg && p->key.ino == c->key.ino && p->key.index == c->key.index)
             link_key(cs, c, p->key.gen);
     }

@@ -270,6 +270,7 @@ struct chunk_store {
     uint32_t sync_jobs;
     struct dir_sync dirs[FILE_DIRS];
 
+    uint32_t history_loaded[4096]; /* counts of the history chunks in memory, by a hash of their live chunk */
     struct merge *merge; /* the round, NULL: none */
     struct env_timer merge_timer;
     uint64_t last_write, last_merge; /* times */
@@ -435,6 +436,8 @@ void history_doubt(struct chunk_store *cs, struct chunk *c); /* of every block a
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
 uint32_t history_unknown(struct chunk_store *cs, struct chunk *c);
 void history_forget(struct chunk_store *cs, struct chunk *c, uint32_t b, const struct chunk_block *v);
+/* The counter that includes the history chunks of @key that are in memory. Other chunks share it. */
+uint32_t *history_loaded(struct chunk_store *cs, const struct chunk_key *key);
 void history_find(struct chunk_store *cs, struct chunk *c);
 void history_rows_put(struct chunk_store *cs, struct chunk *c);
 size_t history_row_bytes(const struct chunk *c);

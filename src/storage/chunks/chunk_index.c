@@ -122,6 +122,8 @@ static void chunk_free(struct chunk_store *cs, struct chunk *c)
     account(cs, c, -1);
     history_release(c);
     HASH_DEL(cs->chunks, c);
+    if (c->key.gen)
+        --*history_loaded(cs, &c->key);
     DL_DELETE(cs->lru, c);
     free(c->blocks);
     free(c);
@@ -263,6 +265,8 @@ int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, 
     c->key = *key;
     account(cs, c, 1);
     HASH_ADD(hh, cs->chunks, key, sizeof(c->key), c);
+    if (c->key.gen)
+        ++*history_loaded(cs, &c->key);
     DL_APPEND(cs->lru, c);
     r = load(cs, c);
     if (r < 0 && !(r == -TC_E_NOENT && create)) {
