@@ -109,6 +109,26 @@ static void create_live(struct actor *a)
     s.ended = true;
 }
 
+static void read_hole(struct actor *a)
+{
+    struct tc_file *f;
+
+    ck_assert(a_lookup(a, root(a), "hole") == 0 && a_open(a, a->ino, TC_OPEN_READ, &f) == 0);
+    ck_assert_int_eq(a_read(a, f, 0, LEN), 0);
+    ck_assert(a->len == LEN && a->data[0] == 0);
+    a_release(a, f, a->cl->kills);
+    s.ended = true;
+}
+
+/* Files follow the hole in every placement group, so it lies among the rows that are lost. */
+static void create_hole(struct actor *a)
+{
+    ck_assert(a_make(a, root(a), "hole", S_IFREG | 0644, true) == 0 && a_truncate(a, a->ino, LEN) == 0);
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++)
+        sync_and_close(a, create_filled(a, name, 0, LEN));
+    s.ended = true;
+}
+
 /* ---- what happens to the cluster ---- */
 
 static void run(unsigned client, actor_fn *fn)
@@ -195,6 +215,16 @@ START_TEST(a_loss_outlasts_its_row)
 }
 END_TEST
 
+/* Nothing of this file is lost, but the node does not know that until it has closed its gap. */
+START_TEST(reads_wait_for_the_gap)
+{
+    begin(1, create_hole);
+    s.holds[0] = (struct hold){.type = MSG_STORE_REGISTER, .kind = WIRE_REPLY, .ns = UINT64_MAX, .times = 4 * NODES};
+    lose_tables(NODES, "c", "d");
+    run(1, read_hole);
+}
+END_TEST
+
 START_TEST(two_replicas_lose_their_traces)
 {
     begin(3, create_live);
@@ -233,7 +263,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {the_only_replica_loses_its_traces, two_replicas_lose_their_traces, another_replica_is_being_replaced,
-                                  a_loss_outlasts_its_row};
+                                  a_loss_outlasts_its_row, reads_wait_for_the_gap};
 
     return cases_run("gaps", tests, ARRAY_SIZE(tests));
 }

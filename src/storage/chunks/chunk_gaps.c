@@ -98,6 +98,41 @@ void gaps_confirm_loss(struct chunk_store *cs, const struct chunk_key *key)
     free(p);
 }
 
+/* Returns 0, or NOENT if the chunk has no row. */
+static int find_row(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_value v = {0};
+    int r;
+
+    chunk_key_put(bytes, 'c', key);
+    r = kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v);
+    kv_value_free(&v);
+    return r;
+}
+
+/* A read-only index closes no gap, so there is nothing to wait for. A chunk without a row is not loaded, which would give it one. */
+bool chunk_store_gap_delays(struct chunk_store *cs, const struct chunk_key *key, uint32_t first, uint32_t count, uint32_t below)
+{
+    bool unknown = false;
+    struct chunk *c;
+
+    if (!gaps_hide(cs, key, key) || cs->failed || cs->kv_read_only)
+        return false;
+    HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
+    if (!c && find_row(cs, key) == -TC_E_NOENT)
+        return true;
+    if (chunk_get(cs, key, false, &c) < 0)
+        return false;
+    for (uint32_t b = first; b < first + count && !unknown; b++) {
+        struct block blk = chunk_block_get(c, b);
+
+        unknown = (blk.kind == RUN_UNKNOWN && !blk.vepoch) || (below && epoch_gen(blk.vepoch) >= below);
+    }
+    chunk_put(cs, c);
+    return unknown && is_provisional(cs, key);
+}
+
 /* A loss that is confirmed without a change of the row comes from a listing, which a restart repeats. */
 void gaps_row_put(struct chunk_store *cs, const struct chunk_key *key)
 {
@@ -280,16 +315,11 @@ void gaps_add(struct chunk_store *cs, uint64_t pg, struct index_gap more)
 int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key)
 {
     uint8_t bytes[CHUNK_KEY_BYTES];
-    struct kv_value v = {0};
-    int r;
+    int r = gaps_hide(cs, key, key) ? find_row(cs, key) : 0;
 
-    if (!gaps_hide(cs, key, key))
-        return 0;
-    chunk_key_put(bytes, 'c', key);
-    r = kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v);
-    kv_value_free(&v);
     if (r != -TC_E_NOENT)
         return r;
+    chunk_key_put(bytes, 'c', key);
     kv_batch_put(cs->batch, slice_of(bytes, sizeof bytes), slice_of("", 0));
     chunk_marker_put(cs, key);
     return 1;

@@ -359,6 +359,9 @@ static void handle_read(struct request *q)
         if (r == 0 && (it->first >= BLOCKS_PER_CHUNK || it->count > BLOCKS_PER_CHUNK - it->first || it->gen ||
                        it->pg != map_pg_of(s->map, it->ino, it->index)))
             r = -TC_E_INVAL;
+        if (r == 0 && req->session &&
+            chunk_store_gap_delays(s->cs, &(struct chunk_key){it->pg, it->ino, it->index, 0}, it->first, it->count, it->below))
+            r = -TC_E_AGAIN;
         results[i].status = tc_error_to_wire(r);
         if (r == -TC_E_STALE_EPOCH)
             results[i].pg_epoch = s->map->pgs[it->pg].epoch;
