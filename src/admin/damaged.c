@@ -20,6 +20,7 @@ struct damage_search {
     struct storage_query *query;
     struct status_pool *pool;
     struct rpc_answer answer;
+    struct rpc_pool connections; /* There is a request for every damaged chunk. */
     const char *leader, *endpoint;
     uint32_t store; /* its position in the map */
     struct damaged_chunks_req listing;
@@ -56,6 +57,8 @@ static void finish(struct damage_search *s)
         qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
     report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;
     s->d->chunks = s->chunks;
+    s->query->connections = NULL;
+    rpc_pool_fini(&s->connections);
     RPC_FINISH(s);
 }
 
@@ -235,7 +238,8 @@ static void take_inodes(struct damage_search *s)
 
 static void files_ask(struct damage_search *s)
 {
-    const struct rpc_request req = {.type = MSG_FILES_OF, .cluster = s->query->tag, .body = &s->files, .timeout_ms = DATA_TIMEOUT_MS};
+    const struct rpc_request req = {.type = MSG_FILES_OF, .cluster = s->query->tag, .body = &s->files, .timeout_ms = DATA_TIMEOUT_MS,
+                                    .pool = &s->connections};
 
     if (s->files.at.pass >= FILES_END)
         take_inodes(s);
@@ -316,6 +320,7 @@ static void on_open(void *arg)
         finish(s);
         return;
     }
+    s->query->connections = &s->connections;
     s->leader = status_format(s->pool, "%s", s->query->members.endpoints[s->query->status.leader]);
     STATUS_FOREACH(n, storage_query_leader(s->query)->nodes) {
         if (n->state != NODE_REPLACED && node_has_flag(n, NODE_INDEX_GAPS))

@@ -106,6 +106,7 @@ static void on_new_map(void *arg)
         return;
     }
     rpc_answers_fini(w->k.answers, w->k.n);
+    w->fresh.connections = d->connections;
     storage_query_fini(d);
     *d = w->fresh;
     storage_query_probe(d, true, layer_read, w);

@@ -1,15 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "admin/rpc.h"
 
+#include <utlist.h>
+
 #include "common/auth/own_key.h"
 #include "common/env/os_env.h"
 #include "common/wire/rpc.h"
 
 #define RETRY_MS 10
 
+struct rpc_connection {
+    struct rpc_connection *next;
+    struct net_port *port;
+    struct rpc_peer *user; /* NULL while it is idle */
+    char *endpoint;
+};
+
 struct rpc_peer {
     struct rpc *rpc;
-    struct net_port *port;
+    struct rpc_connection *connection;
     struct rpc_answer *answer;
     struct buf *frame; /* of the request */
     uint64_t id;
@@ -23,6 +32,7 @@ struct rpc {
     struct rpc_peer *peers;
     unsigned n, n_done;
     bool once;
+    struct rpc_pool *pool;
     struct env_timer retry, deadline;
     struct env_task end; /* all have answered: not from inside a port's callback, as ports are closed */
     void (*done)(void *arg);
@@ -43,11 +53,11 @@ static void peer_done(struct rpc_peer *p, int status)
 
 static void on_reply(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload)
 {
-    struct rpc_peer *p = arg;
+    struct rpc_peer *p = ((struct rpc_connection *)arg)->user;
     struct rpc_reply reply;
     int r = rpc_parse_reply(head, payload, &reply);
 
-    if (p->done || (r == 0 && (reply.header.kind != WIRE_REPLY || reply.header.id != p->id)))
+    if (!p || p->done || (r == 0 && (reply.header.kind != WIRE_REPLY || reply.header.id != p->id)))
         return;
     if (r < 0) {
         peer_done(p, r);
@@ -76,7 +86,7 @@ static void send_all(struct env_timer *t)
         if (p->answer->sent || p->done)
             continue;
         p->sent_at = env_now(rpc->env);
-        p->answer->sent = env_send(p->port, 0, buf_ref(p->frame), NULL) == 0;
+        p->answer->sent = env_send(p->connection->port, 0, buf_ref(p->frame), NULL) == 0;
     }
     env_timer_set(rpc->env, t, env_now(rpc->env) + RETRY_MS * NS_PER_MS);
 }
@@ -87,7 +97,7 @@ static void on_deadline(struct env_timer *t)
     struct rpc *rpc = container_of(t, struct rpc, deadline);
 
     for (struct rpc_peer *p = rpc->peers; p < rpc->peers + rpc->n; p++) {
-        bool reached = rpc->once || p->done ? p->answer->sent : env_send(p->port, 0, buf_ref(p->frame), NULL) >= 0;
+        bool reached = rpc->once || p->done ? p->answer->sent : env_send(p->connection->port, 0, buf_ref(p->frame), NULL) >= 0;
 
         peer_done(p, reached ? -TC_E_DEADLINE : -TC_E_UNREACHABLE);
     }
@@ -111,6 +121,57 @@ static struct buf *frame_for(const struct rpc_request *req, unsigned i, uint64_t
     return b;
 }
 
+static void connection_free(struct rpc_connection *c)
+{
+    env_port_close(c->port);
+    free(c->endpoint);
+    free(c);
+}
+
+static int connection_take(struct rpc_peer *p, const char *endpoint)
+{
+    struct rpc_pool *pool = p->rpc->pool;
+    struct rpc_connection *c = pool ? pool->idle : NULL;
+    int r = 0;
+
+    while (c && strcmp(c->endpoint, endpoint) != 0)
+        c = c->next;
+    if (c) {
+        LL_DELETE(pool->idle, c);
+    } else {
+        c = tc_calloc(1, sizeof(*c));
+        c->endpoint = tc_strdup(endpoint);
+        r = env_connect(p->rpc->env, endpoint, on_reply, c, &c->port);
+        if (r == 0)
+            os_port_hold_nothing(c->port); /* held too long, and dropped, a request would count as sent */
+    }
+    c->user = p;
+    p->connection = c;
+    return r;
+}
+
+/* Only a connection that has just worked is kept. */
+static void connection_release(struct rpc_peer *p)
+{
+    struct rpc_connection *c = p->connection;
+
+    c->user = NULL;
+    if (p->rpc->pool && p->answer->status == 0)
+        LL_PREPEND(p->rpc->pool->idle, c);
+    else
+        connection_free(c);
+}
+
+void rpc_pool_fini(struct rpc_pool *pool)
+{
+    while (pool->idle) {
+        struct rpc_connection *c = pool->idle;
+
+        pool->idle = c->next;
+        connection_free(c);
+    }
+}
+
 static void on_end(struct env_task *t)
 {
     struct rpc *rpc = container_of(t, struct rpc, end);
@@ -118,7 +179,8 @@ static void on_end(struct env_task *t)
     env_timer_cancel(rpc->env, &rpc->retry);
     env_timer_cancel(rpc->env, &rpc->deadline);
     for (unsigned i = 0; i < rpc->n; i++) {
-        env_port_close(rpc->peers[i].port);
+        if (rpc->peers[i].connection)
+            connection_release(&rpc->peers[i]);
         buf_unref(rpc->peers[i].frame);
     }
     free(rpc->peers);
@@ -132,7 +194,7 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
     uint64_t id = env_random(env) | 1; /* the same for all: one request a connection */
 
     *rpc = (struct rpc){.env = env, .enough = req->enough, .n = n, .retry.fn = send_all, .deadline.fn = on_deadline, .end.fn = on_end,
-                        .once = req->once, .done = done, .arg = arg};
+                        .once = req->once, .pool = req->pool, .done = done, .arg = arg};
     rpc->peers = tc_calloc(n + 1, sizeof *rpc->peers);
     env_timer_set(env, &rpc->deadline, env_now(env) + req->timeout_ms * NS_PER_MS);
     for (unsigned i = 0; i < n; i++) {
@@ -140,11 +202,9 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
 
         answers[i] = (struct rpc_answer){0};
         rpc->peers[i] = (struct rpc_peer){.rpc = rpc, .answer = &answers[i], .id = id, .frame = frame_for(req, i, id)};
-        r = endpoints[i] ? env_connect(env, endpoints[i], on_reply, &rpc->peers[i], &rpc->peers[i].port) : -TC_E_UNREACHABLE;
+        r = endpoints[i] ? connection_take(&rpc->peers[i], endpoints[i]) : -TC_E_UNREACHABLE;
         if (r < 0)
             peer_done(&rpc->peers[i], r);
-        else
-            os_port_hold_nothing(rpc->peers[i].port); /* held too long, and dropped, a request would count as sent */
     }
     if (n == 0)
         env_defer(env, &rpc->end);

@@ -20,6 +20,12 @@ struct rpc_answer {
     bool sent; /* the request left this process, so the server may have acted on it even if no answer came */
 };
 
+/* Connections that stay open between requests. It starts zeroed, and ends with rpc_pool_fini() when no request is using it. */
+struct rpc_pool {
+    struct rpc_connection *idle;
+};
+void rpc_pool_fini(struct rpc_pool *pool);
+
 struct rpc_request {
     uint16_t type; /* enum msg_type */
     uint64_t cluster; /* tag; 0: none */
@@ -28,6 +34,7 @@ struct rpc_request {
     const uint64_t *stores; /* which store is meant at each endpoint; 0: whoever listens. NULL: of all */
     bool (*enough)(struct rpc_answer *a); /* after this good answer no other is waited for: DEADLINE. NULL: all are */
     bool once; /* no second copy is sent at the timeout to tell UNREACHABLE from DEADLINE */
+    struct rpc_pool *pool; /* Without one, the request has connections of its own. */
 };
 
 /* Send @req to each of @n @endpoints; @done(arg) follows once, never from inside this call, when all have answered or at the timeout.

@@ -221,6 +221,7 @@ static void ask_up(struct ask *k)
         if (!storage_query_is_down(k->d, k->req.stores[i]) && !storage_query_is_unreachable(k->d, k->req.stores[i]))
             up[i] = k->endpoints[i];
     }
+    k->req.pool = k->d->connections;
     rpc_start(k->d->env, up, k->n, &k->req, k->answers, on_answers, k);
     free(up);
 }
