@@ -541,6 +541,26 @@ START_TEST(one_recheck_at_a_time)
 }
 END_TEST
 
+/* A repair reads the live chunk just before its history, so a block that stays corrupt there must not use up every recheck. */
+START_TEST(each_generation_is_rechecked)
+{
+    struct life *l = life_new(14);
+
+    write_one(l, 1, 0, 64, false);
+    snapshot(l);
+    write_one(l, 1, 10, 1, true);
+    rest(l);
+    flip_block(sim_node_disk(l->at.node), "store", 2);
+    flip_block(sim_node_disk(l->at.node), "store", 10);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 2);
+    flip_block(sim_node_disk(l->at.node), "store", 10);
+    rest(l);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 0), 1);
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 1);
+    life_free(l);
+}
+END_TEST
+
 /* Gives the first run of blocks in the only row the version (0, 1). */
 static void misread_first_run(struct life *l)
 {
@@ -814,6 +834,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_test(tc, each_generation_is_rechecked);
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 12);
     tcase_add_test(tc, each_chunk_has_its_own_hold);
     tcase_add_test(tc, doubt_about_one_block);

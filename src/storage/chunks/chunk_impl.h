@@ -104,9 +104,10 @@ struct chunk {
     bool merging;       /* ... and is writing it: also blocks that were trimmed since */
     bool holes;         /* Its file may have unused blocks, which the next merge gives back. */
     bool merge_wait;    /* a round waits for direct writes to end */
+    bool rechecking;    /* Its suspect blocks, or those of its history, are being read again. */
     uint32_t direct_n;  /* direct writes under way ... */
     uint64_t direct_bits[4]; /* ... on these blocks */
-    uint64_t recheck_at;     /* Its suspect blocks, and those of its history, are not read again before this time. */
+    uint64_t recheck_at;     /* Its suspect blocks are not read again before this time. */
     struct chunk_file *fh;
     struct chunk_history *older; /* NULL: nothing */
 };

@@ -3,8 +3,8 @@
  * Reads suspect blocks again (PROTOCOL 4.14). A loose cable or a controller's reset can make a read fail although the disk has the right
  * bytes, and there may be no other replica. A block that matches its checksum again is therefore revived.
  *
- * Any read that meets a suspect block first waits for this. A bad sector can take seconds to fail, so a chunk is not rechecked again
- * until a second after that has ended, unless the read is a scrub's.
+ * Any read that meets a suspect block first waits for this. A bad sector can take seconds to fail, so a chunk has one recheck at a time,
+ * and the same generation gets the next only a second later, unless the read is a scrub's.
  */
 #include "storage/chunks/chunk_impl.h"
 
@@ -82,7 +82,7 @@ static bool suspect_in_file(const struct chunk *live, const struct chunk *c, uin
 }
 
 /* The block may have been repaired, replaced or deleted during the read. */
-static void revive_if_unchanged(struct chunk_store *cs, const struct chunk *live, const struct suspect *s)
+static void take_result(struct chunk_store *cs, const struct chunk *live, const struct suspect *s)
 {
     struct chunk_key key = with_gen(live->key, s->owner);
     struct suspect now;
@@ -90,7 +90,9 @@ static void revive_if_unchanged(struct chunk_store *cs, const struct chunk *live
 
     if (chunk_get(cs, &key, false, &c) < 0)
         return;
-    if (suspect_in_file(live, c, s->block, &now) && now.file == s->file && now.was.vepoch == s->was.vepoch && now.was.vseq == s->was.vseq)
+    c->recheck_at = env_now(cs->env) + RECHECK_NS;
+    if (s->intact && suspect_in_file(live, c, s->block, &now) && now.file == s->file && now.was.vepoch == s->was.vepoch &&
+        now.was.vseq == s->was.vseq)
         revive(cs, c, s->block);
     chunk_put(cs, c);
 }
@@ -101,19 +103,17 @@ static void recheck_done(struct env_job *j)
     struct chunk_store *cs = r->cs;
 
     cs_job_done(cs, j);
-    r->live->recheck_at = env_now(cs->env) + RECHECK_NS;
-    for (uint32_t i = 0; i < r->n; i++) {
-        if (r->suspects[i].intact)
-            revive_if_unchanged(cs, r->live, &r->suspects[i]);
-    }
+    r->live->rechecking = false;
+    for (uint32_t i = 0; i < r->n; i++)
+        take_result(cs, r->live, &r->suspects[i]);
     chunk_audit(cs, r->live);
     chunk_put(cs, r->live);
     r->done(r->arg);
     free(r);
 }
 
-/* Rechecks a block of the index at once, and adds one of a file to @r. Returns whether it was a suspect. */
-static bool take(struct recheck *r, const struct chunk *live, uint32_t gen, uint32_t b)
+/* Rechecks a block of the index at once, and adds one of a file to @r. Returns whether it was a suspect that was due. */
+static bool take(struct recheck *r, const struct chunk *live, uint32_t gen, uint32_t b, bool always)
 {
     struct chunk_key key = with_gen(r->key, gen);
     uint8_t data[BLOCK_SIZE];
@@ -122,8 +122,8 @@ static bool take(struct recheck *r, const struct chunk *live, uint32_t gen, uint
 
     if (chunk_get(r->cs, &key, false, &c) < 0)
         return false;
-    suspect = block_is_suspect(c, b);
-    if (suspect_in_file(live, c, b, &r->suspects[r->n]))
+    suspect = block_is_suspect(c, b) && (always || block_in_index(c, b) || env_now(r->cs->env) >= c->recheck_at);
+    if (suspect && suspect_in_file(live, c, b, &r->suspects[r->n]))
         r->n++;
     else if (suspect && block_in_index(c, b) && chunk_packed_read(r->cs, &key, b, data) == 0 && block_sum(data) == c->blocks[b].sum)
         revive(r->cs, c, b);
@@ -148,7 +148,7 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
         n += may_be_suspect(&rd->blocks[i]);
     if (!n || chunk_get(cs, &key, false, &live) < 0)
         return false;
-    if (!always && env_now(cs->env) < live->recheck_at) {
+    if (!always && live->rechecking) {
         chunk_put(cs, live);
         return false;
     }
@@ -156,7 +156,7 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
     *r = (struct recheck){.job = {.run = recheck_run, .done = recheck_done}, .cs = cs, .key = key, .done = done, .arg = arg};
     for (uint32_t i = 0; i < rd->count; i++) {
         if (may_be_suspect(&rd->blocks[i]))
-            any = take(r, live, rd->from ? rd->from[i] : 0, rd->first + i) || any;
+            any = take(r, live, rd->from ? rd->from[i] : 0, rd->first + i, always) || any;
     }
     ASSERT(r->n <= n);
     if (!any) {
@@ -165,7 +165,7 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
         return false;
     }
     r->live = live;
-    live->recheck_at = UINT64_MAX;
+    live->rechecking = true;
     cs_job(cs, &cs->disk, &r->job);
     return true;
 }
