@@ -12,7 +12,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/wire/map.h"
 #include "sim/kv_faults.h"
-#include "storage/chunks/chunk_impl.h"
+#include "storage/chunks/chunk_salvage.h"
 
 enum { PATH_BYTES = 256, QUARANTINES_MAX = 16 };
 
@@ -121,11 +121,21 @@ static bool report_row(struct look *l, const struct chunk_key *key, struct slice
     return whole;
 }
 
+/* Whether the chunk is in memory, or has one of the rows that @it is about to visit. */
+static bool has_entry(const struct look *l, struct kv_iter *it)
+{
+    for (const struct chunk *c = l->cs->chunks; c; c = c->hh.next) {
+        if (c->key.ino == l->key.ino && c->key.index == l->key.index)
+            return true;
+    }
+    return kv_iter_valid(it);
+}
+
 /* Reports generation 0 or all the others. An entry in memory takes precedence over its row. */
 static bool report_generations(struct look *l, bool older)
 {
     struct kv_iter *it = rows_of(l->cs, l->snap, 'c', l->key);
-    bool whole = true;
+    bool whole = older || has_entry(l, it) || !gaps_hide(l->cs, &l->key, &l->key);
 
     for (const struct chunk *c = l->cs->chunks; c; c = c->hh.next) {
         if (c->key.ino == l->key.ino && c->key.index == l->key.index && (c->key.gen != 0) == older)
