@@ -533,6 +533,24 @@ START_TEST(files_stay_until_the_leader_agrees)
 }
 END_TEST
 
+/* An empty disk was mounted over the running node's directory, and the node saved a new map there before it noticed. */
+START_TEST(a_stray_map_does_not_stop_a_new_node)
+{
+    uint64_t store;
+
+    populate(3);
+    world_place(w, (int[]){1, 2, 3, 0}, NULL);
+    store = status_of(1).store;
+    world_kill(w, 1);
+    ck_assert(vfs_rename(disk(1), "d", "hidden") == 0 && vfs_mkdir(disk(1), "d") == 0);
+    ck_assert_int_eq(vfs_rename(disk(1), _i ? "hidden/map.1" : "hidden/map.0", _i ? "d/map.1" : "d/map.0"), 0);
+    ck_assert_int_eq(world_try_start(w, 1), 0);
+    world_run(w, 3000);
+    ck_assert(status_of(1).registered && status_of(1).store != store);
+    world_free(w);
+}
+END_TEST
+
 int main(void)
 {
     const struct {
@@ -542,7 +560,7 @@ int main(void)
                  {traces_outlast_the_gap, 1}, {a_lost_row_of_a_snapshot, 1},       {power_fails_during_the_salvage, 6},
                  {files_stay_until_the_leader_agrees, 1}, {intact_rows_within_a_gap_survive, 2},
                  {new_chunks_in_a_gap_keep_their_holes, 2}, {zero_markers_under_a_new_file_are_never_absent, 1},
-                 {zero_markers_leave_a_trace, 1}, {a_new_file_of_a_snapshot_is_no_trace, 1}};
+                 {zero_markers_leave_a_trace, 1}, {a_new_file_of_a_snapshot_is_no_trace, 1}, {a_stray_map_does_not_stop_a_new_node, 2}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("storage-salvage");
     TCase *tc = tcase_create("storage-salvage");

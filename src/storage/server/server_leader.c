@@ -11,6 +11,7 @@
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/env/vfs_tree.h"
 #include "common/wire/devices.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/backup_files.h"
@@ -34,6 +35,23 @@ static int see_name(void *arg, const char *name)
     return 0;
 }
 
+/* A node saves its map by path, so a disk that was mounted over it while it was running can have a map and nothing else. */
+static int remove_stray_map(struct storage_server *s)
+{
+    static const char *const names[] = {"map.0", "map.1", "joined.0", "joined.1"};
+    int r = 0;
+
+    for (size_t i = 0; i < ARRAY_SIZE(names) && r == 0; i++) {
+        char *path = tc_asprintf("%s/%s", s->id_file.dir, names[i]);
+
+        r = vfs_has_name(s->vfs, s->id_file.dir, names[i]);
+        if (r > 0)
+            r = vfs_unlink(s->vfs, path);
+        free(path);
+    }
+    return r;
+}
+
 static int identity_make(struct storage_server *s)
 {
     bool found = false;
@@ -45,6 +63,9 @@ static int identity_make(struct storage_server *s)
         LOG_ERR("storage", "the data directory contains chunks but no identity file", "dir=%s", s->dir);
         return -TC_E_DAMAGED;
     }
+    r = remove_stray_map(s);
+    if (r < 0)
+        return r;
     s->id.store = s->successor;
     s->successor = 0;
     while (!s->id.store)
