@@ -21,7 +21,7 @@
 #include "common/wire/notify.h"
 #include "meta/fsm/fsm.h"
 #include "meta/server/server.h"
-#include "meta/server/server_notify.h"
+#include "meta/status/server_notify.h"
 
 #define STOP_MS 2000
 

@@ -41,6 +41,9 @@ PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}, 'src/clien
 # Each feature of the metadata server extends both the state machine and the server.
 for feature in 'clone', 'events', 'keys', 'quota', 'snapshot', 'trash':
     PRIVATE_TOO['src/meta/' + feature] = {'meta/fsm/fsm_int.h', 'meta/server/server_internal.h'}
+# These folders hold one subject of the metadata server each, and work on its state.
+for subject in 'backup', 'clients', 'nodes', 'sharing', 'status':
+    PRIVATE_TOO['src/meta/' + subject] = {'meta/server/server_internal.h'}
 # Parts of src/client, lowest first; operations are at the top. None includes a header of a higher one or uses its symbols.
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
 # The files of a feature belong to the part 'inodes', except for these.
@@ -79,7 +82,7 @@ KEY_READERS = (
     'src/common/base/json_any.h', 'src/common/status/',
     'src/cli/mirror/', 'src/cli/setup/systemd_generator.c',  # the files and messages of mirrors
     'src/cli/cluster/cmd_recover.c', 'src/cli/cluster/cmd_salvage.c', 'src/cli/cluster/recover_report.c',  # the saved report
-    'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/server/server_uptime.c',  # sets
+    'src/cli/cluster/cmd_ok_to_stop.c', 'src/cli/setup/join_replace.c', 'src/meta/status/server_uptime.c',  # sets
     'src/gateway/auth/', 'src/gateway/files/', 'src/gateway/s3/', 'src/gateway/upload/',  # request bodies and policies
     'src/gateway/administration/cluster_files.c',
     'src/notify/',  # the saved ledger and the problems in it

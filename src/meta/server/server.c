@@ -10,8 +10,8 @@
 #include "common/config/config.h"
 #include "common/env/vfs_tree.h"
 #include "meta/server/server_expiry.h"
-#include "meta/server/server_history.h"
-#include "meta/server/server_notify.h"
+#include "meta/backup/server_history.h"
+#include "meta/status/server_notify.h"
 
 /* ---- time, proposals ---- */
 

@@ -6,11 +6,11 @@
  * generation and counter. An answer given is kept by the state machine; nobody is answered twice.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_dir_turns.h"
+#include "meta/sharing/server_dir_turns.h"
 
 #include <sys/stat.h>
 
-#include "meta/server/server_lock_queue.h"
+#include "meta/sharing/server_lock_queue.h"
 
 /* ---- applied ---- */
 

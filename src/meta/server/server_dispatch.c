@@ -14,15 +14,15 @@
 #include "common/wire/schedule.h"
 #include "common/wire/poll_sizes.h"
 #include "meta/replica/replica_probes.h"
-#include "meta/server/server_abandon.h"
+#include "meta/nodes/server_abandon.h"
 #include "meta/server/server_backup.h"
 #include "meta/snapshot/files_of.h"
-#include "meta/server/server_clients.h"
-#include "meta/server/server_history.h"
-#include "meta/server/server_notify.h"
-#include "meta/server/server_replication.h"
-#include "meta/server/server_salvage.h"
-#include "meta/server/server_size_polling.h"
+#include "meta/clients/server_clients.h"
+#include "meta/backup/server_history.h"
+#include "meta/status/server_notify.h"
+#include "meta/nodes/server_replication.h"
+#include "meta/nodes/server_salvage.h"
+#include "meta/sharing/server_size_polling.h"
 
 /* ---- replies ---- */
 

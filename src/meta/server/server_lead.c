@@ -7,13 +7,13 @@
  */
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
-#include "meta/server/server_lock_queue.h"
-#include "meta/server/server_salvage.h"
+#include "meta/sharing/server_lock_queue.h"
+#include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "meta/server/server_backup.h"
-#include "meta/server/server_clients.h"
-#include "meta/server/server_history.h"
+#include "meta/clients/server_clients.h"
+#include "meta/backup/server_history.h"
 
 /* A session that does not know an X gives it back when it learns of it; after so long we take it. */
 #define DISOWNED_NS (2 * NS_PER_S)

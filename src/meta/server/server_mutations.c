@@ -11,10 +11,10 @@
  * and one that was applied gets the kept reply without an entry.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_salvage.h"
-#include "meta/server/server_expect.h"
-#include "meta/server/server_guard.h"
-#include "meta/server/server_handoff.h"
+#include "meta/nodes/server_salvage.h"
+#include "meta/sharing/server_expect.h"
+#include "meta/sharing/server_guard.h"
+#include "meta/sharing/server_handoff.h"
 
 #include <sys/stat.h>
 

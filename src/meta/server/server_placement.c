@@ -13,8 +13,8 @@
 #include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
-#include "meta/server/server_abandon.h"
-#include "meta/server/server_capacity.h"
+#include "meta/nodes/server_abandon.h"
+#include "meta/nodes/server_capacity.h"
 #include "meta/server/server_narrow.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */

@@ -8,12 +8,12 @@
  */
 #include "common/wire/accept.h"
 #include "meta/server/server_internal.h"
-#include "meta/server/server_salvage.h"
+#include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
-#include "meta/server/server_capacity.h"
-#include "meta/server/server_contention.h"
-#include "meta/server/server_lock_queue.h"
+#include "meta/nodes/server_capacity.h"
+#include "meta/sharing/server_contention.h"
+#include "meta/sharing/server_lock_queue.h"
 #include "meta/server/server_narrow.h"
 #include "meta/snapshot/file_sizes.h"
 

@@ -10,8 +10,8 @@
 
 #include "common/store/space_marks.h"
 #include "meta/replica/replica_probes.h"
-#include "meta/server/server_history.h"
-#include "meta/server/server_notify.h"
+#include "meta/backup/server_history.h"
+#include "meta/status/server_notify.h"
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
 #define REPLACED_CURE "check its disk, and keep it running, because it still votes. Its database is replaced automatically once a " \

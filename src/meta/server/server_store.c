@@ -2,7 +2,7 @@
 /*
  * The member and its store: entries that the log applies to it, snapshots, checkpoints.
  */
-#include "meta/server/server_abandon.h"
+#include "meta/nodes/server_abandon.h"
 #include "meta/server/server_internal.h"
 
 /* ---- the log ---- */

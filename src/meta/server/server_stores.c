@@ -4,13 +4,13 @@
  * entry. Where their groups go: server_placement.c.
  */
 #include "meta/server/server_internal.h"
-#include "meta/server/server_salvage.h"
+#include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"
 #include "common/wire/rpc.h"
 #include "meta/server/server_backup.h"
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_shortage.h"
 
 /* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */
 #define RELIEVED_DIVISOR 16u

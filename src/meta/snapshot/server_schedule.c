@@ -12,7 +12,7 @@
 
 #include "common/wire/schedule.h"
 #include "meta/server/server_expiry.h"
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_shortage.h"
 
 #define LOOK_NS NS_PER_S
 #define AGAIN_NS (30 * NS_PER_S) /* before failed snapshots are tried again */

@@ -13,7 +13,7 @@
 #include "common/store/space_reserve.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_expiry.h"
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_shortage.h"
 
 #define DUE_MS 1000u
 #define TIGHT_MS 200u

@@ -7,7 +7,7 @@
  * servers do, and the leader evaluates it instead. Its queues make that atomic: no other change of the name, and no grant of a write
  * lease to another session, is in the log at that moment.
  */
-#include "meta/server/server_expect.h"
+#include "meta/sharing/server_expect.h"
 
 #include "common/base/test_rules.h"
 #include "namespace/expect.h"

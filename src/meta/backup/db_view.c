@@ -3,7 +3,7 @@
  * Reads a point-in-time snapshot of the metadata database piece by piece on a worker thread, for backups and dumps (see db_view.h). The
  * disk job holds the lock while it reads, and closing takes the lock, so the database is never closed under a reader.
  */
-#include "meta/server/db_view.h"
+#include "meta/backup/db_view.h"
 
 #include <pthread.h>
 

@@ -5,14 +5,14 @@
  * The planner does the conversion, so nothing here outlasts a request. The refusals only protect the operator from a change that could
  * not finish or would block clients: no safety rule depends on them.
  */
-#include "meta/server/server_replication.h"
+#include "meta/nodes/server_replication.h"
 
 #include <inttypes.h>
 #include <jansson.h>
 
 #include "common/base/text.h"
 #include "common/base/units.h"
-#include "meta/server/server_capacity.h"
+#include "meta/nodes/server_capacity.h"
 
 #define FILL_MAX 0.9 /* of the resulting capacity; the rest allows for uneven placement and for writes during the change */
 #define REDUNDANT 3u /* the lowest replication factor with which any one node can fail */

@@ -7,7 +7,7 @@
 
 #include "common/base/timestamp.h"
 #include "common/wire/schedule.h"
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_shortage.h"
 
 static void check_paused(struct meta_server *s, struct meta_status *d)
 {

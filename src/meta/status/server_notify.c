@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements server_notify.h. */
-#include "meta/server/server_notify.h"
+#include "meta/status/server_notify.h"
 
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
  *
  * The first step needs no further request, and any leader completes it (session_tick()). The operator's command drives the second.
  */
-#include "meta/server/server_clients.h"
+#include "meta/clients/server_clients.h"
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_evict.h"

@@ -3,7 +3,7 @@
  * Compares the leader's log and map with what the storage nodes report, to detect metadata that has been rolled back (see
  * server_history.h). A node is ahead if it has a newer map, or a backup or shipped log entry that the leader's log lacks.
  */
-#include "meta/server/server_history.h"
+#include "meta/backup/server_history.h"
 
 #include "meta/server/server_backup.h"
 

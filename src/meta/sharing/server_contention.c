@@ -9,7 +9,7 @@
  * This is only a policy: a client without a lease asks the leader, so no decision here can make a read stale. The table is a small
  * direct-mapped cache, and a directory that finds its slot taken simply keeps its leases.
  */
-#include "meta/server/server_contention.h"
+#include "meta/sharing/server_contention.h"
 
 #define SLOTS 509u
 #define WINDOW_NS NS_PER_S

@@ -6,7 +6,7 @@
  *
  * The entries are the same as otherwise. If the commit fails, the state machine refuses the grant, and its client asks again.
  */
-#include "meta/server/server_handoff.h"
+#include "meta/sharing/server_handoff.h"
 
 #include "common/base/test_rules.h"
 

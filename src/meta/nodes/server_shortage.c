@@ -6,7 +6,7 @@
  *
  * Everything here derives from the latest heartbeats, so a new leader needs nothing from its predecessor.
  */
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_shortage.h"
 
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"

@@ -17,9 +17,9 @@
 #include <sys/stat.h>
 
 #include "common/base/test_rules.h"
-#include "meta/server/server_contention.h"
-#include "meta/server/server_expect.h"
-#include "meta/server/server_guard.h"
+#include "meta/sharing/server_contention.h"
+#include "meta/sharing/server_expect.h"
+#include "meta/sharing/server_guard.h"
 #include "namespace/rules.h"
 
 static struct ns_operands op_operands(const struct meta_op *op)

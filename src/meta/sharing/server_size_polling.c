@@ -5,7 +5,7 @@
  * A poll waits for nothing and leaves the write lease in place. It returns the committed attributes, and asks the writer to commit, so
  * that a later poll finds the new size. The writer is asked at a fixed rate, however many clients poll.
  */
-#include "meta/server/server_size_polling.h"
+#include "meta/sharing/server_size_polling.h"
 
 #include <sys/stat.h>
 #include <utlist.h>

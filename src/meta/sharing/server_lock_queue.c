@@ -13,13 +13,13 @@
  * All of this is advice that exists only in the leader's memory. The state machine alone grants locks, and waiters keep polling, so a
  * lost notice, a dead client or a new leader costs only time.
  */
-#include "meta/server/server_lock_queue.h"
+#include "meta/sharing/server_lock_queue.h"
 
 #include <utlist.h>
 
 #include "common/wire/lock_notice.h"
 #include "meta/fsm/fsm_locks.h"
-#include "meta/server/server_deadlock.h"
+#include "meta/sharing/server_deadlock.h"
 
 #define QUEUE_MAX 1024u               /* bounds the work per log entry; further waiters only poll */
 #define WAITERS_MAX 16384u            /* of all inodes; bounds the memory */

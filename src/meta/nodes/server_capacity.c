@@ -3,7 +3,7 @@
  * Estimates the cluster's usable, available and stored space from the storage nodes' heartbeats (see server_capacity.h). The results are
  * the placement planner's weights, the figures of statfs, and the capacity advice in the status. The arithmetic is in placement_space.c.
  */
-#include "meta/server/server_capacity.h"
+#include "meta/nodes/server_capacity.h"
 
 #include <math.h>
 

@@ -12,9 +12,9 @@
  * *credit*, see quota/quota.h).
  */
 #include "common/base/test_rules.h"
-#include "meta/server/server_contention.h"
+#include "meta/sharing/server_contention.h"
 #include "meta/server/server_internal.h"
-#include "meta/server/server_dir_turns.h"
+#include "meta/sharing/server_dir_turns.h"
 
 #define SHARED_MAX 4u /* With more read leases of other sessions than this, a directory is not delegated. */
 #define PAUSE_NS (10 * NS_PER_S)

@@ -9,7 +9,7 @@
  * The graph exists only in the leader's memory, so detection takes a moment longer after a failover. Waits for locks of the same client are
  * not known here; the client looks for cycles among those itself (client/ops/locks.c).
  */
-#include "meta/server/server_deadlock.h"
+#include "meta/sharing/server_deadlock.h"
 
 #include <utlist.h>
 

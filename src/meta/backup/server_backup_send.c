@@ -10,7 +10,7 @@
 #include "meta/server/server_backup.h"
 
 #include "common/store/dump_file.h"
-#include "meta/server/db_view.h"
+#include "meta/backup/db_view.h"
 
 #define RESEND_NS NS_PER_S
 #define PATIENCE_NS (30 * NS_PER_S)         /* for one piece, which may include a sync */

@@ -4,7 +4,7 @@
  * with the problems that it sees in them. Each feature adds its own part.
  */
 #include "meta/server/server_expiry.h"
-#include "meta/server/server_clients.h"
+#include "meta/clients/server_clients.h"
 #include "meta/server/server_internal.h"
 
 #include <inttypes.h>
@@ -12,10 +12,10 @@
 #include "common/base/text.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
-#include "meta/server/server_capacity.h"
-#include "meta/server/server_replication.h"
-#include "meta/server/server_salvage.h"
-#include "meta/server/server_shortage.h"
+#include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_replication.h"
+#include "meta/nodes/server_salvage.h"
+#include "meta/nodes/server_shortage.h"
 
 #define ORPHANS_COUNTED 256
 

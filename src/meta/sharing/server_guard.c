@@ -3,7 +3,7 @@
  * Evaluates permission guards at the leader (see server_guard.h, and namespace/guard.h for the rules). A guard is compared with the applied
  * state, which is valid only because no change of the names or the owner involved is in the log at that moment.
  */
-#include "meta/server/server_guard.h"
+#include "meta/sharing/server_guard.h"
 
 #include "common/base/test_rules.h"
 #include "namespace/guard.h"

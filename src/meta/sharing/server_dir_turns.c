@@ -8,7 +8,7 @@
  * That is only a policy, because each turn is an ordinary delegation. The name log is not: a client concludes that a name does not exist if
  * its hash is not in the log, so the log begins with all names of the directory and then receives every name that is added.
  */
-#include "meta/server/server_dir_turns.h"
+#include "meta/sharing/server_dir_turns.h"
 
 #include <xxhash.h>
 
