@@ -70,8 +70,9 @@ enum cluster_level {
     LEVEL_SAFEGUARDS = 22, /* restores keep all data until the operator agrees, and backups survive failures and users */
     LEVEL_FENCING = 23, /* clients can be evicted, and retained data depends on its lost lock (PROTOCOL 2.11 and 9.3) */
     LEVEL_EVIDENCE = 24, /* nothing is discarded without evidence: verified replicas, lost blocks and the expiry horizon */
-    LEVEL_NOW = LEVEL_EVIDENCE,
-    LEVEL_FORMATTED = LEVEL_EVIDENCE, /* where a new cluster starts; higher levels wait for their first use */
+    LEVEL_BOUNDED = 25, /* every log entry stays within the work budget (PROTOCOL 9.10) */
+    LEVEL_NOW = LEVEL_BOUNDED,
+    LEVEL_FORMATTED = LEVEL_BOUNDED, /* where a new cluster starts; higher levels wait for their first use */
 };
 
 static inline uint64_t ino_share(uint64_t ino)
