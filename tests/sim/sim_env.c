@@ -324,7 +324,9 @@ static void run_tasks(struct sim_env *se)
     while ((t = se->running)) {
         se->running = t->next;
         t->queued = false;
+        work_step_begin();
         t->fn(t);
+        (void)work_step_end();
         if (se->dead)
             return;
     }
@@ -362,7 +364,9 @@ static void run_job_done(struct sim_env *se, struct env_job *job)
     } else {
         q->running = false;
     }
+    work_step_begin();
     job->done(job);
+    (void)work_step_end();
 }
 
 static void run_timer(struct sim_event *ev)
@@ -380,7 +384,9 @@ static void run_timer(struct sim_event *ev)
         return;
     }
     t->heap_pos = 0;
+    work_step_begin();
     t->fn(t);
+    (void)work_step_end();
 }
 
 static void run_event(struct sim *s, struct sim_event *ev)

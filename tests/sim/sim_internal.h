@@ -2,6 +2,7 @@
 /* What sim_env.c and sim_net.c share. */
 #pragma once
 
+#include "common/base/work.h"
 #include "sim/sim.h"
 
 enum sim_kind { SIM_TIMER, SIM_TASKS, SIM_JOB_RUN, SIM_JOB_DONE, SIM_MSG, SIM_CALL };

@@ -359,7 +359,9 @@ void sim_net_deliver(struct sim *s, struct sim_event *ev)
     s->trace = sim_mix(s->trace ^ XXH3_64bits(ev->u.msg.head->data, ev->u.msg.head->len));
     if (s->arrived)
         s->arrived(s->arrived_arg, s->nodes[ev->u.msg.from_node], to->env->node, ev->u.msg.head);
+    work_step_begin();
     to->fn(to->arg, peer, ev->u.msg.head, ev->u.msg.payload);
+    (void)work_step_end();
 }
 
 void sim_net_lag(struct sim *s, struct sim_node *a, struct sim_node *b, uint64_t ns)

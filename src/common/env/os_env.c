@@ -172,8 +172,9 @@ static void run_timers(struct os_env *e)
         if (t->at > now || t->order > last)
             break;
         os_timer_cancel(&e->base, t);
-        e->now_valid = false;
+        os_step_begin(e);
         t->fn(t);
+        os_step_end(e);
     }
 }
 
@@ -215,8 +216,9 @@ static void run_tasks(struct os_env *e)
             struct env_task *t = e->task_head;
 
             os_defer_cancel(&e->base, t);
-            e->now_valid = false;
+            os_step_begin(e);
             t->fn(t); /* may free t */
+            os_step_end(e);
         }
     }
 }
@@ -409,8 +411,9 @@ void os_jobs_done(struct os_env *e)
     while (j) {
         struct env_job *next = j->next;
 
-        e->now_valid = false;
+        os_step_begin(e);
         j->done(j); /* may free or resubmit j */
+        os_step_end(e);
         j = next;
     }
 }
@@ -494,8 +497,9 @@ static void dispatch_fds(struct os_env *e, size_t n_ports, size_t n_fds)
         short revents = e->polls[2 + n_ports + i].revents;
 
         if (revents && !e->fds[i].dead) {
-            e->now_valid = false;
+            os_step_begin(e);
             e->fds[i].fn(e->fds[i].arg, revents);
+            os_step_end(e);
         }
     }
 }

@@ -243,3 +243,7 @@ struct os_host *os_host_get(struct os_env *e, const char *host);
 /* Who connects to it had no success for a while: has it another address? Calls as often as one likes ask once a second. */
 void os_host_refresh(struct os_env *e, struct os_host *n);
 void os_hosts_free(struct os_env *e);
+
+/* os_step.c: every callback of the loop runs between these two calls. */
+void os_step_begin(struct os_env *e);
+void os_step_end(struct os_env *e);

@@ -499,8 +499,11 @@ static bool read_one(struct os_port *p)
     if (extra || (p->router && peer == 0)) {
         LOG_WARN("net", "dropped a message of unknown type", "endpoint=%s", p->endpoint);
     } else {
-        os_env_of(p->base.env)->now_valid = false;
+        struct os_env *e = os_env_of(p->base.env);
+
+        os_step_begin(e);
         p->fn(p->arg, peer, head, payload);
+        os_step_end(e);
     }
     buf_unref(head);
     buf_unref(payload);

@@ -6,6 +6,8 @@
 
 #include <stdio.h>
 
+#include "common/base/work.h"
+
 void kv_close(struct kv *kv)
 {
     if (kv)
@@ -24,8 +26,9 @@ static void progress(const struct kv *kv)
         kv->progress(kv->progress_arg);
 }
 
-static void iter_progress(const struct kv_iter *it)
+static void iter_progress(const struct kv_iter *it, enum work_kind kind)
 {
+    work_count(kind, 1);
     if (it->on_loop)
         progress(it->kv);
 }
@@ -34,6 +37,7 @@ int kv_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 {
     int r = kv->ops->get(kv, key, ret_value);
 
+    work_count(WORK_ROWS, 1);
     progress(kv);
     return r;
 }
@@ -98,6 +102,7 @@ int kv_write(struct kv *kv, struct kv_batch *b)
     ASSERT(b->kv == kv);
     if (b->n == 0)
         return 0;
+    work_count(WORK_ROWS, b->n);
     r = kv->ops->write(kv, b);
     kv_batch_clear(b);
     progress(kv);
@@ -111,7 +116,7 @@ struct kv_iter *kv_iter_new(struct kv *kv, struct kv_snapshot *snap, struct slic
 
     it->kv = kv;
     it->on_loop = !snap;
-    iter_progress(it);
+    iter_progress(it, WORK_ITERATORS);
     return it;
 }
 
@@ -130,26 +135,26 @@ void kv_iter_next(struct kv_iter *it)
 {
     ASSERT(kv_iter_valid(it));
     it->kv->ops->iter_next(it);
-    iter_progress(it);
+    iter_progress(it, WORK_ROWS);
 }
 
 void kv_iter_seek(struct kv_iter *it, struct slice key)
 {
     it->kv->ops->iter_seek(it, key);
-    iter_progress(it);
+    iter_progress(it, WORK_ITERATORS);
 }
 
 void kv_iter_seek_before(struct kv_iter *it, struct slice key)
 {
     it->kv->ops->iter_seek_before(it, key);
-    iter_progress(it);
+    iter_progress(it, WORK_ITERATORS);
 }
 
 void kv_iter_prev(struct kv_iter *it)
 {
     ASSERT(kv_iter_valid(it));
     it->kv->ops->iter_prev(it);
-    iter_progress(it);
+    iter_progress(it, WORK_ROWS);
 }
 
 struct slice kv_iter_key(struct kv_iter *it)

@@ -16,6 +16,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "common/store/kv_impl.h"
 #include "common/store/kv_mem.h"
 #include "common/store/kv_salvage.h"
@@ -30,6 +31,7 @@ struct kv_mem {
     char *path;
     pthread_mutex_t lock; /* of root, against a flush that begins on another thread */
     struct kv_node *root;
+    struct kv_node *deleted; /* the keys deleted since the last flush, which iterators are charged for as they are on RocksDB */
     atomic_ullong disk_bytes;
     struct kv_gap unreadable; /* see kv_mem_spoil() */
 };
@@ -87,6 +89,7 @@ static void mem_close(struct kv *kv)
     struct kv_mem *m = mem_of(kv);
 
     kv_tree_unref(m->root);
+    kv_tree_unref(m->deleted);
     pthread_mutex_destroy(&m->lock);
     free(m->path);
     free(m);
@@ -181,10 +184,13 @@ static int mem_write(struct kv *kv, struct kv_batch *batch)
         key = slice_of(b->ops + off, h.key_len);
         value = slice_of(b->ops + off + h.key_len, h.value_len);
         off += (size_t)h.key_len + h.value_len;
-        if (h.kind == OP_PUT)
+        if (h.kind == OP_PUT) {
             m->root = kv_tree_put(m->root, key, value);
-        else
+            m->deleted = kv_tree_del(m->deleted, key);
+        } else {
             m->root = kv_tree_del(m->root, key);
+            m->deleted = kv_tree_put(m->deleted, key, value);
+        }
     }
     pthread_mutex_unlock(&m->lock);
     return 0;
@@ -203,6 +209,28 @@ static struct slice slice_dup(struct slice s)
     return slice_of(p, s.len);
 }
 
+/* Counts the deleted keys in [@from, @to) that are within the bounds of @it. A key without data stands for the bound. */
+static void count_tombstones(struct kv *kv, const struct mem_iter *it, struct slice from, struct slice to)
+{
+    struct kv_mem *m = mem_of(kv);
+    struct kv_tree_pos pos;
+    uint64_t n = 0;
+
+    if (!to.data || (it->to.data && slice_cmp(it->to, to) < 0))
+        to = it->to;
+    pthread_mutex_lock(&m->lock);
+    kv_tree_seek(&pos, m->deleted, from.data ? from : it->from);
+    for (; pos.depth > 0 && (!to.data || slice_cmp(kv_tree_key(&pos), to) < 0); kv_tree_next(&pos))
+        n++;
+    pthread_mutex_unlock(&m->lock);
+    work_count(WORK_TOMBSTONES, n);
+}
+
+static struct slice position_of(const struct mem_iter *it)
+{
+    return it->pos.depth ? kv_tree_key(&it->pos) : slice_of(NULL, 0);
+}
+
 static struct kv_iter *mem_iter_new(struct kv *kv, struct kv_snapshot *snap, struct slice from,
                                     struct slice to)
 {
@@ -212,6 +240,7 @@ static struct kv_iter *mem_iter_new(struct kv *kv, struct kv_snapshot *snap, str
     it->from = slice_dup(from);
     it->to = slice_dup(to);
     kv_tree_seek(&it->pos, it->root, it->from);
+    count_tombstones(kv, it, it->from, position_of(it));
     return &it->iter;
 }
 
@@ -239,9 +268,13 @@ static bool mem_iter_valid(struct kv_iter *it)
     return iter_has_row(it) && !is_unreadable(it->kv, kv_tree_key(&iter_of(it)->pos));
 }
 
-static void mem_iter_next(struct kv_iter *it)
+static void mem_iter_next(struct kv_iter *iter)
 {
-    kv_tree_next(&iter_of(it)->pos);
+    struct mem_iter *it = iter_of(iter);
+    struct slice left = position_of(it);
+
+    kv_tree_next(&it->pos);
+    count_tombstones(iter->kv, it, left, position_of(it));
 }
 
 static void mem_iter_seek(struct kv_iter *iter, struct slice key)
@@ -251,6 +284,7 @@ static void mem_iter_seek(struct kv_iter *iter, struct slice key)
     if (it->from.data && slice_cmp(key, it->from) < 0)
         key = it->from;
     kv_tree_seek(&it->pos, it->root, key);
+    count_tombstones(iter->kv, it, key, position_of(it));
 }
 
 static void mem_iter_seek_before(struct kv_iter *iter, struct slice key)
@@ -260,6 +294,7 @@ static void mem_iter_seek_before(struct kv_iter *iter, struct slice key)
     kv_tree_seek_before(&it->pos, it->root, key);
     if (it->pos.depth && it->from.data && slice_cmp(kv_tree_key(&it->pos), it->from) < 0)
         it->pos.depth = 0;
+    count_tombstones(iter->kv, it, position_of(it), key);
 }
 
 static void mem_iter_prev(struct kv_iter *it)
@@ -404,8 +439,12 @@ static int mem_flush(struct kv *kv)
         LOG_WARN("kv", "cannot delete an obsolete file; this is harmless", "path=%s", tmp);
     if (r == 0)
         r = vfs_sync_dir(m->vfs, m->path);
-    if (r == 0)
+    if (r == 0) {
         atomic_store(&m->disk_bytes, size);
+        pthread_mutex_lock(&m->lock);
+        kv_tree_unref(TAKE(m->deleted));
+        pthread_mutex_unlock(&m->lock);
+    }
     kv_tree_unref(root);
     free(name);
     free(tmp);

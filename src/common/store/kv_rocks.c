@@ -20,6 +20,7 @@
 #include <rocksdb/c.h>
 
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/space_reserve.h"
 #include "common/store/kv_impl.h"
@@ -195,10 +196,30 @@ static char *bound_dup(struct slice s)
     return p;
 }
 
+/* The deleted and overwritten rows that this thread's iterators have passed over, and the rows that they have left. */
+static uint64_t rows_skipped(void)
+{
+    rocksdb_perfcontext_t *perf = rocksdb_perfcontext_create();
+    uint64_t n = rocksdb_perfcontext_metric(perf, rocksdb_internal_delete_skipped_count) +
+                 rocksdb_perfcontext_metric(perf, rocksdb_internal_key_skipped_count);
+
+    rocksdb_perfcontext_destroy(perf);
+    return n;
+}
+
+/* Counts the tombstones of one move of an iterator, which began when rows_skipped() was @before. */
+static void count_tombstones(uint64_t before)
+{
+    uint64_t now = rows_skipped();
+
+    work_count(WORK_TOMBSTONES, now - MIN(before, now));
+}
+
 static struct kv_iter *rocks_iter_new(struct kv *kv, struct kv_snapshot *snap, struct slice from,
                                       struct slice to)
 {
     struct rocks_iter *it = tc_calloc(1, sizeof *it);
+    uint64_t before = rows_skipped();
 
     it->read = rocksdb_readoptions_create();
     if (snap) { /* all of the store is read, once: what the cache has stays */
@@ -215,6 +236,7 @@ static struct kv_iter *rocks_iter_new(struct kv *kv, struct kv_snapshot *snap, s
     }
     it->it = rocksdb_create_iterator(rocks_of(kv)->db, it->read);
     rocksdb_iter_seek_to_first(it->it);
+    count_tombstones(before);
     return &it->iter;
 }
 
@@ -236,12 +258,18 @@ static bool rocks_iter_valid(struct kv_iter *it)
 
 static void rocks_iter_next(struct kv_iter *it)
 {
+    uint64_t before = rows_skipped();
+
     rocksdb_iter_next(iter_of(it)->it);
+    count_tombstones(before + 1); /* RocksDB also counts the row that it leaves. */
 }
 
 static void rocks_iter_seek(struct kv_iter *it, struct slice key)
 {
+    uint64_t before = rows_skipped();
+
     rocksdb_iter_seek(iter_of(it)->it, key.data, key.len);
+    count_tombstones(before);
 }
 
 static struct slice rocks_iter_key(struct kv_iter *it)
@@ -254,12 +282,18 @@ static struct slice rocks_iter_key(struct kv_iter *it)
 
 static void rocks_iter_prev(struct kv_iter *it)
 {
+    uint64_t before = rows_skipped();
+
     rocksdb_iter_prev(iter_of(it)->it);
+    count_tombstones(before);
 }
 
 static void rocks_iter_seek_before(struct kv_iter *it, struct slice key)
 {
+    uint64_t before = rows_skipped();
+
     rocksdb_iter_seek_for_prev(iter_of(it)->it, key.data, key.len);
+    count_tombstones(before);
     if (rocks_iter_valid(it) && slice_cmp(rocks_iter_key(it), key) == 0)
         rocks_iter_prev(it);
 }
