@@ -60,6 +60,7 @@ common_sources = files(
   'env/vfs_posix.c',
   'env/vfs_split.c',
   'env/vfs_tree.c',
+  'fiber/fiber.c',
   'store/aside.c',
   'store/space_reserve.c',
   'store/dump_file.c',

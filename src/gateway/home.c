@@ -35,7 +35,7 @@ int home_find(struct fiber *f, const struct user *user, struct node *out)
 {
     unsigned n = user->root.n;
     struct node root;
-    int r = pathfs_refer(f, tc_client_root(f->fs->client), &root);
+    int r = pathfs_refer(f, tc_client_root(pathfs_of(f)->client), &root);
 
     *out = root;
     if (r < 0 || n == 0)

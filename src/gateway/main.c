@@ -245,7 +245,7 @@ static void on_leave(struct env_timer *t)
     struct env *env = d->gateway.env;
     bool asking = metrics_cache_stop(d->gateway.counted) || status_cache_busy(d->gateway.watch);
 
-    if ((jobs_shutdown(d->gateway.jobs) > 0 || d->gateway.files.fs.n_fibers > 0 || asking) && env_now(env) < d->leave_until)
+    if ((jobs_shutdown(d->gateway.jobs) > 0 || d->gateway.files.fs.fibers.n > 0 || asking) && env_now(env) < d->leave_until)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
     else if (d->gateway.files.fs.client)
         tc_client_shutdown(d->client, LEAVE_MS, on_closed, d);

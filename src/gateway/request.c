@@ -84,7 +84,8 @@ static int serve(struct fiber *f, void *arg)
 
 void request_start(struct files *files, struct exchange *x, request_fn *fn, void *arg)
 {
-    fiber_start(&files->fs, serve, &(struct start){{.files = files, .x = x, .arg = arg}, fn});
+    if (pathfs_start(&files->fs, serve, &(struct start){{.files = files, .x = x, .arg = arg}, fn}) < 0)
+        exchange_failed(x, -TC_E_NOMEM);
 }
 
 ssize_t request_read(struct request *rq, size_t max, uint64_t deadline, const char **ret_data)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs the handler of an HTTP request on a fiber (a coroutine, see pathfs/fiber.h), and lets it read the body and stream the response as if
+ * Runs the handler of an HTTP request on a fiber (see pathfs/pathfs.h), and lets it read the body and stream the response as if
  * those calls were blocking. If the client leaves, the fiber is cancelled, unless the handler has set `detached`. The exchange
  * (http/http.h) remains usable until the handler returns in either case.
  */

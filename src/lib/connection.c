@@ -136,7 +136,8 @@ static void on_wake(void *arg, short revents TC_UNUSED)
     while ((q = batch)) {
         batch = q->next;
         DL_APPEND(fs->running, q);
-        fiber_start(&fs->loop, request_serve, q);
+        if (pathfs_start(&fs->loop, request_serve, q) < 0)
+            request_finish(q, -TC_E_NOMEM);
     }
     if (closing && !fs->leaving)
         leave(fs);

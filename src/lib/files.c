@@ -95,9 +95,9 @@ static int descriptor_get(struct tercet *fs, int number, bool remove, struct des
 static int release(const struct call *c)
 {
     if (c->file->file)
-        tc_release(c->f->fs->client, c->file->file);
+        tc_release(pathfs_of(c->f)->client, c->file->file);
     else
-        tc_dir_close(c->f->fs->client, c->file->ino);
+        tc_dir_close(pathfs_of(c->f)->client, c->file->ino);
     return 0;
 }
 
@@ -150,7 +150,7 @@ static int create_last(const struct call *c, const struct pathfs_path *p)
     r = r < 0 ? r : pathfs_make(c->f, dir->ino, p->name, S_IFREG | mode, NULL, path_creator(c), &made);
     if (r == 0) {
         c->file->ino = made.ino;
-        c->file->file = tc_file_new(c->f->fs->client, made.ino, c->file->flags);
+        c->file->file = tc_file_new(pathfs_of(c->f)->client, made.ino, c->file->flags);
     }
     return r == -TC_E_EXIST && !(c->flags & O_EXCL) ? -ESTALE : r; /* Someone else was faster, and the next attempt opens their file. */
 }
@@ -176,7 +176,7 @@ static int open_node(const struct call *c, const struct node *node)
         return r;
     f->ino = node->ino;
     if (S_ISDIR(mode))
-        tc_dir_open(c->f->fs->client, f->ino);
+        tc_dir_open(pathfs_of(c->f)->client, f->ino);
     else
         r = PATHFS_CALL(c->f, tc_open_as, f->ino, f->flags, c->fs->settings.who.uid, &f->file, pathfs_on_attr);
     return r == -TC_E_NOENT ? -ESTALE : r;

@@ -58,7 +58,7 @@ void pathfs_on_attr(void *arg, int status, const struct tc_entry *entry)
 void pathfs_on_entry(void *arg, int status, const struct tc_entry *entry)
 {
     if (status == 0 && entry->ino)
-        fiber_own_inode(arg, entry->ino);
+        pathfs_own_inode(arg, entry->ino);
     pathfs_on_attr(arg, status == 0 && !entry->ino ? -TC_E_NOENT : status, entry);
 }
 
@@ -203,7 +203,7 @@ int pathfs_rename(struct fiber *f, struct pathfs_name from, struct pathfs_name t
 
 static void release_file(struct fiber *f, void *file)
 {
-    tc_release(f->fs->client, file);
+    tc_release(pathfs_of(f)->client, file);
 }
 
 int pathfs_open(struct fiber *f, uint64_t ino, uint32_t flags, struct tc_file **ret_file, struct node *out)
@@ -222,7 +222,7 @@ int pathfs_create(struct fiber *f, uint64_t dir, const char *name, uint32_t mode
     int r = pathfs_make(f, dir, name, S_IFREG | mode, NULL, cred, &made);
 
     if (r == 0) {
-        *ret_file = tc_file_new(f->fs->client, made.ino, TC_OPEN_WRITE);
+        *ret_file = tc_file_new(pathfs_of(f)->client, made.ino, TC_OPEN_WRITE);
         fiber_defer(f, release_file, *ret_file);
     }
     if (out)

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "namespace/rules.h"
-#include "pathfs/fiber.h"
+#include "pathfs/pathfs.h"
 
 /* A copy of an inode's attributes. An @ino of 0 stands for a name that does not exist. */
 struct node {
@@ -49,8 +49,8 @@ static inline bool pathfs_is_gone(int status)
  * Makes any call of the client and waits for its status, as in PATHFS_CALL(f, tc_fsync, file, pathfs_on_status). The client and the
  * callback's argument are implied, and further results are in f->reply. PATHFS_CHANGE is for calls that must not be interrupted.
  */
-#define PATHFS_CALL(f, fn, ...) (fiber_cancelled(f) ? -TC_E_CANCELLED : fiber_await(f, fn((f)->fs->client, __VA_ARGS__, f)))
-#define PATHFS_CHANGE(f, fn, ...) (fiber_cancelled(f) ? -TC_E_CANCELLED : (fn((f)->fs->client, __VA_ARGS__, f), fiber_await(f, NULL)))
+#define PATHFS_CALL(f, fn, ...) (fiber_cancelled(f) ? -TC_E_CANCELLED : pathfs_await(f, fn(pathfs_of(f)->client, __VA_ARGS__, f)))
+#define PATHFS_CHANGE(f, fn, ...) (fiber_cancelled(f) ? -TC_E_CANCELLED : (fn(pathfs_of(f)->client, __VA_ARGS__, f), fiber_await(f)))
 
 tc_status_fn pathfs_on_status;
 tc_entry_fn pathfs_on_attr;   /* data: the struct tc_entry */

@@ -58,7 +58,7 @@ static int copy_data(struct pathfs_reader *from, uint64_t to, struct tc_file *ou
 
     for (uint64_t off = 0; r == 0 && off < from->node.size;) {
         const char *data = NULL;
-        ssize_t n = f->fs->stopping ? -TC_E_SHUTDOWN : pathfs_reader_next(from, &data);
+        ssize_t n = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : pathfs_reader_next(from, &data);
 
         if (n <= 0)
             return n < 0 ? (int)n : -TC_E_NODATA;
@@ -211,7 +211,7 @@ static int leave_dir(struct tree *t, const struct pathfs_level *left)
 int pathfs_copy_tree(struct fiber *f, struct pathfs_copy *c, uint64_t ino, const char *name)
 {
     struct tree t = {.c = c, .walk.f = f, .files = {.parent = f, .max = FILES_MAX}};
-    uint64_t touched = env_now(f->fs->env);
+    uint64_t touched = env_now(f->env);
     size_t mark = fiber_mark(f);
     struct node from;
     int r = pathfs_refer(f, ino, &from);
@@ -221,8 +221,8 @@ int pathfs_copy_tree(struct fiber *f, struct pathfs_copy *c, uint64_t ino, const
     (void)blame(&t, c->source.name, r);
     while (r == 0 && (r = pathfs_walk_next(&t.walk)) > 0) {
         r = r == PATHFS_ENTRY ? copy_entry(&t, t.walk.entry->name, S_ISDIR(t.walk.entry->mode)) : leave_dir(&t, t.walk.left);
-        if (env_now(f->fs->env) >= touched + TOUCH_NS) { /* Others take an old directory for the remains of a crash. */
-            touched = env_now(f->fs->env);
+        if (env_now(f->env) >= touched + TOUCH_NS) { /* Others take an old directory for the remains of a crash. */
+            touched = env_now(f->env);
             (void)pathfs_setattr(f, &(struct setattr_req){.ino = c->into.ino, .mask = SET_MTIME_NOW});
         }
     }

@@ -42,7 +42,7 @@ static struct pathfs_temp *temp_new(struct fiber *f, uint64_t dir, const char *n
 
 const char *pathfs_random_name(struct fiber *f, const char *prefix)
 {
-    uint64_t high = env_random(f->fs->env), low = env_random(f->fs->env);
+    uint64_t high = env_random(f->env), low = env_random(f->env);
 
     return fiber_own(f, tc_asprintf("%s%016" PRIx64 "%016" PRIx64, prefix, high, low));
 }

@@ -34,14 +34,14 @@ static void start_read(struct pathfs_reader *rd)
         len = rd->piece_size - rd->off % BLOCK_SIZE;
     if (!rd->next)
         rd->next = tc_malloc(rd->piece_size);
-    rd->call = tc_read_version(rd->f->fs->client, rd->file, &rd->version, rd->off, (size_t)len, on_read, rd);
+    rd->call = tc_read_version(pathfs_of(rd->f)->client, rd->file, &rd->version, rd->off, (size_t)len, on_read, rd);
 }
 
 static void await_read(struct pathfs_reader *rd, bool unwanted)
 {
     for (; rd->call; fiber_wait(rd->f)) {
         if (unwanted || fiber_cancelled(rd->f))
-            tc_client_cancel(rd->f->fs->client, rd->call);
+            tc_client_cancel(pathfs_of(rd->f)->client, rd->call);
     }
 }
 
@@ -88,7 +88,8 @@ static void on_tail(void *arg, int status, const struct iovec *iov, int n_iov, s
 static int read_tail(struct pathfs_reader *rd, size_t unit, struct attr *ret_attr)
 {
     struct fiber *f = rd->f;
-    int r = fiber_cancelled(f) ? -TC_E_CANCELLED : fiber_await(f, tc_read_end(f->fs->client, rd->file, unit, ret_attr, on_tail, rd));
+    int r = fiber_cancelled(f) ? -TC_E_CANCELLED
+                               : pathfs_await(f, tc_read_end(pathfs_of(f)->client, rd->file, unit, ret_attr, on_tail, rd));
 
     return r == 0 ? 1 : r == -TC_E_IO || r == -TC_E_DAMAGED || r == -TC_E_CHUNK_CORRUPT ? 0 : r;
 }
@@ -124,7 +125,7 @@ void pathfs_reader_select(struct pathfs_reader *rd, uint64_t off, uint64_t len)
     ASSERT(!rd->current && !rd->next);
     rd->off = off;
     rd->end = off + len;
-    rd->piece_size = (size_t)(len > PIECE && rd->f->fs->n_fibers > FEW_FIBERS ? PIECE_SMALL : MIN(PIECE, len));
+    rd->piece_size = (size_t)(len > PIECE && pathfs_of(rd->f)->fibers.n > FEW_FIBERS ? PIECE_SMALL : MIN(PIECE, len));
 }
 
 static ssize_t next_of_tail(struct pathfs_reader *rd, const char **ret_data)

@@ -196,7 +196,7 @@ int pathfs_private_dir(struct fiber *f, const char *name, bool create, struct no
     const struct pathfs_how how = {.create_max = create ? 2 : 0, .create_mode = 0700};
     struct pathfs_path p = {0};
     struct node top;
-    int r = pathfs_refer(f, private_parent(f->fs), &top);
+    int r = pathfs_refer(f, private_parent(pathfs_of(f)), &top);
 
     r = r < 0 ? r : pathfs_resolve(f, &top, fiber_own(f, tc_asprintf(PATHFS_PRIVATE "/%s/.", name)), &how, &p);
     *out = r < 0 ? (struct node){0} : p.node;

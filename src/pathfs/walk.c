@@ -46,7 +46,7 @@ static void copy_page(struct fiber *f, struct pathfs_dir *d, const struct tc_dir
             names = end + 1;
         }
         if (e->entry)
-            tc_forget(f->fs->client, e->ino, 1);
+            tc_forget(pathfs_of(f)->client, e->ino, 1);
         d->cookie = e->cookie;
     }
 }
@@ -57,7 +57,7 @@ int pathfs_dir_read(struct fiber *f, struct pathfs_dir *d)
 
     free(TAKE(d->page));
     d->n = d->at = 0;
-    r = f->fs->stopping ? -TC_E_SHUTDOWN : PATHFS_CALL(f, tc_readdir, d->ino, d->cookie, d->page_size, d->attributes, on_entries);
+    r = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : PATHFS_CALL(f, tc_readdir, d->ino, d->cookie, d->page_size, d->attributes, on_entries);
     if (r < 0)
         return r;
     d->eof = f->reply.off;
@@ -100,7 +100,7 @@ int pathfs_walk_next(struct pathfs_walk *w)
         level->mark = fiber_mark(w->f);
     level->started = true;
     fiber_release(w->f, level->mark);
-    if (w->f->fs->stopping)
+    if (pathfs_of(w->f)->stopping)
         return -TC_E_SHUTDOWN;
     if (!level->skip)
         r = w->source ? w->source(w, &w->entry) : pathfs_dir_next(w->f, level->entries, &w->entry);

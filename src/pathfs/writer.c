@@ -38,7 +38,7 @@ static void advance(struct pathfs_writer *w);
 static void drop_buffer(struct pathfs_writer *w, struct buf *buf)
 {
     if (buf)
-        w->f->fs->buffered -= buf->cap;
+        pathfs_of(w->f)->buffered -= buf->cap;
     buf_unref(buf);
 }
 
@@ -99,7 +99,7 @@ static void on_hashed(struct env_job *j)
 
 static void advance(struct pathfs_writer *w)
 {
-    struct tc_client *client = w->f->fs->client;
+    struct tc_client *client = pathfs_of(w->f)->client;
     uint64_t unsynced = w->written - w->synced;
 
     if (w->status < 0)
@@ -107,7 +107,7 @@ static void advance(struct pathfs_writer *w)
     while (w->unhashed && !w->hashing) {
         w->hashing = w->unhashed->buf->len > HASH_INLINE_MAX;
         if (w->hashing) {
-            env_job_submit(w->f->fs->env, w->options.queue, &w->job);
+            env_job_submit(w->f->env, w->options.queue, &w->job);
         } else {
             run_hash(&w->job);
             w->unhashed = w->unhashed->next;
@@ -139,7 +139,7 @@ static void writer_fini(struct fiber *f, void *arg)
 
     w->status = -TC_E_CANCELLED;
     if (w->call && f->cancelled)
-        tc_client_cancel(f->fs->client, w->call);
+        tc_client_cancel(pathfs_of(f)->client, w->call);
     while (w->call || w->hashing)
         fiber_wait(f);
     while (w->queue)
@@ -158,11 +158,11 @@ struct pathfs_writer *pathfs_writer_open(struct fiber *f, struct tc_file *file, 
 
 static void begin_piece(struct pathfs_writer *w)
 {
-    uint64_t unit = w->f->fs->buffered < BUFFERED_MAX ? CHUNK_SIZE : PIECE_SMALL, size = unit - w->end % unit;
+    uint64_t unit = pathfs_of(w->f)->buffered < BUFFERED_MAX ? CHUNK_SIZE : PIECE_SMALL, size = unit - w->end % unit;
     uint64_t taken = w->end - w->options.off;
 
     w->gathering = buf_new((uint32_t)(w->options.expected > taken ? MIN(size, w->options.expected - taken) : size));
-    w->f->fs->buffered += w->gathering->cap;
+    pathfs_of(w->f)->buffered += w->gathering->cap;
 }
 
 void pathfs_writer_add(struct pathfs_writer *w, const void *data, size_t len)

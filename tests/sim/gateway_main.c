@@ -444,7 +444,7 @@ static unsigned hidden_files(struct actor *a)
 static void wait_idle(struct world *w, struct actor *a)
 {
     for (unsigned i = 0; i < GATEWAYS; i++) {
-        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.n_fibers > 0 && !w->c->failed)
+        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.fibers.n > 0 && !w->c->failed)
             actor_sleep(a, 10 * NS_PER_MS);
     }
 }

@@ -315,7 +315,7 @@ static void one_byte(void *arg, uint64_t off TC_UNUSED, uint8_t *buf, size_t n)
 static void wait_idle(struct world *w, struct actor *a)
 {
     for (unsigned i = 0; i < GATEWAYS; i++) {
-        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.n_fibers > 0 && !w->c->failed)
+        while (w->gateways[i] && sim_gateway_lives(w->gateways[i]) && w->gateways[i]->g.files.fs.fibers.n > 0 && !w->c->failed)
             actor_sleep(a, 10 * NS_PER_MS);
     }
 }
@@ -329,7 +329,7 @@ static int add_links(struct fiber *f, void *arg)
     for (int t = 0; t < TREASURES && r == 0; t++) {
         struct node dir;
 
-        r = pathfs_lookup(f, 0, tc_client_root(f->fs->client), fiber_own(f, tc_asprintf("p%d", t)), &dir);
+        r = pathfs_lookup(f, 0, tc_client_root(pathfs_of(f)->client), fiber_own(f, tc_asprintf("p%d", t)), &dir);
         r = r < 0 ? r : pathfs_make(f, dir.ino, LINK, S_IFLNK | 0777, LINK_TARGET, (struct tc_cred){0}, NULL);
     }
     if (r < 0)
@@ -353,7 +353,7 @@ static void filler(struct actor *a)
         }
     }
     if (g) {
-        fiber_start(&g->g.files.fs, add_links, w);
+        pathfs_start(&g->g.files.fs, add_links, w);
         cleanup_trees(&g->g.files); /* makes it */
     }
     wait_idle(w, a);

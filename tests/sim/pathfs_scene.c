@@ -59,7 +59,7 @@ static int task_main(struct fiber *f, void *arg)
 static void task_init(struct task *t, unsigned client, fiber_fn *fn, void *arg)
 {
     *t = (struct task){.fn = fn, .arg = arg, .deadline = sim_now(scene.c->s) + TASK_NS};
-    fiber_start(&layers[client], task_main, t);
+    pathfs_start(&layers[client], task_main, t);
 }
 
 static void task_step(const struct task *t)
@@ -87,8 +87,8 @@ static int run_on(unsigned client, fiber_fn *fn, void *arg)
 static void check_nothing_is_held(void)
 {
     for (unsigned i = 0; i < CLIENTS; i++)
-        REQUIRE(layers[i].n_fibers == 0 && layers[i].buffered == 0, "client %u has %u fibers and %llu buffered bytes left", i,
-                layers[i].n_fibers, (unsigned long long)layers[i].buffered);
+        REQUIRE(layers[i].fibers.n == 0 && layers[i].buffered == 0, "client %u has %u fibers and %llu buffered bytes left", i,
+                layers[i].fibers.n, (unsigned long long)layers[i].buffered);
     scene_run(&scene, SETTLE_MS);
     for (unsigned i = 0; i < CLIENTS; i++)
         check_client_holds_nothing(&scene.c->clients[i]);
@@ -112,7 +112,7 @@ struct sim_node *pathfs_scene_node(void)
 
 int scene_find(struct fiber *f, const char *path, unsigned flags, struct pathfs_path *out)
 {
-    const struct node root = {.ino = tc_client_root(f->fs->client), .mode = S_IFDIR | 0755};
+    const struct node root = {.ino = tc_client_root(pathfs_of(f)->client), .mode = S_IFDIR | 0755};
 
     return pathfs_resolve(f, &root, path, &(struct pathfs_how){.flags = flags}, out);
 }

@@ -28,7 +28,7 @@ static int prepare(struct fiber *f, void *arg TC_UNUSED)
     int r = pathfs_setxattr(f, scene_node(f, "b/d/old").ino, PATHFS_S3_TAGS, wire_str_of("k=v"), 0);
 
     r = r ? r : s3_setting_set(f, scene_node(f, "b").ino, S3_SETTING_LIFECYCLE, RULES);
-    until = env_now(f->fs->env) + NS_PER_MS * 5 * DAY_MS;
+    until = env_now(f->env) + NS_PER_MS * 5 * DAY_MS;
     while (fiber_wait_until(f, until))
         continue;
     now_ms = cleanup_time(f) / NS_PER_MS;
@@ -154,21 +154,21 @@ END_TEST
 
 static int check_clock(struct fiber *f, void *arg TC_UNUSED)
 {
-    const uint64_t year_ns = NS_PER_MS * 365 * S3_DAY_MS, real = env_realtime(f->fs->env);
-    uint64_t until = env_now(f->fs->env) + 5 * NS_PER_S;
-    struct files files = {.fs = {.env = f->fs->env, .client = f->fs->client}};
+    const uint64_t year_ns = NS_PER_MS * 365 * S3_DAY_MS, real = env_realtime(f->env);
+    uint64_t until = env_now(f->env) + 5 * NS_PER_S;
+    struct files files = {.fs = {.env = f->env, .client = pathfs_of(f)->client}};
     struct pathfs_temp *temp = NULL;
 
     ck_assert_int_eq(pathfs_temp_create(f, 0, &temp), 0);
     sim_node_set_wall(pathfs_scene_node(), (int64_t)year_ns);
     while (fiber_wait_until(f, until))
         continue;
-    ck_assert_uint_gt(env_realtime(f->fs->env), real + year_ns / 2);
+    ck_assert_uint_gt(env_realtime(f->env), real + year_ns / 2);
     ck_assert_uint_gt(cleanup_time(f), real + 4 * NS_PER_S);
     ck_assert_uint_lt(cleanup_time(f), real + 6 * NS_PER_S);
     cleanup_uploads(&files);
-    while (files.fs.n_fibers > 0)
-        (void)fiber_wait_until(f, env_now(f->fs->env) + NS_PER_MS);
+    while (files.fs.fibers.n > 0)
+        (void)fiber_wait_until(f, env_now(f->env) + NS_PER_MS);
     pathfs_fini(&files.fs);
     return pathfs_lookup(f, 0, temp->dir, temp->name, NULL);
 }

@@ -125,7 +125,7 @@ static int read_all(struct fiber *f, void *arg TC_UNUSED)
 
     if (r < 0)
         return r;
-    (void)fiber_wait_until(f, env_now(f->fs->env) + 100 * NS_PER_MS); /* This lets a rival act before the first piece is read. */
+    (void)fiber_wait_until(f, env_now(f->env) + 100 * NS_PER_MS); /* This lets a rival act before the first piece is read. */
     reader->ahead = true;
     n = pathfs_reader_first(reader, &data);
     if (n == CHANGED) {
@@ -134,14 +134,14 @@ static int read_all(struct fiber *f, void *arg TC_UNUSED)
     }
     want = scene_pattern(f, reader->node.epoch != original_epoch && reader->node.size == LARGE_SIZE ? 'b' : 'a', APPENDED_SIZE);
     for (; n > 0; n = pathfs_reader_next(reader, &data)) {
-        (void)fiber_wait_until(f, env_now(f->fs->env) + NS_PER_MS); /* The next piece may arrive, and must not overwrite this one. */
+        (void)fiber_wait_until(f, env_now(f->env) + NS_PER_MS); /* The next piece may arrive, and must not overwrite this one. */
         ck_assert(total + n <= APPENDED_SIZE && memcmp(data, want + total, (size_t)n) == 0);
         total += n;
         if (fiber_cancelled(f))
             return CANCELLED; /* The reader may be released with a read in flight. */
     }
     ck_assert(n < 0 || (uint64_t)total == reader->node.size);
-    (void)fiber_wait_until(f, env_now(f->fs->env) + NS_PER_MS); /* This lets a rival act after the last piece. */
+    (void)fiber_wait_until(f, env_now(f->env) + NS_PER_MS); /* This lets a rival act after the last piece. */
     return n < 0 ? (int)n : want[0] == 'b' ? OVERWRITTEN : (int)total;
 }
 
@@ -283,7 +283,7 @@ static void hash(void *arg, const void *data, size_t len)
 
 static void end_crowding(struct fiber *f, void *arg TC_UNUSED)
 {
-    f->fs->buffered -= CROWDED;
+    pathfs_of(f)->buffered -= CROWDED;
 }
 
 static int upload_stream(struct fiber *f, void *arg TC_UNUSED)
@@ -296,14 +296,14 @@ static int upload_stream(struct fiber *f, void *arg TC_UNUSED)
     if (r < 0)
         return r;
     h.want = scene_pattern(f, 'n', STREAM_SIZE);
-    env_queue_init(f->fs->env, &h.queue, true);
-    f->fs->buffered += CROWDED;
+    env_queue_init(f->env, &h.queue, true);
+    pathfs_of(f)->buffered += CROWDED;
     fiber_defer(f, end_crowding, NULL);
     writer = pathfs_writer_open(f, temp->file,
                                 (struct pathfs_writer_options){.sync_every = 100000, .hash = hash, .hash_arg = &h, .queue = &h.queue});
     for (size_t at = 0; r == 0 && at < STREAM_SIZE; at += STREAM_STEP) {
         pathfs_writer_add(writer, h.want + at, STREAM_STEP);
-        (void)fiber_wait_until(f, env_now(f->fs->env) + 1);
+        (void)fiber_wait_until(f, env_now(f->env) + 1);
         r = pathfs_writer_wait(writer);
     }
     r = r < 0 ? r : pathfs_writer_sync(writer);
@@ -501,7 +501,7 @@ END_TEST
 
 static void remove_staging(struct fiber *f, void *arg TC_UNUSED)
 {
-    ck_assert_uint_eq(f->fs->n_fibers, 1); /* Nothing is being copied any more. */
+    ck_assert_uint_eq(pathfs_of(f)->fibers.n, 1); /* Nothing is being copied any more. */
     ck_assert_int_eq(remove_at(f, STAGING), 0);
 }
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests fibers (pathfs/fiber.h) on a simulated machine, without a client: ownership, cancellation, groups, wakeups and stacks. The fibers
+ * Tests fibers (pathfs/pathfs.h) on a simulated machine, without a client: ownership, cancellation, groups, wakeups and stacks. The fibers
  * write one letter for each thing that they do, and the tests compare that trace.
  */
 #include <check.h>
 #include <string.h>
+#include <sys/resource.h>
 
-#include "pathfs/fiber.h"
+#include "pathfs/pathfs.h"
 #include "sim/sim.h"
 
 enum { MEMBERS = 5, MANY = 200 };
@@ -47,7 +48,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    ck_assert_uint_eq(fs.n_fibers, 0);
+    ck_assert_uint_eq(fs.fibers.n, 0);
     pathfs_fini(&fs);
     sim_free(sim);
 }
@@ -70,10 +71,10 @@ static int acquires(struct fiber *f, void *arg TC_UNUSED)
     size_t mark;
 
     fiber_defer(f, note_text, "a");
-    fiber_own_inode(f, 'b');
+    pathfs_own_inode(f, 'b');
     mark = fiber_mark(f);
     for (int round = 0; round < 2; round++) {
-        fiber_own_inode(f, 'x');
+        pathfs_own_inode(f, 'x');
         fiber_defer(f, note_text, "y");
         fiber_release(f, mark);
         ck_assert_uint_eq(fiber_mark(f), mark);
@@ -89,7 +90,7 @@ static int acquires(struct fiber *f, void *arg TC_UNUSED)
 
 START_TEST(release_is_in_reverse_order)
 {
-    fiber_start(&fs, acquires, NULL);
+    pathfs_start(&fs, acquires, NULL);
     ck_assert_str_eq(trace, "yxyx.cba");
 }
 END_TEST
@@ -97,8 +98,8 @@ END_TEST
 static void waiting_cleanup(struct fiber *f, void *arg TC_UNUSED)
 {
     ck_assert(f->cancelled && !fiber_cancelled(f));
-    fiber_own_inode(f, 'i');
-    note(fiber_await(f, (struct tc_call *)&call));
+    pathfs_own_inode(f, 'i');
+    note(pathfs_await(f, (struct tc_call *)&call));
 }
 
 static int cleans_up_slowly(struct fiber *f, void *arg TC_UNUSED)
@@ -119,12 +120,12 @@ static int cleans_up_slowly(struct fiber *f, void *arg TC_UNUSED)
 
 START_TEST(cleanups_are_shielded_and_may_wait_and_acquire)
 {
-    fiber_start(&fs, cleans_up_slowly, NULL);
+    pathfs_start(&fs, cleans_up_slowly, NULL);
     fiber_cancel(fibers[0]);
     complete(0, '1');
     fiber_cancel(fibers[0]);
     ck_assert_str_eq(trace, "1i.");
-    ck_assert_uint_eq(fs.n_fibers, 1);
+    ck_assert_uint_eq(fs.fibers.n, 1);
     complete(0, '2');
     ck_assert_str_eq(trace, "1i.2iz");
 }
@@ -135,20 +136,20 @@ END_TEST
 static int calls(struct fiber *f, void *arg TC_UNUSED)
 {
     fibers[0] = f;
-    note(fiber_await(f, (struct tc_call *)&call));
+    note(pathfs_await(f, (struct tc_call *)&call));
     ck_assert(f->reply.data == &call && f->reply.len == 3 && f->reply.off == 4);
-    note(fiber_await(f, NULL));
+    note(fiber_await(f));
     f->shielded = true;
     fiber_release(f, 0); /* This must leave the shield in place. */
-    note(fiber_await(f, (struct tc_call *)&call));
+    note(pathfs_await(f, (struct tc_call *)&call));
     f->shielded = false;
-    note(fiber_await(f, (struct tc_call *)&call));
+    note(pathfs_await(f, (struct tc_call *)&call));
     return 0;
 }
 
 START_TEST(a_call_is_cancelled_once_and_still_awaited)
 {
-    fiber_start(&fs, calls, NULL);
+    pathfs_start(&fs, calls, NULL);
     fiber_wake(fibers[0]);
     ck_assert_str_eq(trace, "");
     fiber_cancel(fibers[0]);
@@ -190,7 +191,7 @@ START_TEST(timers_and_jobs)
     static struct env_queue queue;
 
     env_queue_init(fs.env, &queue, true);
-    fiber_start(&fs, sleeps, &queue);
+    pathfs_start(&fs, sleeps, &queue);
     fiber_wake(fibers[0]);
     sim_run_until(sim, sim_now(sim) + 3 * NS_PER_S);
     fiber_wake(fibers[0]);
@@ -217,7 +218,7 @@ static int inner(struct fiber *f, void *arg TC_UNUSED)
 static int outer(struct fiber *f, void *arg TC_UNUSED)
 {
     fibers[0] = f;
-    fiber_start(&fs, inner, NULL);
+    pathfs_start(&fs, inner, NULL);
     note('o');
     fiber_wake(fibers[1]);
     note('o');
@@ -229,11 +230,11 @@ static int outer(struct fiber *f, void *arg TC_UNUSED)
 /* A fiber returns to whoever woke it last. Waking one that is further up the chain does nothing. */
 START_TEST(nested_wakeups)
 {
-    fiber_start(&fs, outer, NULL);
+    pathfs_start(&fs, outer, NULL);
     ck_assert_str_eq(trace, "iwoiwo");
     fiber_wake(fibers[1]);
     ck_assert_str_eq(trace, "iwoiwoiew");
-    ck_assert_uint_eq(fs.n_fibers, 1);
+    ck_assert_uint_eq(fs.fibers.n, 1);
     fiber_wake(fibers[1]);
 }
 END_TEST
@@ -249,7 +250,7 @@ static int member(struct fiber *f, void *arg)
 
     fibers[*n] = f;
     note('0' + (int)*n);
-    status = fiber_await(f, NULL);
+    status = fiber_await(f);
     note((fiber_cancelled(f) ? 'A' : 'a') + (int)*n); /* The parent has changed its own number by now. */
     return status;
 }
@@ -270,9 +271,9 @@ START_TEST(a_group_is_bounded)
 {
     static const unsigned order[MEMBERS] = {1, 2, 0, 4, 3};
 
-    fiber_start(&fs, parent, NULL);
+    pathfs_start(&fs, parent, NULL);
     fiber_wake(fibers[MEMBERS]);
-    ck_assert_uint_eq(fs.n_fibers, 3);
+    ck_assert_uint_eq(fs.fibers.n, 3);
     for (unsigned i = 0; i < MEMBERS; i++)
         complete(order[i], 0);
     ck_assert_str_eq(trace, "01b2c3a4ed.");
@@ -282,7 +283,7 @@ END_TEST
 
 START_TEST(the_first_error_stops_a_group)
 {
-    fiber_start(&fs, parent, &(int){-TC_E_PERM});
+    pathfs_start(&fs, parent, &(int){-TC_E_PERM});
     complete(1, -TC_E_IO);
     ck_assert(!fiber_cancelled(fibers[MEMBERS]));
     complete(0, -TC_E_CANCELLED);
@@ -295,7 +296,7 @@ START_TEST(the_error_of_the_parent_stops_a_group)
 {
     int status = -TC_E_PERM;
 
-    fiber_start(&fs, parent, &status);
+    pathfs_start(&fs, parent, &status);
     for (unsigned i = 0; i < MEMBERS; i++)
         complete(i, i < 3 ? 0 : -TC_E_CANCELLED);
     ck_assert_str_eq(trace, "01a2b3c4DE.");
@@ -305,7 +306,7 @@ END_TEST
 
 START_TEST(members_follow_the_cancellation_of_their_parent)
 {
-    fiber_start(&fs, parent, NULL);
+    pathfs_start(&fs, parent, NULL);
     fibers[MEMBERS]->shielded = true;
     fiber_cancel(fibers[MEMBERS]);
     complete(0, 0);
@@ -341,17 +342,17 @@ START_TEST(stacks_are_separate_and_reused)
 
     for (int round = 0; round < 3; round++) {
         for (unsigned i = 0; i < MANY; i++)
-            fiber_start(&fs, uses_stack, &fibers[i]);
-        ck_assert(fs.n_fibers == MANY && fs.n_spare == 0);
+            pathfs_start(&fs, uses_stack, &fibers[i]);
+        ck_assert(fs.fibers.n == MANY && fs.fibers.n_spare == 0);
         for (unsigned i = 0; i < MANY; i++)
             fiber_cancel(fibers[i * 7 % MANY]);
     }
-    kept = fs.n_spare;
+    kept = fs.fibers.n_spare;
     ck_assert(kept > 0 && kept < MANY);
     for (unsigned i = 0; i < MANY; i++) {
-        fiber_start(&fs, uses_stack, &fibers[i]);
+        pathfs_start(&fs, uses_stack, &fibers[i]);
         fiber_cancel(fibers[i]);
-        ck_assert(fibers[i] == fibers[0] && fs.n_spare == kept);
+        ck_assert(fibers[i] == fibers[0] && fs.fibers.n_spare == kept);
     }
 }
 END_TEST
@@ -359,21 +360,58 @@ END_TEST
 static int never_ends(struct fiber *f, void *arg TC_UNUSED)
 {
     fiber_defer(f, note_text, "x");
-    fiber_own_inode(f, 'y');
+    pathfs_own_inode(f, 'y');
     fiber_wait(f);
     note('z');
     return 0;
 }
 
+static void note_drop(void *text)
+{
+    note(*(const char *)text);
+}
+
+static int holds(struct fiber *f, void *arg TC_UNUSED)
+{
+    (void)fiber_hold(f, note_drop, "a");
+    (void)fiber_hold(f, note_drop, "b");
+    (void)fiber_sleep_until(f, env_now(f->env) + NS_PER_S);
+    note('z');
+    return 0;
+}
+
+START_TEST(an_abandoned_fiber_drops_what_it_holds_and_leaves_no_timer)
+{
+    pathfs_start(&fs, holds, NULL);
+    fibers_fini(&fs.fibers);
+    sim_run_until(sim, sim_now(sim) + 2 * NS_PER_S);
+    ck_assert_str_eq(trace, "ba");
+}
+END_TEST
+
+START_TEST(a_fiber_without_a_stack_does_not_start)
+{
+    struct rlimit usual;
+    int r;
+
+    ck_assert_int_eq(getrlimit(RLIMIT_AS, &usual), 0);
+    ck_assert_int_eq(setrlimit(RLIMIT_AS, &(struct rlimit){1, usual.rlim_max}), 0);
+    r = pathfs_start(&fs, holds, NULL);
+    ASSERT(setrlimit(RLIMIT_AS, &usual) == 0);
+    ck_assert_int_eq(r, -TC_E_NOMEM);
+    ck_assert_str_eq(trace, "");
+}
+END_TEST
+
 START_TEST(waiting_fibers_are_abandoned_at_the_end)
 {
     for (unsigned i = 0; i < 3; i++)
-        fiber_start(&fs, never_ends, NULL);
-    fiber_start(&fs, uses_stack, &fibers[0]);
+        pathfs_start(&fs, never_ends, NULL);
+    pathfs_start(&fs, uses_stack, &fibers[0]);
     fiber_wake(fibers[0]);
-    ck_assert(fs.n_fibers == 3 && fs.n_spare == 1);
+    ck_assert(fs.fibers.n == 3 && fs.fibers.n_spare == 1);
     pathfs_fini(&fs);
-    ck_assert(!fs.active && !fs.spare);
+    ck_assert(!fs.fibers.active && !fs.fibers.spare);
     ck_assert_str_eq(trace, "");
 }
 END_TEST
@@ -397,6 +435,8 @@ int main(void)
     tcase_add_test(tc, members_follow_the_cancellation_of_their_parent);
     tcase_add_test(tc, stacks_are_separate_and_reused);
     tcase_add_test(tc, waiting_fibers_are_abandoned_at_the_end);
+    tcase_add_test(tc, an_abandoned_fiber_drops_what_it_holds_and_leaves_no_timer);
+    tcase_add_test(tc, a_fiber_without_a_stack_does_not_start);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     failed = srunner_ntests_failed(sr);

@@ -180,7 +180,10 @@ static void begin(struct gateway *g, struct exchange *x, struct path *p, bool ve
         return;
     }
     l->user = user_ref(exchange_user(x));
-    fiber_start(&g->files.fs, find_file, l);
+    if (pathfs_start(&g->files.fs, find_file, l) < 0) {
+        report_failure(l, -TC_E_NOMEM);
+        look_free(l);
+    }
 }
 
 /* @raw is a percent-encoded path that begins with a slash. */

@@ -25,7 +25,7 @@
 
 uint64_t cleanup_time(const struct fiber *f)
 {
-    return MIN(tc_client_expiry_horizon(f->fs->client), env_realtime(f->fs->env));
+    return MIN(tc_client_expiry_horizon(pathfs_of(f)->client), env_realtime(f->env));
 }
 
 /* ---- Uploads ---- */
@@ -59,7 +59,7 @@ static int sweep_uploads(struct fiber *f, void *arg TC_UNUSED)
 
 void cleanup_uploads(struct files *files)
 {
-    fiber_start(&files->fs, sweep_uploads, NULL);
+    (void)pathfs_start(&files->fs, sweep_uploads, NULL); /* The next sweep makes up for a failure. */
 }
 
 /* ---- Trees ---- */
@@ -102,7 +102,7 @@ static int remove_trees(struct fiber *f)
         struct tree t = {.dir = dir.ino};
 
         snprintf(t.name, sizeof t.name, "%s", e->name);
-        r = f->fs->stopping ? -TC_E_SHUTDOWN : fiber_group_start(&trees, remove_tree, &t, sizeof t);
+        r = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : fiber_group_start(&trees, remove_tree, &t, sizeof t);
     }
     return fiber_group_wait(&trees, r);
 }
@@ -122,12 +122,12 @@ static int clean(struct fiber *f, void *arg)
         r = remove_trees(f);
     }
     files->cleaning = false;
-    if (f->fs->stopping)
+    if (pathfs_of(f)->stopping)
         return 0;
     if (r < 0)
         LOG_WARN("gateway", "cannot clean up the gateway's temporary files yet", "error=%s", tc_error_name(r));
     files->clean_timer.fn = on_timer;
-    env_timer_set(f->fs->env, &files->clean_timer, env_now(f->fs->env) + (r < 0 ? RETRY_NS : LOOK_NS));
+    env_timer_set(f->env, &files->clean_timer, env_now(f->env) + (r < 0 ? RETRY_NS : LOOK_NS));
     return 0;
 }
 
@@ -137,7 +137,11 @@ void cleanup_trees(struct files *files)
     if (files->fs.stopping || files->cleaning)
         return;
     files->cleaning = true;
-    fiber_start(&files->fs, clean, files);
+    if (pathfs_start(&files->fs, clean, files) == 0)
+        return;
+    files->cleaning = false;
+    files->clean_timer.fn = on_timer;
+    env_timer_set(files->fs.env, &files->clean_timer, env_now(files->fs.env) + RETRY_NS);
 }
 
 void cleanup_stop(struct files *files)

@@ -36,7 +36,7 @@ struct listing {
 
 static int read_page(struct fiber *f, struct listing *l)
 {
-    uint64_t until = env_now(f->fs->env) + FIND_NS;
+    uint64_t until = env_now(f->env) + FIND_NS;
     struct pathfs_dir *d = l->dir;
     int r;
 
@@ -54,7 +54,7 @@ static int read_page(struct fiber *f, struct listing *l)
         }
         l->cookie = i < d->n ? d->page[i - 1].cookie : d->cookie;
         l->eof = d->eof && i == d->n;
-    } while (r == 0 && !l->eof && l->n < PAGE && !(l->filter && (l->scanned >= FIND_ENTRIES || env_now(f->fs->env) >= until)));
+    } while (r == 0 && !l->eof && l->n < PAGE && !(l->filter && (l->scanned >= FIND_ENTRIES || env_now(f->env) >= until)));
     return r;
 }
 

@@ -42,7 +42,7 @@ static int ask(struct quota_request *q, uint16_t type, const void *body)
     leader_reply_fini(&q->reply);
     q->reply = (struct leader_reply){0};
     leader_ask_start(q->g->env, &q->members, &request, &q->reply, on_reply, q->rq->f);
-    (void)fiber_await(q->rq->f, NULL);
+    (void)fiber_await(q->rq->f);
     return q->reply.status;
 }
 

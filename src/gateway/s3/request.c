@@ -44,7 +44,7 @@ int s3_responded(struct s3_request *r, unsigned status)
 {
     ASSERT(!r->status);
     r->status = r->http->over ? ACCESS_CLIENT_LEFT : status;
-    env_timer_cancel(r->f->fs->env, &r->keepalive);
+    env_timer_cancel(r->f->env, &r->keepalive);
     return 0;
 }
 
@@ -141,7 +141,7 @@ void s3_refuse(struct exchange *x, unsigned status, const char *message)
 static void on_keepalive(struct env_timer *t)
 {
     struct s3_request *r = container_of(t, struct s3_request, keepalive);
-    struct env *env = r->f->fs->env;
+    struct env *env = r->f->env;
 
     if (!r->keeping_alive) {
         exchange_add(r->http->x, "Content-Type", XML_TYPE);
@@ -154,7 +154,7 @@ static void on_keepalive(struct env_timer *t)
 
 void s3_keep_alive(struct s3_request *r)
 {
-    env_timer_set(r->f->fs->env, &r->keepalive, env_now(r->f->fs->env) + KEEPALIVE_AFTER_NS);
+    env_timer_set(r->f->env, &r->keepalive, env_now(r->f->env) + KEEPALIVE_AFTER_NS);
 }
 
 void s3_request_run(struct s3 *s3, struct request *http, s3_handler_fn *handler)

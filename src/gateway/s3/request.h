@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One S3 request: its state from start to end, and the functions that respond to it with headers, XML documents or errors. Its handler runs
- * on a fiber (pathfs/fiber.h) that is not cancelled when the client leaves, so a change always runs to its end; only GetObject allows
+ * on a fiber (common/fiber/fiber.h) that is not cancelled when the client leaves, so a change always runs to its end; only GetObject allows
  * cancellation, once it is streaming. A handler still cannot hang, because every call of the client library has a deadline.
  */
 #pragma once

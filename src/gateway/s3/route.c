@@ -211,7 +211,7 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
         key_error = s3_key_path(r->bucket, r->key, &path);
     r->resolved = s3_resolved_new(r->f, r->s3, r->user, path);
     r->resolved->with_tags = o->handler == s3_get_object || o->handler == s3_head_object;
-    if (!r->f->fs->client)
+    if (!pathfs_of(r->f)->client)
         return S3_UNAVAILABLE;
     if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->files) & KEY_NO_WRITE)))
         return s3_is_anonymous(r) ? S3_ANONYMOUS : S3_READ_ONLY;
@@ -231,7 +231,7 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
 static int perform(struct s3_request *r)
 {
     const struct operation_route *o;
-    int status = r->f->fs->client ? s3_check_address(r) : 0;
+    int status = pathfs_of(r->f)->client ? s3_check_address(r) : 0;
 
     o = status == 0 ? choose(r, r->message.method) : NULL;
     if (!o)

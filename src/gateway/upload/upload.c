@@ -37,7 +37,7 @@ int upload_find_target(struct request *rq, const struct path *path, struct node 
         return r;
     if (r < 0 && pathfs_remaining(&p) - 1 > HOME_CREATE_MAX)
         return -PATHFS_TOO_DEEP;
-    return pathfs_check_reachable(rq->f->fs, r == 0 ? p.node.ino : pathfs_parent(&p)->ino);
+    return pathfs_check_reachable(pathfs_of(rq->f), r == 0 ? p.node.ino : pathfs_parent(&p)->ino);
 }
 
 int upload_check_target(struct exchange *x, const struct node *target)

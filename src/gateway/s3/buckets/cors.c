@@ -65,7 +65,7 @@ static int load_rules(struct s3_request *r, struct user *user, const struct s3_x
     *out = NULL;
     if (!user || !r->bucket || !s3_bucket_name_visible(r->bucket) || !user_may_use_bucket(user, r->bucket))
         return 0;
-    if (!r->f->fs->client)
+    if (!pathfs_of(r->f)->client)
         return S3_UNAVAILABLE;
     (void)s3_key_path(r->bucket, "", &path);
     bucket = s3_resolved_new(r->f, r->s3, user, path);

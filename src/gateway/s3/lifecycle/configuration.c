@@ -72,7 +72,7 @@ int s3_put_lifecycle(struct s3_request *r)
         return s3_fail_because(r, status, "%s", why);
     text = fiber_own(r->f, s3_rules_format(r->document, &rules));
     s3_rules_fini(&rules);
-    if (tc_client_level(r->f->fs->client) < LEVEL_EXPECT)
+    if (tc_client_level(pathfs_of(r->f)->client) < LEVEL_EXPECT)
         return s3_fail_because(r, S3_OLD_LEVEL, "Lifecycle rules need a higher feature level; finish the upgrade of the cluster.");
     status = s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_LIFECYCLE, text);
     if (status != 0)

@@ -37,7 +37,7 @@ static int check_rules(struct fiber *f, const struct s3_expiry *e)
     const struct s3_configuration *now = NULL;
     size_t mark = fiber_mark(f);
     struct node home, bucket = {0};
-    int status = f->fs->stopping ? -TC_E_SHUTDOWN : home_find(f, e->user, &home);
+    int status = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : home_find(f, e->user, &home);
 
     status = status ? status : pathfs_probe(f, home.ino, home.ino, e->name, &bucket);
     if (status == 0 && bucket.ino == e->bucket)

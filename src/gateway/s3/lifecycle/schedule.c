@@ -121,7 +121,7 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
     const char *text = e->configuration->text, *shown = fiber_own(f, s3_url_encode(path, true));
     const char *sweep = fiber_own(f, tc_asprintf("%" PRIu64 " %016" PRIx64, e->now_ms / e->day_ms * e->day_ms,
                                                  s3_crc_add(S3_CRC_64_NVME, 0, text, strlen(text))));
-    uint64_t claimed = 0, began = env_now(f->fs->env);
+    uint64_t claimed = 0, began = env_now(f->env);
     int status = 0;
 
     if (is_mirrored(f, path) || !claim(f, e->bucket, sweep, &claimed))
@@ -132,7 +132,7 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
         e->s3->lifecycle.failures++;
     } else {
         status = s3_expire_bucket(f, e);
-        report(e, shown, status, env_now(f->fs->env) - began);
+        report(e, shown, status, env_now(f->env) - began);
         e->s3->lifecycle.sweeps += status == 0;
     }
     if (status == 0 && !e->temporary && claimed)
@@ -159,7 +159,7 @@ static void sweep_home(struct fiber *f, struct s3 *s3, const struct user *user)
     if (home_find(f, user, &home) < 0 || ino_is_view(home.ino))
         return;
     d = pathfs_dir_open(f, home.ino, PAGE);
-    for (size_t mark = fiber_mark(f); !f->fs->stopping && pathfs_dir_next(f, d, &entry) > 0; fiber_release(f, mark)) {
+    for (size_t mark = fiber_mark(f); !pathfs_of(f)->stopping && pathfs_dir_next(f, d, &entry) > 0; fiber_release(f, mark)) {
         struct s3_expiry e = {.s3 = s3, .user = user, .name = entry->name, .day_ms = s3->lifecycle.day_ms};
 
         if (!S_ISDIR(entry->mode) || !s3_bucket_name_visible(entry->name) || pathfs_lookup(f, home.ino, home.ino, e.name, &bucket) < 0 ||
@@ -203,7 +203,7 @@ static void sweep_homes(struct fiber *f, struct s3 *s3)
         homes[n++] = (struct home){fiber_own(f, path_text(&key->root)), key};
     }
     qsort(homes, n, sizeof *homes, by_text);
-    for (size_t i = 0, mark = fiber_mark(f); i < n && !f->fs->stopping; i++, fiber_release(f, mark)) {
+    for (size_t i = 0, mark = fiber_mark(f); i < n && !pathfs_of(f)->stopping; i++, fiber_release(f, mark)) {
         const struct user *key = homes[i].key;
         const struct user sweeper = {.name = name, .role = ROLE_READ, .root = key->root, .mapped = key->mapped, .uid = key->uid,
                                      .gid = key->gid};
@@ -216,13 +216,13 @@ static void sweep_homes(struct fiber *f, struct s3 *s3)
 static int run_round(struct fiber *f, void *arg)
 {
     struct s3 *s3 = arg;
-    struct env *env = f->fs->env;
+    struct env *env = f->env;
 
-    if (!(files_limits(s3->files) & KEY_NO_WRITE) && tc_client_level(f->fs->client) >= LEVEL_EXPECT) {
+    if (!(files_limits(s3->files) & KEY_NO_WRITE) && tc_client_level(pathfs_of(f)->client) >= LEVEL_EXPECT) {
         sweep_homes(f, s3);
         delete_old_claims(f);
     }
-    if (!f->fs->stopping)
+    if (!pathfs_of(f)->stopping)
         env_timer_set(env, &s3->lifecycle.timer, env_now(env) + s3->lifecycle.day_ms * NS_PER_MS / ROUNDS_PER_DAY);
     return 0;
 }
@@ -231,8 +231,8 @@ static void on_timer(struct env_timer *t)
 {
     struct s3 *s3 = container_of(t, struct s3, lifecycle.timer);
 
-    if (!s3->files->fs.stopping)
-        fiber_start(&s3->files->fs, run_round, s3);
+    if (!s3->files->fs.stopping && pathfs_start(&s3->files->fs, run_round, s3) < 0)
+        env_timer_set(s3->files->fs.env, t, env_now(s3->files->fs.env) + NS_PER_S);
 }
 
 void s3_lifecycle_start(struct s3 *s3, const char *root, uint64_t day_ms)

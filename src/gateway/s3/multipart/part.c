@@ -173,7 +173,7 @@ int s3_upload_part_copy(struct s3_request *r)
     if (status != 0)
         return status;
     s3_xml_root(&r->out, "CopyPartResult");
-    s3_xml_time(&r->out, "LastModified", env_realtime(r->f->fs->env));
+    s3_xml_time(&r->out, "LastModified", env_realtime(r->f->env));
     s3_xml_text(&r->out, "ETag", s3_object_etag(p.object, etag));
     s3_xml_checksum(r, &p.object->record);
     return s3_respond_xml(r, "CopyPartResult");

@@ -34,7 +34,7 @@ int s3_uploads_visit(struct fiber *f, struct s3 *s3, uint64_t bucket, s3_upload_
         for (struct s3_item *item = s->items; status == 0 && item < s->items + s->n; item++) {
             snprintf(after, sizeof after, "%s", item->key);
             (void)s3_item_trim_key(item);
-            status = f->fs->stopping ? -TC_E_SHUTDOWN : fn(f, arg, &(struct s3_upload){item->key, item->parent, &item->object});
+            status = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : fn(f, arg, &(struct s3_upload){item->key, item->parent, &item->object});
             fiber_release(f, mark);
         }
     }
@@ -66,7 +66,7 @@ static int sweep(struct fiber *f, void *arg)
 
 void s3_sweep_bucket(struct s3 *s3, uint64_t bucket)
 {
-    fiber_start(&s3->files->fs, sweep, &(struct sweep){s3, bucket});
+    (void)pathfs_start(&s3->files->fs, sweep, &(struct sweep){s3, bucket}); /* After a failure, the uploads go once they are idle. */
 }
 
 void s3_sweep(struct s3 *s3)
@@ -98,6 +98,7 @@ void s3_scratch_prepare(struct s3 *s3)
     if (s3->scratch_ready || tc_client_level(s3->files->fs.client) < LEVEL_TRASH) /* Setting a retention would raise the level. */
         return;
     s3->scratch_ready = true;
-    fiber_start(&s3->files->fs, disable_trash, &(struct scratch){s3, PATHFS_TEMP_DIR});
-    fiber_start(&s3->files->fs, disable_trash, &(struct scratch){s3, S3_UPLOADS_DIR});
+    if (pathfs_start(&s3->files->fs, disable_trash, &(struct scratch){s3, PATHFS_TEMP_DIR}) < 0 ||
+        pathfs_start(&s3->files->fs, disable_trash, &(struct scratch){s3, S3_UPLOADS_DIR}) < 0)
+        s3->scratch_ready = false;
 }

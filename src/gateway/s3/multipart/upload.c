@@ -118,7 +118,7 @@ static int create_files(struct s3_request *r, const char *id, struct s3_fields *
 int s3_create_upload(struct s3_request *r)
 {
     struct s3_fields *record = &s3_object_new(r->f)->record;
-    struct env *env = r->f->fs->env;
+    struct env *env = r->f->env;
     char id[S3_UPLOAD_ID_SIZE];
     struct node dir;
     int status = r->resolved->path.dir ? S3_DIRECTORY_DATA : s3_commit_check_name(r);

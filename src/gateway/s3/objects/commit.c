@@ -43,7 +43,7 @@ int s3_commit_check(struct s3_request *r)
         return status;
     if (r->resolved->path.dir && (match || none_match))
         return S3_DIRECTORY_CONDITION;
-    if (depends_on_version(r) && tc_client_level(r->f->fs->client) < LEVEL_EXPECT)
+    if (depends_on_version(r) && tc_client_level(pathfs_of(r->f)->client) < LEVEL_EXPECT)
         return S3_OLD_LEVEL;
     if (o && depends_on_version(r)) {
         s3_verify(r->f, r->s3, &r->resolved->last, r->began);

@@ -127,7 +127,7 @@ static int find_attribute(struct fiber *f, const struct s3_directory *d, const c
 /* A leader of release 0.2.0 reports the quota and the retention only in replies of their own. */
 static int ask_separately(struct fiber *f, uint64_t dir, struct dir_settings *s)
 {
-    uint32_t level = tc_client_level(f->fs->client);
+    uint32_t level = tc_client_level(pathfs_of(f)->client);
     struct usage_res usage = {0};
     struct trash_list_res trash = {0};
     int r = 0;
@@ -153,7 +153,7 @@ static int find_cluster_setting(struct fiber *f, uint64_t dir, const char **out)
     const struct dir_settings *s = &res.settings;
     int r = 0;
 
-    if (tc_client_level(f->fs->client) >= LEVEL_SCHEDULE) {
+    if (tc_client_level(pathfs_of(f)->client) >= LEVEL_SCHEDULE) {
         r = PATHFS_CALL(f, tc_snapshot_list, dir, SNAPSHOT_LIST_SETTINGS, pathfs_on_bytes);
         r = pathfs_decode_reply(f, r, &snapshot_list_res_schema, &res);
     }

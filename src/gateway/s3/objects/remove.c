@@ -68,10 +68,10 @@ static int attempt(struct s3_resolved *t, const struct s3_remove_if *c)
         return t->path.n < 2 ? 0 : S3_RESERVED_KEY;
     if (t->path.dir && has_client_condition(c))
         return S3_DIRECTORY_CONDITION;
-    if (conditional && tc_client_level(t->f->fs->client) < LEVEL_EXPECT)
+    if (conditional && tc_client_level(pathfs_of(t->f)->client) < LEVEL_EXPECT)
         return S3_OLD_LEVEL;
     if (c->etag) {
-        s3_verify(t->f, t->s3, &t->last, env_now(t->f->fs->env));
+        s3_verify(t->f, t->s3, &t->last, env_now(t->f->env));
         if (s3_object_is_unverified(&t->last))
             return S3_UNVERIFIED;
     }

@@ -205,7 +205,7 @@ int s3_names_get(struct fiber *f, struct s3 *s3, const struct node *dir, const c
             return r;
         }
         sort(p.names);
-        p.names->read_at = env_now(f->fs->env);
+        p.names->read_at = env_now(f->env);
         LL_PREPEND(s3->names, p.names);
     }
     *ret_names = p.names;

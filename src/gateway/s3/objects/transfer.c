@@ -39,7 +39,7 @@ static int copy_pieces(struct pathfs_reader *from, struct pathfs_writer *w)
         int status;
 
         pathfs_writer_add(w, data, (size_t)n);
-        status = from->f->fs->stopping ? -TC_E_SHUTDOWN : pathfs_writer_wait(w);
+        status = pathfs_of(from->f)->stopping ? -TC_E_SHUTDOWN : pathfs_writer_wait(w);
         if (status < 0)
             return status;
     }

@@ -79,7 +79,7 @@ static int read_sums(struct fiber *f, struct s3 *s3, struct node *file, const st
     reader->ahead = true;
     s3_digest_init(&digest, like, file->size);
     do {
-        ssize_t n = f->fs->stopping ? -TC_E_SHUTDOWN : pathfs_reader_next(reader, &piece.data);
+        ssize_t n = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : pathfs_reader_next(reader, &piece.data);
 
         r = (int)MIN(n, 0);
         piece.len = r == 0 ? (size_t)n : 0;
@@ -263,7 +263,10 @@ static void start_job(struct s3 *s3, const struct s3_object *o, const struct s3_
     s3_record_add_content(&j->claimed, &o->record);
     s3_record_confirm(&j->claimed);
     LL_PREPEND(s3->verifier->jobs, j);
-    fiber_start(&s3->files->fs, run_job, j);
+    if (pathfs_start(&s3->files->fs, run_job, j) < 0) {
+        LL_DELETE(s3->verifier->jobs, j);
+        free(j);
+    }
 }
 
 /* Starts a job for the file unless it has one, and returns whether that has ended in time. */
@@ -280,7 +283,7 @@ static bool read_file(struct fiber *f, struct s3 *s3, const struct s3_object *o,
             started = true;
         else if (started)
             return true;
-        if (env_now(f->fs->env) >= deadline || fiber_cancelled(f))
+        if (env_now(f->env) >= deadline || fiber_cancelled(f))
             return false;
     }
 }

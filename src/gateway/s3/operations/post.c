@@ -70,7 +70,7 @@ static enum s3_error verify(struct s3_request *r)
 static int apply_policy(struct s3_request *r)
 {
     char *field = NULL;
-    int status = (int)s3_post_policy_apply(&r->post->form, r->bucket, env_realtime(r->f->fs->env) / NS_PER_S, &field);
+    int status = (int)s3_post_policy_apply(&r->post->form, r->bucket, env_realtime(r->f->env) / NS_PER_S, &field);
 
     if (field)
         (void)s3_fail_because(r, status, "%s %s", s3_error_text(status)->message, field);

@@ -5,7 +5,7 @@
  */
 #undef _FORTIFY_SOURCE // NOLINT(clang-diagnostic-reserved-macro-identifier): it is a feature test macro
 
-#include "pathfs/fiber.h"
+#include "common/fiber/fiber.h"
 
 #include <setjmp.h>
 #include <string.h>
@@ -20,11 +20,9 @@
 #define SPARE_MAX 48                   /* stacks that are kept for reuse */
 
 struct cleanup {
-    fiber_cleanup_fn *fn; /* NULL: it is a reference to @ino */
-    union {
-        void *arg;
-        uint64_t ino;
-    };
+    fiber_cleanup_fn *fn; /* Exactly one of these two is set. */
+    void (*drop)(void *object);
+    void *arg;
 };
 
 /* A place at which execution can continue. AddressSanitizer needs the bounds of its stack. */
@@ -37,7 +35,7 @@ struct context {
 
 struct coroutine {
     struct fiber fiber;
-    struct coroutine *prev, *next; /* in fs->active or fs->spare */
+    struct coroutine *prev, *next; /* in set->active or set->spare */
     char *mapping;
     struct context self, waker;
     enum { RUNNING, WAITING, ENDED } state;
@@ -107,13 +105,26 @@ static void coroutine_main(unsigned high, unsigned low)
     }
 }
 
-static struct coroutine *coroutine_new(void)
+/* Returns NULL if the process is out of address space or of memory mappings. */
+static char *stack_map(void)
+{
+    char *mapping = mmap(NULL, GUARD_SIZE + STACK_SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+
+    if (mapping == MAP_FAILED)
+        return NULL;
+    if (mprotect(mapping, GUARD_SIZE, PROT_NONE) == 0)
+        return mapping;
+    (void)munmap(mapping, GUARD_SIZE + STACK_SIZE);
+    return NULL;
+}
+
+static struct coroutine *coroutine_new(char *mapping)
 {
     struct coroutine *c = tc_calloc(1, sizeof *c);
     ucontext_t entry;
 
-    c->mapping = mmap(NULL, GUARD_SIZE + STACK_SIZE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
-    ASSERT(c->mapping != MAP_FAILED && mprotect(c->mapping, GUARD_SIZE, PROT_NONE) == 0 && getcontext(&entry) == 0);
+    c->mapping = mapping;
+    ASSERT(getcontext(&entry) == 0);
     c->self.stack = entry.uc_stack.ss_sp = c->mapping + GUARD_SIZE;
     c->self.stack_size = entry.uc_stack.ss_size = STACK_SIZE;
     entry.uc_link = NULL;
@@ -122,17 +133,16 @@ static struct coroutine *coroutine_new(void)
     return c;
 }
 
-static void free_memory(struct fiber *f TC_UNUSED, void *memory)
-{
-    free(memory);
-}
-
 static void coroutine_free(struct coroutine *c)
 {
-    for (size_t i = 0; i < c->n_cleanups; i++) { /* of a fiber that is abandoned */
-        if (c->cleanups[i].fn == free_memory)
-            free(c->cleanups[i].arg);
+    while (c->n_cleanups > 0) { /* of a fiber that is abandoned */
+        struct cleanup last = c->cleanups[--c->n_cleanups];
+
+        if (last.drop)
+            last.drop(last.arg);
     }
+    if (c->fiber.set->env)
+        env_timer_cancel(c->fiber.env, &c->timer);
     (void)munmap(c->mapping, GUARD_SIZE + STACK_SIZE);
     free(c->cleanups);
     free(c);
@@ -145,37 +155,42 @@ static void on_timer(struct env_timer *t)
     fiber_wake(&container_of(t, struct coroutine, timer)->fiber);
 }
 
-static struct fiber *fiber_new(struct pathfs *fs, fiber_fn *fn, void *arg, struct fiber_group *group)
+static struct fiber *fiber_new(struct fibers *set, fiber_fn *fn, void *arg, struct fiber_group *group)
 {
-    struct coroutine *c = fs->spare;
+    struct coroutine *c = set->spare;
 
     if (c) {
-        fs->spare = c->next;
-        fs->n_spare--;
+        set->spare = c->next;
+        set->n_spare--;
     } else {
-        c = coroutine_new();
+        char *mapping = stack_map();
+
+        if (!mapping)
+            return NULL;
+        c = coroutine_new(mapping);
     }
-    c->fiber = (struct fiber){.fs = fs};
+    c->fiber = (struct fiber){.set = set, .env = set->env};
     c->state = WAITING;
     c->fn = fn;
     c->arg = arg;
     c->group = group;
     c->timer.fn = on_timer;
-    DL_APPEND(fs->active, c);
-    fs->n_fibers++;
+    DL_APPEND(set->active, c);
+    set->n++;
     return &c->fiber;
 }
 
 static void fiber_ended(struct coroutine *c)
 {
-    struct pathfs *fs = c->fiber.fs;
+    struct fibers *set = c->fiber.set;
     struct fiber_group *group = c->group;
 
-    DL_DELETE(fs->active, c);
-    fs->n_fibers--;
-    if (fs->n_spare < SPARE_MAX) {
-        LL_PREPEND(fs->spare, c);
-        fs->n_spare++;
+    env_timer_cancel(set->env, &c->timer);
+    DL_DELETE(set->active, c);
+    set->n--;
+    if (set->n_spare < SPARE_MAX) {
+        LL_PREPEND(set->spare, c);
+        set->n_spare++;
     } else {
         coroutine_free(c);
     }
@@ -185,19 +200,32 @@ static void fiber_ended(struct coroutine *c)
     }
 }
 
-void fiber_start(struct pathfs *fs, fiber_fn *fn, void *arg)
+int fiber_start(struct fibers *set, fiber_fn *fn, void *arg)
 {
-    fiber_wake(fiber_new(fs, fn, arg, NULL));
+    struct fiber *f = fiber_new(set, fn, arg, NULL);
+
+    if (!f)
+        return -TC_E_NOMEM;
+    fiber_wake(f);
+    return 0;
 }
 
-void pathfs_fini(struct pathfs *fs)
+void fibers_fini(struct fibers *set)
 {
-    struct coroutine *c, *next;
+    while (set->active) { /* A member of a group goes before its parent, whose objects it may use. */
+        struct coroutine *c = set->active->prev;
 
-    LL_CONCAT(fs->spare, fs->active);
-    LL_FOREACH_SAFE(fs->spare, c, next)
-    coroutine_free(c);
-    *fs = (struct pathfs){0};
+        ASSERT(c->state == WAITING);
+        DL_DELETE(set->active, c);
+        coroutine_free(c);
+    }
+    while (set->spare) {
+        struct coroutine *c = set->spare;
+
+        set->spare = c->next;
+        coroutine_free(c);
+    }
+    set->n = set->n_spare = 0;
 }
 
 void fiber_cancel(struct fiber *f)
@@ -240,19 +268,36 @@ bool fiber_wait_until(struct fiber *f, uint64_t deadline)
 {
     struct coroutine *c = coroutine_of(f);
 
-    env_timer_set(f->fs->env, &c->timer, deadline);
+    env_timer_set(f->env, &c->timer, deadline);
     fiber_wait(f);
-    env_timer_cancel(f->fs->env, &c->timer);
-    return env_now(f->fs->env) < deadline;
+    env_timer_cancel(f->env, &c->timer);
+    return env_now(f->env) < deadline;
 }
 
-int fiber_await(struct fiber *f, struct tc_call *call)
+void fiber_wake_soon(struct fiber *f)
+{
+    env_timer_set(f->env, &coroutine_of(f)->timer, env_now(f->env));
+}
+
+int fiber_sleep_until(struct fiber *f, uint64_t deadline)
+{
+    while (!fiber_cancelled(f) && fiber_wait_until(f, deadline))
+        ;
+    return fiber_cancelled(f) ? -TC_E_CANCELLED : 0;
+}
+
+int fiber_await(struct fiber *f)
+{
+    return fiber_await_or_interrupt(f, NULL, NULL);
+}
+
+int fiber_await_or_interrupt(struct fiber *f, fiber_cleanup_fn *interrupt, void *arg)
 {
     struct coroutine *c = coroutine_of(f);
 
     for (c->awaits = true; c->awaits; fiber_wait(f)) {
-        if (call && fiber_cancelled(f))
-            tc_client_cancel(f->fs->client, TAKE(call));
+        if (interrupt && fiber_cancelled(f))
+            TAKE(interrupt)(f, arg);
     }
     return c->status;
 }
@@ -291,8 +336,8 @@ void fiber_run_job(struct fiber *f, struct env_queue *queue, void (*fn)(void *ar
 {
     struct job job = {.job = {.run = run_job, .done = on_job_done}, .f = f, .fn = fn, .arg = arg};
 
-    env_job_submit(f->fs->env, queue, &job.job);
-    (void)fiber_await(f, NULL);
+    env_job_submit(f->env, queue, &job.job);
+    (void)fiber_await(f);
 }
 
 /* ---- Ownership ---- */
@@ -313,10 +358,15 @@ void fiber_defer(struct fiber *f, fiber_cleanup_fn *fn, void *arg)
     push_cleanup(f, (struct cleanup){.fn = fn, .arg = arg});
 }
 
+void *fiber_hold(struct fiber *f, void (*drop)(void *object), void *object)
+{
+    push_cleanup(f, (struct cleanup){.drop = drop, .arg = object});
+    return object;
+}
+
 void *fiber_own(struct fiber *f, void *memory)
 {
-    fiber_defer(f, free_memory, memory);
-    return memory;
+    return fiber_hold(f, free, memory);
 }
 
 void *fiber_alloc(struct fiber *f, size_t size, fiber_cleanup_fn *fini)
@@ -326,11 +376,6 @@ void *fiber_alloc(struct fiber *f, size_t size, fiber_cleanup_fn *fini)
     if (fini)
         fiber_defer(f, fini, memory);
     return memory;
-}
-
-void fiber_own_inode(struct fiber *f, uint64_t ino)
-{
-    push_cleanup(f, (struct cleanup){.ino = ino});
 }
 
 size_t fiber_mark(const struct fiber *f)
@@ -350,7 +395,7 @@ void fiber_release(struct fiber *f, size_t mark)
         if (last.fn)
             last.fn(f, last.arg);
         else
-            tc_forget(f->fs->client, last.ino, 1);
+            last.drop(last.arg);
     }
     f->shielded = shielded;
 }
@@ -359,13 +404,14 @@ void fiber_release(struct fiber *f, size_t mark)
 
 int fiber_group_start(struct fiber_group *g, fiber_fn *fn, const void *arg, size_t size)
 {
-    while (g->running >= (g->parent->fs->n_fibers < CROWD ? g->max : 1) && g->status == 0)
+    while (g->running >= (g->parent->set->n < CROWD ? g->max : 1) && g->status == 0)
         fiber_wait(g->parent);
     if (g->status == 0) {
-        void *copy = memcpy(tc_malloc(size), arg, size);
-        struct fiber *child = fiber_new(g->parent->fs, fn, copy, g);
+        struct fiber *child = fiber_new(g->parent->set, fn, NULL, g);
 
-        (void)fiber_own(child, copy);
+        if (!child)
+            return g->status = -TC_E_NOMEM;
+        coroutine_of(child)->arg = fiber_own(child, memcpy(tc_malloc(size), arg, size));
         g->running++;
         fiber_wake(child);
     }
