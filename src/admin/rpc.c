@@ -217,11 +217,6 @@ void rpc_finish(void *op, void (*done)(void *arg), void *arg)
     done(arg);
 }
 
-int rpc_decode(struct rpc_answer *a, const struct wire_schema *schema, void *out)
-{
-    return a->status ? a->status : wire_decode(a->body, schema, &a->arena, out);
-}
-
 int rpc_apply_map(const struct rpc_answer *a, struct map *map)
 {
     struct wire_arena arena = {0};
@@ -257,15 +252,6 @@ void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const st
 bool rpc_any_answer(struct rpc_answer *a TC_UNUSED)
 {
     return true;
-}
-
-void rpc_answers_fini(struct rpc_answer *answers, unsigned n)
-{
-    for (unsigned i = 0; i < n; i++) {
-        answers[i].frame = buf_unref(answers[i].frame);
-        answers[i].payload = buf_unref(answers[i].payload);
-        wire_arena_fini(&answers[i].arena);
-    }
 }
 
 /* ---- between two tries ---- */

@@ -5,20 +5,8 @@
  */
 #pragma once
 
-#include "common/env/env.h"
+#include "common/fiber/call.h"
 #include "common/wire/map.h"
-
-struct rpc_answer {
-    int status;            /* 0, the server's error, or UNREACHABLE or DEADLINE */
-    struct buf *frame;     /* the reply's; NULL if none came */
-    struct buf *payload;   /* NULL: none */
-    struct slice body;     /* in it */
-    struct wire_header h;
-    struct wire_arena arena; /* for what is decoded from the body */
-    uint64_t came_at; /* env's time, and how long after the asking; 0: no answer */
-    uint64_t took;
-    bool sent; /* the request left this process, so the server may have acted on it even if no answer came */
-};
 
 /* Connections that stay open between requests. It starts zeroed, and ends with rpc_pool_fini() when no request is using it. */
 struct rpc_pool {
@@ -64,10 +52,7 @@ void rpc_pause(struct env *env, uint64_t ms);
  * caller ends with rpc_answers_fini(). UNREACHABLE: no connection until the deadline. */
 void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
              struct rpc_answer *answers);
-/* Decodes the body of @a into @out, which is valid as long as @a. Returns 0, or the error of the request or of the decoding. */
-int rpc_decode(struct rpc_answer *a, const struct wire_schema *schema, void *out);
 /* Applies the cluster map in @a, a reply to MAP_GET, to @map. Returns 0, or the error of the request or of the map. */
 int rpc_apply_map(const struct rpc_answer *a, struct map *map);
 /* For rpc_request.enough: the first successful answer ends the wait. */
 bool rpc_any_answer(struct rpc_answer *a);
-void rpc_answers_fini(struct rpc_answer *answers, unsigned n);

@@ -51,7 +51,6 @@ storage_lib = static_library('tc_storage', files(
   'repair/retire.c',
   'repair/retire_judge.c',
   'repair/verify.c',
-  'server/rpc.c',
   'repair/scrub.c',
   'repair/scrub_repair.c',
   'server/server.c',

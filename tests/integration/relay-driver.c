@@ -16,7 +16,7 @@
 #include "common/base/block_checksum.h"
 #include "common/env/os_env.h"
 #include "common/wire/map.h"
-#include "storage/server/rpc.h"
+#include "common/fiber/link.h"
 
 static struct env *env;
 static struct rpc_link *node;

@@ -9,7 +9,7 @@
 
 #include "common/wire/map.h"
 #include "sim/sim.h"
-#include "storage/server/rpc.h"
+#include "common/fiber/link.h"
 #include "storage/server/server.h"
 
 #define STORES 4

@@ -14,6 +14,7 @@ struct rpc_reply {
     struct wire_header header;
     struct slice body;   /* borrowed for the callback */
     struct buf *payload; /* borrowed; take a reference to keep it */
+    struct buf *frame;   /* borrowed; a link sets it if a reply came */
 };
 
 /* Sends @body, and a reference to @payload if there is one. Returns as env_send() does. */

@@ -43,7 +43,7 @@
 #include "storage/chunks/chunk_store.h"
 #include "storage/server/device_pair.h"
 #include "storage/repair/pace.h"
-#include "storage/server/rpc.h"
+#include "common/fiber/link.h"
 #include "storage/server/server.h"
 
 #define REQUESTS_MAX 4096              /* taken in and not answered */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "storage/server/rpc.h"
+#include "common/fiber/link.h"
 
 #include "common/base/log.h"
 
@@ -53,7 +53,7 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
     bool misdirected;
 
     if (rpc_parse_reply(head, payload, &reply) < 0) {
-        LOG_WARN("storage", "dropped a malformed message from a server", "from=%s", l->endpoint);
+        LOG_WARN("net", "dropped a malformed message from a server", "from=%s", l->endpoint);
         return;
     }
     l->foreign = rpc_is_foreign(&reply.header, *l->cluster);
@@ -70,6 +70,7 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
     HASH_FIND(hh, l->calls, &reply.header.id, sizeof(uint64_t), c);
     if (!c)
         return; /* late */
+    reply.frame = head;
     if (reply.status == 0 && reply.header.payload_len != (payload ? payload->len : 0))
         reply.status = -TC_E_BAD_MESSAGE;
     end_call(c, &reply);
@@ -80,30 +81,44 @@ static void on_reset(void *arg)
     struct rpc_link *l = arg;
 
     for (struct rpc_call *c = l->calls; c; c = c->hh.next) {
+        if (c->outlasts_reset)
+            continue;
         c->early = -TC_E_UNREACHABLE;
         env_defer(l->env, &c->task);
     }
 }
 
+int rpc_link_move(struct rpc_link *l, const char *endpoint)
+{
+    struct net_port *port;
+    int r = env_connect(l->env, endpoint, on_msg, l, &port);
+
+    if (r < 0)
+        return r;
+    env_port_close(l->port);
+    free(l->endpoint);
+    l->endpoint = tc_strdup(endpoint);
+    l->port = port;
+    port->on_reset = on_reset;
+    return 0;
+}
+
 int rpc_link_open(struct env *env, const char *endpoint, const uint64_t *cluster, struct rpc_link **ret_link)
 {
+    static const uint64_t no_cluster;
     struct rpc_link *l = tc_calloc(1, sizeof(*l));
     int r;
 
     l->env = env;
-    l->endpoint = tc_strdup(endpoint);
-    l->cluster = cluster;
+    l->cluster = cluster ? cluster : &no_cluster;
     l->next_id = env_random(env) >> 16; /* not those of an earlier life */
     l->timer.fn = sweep;
-    r = env_connect(env, endpoint, on_msg, l, &l->port);
-    if (r < 0) {
-        free(l->endpoint);
+    r = rpc_link_move(l, endpoint);
+    if (r < 0)
         free(l);
-        return r;
-    }
-    l->port->on_reset = on_reset;
-    *ret_link = l;
-    return 0;
+    else
+        *ret_link = l;
+    return r;
 }
 
 void rpc_link_close(struct rpc_link *l)
@@ -118,17 +133,23 @@ void rpc_link_close(struct rpc_link *l)
     free(l);
 }
 
+void rpc_expect(struct rpc_link *l, struct rpc_call *c)
+{
+    ASSERT(!c->link);
+    c->id = ++l->next_id;
+    c->link = l;
+    c->deadline = UINT64_MAX;
+    c->task = (struct env_task){.fn = early_task};
+    HASH_ADD(hh, l->calls, id, sizeof(c->id), c);
+}
+
 void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struct wire_schema *schema, const void *body,
               struct buf *payload, uint64_t timeout_ns)
 {
     int r;
 
-    ASSERT(!c->link);
-    c->id = ++l->next_id;
-    c->link = l;
+    rpc_expect(l, c);
     c->deadline = env_now(l->env) + timeout_ns;
-    c->task = (struct env_task){.fn = early_task};
-    HASH_ADD(hh, l->calls, id, sizeof(c->id), c);
     if (!env_timer_armed(&l->timer))
         env_timer_set(l->env, &l->timer, env_now(l->env) + SWEEP_NS);
     r = rpc_send_request(l->port, *l->cluster, c->id, type, schema, body, payload);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Requests to other servers: a link is one connected port with the calls under way on it. Every call has a
- * deadline and ends exactly once, on the loop, never from inside rpc_call().
+ * deadline and ends exactly once, on the loop, never from inside rpc_call(). The data path uses these callbacks, and
+ * background work uses the blocking calls of call.h.
  */
 #pragma once
 
@@ -17,6 +18,7 @@ struct rpc_call {
     struct rpc_link *link;
     struct env_task task; /* failed at once */
     int early;
+    bool outlasts_reset; /* The end of the connection does not fail it. */
     UT_hash_handle hh;
 };
 
@@ -35,12 +37,17 @@ struct rpc_link {
     void *arg;
 };
 
+/* @cluster must outlive the link. If it is NULL, requests carry no cluster tag. */
 TC_MUST_CHECK int rpc_link_open(struct env *env, const char *endpoint, const uint64_t *cluster, struct rpc_link **ret_link);
+/* Connects to another address of the same server, and keeps the calls that are under way. After a failure, nothing has changed. */
+TC_MUST_CHECK int rpc_link_move(struct rpc_link *l, const char *endpoint);
 /* Ends every call with SHUTDOWN first. Accepts NULL. */
 void rpc_link_close(struct rpc_link *l);
 /* Shares @payload (may be NULL). @c is the caller's memory until done(). */
 void rpc_call(struct rpc_link *l, struct rpc_call *c, uint16_t type, const struct wire_schema *schema, const void *body,
               struct buf *payload, uint64_t timeout_ns);
+/* Gives @c an ID and waits for the reply to it, without a deadline. The caller sends the request. */
+void rpc_expect(struct rpc_link *l, struct rpc_call *c);
 /* The others have answered: wait so long at most from now. Nothing if it is not under way. */
 void rpc_hurry(struct rpc_call *c, uint64_t timeout_ns);
 /* It let a deadline pass a moment ago: who can do without it should. It is due to be tried again soon. */
