@@ -35,6 +35,7 @@ unit_tests = {
   'test-verify': [admin_dep],
   'test-quorum': [client_dep, sim_dep],
   'test-writeback-log': [client_dep, sim_dep],
+  'test-call': [sim_dep],
   'test-fiber': [pathfs_dep, sim_dep],
   'test-gateway-parse': [gateway_dep],
   'test-users': [users_dep],
