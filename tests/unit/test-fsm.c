@@ -799,7 +799,7 @@ static bool successor_is_read_only(uint64_t previous)
 
 static bool can_be_forgotten(uint64_t session)
 {
-    struct cmd_sessions forget = {{&(struct dead_session){.session = session}, 1}};
+    struct cmd_sessions forget = {.sessions = {&(struct dead_session){.session = session}, 1}};
     struct fsm_session s;
 
     ck_assert_int_eq(w_expire(&w, session), 0);

@@ -152,6 +152,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
       "delete files in that directory; a soft limit is enforced once it has been exceeded for 7 days") \
     P(PROBLEM_SNAPSHOT_SPACE, "snapshot_space", CLUSTER, INFO, CURE_SNAPSHOTS) \
     P(PROBLEM_SNAPSHOT_LIMIT, "snapshot_limit", CLUSTER, INFO, CURE_SNAPSHOTS) \
+    P(PROBLEM_SNAPSHOT_RATE, "snapshot_rate", CLUSTER, WARNING, \
+      "take snapshots less often: make hourly schedules daily, run mirrors less often, or schedule a common parent directory") \
     P(PROBLEM_SNAPSHOT_FAILED, "snapshot_failed", DIRECTORY, WARNING, "try again, and check the clients that use this file") \
     P(PROBLEM_SCHEDULE_LATE, "schedule_late", DIRECTORY, WARNING, \
       "fix any other problems first; running `tercet snapshot create` on that directory shows why it fails") \

@@ -44,6 +44,7 @@ struct map {
     struct dead_session *dead;
     uint32_t n_dead;
     uint64_t dead_below;
+    struct wire_u64s survivors; /* the live sessions below dead_below, ascending; the map owns the list */
     uint32_t names; /* enum cluster_names */
     struct keylist keys;
     bool has_keys; /* false: of a program that knows none */

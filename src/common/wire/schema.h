@@ -962,13 +962,14 @@ WIRE_DECLARE(snapshot_set, SNAPSHOT_SET)
     F(bin, pg_set_of, 10, false) /* u16 little-endian per PG; empty: no table yet */           \
     F(bin, pg_epochs, 11, false) /* u64 little-endian per PG */                                \
     L(dead_session, dead, 12, false)                                                           \
-    F(u64, dead_below, 13, false) /* every session below is dead */                            \
+    F(u64, dead_below, 13, false) /* every session below is dead, except the survivors */      \
     L(member_info, members, 14, false)                                                         \
     F(bin, cluster, 15, false) /* 16 bytes */                                                  \
     S(cluster_keys, keys, 16, false) /* for servers alone; absent: of a program that knows none */ \
     F(u32, names, 17, false) /* enum cluster_names */                                          \
     S(snapshot_set, snapshots, 20, false) /* for servers alone */                              \
-    S(replication, target, 21, false) /* during a change; n, w and r are then 0, so that older programs reject the map (PROTOCOL 6.9) */
+    S(replication, target, 21, false) /* during a change; n, w and r are then 0, so that older programs reject the map (PROTOCOL 6.9) */ \
+    F(u64s, survivors, 22, false) /* the live sessions below dead_below, ascending (PROTOCOL 2.4) */
 WIRE_DECLARE(cluster_map, CLUSTER_MAP)
 
 /* When a change of a name is durable, on mounts that do not say it themselves (PROTOCOL 11). 0 is that of clusters formatted before there
@@ -1437,7 +1438,8 @@ WIRE_DECLARE(gc_item, GC_ITEM)
     F(u32, beat_ms, 20, false)    /* the interval for further heartbeats; 0: the node's default */ \
     F(boolean, draining, 23, false) /* The node is being drained, so it deletes its former replicas without delay. */ \
     F(boolean, retains, 30, false) /* a shortage could cost trash or scheduled snapshots */    \
-    F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */
+    F(boolean, reclaims, 31, false) /* the leader will expire some for a write that waits */ \
+    F(boolean, gc_more, 32, false) /* More trims are waiting, so the node sends its next heartbeat as soon as it has done these. */
 WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \
@@ -1697,7 +1699,9 @@ WIRE_DECLARE(command, COMMAND)
 #define KEY_OF_SERVERS UINT64_MAX
 #define KEY_OF_NOBODY (UINT64_MAX - 1) /* who opened the session is gone: he opens another */
 
-#define CMD_SESSIONS_BODY(F, S, L) L(dead_session, sessions, 1, true)
+#define CMD_SESSIONS_BODY(F, S, L)                                                             \
+    L(dead_session, sessions, 1, true)                                                         \
+    F(boolean, compacts_map, 2, false) /* SESSION_FORGET from LEVEL_BOUNDED: the map lists the live sessions instead of the dead */
 WIRE_DECLARE(cmd_sessions, CMD_SESSIONS_BODY) /* SESSION_EXPIRE, SESSION_FORGET */
 
 #define CMD_REAP_BODY(F, S, L)                                                                 \

@@ -109,7 +109,7 @@ bool session_silent(const struct meta_server *s, const struct meta_session *x)
 void session_expire(struct meta_server *s, struct meta_session *x, const char *why)
 {
     struct dead_session dead = {x->lease.id, x->incarnation};
-    struct cmd_sessions cmd = {{&dead, 1}};
+    struct cmd_sessions cmd = {.sessions = {&dead, 1}};
 
     if (x->expiring)
         return;

@@ -141,7 +141,7 @@ static void reap(struct meta_server *s)
 static void forget(struct meta_server *s)
 {
     struct dead_session dead[64];
-    struct cmd_sessions cmd = {{dead, 0}};
+    struct cmd_sessions cmd = {.sessions = {dead, 0}};
     struct expiry_view v = expiry_view(s);
     uint64_t horizon = fsm_evict_horizon(s->fsm);
     struct fsm_session f;
