@@ -31,6 +31,7 @@ struct kv_options {
     struct vfs *vfs;       /* says how much room there is and makes some; NULL: vfs_posix() */
     bool *ret_read_only;   /* If set, a full disk opens the store for reading: writes then fail with NOSPC until it is reopened. */
     bool read_only;        /* Open it for reading as if the disk were full. This needs @ret_read_only. */
+    bool metadata;         /* Tune it for small flushes and for ranges that are emptied, which kv_reclaim() then compacts. */
 };
 
 /* The options of a store that stays within @budget. */

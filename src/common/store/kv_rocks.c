@@ -600,6 +600,17 @@ static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache
     return t;
 }
 
+/*
+ * Every fourth flush rewrites the base level, and each table that moves down rewrites the tables that it overlaps. With small flushes,
+ * both must be small too, or the writes would follow the size of the database instead of the changes. Tables double with each level.
+ */
+static void set_small_levels(rocksdb_options_t *o)
+{
+    rocksdb_options_set_max_bytes_for_level_base(o, 4 << 20);
+    rocksdb_options_set_target_file_size_base(o, 2 << 20);
+    rocksdb_options_set_target_file_size_multiplier(o, 2);
+}
+
 static void set_options(rocksdb_options_t *o, uint64_t buffer_bytes)
 {
     rocksdb_options_set_create_if_missing(o, 1);
@@ -715,6 +726,8 @@ static int open_db(struct kv_rocks *k, const char *path, const struct kv_options
 
     k->options = rocksdb_options_create();
     set_options(k->options, buffer_bytes);
+    if (opt && opt->metadata)
+        set_small_levels(k->options);
     if (must_hold(k, vfs_tree_bytes(vfs_posix(), path), 0)) {
         k->compacts = HELD;
         rocksdb_options_set_disable_auto_compactions(k->options, 1);

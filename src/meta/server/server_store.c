@@ -94,6 +94,7 @@ int server_store_open(struct meta_server *s, const char *path)
     struct kv_options opt = kv_options_within(s->cfg.memory.kv, env_vfs(s->env));
     int r;
 
+    opt.metadata = true;
     if (s->cfg.kv_mem)
         r = kv_open_mem(env_vfs(s->env), path, &s->kv);
     else
