@@ -77,6 +77,7 @@ common_sources = files(
   'store/kv_rocks.c',
   'store/kv_rocks_source.c',
   'store/kv_salvage.c',
+  'store/kv_tombstones.c',
   'store/kv_tree.c',
   'wire/devices.c',
   'wire/map.c',

@@ -80,6 +80,7 @@ void kv_batch_del(struct kv_batch *b, struct slice key)
 {
     ASSERT(key.len > 0);
     b->n++;
+    b->kv->deletions++;
     b->kv->ops->batch_del(b, key);
 }
 
@@ -87,6 +88,7 @@ void kv_batch_del_once(struct kv_batch *b, struct slice key)
 {
     ASSERT(key.len > 0);
     b->n++;
+    b->kv->deletions++;
     (b->kv->ops->batch_del_once ? b->kv->ops->batch_del_once : b->kv->ops->batch_del)(b, key);
 }
 
@@ -203,7 +205,13 @@ void kv_reclaim(struct kv *kv)
 
 void kv_stats(struct kv *kv, struct kv_stats *ret)
 {
+    *ret = (struct kv_stats){0};
     kv->ops->stats(kv, ret);
+}
+
+uint64_t kv_deletions(const struct kv *kv)
+{
+    return kv->deletions;
 }
 
 /* ---- rows that somebody else puts together ---- */

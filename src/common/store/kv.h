@@ -110,14 +110,21 @@ TC_MUST_CHECK int kv_flush(struct kv *kv);
 
 /* Read all of it as it is on disk. 0, DAMAGED, or the error that kept it from being read. Blocking: run it in a job. */
 TC_MUST_CHECK int kv_check(struct kv *kv);
-/* Reclaims the space of deleted rows if a flush had to postpone that. Blocking, and never during a flush; call it regularly. */
+/*
+ * Reclaims the space of deleted rows if a flush had to postpone that, and compacts emptied ranges (kv_tombstones.h). Blocking, and never
+ * during a flush; call it regularly.
+ */
 void kv_reclaim(struct kv *kv);
 
 /* Approximate bytes on disk, in memory, and of what was written and is not on disk yet. From the owner's loop; cheap. */
 struct kv_stats {
     uint64_t disk, memory, unflushed;
+    bool compacting;
 };
 void kv_stats(struct kv *kv, struct kv_stats *ret);
+
+/* The number of deletions since the store was opened. Their tombstones slow iterators down until a flush and kv_reclaim(). */
+uint64_t kv_deletions(const struct kv *kv);
 
 /* Remove the store in @path entirely (before an import). Must not be open. */
 TC_MUST_CHECK int kv_destroy_rocks(const char *path);

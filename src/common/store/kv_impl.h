@@ -40,6 +40,7 @@ struct kv {
     const struct kv_ops *ops;
     void (*progress)(void *arg);
     void *progress_arg;
+    uint64_t deletions;
 };
 
 struct kv_batch {

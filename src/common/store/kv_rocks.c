@@ -24,6 +24,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/space_reserve.h"
 #include "common/store/kv_impl.h"
+#include "common/store/kv_tombstones.h"
 
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
 #define CACHE_BYTES (UINT64_C(64) << 20)
@@ -55,6 +56,7 @@ struct kv_rocks {
     unsigned rounds; /* of compaction that may still be started for the rows that were deleted */
     enum compaction compacts;
     _Atomic uint64_t removed; /* rows, since it was told to last */
+    struct tombstones *tombstones; /* NULL unless kv_options.metadata is set */
     rocksdb_t *db;
     rocksdb_cache_t *cache;
     rocksdb_options_t *options;
@@ -163,15 +165,22 @@ static void rocks_batch_put(struct kv_batch *b, struct slice key, struct slice v
     rocksdb_writebatch_put(batch_of(b)->wb, key.data, key.len, value.data, value.len);
 }
 
+static void note_deletion(struct kv_rocks *k, struct slice key)
+{
+    k->removed++;
+    if (k->tombstones)
+        tombstones_note(k->tombstones, key);
+}
+
 static void rocks_batch_del(struct kv_batch *b, struct slice key)
 {
-    rocks_of(b->kv)->removed++;
+    note_deletion(rocks_of(b->kv), key);
     rocksdb_writebatch_delete(batch_of(b)->wb, key.data, key.len);
 }
 
 static void rocks_batch_del_once(struct kv_batch *b, struct slice key)
 {
-    rocks_of(b->kv)->removed++;
+    note_deletion(rocks_of(b->kv), key);
     rocksdb_writebatch_singledelete(batch_of(b)->wb, key.data, key.len);
 }
 
@@ -196,21 +205,10 @@ static char *bound_dup(struct slice s)
     return p;
 }
 
-/* The deleted and overwritten rows that this thread's iterators have passed over, and the rows that they have left. */
-static uint64_t rows_skipped(void)
-{
-    rocksdb_perfcontext_t *perf = rocksdb_perfcontext_create();
-    uint64_t n = rocksdb_perfcontext_metric(perf, rocksdb_internal_delete_skipped_count) +
-                 rocksdb_perfcontext_metric(perf, rocksdb_internal_key_skipped_count);
-
-    rocksdb_perfcontext_destroy(perf);
-    return n;
-}
-
-/* Counts the tombstones of one move of an iterator, which began when rows_skipped() was @before. */
+/* Counts the tombstones of one move of an iterator, which began when tombstones_skipped() was @before. */
 static void count_tombstones(uint64_t before)
 {
-    uint64_t now = rows_skipped();
+    uint64_t now = tombstones_skipped();
 
     work_count(WORK_TOMBSTONES, now - MIN(before, now));
 }
@@ -219,7 +217,7 @@ static struct kv_iter *rocks_iter_new(struct kv *kv, struct kv_snapshot *snap, s
                                       struct slice to)
 {
     struct rocks_iter *it = tc_calloc(1, sizeof *it);
-    uint64_t before = rows_skipped();
+    uint64_t before = tombstones_skipped();
 
     it->read = rocksdb_readoptions_create();
     if (snap) { /* all of the store is read, once: what the cache has stays */
@@ -258,7 +256,7 @@ static bool rocks_iter_valid(struct kv_iter *it)
 
 static void rocks_iter_next(struct kv_iter *it)
 {
-    uint64_t before = rows_skipped();
+    uint64_t before = tombstones_skipped();
 
     rocksdb_iter_next(iter_of(it)->it);
     count_tombstones(before + 1); /* RocksDB also counts the row that it leaves. */
@@ -266,7 +264,7 @@ static void rocks_iter_next(struct kv_iter *it)
 
 static void rocks_iter_seek(struct kv_iter *it, struct slice key)
 {
-    uint64_t before = rows_skipped();
+    uint64_t before = tombstones_skipped();
 
     rocksdb_iter_seek(iter_of(it)->it, key.data, key.len);
     count_tombstones(before);
@@ -282,7 +280,7 @@ static struct slice rocks_iter_key(struct kv_iter *it)
 
 static void rocks_iter_prev(struct kv_iter *it)
 {
-    uint64_t before = rows_skipped();
+    uint64_t before = tombstones_skipped();
 
     rocksdb_iter_prev(iter_of(it)->it);
     count_tombstones(before);
@@ -290,7 +288,7 @@ static void rocks_iter_prev(struct kv_iter *it)
 
 static void rocks_iter_seek_before(struct kv_iter *it, struct slice key)
 {
-    uint64_t before = rows_skipped();
+    uint64_t before = tombstones_skipped();
 
     rocksdb_iter_seek_for_prev(iter_of(it)->it, key.data, key.len);
     count_tombstones(before);
@@ -471,6 +469,9 @@ static void rocks_reclaim(struct kv *kv)
         k->postponed = false;
         compact_by_room(k);
     }
+    if (k->tombstones && !k->read_only && k->compacts != HELD &&
+        !must_hold(k, property(k, TABLES), property(k, "rocksdb.cur-size-all-mem-tables")))
+        tombstones_compact(k->tombstones, k->db);
 }
 
 /* A flush that fails stops the store for seconds: it is not begun without room. */
@@ -529,6 +530,7 @@ static void rocks_stats(struct kv *kv, struct kv_stats *ret)
     ret->disk = property(k, TABLES);
     ret->memory = property(k, "rocksdb.size-all-mem-tables") + rocksdb_cache_get_usage(k->cache);
     ret->unflushed = property(k, "rocksdb.cur-size-all-mem-tables");
+    ret->compacting = property(k, "rocksdb.compaction-pending") || property(k, "rocksdb.num-running-compactions");
 }
 
 static void rocks_close(struct kv *kv)
@@ -547,6 +549,7 @@ static void rocks_close(struct kv *kv)
         rocksdb_options_destroy(k->options);
     if (k->cache)
         rocksdb_cache_destroy(k->cache);
+    tombstones_free(k->tombstones);
     free(k->path);
     free(k);
 }
@@ -791,6 +794,7 @@ int kv_open_rocks(const char *path, const struct kv_options *opt, struct kv **re
     k->kv.ops = &rocks_ops;
     k->rounds = RECLAIM_ROUNDS; /* for deletions from before a restart */
     k->postponed = true;
+    k->tombstones = opt && opt->metadata ? tombstones_new() : NULL;
     k->path = tc_strdup(path);
     k->vfs = opt && opt->vfs ? opt->vfs : vfs;
     made = opt && opt->read_only ? -TC_E_NOSPC : vfs_make_room(k->vfs, path, FLUSH_MORE); /* it begins new files */
