@@ -233,6 +233,7 @@ static void config_copy(struct meta_server *s, const struct meta_server_config *
     DEFAULT(store_beat_ms, 200);
     DEFAULT(store_suspect_ms, 1000);
     DEFAULT(store_down_ms, 1800);
+    DEFAULT(quiet_checkpoint_ms, c->checkpoint_ms ? c->checkpoint_ms : 900000);
     DEFAULT(checkpoint_ms, 30000);
     DEFAULT(checkpoint_bytes, MIN(c->memory.log / 3, UINT64_C(64) << 20));
     DEFAULT(sweep_ms, 1000);

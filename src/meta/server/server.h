@@ -47,6 +47,7 @@ struct meta_server_config {
     uint64_t store_down_ms;     /* 1800: noticed within 2 s */
     uint64_t rebuild_after_ms;  /* 0: a store that is down so long more has its copies made elsewhere */
     uint64_t checkpoint_ms;     /* 30000 */
+    uint64_t quiet_checkpoint_ms; /* while the log is short: 15 minutes, or checkpoint_ms if that is given */
     uint64_t checkpoint_bytes;  /* a third of the log's share of the memory, at most 64 MiB */
     uint64_t clock_warn_ms;     /* 1000: a clock that is off by more is told */
     uint64_t check_interval_ns; /* its files are read again so often; 0: only by command */

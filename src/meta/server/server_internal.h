@@ -389,7 +389,8 @@ struct meta_server {
 
     /* checkpoint */
     struct flush_job *flush; /* running */
-    uint64_t flush_at;
+    uint64_t flush_at, flush_deletions; /* the time, and kv_deletions(), when the last checkpoint began */
+    uint64_t applied_bytes;             /* of the entries since then */
     uint64_t checkpoint_index;
     struct checkpoint_waiter *checkpoint_waiters;
 

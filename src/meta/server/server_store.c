@@ -2,8 +2,12 @@
 /*
  * The member and its store: entries that the log applies to it, snapshots, checkpoints.
  */
+#include "common/store/space_reserve.h"
 #include "meta/nodes/server_abandon.h"
 #include "meta/server/server_internal.h"
+
+#define QUIET_LOG_BYTES (UINT64_C(1) << 20) /* A shorter log is replayed in a moment. */
+#define CHECKPOINT_DELETIONS 32768          /* Iterators pass over tombstones until a checkpoint has compacted them. */
 
 /* ---- the log ---- */
 
@@ -33,6 +37,7 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
                                              : "cannot write a log entry to the database");
         return;
     }
+    s->applied_bytes += data.len;
     if (!s->cluster_tag) {
         server_formatted(s);
         s->checkpoint_soon = true; /* into a checkpoint soon: a restart then knows at once whose directory it is */
@@ -103,6 +108,7 @@ int server_store_open(struct meta_server *s, const char *path)
         s->kv = NULL;
         return r;
     }
+    s->flush_deletions = 0;
     r = fsm_open(s->kv, &s->fsm);
     if (r == 0 && s->cfg.snapshots)
         fsm_test_snapshots(s->fsm);
@@ -175,6 +181,8 @@ static void flush_run(struct env_job *j)
     struct flush_job *f = container_of(j, struct flush_job, job);
 
     f->status = kv_flush(f->kv);
+    if (f->status == 0)
+        kv_reclaim(f->kv);
     if (f->check && f->status == 0)
         f->check_status = kv_check(f->kv);
     if (f->check_status < 0)
@@ -224,19 +232,28 @@ void meta_server_checkpoint(struct meta_server *s)
     f->job.done = flush_done;
     s->flush = f;
     s->flush_at = env_now(s->env);
+    s->flush_deletions = kv_deletions(s->kv);
+    s->applied_bytes = 0;
     env_job_submit(s->env, s->jobs, &f->job);
+}
+
+/* Every fourth checkpoint rewrites up to 4 MB, so a trickle of changes waits, unless a checkpoint is needed to free space. */
+static uint64_t checkpoint_interval_ms(struct meta_server *s)
+{
+    uint64_t deletions = s->kv ? kv_deletions(s->kv) - s->flush_deletions : 0;
+    bool space_is_short = s->data_free < store_reclaim_below(s->data_total);
+
+    if (replica_log_bytes(s->replica) >= s->cfg.checkpoint_bytes || deletions >= CHECKPOINT_DELETIONS || full_disk_wants_checkpoint(s))
+        return MIN(s->cfg.checkpoint_ms, UINT64_C(2000));
+    return s->applied_bytes >= QUIET_LOG_BYTES || space_is_short ? s->cfg.checkpoint_ms : s->cfg.quiet_checkpoint_ms;
 }
 
 void server_checkpoint_tick(struct meta_server *s)
 {
-    uint64_t now = env_now(s->env);
-
     if (s->checkpoint_soon && !s->flush) {
         s->checkpoint_soon = false;
         meta_server_checkpoint(s);
     }
-    if (now - s->flush_at >= s->cfg.checkpoint_ms * NS_PER_MS ||
-        ((replica_log_bytes(s->replica) >= s->cfg.checkpoint_bytes || full_disk_wants_checkpoint(s)) &&
-         now - s->flush_at >= 2 * NS_PER_S))
+    if (env_now(s->env) - s->flush_at >= checkpoint_interval_ms(s) * NS_PER_MS)
         meta_server_checkpoint(s);
 }
