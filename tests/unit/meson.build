@@ -8,6 +8,7 @@ unit_tests = {
   'test-config': [common_dep],
   'test-config-text': [common_dep],
   'test-units': [common_dep],
+  'test-work': [common_dep],
   'test-journal': [common_dep, sim_dep],
   'test-sim': [common_dep, sim_dep],
   'test-block-device': [common_dep],

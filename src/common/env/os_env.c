@@ -17,6 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/work.h"
 #include "common/env/os_keys.h"
 
 #define THREADS_DEFAULT 8
@@ -211,7 +212,9 @@ static void os_defer_cancel(struct env *env, struct env_task *t)
 
 static void run_tasks(struct os_env *e)
 {
-    for (int round = 0; e->task_head && round < TASK_ROUNDS_MAX; round++) {
+    const struct work_budget budget = work_budget();
+
+    for (int round = 0; e->task_head && round < TASK_ROUNDS_MAX && work_left(&budget); round++) {
         for (size_t n = e->n_tasks; n > 0 && e->task_head; n--) { /* not those deferred meanwhile */
             struct env_task *t = e->task_head;
 

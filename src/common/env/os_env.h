@@ -3,7 +3,7 @@
  * The real env of a daemon: one poll loop on the calling thread, timers on CLOCK_BOOTTIME, disk threads,
  * ZeroMQ for messages, files through vfs_posix().
  *
- * A turn of the loop: wait; then each ready port (at most OS_ENV_MSGS_PER_TURN messages), descriptor and
+ * A turn of the loop: wait; then each ready port (OS_ENV_MSGS_PER_TURN messages, or one work budget), descriptor and
  * signal; finished jobs; due timers; deferred tasks, in that order. Nothing here is thread safe except
  * os_env_stop().
  *

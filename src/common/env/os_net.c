@@ -24,6 +24,7 @@
 
 #include "common/auth/rights.h"
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "common/env/os_env_impl.h"
 
 #define MARK_SEND 16384              /* messages per peer; the window binds long before */
@@ -510,12 +511,13 @@ static bool read_one(struct os_port *p)
     return true;
 }
 
-/* Delivers up to OS_ENV_MSGS_PER_TURN messages. If there may be more, the port goes to the end of the list. */
+/* Delivers up to OS_ENV_MSGS_PER_TURN messages within one budget. If there may be more, the port goes to the end of the list. */
 static void port_read(struct os_port *p)
 {
+    const struct work_budget budget = work_budget();
     bool more = true;
 
-    for (int i = 0; i < OS_ENV_MSGS_PER_TURN && more && !p->closed; i++)
+    for (int i = 0; i < OS_ENV_MSGS_PER_TURN && more && !p->closed && work_left(&budget); i++)
         more = read_one(p);
     more = more || (p->n_held > 0 && held_look(p));
     mark_clean(p);

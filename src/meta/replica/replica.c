@@ -12,6 +12,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/wire/schema.h"
 #include "meta/replica/replica_int.h"
 
@@ -292,10 +293,11 @@ static void work_apply(struct replica *r)
 {
     struct raft_event ev = {.type = RAFT_EV_APPLIED};
     uint64_t to = MIN(r->apply_to, r->applied + APPLY_PER_TURN);
+    const struct work_budget budget = work_budget();
 
     if (r->applied >= to)
         return;
-    while (r->applied < to && !r->closing && !r->failed && !r->in.installed) {
+    while (r->applied < to && work_left(&budget) && !r->closing && !r->failed && !r->in.installed) {
         const struct raft_entry *at = raft_entry_at(r->core, r->applied + 1);
         struct raft_entry e;
 
