@@ -659,6 +659,7 @@ struct sim *sim_new(uint64_t seed)
 {
     struct sim *s = tc_calloc(1, sizeof *s);
 
+    work_strict(true);
     s->seed = seed;
     s->rng = sim_stream(seed, 1, 0);
     s->net_rng = sim_stream(seed, 2, 0);
