@@ -21,7 +21,7 @@ static inline struct digest_audit digest_audit(struct chunk_store *cs, uint32_t 
     struct chunk_key after;
     bool eof = false, damaged = false;
 
-    chunk_store_digests(cs, pg, 1, &audit.digest);
+    audit.digest = chunk_store_digest(cs, pg, NULL);
     for (bool first = true; !eof; first = false) {
         uint32_t n = ARRAY_SIZE(page);
 
@@ -34,7 +34,7 @@ static inline struct digest_audit digest_audit(struct chunk_store *cs, uint32_t 
                 audit.listing = (audit.listing * 31 + after.ino) * 1000003 + after.index + page[i].digest;
         }
     }
-    chunk_store_digests(cs, pg, 1, &recounted);
+    recounted = chunk_store_digest(cs, pg, NULL);
     audit.wrong = audit.digest ? damaged || recounted != audit.digest : !damaged && !recounted;
     return audit;
 }

@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "common/wire/map.h"
 #include "sim/digest_audit.h"
+#include "storage/chunks/chunk_find.h"
 #include "unit/lone-store.h"
 
 #define CHUNKS 6
@@ -678,7 +679,9 @@ START_TEST(listed_while_merged)
     pgs = 1;
     ck_assert_int_eq(start_store(l, 0), 0);
     for (uint32_t round = 0; round < 20; round++) {
-        uint32_t n = 8, index[4], indexes = 4;
+        uint32_t n = 8, indexes = 0;
+        struct chunk_find find;
+        struct chunk_key key;
 
         for (uint32_t c = 0; c < CHUNKS && round == 0; c++)
             ck_assert_int_eq(write_one(l, c, 0, 20, 1, 1, 0), 0); /* into the journal, later a file */
@@ -686,7 +689,9 @@ START_TEST(listed_while_merged)
         sim_run_until(l->at.sim, sim_now(l->at.sim) + round * 100 * NS_PER_US);
         ck_assert_int_eq(chunk_store_manifest(l->at.cs, 0, NULL, d, &n, &eof), 0);
         ck_assert_uint_eq(n, CHUNKS);
-        ck_assert_int_eq(chunk_store_indexes(l->at.cs, 0, 100, 0, 10, index, &indexes), 0);
+        chunk_find_init(&find, 100, 0, 10, pgs);
+        while (chunk_store_find(l->at.cs, &find, NULL, &key) > 0)
+            indexes++;
         ck_assert_uint_eq(indexes, 2);
     }
     sim_run_until(l->at.sim, sim_now(l->at.sim) + 5 * NS_PER_S);

@@ -164,10 +164,7 @@ END_TEST
 
 static bool third_has_a_digest(void *arg TC_UNUSED)
 {
-    uint64_t digest;
-
-    chunk_store_digests(storage_server_chunks(w->server[3]), map_pg_of(w->map, 300, 0), 1, &digest);
-    return digest != 0;
+    return chunk_store_digest(storage_server_chunks(w->server[3]), map_pg_of(w->map, 300, 0), NULL) != 0;
 }
 
 /* The node restarts after it has found the corruption, and so forgets that it wanted to repair it. */
@@ -277,8 +274,8 @@ START_TEST(recount_follows_writes)
         ck_assert_int_eq(chunk_store_manifest(cs, 0, epoch > 2 ? &after : NULL, page, &n, &eof), 0);
         write_files(FIRST_TWO, 100, 100, 1, epoch);
     }
-    chunk_store_digests(cs, 0, 1, &own);
-    chunk_store_digests(storage_server_chunks(w->server[2]), 0, 1, &peers);
+    own = chunk_store_digest(cs, 0, NULL);
+    peers = chunk_store_digest(storage_server_chunks(w->server[2]), 0, NULL);
     ck_assert_uint_eq(own, peers);
 }
 END_TEST

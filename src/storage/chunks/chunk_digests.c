@@ -22,7 +22,6 @@
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/chunks/chunk_impl.h"
 
-#define DIGEST_EMPTY 1 /* is added to every sum, because 0 stands for no digest */
 #define DIGEST_BYTES 24
 #define STAMP_BYTES 16
 #define CHANGES_MAX (1u << 22) /* The ring is allocated at once, and memory_max may exceed the memory of the machine. */
@@ -83,6 +82,7 @@ struct digest_sum digest_share(const struct chunk *c)
     uint8_t p[32];
     uint64_t seed;
 
+    work_count(WORK_ITEMS, 1 + c->n / SCANNED_PER_UNIT);
     put64(p, c->key.ino);
     put32(p + 8, c->key.index);
     seed = XXH3_64bits(p, 12);
@@ -140,25 +140,20 @@ int chunk_store_share(struct chunk_store *cs, const struct chunk_key *key, uint6
     return r;
 }
 
-void chunk_store_digests(struct chunk_store *cs, uint32_t first, uint32_t n, uint64_t *ret_digests)
+uint64_t chunk_store_digest(struct chunk_store *cs, uint64_t pg, const struct work_budget *budget)
 {
-    struct digest_sum *sums = tc_calloc(n, sizeof(*sums));
-    uint32_t n_merging;
-    struct chunk *const *merging = merge_chunks(cs, &n_merging);
+    const struct group *g = group_of(cs->digests, pg);
+    struct digest_sum sum = g->total;
 
-    for (uint32_t i = 0; i < cs->n_dirty + n_merging; i++) {
-        const struct chunk *c = i < cs->n_dirty ? cs->dirty[i] : merging[i - cs->n_dirty];
-
-        if (c->key.pg - first < n && (i < cs->n_dirty || !c->dirty)) /* A chunk can be on both lists. */
-            add_unwritten(&sums[c->key.pg - first], c, digest_share(c));
+    work_count(WORK_GROUPS, 1);
+    if (!g->known || chunk_store_gap(cs, pg).rows.any)
+        return 0;
+    for (const struct chunk *c = chunks_unmerged(cs, pg); c; c = c->group_next) {
+        if (budget && !work_left(budget))
+            return 0;
+        add_unwritten(&sum, c, digest_share(c));
     }
-    for (uint32_t i = 0; i < n; i++) {
-        const struct group *g = group_of(cs->digests, first + i);
-
-        digest_sum_add(&sums[i], g->total);
-        ret_digests[i] = g->known && !sums[i].corrupt && !chunk_store_gap(cs, first + i).rows.any ? sums[i].sum + DIGEST_EMPTY : 0;
-    }
-    free(sums);
+    return sum.corrupt ? 0 : sum.sum + DIGEST_EMPTY;
 }
 
 /* ---- following the rows -------------------------------------------------------------------------------------------- */

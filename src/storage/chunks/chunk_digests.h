@@ -13,11 +13,15 @@
 
 #include "storage/chunks/chunk_store.h"
 
+#define DIGEST_EMPTY 1 /* the digest of an empty group; it is added to every sum, because 0 stands for no digest */
+
+struct work_budget;
+
 /*
- * The digests of the groups [first, first + n), from memory. A digest is 0 if the group has a corrupt block, or if it is not known. A
- * complete listing with chunk_store_manifest() makes it known.
+ * The digest of a group, from memory. It is 0 if the group has a corrupt block, or if it is not known. A complete listing with
+ * chunk_store_manifest() makes it known. It is also 0 if @budget, which may be NULL, does not suffice for the group's unmerged chunks.
  */
-void chunk_store_digests(struct chunk_store *cs, uint32_t first, uint32_t n, uint64_t *ret_digests);
+uint64_t chunk_store_digest(struct chunk_store *cs, uint64_t pg, const struct work_budget *budget);
 /* The share is 0 if the chunk does not exist. */
 TC_MUST_CHECK int chunk_store_share(struct chunk_store *cs, const struct chunk_key *key, uint64_t *ret_share);
 /* Makes the digests durable that listings have established, which an idle node would otherwise not do. */

@@ -111,6 +111,11 @@ static int find_row(struct chunk_store *cs, const struct chunk_key *key)
     return r;
 }
 
+bool chunk_store_gap_hides(const struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to)
+{
+    return from < to && gaps_hide(cs, &(struct chunk_key){pg, ino, from, 0}, &(struct chunk_key){pg, ino, to - 1, 0});
+}
+
 /* A read-only index closes no gap, so there is nothing to wait for. A chunk without a row is not loaded, which would give it one. */
 bool chunk_store_gap_delays(struct chunk_store *cs, const struct chunk_key *key, uint32_t first, uint32_t count, uint32_t below)
 {
@@ -167,6 +172,7 @@ static uint32_t list_provisional(const struct chunk_store *cs, uint64_t pg, stru
 {
     uint32_t n = 0;
 
+    work_count(WORK_ITEMS, HASH_COUNT(cs->provisional));
     *ret_keys = tc_calloc(HASH_COUNT(cs->provisional) + 1, sizeof(**ret_keys));
     for (const struct provisional *p = cs->provisional; p; p = p->hh.next) {
         if (p->key.pg == pg)
@@ -355,6 +361,7 @@ int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key)
     cs->n_chunks++;
     cs->n_chunks_kv++;
     digests_forget(cs, key->pg);
+    file_table_add(cs, key);
     return commit(cs);
 }
 

@@ -28,6 +28,8 @@ struct chunk_span chunk_span_common(struct chunk_span a, struct chunk_span b);
 struct index_gap chunk_store_gap(const struct chunk_store *cs, uint64_t pg);
 /* The number of placement groups that have one. */
 uint32_t chunk_store_gaps(const struct chunk_store *cs);
+/* Whether the group may have lost the row of one of the inode's chunks [from, to). */
+bool chunk_store_gap_hides(const struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to);
 /* Whether some of these blocks, as of generation @below if that is not 0, are unknown but may prove to be holes when the gap closes. */
 bool chunk_store_gap_delays(struct chunk_store *cs, const struct chunk_key *key, uint32_t first, uint32_t count, uint32_t below);
 /* This chunk may have existed. If it is in a gap and has no row, it stays unknown after the gap has been closed. */

@@ -337,14 +337,28 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 
 /* ---- trimming ---- */
 
+/* The oldest snapshot that was taken after generation @gen, or NEVER. */
+static uint32_t kept_after(const struct chunk_trim_op *op, uint32_t gen)
+{
+    uint32_t low = 0, high = op->n_kept;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (op->kept[middle] > gen)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return low < op->n_kept && TC_RULE(KEPT_SEEN) ? op->kept[low] : NEVER;
+}
+
 /* Whether a snapshot needs the version that was written in generation @gen and replaced in generation @next. */
 static bool seen(const struct chunk_trim_op *op, uint32_t gen, uint32_t next)
 {
-    for (uint32_t i = 0; i < op->n_kept && TC_RULE(KEPT_SEEN); i++) {
-        if (op->kept[i] > gen && op->kept[i] <= next)
-            return true;
-    }
-    return false;
+    uint32_t snapshot = kept_after(op, gen);
+
+    return snapshot != NEVER && snapshot <= next;
 }
 
 /*
@@ -361,12 +375,91 @@ static bool goes(const struct chunk_trim_op *op, const struct block *blk, uint64
     return next != NEVER && (next <= op->made || !TC_RULE(LATE_TRIM)) && !seen(op, gen, next);
 }
 
+/*
+ * Chooses the history chunks that a trim has to load, in a new array of flags. The snapshots divide the generations into intervals, and a
+ * version is seen unless it was replaced or truncated within its own interval. If that has no other history chunk, no later version in the
+ * live chunk and no truncation, the history chunk therefore keeps all its blocks, and has no bearing on the others.
+ */
+static bool *trim_targets(const struct chunk *c, const struct chunk_trim_op *op)
+{
+    const struct chunk_history *o = c->older;
+    bool *targets = tc_calloc(o->n + 1, sizeof(*targets)), all = o->doubt;
+    bool cuts = op->epoch && ((uint64_t)c->key.index + 1) * CHUNK_SIZE > op->size;
+
+    work_count(WORK_ITEMS, o->n / SCANNED_PER_UNIT);
+    for (uint32_t b = 0, previous = NEVER; b < c->n; b++) {
+        uint32_t gen = epoch_gen(c->blocks[b].vepoch), below = o->n;
+
+        all = all || (c->blocks[b].kind != RUN_NONE && !c->blocks[b].vepoch);
+        if (c->blocks[b].kind == RUN_NONE || gen == previous)
+            continue;
+        previous = gen;
+        while (below && o->keys[below - 1] > gen)
+            below--;
+        if (below && !seen(op, o->keys[below - 1] - 1, gen))
+            targets[below - 1] = true;
+    }
+    for (uint32_t i = 0; i < o->n; i++) {
+        uint32_t gen = o->keys[i] - 1, snapshot = kept_after(op, gen);
+
+        if (i + 1 < o->n && o->keys[i + 1] <= snapshot)
+            targets[i] = targets[i + 1] = true;
+        else if (all || snapshot == NEVER || (cuts && epoch_gen(op->epoch) >= gen && epoch_gen(op->epoch) < snapshot))
+            targets[i] = true;
+    }
+    return targets;
+}
+
+uint32_t history_trim_rows(const struct chunk *c, const struct chunk_trim_op *op)
+{
+    bool *targets = c->older ? trim_targets(c, op) : NULL;
+    uint32_t rows = 0;
+
+    for (uint32_t i = 0; targets && i < c->older->n; i++)
+        rows += targets[i];
+    free(targets);
+    return rows;
+}
+
+static void sweep_later(struct chunk_history *o, uint32_t key)
+{
+    o->swept_first = o->swept_first ? MIN(o->swept_first, key) : key;
+    o->swept_last = MAX(o->swept_last, key);
+}
+
+/* Trims the history chunk @key, and updates @next for the older ones. Returns whether the live chunk's row has to be written. */
+static bool trim_older(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op, uint32_t key, uint32_t *next)
+{
+    uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE;
+    struct chunk *p = older_get(cs, c, key, false);
+    bool was_empty = !p || chunk_is_empty(p), changed = was_empty;
+
+    for (uint32_t b = 0; p && b < p->n; b++) {
+        if (p->blocks[b].kind == RUN_NONE)
+            continue;
+        if (goes(op, &p->blocks[b], start + (uint64_t)b * BLOCK_SIZE, key - 1, next[b])) {
+            clear(cs, c, p, b);
+            changed = true;
+        } else {
+            next[b] = key - 1;
+        }
+    }
+    if (!p || chunk_is_empty(p))
+        sweep_later(c->older, key);
+    if (p) {
+        chunk_trimmed(cs, p, was_empty, changed);
+        chunk_put(cs, p);
+    }
+    return changed;
+}
+
 /* Applies a truncation or deletion to a chunk and its history, except for the versions that a snapshot still needs. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)
 {
     uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE;
     uint32_t n = c->older ? c->older->n : 0, next[BLOCKS_PER_CHUNK];
-    bool was_empty = chunk_is_empty(c), any = false;
+    bool was_empty = chunk_is_empty(c), any = false, changed = false;
+    bool *targets = n ? trim_targets(c, op) : NULL;
 
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         struct block blk = chunk_block_get(c, b);
@@ -378,34 +471,20 @@ void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_tr
             history_doubt_block(cs, c, b);
         if (goes(op, &blk, start + (uint64_t)b * BLOCK_SIZE, epoch_gen(blk.vepoch), NEVER)) {
             block_clear(cs, c, b);
+            changed = true;
         } else {
             next[b] = epoch_gen(blk.vepoch);
             any = true;
         }
     }
     while (n-- > 0) {
-        uint32_t gen = c->older->keys[n] - 1;
-        struct chunk *p = older_get(cs, c, gen + 1, false);
-        bool p_was_empty = !p || chunk_is_empty(p);
-
-        for (uint32_t b = 0; p && b < p->n; b++) {
-            if (p->blocks[b].kind == RUN_NONE)
-                continue;
-            if (goes(op, &p->blocks[b], start + (uint64_t)b * BLOCK_SIZE, gen, next[b]))
-                clear(cs, c, p, b);
-            else
-                next[b] = gen;
-        }
-        if (!p)
-            continue;
-        chunk_changed(cs, p, p_was_empty);
-        chunk_put(cs, p);
+        if (targets[n] && trim_older(cs, c, op, c->older->keys[n], next))
+            changed = true;
     }
+    free(targets);
     if (!any && start >= op->size && c->pair.vepoch < op->epoch)
         c->pair = (struct chunk_pair){0};
-    if (c->older)
-        c->older->swept = true;
-    chunk_changed(cs, c, was_empty);
+    chunk_trimmed(cs, c, was_empty, changed);
 }
 
 void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge)
@@ -417,6 +496,7 @@ void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge)
         struct chunk *p = older_get(cs, c, o->keys[i], false);
         bool was_empty = !p || chunk_is_empty(p);
 
+        sweep_later(o, o->keys[i]);
         if (!p)
             continue;
         for (uint32_t b = 0; b < p->n; b++) {
@@ -429,7 +509,6 @@ void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge)
     }
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
         history_set_lent(c, b, lent[b]);
-    o->swept = true;
     doubt_end(o);
 }
 
@@ -544,7 +623,7 @@ void history_rows_put(struct chunk_store *cs, struct chunk *c)
 
         k.gen = o->keys[i];
         HASH_FIND(hh, cs->chunks, &k, sizeof k, p);
-        if (!p && o->swept) {
+        if (!p && k.gen >= o->swept_first && k.gen <= o->swept_last) {
             int r = chunk_get(cs, &k, false, &p);
 
             if (r == -TC_E_NOENT)
@@ -558,8 +637,9 @@ void history_rows_put(struct chunk_store *cs, struct chunk *c)
         }
         o->keys[n++] = o->keys[i];
     }
+    work_count(WORK_ITEMS, o->n / SCANNED_PER_UNIT);
     o->n = n;
-    o->swept = false;
+    o->swept_first = o->swept_last = 0;
     if (!n && !o->doubt)
         history_release(c);
 }

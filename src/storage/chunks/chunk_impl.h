@@ -23,6 +23,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "common/base/work.h"
 #include "storage/chunks/chunk_fast_space.h"
 #include "storage/chunks/chunk_place.h"
 #include "storage/chunks/chunk_store.h"
@@ -64,8 +65,8 @@ struct chunk_history { /* what older generations left (chunk_history.c) */
     uint64_t lent[4]; /* blocks of this chunk's file that they may have LENT */
     uint32_t *bounds; /* While in doubt, each block's history is complete from this generation on. NULL: all are DOUBT_UNBOUNDED. */
     uint64_t held_until; /* Merges may leave the chunk out for a suspect lent block until then; 0 if the last one did not. */
+    uint32_t swept_first, swept_last; /* The history chunks with keys in this range may be empty. 0: none */
     bool doubt;       /* an index entry was lost: what there was nobody knows */
-    bool swept;       /* some may have nothing left */
 };
 
 struct digest_sum { /* of index rows (chunk_digests.c) */
@@ -79,10 +80,13 @@ static inline void digest_sum_add(struct digest_sum *to, struct digest_sum more)
     to->corrupt += more.corrupt;
 }
 
+enum chunk_entry { ENTRY_NONE, ENTRY_IN_MEMORY, ENTRY_STORED }; /* where the file table lists a chunk (chunk_find.c) */
+
 struct chunk {
     struct chunk_key key;
     UT_hash_handle hh;
     struct chunk *prev, *next; /* LRU */
+    struct chunk *group_prev, *group_next; /* in its group's list of unmerged chunks, while it is dirty or queued */
     uint32_t refs;
     uint32_t n;    /* blocks known: those behind are NONE */
     uint32_t cap;
@@ -100,6 +104,8 @@ struct chunk {
     bool file_durable;  /* the file's name is */
     bool inode_charged; /* It has accepted data for which a file is still to be created. */
     bool dirty;         /* differs from its row, or has pending data */
+    bool queued;        /* The running merge has yet to put its row. */
+    uint8_t entry;      /* enum chunk_entry */
     bool merge_filed;   /* this round put its pending data in the file */
     bool merging;       /* ... and is writing it: also blocks that were trimmed since */
     bool holes;         /* Its file may have unused blocks, which the next merge gives back. */
@@ -255,6 +261,8 @@ struct chunk_store {
 
     struct chunk **dirty;
     uint32_t n_dirty, cap_dirty;
+    struct chunk **unmerged; /* for each placement group, the chunks whose rows may be out of date */
+    uint32_t n_unmerged_slots;
     uint64_t pending_bytes;  /* applied, not merged */
     uint64_t inflight_bytes; /* taken in, not applied */
     struct chunk_write_op *stalled;
@@ -283,6 +291,7 @@ struct chunk_store {
     uint64_t replay_bytes; /* memory that a restart would need for what was merged since then */
 
     struct digests *digests;
+    struct file_table *file_table;
     struct sweep *sweep;
     uint64_t removed[REMOVED_SLOTS]; /* inodes by hash; 0: none */
     uint64_t bulk_read[BULK_SLOTS];  /* hashes of chunks that were read past the page cache; 0: none */
@@ -344,7 +353,11 @@ struct block chunk_block_get(const struct chunk *c, uint32_t b);
 /* References the chunk (loads it); @create: makes an empty one. NOENT else. */
 TC_MUST_CHECK int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, struct chunk **ret_chunk);
 void chunk_put(struct chunk_store *cs, struct chunk *c);
+/* Returns 1 if the chunk has a row or is dirty, and otherwise 0. It does not load the chunk, which in a gap would create it. */
+TC_MUST_CHECK int chunk_exists(struct chunk_store *cs, const struct chunk_key *key);
 void chunk_mark_dirty(struct chunk_store *cs, struct chunk *c);
+void chunk_unqueue(struct chunk_store *cs, struct chunk *c); /* The merge has put its row, or has given up. */
+struct chunk *chunks_unmerged(const struct chunk_store *cs, uint64_t pg); /* linked by group_next */
 bool chunk_is_empty(const struct chunk *c);
 void chunk_pend_set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct buf *buf, const uint8_t *data);
 void chunk_pend_drop(struct chunk_store *cs, struct chunk *c, uint32_t b);
@@ -381,6 +394,16 @@ void digests_log(struct chunk_store *cs, const struct chunk_key *key, bool trimm
 bool digests_page_begin(struct chunk_store *cs, uint64_t pg, const struct chunk_key *after);
 void digests_page_add(struct chunk_store *cs, const struct chunk_key *key, struct digest_sum share);
 void digests_last_page(struct chunk_store *cs, uint64_t pg);
+
+/* chunk_find.c */
+struct chunk_key chunk_key_of(uint64_t ino, uint32_t index, uint32_t pg_count);
+TC_MUST_CHECK int file_table_open(struct chunk_store *cs); /* after cs_meta_load(), before the replay */
+void file_table_close(struct chunk_store *cs);             /* after chunk_free_all() */
+bool file_table_is_complete(const struct chunk_store *cs);
+void file_table_set(struct chunk_store *cs, struct chunk *c, enum chunk_entry entry);
+void file_table_add(struct chunk_store *cs, const struct chunk_key *key);       /* puts the entry of a new row in the batch */
+void file_table_row_put(struct chunk_store *cs, struct chunk *c, bool deleted); /* before c->exists_kv changes */
+void file_table_stamp(struct chunk_store *cs);                                  /* in every batch that has rows */
 
 /* chunk_file.c */
 void chunk_file_path(const struct chunk_store *cs, const struct chunk_key *key, uint64_t file, char *to, size_t n);
@@ -432,6 +455,8 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 uint32_t history_below(const struct chunk *c, uint32_t below); /* the highest key below, or 0 */
 /* A trim that says what snapshots see, or of a chunk that has something older. */
 void history_trim(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op);
+/* The number of history chunks that history_trim() would load. */
+uint32_t history_trim_rows(const struct chunk *c, const struct chunk_trim_op *op);
 void history_drop(struct chunk_store *cs, struct chunk *c, struct slice purge); /* as chunk_drop_one() */
 void history_doubt(struct chunk_store *cs, struct chunk *c); /* of every block and generation */
 void history_lose(struct chunk_store *cs, const struct chunk_key *key); /* a row of an older generation is damaged */
@@ -509,6 +534,7 @@ void chunk_drop_one(struct chunk_store *cs, struct chunk *c, struct slice purge)
 bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b);
 /* Some of it was taken away; @was_empty: it had nothing before. Counts, and drops a file without data. */
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
+void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed); /* the same, if a trim may have found nothing */
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
 TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE record */
 /* Ends the append of a WRITE record, and applies it if @status is 0. Returns the result. */
@@ -530,10 +556,6 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
 /* chunk_merge.c */
 void merge_kick(struct chunk_store *cs);
 void merge_unblock(struct chunk_store *cs, struct chunk *c);
-/* Put the rows of one placement group that the round has taken and not put yet in the batch. Returns whether there are any. */
-bool merge_rows_put(struct chunk_store *cs, uint64_t pg);
-uint32_t merge_first_of(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to); /* of them; @to: none */
-struct chunk *const *merge_chunks(const struct chunk_store *cs, uint32_t *ret_n); /* all that the round has taken */
 void merge_timer_fire(struct env_timer *t);
 void merge_free(struct chunk_store *cs);
 
@@ -547,9 +569,6 @@ void watch_end(struct watch *w, enum watched kind);
 /* chunk_sweep.c */
 void sweep_open(struct chunk_store *cs);
 void sweep_close(struct chunk_store *cs);
-
-int chunk_rows_of(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                  bool (*see)(void *arg, uint32_t index), void *arg); /* chunk_index.c */
 
 /* chunk_trim.c */
 bool was_removed(const struct chunk_store *cs, uint64_t ino);

@@ -121,6 +121,7 @@ static void chunk_free(struct chunk_store *cs, struct chunk *c)
     cs_charge_inode(cs, c, false);
     account(cs, c, -1);
     history_release(c);
+    file_table_set(cs, c, ENTRY_NONE);
     HASH_DEL(cs->chunks, c);
     if (c->key.gen)
         --*history_loaded(cs, &c->key);
@@ -134,6 +135,7 @@ void chunk_free_all(struct chunk_store *cs)
     while (cs->lru)
         chunk_free(cs, cs->lru);
     free(cs->dirty);
+    free(cs->unmerged);
 }
 
 static void touch(struct chunk_store *cs, struct chunk *c)
@@ -150,6 +152,7 @@ void chunk_evict(struct chunk_store *cs, uint32_t looks_max)
     for (uint32_t looks = 0; cs->lru && cs_cache_excess(cs) && looks < looks_max; looks++) {
         struct chunk *c = cs->lru;
 
+        work_count(WORK_ITEMS, 1);
         if (c->refs || c->dirty || c->n_pend || c->direct_n)
             touch(cs, c);
         else
@@ -203,6 +206,8 @@ static int load(struct chunk_store *cs, struct chunk *c)
         cs->n_chunks_kv++;
     } else if (r < 0) {
         return cs_kv_trouble(cs, r);
+    } else {
+        file_table_set(cs, c, ENTRY_STORED);
     }
     whole = chunk_row_decode(cs, c, v.data, v.len);
     if (whole)
@@ -252,6 +257,7 @@ int chunk_get(struct chunk_store *cs, const struct chunk_key *key, bool create, 
     struct chunk *c;
     int r;
 
+    work_count(WORK_ITEMS, 1);
     HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
     if (c) {
         if (!create && !c->refs && !c->exists_kv && !c->older && chunk_is_empty(c))
@@ -296,10 +302,56 @@ void chunk_put(struct chunk_store *cs, struct chunk *c)
     }
 }
 
+int chunk_exists(struct chunk_store *cs, const struct chunk_key *key)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct kv_value v = {0};
+    const struct chunk *c;
+    int r;
+
+    work_count(WORK_ITEMS, 1);
+    HASH_FIND(hh, cs->chunks, key, sizeof(*key), c);
+    if (c)
+        return c->entry != ENTRY_NONE;
+    chunk_key_put(bytes, 'c', key);
+    r = kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v);
+    kv_value_free(&v);
+    return r == -TC_E_NOENT ? 0 : r < 0 ? cs_kv_trouble(cs, r) : 1;
+}
+
+struct chunk *chunks_unmerged(const struct chunk_store *cs, uint64_t pg)
+{
+    return pg < cs->n_unmerged_slots ? cs->unmerged[pg] : NULL;
+}
+
+static void unmerged_add(struct chunk_store *cs, struct chunk *c)
+{
+    ASSERT(c->key.pg <= UINT16_MAX);
+    if (c->key.pg >= cs->n_unmerged_slots) {
+        uint32_t n = MAX((uint32_t)c->key.pg + 1, MIN(2 * cs->n_unmerged_slots, UINT16_MAX + 1u));
+
+        cs->unmerged = tc_realloc(cs->unmerged, n * sizeof(*cs->unmerged));
+        while (cs->n_unmerged_slots < n)
+            cs->unmerged[cs->n_unmerged_slots++] = NULL;
+    }
+    DL_APPEND2(cs->unmerged[c->key.pg], c, group_prev, group_next);
+}
+
+void chunk_unqueue(struct chunk_store *cs, struct chunk *c)
+{
+    if (c->queued && !c->dirty)
+        DL_DELETE2(cs->unmerged[c->key.pg], c, group_prev, group_next);
+    c->queued = false;
+}
+
 void chunk_mark_dirty(struct chunk_store *cs, struct chunk *c)
 {
+    if (c->entry == ENTRY_NONE) /* A listing may have deleted the row of a chunk that is still dirty. */
+        file_table_set(cs, c, ENTRY_IN_MEMORY);
     if (c->dirty)
         return;
+    if (!c->queued)
+        unmerged_add(cs, c);
     c->dirty = true;
     digests_log(cs, &c->key, false);
     if (cs->n_dirty == cs->cap_dirty) {
@@ -401,40 +453,26 @@ uint64_t chunk_listed_digest(const struct chunk_block *blocks, uint32_t n, const
     return d.digest;
 }
 
-/* The @i-th of the chunks whose rows may be out of date, or NULL after the last. A chunk may appear twice. */
-static const struct chunk *unmerged(const struct chunk_store *cs, uint32_t i)
-{
-    uint32_t n;
-    struct chunk *const *merging = merge_chunks(cs, &n);
-
-    return i < n ? merging[i] : i - n < cs->n_dirty ? cs->dirty[i - n] : NULL;
-}
-
 /* The rows of one placement group must be in the kv before they can be walked in order: those of the chunks that are
  * dirty, and of those that a merge round has on its list. */
 int chunk_rows_flush(struct chunk_store *cs, uint64_t pg)
 {
-    const struct chunk *c;
-    bool any;
+    struct chunk *first = chunks_unmerged(cs, pg);
     int r;
 
-    for (uint32_t i = 0; cs->kv_read_only && (c = unmerged(cs, i)); i++) {
-        if (c->key.pg == pg)
-            return -TC_E_NOSPC;
-    }
-    any = merge_rows_put(cs, pg);
-    for (uint32_t i = 0; i < cs->n_dirty; i++) {
-        if (cs->dirty[i]->key.pg == pg) {
-            chunk_row_put(cs, cs->dirty[i], false);
-            any = true;
-        }
-    }
-    if (!any)
+    if (!first)
         return 0;
+    if (cs->kv_read_only)
+        return -TC_E_NOSPC;
+    for (struct chunk *c = first; c; c = c->group_next)
+        chunk_row_put(cs, c, false);
     cs_meta_put(cs, false, 0);
     r = kv_write(cs->kv, cs->batch);
-    if (r < 0)
-        digests_forget(cs, pg); /* It already counts the rows that were not written. */
+    if (r == 0)
+        return 0;
+    digests_forget(cs, pg); /* It already counts the rows that were not written. */
+    for (struct chunk *c = first; c; c = c->group_next)
+        file_table_set(cs, c, ENTRY_IN_MEMORY);
     return r;
 }
 
@@ -498,8 +536,10 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
     struct kv_iter *it;
     uint32_t max = *n, bad = 0;
     int r = chunk_rows_flush(cs, pg);
+    const struct work_budget budget = work_budget();
 
     ASSERT(max > 0 && pg <= UINT16_MAX);
+    work_count(WORK_GROUPS, 1);
     *n = 0;
     *ret_eof = true;
     if (r < 0)
@@ -525,7 +565,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
             listed_end(cs, &l, recounts, &items[(*n)++]);
             open = false;
         }
-        if (*n == max) {
+        if (*n == max || (!open && *n && !work_left(&budget))) {
             *ret_eof = false;
             break;
         }
@@ -549,103 +589,6 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
             r = row_mend(cs, &items[i].key);
     }
     return r;
-}
-
-/* The rows of an inode's chunks [from, to) in one placement group, until @see has enough. What is only in memory is not among them. */
-int chunk_rows_of(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                  bool (*see)(void *arg, uint32_t index), void *arg)
-{
-    struct chunk_key a = {pg, ino, from, 0}, b = {pg, ino, to, 0};
-    uint8_t first[CHUNK_KEY_BYTES], end[CHUNK_KEY_BYTES];
-    struct kv_iter *it;
-    int r;
-
-    chunk_key_put(first, 'c', &a);
-    chunk_key_put(end, 'c', &b);
-    it = kv_iter_new(cs->kv, NULL, slice_of(first, sizeof first), slice_of(end, sizeof end));
-    for (; kv_iter_valid(it); kv_iter_next(it)) {
-        struct slice key = kv_iter_key(it);
-
-        if (key.len != CHUNK_KEY_BYTES)
-            continue;
-        chunk_key_get(key.data, &a);
-        if (!see(arg, a.index))
-            break;
-    }
-    r = cs_kv_trouble(cs, kv_iter_error(it));
-    kv_iter_free(it);
-    return r;
-}
-
-struct index_list {
-    uint32_t *items;
-    uint32_t n, max;
-};
-
-static bool index_add(void *arg, uint32_t index)
-{
-    struct index_list *l = arg;
-
-    if (!l->n || l->items[l->n - 1] != index) /* older generations have rows of their own */
-        l->items[l->n++] = index;
-    return l->n < l->max;
-}
-
-int chunk_store_stored(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                       uint32_t *indexes, uint32_t *n)
-{
-    struct index_list l = {indexes, 0, *n};
-    int r = 0;
-
-    ASSERT(l.max > 0);
-    if (from < to && gaps_hide(cs, &(struct chunk_key){pg, ino, from, 0}, &(struct chunk_key){pg, ino, to - 1, 0}))
-        r = -TC_E_UNKNOWN_BLOCK;
-    else if (from < to)
-        r = chunk_rows_of(cs, pg, ino, from, to, index_add, &l);
-    *n = l.n;
-    return r;
-}
-
-/* Keeps the list ascending. If it is full, the highest index is dropped. */
-static void index_insert(struct index_list *l, uint32_t index)
-{
-    uint32_t at = 0;
-
-    while (at < l->n && l->items[at] < index)
-        at++;
-    if (at == l->max || (at < l->n && l->items[at] == index))
-        return;
-    l->n = MIN(l->n + 1, l->max);
-    memmove(l->items + at + 1, l->items + at, (l->n - at - 1) * sizeof(*l->items));
-    l->items[at] = index;
-}
-
-/* This writes no rows, because a file whose writer has died must be recovered on a full disk too. */
-int chunk_store_indexes(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                        uint32_t *indexes, uint32_t *n)
-{
-    struct index_list l = {indexes, *n, *n};
-    const struct chunk *c;
-    int r = chunk_store_stored(cs, pg, ino, from, to, indexes, &l.n);
-
-    for (uint32_t i = 0; r == 0 && (c = unmerged(cs, i)); i++) {
-        if (c->key.pg == pg && c->key.ino == ino && c->key.index >= from && c->key.index < to)
-            index_insert(&l, c->key.index);
-    }
-    *n = l.n;
-    return r;
-}
-
-uint32_t chunk_store_in_memory(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to)
-{
-    to = merge_first_of(cs, ino, from, to);
-    for (uint32_t i = 0; i < cs->n_dirty; i++) {
-        const struct chunk_key *k = &cs->dirty[i]->key;
-
-        if (k->ino == ino && k->index >= from)
-            to = MIN(to, k->index);
-    }
-    return to;
 }
 
 int chunk_store_pair(struct chunk_store *cs, const struct chunk_key *key, struct chunk_pair *ret_pair)

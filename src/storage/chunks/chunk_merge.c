@@ -2,8 +2,8 @@
 /*
  * Merge rounds: what is only in the journal goes to its place, in the background.
  *
- *   FILES ──► HOLES ──► UNLINKS ──► ROWS ──► FLUSH ──► (none)      suspended in: FILES, HOLES, UNLINKS, FLUSH (jobs),
- *                            └────────┴── error ──► (none, retried)                ROWS (turns of the loop)
+ *   FILES ──► HOLES ──► UNLINKS ──► ROWS ──► FLUSH ──► RELEASE     suspended in: FILES, HOLES, UNLINKS, FLUSH (jobs),
+ *                            └────────┴── error, retried later ─┘                  ROWS, RELEASE (turns of the loop)
  *
  * A round takes the chunks that are dirty when it begins, and the position up to which records are applied. FILES
  * writes pending blocks of chunks that have (or need) a file, and syncs them; HOLES frees their unused blocks;
@@ -25,7 +25,7 @@
 #define QUIET_NS (1 * NS_PER_S)       /* a round on a timer waits for this much quiet: it would compete with writes ... */
 #define UNQUIET_NS_MAX (20 * NS_PER_S) /* ... but not for ever */
 
-enum merge_state { MERGE_FILES, MERGE_HOLES, MERGE_UNLINKS, MERGE_ROWS, MERGE_FLUSH };
+enum merge_state { MERGE_FILES, MERGE_HOLES, MERGE_UNLINKS, MERGE_ROWS, MERGE_FLUSH, MERGE_RELEASE };
 
 struct merge_block {
     uint32_t block;
@@ -46,7 +46,8 @@ struct merge {
     enum merge_state state;
     struct chunk **chunks;
     uint32_t n;
-    uint32_t next;    /* FILES: to be started; ROWS: to be put */
+    uint32_t next;    /* FILES: to be started; ROWS: to be put; RELEASE: to be released */
+    uint32_t looks;   /* RELEASE: cached chunks that are still to be considered for eviction */
     uint32_t jobs;
     uint32_t ways;    /* FILES: of the jobs, those that copy blocks of older generations */
     uint32_t blocked; /* FILES: chunks that wait for direct writes */
@@ -54,6 +55,7 @@ struct merge {
     bool held; /* A chunk was left out, because it would overwrite a suspect block of a snapshot. */
     uint64_t pos;
     struct env_task task;
+    struct env_timer timer;
     struct env_job job;
     struct unlink_work *unlinks; /* being removed */
     int unlinks_status;
@@ -334,6 +336,7 @@ static void unlinks_start(struct merge *m)
 static int rows_step(struct merge *m)
 {
     struct chunk_store *cs = m->cs;
+    const struct work_budget budget = work_budget();
     uint64_t bytes = 0;
     uint32_t rows = 0;
     bool last;
@@ -346,12 +349,13 @@ static int rows_step(struct merge *m)
         if (r < 0)
             return r;
     }
-    while (m->next < m->n && rows < ROWS_PER_TURN && bytes < BYTES_PER_TURN) {
+    while (m->next < m->n && rows < ROWS_PER_TURN && bytes < BYTES_PER_TURN && work_left(&budget)) {
         struct chunk *c = m->chunks[m->next++];
 
         bytes += c->file ? 512 : (uint64_t)c->n_pend * BLOCK_SIZE;
         /* What was packed when the round began must not be left out, even if the chunk got a file since. */
         chunk_row_put(cs, c, !c->merge_filed);
+        chunk_unqueue(cs, c);
         c->merge_filed = false;
         rows++;
     }
@@ -363,69 +367,62 @@ static int rows_step(struct merge *m)
     return r < 0 ? r : last;
 }
 
-bool merge_rows_put(struct chunk_store *cs, uint64_t pg)
-{
-    struct merge *m = cs->merge;
-    bool any = false;
-
-    for (uint32_t i = m && m->state >= MERGE_ROWS ? m->next : 0; m && i < m->n; i++) {
-        if (m->chunks[i]->key.pg != pg)
-            continue;
-        chunk_row_put(cs, m->chunks[i], false);
-        any = true;
-    }
-    return any;
-}
-
-struct chunk *const *merge_chunks(const struct chunk_store *cs, uint32_t *ret_n)
-{
-    *ret_n = cs->merge ? cs->merge->n : 0;
-    return cs->merge ? cs->merge->chunks : NULL;
-}
-
-uint32_t merge_first_of(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to)
-{
-    const struct merge *m = cs->merge;
-
-    for (uint32_t i = m && m->state >= MERGE_ROWS ? m->next : 0; m && i < m->n; i++) {
-        const struct chunk_key *k = &m->chunks[i]->key;
-
-        if (k->ino == ino && k->index >= from)
-            to = MIN(to, k->index);
-    }
-    return to;
-}
-
 /* ---- the round ------------------------------------------------------------------------------------------------------- */
 
-static void merge_end(struct merge *m)
+/* Releases the round's chunks, and then evicts what does not fit into the cache. Returns whether both are done. */
+static bool release_step(struct merge *m)
 {
+    struct chunk_store *cs = m->cs;
+    const struct work_budget budget = work_budget();
+
+    while (m->next < m->n && work_left(&budget)) {
+        struct chunk *c = m->chunks[m->next++];
+
+        work_count(WORK_ITEMS, 1);
+        c->merge_filed = c->merge_wait = false;
+        if (m->status < 0 || c->n_pend)
+            chunk_mark_dirty(cs, c);
+        else if (c->older)
+            c->older->held_until = 0;
+        chunk_unqueue(cs, c);
+        chunk_put(cs, c);
+    }
+    for (; m->looks && cs_cache_excess(cs) && work_left(&budget); m->looks--)
+        chunk_evict(cs, 1);
+    return m->next == m->n && (!m->looks || !cs_cache_excess(cs));
+}
+
+static void release_fire(struct env_timer *t)
+{
+    struct merge *m = container_of(t, struct merge, timer);
     struct chunk_store *cs = m->cs;
     int status = m->status;
     uint64_t delay = MERGE_IDLE_NS;
 
-    ASSERT(!m->jobs && !m->ways && !m->blocked);
+    if (!release_step(m)) {
+        env_timer_set(cs->env, t, env_now(cs->env));
+        return;
+    }
     cs->merge = NULL;
     cs->last_merge = env_now(cs->env);
-    for (uint32_t i = 0; i < m->n; i++) {
-        struct chunk *c = m->chunks[i];
-
-        c->merge_filed = c->merge_wait = false;
-        if (status < 0 || c->n_pend)
-            chunk_mark_dirty(cs, c);
-        else if (c->older)
-            c->older->held_until = 0;
-        chunk_put(cs, c);
-    }
     if (status < 0 || m->held)
         cs->merge_after = cs->last_merge + (delay = MERGE_RETRY_NS);
     free(m->chunks);
     free(m);
     env_timer_set(cs->env, &cs->merge_timer, env_now(cs->env) + delay);
-    chunk_evict(cs, HASH_COUNT(cs->chunks));
     write_resume(cs);
     if (status == 0)
         merge_kick(cs);
+}
+
+static void merge_end(struct merge *m)
+{
+    ASSERT(!m->jobs && !m->ways && !m->blocked);
+    m->state = MERGE_RELEASE;
+    m->next = 0;
+    m->looks = HASH_COUNT(m->cs->chunks);
+    m->timer.fn = release_fire;
+    release_fire(&m->timer);
 }
 
 static void flush_run(struct env_job *j)
@@ -533,6 +530,7 @@ static void merge_step(struct merge *m)
         }
         return;
     case MERGE_FLUSH:
+    case MERGE_RELEASE:
         return;
     }
 }
@@ -552,9 +550,11 @@ static void merge_start(struct chunk_store *cs)
     cs->n_dirty = cs->cap_dirty = 0;
     for (uint32_t i = 0; i < m->n; i++) {
         m->chunks[i]->dirty = false;
+        m->chunks[i]->queued = true;
         m->chunks[i]->refs++;
         cs->replay_bytes += chunk_memory(m->chunks[i]);
     }
+    work_count(WORK_ITEMS, m->n / SCANNED_PER_UNIT);
     cs->replay_bytes += cs->pending_bytes;
     cs->merge = m;
     env_defer(cs->env, &m->task);
@@ -612,6 +612,7 @@ void merge_free(struct chunk_store *cs)
     if (!m)
         return;
     env_defer_cancel(cs->env, &m->task);
+    env_timer_cancel(cs->env, &m->timer);
     while ((w = m->unlinks)) {
         DL_DELETE(m->unlinks, w);
         free(w);

@@ -115,15 +115,21 @@ bool rec_is_superseded(const struct chunk *c, const struct rec_item *it)
 }
 
 /* A file without a block of data in it only takes space. */
-static void drop_unused_file(struct chunk_store *cs, struct chunk *c)
+static bool file_is_unused(const struct chunk *c)
 {
     if (!c->file || c->direct_n || history_has_lent(c))
-        return;
+        return false;
     for (uint32_t b = 0; b < c->n; b++) {
         if (c->blocks[b].kind == RUN_DATA || block_in_own_file(c, b))
-            return;
+            return false;
     }
-    chunk_file_retire(cs, c);
+    return true;
+}
+
+static void drop_unused_file(struct chunk_store *cs, struct chunk *c)
+{
+    if (file_is_unused(c))
+        chunk_file_retire(cs, c);
 }
 
 uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, struct buf *buf,
@@ -134,7 +140,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
 
     ASSERT(!c->key.gen && it->vepoch && it->first + it->count <= BLOCKS_PER_CHUNK);
     if (it->file) {
-        chunk_file_keep(cs, &c->key, it->file);
+        if (it->file != c->file) /* Only a replay names a file that is waiting to be deleted. */
+            chunk_file_keep(cs, &c->key, it->file);
         if (it->file > c->file) {
             chunk_file_retire(cs, c);
             c->file = it->file;
@@ -201,11 +208,18 @@ void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty)
     chunk_audit(cs, c);
 }
 
+void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed)
+{
+    if (changed || file_is_unused(c) || chunk_is_empty(c)) /* The row of an empty chunk is to be deleted. */
+        chunk_changed(cs, c, was_empty);
+}
+
 void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_trim_op *op)
 {
     uint64_t start = (uint64_t)c->key.index * CHUNK_SIZE, size = op->size, epoch = op->epoch;
-    bool was_empty = chunk_is_empty(c), any = false;
+    bool was_empty = chunk_is_empty(c), any = false, changed = false;
 
+    work_count(WORK_ITEMS, c->n / SCANNED_PER_UNIT);
     digests_log(cs, &c->key, true);
     if (c->older || op->n_kept) {
         history_trim(cs, c, op);
@@ -216,14 +230,16 @@ void chunk_trim_one(struct chunk_store *cs, struct chunk *c, const struct chunk_
             continue;
         if (c->blocks[b].kind == RUN_UNKNOWN && !c->blocks[b].vepoch && epoch != UINT64_MAX)
             continue; /* it may have been newer: only a quorum can say that it is none */
-        if (c->blocks[b].vepoch < epoch || !TC_RULE(TRIM_EPOCH))
+        if (c->blocks[b].vepoch < epoch || !TC_RULE(TRIM_EPOCH)) {
             block_clear(cs, c, b);
+            changed = true;
+        }
     }
     for (uint32_t b = 0; b < c->n; b++)
         any = any || c->blocks[b].kind != RUN_NONE;
     if (!any && start >= size && c->pair.vepoch < epoch)
         c->pair = (struct chunk_pair){0};
-    chunk_changed(cs, c, was_empty);
+    chunk_trimmed(cs, c, was_empty, changed);
 }
 
 bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b)

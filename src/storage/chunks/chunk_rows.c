@@ -341,6 +341,7 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
         cs->n_older_kv += (uint64_t)chunk_data_blocks(c) - c->blocks_kv; /* modulo 2^64: it may be less */
     digests_row_put(cs, c);
     gaps_row_put(cs, &c->key);
+    file_table_row_put(cs, c, empty);
     c->exists_kv = !empty;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);
@@ -379,8 +380,10 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
 
     if (with_pos)
         cs->position_lost = pos == POSITION_LOST;
-    if (cs->digests) /* There are none during a salvage. */
+    if (cs->digests) { /* There are none during a salvage. */
         digests_put(cs);
+        file_table_stamp(cs);
+    }
     if (cs->older_used) {
         put64(v, META_VERSION_OLDER);
         put64(v + 8, cs->n_older_kv);

@@ -238,6 +238,8 @@ static int open_index(struct chunk_store *cs)
     r = cs_meta_load(cs, &cs->applied);
     if (r == 0)
         r = digests_open(cs);
+    if (r == 0)
+        r = file_table_open(cs);
     return r == 0 ? gaps_load(cs) : r;
 }
 
@@ -325,6 +327,7 @@ void chunk_store_close(struct chunk_store *cs)
     merge_free(cs);
     journal_close(cs->journal);
     chunk_free_all(cs);
+    file_table_close(cs);
     digests_close(cs);
     gaps_free(cs);
     if (cs->batch)

@@ -16,6 +16,9 @@
 #include "common/store/kv.h"
 #include "common/wire/schema.h"
 
+/* A pass that only tests or sets a few fields of each block, chunk or placement group counts one unit of work for so many of them. */
+#define SCANNED_PER_UNIT 8u
+
 struct chunk_store;
 struct chunk;
 
@@ -152,8 +155,7 @@ void chunk_read_op_fini(struct chunk_read_op *op);
 
 /* ---- removing ----------------------------------------------------------------------------------- */
 
-/* A trim is applied in one go. So many chunks are looked up one by one; in a wider one those are sought that there are,
- * which must be few: some thousand searches, whatever the file's size. */
+/* A trim is applied in one step, so its window must have few chunks (chunk_find.h). Without the file table, it is no wider than this. */
 #define TRIM_CHUNKS_MAX 1024
 
 /*
@@ -177,8 +179,6 @@ struct chunk_trim_op {
 };
 /* An error at once: done() is not called. */
 TC_MUST_CHECK int chunk_store_trim(struct chunk_store *cs, struct chunk_trim_op *op);
-/* Are there at most TRIM_CHUNKS_MAX of these chunks? An error of the index: no. */
-bool chunk_store_few(struct chunk_store *cs, uint64_t ino, uint64_t from, uint64_t to, uint32_t pg_count);
 uint64_t chunk_store_gc_cursor(const struct chunk_store *cs);
 /* The inode is gone for good, and its trim follows: what is written to it from now on comes too late, from a writer that
  * gave up or a copy that was under way, and is FENCED. Remembered for the newest some ten thousands, and in this life. */
@@ -206,20 +206,11 @@ struct chunk_digest {
     uint32_t blocks; /* of data */
     bool damaged;    /* something in it is unknown here */
 };
-/* Up to *n digests of @pg behind @after (NULL: from the start), in key order. */
+/* Up to *n digests of @pg behind @after (NULL: from the start), in key order. The work budget may end a page early, after one item. */
 TC_MUST_CHECK int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk_key *after,
                                        struct chunk_digest *items, uint32_t *n, bool *ret_eof);
 /* NOENT: no such chunk. UNKNOWN_BLOCK: its index entry was damaged, and is not whole again. */
 TC_MUST_CHECK int chunk_store_pair(struct chunk_store *cs, const struct chunk_key *key, struct chunk_pair *ret_pair);
-
-/* Up to *n indexes, ascending, of the inode's chunks [from, to) in one placement group. Some may just have been deleted. */
-TC_MUST_CHECK int chunk_store_indexes(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                                      uint32_t *indexes, uint32_t *n);
-/* The same of those that are in the kv, and the first chunk, of any group, whose row is in memory alone (@to: none): together they miss
- * none, if memory is looked at first, and cost no flush for each group. */
-TC_MUST_CHECK int chunk_store_stored(struct chunk_store *cs, uint64_t pg, uint64_t ino, uint32_t from, uint32_t to,
-                                     uint32_t *indexes, uint32_t *n);
-uint32_t chunk_store_in_memory(const struct chunk_store *cs, uint64_t ino, uint32_t from, uint32_t to);
 
 /* How many blocks of the chunk are unknown here; @ret_bare: of them, those of which not even the version is. */
 uint32_t chunk_store_unknown(struct chunk_store *cs, const struct chunk_key *key, uint32_t *ret_bare);

@@ -15,14 +15,12 @@
 #include "storage/chunks/chunk_digests.h"
 
 #define SWEEP_AFTER_NS (10 * NS_PER_S)
-#define NAMES_PER_TURN 128
 #define NEWEST_NUMBERS (UINT64_C(4) * FILE_NUMBERS_LOST) /* Every start skips FILE_NUMBERS_LOST. */
 
 struct sweep {
     struct chunk_store *cs;
     struct env_job job;
-    struct env_task task;
-    struct env_timer timer;
+    struct env_timer timer, check_timer;
     int dir, status;
     uint64_t floor; /* highest number of earlier lives */
     uint64_t first; /* the lowest number that this sweep checks */
@@ -88,7 +86,7 @@ static void list_done(struct env_job *j)
     struct sweep *sw = container_of(j, struct sweep, job);
 
     cs_job_done(sw->cs, j);
-    env_defer(sw->cs->env, &sw->task);
+    env_timer_set(sw->cs->env, &sw->check_timer, env_now(sw->cs->env));
 }
 
 static void list_next(struct sweep *sw)
@@ -116,12 +114,13 @@ static bool is_orphan(struct chunk_store *cs, const struct unlink_work *name)
     return orphan;
 }
 
-static void sweep_task(struct env_task *t)
+static void check_fire(struct env_timer *t)
 {
-    struct sweep *sw = container_of(t, struct sweep, task);
+    struct sweep *sw = container_of(t, struct sweep, check_timer);
     struct chunk_store *cs = sw->cs;
+    const struct work_budget budget = work_budget();
 
-    for (uint32_t i = 0; i < NAMES_PER_TURN && sw->at < sw->n; i++, sw->at++) {
+    for (; sw->at < sw->n && work_left(&budget); sw->at++) {
         if (!is_orphan(cs, &sw->names[sw->at]))
             continue;
         struct unlink_work *w = tc_calloc(1, sizeof(*w));
@@ -132,7 +131,7 @@ static void sweep_task(struct env_task *t)
         sw->found++;
     }
     if (sw->at < sw->n) {
-        env_defer(cs->env, t);
+        env_timer_set(cs->env, t, env_now(cs->env));
         return;
     }
     sw->low = sw->high < sw->floor ? sw->high + 1 : sw->first;
@@ -162,7 +161,7 @@ void sweep_open(struct chunk_store *cs)
     sw->floor = cs->file_last;
     if (cs->n_chunks * sizeof(*sw->names) > cs->opt.memory.listings && sw->floor > NEWEST_NUMBERS)
         sw->low = sw->first = sw->floor - NEWEST_NUMBERS;
-    sw->task.fn = sweep_task;
+    sw->check_timer.fn = check_fire;
     sw->timer.fn = sweep_fire;
     cs->sweep = sw;
     env_timer_set(cs->env, &sw->timer, env_now(cs->env) + SWEEP_AFTER_NS);
@@ -187,7 +186,7 @@ void sweep_close(struct chunk_store *cs)
     if (!sw)
         return;
     env_timer_cancel(cs->env, &sw->timer);
-    env_defer_cancel(cs->env, &sw->task);
+    env_timer_cancel(cs->env, &sw->check_timer);
     free(sw->names);
     free(sw);
     cs->sweep = NULL;

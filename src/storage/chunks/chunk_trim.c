@@ -1,32 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Trims and drops. A record's window has few chunks (TRIM_CHUNKS_MAX), so that it is applied whole, in the order of the
+ * Trims and drops. A record's window has few chunks (chunk_store_trim_window()), so that it is applied whole, in the order of the
  * journal: a write behind it in the journal is never taken by it, live no more than in a replay. What a wide window has
  * is sought when it is applied, not before: a write ahead of it in the journal is not missed.
  */
 #include "common/base/test_rules.h"
+#include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_impl.h"
 
-#include <endian.h>
-#include <xxhash.h>
+#define TRIM_ROW_UNITS 80u /* at most, for loading and trimming a chunk or one of its history chunks */
 
-/* As map_pg_of(), which the placement of every chunk follows. */
-static uint64_t pg_of(uint64_t ino, uint32_t index, uint32_t pg_count)
+static int trim_chunk(struct chunk_store *cs, const struct chunk_trim_op *op, const struct chunk_key *key)
 {
-    uint8_t key[12];
-    uint64_t i = htole64(ino);
-    uint32_t x = htole32(index);
-
-    memcpy(key, &i, 8);
-    memcpy(key + 8, &x, 4);
-    return XXH3_64bits(key, sizeof key) % pg_count;
-}
-
-static int trim_chunk(struct chunk_store *cs, const struct chunk_trim_op *op, uint64_t index)
-{
-    struct chunk_key key = {pg_of(op->ino, (uint32_t)index, op->pg_count), op->ino, (uint32_t)index, 0};
     struct chunk *c;
-    int r = chunk_get(cs, &key, false, &c);
+    int r = chunk_get(cs, key, false, &c);
 
     if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
@@ -35,75 +22,106 @@ static int trim_chunk(struct chunk_store *cs, const struct chunk_trim_op *op, ui
     return 0;
 }
 
-/* ---- wide windows ------------------------------------------------------------------------------------------ */
-
-struct found {
-    uint32_t *list; /* some twice */
-    uint32_t n, cap, max;
-};
-
-static bool found_add(void *arg, uint32_t index)
+static int trim_window(struct chunk_store *cs, const struct chunk_trim_op *op)
 {
-    struct found *f = arg;
+    struct chunk_key key = chunk_key_of(op->ino, (uint32_t)op->from, op->pg_count);
+    struct chunk_find find;
+    int r;
 
-    if (f->n == f->max)
-        return false;
-    if (f->n == f->cap) {
-        f->cap = f->cap ? 2 * f->cap : 64;
-        f->list = tc_realloc(f->list, f->cap * sizeof *f->list);
+    if (op->to - op->from == 1)
+        return trim_chunk(cs, op, &key);
+    chunk_find_init(&find, op->ino, (uint32_t)op->from, (uint32_t)op->to, op->pg_count);
+    while ((r = chunk_store_find(cs, &find, NULL, &key)) > 0) {
+        r = trim_chunk(cs, op, &key);
+        if (r < 0)
+            break;
     }
-    f->list[f->n++] = index;
-    return f->n < f->max;
-}
-
-/* The chunks that there are: what is in memory may have no row yet. */
-static int find(struct chunk_store *cs, uint64_t ino, uint64_t from, uint64_t to, uint32_t pg_count, struct found *f)
-{
-    struct chunk *c, *tmp;
-    int r = 0;
-
-    HASH_ITER(hh, cs->chunks, c, tmp)
-    {
-        if (c->key.ino == ino && c->key.index >= from && c->key.index < to && !found_add(f, c->key.index))
-            return 0;
-    }
-    for (uint32_t pg = 0; pg < pg_count && r == 0 && f->n < f->max; pg++)
-        r = chunk_rows_of(cs, pg, ino, (uint32_t)from, (uint32_t)to, found_add, f);
     return r;
 }
 
-bool chunk_store_few(struct chunk_store *cs, uint64_t ino, uint64_t from, uint64_t to, uint32_t pg_count)
+static int by_number(const void *a, const void *b)
 {
-    struct found f = {.max = TRIM_CHUNKS_MAX + 1};
-    int r = find(cs, ino, from, to, pg_count, &f);
+    uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
 
-    free(f.list);
-    return r == 0 && f.n < f.max;
-}
-
-static int trim_wide(struct chunk_store *cs, const struct chunk_trim_op *op)
-{
-    struct found f = {.max = UINT32_MAX};
-    int r = find(cs, op->ino, op->from, op->to, op->pg_count, &f);
-
-    for (uint32_t i = 0; i < f.n && r == 0; i++)
-        r = trim_chunk(cs, op, f.list[i]);
-    free(f.list);
-    return r;
+    return x < y ? -1 : x > y;
 }
 
 int trim_apply(struct chunk_store *cs, const struct chunk_trim_op *op)
 {
-    cs->gc_cursor = MAX(cs->gc_cursor, op->gc_id);
-    if (op->to > op->from && op->to - op->from > TRIM_CHUNKS_MAX)
-        return trim_wide(cs, op);
-    for (uint64_t i = op->from; i < op->to; i++) {
-        int r = trim_chunk(cs, op, i);
+    struct chunk_trim_op sorted = *op;
+    uint32_t *kept = NULL;
+    int r;
 
-        if (r < 0)
-            return r;
+    cs->gc_cursor = MAX(cs->gc_cursor, op->gc_id);
+    if (op->from >= op->to)
+        return 0;
+    for (uint32_t i = 1; i < op->n_kept && !kept; i++) {
+        if (op->kept[i - 1] <= op->kept[i])
+            continue;
+        /* The list comes from the network, and a binary search that missed a snapshot would delete its data. */
+        sorted.kept = kept = memcpy(tc_malloc(op->n_kept * sizeof(*kept)), op->kept, op->n_kept * sizeof(*kept));
+        qsort(kept, op->n_kept, sizeof(*kept), by_number);
     }
-    return 0;
+    r = trim_window(cs, &sorted);
+    free(kept);
+    return r;
+}
+
+/* ---- choosing windows -------------------------------------------------------------------------------------- */
+
+static uint64_t trim_units(struct chunk_store *cs, const struct chunk_trim_op *op, const struct chunk_key *key)
+{
+    uint64_t units = TRIM_ROW_UNITS;
+    struct chunk *c;
+
+    if (cs->older_used && chunk_get(cs, key, false, &c) == 0) { /* Applying the trim meets any error again. */
+        units += (uint64_t)history_trim_rows(c, op) * TRIM_ROW_UNITS + (c->older ? c->older->n / SCANNED_PER_UNIT : 0);
+        chunk_put(cs, c);
+    }
+    return units;
+}
+
+/*
+ * With the file table, the windows adjoin, and so they also cover the writes that are ahead of them in the journal. Without it, a wide
+ * range is covered only where the search has found chunks, and the scrub deletes any that such a write has created in between.
+ */
+int chunk_store_trim_window(struct chunk_store *cs, struct chunk_find *f, const struct work_budget *budget, struct chunk_trim_op *op,
+                            uint64_t *ret_units)
+{
+    bool adjoins = file_table_is_complete(cs) || f->to - op->to <= TRIM_CHUNKS_MAX;
+    uint64_t begun = work_done(), units = 0;
+    struct chunk_key key;
+    int r = 1;
+
+    op->from = op->to;
+    if (f->to - op->from == 1) { /* A small file needs no search. */
+        op->to = f->to;
+        key = chunk_key_of(f->ino, f->to - 1, f->pg_count);
+        *ret_units = trim_units(cs, op, &key);
+        return 1;
+    }
+    while (units < WORK_BUDGET && (r = chunk_store_find(cs, f, budget, &key)) > 0) {
+        if (!adjoins && !units) {
+            op->from = key.index;
+        } else if (!adjoins && key.index - op->from >= TRIM_CHUNKS_MAX) {
+            f->at--; /* It begins the next window. */
+            break;
+        }
+        op->to = key.index + 1;
+        units += trim_units(cs, op, &key);
+    }
+    if (r < 0 && r != -TC_E_AGAIN)
+        return r;
+    if (adjoins && r == 0)
+        op->to = f->to;
+    else if (adjoins && !f->by_group && f->at == f->n) /* The search of an empty stretch has used up the budget. */
+        op->to = f->from;
+    if (file_table_is_complete(cs)) /* Applying the trim repeats the search. */
+        units += work_done() - begun;
+    else
+        units += (op->to - op->from) * (WORK_ROW_UNITS + 1);
+    *ret_units = units;
+    return r == 0;
 }
 
 /* ---- operations -------------------------------------------------------------------------------------------- */

@@ -6,6 +6,7 @@
  *
  * A group is equal if a read quorum, including this node, has the same digest and no replica that answered has another.
  */
+#include "common/base/work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/compare.h"
 
@@ -64,6 +65,7 @@ static void ask(struct digest_round *round, uint64_t store)
     uint64_t *pgs = tc_calloc(2 * (size_t)round->n, sizeof(*pgs)), *epochs = pgs + round->n;
     struct rpc_link *link;
 
+    work_count(WORK_GROUPS, round->n / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < round->n; i++) {
         if (!map_is_c1(&s->map->pgs[round->groups[i].pg], store))
             continue;
@@ -97,21 +99,19 @@ static void finish(struct env_task *t)
 void digest_round_start(struct digest_round *round)
 {
     struct storage_server *s = round->s;
-    uint64_t *own = tc_calloc(s->map->pg_count, sizeof(*own));
+    const struct work_budget budget = work_budget();
 
     ASSERT(round->n > 0 && round->n <= DIGESTS_MAX && !round->peers);
-    chunk_store_digests(s->cs, 0, s->map->pg_count, own);
     for (uint32_t i = 0; i < round->n; i++) {
         struct digest_group *g = &round->groups[i];
         const struct map_pg *pg = &s->map->pgs[g->pg];
 
         g->epoch = pg->epoch;
-        g->own = own[g->pg];
+        g->own = chunk_store_digest(s->cs, g->pg, &budget);
         g->votes_missing = heal_sources(pg);
         g->verdict = g->own && map_is_c1(pg, s->id.store) ? DIGESTS_NO_QUORUM : DIGESTS_DIFFER;
         take_vote(g, g->own);
     }
-    free(own);
     round->left = 0;
     round->task = (struct env_task){.fn = finish};
     for (uint32_t i = 0; i < s->map->n_stores; i++) {

@@ -9,6 +9,7 @@
  * leaves a digest of all other chunks, and only if that is equal on both sides is the result used. The change logs are therefore mere
  * hints, and may be incomplete.
  */
+#include "common/base/work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/compare.h"
 
@@ -48,6 +49,7 @@ static struct chunk_key key_of(const struct recent_check *check, const struct ch
 static int explain(struct recent_check *check, const struct recent_chunks_res *res)
 {
     uint64_t shares[2 * RECENT_CHUNKS_MAX], own, difference = 0;
+    const struct work_budget budget = work_budget();
     struct chunk_key key = {0};
 
     if (res->chunks.n > ARRAY_SIZE(shares))
@@ -56,13 +58,15 @@ static int explain(struct recent_check *check, const struct recent_chunks_res *r
         struct chunk_key before = key;
         int r;
 
+        if (!work_left(&budget))
+            return -TC_E_LIMIT;
         key = key_of(check, &res->chunks.items[i]);
         r = i && chunk_key_cmp(&before, &key) >= 0 ? -TC_E_BAD_MESSAGE : chunk_store_share(check->s->cs, &key, &shares[i]);
         if (r < 0)
             return r;
         difference += res->chunks.items[i].share - shares[i];
     }
-    chunk_store_digests(check->s->cs, (uint32_t)check->pg, 1, &own);
+    own = chunk_store_digest(check->s->cs, check->pg, NULL);
     if (!own || !res->digest)
         return -TC_E_UNKNOWN_BLOCK;
     if (res->digest - own != difference)
@@ -114,9 +118,8 @@ void recent_check_start(struct recent_check *check)
 {
     struct storage_server *s = check->s;
     const struct map_pg *pg = &s->map->pgs[check->pg];
-    uint64_t own;
+    uint64_t own = chunk_store_digest(s->cs, check->pg, NULL);
 
-    chunk_store_digests(s->cs, (uint32_t)check->pg, 1, &own);
     check->unexplained = !own; /* The listing finds this node's corrupt blocks, even if no peer answers. */
     check->max = MIN(check->max, RECENT_CHUNKS_MAX);
     check->votes = map_is_c1(pg, s->id.store);

@@ -83,7 +83,7 @@ void request_free(struct request *q)
 {
     struct storage_server *s = q->s;
 
-    env_defer_cancel(s->env, &q->task);
+    env_timer_cancel(s->env, &q->timer);
     if (q->type == MSG_WRITE)
         env_defer_cancel(s->env, &q->op.write.task);
     else if (q->type == MSG_READ || q->type == MSG_VERIFY || q->type == MSG_SCRUB || q->type == MSG_CHUNK_SURVEY)

@@ -3,21 +3,19 @@
  * Answers DAMAGED_CHUNKS from the index. A placement group with a corrupt block has no digest (PROTOCOL 6.6), so only such groups are
  * listed, and a healthy node answers from memory.
  */
+#include "common/base/work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/server/server_int.h"
 
-#define GROUPS_MAX 1024u /* whose digests one request looks at */
 #define ROWS_MAX 512u
 
 /* Advances @at to the first group that has to be listed, and returns whether it found one. */
 static bool find_group(struct storage_server *s, struct damaged_chunks_req *at)
 {
-    uint32_t n = MIN(GROUPS_MAX, s->map->pg_count - at->pg);
-    uint64_t digests[GROUPS_MAX];
+    const struct work_budget budget = work_budget();
 
-    chunk_store_digests(s->cs, at->pg, n, digests);
-    for (uint32_t i = 0; i < n; i++, at->pg++) {
-        if (!digests[i] && map_is_c1(&s->map->pgs[at->pg], s->id.store))
+    for (; at->pg < s->map->pg_count && work_left(&budget); at->pg++) {
+        if (!chunk_store_digest(s->cs, at->pg, NULL) && map_is_c1(&s->map->pgs[at->pg], s->id.store))
             return true;
     }
     return false;

@@ -6,6 +6,7 @@
  * returns one group's digest, and the hash (`share`) of each chunk that this node or the sender has changed last. Both first wait until
  * this node's cluster map is as new as the sender's.
  */
+#include "common/base/work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/server/server_int.h"
 
@@ -23,7 +24,8 @@ void handle_digests(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct digests_req *req = &q->digests;
-    uint64_t *all, *digests;
+    const struct work_budget budget = work_budget();
+    uint64_t *digests;
 
     if (request_admit(q, 0, 0, req->barrier))
         return;
@@ -31,13 +33,12 @@ void handle_digests(struct request *q)
         request_reply(q, req->pgs.n > DIGESTS_MAX ? -TC_E_LIMIT : -TC_E_INVAL, NULL, NULL, NULL);
         return;
     }
-    all = tc_calloc(s->map->pg_count, sizeof(*all));
     digests = tc_calloc(req->pgs.n + 1, sizeof(*digests));
-    chunk_store_digests(s->cs, 0, s->map->pg_count, all);
-    for (uint32_t i = 0; i < req->pgs.n; i++)
-        digests[i] = check_replica(s, req->pgs.items[i], req->epochs.items[i]) == 0 ? all[req->pgs.items[i]] : 0;
+    for (uint32_t i = 0; i < req->pgs.n; i++) {
+        if (check_replica(s, req->pgs.items[i], req->epochs.items[i]) == 0)
+            digests[i] = chunk_store_digest(s->cs, req->pgs.items[i], &budget);
+    }
     request_reply(q, 0, &digests_res_schema, &(struct digests_res){.digests = {digests, req->pgs.n}}, NULL);
-    free(all);
     free(digests);
 }
 
@@ -46,17 +47,18 @@ static int by_key(const void *a, const void *b)
     return chunk_key_cmp(a, b);
 }
 
-/* Fills @shares for the chunks that either side has changed last, each once. Returns their number, or an error. */
+/* Fills @shares for the chunks that either side has changed last, each once, as far as the budget allows. Returns their number. */
 static int recent_shares(struct storage_server *s, const struct recent_chunks_req *req, struct chunk_share *shares)
 {
     struct chunk_key *keys = tc_calloc(req->max + req->chunks.n + 1, sizeof(*keys));
     uint32_t n_keys = chunk_store_recent(s->cs, req->pg, keys, req->max);
+    const struct work_budget budget = work_budget();
     int n = 0, r = 0;
 
     for (uint32_t i = 0; i < req->chunks.n; i++)
         keys[n_keys++] = (struct chunk_key){req->pg, req->chunks.items[i].ino, req->chunks.items[i].index, 0};
     qsort(keys, n_keys, sizeof(*keys), by_key);
-    for (uint32_t i = 0; i < n_keys && r == 0; i++) {
+    for (uint32_t i = 0; i < n_keys && r == 0 && work_left(&budget); i++) {
         if (i && chunk_key_cmp(&keys[i - 1], &keys[i]) == 0)
             continue;
         shares[n] = (struct chunk_share){.ino = keys[i].ino, .index = keys[i].index};
@@ -85,6 +87,6 @@ void handle_recent_chunks(struct request *q)
         return;
     }
     res.chunks.n = (uint32_t)r;
-    chunk_store_digests(s->cs, (uint32_t)req->pg, 1, &res.digest); /* last, because loading a chunk can reveal corruption */
+    res.digest = chunk_store_digest(s->cs, req->pg, NULL); /* last, because loading a chunk can reveal corruption */
     request_reply(q, 0, &recent_chunks_res_schema, &res, NULL);
 }

@@ -5,25 +5,29 @@
  * Rows become trims of a window with few chunks each, some at a time; when all are in the journal, one more that removes nothing
  * moves the cursor. A failure leaves the cursor: the leader sends the rows again, and trims do no harm twice.
  */
+#include "storage/chunks/chunk_find.h"
 #include "storage/server/server_int.h"
 
 #define GC_BATCH_MAX 512
 #define GC_AT_ONCE 256
-#define GC_CHUNKS_AT_ONCE (8 * TRIM_CHUNKS_MAX) /* all of them may be applied in one turn: of sparse files, too */
-#define GC_WIDE (16 * TRIM_CHUNKS_MAX)          /* from here on it is cheaper to seek those that there are */
+#define GC_UNITS_AT_ONCE (2 * WORK_BUDGET) /* All trims in flight may be applied in one step. */
 
 struct gc_trim {
     struct chunk_trim_op op;
     struct storage_server *s;
+    uint64_t units; /* the work of applying it */
 };
 
 struct gc_run {
+    struct storage_server *s;
+    struct env_timer timer;
     struct gc_item *items;
     uint32_t **kept; /* of each item */
     uint32_t n, cur, left;
-    uint64_t chunks; /* in the windows under way, as they weigh */
-    uint64_t dense;  /* up to this chunk of the current item small windows are due */
-    uint64_t next; /* chunk of the current item */
+    uint64_t units;          /* of the trims in flight */
+    struct chunk_trim_op op; /* the latest window of the current item, if @begun is set */
+    struct chunk_find find;
+    bool begun;
     uint32_t pg_count;
     bool last;
     int status;
@@ -36,6 +40,7 @@ void server_gc_end(struct storage_server *s)
     for (uint32_t i = 0; s->gc && i < s->gc->n; i++)
         free(s->gc->kept[i]);
     if (s->gc) {
+        env_timer_cancel(s->env, &s->gc->timer);
         free(s->gc->kept);
         free(s->gc->items);
     }
@@ -43,12 +48,9 @@ void server_gc_end(struct storage_server *s)
     s->gc = NULL;
 }
 
-/* A wide window costs some thousand searches. */
-static uint64_t gc_weight(const struct chunk_trim_op *op)
+static void gc_fire(struct env_timer *t)
 {
-    uint64_t n = op->to - op->from;
-
-    return n > TRIM_CHUNKS_MAX ? GC_CHUNKS_AT_ONCE / 2 : n;
+    gc_step(container_of(t, struct gc_run, timer)->s);
 }
 
 static void gc_done(struct chunk_trim_op *op, int status)
@@ -56,15 +58,15 @@ static void gc_done(struct chunk_trim_op *op, int status)
     struct gc_trim *t = container_of(op, struct gc_trim, op);
     struct storage_server *s = t->s;
 
-    s->gc->chunks -= gc_weight(op);
+    s->gc->units -= t->units;
     free(t);
     if (status < 0)
         s->gc->status = status;
     s->gc->left--;
-    gc_step(s);
+    env_timer_set(s->env, &s->gc->timer, env_now(s->env)); /* This step has applied the trims. */
 }
 
-static void gc_submit(struct storage_server *s, const struct chunk_trim_op *op)
+static void gc_submit(struct storage_server *s, const struct chunk_trim_op *op, uint64_t units)
 {
     struct gc_trim *t = tc_calloc(1, sizeof(*t));
     int r;
@@ -73,13 +75,14 @@ static void gc_submit(struct storage_server *s, const struct chunk_trim_op *op)
     t->op.done = gc_done;
     t->op.pg_count = s->gc->pg_count;
     t->s = s;
+    t->units = units;
     s->gc->left++;
-    s->gc->chunks += gc_weight(op);
+    s->gc->units += units;
     r = chunk_store_trim(s->cs, &t->op);
     if (r < 0) {
         s->gc->status = r;
         s->gc->left--;
-        s->gc->chunks -= gc_weight(op);
+        s->gc->units -= units;
         free(t);
     }
 }
@@ -91,45 +94,43 @@ static uint64_t gc_chunks(const struct gc_item *it)
     return MIN(end, (uint64_t)UINT32_MAX);
 }
 
-/*
- * The end of the window that begins at @from. A file may be petabytes long and have one chunk: so as much as has few
- * chunks goes at once, found by halving; where they are dense, window by window.
- */
-static uint64_t gc_window(struct storage_server *s, const struct gc_item *it, uint64_t from)
+/* Submits the next window of the current item. A file may be petabytes long, and have few chunks or many. */
+static void gc_window(struct storage_server *s, const struct work_budget *budget)
 {
     struct gc_run *g = s->gc;
-    uint64_t span = gc_chunks(it) - from;
+    const struct gc_item *it = &g->items[g->cur];
+    uint64_t units = 0;
+    int r;
 
-    if (from >= g->dense) {
-        while (span > GC_WIDE && !chunk_store_few(s->cs, it->ino, from, from + span, g->pg_count))
-            span /= 2;
-        if (span > GC_WIDE)
-            return from + span;
-        g->dense = from + span;
+    if (!g->begun) {
+        g->op = (struct chunk_trim_op){.ino = it->ino, .size = it->size, .epoch = it->epoch, .kept = g->kept[g->cur],
+                                       .n_kept = (uint32_t)it->kept.n, .made = it->made, .to = MIN(it->size / CHUNK_SIZE, gc_chunks(it))};
+        chunk_find_init(&g->find, it->ino, (uint32_t)g->op.to, (uint32_t)gc_chunks(it), g->pg_count);
     }
-    return MIN(g->dense, from + TRIM_CHUNKS_MAX);
+    if (it->size == 0 && it->epoch == UINT64_MAX && !it->kept.n) /* else copies of what snapshots see still come */
+        chunk_store_removed(s->cs, it->ino);
+    r = chunk_store_trim_window(s->cs, &g->find, budget, &g->op, &units);
+    if (r < 0) {
+        g->status = r;
+        return;
+    }
+    if (g->op.from < g->op.to)
+        gc_submit(s, &g->op, units);
+    g->begun = r == 0;
+    g->cur += r > 0;
 }
 
 static void gc_step(struct storage_server *s)
 {
     struct gc_run *g = s->gc;
+    const struct work_budget budget = work_budget();
 
-    while (g->cur < g->n && g->left < GC_AT_ONCE && g->chunks < GC_CHUNKS_AT_ONCE && g->status == 0 &&
-           !chunk_store_congested(s->cs)) {
-        const struct gc_item *it = &g->items[g->cur];
-        uint64_t from = MAX(g->next, it->size / CHUNK_SIZE), to = from < gc_chunks(it) ? gc_window(s, it, from) : gc_chunks(it);
-        struct chunk_trim_op op = {.ino = it->ino, .size = it->size, .epoch = it->epoch, .from = from, .to = to,
-                                   .kept = g->kept[g->cur], .n_kept = (uint32_t)it->kept.n, .made = it->made};
-
-        if (it->size == 0 && it->epoch == UINT64_MAX && !it->kept.n) /* else copies of what snapshots see still come */
-            chunk_store_removed(s->cs, it->ino);
-        if (from < to)
-            gc_submit(s, &op);
-        g->next = to;
-        if (to >= gc_chunks(it)) {
-            g->cur++;
-            g->next = g->dense = 0;
+    while (g->cur < g->n && g->left < GC_AT_ONCE && g->units < GC_UNITS_AT_ONCE && g->status == 0 && !chunk_store_congested(s->cs)) {
+        if (!work_left(&budget)) {
+            env_timer_set(s->env, &g->timer, env_now(s->env));
+            return;
         }
+        gc_window(s, &budget);
     }
     if (g->left || (g->cur < g->n && g->status == 0)) /* if it is congested, the next heartbeat resumes it */
         return;
@@ -137,7 +138,7 @@ static void gc_step(struct storage_server *s)
         struct chunk_trim_op op = {.gc_id = g->items[g->n - 1].id};
 
         g->last = true;
-        gc_submit(s, &op);
+        gc_submit(s, &op, 0);
         if (g->left)
             return;
     }
@@ -158,6 +159,8 @@ void server_gc_take(struct storage_server *s, const struct store_beat_res *res)
     g = tc_calloc(1, sizeof(*g));
     g->items = tc_calloc(n, sizeof(*g->items));
     g->kept = tc_calloc(n, sizeof(*g->kept));
+    g->s = s;
+    g->timer.fn = gc_fire;
     g->pg_count = s->map->pg_count;
     for (uint32_t i = 0; i < n; i++) {
         const struct gc_item *it = &res->gc.items[i];

@@ -104,12 +104,11 @@ struct request {
     void *items;       /* of op */
     uint32_t *slots;   /* item of op -> item of the request */
     void *results;     /* wire results, in the arena */
-    struct env_task task;
+    struct env_timer timer; /* SIZE_QUERY and CHUNK_SEEK continue from it. */
     uint64_t read_blocks;
     uint64_t begun;    /* a client's: when it came */
     bool held, giving; /* a peer's read of data: waits for its turn, has it */
-    uint32_t at;       /* SIZE_QUERY, CHUNK_SEEK, RECONCILE: progress */
-    uint32_t from;     /* SIZE_QUERY: ... within the group */
+    uint32_t at;       /* SIZE_QUERY, RECONCILE: progress */
     uint32_t left;
     int status;
     struct size_query_res size_res;

@@ -8,6 +8,7 @@
  * Replies come in pages with a cursor. Groups of which this node is not a current replica are skipped, and one that still has stale data
  * gives BUSY. Only the index is read, and nothing is changed.
  */
+#include "common/base/work.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
 
@@ -21,7 +22,7 @@ struct page {
 };
 
 /* Adds chunks of the group at p->next, and advances that to the next group unless the page is full. */
-static int list_group(struct storage_server *s, const struct chunk_survey_req *req, struct page *p)
+static int list_group(struct storage_server *s, const struct chunk_survey_req *req, const struct work_budget *budget, struct page *p)
 {
     struct chunk_digest listed[64];
     struct chunk_key after = {p->next.pg, p->next.ino - (p->next.index == 0), p->next.index - 1, 0};
@@ -43,7 +44,7 @@ static int list_group(struct storage_server *s, const struct chunk_survey_req *r
                 eof = true;
                 break;
             }
-            if (p->n == SURVEY_CHUNKS_MAX) {
+            if (p->n == SURVEY_CHUNKS_MAX || (p->n && i == 0 && !work_left(budget))) {
                 p->next = (struct survey_cursor){p->next.pg, after.ino, after.index};
                 return 0;
             }
@@ -100,6 +101,7 @@ void handle_chunk_survey(struct request *q)
 {
     struct storage_server *s = q->s;
     const struct chunk_survey_req *req = &q->survey;
+    const struct work_budget budget = work_budget();
     struct page *p;
     int r = 0;
 
@@ -109,9 +111,9 @@ void handle_chunk_survey(struct request *q)
         r = -TC_E_INVAL;
     p = q->items = tc_calloc(1, sizeof(*p));
     p->next = req->at;
-    while (r == 0 && p->next.pg < req->pg_to && p->n < SURVEY_CHUNKS_MAX) {
+    while (r == 0 && p->next.pg < req->pg_to && p->n < SURVEY_CHUNKS_MAX && work_left(&budget)) {
         if (map_is_c1(&s->map->pgs[p->next.pg], s->id.store))
-            r = joined_has_leftovers(s, p->next.pg) ? -TC_E_BUSY : list_group(s, req, p);
+            r = joined_has_leftovers(s, p->next.pg) ? -TC_E_BUSY : list_group(s, req, &budget, p);
         else
             p->next = (struct survey_cursor){.pg = p->next.pg + 1};
     }

@@ -2,16 +2,47 @@
 /*
  * What a store is asked when a writer was lost (PROTOCOL 3.6): SIZE_QUERY, CHUNK_SEEK, RECONCILE.
  *
- * A file may be sparse and of any size: no request takes a step per chunk that the file could have. If it could have more
- * chunks than there are placement groups, those that there are are sought group by group. A turn has a bounded part of
- * it; then the loop goes on to others.
+ * A file may be sparse and of any size, so these requests visit only the chunks that exist (chunk_find.h), within one work budget in
+ * each step.
  */
+#include "storage/chunks/chunk_find.h"
+#include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
 
-#define SIZE_CHUNKS_PER_TURN 256
-#define GROUPS_PER_TURN 64
 #define RECONCILE_MAX 1024
 #define RECONCILE_AT_ONCE 8
+
+/* Whether a group of this node may have lost the row of one of these chunks (PROTOCOL 4.15). */
+static bool gap_hides(const struct storage_server *s, uint64_t ino, uint32_t from, uint32_t to)
+{
+    if (!chunk_store_gaps(s->cs))
+        return false;
+    work_count(WORK_GROUPS, s->map->pg_count / SCANNED_PER_UNIT);
+    for (uint32_t pg = 0; pg < s->map->pg_count; pg++) {
+        if (chunk_store_gap_hides(s->cs, pg, ino, from, to) && map_is_voter(&s->map->pgs[pg], s->id.store))
+            return true;
+    }
+    return false;
+}
+
+/* Starts or restarts the request's search, which is in q->items. */
+static void search_begin(struct request *q, uint64_t ino, uint32_t from, uint32_t to)
+{
+    if (!q->items)
+        q->items = tc_malloc(sizeof(struct chunk_find));
+    chunk_find_init(q->items, ino, from, to, q->s->map->pg_count);
+}
+
+/* Like chunk_store_find(), for the groups of which this node is a replica. */
+static int search_next(struct request *q, const struct work_budget *budget, struct chunk_key *ret_key)
+{
+    const struct storage_server *s = q->s;
+    int r;
+
+    while ((r = chunk_store_find(s->cs, q->items, budget, ret_key)) > 0 && !map_is_voter(&s->map->pgs[ret_key->pg], s->id.store))
+        ;
+    return r;
+}
 
 /* ---- SIZE_QUERY ----------------------------------------------------------------------------------------------- */
 
@@ -35,71 +66,66 @@ static int size_of_chunk(struct request *q, uint64_t pg, uint32_t index)
     return 0;
 }
 
-/* Every chunk that there could be: q->at is the next one. */
-static int size_by_index(struct request *q, bool *ret_end)
+/* Looks up every chunk that the file could have, so that only those in the gap are unknown. q->at is the next one. */
+static int size_in_gap(struct request *q, const struct work_budget *budget)
 {
     struct storage_server *s = q->s;
     const struct size_query_req *req = &q->u.size;
     int r = 0;
 
-    for (uint32_t n = 0; n < SIZE_CHUNKS_PER_TURN && q->at < req->chunks && r == 0; n++, q->at++) {
+    for (; q->at < req->chunks && r == 0; q->at++) {
         uint32_t pg = map_pg_of(s->map, req->ino, q->at);
 
+        if (!work_left(budget))
+            return -TC_E_AGAIN;
+        work_count(WORK_ITEMS, 1);
         if (map_is_voter(&s->map->pgs[pg], s->id.store))
             r = size_of_chunk(q, pg, q->at);
     }
-    *ret_end = q->at == req->chunks;
     return r;
 }
 
-/* The chunks that there are: q->at is the group, q->from where to go on in it. */
-static int size_by_group(struct request *q, bool *ret_end)
+static int size_by_search(struct request *q, const struct work_budget *budget)
 {
-    struct storage_server *s = q->s;
-    const struct size_query_req *req = &q->u.size;
-    uint32_t indexes[SIZE_CHUNKS_PER_TURN], left = SIZE_CHUNKS_PER_TURN, n;
-    int r = 0;
+    struct chunk_key key;
+    int r;
 
-    for (uint32_t g = 0; g < GROUPS_PER_TURN && q->at < s->map->pg_count && left && r == 0; g++) {
-        n = 0;
-        if (map_is_voter(&s->map->pgs[q->at], s->id.store)) {
-            n = left;
-            r = chunk_store_indexes(s->cs, q->at, req->ino, q->from, req->chunks, indexes, &n);
-        }
-        for (uint32_t i = 0; i < n && r == 0; i++)
-            r = size_of_chunk(q, q->at, indexes[i]);
-        if (n == left) {
-            q->from = indexes[n - 1] + 1;
-        } else {
-            q->at++;
-            q->from = 0;
-        }
-        left -= n;
+    while ((r = search_next(q, budget, &key)) > 0) {
+        r = size_of_chunk(q, key.pg, key.index);
+        if (r < 0)
+            break;
     }
-    *ret_end = q->at == s->map->pg_count;
     return r;
 }
 
-static void size_step(struct env_task *t)
+static void size_step(struct env_timer *t)
 {
-    struct request *q = container_of(t, struct request, task);
-    bool end;
-    int r = q->u.size.chunks > q->s->map->pg_count ? size_by_group(q, &end) : size_by_index(q, &end);
+    struct request *q = container_of(t, struct request, timer);
+    const struct work_budget budget = work_budget();
+    int r = q->items ? size_by_search(q, &budget) : size_in_gap(q, &budget);
 
-    if (r < 0)
+    if (r == -TC_E_AGAIN)
+        env_timer_set(q->s->env, t, env_now(q->s->env));
+    else if (r < 0)
         request_reply(q, r, NULL, NULL, NULL);
-    else if (end)
-        request_reply(q, q->status, &size_query_res_schema, &q->size_res, NULL);
     else
-        env_defer(q->s->env, t);
+        request_reply(q, q->status, &size_query_res_schema, &q->size_res, NULL);
 }
 
 void handle_size_query(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->u.size.barrier))
+    const struct size_query_req *req = &q->u.size;
+
+    if (request_admit(q, 0, 0, req->barrier))
         return;
-    q->task.fn = size_step;
-    size_step(&q->task);
+    if (!gap_hides(q->s, req->ino, 0, req->chunks)) {
+        search_begin(q, req->ino, 0, req->chunks);
+    } else if (req->chunks > q->s->map->pg_count) {
+        request_reply(q, -TC_E_UNKNOWN_BLOCK, NULL, NULL, NULL);
+        return;
+    }
+    q->timer.fn = size_step;
+    size_step(&q->timer);
 }
 
 /* ---- CHUNK_SEEK ----------------------------------------------------------------------------------------------- */
@@ -108,42 +134,37 @@ void handle_size_query(struct request *q)
  * A vote of this store as a voter of each group: all that it has taken is in its index, and what is not there it does not
  * have (PROTOCOL 4.9). It counts for whoever knows the same map (4.10).
  */
-static void seek_step(struct env_task *t)
+static void seek_step(struct env_timer *t)
 {
-    struct request *q = container_of(t, struct request, task);
+    struct request *q = container_of(t, struct request, timer);
     struct storage_server *s = q->s;
     const struct chunk_seek_req *req = &q->u.seek;
+    const struct work_budget budget = work_budget();
     struct chunk_seek_res *res = &q->seek_res;
+    struct chunk_key key = {0};
     int r = 0;
 
     if (res->map_epoch != s->map->epoch) { /* anew: what it says is of one map */
-        uint32_t index = chunk_store_in_memory(s->cs, req->ino, req->from, req->to);
-
-        *res = (struct chunk_seek_res){index < req->to, index, s->map->epoch};
-        q->at = 0;
+        res->map_epoch = s->map->epoch;
+        search_begin(q, req->ino, req->from, req->to);
+        r = gap_hides(s, req->ino, req->from, req->to) ? -TC_E_UNKNOWN_BLOCK : 0;
     }
-    for (uint32_t g = 0; g < GROUPS_PER_TURN && q->at < s->map->pg_count && r == 0; g++, q->at++) {
-        uint32_t n = map_is_voter(&s->map->pgs[q->at], s->id.store), index;
-
-        if (n)
-            r = chunk_store_stored(s->cs, q->at, req->ino, req->from, res->found ? res->index : req->to, &index, &n);
-        if (n && r == 0)
-            *res = (struct chunk_seek_res){true, index, s->map->epoch};
-    }
-    if (r < 0)
-        request_reply(q, r, NULL, NULL, NULL);
-    else if (q->at == s->map->pg_count)
-        request_reply(q, 0, &chunk_seek_res_schema, res, NULL);
+    if (r == 0)
+        r = search_next(q, &budget, &key);
+    res->found = r > 0;
+    res->index = r > 0 ? key.index : req->to;
+    if (r == -TC_E_AGAIN)
+        env_timer_set(s->env, t, env_now(s->env));
     else
-        env_defer(s->env, t);
+        request_reply(q, MIN(r, 0), r < 0 ? NULL : &chunk_seek_res_schema, res, NULL);
 }
 
 void handle_chunk_seek(struct request *q)
 {
     if (request_admit(q, 0, 0, q->u.seek.barrier))
         return;
-    q->task.fn = seek_step;
-    seek_step(&q->task);
+    q->timer.fn = seek_step;
+    seek_step(&q->timer);
 }
 
 /* ---- RECONCILE ------------------------------------------------------------------------------------------------ */

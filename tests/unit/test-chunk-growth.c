@@ -1,0 +1,372 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests that the chunk store's work for one file or placement group depends on that file or group alone, and is done in bounded steps. */
+#include <check.h>
+#include <stdlib.h>
+
+#include "common/base/block_checksum.h"
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/chunk_find.h"
+#include "storage/chunks/chunk_impl.h"
+#include "unit/lone-store.h"
+
+#define INO 7
+#define TIB_CHUNKS (1u << 20)
+#define GROUPS_MAX 65535u
+
+static struct lone_store s;
+static uint32_t groups, in_flight;
+
+static void start(void)
+{
+    ck_assert_int_eq(lone_store_start(&s, 64 << 20, 64 << 20), 0);
+}
+
+static void begin(uint32_t pg_count)
+{
+    groups = pg_count;
+    lone_store_init(&s, 1);
+    start();
+}
+
+static bool is_idle(void *arg TC_UNUSED)
+{
+    return !in_flight;
+}
+
+static void wait_idle(void)
+{
+    ck_assert(sim_run(s.sim, sim_now(s.sim) + 60 * NS_PER_S, is_idle, NULL));
+}
+
+static void checkpoint(void)
+{
+    chunk_store_checkpoint(s.cs);
+    sim_run_until(s.sim, sim_now(s.sim) + NS_PER_S);
+    ck_assert(!s.cs->merge && !s.cs->n_dirty);
+}
+
+/* The cache is empty afterwards. */
+static void restart(void)
+{
+    checkpoint();
+    lone_store_stop(&s);
+    start();
+}
+
+static void written(struct chunk_write_op *op)
+{
+    for (uint32_t i = 0; i < op->n; i++)
+        ck_assert_int_eq(op->items[i].status, 0);
+    in_flight--;
+}
+
+/* Writes the first block of @n chunks that are @stride apart, in generation @gen. */
+static void write_chunks(uint32_t first, uint32_t n, uint32_t stride, uint32_t gen)
+{
+    const uint64_t epoch = (uint64_t)gen << EPOCH_GEN_SHIFT | 1;
+    struct chunk_write items[64];
+    uint8_t sum[8];
+
+    for (uint32_t done = 0; done < n;) {
+        struct chunk_write_op op = {.items = items, .payload = buf_new(BLOCK_SIZE), .done = written};
+
+        op.payload->len = BLOCK_SIZE;
+        memset(op.payload->data, 0, BLOCK_SIZE);
+        put32(op.payload->data, gen + 1);
+        put64(sum, block_sum(op.payload->data));
+        for (; op.n < ARRAY_SIZE(items) && done < n; done++)
+            items[op.n++] = (struct chunk_write){.key = chunk_key_of(INO, first + done * stride, groups), .count = 1, .vepoch = epoch,
+                                                 .vseq = 1, .pair = {epoch, 1, 1, 1}, .sums = sum, .data = op.payload->data};
+        in_flight++;
+        chunk_store_write(s.cs, &op);
+        wait_idle();
+        buf_unref(op.payload);
+    }
+}
+
+/* Checks that the file consists of @n chunks that are @stride apart, and returns the work of finding them. */
+static uint64_t find_all(uint32_t n, uint32_t stride)
+{
+    uint64_t before = work_done();
+    struct chunk_find find;
+    uint32_t found = 0;
+    int r;
+
+    chunk_find_init(&find, INO, 0, TIB_CHUNKS, groups);
+    do {
+        const struct work_budget budget = work_budget();
+        struct chunk_key key;
+
+        while ((r = chunk_store_find(s.cs, &find, &budget, &key)) > 0)
+            ck_assert_uint_eq(key.index, (uint64_t)found++ * stride);
+        ck_assert_uint_le(work_done() - budget.start, UINT64_C(2) * WORK_BUDGET);
+    } while (r == -TC_E_AGAIN);
+    ck_assert_int_eq(r, 0);
+    ck_assert_uint_eq(found, n);
+    return work_done() - before;
+}
+
+static void trimmed(struct chunk_trim_op *op, int status)
+{
+    ck_assert_int_eq(status, 0);
+    free(op);
+    in_flight--;
+}
+
+/* Trims the whole range of the file, one window after another, and returns the work of that and of the merge that follows. */
+static uint64_t trim_all(struct chunk_trim_op op)
+{
+    uint64_t before = work_done(), units;
+    struct chunk_find find;
+    int r = 0;
+
+    op.ino = INO;
+    op.pg_count = groups;
+    op.done = trimmed;
+    chunk_find_init(&find, INO, 0, TIB_CHUNKS, groups);
+    (void)work_peak_take();
+    while (r == 0) {
+        const struct work_budget budget = work_budget();
+
+        r = chunk_store_trim_window(s.cs, &find, &budget, &op, &units);
+        ck_assert_int_ge(r, 0);
+        if (op.from == op.to)
+            continue;
+        in_flight++;
+        ck_assert_int_eq(chunk_store_trim(s.cs, memcpy(tc_malloc(sizeof op), &op, sizeof op)), 0);
+        wait_idle();
+    }
+    checkpoint();
+    return work_done() - before;
+}
+
+static void expect_small_steps(void)
+{
+    const struct work peak = work_peak_take();
+
+    ck_assert_uint_le(work_units(&peak), UINT64_C(2) * WORK_BUDGET);
+}
+
+static uint32_t count_entries(void)
+{
+    struct kv_iter *it = kv_iter_new(s.cs->kv, NULL, slice_of("i", 1), slice_of("j", 1));
+    uint32_t n = 0;
+
+    for (; kv_iter_valid(it); kv_iter_next(it))
+        n++;
+    kv_iter_free(it);
+    return n;
+}
+
+/* Returns the work of finding and deleting a sparse file of 1 TiB. */
+static uint64_t sparse_file_work(uint32_t pg_count, uint32_t chunks)
+{
+    uint32_t stride = TIB_CHUNKS / chunks;
+    uint64_t work;
+
+    begin(pg_count);
+    write_chunks(0, chunks, stride, 0);
+    work = find_all(chunks, stride); /* They have no rows yet. */
+    restart();
+    ck_assert_uint_eq(count_entries(), chunks - 1);
+    work += find_all(chunks, stride);
+    work += trim_all((struct chunk_trim_op){.epoch = UINT64_MAX});
+    expect_small_steps();
+    ck_assert_uint_eq(s.cs->n_chunks, 0);
+    ck_assert_uint_eq(count_entries(), 0);
+    (void)find_all(0, 0);
+    lone_store_fini(&s);
+    return work;
+}
+
+START_TEST(sparse_file)
+{
+    uint64_t few_groups = sparse_file_work(64, 200), small = sparse_file_work(GROUPS_MAX, 200), large = sparse_file_work(GROUPS_MAX, 2000);
+
+    ck_assert_uint_lt(small, 2 * few_groups);
+    ck_assert_uint_lt(large, 12 * small);
+}
+END_TEST
+
+/* Leaves the index as an earlier release does: it has raised the highest file number, and has neither added nor deleted entries. */
+static void run_earlier_release(void)
+{
+    static const uint8_t stale[13] = {'i', [8] = INO, [12] = 1};
+    struct kv_iter *it;
+    struct kv_value v = {0};
+    uint8_t totals[32];
+
+    checkpoint();
+    for (it = kv_iter_new(s.cs->kv, NULL, slice_of("i", 1), slice_of("j", 1)); kv_iter_valid(it); kv_iter_next(it))
+        kv_batch_del(s.cs->batch, kv_iter_key(it));
+    kv_iter_free(it);
+    kv_batch_put(s.cs->batch, slice_of(stale, sizeof stale), slice_of("", 0));
+    ck_assert_int_eq(kv_get(s.cs->kv, slice_of("mt", 2), &v), 0);
+    memcpy(totals, v.data, sizeof totals);
+    kv_value_free(&v);
+    put64(totals + 24, get64(totals + 24) + FILE_NUMBERS_LOST);
+    kv_batch_put(s.cs->batch, slice_of("mt", 2), slice_of(totals, sizeof totals));
+    ck_assert_int_eq(kv_write(s.cs->kv, s.cs->batch), 0);
+    ck_assert_int_eq(kv_flush(s.cs->kv), 0);
+    lone_store_stop(&s);
+    start();
+    ck_assert(!file_table_is_complete(s.cs));
+}
+
+/* The file is found at every moment of the rebuild, also after a restart in the middle of it. */
+START_TEST(table_is_rebuilt)
+{
+    uint32_t steps = 0;
+
+    begin(64);
+    write_chunks(0, 4000, 100, 0);
+    run_earlier_release();
+    (void)work_peak_take();
+    for (; !file_table_is_complete(s.cs); steps++) {
+        (void)find_all(4000, 100);
+        sim_run_until(s.sim, sim_now(s.sim) + 5 * NS_PER_MS);
+        if (steps != 1)
+            continue;
+        ck_assert_int_eq(kv_flush(s.cs->kv), 0);
+        lone_store_stop(&s);
+        start();
+    }
+    ck_assert_uint_gt(steps, 2);
+    ck_assert_uint_le(work_peak_take().n[WORK_ROWS] * WORK_ROW_UNITS, UINT64_C(3) * WORK_BUDGET);
+    ck_assert_uint_eq(count_entries(), 3999);
+    write_chunks(4000 * 100, 1, 0, 0);
+    restart();
+    ck_assert(file_table_is_complete(s.cs));
+    (void)find_all(4001, 100);
+    lone_store_fini(&s);
+}
+END_TEST
+
+/* A node that is short of space does not rebuild the table, and must be able to delete files without it. */
+START_TEST(deleted_without_the_table)
+{
+    begin(GROUPS_MAX);
+    write_chunks(0, 300, 700, 0);
+    run_earlier_release();
+    chunk_store_withhold(s.cs, UINT64_C(1) << 60);
+    (void)trim_all((struct chunk_trim_op){.epoch = UINT64_MAX});
+    expect_small_steps();
+    ck_assert(!file_table_is_complete(s.cs));
+    ck_assert_uint_eq(s.cs->n_chunks, 0);
+    lone_store_fini(&s);
+}
+END_TEST
+
+/* Returns the work of deleting one of so many snapshots, between which every chunk has changed. */
+static uint64_t snapshot_deletion_work(uint32_t snapshots, uint32_t deleted)
+{
+    const uint32_t chunks = 32;
+    uint32_t kept[64], n = 0;
+    uint64_t work;
+
+    begin(64);
+    for (uint32_t gen = 0; gen <= snapshots; gen++) {
+        write_chunks(0, chunks, 1, gen);
+        if (gen && gen != deleted)
+            kept[n++] = gen;
+    }
+    restart();
+    work = trim_all((struct chunk_trim_op){.kept = kept, .n_kept = n, .made = snapshots});
+    ck_assert_uint_eq(s.cs->n_older, (uint64_t)chunks * n);
+    for (uint32_t i = 0; i < n / 2; i++) { /* The order of the list is not trusted. */
+        uint32_t other = kept[n - 1 - i];
+
+        kept[n - 1 - i] = kept[i];
+        kept[i] = other;
+    }
+    (void)trim_all((struct chunk_trim_op){.kept = kept, .n_kept = n, .made = snapshots});
+    ck_assert_uint_eq(s.cs->n_older, (uint64_t)chunks * n);
+    (void)trim_all((struct chunk_trim_op){.epoch = UINT64_MAX});
+    expect_small_steps();
+    ck_assert_uint_eq(s.cs->n_chunks, 0);
+    lone_store_fini(&s);
+    return work;
+}
+
+START_TEST(snapshot_deletion)
+{
+    const uint32_t of_few[] = {1, 3, 6}, of_many[] = {1, 30, 60};
+
+    ck_assert_uint_lt(snapshot_deletion_work(60, of_many[_i]), 3 * snapshot_deletion_work(6, of_few[_i]) / 2);
+}
+END_TEST
+
+START_TEST(other_groups_are_dirty)
+{
+    struct chunk_digest page[8];
+    uint32_t n = ARRAY_SIZE(page);
+    uint64_t before, pg, digest;
+    bool eof;
+
+    begin(GROUPS_MAX);
+    write_chunks(0, 400, 1, 0);
+    ck_assert_uint_eq(s.cs->n_dirty, 400);
+    pg = chunk_key_of(INO, 0, groups).pg;
+    before = work_done();
+    digest = chunk_store_digest(s.cs, pg, NULL);
+    ck_assert_int_eq(chunk_store_manifest(s.cs, pg, NULL, page, &n, &eof), 0);
+    ck_assert_uint_lt(work_done() - before, 200);
+    ck_assert_uint_gt(digest, DIGEST_EMPTY);
+    checkpoint();
+    ck_assert_uint_eq(chunk_store_digest(s.cs, pg, NULL), digest);
+    lone_store_fini(&s);
+}
+END_TEST
+
+/* The history of a chunk does not count towards the size of a page, but it does towards its work. */
+START_TEST(listing_ends_with_its_budget)
+{
+    struct chunk_digest page[100];
+    uint32_t listed = 0, pages = 0;
+    struct chunk_key after;
+
+    begin(1);
+    for (uint32_t gen = 0; gen < 50; gen++)
+        write_chunks(0, ARRAY_SIZE(page), 1, gen);
+    checkpoint();
+    for (bool eof = false; !eof; pages++) {
+        uint32_t n = ARRAY_SIZE(page);
+        uint64_t before = work_done();
+
+        ck_assert_int_eq(chunk_store_manifest(s.cs, 0, pages ? &after : NULL, page, &n, &eof), 0);
+        ck_assert_uint_lt(work_done() - before, WORK_BUDGET + WORK_BUDGET / 8);
+        ck_assert_uint_gt(n, 0);
+        for (uint32_t i = 0; i < n; i++)
+            ck_assert(page[i].key.index == listed++ && page[i].blocks == 50);
+        after = page[n - 1].key;
+    }
+    ck_assert_uint_eq(listed, ARRAY_SIZE(page));
+    ck_assert_uint_gt(pages, 1);
+    lone_store_fini(&s);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("chunk-growth");
+    TCase *tc = tcase_create("chunk-growth");
+    SRunner *sr;
+    int failed;
+
+    log_set_sink(lone_store_log, NULL);
+    tcase_set_timeout(tc, 120);
+    tcase_add_test(tc, sparse_file);
+    tcase_add_test(tc, table_is_rebuilt);
+    tcase_add_test(tc, deleted_without_the_table);
+    tcase_add_loop_test(tc, snapshot_deletion, 0, 3);
+    tcase_add_test(tc, other_groups_are_dirty);
+    tcase_add_test(tc, listing_ends_with_its_budget);
+    suite_add_tcase(suite, tc);
+    sr = srunner_create(suite);
+    srunner_run_all(sr, CK_ENV);
+    failed = srunner_ntests_failed(sr);
+    srunner_free(sr);
+    return failed && !getenv("CK_TAP_LOG_FILE_NAME");
+}
