@@ -14,6 +14,8 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
+#include "storage/chunks/chunk_digests.h"
 #include "storage/server/server_int.h"
 
 #define JOINED_VERSION 1
@@ -45,12 +47,15 @@ static void allocate(struct storage_server *s, uint32_t n)
     s->shed = tc_calloc(n, sizeof(*s->shed));
 }
 
-static bool remains(struct storage_server *s, uint64_t pg)
+/* Without budget left for a look, it assumes that there are some. Recovery then finds out, a few groups at a time. */
+static bool remains(struct storage_server *s, uint64_t pg, const struct work_budget *budget)
 {
     struct chunk_digest d;
     uint32_t n = 1;
     bool eof;
 
+    if (!work_left(budget))
+        return chunk_store_digest(s->cs, pg, budget) != DIGEST_EMPTY;
     return chunk_store_manifest(s->cs, pg, NULL, &d, &n, &eof) < 0 || n > 0;
 }
 
@@ -86,7 +91,7 @@ void joined_fini(struct storage_server *s)
 }
 
 /* What @pg of the new map makes of it. */
-static uint64_t next_of(struct storage_server *s, const struct map *m, uint32_t i)
+static uint64_t next_of(struct storage_server *s, const struct map *m, uint32_t i, const struct work_budget *budget)
 {
     const struct map_pg *pg = &m->pgs[i], *old = s->map && s->map->pgs ? &s->map->pgs[i] : NULL;
     bool was = old && map_is_voter(old, s->id.store);
@@ -98,11 +103,12 @@ static uint64_t next_of(struct storage_server *s, const struct map *m, uint32_t 
     /* A newcomer. Of the epoch before, or this one: without a gap. */
     if (was && !map_is_c1(old, s->id.store) && pg->epoch <= old->epoch + 1)
         return s->joined_next[i];
-    return was || remains(s, i) ? 0 : pg->epoch;
+    return was || remains(s, i, budget) ? 0 : pg->epoch;
 }
 
 void joined_plan(struct storage_server *s, const struct map *m)
 {
+    const struct work_budget budget = work_budget();
     bool changed = false;
 
     if (!m->pgs)
@@ -111,12 +117,13 @@ void joined_plan(struct storage_server *s, const struct map *m)
     if (!s->joined)
         allocate(s, m->pg_count);
     for (uint32_t i = 0; i < s->n_joined; i++) {
-        uint64_t next = next_of(s, m, i);
+        uint64_t next = next_of(s, m, i, &budget);
 
         ASSERT(map_is_voter(&m->pgs[i], s->id.store) || next == 0); /* A node that has left must purge before it rejoins. */
         changed = changed || next != s->joined_next[i];
         s->joined_next[i] = next;
     }
+    work_count(WORK_GROUPS, s->n_joined / SCANNED_PER_UNIT);
     if (changed)
         s->joined_map_bytes = encode(s->joined_next, s->n_joined);
 }
@@ -172,6 +179,7 @@ void joined_kick(struct storage_server *s)
 
     if (s->joined_bytes || s->map_new || !s->joined || s->closing)
         return; /* it comes again when that is done */
+    work_count(WORK_GROUPS, s->n_joined / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < s->n_joined; i++) {
         if (s->shed[i] && s->shed[i] == s->map->pgs[i].epoch && joined_has_leftovers(s, i)) {
             s->joined_next[i] = s->shed[i];

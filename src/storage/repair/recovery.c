@@ -19,6 +19,7 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/narrowed_sets.h"
 #include "storage/chunks/chunk_digests.h"
@@ -40,12 +41,17 @@
 
 enum comparison { QUICK, FULL, AFTER_ABSENCE };
 
-static bool fills(enum work_kind kind)
+static void count_scan(uint32_t groups)
+{
+    work_count(WORK_GROUPS, groups / SCANNED_PER_UNIT);
+}
+
+static bool fills(enum group_work kind)
 {
     return kind == WORK_BACKFILL || kind == WORK_SHED;
 }
 
-static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
+static void want(struct recovery *r, uint64_t pg, enum group_work kind)
 {
     struct pg_state *p = &r->pgs[pg];
 
@@ -77,6 +83,7 @@ static void want(struct recovery *r, uint64_t pg, enum work_kind kind)
 /* A node is back or the map has changed, so the groups without a quorum need not wait for their turns. */
 static void retry_without_quorum(struct recovery *r)
 {
+    count_scan(r->n_pgs);
     for (uint32_t i = 0; i < r->n_pgs; i++) {
         struct pg_state *p = &r->pgs[i];
 
@@ -87,7 +94,7 @@ static void retry_without_quorum(struct recovery *r)
     r->probe_at = 0;
 }
 
-void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status)
+void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum group_work kind, int status)
 {
     struct storage_server *s = r->s;
     struct pg_state *p = &r->pgs[pg];
@@ -162,12 +169,17 @@ static void round_done(struct digest_round *round)
 
 static void round_start(struct recovery *r)
 {
-    r->round.groups = tc_calloc(MIN(r->n_digest, (uint64_t)DIGESTS_MAX), sizeof(*r->round.groups));
+    uint32_t max = MIN(DIGESTS_MAX, WORK_BUDGET * SCANNED_PER_UNIT / MAX(r->s->map->n_stores, 1u) + 1); /* Each peer takes a pass. */
+    uint32_t i;
+
+    max = (uint32_t)MIN(r->n_digest, (uint64_t)max);
+    r->round.groups = tc_calloc(max, sizeof(*r->round.groups));
     r->round.n = 0;
-    for (uint32_t i = 0; i < r->n_pgs && r->round.n < DIGESTS_MAX; i++) {
+    for (i = 0; i < r->n_pgs && r->round.n < max; i++) {
         if (r->pgs[i].want == WORK_DIGEST)
             r->round.groups[r->round.n++].pg = i;
     }
+    count_scan(i);
     digest_round_start(&r->round);
 }
 
@@ -184,13 +196,16 @@ static enum priority priority_of(const struct pg_state *p)
 static void look_for_endangered(struct recovery *r)
 {
     struct storage_server *s = r->s;
+    const struct work_budget budget = work_budget();
+    uint32_t i = r->look_cursor;
 
-    if (!r->n_fill || env_now(s->env) < r->looked + LOOK_NS)
+    if (!r->n_fill || (!i && env_now(s->env) < r->looked + LOOK_NS))
         return;
     r->looked = env_now(s->env);
-    for (uint32_t i = 0; i < r->n_pgs; i++) {
+    for (; i < r->n_pgs && work_left(&budget); i++) {
         const struct map_pg *pg = &s->map->pgs[i];
 
+        work_count(WORK_GROUPS, 1);
         r->pgs[i].endangered = false;
         for (unsigned v = 0; v < pg->n && fills(r->pgs[i].want); v++) {
             struct rpc_link *l = pg->voters[v] == s->id.store ? NULL : server_peer(s, pg->voters[v]);
@@ -198,6 +213,7 @@ static void look_for_endangered(struct recovery *r)
             r->pgs[i].endangered = r->pgs[i].endangered || (l && l->silent);
         }
     }
+    r->look_cursor = i < r->n_pgs ? i : 0;
 }
 
 /*
@@ -206,7 +222,7 @@ static void look_for_endangered(struct recovery *r)
  * data has nowhere else to go. It never stops for a group that accepts no writes until it has grown. For a narrowed group the leader
  * decides (PROTOCOL 6.11).
  */
-bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind, uint64_t in_flight)
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_work kind, uint64_t in_flight)
 {
     const struct map_pg *g = &r->s->map->pgs[pg];
     struct chunk_store_stats st;
@@ -236,6 +252,8 @@ static bool start_groups(struct recovery *r, enum priority priority)
 
         if (r->n_running >= places)
             return false;
+        if (looked % SCANNED_PER_UNIT == 0)
+            count_scan(SCANNED_PER_UNIT);
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
             !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE))
@@ -265,6 +283,7 @@ static void compare_all(struct recovery *r, enum comparison how)
 
     if (how == AFTER_ABSENCE)
         round_cancel(r); /* Its replies may be older than the writes that were missed. */
+    count_scan(r->n_pgs);
     for (uint32_t i = 0; i < r->n_pgs && TC_RULE(COMPARE); i++) {
         struct pg_state *p = &r->pgs[i];
 
@@ -327,6 +346,7 @@ double recovery_former_share(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     uint64_t held = r->n_drop, going = 0;
 
+    count_scan(r->n_drop ? r->n_pgs : 0);
     for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++) {
         held += map_is_voter(&s->map->pgs[i], s->id.store);
         going += r->pgs[i].want == WORK_DROP && !r->pgs[i].former.failures; /* What had to be kept promises no space. */
@@ -362,6 +382,7 @@ static void survey(struct recovery *r)
     struct storage_server *s = r->s;
 
     r->n_copying = 0;
+    count_scan(r->n_pgs);
     for (uint32_t i = 0; i < r->n_pgs; i++) {
         const struct map_pg *pg = &s->map->pgs[i];
         struct pg_state *p = &r->pgs[i];
@@ -424,6 +445,7 @@ struct recovery_backlog recovery_backlog(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r)};
 
+    count_scan(b.groups ? r->n_pgs : 0);
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)
         b.groups -= r->pgs[i].routine != 0;
     b.groups = MAX(b.groups, (uint64_t)(r->no_space_at != 0));
@@ -435,6 +457,7 @@ uint64_t recovery_behind(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     uint64_t groups = r->n_want - r->n_drop;
 
+    count_scan(groups ? r->n_pgs : 0);
     for (uint32_t i = 0; i < r->n_pgs && groups; i++)
         groups -= r->pgs[i].quick;
     return groups + r->n_due;
@@ -445,6 +468,7 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
     struct recovery *r = s->recovery;
     uint32_t n = 0;
 
+    count_scan(r->n_copying ? r->n_pgs : 0);
     for (uint32_t looked = 0; looked < r->n_pgs && n < MIN(max, r->n_copying); looked++) {
         uint64_t pg = r->ready_cursor++ % r->n_pgs;
         const struct map_pg *p = &s->map->pgs[pg];

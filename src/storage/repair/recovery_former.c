@@ -91,7 +91,7 @@ void former_rejoined(struct recovery *r, uint64_t pg)
     r->pgs[pg].former.failures = 0;
 }
 
-int former_pass_end(struct recovery *r, uint64_t pg, enum work_kind kind, int status)
+int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int status)
 {
     struct former_replica *f = &r->pgs[pg].former;
 

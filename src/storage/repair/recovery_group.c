@@ -71,7 +71,7 @@ struct pg_work {
     struct recovery *r;
     struct pg_work *prev, *next;
     uint64_t pg, epoch, map_epoch;
-    enum work_kind kind;
+    enum group_work kind;
     enum work_state state;
     struct recent_check recent;
     struct source sources[PG_VOTERS_MAX];
@@ -139,7 +139,7 @@ static void work_end(struct pg_work *w, int status)
 {
     struct recovery *r = w->r;
     uint64_t pg = w->pg, epoch = w->epoch;
-    enum work_kind kind = w->kind;
+    enum group_work kind = w->kind;
 
     ASSERT(w->healing == 0 && (status < 0 || w->n_due == 0)); /* The chunk store may still refer to a chunk that is under way. */
     work_free(w);
@@ -738,7 +738,7 @@ static void recent_done(struct recent_check *check, int status)
     }
 }
 
-void group_start(struct recovery *r, uint64_t pg, enum work_kind kind)
+void group_start(struct recovery *r, uint64_t pg, enum group_work kind)
 {
     struct storage_server *s = r->s;
     const struct map_pg *p = &s->map->pgs[pg];

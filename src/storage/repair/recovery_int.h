@@ -14,7 +14,7 @@
 
 #define PGS_AT_ONCE 64 /* Most have few chunks, and spend their time waiting for replies. */
 
-enum work_kind { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP, WORK_SHED };
+enum group_work { WORK_NONE, WORK_DIGEST, WORK_COMPARE, WORK_BACKFILL, WORK_DROP, WORK_SHED };
 
 /* The order in which groups start. A node refuses a group's writes until it has shed, and may be needed for a quorum (PROTOCOL 6.9). */
 enum priority { PRIORITY_SHED, PRIORITY_ENDANGERED, PRIORITY_FILL, PRIORITY_OTHER, PRIORITIES };
@@ -41,7 +41,7 @@ struct former_replica {
 struct pg_state {
     uint64_t ready; /* the epoch at which this new replica was complete */
     uint64_t retry_at;
-    uint8_t want;    /* enum work_kind */
+    uint8_t want;    /* enum group_work */
     uint8_t routine; /* attempts left as a periodic comparison; 0 if there is a reason for the work */
     uint8_t stalls;  /* attempts in a row that have failed only for corrupt blocks */
     bool quick;      /* The comparison is a quick one, which neither lists nor retries. */
@@ -80,6 +80,7 @@ struct recovery {
     uint64_t no_space_at;   /* when the disk was last seen full; 0 once the groups have been compared since */
     bool tight;             /* Free space is below store_tight_below(). */
     uint64_t looked;        /* when endangered groups were last looked for */
+    uint32_t look_cursor;   /* the group at which that search continues */
     unsigned scan_from;     /* enum priority: no more urgent group was ready to start at the last scan */
     struct pg_work *works;
     struct digest_round round; /* It is under way while it has groups. */
@@ -95,10 +96,10 @@ struct recovery {
 
 /* recovery.c */
 /* Whether that work must wait for free space, if @in_flight more bytes are still to arrive. */
-bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum work_kind kind, uint64_t in_flight);
+bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_work kind, uint64_t in_flight);
 void recovery_run(struct recovery *r); /* starts whatever can start now */
 /* The group's work has ended and has been freed. */
-void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum work_kind kind, int status);
+void recovery_group_done(struct recovery *r, uint64_t pg, uint64_t epoch, enum group_work kind, int status);
 
 /* recovery_former.c */
 struct removal { /* deletes one chunk of a former replica, unless it must be kept */
@@ -113,12 +114,12 @@ bool former_must_stay(const struct map_pg *pg);
 void former_set_remains(struct recovery *r, uint64_t pg, enum remains remains);
 void former_rejoined(struct recovery *r, uint64_t pg); /* The node is a member again, and its purge is over. */
 /* Takes the result of a WORK_DROP or WORK_SHED in the current epoch. Returns @status, or an error if chunks were kept. */
-int former_pass_end(struct recovery *r, uint64_t pg, enum work_kind kind, int status);
+int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int status);
 uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that has failed */
 
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
-void group_start(struct recovery *r, uint64_t pg, enum work_kind kind);
+void group_start(struct recovery *r, uint64_t pg, enum group_work kind);
 void groups_resume(struct recovery *r);            /* Continues the groups that wait for their turn to copy. */
 uint64_t groups_backlog(const struct recovery *r); /* chunks that are due, except in periodic comparisons and drops */
 void groups_free(struct recovery *r);

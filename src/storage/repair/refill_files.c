@@ -8,9 +8,9 @@
  */
 #include "storage/repair/refill_files.h"
 
+#include "common/base/work.h"
+
 #define CALL_NS (2 * NS_PER_S)
-#define STEP_WORK 65536u /* Finding the placement group of a chunk counts as 1. */
-#define NOTE_WORK 256u
 
 static void finish(struct refill_files *pass, int status)
 {
@@ -48,16 +48,16 @@ static void step(struct env_timer *t)
 {
     struct refill_files *pass = container_of(t, struct refill_files, timer);
     struct storage_server *s = pass->s;
+    const struct work_budget budget = work_budget();
     int r = 0;
 
-    for (uint32_t work = 0; work < STEP_WORK && pass->file < pass->page.files.n && r == 0; work++) {
+    while (work_left(&budget) && pass->file < pass->page.files.n && r == 0) {
         const struct file_size *file = &pass->page.files.items[pass->file];
         struct chunk_key key = {map_pg_of(s->map, file->ino, (uint32_t)pass->index), file->ino, (uint32_t)pass->index, 0};
 
-        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any) {
+        work_count(WORK_ITEMS, 1);
+        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any)
             r = chunk_store_gap_note(s->cs, &key);
-            work += NOTE_WORK;
-        }
         if (++pass->index > UINT32_MAX || pass->index * CHUNK_SIZE >= file->size) {
             pass->file++;
             pass->index = 0;
