@@ -454,7 +454,7 @@ static void seeker(struct actor *a)
  * A write in the middle of the hole reached two stores of three. Of those two one is down, or one is slow to answer: the third, which has
  * nothing there, does not make it a hole. Two petabytes are not walked through for that.
  */
-static void seek_in_hole(struct scene *s, bool slow)
+static void seek_in_hole(struct scene *s, uint64_t delay_ms, unsigned times)
 {
     const unsigned behind = 2;
 
@@ -468,9 +468,9 @@ static void seek_in_hole(struct scene *s, bool slow)
     ck_assert(scene_wait(s, &s->replaced, 5000));
     n_sought = 0;
     sim_net_set_tap(s->c->s, see_recovery, NULL);
-    if (slow)
+    if (delay_ms)
         for (unsigned i = 0; i < 2; i++)
-            s->holds[i] = (struct hold){MSG_CHUNK_SEEK, WIRE_REQUEST, s->c->stores[i].node, 200 * NS_PER_MS, 1};
+            s->holds[i] = (struct hold){MSG_CHUNK_SEEK, WIRE_REQUEST, s->c->stores[i].node, delay_ms * NS_PER_MS, times};
     else
         store_kill(&s->c->stores[0]);
     actor_new(&s->c->clients[1], seeker, s);
@@ -486,7 +486,7 @@ START_TEST(hole_beside_one_down)
 {
     struct scene s = {0};
 
-    seek_in_hole(&s, false);
+    seek_in_hole(&s, 0, 0);
 }
 END_TEST
 
@@ -494,7 +494,16 @@ START_TEST(hole_beside_one_slow)
 {
     struct scene s = {0};
 
-    seek_in_hole(&s, true);
+    seek_in_hole(&s, 200, 1);
+}
+END_TEST
+
+/* Every answer takes longer than the client waits at first. */
+START_TEST(hole_on_slow_nodes)
+{
+    struct scene s = {0};
+
+    seek_in_hole(&s, 400, 1000);
 }
 END_TEST
 
@@ -866,6 +875,7 @@ int main(void)
     const TTest *const tests[] = {written_is_seen, synced_survives, written_twice, synced_in_a_session, within_reach, not_clean,
                                   behind_the_horizon, zeros_past_the_size, truncate_under_way, unfinished,
                                   unfinished_on_full_disks, sparse_and_unclean, hole_beside_one_down, hole_beside_one_slow,
+                                  hole_on_slow_nodes,
                                   no_room, no_room_at_the_end, no_room_at_both_ends, no_room_and_another_process,
                                   no_room_to_make_sure, holes_stay, no_room_and_a_partial_write, no_room_and_a_small_write};
 

@@ -18,6 +18,7 @@
 #define WINDOW_MAX 32u  /* chunks */
 #define SEEK_WIDTH 8u   /* windows from this width on are not looked at before it is known where there is something */
 #define SEEK_AGAIN 256u /* chunks until the stores are asked again that could not say */
+#define PATIENCE_MAX 5u /* doublings of the time limit, to about 10 s */
 
 struct sought {
     struct qseek q;
@@ -44,6 +45,7 @@ struct seek_call {
     struct sought *sought;
     uint64_t local_chunk;           /* the first of which something was here when it was asked for */
     uint64_t seek_from;             /* chunks: no seek before */
+    unsigned patience;              /* how many seeks have timed out */
     uint64_t breaks;
     uint8_t local[WINDOW_MAX * BLOCKS_PER_CHUNK / 8]; /* blocks that were here when the fetches began */
 };
@@ -78,7 +80,7 @@ static void sought_done(struct qseek *q, int status)
     inode_unpin(c, i);
 }
 
-static struct sought *sought_new(struct tc_client *c, struct inode *i, uint64_t from, uint64_t to)
+static struct sought *sought_new(struct tc_client *c, struct inode *i, uint64_t from, uint64_t to, unsigned patience)
 {
     struct sought *s = tc_calloc(1, sizeof(*s));
 
@@ -86,7 +88,7 @@ static struct sought *sought_new(struct tc_client *c, struct inode *i, uint64_t 
     s->refs = 2; /* the caller's, and its own while it runs */
     s->running = true;
     s->q = (struct qseek){.ino = inode_in_stores(i), .from = (uint32_t)from, .to = (uint32_t)to, .barrier = i->barrier,
-                          .done = sought_done};
+                          .patience = patience, .done = sought_done};
     s->to = s->q.to;
     for (; s->n_bases < MIN(i->attr.bases.n, BASES_MAX); s->n_bases++)
         s->bases[s->n_bases] = i->attr.bases.items[s->n_bases].file;
@@ -235,7 +237,7 @@ static void seek_begin(struct seek_call *s, uint64_t size)
     if (!s->hole && chunk >= stored && s->local_chunk > chunk)
         s->off = MIN(s->local_chunk, (size + CHUNK_SIZE - 1) / CHUNK_SIZE) * CHUNK_SIZE;
     else if (!s->hole && s->width > SEEK_WIDTH && chunk >= s->seek_from && chunk < stored)
-        s->sought = sought_new(s->call.c, i, chunk, stored);
+        s->sought = sought_new(s->call.c, i, chunk, stored, s->patience);
     else
         look(s, size);
 }
@@ -249,7 +251,9 @@ static void seek_take(struct seek_call *s, uint64_t size)
         next = MIN(MIN(next, s->local_chunk), (size + CHUNK_SIZE - 1) / CHUNK_SIZE);
         s->seek_from = next - chunk < WINDOW_MAX ? next + SEEK_AGAIN / 2 : next; /* one chunk behind another: looking is cheaper */
     } else {
-        s->seek_from = chunk + SEEK_AGAIN;
+        /* Slow nodes get more time on each attempt. The probing in between grows too, in case they never answer. */
+        s->seek_from = chunk + (SEEK_AGAIN << s->patience);
+        s->patience += s->sought->status == -TC_E_DEADLINE && s->patience < PATIENCE_MAX;
     }
     if (next > chunk) {
         s->off = next * CHUNK_SIZE;

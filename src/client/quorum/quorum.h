@@ -118,6 +118,7 @@ struct qseek {
     uint64_t ino;
     uint32_t from, to;
     uint64_t barrier;
+    unsigned patience; /* The time limit is doubled this often. */
     void (*done)(struct qseek *s, int status);
     uint32_t next; /* @to: none */
 };

@@ -133,7 +133,7 @@ struct qseek_op {
     uint64_t map_epoch;
     struct qseek_voter *voters;   /* by store */
     uint32_t n;
-    uint32_t pg; /* those before have R votes */
+    uint32_t at; /* The replica sets before this one have R votes. */
     struct env_timer timer;
     struct env_task done_task;
     int status;
@@ -218,6 +218,11 @@ struct quorum {
     uint64_t next_id;
     struct qop *ops;
     struct qseek_op *seeks;
+    struct { /* One placement group for each distinct replica set of this map, so that a seek need not look at all groups. */
+        uint64_t map_epoch;
+        uint32_t *pgs;
+        uint32_t n;
+    } sets;
     struct qrelay relay;
     struct env_task send_task;
     struct env_timer sweep_timer;

@@ -13,9 +13,13 @@
  */
 #include "client/quorum/quorum_internal.h"
 
+#include <xxhash.h>
+
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 
 #define SEEK_WAIT_NS (300 * NS_PER_MS)
+#define SET_SLOTS 4096u /* A collision only lists a replica set twice. */
 
 enum voter_state { VOTER_ASKED, VOTER_VOTED, VOTER_FAILED };
 
@@ -66,11 +70,41 @@ static void report(struct qseek_op *o, int status)
     env_defer(o->q->env, &o->done_task);
 }
 
+static bool same_set(const struct map *m, uint32_t a, uint32_t b)
+{
+    const struct map_pg *x = &m->pgs[a], *y = &m->pgs[b];
+
+    return x->n == y->n && !memcmp(x->voters, y->voters, x->n * sizeof(*x->voters)) && quorum_votes(m, a) == quorum_votes(m, b);
+}
+
+static void sets_update(struct quorum *q, const struct map *m)
+{
+    uint32_t *slots; /* a placement group plus one, by the hash of its replica set */
+
+    if (q->sets.pgs && q->sets.map_epoch == m->epoch)
+        return;
+    slots = tc_calloc(SET_SLOTS, sizeof(*slots));
+    q->sets.pgs = tc_realloc(q->sets.pgs, m->pg_count * sizeof(*q->sets.pgs));
+    q->sets.map_epoch = m->epoch;
+    q->sets.n = 0;
+    for (uint32_t g = 0; g < m->pg_count; g++) {
+        uint32_t *slot = &slots[XXH3_64bits(m->pgs[g].voters, m->pgs[g].n * sizeof(*m->pgs[g].voters)) % SET_SLOTS];
+
+        if (!*slot || !same_set(m, *slot - 1, g))
+            q->sets.pgs[q->sets.n++] = g;
+        *slot = g + 1;
+    }
+    work_count(WORK_GROUPS, m->pg_count);
+    free(slots);
+}
+
 /* Have R voters of every group said what they have? */
 static bool complete(struct qseek_op *o, const struct map *m)
 {
-    for (; o->pg < m->pg_count; o->pg++) {
-        const struct map_pg *pg = &m->pgs[o->pg];
+    sets_update(o->q, m);
+    for (; o->at < o->q->sets.n; o->at++) {
+        uint32_t g = o->q->sets.pgs[o->at];
+        const struct map_pg *pg = &m->pgs[g];
         unsigned votes = 0;
 
         for (unsigned i = 0; i < pg->n; i++) {
@@ -78,7 +112,7 @@ static bool complete(struct qseek_op *o, const struct map *m)
 
             votes += v && v->state == VOTER_VOTED;
         }
-        if (votes < quorum_votes(m, o->pg))
+        if (votes < quorum_votes(m, g))
             return false;
     }
     return true;
@@ -142,9 +176,12 @@ static void voters_take(struct qseek_op *o, const struct map *m)
         o->voters[i] = (struct qseek_voter){m->stores[i].store, VOTER_FAILED};
     if (o->n)
         qsort(o->voters, o->n, sizeof(*o->voters), voter_cmp);
-    for (uint32_t g = 0; g < m->pg_count; g++) {
-        for (unsigned i = 0; i < m->pgs[g].n; i++) {
-            struct qseek_voter *v = voter_of(o, m->pgs[g].voters[i]);
+    sets_update(o->q, m);
+    for (uint32_t k = 0; k < o->q->sets.n; k++) {
+        const struct map_pg *pg = &m->pgs[o->q->sets.pgs[k]];
+
+        for (unsigned i = 0; i < pg->n; i++) {
+            struct qseek_voter *v = voter_of(o, pg->voters[i]);
 
             if (v)
                 v->state = VOTER_ASKED;
@@ -166,7 +203,7 @@ static void ask(struct qseek_op *o)
     if (!m || !m->pgs)
         return; /* there will be a map, or it is too late */
     o->map_epoch = m->epoch;
-    o->pg = 0;
+    o->at = 0;
     o->s->next = o->s->to;
     voters_take(o, m);
     req.barrier = MAX(o->s->barrier, m->epoch);
@@ -193,7 +230,7 @@ void quorum_seek(struct quorum *q, struct qseek *s)
     o->timer.fn = wait_over;
     o->done_task.fn = done_task;
     DL_APPEND(q->seeks, o);
-    env_timer_set(q->env, &o->timer, env_now(q->env) + SEEK_WAIT_NS);
+    env_timer_set(q->env, &o->timer, env_now(q->env) + (SEEK_WAIT_NS << s->patience));
     ask(o);
 }
 
@@ -223,4 +260,5 @@ void qseek_close(struct quorum *q)
 {
     while (q->seeks)
         op_free(q->seeks);
+    free(TAKE(q->sets.pgs));
 }
