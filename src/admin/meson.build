@@ -11,6 +11,7 @@ admin_lib = static_library('tc_admin', files(
   'metrics.c',
   'metrics_collect.c',
   'metrics_format.c',
+  'metrics_loops.c',
   'metrics_mounts.c',
   'mount_rates.c',
   'node_admin.c',

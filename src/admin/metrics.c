@@ -254,6 +254,7 @@ void metrics_cluster(struct metrics *m, const struct facts *facts)
     health(m, r);
     members(m, r);
     syncs(m, facts);
+    metrics_loops(m, facts);
     stores_by_leader(m, r->leader);
     stores_by_themselves(m, &facts->nodes);
     files(m, r->leader);

@@ -42,6 +42,14 @@ struct mount_facts *facts_mounts(const struct facts *facts, unsigned *ret_n);
 /* Gets the totals of all mounts since the current leader was elected. Returns false, and leaves @ret as it is, if there are none. */
 bool facts_all_mounts(const struct facts *facts, struct mount_stats *ret);
 
+struct server_loop {
+    const char *server; /* such as "meta-1" or "storage-1" */
+    const struct status_loop *loop;
+};
+struct server_loop_list STATUS_LIST_OF(struct server_loop);
+/* The event loops of the servers that have reported one. The result borrows from @pool and @facts. */
+struct server_loop_list facts_loops(struct status_pool *pool, const struct facts *facts);
+
 /* ---- metrics_format.c: output in the Prometheus text format or as JSON ---- */
 
 struct metrics; /* an output buffer */
@@ -59,10 +67,11 @@ void metrics_document(struct metrics *m, const char *key, json_t *doc);
 /* Frees @m and returns the output, which the caller frees. */
 char *metrics_end(struct metrics *m);
 
-/* ---- metrics.c, metrics_mounts.c ---- */
+/* ---- metrics.c, metrics_loops.c, metrics_mounts.c ---- */
 
 #define METRICS_MOUNTS_MAX 64 /* more mounts than this are reported as one sum, with mount="all" */
 
-/* Writes all of the cluster's metric families. It calls the function below. */
+/* Writes all of the cluster's metric families. It calls the functions below. */
 void metrics_cluster(struct metrics *m, const struct facts *facts);
+void metrics_loops(struct metrics *m, const struct facts *facts);
 void metrics_mounts(struct metrics *m, const struct facts *facts);

@@ -16,7 +16,7 @@
 struct row {
     const char *name;
     const struct mount_stats *stats;
-    uint64_t dirty_bytes;
+    struct mount_now now;
 };
 
 /* Two mounts can have the same name, for example on hosts with the same host name. The later one gets its session ID appended. */
@@ -74,7 +74,33 @@ static void counters(struct metrics *m, const struct row *rows, unsigned n)
     }
     metrics_family(m, "mount_dirty_bytes", METRIC_GAUGE, "Bytes written by applications but not yet flushed to the storage nodes.");
     for (unsigned i = 0; i < n; i++)
-        metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].dirty_bytes);
+        metrics_value(m, LABELS("mount", rows[i].name), (double)rows[i].now.dirty_bytes);
+}
+
+/* The library and the clients of older releases do not measure their loops. */
+#define EACH_MEASURED(r) \
+    for (const struct row *(r) = rows; (r) < rows + n; (r)++) \
+        if (stats_count(&(r)->stats->steps))
+
+static void loops(struct metrics *m, const struct row *rows, unsigned n)
+{
+    metrics_family(m, "mount_step_seconds", METRIC_HISTOGRAM, "Duration of the steps of the client's event loop.");
+    EACH_MEASURED(r)
+        metrics_hist(m, LABELS("mount", r->name), &r->stats->steps);
+    metrics_family(m, "mount_turn_seconds", METRIC_HISTOGRAM, "Duration of the turns of the client's event loop.");
+    EACH_MEASURED(r)
+        metrics_hist(m, LABELS("mount", r->name), &r->stats->turns);
+    metrics_family(m, "mount_longest_step_cpu_seconds", METRIC_GAUGE, "CPU time of the longest step since the client started.");
+    EACH_MEASURED(r)
+        metrics_value(m, LABELS("mount", r->name), (double)r->now.longest_step_cpu_ns / (double)NS_PER_S);
+    metrics_family(m, "mount_longest_turn_cpu_seconds", METRIC_GAUGE, "CPU time of the longest turn since the client started.");
+    EACH_MEASURED(r)
+        metrics_value(m, LABELS("mount", r->name), (double)r->now.longest_turn_cpu_ns / (double)NS_PER_S);
+    metrics_family(m, "mount_slow_steps_total", METRIC_COUNTER, "Steps and turns of the client that took over 50 ms.");
+    EACH_MEASURED(r) {
+        metrics_value(m, LABELS("mount", r->name, "state", "computing"), (double)r->stats->counters[MOUNT_SLOW_COMPUTING]);
+        metrics_value(m, LABELS("mount", r->name, "state", "waiting"), (double)r->stats->counters[MOUNT_SLOW_WAITING]);
+    }
 }
 
 void metrics_mounts(struct metrics *m, const struct facts *facts)
@@ -84,19 +110,21 @@ void metrics_mounts(struct metrics *m, const struct facts *facts)
     struct mount_facts *mounts = facts_mounts(facts, &n_all);
     struct status_pool pool = {0};
     struct mount_stats sum;
-    uint64_t dirty_bytes = 0;
+    struct mount_now all = {0};
 
     for (const struct mount_facts *f = mounts; f < mounts + n_all; f++) {
         if (f->silent || !f->told)
             continue;
-        dirty_bytes += f->now.dirty_bytes;
+        all.dirty_bytes += f->now.dirty_bytes;
+        all.longest_step_cpu_ns = MAX(all.longest_step_cpu_ns, f->now.longest_step_cpu_ns);
+        all.longest_turn_cpu_ns = MAX(all.longest_turn_cpu_ns, f->now.longest_turn_cpu_ns);
         if (n < METRICS_MOUNTS_MAX)
-            rows[n] = (struct row){row_name(&pool, rows, n, f), &f->stats, f->now.dirty_bytes};
+            rows[n] = (struct row){row_name(&pool, rows, n, f), &f->stats, f->now};
         n++;
     }
     if (n > METRICS_MOUNTS_MAX) {
         n = facts_all_mounts(facts, &sum);
-        rows[0] = (struct row){"all", &sum, dirty_bytes};
+        rows[0] = (struct row){"all", &sum, all};
     }
     metrics_family(m, "mount_op_seconds", METRIC_HISTOGRAM, "Latency of filesystem operations as seen by applications, by type.");
     for (unsigned i = 0; i < n; i++) {
@@ -106,6 +134,7 @@ void metrics_mounts(struct metrics *m, const struct facts *facts)
     by_op(m, rows, n, false);
     by_op(m, rows, n, true);
     counters(m, rows, n);
+    loops(m, rows, n);
     by_answer(m, rows, n, false);
     by_answer(m, rows, n, true);
     status_pool_fini(&pool);

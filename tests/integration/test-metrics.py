@@ -72,6 +72,9 @@ def counts(g, c, mount):
     assert total(text, 'tercet_store_request_seconds_count', 'op="write"') >= 24
     for server in ('meta-', 'storage-'):
         assert total(text, 'tercet_sync_seconds_count', 'server="' + server) > 0, server
+        assert total(text, 'tercet_step_seconds_count', 'server="' + server) > total(text, 'tercet_turn_seconds_count', 'server="' + server)
+        assert total(text, 'tercet_longest_step_cpu_seconds', 'server="' + server) > 0, server
+    assert total(text, 'tercet_mount_step_seconds_count', here) > 0 and total(text, 'tercet_mount_longest_step_cpu_seconds', here) > 0
     assert total(text, 'tercet_member_up') == 3 and total(text, 'tercet_member_leads') == 1 and total(text, 'tercet_store_up') == 3
     assert total(text, 'tercet_elections_total') >= 1 and total(text, 'tercet_member_commit_seconds_count') > 8
     assert total(text, 'tercet_mounts') == 2 and total(text, 'tercet_files') >= 9

@@ -28,6 +28,7 @@ unit_tests = {
   'test-locks': [namespace_dep],
   'test-namespace': [namespace_dep],
   'test-stats': [common_dep],
+  'test-steps': [common_dep],
   'test-takeover-memory': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
   'test-metrics': [admin_dep],
   'test-notify': [notify_dep],

@@ -8,6 +8,7 @@
 #include "client/inodes/inodes.h"
 
 #include "common/base/log.h"
+#include "common/base/steps.h"
 
 #define TELL_NS (5 * NS_PER_S)
 #define TELL_WATCHED_NS (900 * NS_PER_MS) /* while someone is watching, which is nearly every second keepalive */
@@ -28,6 +29,20 @@ static void summary(struct tc_client *c)
         LOG_INFO("client", "summary", "%s", text);
 }
 
+static void add_loop(struct mount_stats *counts, struct mount_now *state)
+{
+    const struct step_stats *loop = steps_stats();
+
+    if (!loop)
+        return;
+    counts->steps = loop->steps;
+    counts->turns = loop->turns;
+    counts->counters[MOUNT_SLOW_COMPUTING] = loop->computed;
+    counts->counters[MOUNT_SLOW_WAITING] = loop->waited;
+    state->longest_step_cpu_ns = loop->longest_step_cpu_ns;
+    state->longest_turn_cpu_ns = loop->longest_turn_cpu_ns;
+}
+
 char *stats_report(struct tc_client *c)
 {
     uint64_t now = env_now(c->env);
@@ -38,6 +53,7 @@ char *stats_report(struct tc_client *c)
     if (c->link.told_at && now < c->link.told_at + (c->link.watched ? TELL_WATCHED_NS : TELL_NS))
         return NULL;
     c->link.told_at = now;
+    add_loop(&c->counts, &state);
     return stats_encode(&c->counts, &state);
 }
 

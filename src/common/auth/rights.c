@@ -304,6 +304,13 @@ static int may(const struct key_info *k, enum right least)
     }
 }
 
+bool rights_is_admin(const struct rights *r, const struct env_sender *who)
+{
+    const struct key_info *k = who->kind == SENDER_CLIENT ? rights_key(r, who->key) : NULL;
+
+    return k ? may(k, RIGHT_ADMIN) == 0 : who->kind == SENDER_SERVER || who->kind == SENDER_PLAIN;
+}
+
 int rights_check(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg)
 {
     const struct key_info *k;

@@ -39,6 +39,9 @@ TC_MUST_CHECK int rights_admit(const struct rights *r, const struct env_sender *
  */
 TC_MUST_CHECK int rights_check(const struct rights *r, const struct env_sender *who, uint32_t type, const void *msg);
 
+/* Whether an admitted sender may do what needs an admin key. */
+bool rights_is_admin(const struct rights *r, const struct env_sender *who);
+
 /* Returns the key with this @id, or NULL if it is not in the list. */
 const struct key_info *rights_key(const struct rights *r, uint64_t id);
 

@@ -120,7 +120,7 @@ bool stats_is_failure(int status)
 
 /* The first tag of each range of values. */
 enum { TAG_OPS = 0, TAG_ERRORS = 64, TAG_COUNTERS = 128, TAG_NOW = 160, TAG_HISTS = 192, TAGS_A_HIST = 16 };
-enum { HIST_SECONDS = 0, HIST_ACKS = 16, HIST_VOTES = 20, HIST_CONFIRM = 24, HIST_N = 32 };
+enum { HIST_SECONDS = 0, HIST_ACKS = 16, HIST_VOTES = 20, HIST_CONFIRM = 24, HIST_STEPS = 25, HIST_TURNS = 26, HIST_N = 32 };
 #define TAG_END (TAG_HISTS + HIST_N * TAGS_A_HIST)
 static_assert(sizeof(struct stats_hist) == TAGS_A_HIST * sizeof(uint64_t), "one tag for each value");
 
@@ -132,13 +132,13 @@ static struct stats_hist *hist_of(struct mount_stats *s, unsigned k)
         return k - HIST_ACKS < MOUNT_ANSWERS ? &s->acks[k - HIST_ACKS] : NULL;
     if (k < HIST_CONFIRM)
         return k - HIST_VOTES < MOUNT_ANSWERS ? &s->votes[k - HIST_VOTES] : NULL;
-    return k == HIST_CONFIRM ? &s->confirm : NULL;
+    return k == HIST_CONFIRM ? &s->confirm : k == HIST_STEPS ? &s->steps : k == HIST_TURNS ? &s->turns : NULL;
 }
 
 /* Returns the value that has @tag, or NULL if this release does not know the tag. */
 static uint64_t *value_of(struct mount_stats *s, struct mount_now *now, unsigned tag)
 {
-    uint64_t *nows[] = {&now->at, &now->dirty_bytes};
+    uint64_t *nows[] = {&now->at, &now->dirty_bytes, &now->longest_step_cpu_ns, &now->longest_turn_cpu_ns};
     struct stats_hist *h;
 
     if (tag < TAG_ERRORS)

@@ -98,6 +98,8 @@ enum mount_counter {
     MOUNT_HITS_NAMES, /* The three kinds of cache hits, which needed no request to a server. */
     MOUNT_HITS_ATTRIBUTES,
     MOUNT_HITS_DATA,
+    MOUNT_SLOW_COMPUTING, /* slow steps and turns (steps.h) */
+    MOUNT_SLOW_WAITING,
     MOUNT_COUNTER_N,
 };
 static_assert(MOUNT_COUNTER_N <= 32, "tags of counters");
@@ -111,11 +113,13 @@ struct mount_stats {
     struct stats_hist acks[MOUNT_ANSWERS];  /* block writes: until the first, second and third replica was durable */
     struct stats_hist votes[MOUNT_ANSWERS]; /* quorum reads: until the first, second and third reply */
     struct stats_hist confirm;              /* quorum reads: from the data to the reply that confirms it */
+    struct stats_hist steps, turns;         /* of the daemon's event loop (steps.h) */
 };
 /* Gauges, which must not be accumulated over time. */
 struct mount_now {
     uint64_t at; /* the client's own clock in ns, so that two reports yield a rate */
     uint64_t dirty_bytes;
+    uint64_t longest_step_cpu_ns, longest_turn_cpu_ns;
 };
 
 extern const char *const mount_op_names[MOUNT_OP_N], *const mount_kind_names[MOUNT_KIND_N];

@@ -18,6 +18,7 @@
 #include "common/config/budget.h"
 #include "common/config/cli.h"
 #include "common/env/os_env.h"
+#include "common/env/os_step.h"
 #include "common/store/space_reserve.h"
 
 #define FILES_WANTED 65536
@@ -48,6 +49,8 @@ int cli_daemon_env(const struct cli *c, const struct config *config, struct env 
         LOG_WARN("config", "memory_max is below the minimum that a server needs; the minimum applies instead",
                  "memory_max=%llu minimum=%llu", (unsigned long long)config->limits.memory_max, (unsigned long long)BUDGET_MIN);
     r = os_env_new(NULL, ret_env);
+    if (r == 0)
+        os_env_measure_steps(*ret_env);
     return r;
 }
 

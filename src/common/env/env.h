@@ -27,6 +27,7 @@ struct env_timer {
     uint64_t at;     /* ns, env_now() clock; valid while armed */
     size_t heap_pos; /* 1-based place in the env's heap; 0: not armed */
     uint64_t order;  /* the env's own: ties fire in the order they were set */
+    const char *origin; /* the source file that last set it, which names the cause of a slow step (steps.h) */
 };
 
 /* Work for the next turn of the loop. Zero-initialise, set fn. Deferring a queued task does nothing. */
@@ -34,6 +35,7 @@ struct env_task {
     void (*fn)(struct env_task *t);
     struct env_task *next; /* the env's own */
     bool queued;
+    const char *origin; /* as in a timer */
 };
 
 /* Blocking work. run() on a disk thread (may use vfs, kv; no env call but env_vfs), then done() on the
@@ -43,6 +45,7 @@ struct env_job {
     void (*done)(struct env_job *j);
     struct env_job *next; /* the env's own */
     struct env_queue *queue;
+    const char *origin; /* as in a timer */
 };
 
 /* Jobs of one serial queue run one at a time, in order; those of a parallel one (serial = false) all at
@@ -156,8 +159,10 @@ static inline uint64_t env_random(struct env *e)
 }
 
 /* Arm (or move) @t to fire at @at; a time in the past fires in the next turn. */
-static inline void env_timer_set(struct env *e, struct env_timer *t, uint64_t at)
+#define env_timer_set(...) env_timer_set_from(__FILE__, __VA_ARGS__)
+static inline void env_timer_set_from(const char *origin, struct env *e, struct env_timer *t, uint64_t at)
 {
+    t->origin = origin;
     e->ops->timer_set(e, t, at);
 }
 
@@ -172,8 +177,10 @@ static inline bool env_timer_armed(const struct env_timer *t)
     return t->heap_pos != 0;
 }
 
-static inline void env_defer(struct env *e, struct env_task *t)
+#define env_defer(...) env_defer_from(__FILE__, __VA_ARGS__)
+static inline void env_defer_from(const char *origin, struct env *e, struct env_task *t)
 {
+    t->origin = origin;
     e->ops->defer(e, t);
 }
 
@@ -189,8 +196,10 @@ static inline void env_queue_init(struct env *e, struct env_queue *q, bool seria
     e->ops->queue_init(e, q, serial);
 }
 
-static inline void env_job_submit(struct env *e, struct env_queue *q, struct env_job *j)
+#define env_job_submit(...) env_job_submit_from(__FILE__, __VA_ARGS__)
+static inline void env_job_submit_from(const char *origin, struct env *e, struct env_queue *q, struct env_job *j)
 {
+    j->origin = origin;
     e->ops->job_submit(e, q, j);
 }
 

@@ -173,7 +173,7 @@ static void run_timers(struct os_env *e)
         if (t->at > now || t->order > last)
             break;
         os_timer_cancel(&e->base, t);
-        os_step_begin(e);
+        os_step_begin(e, t->origin);
         t->fn(t);
         os_step_end(e);
     }
@@ -219,7 +219,7 @@ static void run_tasks(struct os_env *e)
             struct env_task *t = e->task_head;
 
             os_defer_cancel(&e->base, t);
-            os_step_begin(e);
+            os_step_begin(e, t->origin);
             t->fn(t); /* may free t */
             os_step_end(e);
         }
@@ -414,7 +414,7 @@ void os_jobs_done(struct os_env *e)
     while (j) {
         struct env_job *next = j->next;
 
-        os_step_begin(e);
+        os_step_begin(e, j->origin);
         j->done(j); /* may free or resubmit j */
         os_step_end(e);
         j = next;
@@ -475,9 +475,10 @@ static void run_signals(struct os_env *e)
     while (read(e->signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
         const struct os_signal *s = &e->signals[info.ssi_signo];
 
-        e->now_valid = false;
+        os_step_begin(e, "signal");
         if (s->fn)
             s->fn(s->arg, (int)info.ssi_signo);
+        os_step_end(e);
     }
 }
 
@@ -500,7 +501,7 @@ static void dispatch_fds(struct os_env *e, size_t n_ports, size_t n_fds)
         short revents = e->polls[2 + n_ports + i].revents;
 
         if (revents && !e->fds[i].dead) {
-            os_step_begin(e);
+            os_step_begin(e, "descriptor");
             e->fds[i].fn(e->fds[i].arg, revents);
             os_step_end(e);
         }

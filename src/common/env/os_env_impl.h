@@ -55,6 +55,7 @@ struct os_env {
     /* The clock is read once per callback that asks, and at every call while the loop does not run. */
     uint64_t now;
     bool now_valid, running;
+    bool measured; /* by os_env_measure_steps() */
     uint8_t random[256];
     size_t random_left;
 
@@ -244,6 +245,7 @@ struct os_host *os_host_get(struct os_env *e, const char *host);
 void os_host_refresh(struct os_env *e, struct os_host *n);
 void os_hosts_free(struct os_env *e);
 
-/* os_step.c: every callback of the loop runs between these two calls. */
-void os_step_begin(struct os_env *e);
+/* os_step.c: every callback of the loop runs between these two calls. @task is a static string that names it. */
+void os_step_begin(struct os_env *e, const char *task);
 void os_step_end(struct os_env *e);
+void os_turn_end(struct os_env *e);

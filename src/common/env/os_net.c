@@ -502,7 +502,7 @@ static bool read_one(struct os_port *p)
     } else {
         struct os_env *e = os_env_of(p->base.env);
 
-        os_step_begin(e);
+        os_step_begin(e, "connection");
         p->fn(p->arg, peer, head, payload);
         os_step_end(e);
     }

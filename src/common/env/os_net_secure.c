@@ -27,6 +27,7 @@
 #include "common/auth/own_key.h"
 #include "common/auth/rights.h"
 #include "common/base/log.h"
+#include "common/base/steps.h"
 #include "common/env/os_keys.h"
 #include "common/wire/wire.h"
 
@@ -101,6 +102,10 @@ static uint64_t now_of(const struct secure_port *p)
 
 static void deliver(struct secure_port *p, uint64_t peer, struct buf *head, struct buf *payload)
 {
+    struct wire_header h;
+
+    if (os_env_of(p->base.env)->measured && wire_peek_header(slice_of(head->data, head->len), &h))
+        step_rename(h.kind == WIRE_REPLY ? STEP_REPLY : STEP_REQUEST, msg_name(h.type));
     if (!p->closed)
         p->fn(p->arg, peer, head, payload);
 }

@@ -212,6 +212,7 @@ int os_wait(struct os_env *e)
     uint64_t ns;
     int n;
 
+    os_turn_end(e);
     if (e->polls_stale)
         os_wait_rebuild(e);
     atomic_store(&e->sleeping, true);

@@ -38,6 +38,17 @@ STATUS_DECLARE(status_time, STATUS_TIME)
 #define STATUS_SEEN(F) F(ALWAYS, u64, since_ms) F(ALWAYS, flag, at_least) F(ALWAYS, u64, failures) F(ALWAYS, u64, watched_ms)
 STATUS_DECLARE(status_seen, STATUS_SEEN)
 
+#define STATUS_SLOW_STEP(F) \
+    F(ALWAYS, u64, age_ms) F(ALWAYS, u64, elapsed_ms) F(ALWAYS, u64, cpu_ms) F(ALWAYS, flag, computing) F(ALWAYS, u32, steps) \
+    F(ALWAYS, u64, work) F(ALWAYS, text, cause) F(OPTIONAL, text, client) F(OPTIONAL, text, path)
+STATUS_DECLARE(status_slow_step, STATUS_SLOW_STEP)
+
+#define STATUS_LOOP(F) \
+    F(ALWAYS, hist, step_seconds) F(ALWAYS, hist, turn_seconds) F(ALWAYS, u64, longest_step_cpu_ns) F(ALWAYS, text, longest_step_cause) \
+    F(ALWAYS, u64, longest_turn_cpu_ns) F(ALWAYS, u64, slow_computing) F(ALWAYS, u64, slow_waiting) \
+    F(OPTIONAL, list, slow_steps, status_slow_step)
+STATUS_DECLARE(status_loop, STATUS_LOOP)
+
 /* ---- the leader's view of a metadata server ---- */
 
 #define LINK_STATES(W) W(LINK_STATE_UP, "up") W(LINK_STATE_PENDING, "pending") W(LINK_STATE_DOWN, "down")
@@ -218,13 +229,30 @@ STATUS_DECLARE(status_requests, STATUS_REQUESTS)
 
 /* `stats` here and `all` below are for stats_decode(). The former is empty until the client has reported. */
 #define STATUS_CLIENT_STATS(F) \
-    F(ALWAYS, u64, id) F(ALWAYS, text, name) F(ALWAYS, u64, silent_ms) F(ALWAYS, flag, silent) F(ALWAYS, text, stats)
+    F(ALWAYS, u64, id) F(ALWAYS, text, name) F(ALWAYS, u64, silent_ms) F(ALWAYS, flag, silent) F(ALWAYS, text, stats) \
+    F(OPTIONAL, real, leader_share) F(OPTIONAL, flag, itemized) F(OPTIONAL, list, slow_steps, status_slow_step)
 STATUS_DECLARE(status_client_stats, STATUS_CLIENT_STATS)
+
+/* What one user, program or directory of one client is doing. The last four fields are per second. */
+#define STATUS_CONSUMER(F) \
+    F(ALWAYS, u64, session) F(OPTIONAL, u32, uid) F(OPTIONAL, text, user) F(OPTIONAL, text, program) F(OPTIONAL, u32, pid) \
+    F(OPTIONAL, u64, inode) F(OPTIONAL, text, path) \
+    F(ALWAYS, real, operations) F(ALWAYS, real, read) F(ALWAYS, real, written) F(ALWAYS, real, waiting)
+STATUS_DECLARE(status_consumer, STATUS_CONSUMER)
+
+#define STATUS_LEADER_TASK(F) F(ALWAYS, text, name) F(ALWAYS, real, share)
+STATUS_DECLARE(status_leader_task, STATUS_LEADER_TASK)
+
+#define STATUS_ACTIVITY(F) \
+    F(ALWAYS, flag, admin) F(OPTIONAL, real, leader_busy) F(ALWAYS, list, tasks, status_leader_task) \
+    F(ALWAYS, list, users, status_consumer) F(ALWAYS, list, programs, status_consumer) F(ALWAYS, list, directories, status_consumer)
+STATUS_DECLARE(status_activity, STATUS_ACTIVITY)
 
 #define STATUS_META_STATS(F) \
     F(ALWAYS, object, requests, status_requests) F(ALWAYS, u64, elections) F(ALWAYS, hist, commit_seconds) F(ALWAYS, hist, sync_seconds) \
     F(ALWAYS, u64, running_ns) \
-    F(OPTIONAL, list, mounts, status_client_stats) F(OPTIONAL, u64, mounts_total) F(OPTIONAL, text, all) F(OPTIONAL, u64, leads_ns)
+    F(OPTIONAL, list, mounts, status_client_stats) F(OPTIONAL, u64, mounts_total) F(OPTIONAL, text, all) F(OPTIONAL, u64, leads_ns) \
+    F(OPTIONAL, object, activity, status_activity)
 STATUS_DECLARE(status_meta_stats, STATUS_META_STATS)
 
 /* ---- the reply of a metadata server to STATUS ---- */
@@ -259,7 +287,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(OPTIONAL, text, trouble) F(OPTIONAL, text, trouble_cure) F(OPTIONAL, flag, loading) F(ALWAYS, object, check, status_check) \
     F(OPTIONAL, u64, aside_bytes) F(OPTIONAL, text, aside) F(OPTIONAL, text, aside_why) \
     F(OPTIONAL, flag, wrong_cluster) F(OPTIONAL, flag, full) F(OPTIONAL, u64, disk_free) F(OPTIONAL, flag, reserve_spent) \
-    F(OPTIONAL, list, notify_problems, status_problem) \
+    F(OPTIONAL, list, notify_problems, status_problem) F(OPTIONAL, object, loop, status_loop) \
     /* The cluster's settings. */ \
     F(LEADER, text, name) F(LEADER, u32, n) F(LEADER, u32, w) F(LEADER, u32, r) F(LEADER, u64, pg_count) \
     F(LEADER, u32, level) F(OPTIONAL, u32, level_available) F(LEADER, state, names, metadata_mode) \
@@ -324,7 +352,7 @@ STATUS_DECLARE(status_storage_stats, STATUS_STORAGE_STATS)
     F(ALWAYS, u32, node) F(ALWAYS, hex, store) F(ALWAYS, u64, start) F(ALWAYS, u64, map_epoch) F(ALWAYS, flag, registered) \
     F(ALWAYS, u64, chunks) F(ALWAYS, u64, used) F(ALWAYS, u64, total) F(ALWAYS, u64, free) F(ALWAYS, u64, pending) F(ALWAYS, u64, behind) \
     F(ALWAYS, u64, corrupt) F(ALWAYS, u64, unreadable) F(ALWAYS, u64, writes) F(ALWAYS, u64, reads) F(ALWAYS, u64, requests) \
-    F(ALWAYS, flag, disk_error) F(OPTIONAL, object, stats, status_storage_stats)
+    F(ALWAYS, flag, disk_error) F(OPTIONAL, object, loop, status_loop) F(OPTIONAL, object, stats, status_storage_stats)
 STATUS_DECLARE(node_status, NODE_STATUS, STATUS_DOCUMENT)
 
 /* ---- the reply of either kind of daemon to SCRUB ---- */

@@ -34,6 +34,8 @@ enum event_topic {
     EVENT_CLIENT = 14,
     EVENT_COMMAND = 15,      /* An administrator's command; the subject is the ID of the client key that was used, or 0. */
     EVENT_EXPIRY = 16,       /* Retained data expired early; the subject is an enum early_cause, and the state a log index. */
+    EVENT_NODE_STALL = 17,   /* A step of a storage node outlasted the election timeout; the state identifies the step. */
+    EVENT_SERVER_STALL = 18, /* The same for a metadata server. */
     EVENT_TOPICS,
 };
 

@@ -20,5 +20,7 @@ WIRE_DECLARE(peer_heard, PEER_HEARD)
     F(u32, from, 1, true)                                                                      \
     F(u32, to, 2, true)                                                                        \
     L(peer_heard, heard, 3, false)                                                             \
-    F(str, machine, 4, false) /* see machine.h */
+    F(str, machine, 4, false) /* see machine.h */                                              \
+    F(u64, uptime_ms, 5, false) /* 1 + the time for which the sender has been running */       \
+    S(stall, stall, 6, false)
 WIRE_DECLARE(peer_probe, PEER_PROBE)

@@ -214,6 +214,7 @@ WIRE_DEFINE(diff_entry, DIFF_ENTRY)
 WIRE_DEFINE(dir_settings, DIR_SETTINGS)
 WIRE_DEFINE(snapshot_diff_res, SNAPSHOT_DIFF_RES)
 WIRE_DEFINE(cmd_schedule, CMD_SCHEDULE_BODY)
+WIRE_DEFINE(stall, STALL)
 WIRE_DEFINE(peer_heard, PEER_HEARD)
 WIRE_DEFINE(peer_probe, PEER_PROBE)
 WIRE_DEFINE(salvage_accept_req, SALVAGE_ACCEPT_REQ)
@@ -554,6 +555,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(notify_test_res),
     ANY(cmd_usage),
     ANY(cmd_schedule),
+    ANY(stall),
     ANY(peer_heard),
     ANY(peer_probe),
     ANY(chunk_id),

@@ -355,6 +355,7 @@ WIRE_DECLARE(session_close_req, CTX_ONLY)
     F(u64s, mute, 6, false)       /* stores that do not answer this client, MUTE_MAX at most */ \
     F(u32, locked_files, 7, false) F(boolean, fenced, 8, false) /* for the list of clients; LEVEL_FENCING */ \
     F(str, stats, 40, false)      /* every few seconds: what the mount has counted (stats.h); never in the log */ \
+    F(bin, activity, 41, false)   /* while it is watched: an encoded activity_report (activity.h); never in the log */ \
     F(str, version, 50, false) F(str, commit, 51, false) /* of the program, for status */
 WIRE_DECLARE(keepalive_req, KEEPALIVE_REQ)
 
@@ -1362,6 +1363,15 @@ WIRE_DECLARE(clock_state, CLOCK_STATE)
     F(str, device, 1, true) F(str, model, 2, false) F(str, serial, 3, false) F(u32, verdict, 4, false) F(boolean, fast, 5, false)
 WIRE_DECLARE(disk_report, DISK_REPORT)
 
+/* A server's longest recent slow step (stall.h). */
+#define STALL(F, S, L)                                                                         \
+    F(u64, id, 1, true)                                                                        \
+    F(u64, elapsed_ms, 2, false)                                                               \
+    F(u64, age_ms, 3, false) /* since it ended */                                              \
+    F(boolean, computing, 4, false)                                                            \
+    F(str, text, 5, false)
+WIRE_DECLARE(stall, STALL)
+
 #define STORE_BEAT_REQ(F, S, L)                                                                \
     F(u64, store, 1, true)                                                                     \
     F(u64, start, 2, true)                                                                     \
@@ -1388,6 +1398,7 @@ WIRE_DECLARE(disk_report, DISK_REPORT)
     F(str, commit, 41, false)                                                                  \
     F(str, machine, 42, false) /* see machine.h */                                             \
     F(u32, fenced_writes, 43, false) /* writes of dead sessions that are still queued for its disk */ \
+    S(stall, stall, 44, false)                                                                 \
     F(u64, behind_groups, 50, false) /* the placement groups in `behind` */                    \
     F(u64, fast_room, 51, false) /* the data that its fast device is expected to allow; 0: no limit */ \
     S(backup_info, backup, 60, false) /* the newest metadata backup that it holds */           \

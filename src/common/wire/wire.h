@@ -194,6 +194,16 @@ static inline bool wire_has(const struct wire_field *f, const void *in)
 /* Whether the encoder writes the member: required, or not zero or empty. */
 bool wire_present(const struct wire_field *f, const void *in);
 
+/* The first member of @in that names an inode, or 0. */
+static inline uint64_t wire_first_ino(const struct wire_schema *schema, const void *in)
+{
+    for (const struct wire_field *f = schema->fields; f < schema->fields + schema->n_fields; f++) {
+        if (f->kind == WIRE_ino && *(const uint64_t *)wire_member(f, in))
+            return *(const uint64_t *)wire_member(f, in);
+    }
+    return 0;
+}
+
 static inline struct wire_str wire_str_of(const char *s)
 {
     return (struct wire_str){s, (uint32_t)strlen(s)};

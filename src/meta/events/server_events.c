@@ -45,6 +45,8 @@ static const struct topic {
     [EVENT_CLIENT] = {"client", SUBJECT_CLUSTER, true, 50, 60},
     [EVENT_COMMAND] = {"command", SUBJECT_CLUSTER, true, 200, 10},
     [EVENT_EXPIRY] = {"expiry", SUBJECT_CLUSTER, false, 200, 10},
+    [EVENT_NODE_STALL] = {"stall", SUBJECT_STORAGE, false, 5, 300},
+    [EVENT_SERVER_STALL] = {"stall", SUBJECT_META, true, 5, 300},
 };
 
 struct source {

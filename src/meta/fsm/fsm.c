@@ -5,6 +5,7 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_evict.h"
 
+#include "common/base/steps.h"
 #include "common/base/test_rules.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_expiry.h"
@@ -244,6 +245,7 @@ static void apply_mutation(struct fsm *f, const struct command *cmd,
     }
     f->res->session = m.ctx.ctx.session;
     f->res->seq = m.ctx.ctx.seq;
+    step_about(m.ctx.ctx.session, wire_first_ino(schema, &m));
     s = session_find(f, m.ctx.ctx.session);
     if (cmd->type == MSG_STREAM && r == 0 ? !stream_once(f, s, &m.stream_req) : !once(f, s, &m.ctx.ctx))
         return;
@@ -316,6 +318,7 @@ static void obey(struct fsm *f, const struct command *cmd)
     case type: { \
         struct body_type o; \
 \
+        step_rename(STEP_ENTRY, strchr(#type, '_') + 1); \
         r = wire_decode(body, &body_type##_schema, &f->arena, &o); \
         f->res->status = r < 0 ? r : apply(f, &o); \
         break; \
@@ -338,6 +341,8 @@ static void apply_command(struct fsm *f, const struct command *cmd)
     uint64_t clock_before = f->clock;
 
     f->res->type = cmd->type;
+    if (schema)
+        step_rename(STEP_ENTRY, msg_name(cmd->type));
     f->clock = TC_RULE(FSM_CLOCK) ? MAX(f->clock, cmd->time) : cmd->time;
     f->now = f->clock;
     if (cmd->elapsed && f->formatted && !f->loading)

@@ -12,6 +12,7 @@
  * file also applies the policy to the transport, and hides the lists of keys and snapshots in the map from clients that use a client key.
  */
 #include "meta/keys/keys_int.h"
+#include "meta/status/server_activity.h"
 
 #include <jansson.h>
 #include <ctype.h>
@@ -219,6 +220,15 @@ bool keys_allow(struct meta_server *s, const struct env_sender *who, const struc
             h->plain = who->kind == SENDER_PLAIN;
     }
     return true;
+}
+
+bool keys_is_admin(struct meta_server *s, uint64_t peer)
+{
+    struct rights r = rights_now(s);
+    struct env_sender who;
+
+    env_sender(s->port, peer, &who);
+    return rights_is_admin(&r, &who);
 }
 
 void keys_raft(struct meta_server *s, const struct env_sender *who)

@@ -6,11 +6,13 @@
 
 #include <stdio.h>
 
+#include "common/base/steps.h"
 #include "common/base/test_rules.h"
 #include "common/config/config.h"
 #include "common/env/vfs_tree.h"
 #include "meta/server/server_expiry.h"
 #include "meta/backup/server_history.h"
+#include "meta/status/server_activity.h"
 #include "meta/status/server_notify.h"
 
 /* ---- time, proposals ---- */
@@ -140,6 +142,7 @@ static void on_turn(struct env_task *t)
 {
     struct turn *turn = container_of(t, struct turn, task);
 
+    step_rename(STEP_TASK, "leases");
     if (turn->s)
         turn_run(turn->s);
     else
@@ -153,19 +156,20 @@ static void on_tick(struct env_timer *t)
     env_timer_set(s->env, t, env_now(s->env) + TICK_MS * NS_PER_MS);
     if (s->failed)
         return;
+    step_rename(STEP_TASK, "housekeeping");
     backups_watch_keys(s);
     history_tick(s);
     expiry_tick(s);
     if (s->lead)
         lead_tick(s);
-    server_checkpoint_tick(s);
-    check_tick(s);
+    STEP_TASK_RUN("checkpoint", server_checkpoint_tick(s));
+    STEP_TASK_RUN("housekeeping", check_tick(s));
     server_space_tick(s);
     stats_tick(s);
     clock_tick(s);
     keys_tick(s);
-    events_tick(s);
-    turn_run(s);
+    STEP_TASK_RUN("events", events_tick(s));
+    STEP_TASK_RUN("leases", turn_run(s));
 }
 
 /* ---- stop ---- */
@@ -436,6 +440,7 @@ int meta_server_open(struct env *env, const struct meta_server_config *cfg, char
     keys_server_open(s);
     events_open(s);
     notify_open(s);
+    activity_open(s);
     s->jobs = tc_calloc(1, sizeof(*s->jobs));
     env_queue_init(env, s->jobs, true);
     s->tick.fn = on_tick;
@@ -498,6 +503,7 @@ struct meta_server *meta_server_close(struct meta_server *s)
     keys_server_close(s);
     events_close(s);
     notify_close(s);
+    activity_close(s);
     free(s->members);
     free(s->dir);
     free(s->aside);

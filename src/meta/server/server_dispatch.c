@@ -8,6 +8,7 @@
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 
+#include "common/base/steps.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/notify.h"
 #include "common/wire/probes.h"
@@ -106,6 +107,7 @@ void server_held_release(struct meta_server *s, bool drop)
         DL_DELETE(s->held, h);
         s->n_held--;
         s->held_bytes -= h->head->len;
+        step_part(STEP_TASK, "held requests");
         if (!drop && now - h->at < 3 * NS_PER_S)
             server_dispatch(s, h->peer, h->head, h->payload);
         buf_unref(h->head);
@@ -407,6 +409,8 @@ void server_dispatch(struct meta_server *s, uint64_t peer, struct buf *head, str
     q = (struct request){.peer = peer, .id = h.id, .type = h.type, .frame = head, .body = body, .msg = &msg};
     if (has_ctx(schema))
         q.ctx = q.msg;
+    step_rename(STEP_REQUEST, msg_name(h.type));
+    step_about(q.ctx ? q.ctx->session : 0, wire_first_ino(schema, &msg));
     if (!keys_allow(s, &who, &q))
         return;
     dispatch_request(s, &h, &q, head, payload);

@@ -446,6 +446,7 @@ struct meta_server {
     struct keys_server *keys;
     struct events_server *events;
     struct notify_server *notify;
+    struct activity_server *activity;
 
     /* format */
     bool formatting, checkpoint_soon;

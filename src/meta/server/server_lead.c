@@ -10,6 +10,7 @@
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/nodes/server_salvage.h"
 
+#include "common/base/steps.h"
 #include "common/base/test_rules.h"
 #include "meta/server/server_backup.h"
 #include "meta/clients/server_clients.h"
@@ -445,12 +446,18 @@ void lead_turn(struct meta_server *s)
         return; /* the tick comes back to it */
     lead_awake(s);
     while ((op = lease_ready_next(s->lead->leases))) {
-        op_ready(container_of(op, struct meta_op, lease));
+        struct meta_op *ready = container_of(op, struct meta_op, lease);
+
+        step_part(STEP_REQUEST, msg_name(ready->type));
+        step_about(ready->session, ready->n_inos ? ready->inos[0] : 0);
+        op_ready(ready);
         if (++n >= 1000) { /* let others in */
             server_turn(s);
             break;
         }
     }
+    if (n > 0)
+        step_part(STEP_TASK, "leases");
     recovery_turn(s);
     recalls_turn(s);
     stream_turn(s);
@@ -582,6 +589,7 @@ void lead_tick(struct meta_server *s)
     /* A decision based on a partly loaded dump could be applied after the entry that completes the load (PROTOCOL 1.10). */
     if (fsm_loading(s->fsm) || !history_is_trusted(s))
         return;
+    step_part(STEP_TASK, "sessions");
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
         session_tick(s, x, now);
@@ -590,11 +598,11 @@ void lead_tick(struct meta_server *s)
     grace_tick(s, now);
     reclaim_tick(s, now);
     members_record_addresses(s);
-    stores_tick(s);
-    snapshots_tick(s, now);
-    clones_tick(s);
-    salvage_tick(s);
-    backups_tick(s);
-    uptime_tick(s);
-    recovery_tick(s);
+    STEP_TASK_RUN("placement", stores_tick(s));
+    STEP_TASK_RUN("snapshots", snapshots_tick(s, now));
+    STEP_TASK_RUN("clones", clones_tick(s));
+    STEP_TASK_RUN("salvage", salvage_tick(s));
+    STEP_TASK_RUN("backups", backups_tick(s));
+    STEP_TASK_RUN("uptime", uptime_tick(s));
+    STEP_TASK_RUN("file recovery", recovery_tick(s));
 }

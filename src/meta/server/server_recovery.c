@@ -11,6 +11,7 @@
  */
 #include "meta/server/server_internal.h"
 
+#include "common/base/steps.h"
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/server/server_narrow.h"
@@ -570,8 +571,8 @@ void recovery_tick(struct meta_server *s)
             seek_step(r);
     }
     sweep(s, now);
-    reap_tick(s, now);
-    trash_tick(s, now);
-    usage_tick(s);
-    quota_tick(s, now);
+    STEP_TASK_RUN("reaping", reap_tick(s, now));
+    STEP_TASK_RUN("trash", trash_tick(s, now));
+    STEP_TASK_RUN("usage", usage_tick(s));
+    STEP_TASK_RUN("quotas", quota_tick(s, now));
 }

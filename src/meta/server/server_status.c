@@ -11,6 +11,7 @@
 #include "common/store/space_marks.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/backup/server_history.h"
+#include "meta/status/server_activity.h"
 #include "meta/status/server_notify.h"
 
 #define STORE_BAD_CURE "back up the metadata now with `tercet meta dump FILE`, add metadata servers if possible, and check the disk"
@@ -206,7 +207,7 @@ static void own_status(struct meta_server *s, const struct replica_status *r, st
     notify_status(s, d);
 }
 
-static char *status_text(struct meta_server *s, uint32_t what)
+static char *status_text(struct meta_server *s, uint32_t what, bool admin)
 {
     enum status_when writer = STATUS_ALWAYS;
     struct replica_status r = {0};
@@ -225,6 +226,7 @@ static char *status_text(struct meta_server *s, uint32_t what)
         events_status(s, &d);
     if (what == STATUS_STATS)
         stats_status(s, &d);
+    activity_status(s, &d, what == STATUS_STATS, admin);
     text = status_write_text(meta_status_schema(), &d, writer);
     json_decref(d.replica_sets);
     status_fini(&d);
@@ -233,17 +235,17 @@ static char *status_text(struct meta_server *s, uint32_t what)
 
 char *meta_server_status_json(struct meta_server *s)
 {
-    return status_text(s, STATUS_HEALTH);
+    return status_text(s, STATUS_HEALTH, true);
 }
 
 char *meta_server_stats_json(struct meta_server *s)
 {
-    return status_text(s, STATUS_STATS);
+    return status_text(s, STATUS_STATS, true);
 }
 
 void status_request(struct meta_server *s, const struct request *q)
 {
-    char *text = status_text(s, ((const struct status_req *)q->msg)->what);
+    char *text = status_text(s, ((const struct status_req *)q->msg)->what, keys_is_admin(s, q->peer));
     struct status_res res = {.json = wire_str_of(text)};
 
     connect_back(s, ((const struct status_req *)q->msg)->back);

@@ -2,6 +2,7 @@
 /*
  * The member and its store: entries that the log applies to it, snapshots, checkpoints.
  */
+#include "common/base/steps.h"
 #include "common/store/space_reserve.h"
 #include "meta/nodes/server_abandon.h"
 #include "meta/server/server_internal.h"
@@ -30,6 +31,7 @@ static void on_apply(void *arg, uint64_t index, uint64_t term, struct slice data
 
     if (s->failed)
         return;
+    step_part(STEP_ENTRY, "TICK"); /* The state machine gives any other entry its name. */
     r = fsm_apply(s->fsm, index, term, data, &res);
     if (r < 0) {
         fsm_result_fini(&res);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "common/base/log.h"
+#include "common/base/steps.h"
 #include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
 #include "storage/server/server_space.h"
@@ -306,6 +307,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         request_reply(q, -TC_E_BAD_MESSAGE, NULL, NULL, NULL);
         return;
     }
+    step_about(0, wire_first_ino(schema, &q->u));
     if (for_another(q)) {
         request_reply(q, -TC_E_WRONG_STORE, NULL, NULL, NULL);
         return;

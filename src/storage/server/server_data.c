@@ -12,6 +12,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/status/loop_status.h"
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
 
@@ -464,7 +465,9 @@ static void handle_status(struct request *q)
     };
     if (q->u.status.what == STATUS_STATS)
         d.stats = counts_status(s);
+    d.loop = loop_status(&d.pool, env_now(s->env), q->u.status.what == STATUS_STATS, false);
     json = status_write_text(node_status_schema(), &d, STATUS_ALWAYS);
+    status_pool_fini(&d.pool);
     res.json = wire_str_of(json);
     request_reply(q, 0, &status_res_schema, &res, NULL);
     free(json);
