@@ -10,6 +10,7 @@ import atexit, contextlib, ctypes, fcntl, glob, json, os, random, shutil, signal
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
 SKIP = 77
+OVER_BUDGET = 'a step exceeded the work budget'  # in a daemon's log
 MNT_FORCE, MNT_DETACH = 1, 2
 CLONE_NEWNS = 0x20000
 EMULATED = bool(os.environ.get('TERCET_EMULATED'))  # tools/test-kernel sets this if it cannot use KVM
@@ -325,9 +326,11 @@ class Cluster:
         return self
 
     def __exit__(self, kind, value, tb):
-        if kind is None and SANITIZER_REPORTS:
+        if kind is None:
             try:
-                self.check_sanitizers()
+                self.check_steps()
+                if SANITIZER_REPORTS:
+                    self.check_sanitizers()
             except Exception as e:
                 Cluster.__exit__(self, type(e), e, e.__traceback__)
                 raise
@@ -346,6 +349,13 @@ class Cluster:
             shutil.rmtree(self.data_dir, ignore_errors=True)
             shutil.rmtree(self.dir, ignore_errors=True)
         return False
+
+    def check_steps(self):
+        """No daemon may have taken a step above the work budget, whatever the test was about."""
+        for path in glob.glob(os.path.join(glob.escape(self.dir), 'log', '*')):
+            with open(path, errors='replace') as f:
+                lines = [line for line in f if OVER_BUDGET in line]
+            assert not lines, '%s: %s' % (os.path.basename(path), lines[0])
 
     def check_sanitizers(self):
         """Stops whatever still runs in an orderly way, because leaks are reported only at a normal exit."""
