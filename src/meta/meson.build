@@ -9,6 +9,7 @@ meta_fsm_sources = files(
   'fsm/dentry.c',
   'fsm/fsm.c',
   'fsm/fsm_abandon.c',
+  'fsm/fsm_ancestors.c',
   'fsm/fsm_attr.c',
   'fsm/fsm_cluster.c',
   'fsm/fsm_delegation.c',

@@ -133,6 +133,11 @@ struct inode_state {
     uint64_t holders, kept_rows; /* inodes, and their rows in table `h`, whose base it is */
 };
 
+/* Where dir_skip() ended when it last started at a directory, or passed over it (fsm_ancestors.c). */
+struct dir_shortcut {
+    uint64_t tree_version, stop, to;
+};
+
 struct inode {
     union { /* the attributes that the namespace rules decide, as a whole and by name */
         struct ns_inode ns;
@@ -176,6 +181,7 @@ struct inode {
     uint8_t lives; /* visits of the cache's trimming that it outlives unless it is used again */
     uint32_t kept;    /* its row was kept for this snapshot, or a newer one; 0: not known */
     uint64_t made_by; /* the entry that made it, if it was in the cache ever since */
+    struct dir_shortcut shortcuts[2]; /* for walks without and with a stop */
     struct inode *next_dirty;
     UT_hash_handle hh;
 };
@@ -283,6 +289,7 @@ struct fsm {
 
     struct inode *cache;
     uint64_t cache_max; /* inodes */
+    uint64_t tree_version; /* Shortcuts of other versions are void (fsm_ancestors.c). */
     struct inode *dirty;
     void (*name_watcher)(void *arg, uint64_t dir, struct wire_str name); /* It has no effect on the state. */
     void *name_watcher_arg;
@@ -413,6 +420,13 @@ bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
 /* An existing directory that is still linked, and whose names @session may change: STALE, NOTDIR, NOENT, LEASE_CONFLICT. */
 int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret);
 bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top); /* Is the directory @ino @top, or below it? */
+
+/* ---- fsm_ancestors.c ---- */
+bool dir_is_plain(struct fsm *f, const struct inode *dir);
+/* Returns the nearest directory at or above @dir that is not plain, or that has the number @stop. @dir may be NULL, and @stop 0. */
+const struct inode *dir_skip(struct fsm *f, const struct inode *dir, uint64_t stop);
+/* Call this when @dir stops being plain. With NULL, it may be any directory. */
+void dir_skips_end(struct fsm *f, struct inode *dir);
 
 /* ---- fsm.c ----------------------------------------------------------------------------------- */
 struct fsm_effect *effect_add(struct fsm *f, enum fsm_effect_kind kind, uint64_t ino,

@@ -354,6 +354,7 @@ bool inode_decode(struct slice row, uint64_t ino, struct inode *in)
     in->lives = 0;
     in->kept = 0;
     in->made_by = 0;
+    memset(in->shortcuts, 0, sizeof(in->shortcuts));
     return version == FSM_FORMAT_VERSION && !g.bad && g.p == g.end;
 }
 
@@ -743,6 +744,6 @@ bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top)
     const struct inode *dir = fsm_inode_get(f, ino);
 
     while (dir && dir != top && dir->nlink && dir->ino != INO_ROOT)
-        dir = fsm_inode_get(f, dir->parent);
+        dir = dir_skip(f, fsm_inode_get(f, dir->parent), top->ino);
     return dir == top;
 }

@@ -22,7 +22,7 @@
 
 /* ---- finding quotas ---- */
 
-static struct quota *quota_at(const struct fsm *f, uint64_t dir)
+struct quota *quota_at(const struct fsm *f, uint64_t dir)
 {
     uint32_t at = LOWER_BOUND(i, f->quota->n, f->quota->list[i].dir < dir);
 
@@ -49,7 +49,7 @@ const struct inode *quota_trash_top(struct fsm *f, uint64_t ino)
     const struct inode *dir = f->trash_names ? fsm_inode_get(f, ino) : NULL;
 
     while (dir && !is_trash_top(f, dir))
-        dir = above(f, dir);
+        dir = dir_skip(f, above(f, dir), 0);
     return dir;
 }
 
@@ -57,7 +57,7 @@ struct quota *quota_next(struct fsm *f, const struct inode **dir)
 {
     struct quota *q = NULL;
 
-    for (; *dir && !q; *dir = above(f, *dir))
+    for (; !q && (*dir = dir_skip(f, *dir, 0)); *dir = above(f, *dir))
         q = quota_at(f, (*dir)->ino);
     return q;
 }
@@ -82,7 +82,7 @@ bool quota_above(struct fsm *f, const struct inode *dir)
 
 bool quota_is_below(struct fsm *f, uint64_t ino, const struct inode *dir)
 {
-    for (; dir; dir = above(f, dir)) {
+    for (; dir; dir = dir_skip(f, above(f, dir), ino)) {
         if (dir->ino == ino)
             return true;
     }
@@ -431,6 +431,7 @@ static struct quota *quota_insert(struct fsm *f, uint64_t dir)
     memmove(&f->quota->list[at + 1], &f->quota->list[at], (f->quota->n - at) * sizeof(*f->quota->list));
     f->quota->n++;
     f->quota->list[at] = (struct quota){.dir = dir};
+    dir_skips_end(f, NULL);
     return &f->quota->list[at];
 }
 

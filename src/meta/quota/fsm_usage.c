@@ -8,6 +8,9 @@
  * directories have such notes, so creating a file writes no additional rows. A directory that moves takes its stored sum from the old
  * parent to the new one, and the notes for it and its descendants later follow the new path.
  *
+ * A query adds the pending changes below its directory. For directories with a quota, which are asked for all the time, each change is
+ * walked to the root once and *spread* over the quotas on the way. That stays valid until a directory moves or a change is propagated.
+ *
  * A hard-linked file has a row in TAB_NAMES for each directory that contains a link to it. These rows form a list that starts at the home,
  * which is initially the directory of the oldest link. When the last link there is deleted, another directory in the list takes over.
  *
@@ -24,6 +27,7 @@ struct usage_sum {
 
 struct usage_sums {
     uint32_t n, cap;
+    uint64_t spread_at; /* 1 + f->tree_version while they are spread over the quotas; otherwise 0 */
     struct usage_sum list[];
 };
 
@@ -41,10 +45,56 @@ static uint32_t n_sums(const struct fsm *f)
     return f->sums ? f->sums->n : 0;
 }
 
+/* Returns the next directory above @dir whose usage includes it, passing over plain ones other than @stop. */
+static const struct inode *counted_in(struct fsm *f, const struct inode *dir, uint64_t stop)
+{
+    return dir->home ? dir_skip(f, fsm_inode_get(f, dir->home), stop) : NULL;
+}
+
+static bool is_spread(const struct fsm *f)
+{
+    return f->sums && f->sums->spread_at == f->tree_version + 1;
+}
+
+static void spread_end(struct fsm *f)
+{
+    if (f->sums)
+        f->sums->spread_at = 0;
+}
+
+static void spread(struct fsm *f, uint64_t ino, const struct fsm_below *n)
+{
+    for (const struct inode *dir = fsm_inode_get(f, ino); dir; dir = counted_in(f, dir, 0)) {
+        struct quota *q = quota_at(f, dir->ino);
+
+        if (!q)
+            continue;
+        if (q->spread != f->quota->spread)
+            q->pending = (struct fsm_below){0};
+        q->spread = f->quota->spread;
+        below_add(&q->pending, n);
+    }
+}
+
+static struct fsm_below quota_pending(struct fsm *f, const struct quota *q)
+{
+    if (!n_sums(f))
+        return (struct fsm_below){0};
+    if (!is_spread(f)) {
+        f->quota->spread++;
+        for (uint32_t i = 0; i < n_sums(f); i++)
+            spread(f, f->sums->list[i].dir, &f->sums->list[i].n);
+        f->sums->spread_at = f->io_error ? 0 : f->tree_version + 1;
+    }
+    return q->spread == f->quota->spread ? q->pending : (struct fsm_below){0};
+}
+
 static void sum_add(struct fsm *f, uint64_t dir, const struct fsm_below *n)
 {
     uint32_t i = 0, count = n_sums(f);
 
+    if (is_spread(f))
+        spread(f, dir, n);
     while (i < count && f->sums->list[i].dir != dir)
         i++;
     if (i == count) {
@@ -53,6 +103,7 @@ static void sum_add(struct fsm *f, uint64_t dir, const struct fsm_below *n)
 
             f->sums = tc_realloc(f->sums, sizeof(*f->sums) + cap * sizeof(struct usage_sum));
             f->sums->cap = cap;
+            spread_end(f);
         }
         f->sums->list[i] = (struct usage_sum){.dir = dir};
         f->sums->n = i + 1;
@@ -76,6 +127,10 @@ static void home_leave(struct fsm *f, struct inode *in)
     struct fsm_below n = what_is(in);
 
     n = (struct fsm_below){-n.bytes, -n.files, -n.dirs};
+    if (S_ISDIR(in->mode)) {
+        spread_end(f);
+        dir_skips_end(f, in);
+    }
     sum_add(f, in->home, &n);
     in->home = 0;
     if (f->quota->n && S_ISREG(in->mode))
@@ -87,6 +142,8 @@ static void home_enter(struct fsm *f, struct inode *in, uint64_t dir)
 {
     struct fsm_below n;
 
+    if (S_ISDIR(in->mode))
+        spread_end(f);
     in->counted = in->size;
     in->home = dir;
     n = what_is(in);
@@ -107,6 +164,7 @@ static void sums_tell(struct fsm *f)
         }
     }
     f->sums->n = 0;
+    spread_end(f);
 }
 
 /* The row of @dir is being written anyway, so this adds its pending change, and passes that on to its parent. */
@@ -117,6 +175,7 @@ static void sum_up(struct fsm *f, struct inode *dir)
 
         if (f->sums->list[i].dir != dir->ino)
             continue;
+        spread_end(f);
         f->sums->list[i] = f->sums->list[--f->sums->n];
         below_add(&dir->below, &n);
         if (dir->home)
@@ -451,15 +510,22 @@ bool fsm_counting(const struct fsm *f)
 struct fsm_below usage_below(struct fsm *f, uint64_t ino)
 {
     const struct inode *in = fsm_inode_get(f, ino);
+    const struct quota *q = quota_at(f, ino);
     struct fsm_below sum = {0};
 
-    if (in)
-        sum = in->below;
+    if (!in)
+        return sum;
+    if (q) {
+        sum = quota_pending(f, q);
+        below_add(&sum, &in->below);
+        return sum;
+    }
+    sum = in->below;
     for (uint32_t i = 0; i < n_sums(f); i++) {
         const struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir);
 
         while (dir && dir->ino != ino)
-            dir = dir->home ? fsm_inode_get(f, dir->home) : NULL;
+            dir = counted_in(f, dir, ino);
         if (dir)
             below_add(&sum, &f->sums->list[i].n);
     }

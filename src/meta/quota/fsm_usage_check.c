@@ -3,7 +3,7 @@
  * A consistency check of directory usage, for the tests and the simulator. fsm_usage_mismatch() recomputes the usage of every directory
  * from the directory entries and inodes alone, and compares it with the sums that fsm_usage.c maintains. It reads the whole namespace.
  *
- * It changes nothing, and returns a directory whose usage is wrong, or 0.
+ * It changes nothing, and returns a directory whose usage or shortcut (fsm_ancestors.c) is wrong, or 0.
  */
 #include "meta/fsm/fsm_int.h"
 
@@ -75,6 +75,16 @@ static uint64_t tally_names(struct fsm *f, struct tally **all, bool dirs)
     return wrong;
 }
 
+/* Returns whether dir_skip() ends where a walk without shortcuts does. */
+static bool skips_correctly(struct fsm *f, uint64_t ino)
+{
+    const struct inode *dir = fsm_inode_get(f, ino), *end = dir;
+
+    while (dir_is_plain(f, end))
+        end = fsm_inode_get(f, end->parent);
+    return dir_skip(f, dir, 0) == end;
+}
+
 uint64_t fsm_usage_mismatch(struct fsm *f)
 {
     struct tally *all = NULL, *t, *tmp;
@@ -90,7 +100,7 @@ uint64_t fsm_usage_mismatch(struct fsm *f)
     HASH_ITER (hh, all, t, tmp) {
         struct fsm_below n = {0};
 
-        if (!wrong && (fsm_below(f, t->ino, &n) < 0 || memcmp(&n, &t->n, sizeof(n)) != 0))
+        if (!wrong && (fsm_below(f, t->ino, &n) < 0 || memcmp(&n, &t->n, sizeof(n)) != 0 || !skips_correctly(f, t->ino)))
             wrong = t->ino;
         HASH_DEL(all, t); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
         free(t);

@@ -17,11 +17,14 @@ struct quota {
     struct quota_limits limits;
     uint64_t reserved, deleted; /* the sums of the charges below it; in memory only */
     uint64_t credits, credit_bytes; /* the number of credits at or below it, and the bytes that they reserve; in memory only */
+    struct fsm_below pending;       /* the usage changes at and below it that have not been propagated (fsm_usage.c) ... */
+    uint64_t spread;                /* ... if this equals quota_state.spread; otherwise there are none */
 };
 
 struct quota_state {
     struct quota *list; /* in ascending order of directories */
     uint32_t n;
+    uint64_t spread; /* how often the pending usage changes have been spread over the quotas anew */
     struct quota_charge *charges;
     uint32_t n_deleted; /* the number of charges that are for deleted files */
     bool moves;         /* The entry being applied has moved or unlinked a non-empty directory. */
@@ -39,6 +42,8 @@ struct quota_room {
     uint64_t short_dir;    /* the outermost directory whose quota lacks the bytes that are needed; 0: they fit */
 };
 
+/* Returns NULL if @dir has no quota of its own. */
+struct quota *quota_at(const struct fsm *f, uint64_t dir);
 struct quota_room quota_room_in(struct fsm *f, const struct inode *dir);
 /* Returns the directory of the nearest quota at or above @dir, or 0. */
 uint64_t quota_nearest(struct fsm *f, const struct inode *dir);

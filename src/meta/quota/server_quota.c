@@ -16,6 +16,7 @@
 
 #include "common/base/text.h"
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "meta/quota/server_quota_int.h"
 
 #define LOOK_NS (2 * NS_PER_S)
@@ -209,6 +210,7 @@ static bool is_over(uint64_t soft, uint64_t used)
 void quota_tick(struct meta_server *s, uint64_t now)
 {
     struct lead *l = s->lead;
+    struct work_budget budget;
     struct fsm_quota q;
 
     if (!l->quota->told_at && fsm_level(s->fsm) >= LEVEL_QUOTA)
@@ -218,15 +220,17 @@ void quota_tick(struct meta_server *s, uint64_t now)
     quota_settle_tick(s, now);
     if (l->quota->change.in_flight || l->quota->op || now < l->quota->look_at)
         return;
-    l->quota->look_at = now + LOOK_NS;
-    for (uint64_t after = 0; fsm_quota_next(s->fsm, after, &q); after = q.dir) {
-        struct quota_req req = {.dir = q.dir};
-
+    for (budget = work_budget(); work_left(&budget);) {
+        if (!fsm_quota_next(s->fsm, l->quota->look_after, &q)) {
+            l->quota->look_at = now + LOOK_NS;
+            l->quota->look_after = 0;
+            return;
+        }
+        l->quota->look_after = q.dir;
         if (is_over(q.limits.soft_bytes, q.used.bytes + q.deleted) == !!q.limits.bytes_since &&
             is_over(q.limits.soft_files, q.used.files + q.used.dirs) == !!q.limits.files_since)
             continue;
-        (void)proposal_submit(s, &l->quota->change, CMD_QUOTA, &quota_req_schema, &req, quota_applied);
-        l->quota->look_at = now;
+        (void)proposal_submit(s, &l->quota->change, CMD_QUOTA, &quota_req_schema, &(struct quota_req){.dir = q.dir}, quota_applied);
         return;
     }
 }

@@ -17,7 +17,7 @@ struct quota_lead {
     struct meta_op *op; /* waits for those recalls */
     bool no_dirs_held;  /* Every directory delegation below a quota has reserved space. A new leader has to find that out. */
     uint64_t told_at;   /* from when every responsive client knows that quotas may exist; 0: the feature level is too low */
-    uint64_t look_at; /* the time of the next periodic check */
+    uint64_t look_at, look_after; /* the time of the next check of the soft limits, and the quota after which it continues */
     struct quota_round *rounds; /* server_quota_settle.c, as are the following */
     struct quota_writer *writers;
     unsigned releasing; /* the number of CMD_QUOTA_RELEASE entries in flight */

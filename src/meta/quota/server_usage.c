@@ -6,6 +6,7 @@
  * The scan starts once the feature level allows it, and a plain request for usage raises that level. Each log entry counts a few hundred
  * directory entries, and the next is proposed on the tick after it has been applied.
  */
+#include "common/base/work.h"
 #include "meta/quota/server_quota_int.h"
 
 #define NAMES 500u               /* per log entry; they take a few milliseconds, during which nothing else is applied */
@@ -58,6 +59,7 @@ void usage_request(struct meta_server *s, const struct request *q)
     const struct usage_req *req = q->msg;
     uint32_t n = req->quotas || req->above ? USAGE_QUOTAS : 1;
     struct usage_res res = {.counting = fsm_counting(s->fsm)};
+    const struct work_budget budget = work_budget();
     struct fsm_below all = {0};
     uint64_t blocks;
     /* `tercet usage` starts the count. The dashboard and the lists of quotas only look, and must not raise the level. */
@@ -68,8 +70,11 @@ void usage_request(struct meta_server *s, const struct request *q)
         return;
     }
     res.items.items = tc_calloc(n, sizeof(struct usage_item));
-    for (uint64_t after = req->ino; req->quotas && res.items.n < n && quota_item(s, after, &res.items.items[res.items.n]);)
+    for (uint64_t after = req->ino; req->quotas && res.items.n < n && quota_item(s, after, &res.items.items[res.items.n]);) {
         after = res.items.items[res.items.n++].ino;
+        if (!work_left(&budget)) /* A page has at least one quota, because an empty one ends the list. */
+            break;
+    }
     if (!req->quotas)
         usage_one(s, req->ino, &res.items.items[res.items.n++]);
     res.above = req->above && !req->quotas;

@@ -72,13 +72,13 @@ enum tree_state trash_state_of(struct fsm *f, uint64_t top)
 
 struct inode *trash_top_of(struct fsm *f, uint64_t ino)
 {
-    struct inode *dir = fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, ino) : NULL;
+    const struct inode *dir = fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, ino) : NULL;
 
     if (dir && !S_ISDIR(dir->mode)) /* The parent of a file is a sum of inode numbers (PROTOCOL 11.7), which may lead anywhere. */
         return NULL;
     while (dir && dir->nlink && !dir->trash.names)
-        dir = dir->ino == INO_ROOT ? NULL : fsm_inode_get(f, dir->parent);
-    return dir && (dir->nlink || dir->size) ? dir : NULL;
+        dir = dir->ino == INO_ROOT ? NULL : dir_skip(f, fsm_inode_get(f, dir->parent), 0);
+    return dir && (dir->nlink || dir->size) ? fsm_inode_get(f, dir->ino) : NULL;
 }
 
 /* ---- one step ---- */

@@ -278,7 +278,7 @@ static struct inode *tree_begin(struct fsm *f, struct fsm_trash *t, struct inode
 static const struct inode *topmost(struct fsm *f, const struct inode *dir)
 {
     while (dir && !dir->trash.names && dir->ino != INO_ROOT)
-        dir = dir->nlink || fsm_level(f) < LEVEL_RETENTION ? fsm_inode_get(f, dir->parent) : NULL;
+        dir = dir->nlink || fsm_level(f) < LEVEL_RETENTION ? dir_skip(f, fsm_inode_get(f, dir->parent), 0) : NULL;
     return dir;
 }
 

@@ -161,6 +161,7 @@ static void keep_insert(struct fsm *f, uint64_t dir, uint64_t seconds)
         f->trash->keeps = tc_realloc(f->trash->keeps, (f->trash->n_keeps + 1) * sizeof(*f->trash->keeps));
         memmove(&f->trash->keeps[at + 1], &f->trash->keeps[at], (f->trash->n_keeps - at) * sizeof(*f->trash->keeps));
         f->trash->n_keeps++;
+        dir_skips_end(f, NULL);
     }
     f->trash->keeps[at] = (struct trash_keep){dir, seconds};
 }
@@ -235,7 +236,7 @@ uint64_t trash_retention(struct fsm *f, const struct inode *dir, uint64_t *ret_f
 {
     const struct trash_keep *k = NULL;
 
-    for (; f->trash->n_keeps && dir; dir = fsm_inode_get(f, dir->parent)) {
+    for (; f->trash->n_keeps && dir; dir = dir_skip(f, fsm_inode_get(f, dir->parent), 0)) {
         k = trash_retention_find(f, dir->ino);
         if (k || dir->ino == INO_ROOT)
             break;
