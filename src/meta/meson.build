@@ -29,6 +29,7 @@ meta_fsm_sources = files(
   'fsm/fsm_replication.c',
   'fsm/fsm_risk.c',
   'fsm/fsm_row.c',
+  'fsm/fsm_row_ranges.c',
   'fsm/fsm_salvage.c',
   'fsm/fsm_salvage_journal.c',
   'fsm/fsm_session.c',

@@ -237,6 +237,13 @@ struct dslot {
     uint64_t cookie; /* where it is, or would be put */
 };
 
+/* The rows whose keys are this prefix and one number have no number outside these limits (fsm_row_ranges.c). */
+struct row_range {
+    uint8_t prefix[10];
+    uint64_t first, last;
+    uint64_t put_by; /* the last log entry that put a row of any range that belongs into this slot */
+};
+
 struct fsm {
     struct kv *kv;
     struct kv_batch *batch;
@@ -293,6 +300,7 @@ struct fsm {
     struct inode *dirty;
     void (*name_watcher)(void *arg, uint64_t dir, struct wire_str name); /* It has no effect on the state. */
     void *name_watcher_arg;
+    struct row_range ranges[128];
     uint64_t cookie_mask; /* tests make cookies collide; else 0 */
 
     struct early_ring *early; /* recent notes, which are not replicated (events/early_expiry.h) */
@@ -420,6 +428,13 @@ bool dslot_decode(struct slice value, uint64_t *ret_ino, uint32_t *ret_mode,
 /* An existing directory that is still linked, and whose names @session may change: STALE, NOTDIR, NOENT, LEASE_CONFLICT. */
 int dir_get(struct fsm *f, uint64_t ino, uint64_t session, struct inode **ret);
 bool dir_is_within(struct fsm *f, uint64_t ino, const struct inode *top); /* Is the directory @ino @top, or below it? */
+
+/* ---- fsm_row_ranges.c ---- */
+/* Like row_iter(), from the key @from to the last row that differs from it only in the last number. It is for entries and the trash. */
+struct kv_iter *range_from(struct fsm *f, struct row_bounds *bounds, struct key from);
+/* The same in descending order; continue with kv_iter_prev(). */
+struct kv_iter *range_down_from(struct fsm *f, struct row_bounds *bounds, struct key from);
+void range_widen(struct fsm *f, const struct key *k); /* The row @k is being put. */
 
 /* ---- fsm_ancestors.c ---- */
 bool dir_is_plain(struct fsm *f, const struct inode *dir);

@@ -373,7 +373,8 @@ bool fsm_would_rename(struct fsm *f, const struct rename_req *req)
 static void rows_delete(struct fsm *f, uint8_t table, uint64_t ino)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64(table, ino), key_u64(table, ino + 1));
+    struct kv_iter *it = table == TAB_DENTRY ? range_from(f, &bounds, key_u64x2(table, ino, 0))
+                                             : row_iter(f, &bounds, key_u64(table, ino), key_u64(table, ino + 1));
 
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         struct key k = {.n = kv_iter_key(it).len};

@@ -62,6 +62,7 @@ void row_put(struct fsm *f, struct key k, const void *value, size_t len)
     f->changes++;
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(value, len), false);
+    range_widen(f, &k);
     kv_batch_put(f->batch, key_slice(&k), slice_of(value, len));
 }
 

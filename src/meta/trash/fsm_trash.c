@@ -217,7 +217,7 @@ static void lose(struct fsm *f, struct inode *dir, uint64_t cookie, uint64_t ino
 
 struct kv_iter *trash_parts_of(struct fsm *f, struct row_bounds *bounds, const struct inode *root)
 {
-    return row_iter(f, bounds, key_trash(TRASH_PARTS, root->ino, 0), key_trash(TRASH_PARTS, root->ino + 1, 0));
+    return range_from(f, bounds, key_trash(TRASH_PARTS, root->ino, 0));
 }
 
 static void parts_end(struct fsm *f, const struct inode *root, uint32_t *left)
@@ -260,7 +260,7 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
         row_iter_end(f, it);
     }
     if (dir->size) { /* It still has entries, because it was deleted whole or was assembled and never restored. */
-        it = row_iter(f, &bounds, key_u64(TAB_DENTRY, dir->ino), key_u64(TAB_DENTRY, dir->ino + 1));
+        it = range_from(f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, 0));
         for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
             struct wire_str name;
             uint32_t mode;

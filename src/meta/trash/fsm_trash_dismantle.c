@@ -87,7 +87,7 @@ struct inode *trash_top_of(struct fsm *f, uint64_t ino)
 static struct inode *entry_next(struct fsm *f, const struct inode *dir, uint64_t *cookie, char *room, struct wire_str *ret_name)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, *cookie), key_u64(TAB_DENTRY, dir->ino + 1));
+    struct kv_iter *it = range_from(f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, *cookie));
     struct inode *in = NULL;
 
     for (; !in && kv_iter_valid(it); kv_iter_next(it)) {

@@ -81,16 +81,12 @@ int trash_get(struct fsm *f, uint64_t dir, uint64_t id, struct kv_value *ret_row
 
 struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t dir, uint64_t first)
 {
-    return row_iter(f, bounds, key_trash(TRASH_NAMES, dir, first), key_trash(TRASH_NAMES, dir + 1, 0));
+    return range_from(f, bounds, key_trash(TRASH_NAMES, dir, first));
 }
 
 struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t dir)
 {
-    struct key last = key_trash(TRASH_NAMES, dir, UINT64_MAX);
-    struct kv_iter *it = trash_oldest(f, bounds, dir, 0);
-
-    kv_iter_seek_before(it, key_slice(&last));
-    return it;
+    return range_down_from(f, bounds, key_trash(TRASH_NAMES, dir, UINT64_MAX));
 }
 
 /* ---- quotas of deleted directories ---- */
