@@ -70,6 +70,7 @@ meta_fsm_sources = files(
   'trash/fsm_trash_dismantle.c',
   'trash/fsm_trash_eras.c',
   'trash/fsm_trash_evict.c',
+  'trash/fsm_trash_holders.c',
   'trash/fsm_trash_list.c',
   'trash/fsm_trash_restore.c',
   'trash/fsm_trash_rows.c',

@@ -2,9 +2,9 @@
 /*
  * Read-only queries of the trash (PROTOCOL 14): the paged listings for users, and the expired entries that the leader has to drop.
  *
- * A recursive listing scans the entries of all directories in the order of their expiry. The contents of a deleted directory count as part
- * of it, and are not listed separately. Each page examines a bounded number of rows, so it may have few items or none without being the
- * last.
+ * A recursive listing goes through the directories that have trash entries (fsm_trash_holders.c) in the order of their numbers. The
+ * contents of a deleted directory count as part of it, and are not listed separately. A page ends when the work budget is used up, so it
+ * may have few items or none without being the last.
  *
  * Users see no name that they could not have listed. In a directory that they do not own, they see only their own files, unless they own
  * the directory that was asked for and everything on the way down is readable by everybody.
@@ -15,17 +15,18 @@
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"
 
-#define ROWS_MAX 20000u /* rows that are examined for one page */
 #define ITEMS_MAX 1000u
 #define PATH_MAX_BYTES 4096u
 #define PLACES 16u
-#define SUM_MAX 2000u /* entries of deleted directories that are recounted for one page */
 #define SUM_DEPTH 32u
+#define PATH_BYTES_PER_ITEM 32U       /* A path is copied and sent, so a long one counts as work. */
+#define OLD_CURSOR (UINT64_C(1) << 60) /* Leaders of earlier releases put a time into `after`, which is far above any ID. */
 
-/* A directory that has trash entries, with its path and the user's access to it. */
+/* A directory at or below the one that was asked for. */
 struct place {
     uint64_t dir;
-    enum trash_access access;
+    bool shown; /* The user could list every directory on the way down ... */
+    bool open;  /* ... and owns the topmost, while the others are readable regardless of groups. */
     struct wire_str path;
 };
 
@@ -37,7 +38,9 @@ struct looking {
     struct trash_user user;
     enum trash_access access; /* to the directory that was asked for */
     struct place places[PLACES];
-    uint32_t n_places, rows, summed;
+    uint32_t n_places;
+    uint32_t max; /* items */
+    struct work_budget budget;
     struct inode room;
 };
 
@@ -92,72 +95,127 @@ static bool in_tree(const struct inode *dir)
     return dir && S_ISDIR(dir->mode) && dir->nlink && !dir->trash.names;
 }
 
-/* Prepends the name of @ino in @parent to the path, which occupies the last *@n bytes of @path. */
-static bool path_prepend(struct looking *l, uint64_t parent, uint64_t ino, char *path, uint32_t *n)
+/* ---- paths ---- */
+
+/* A path that is built from its end. */
+struct path_tail {
+    char bytes[PATH_MAX_BYTES];
+    uint32_t n;
+};
+
+static bool tail_prepend(struct path_tail *t, struct wire_str s)
 {
+    if (s.n == 0)
+        return true;
+    if (t->n + s.n + 1 > PATH_MAX_BYTES)
+        return false;
+    if (t->n)
+        t->bytes[PATH_MAX_BYTES - ++t->n] = '/';
+    t->n += s.n;
+    memcpy(t->bytes + PATH_MAX_BYTES - t->n, s.p, s.n);
+    return true;
+}
+
+/* Returns whether the directory entry @row leads to @dir, and then its name. */
+static bool leads_to(struct slice row, const struct inode *dir, struct wire_str *ret_name)
+{
+    uint32_t mode;
+    uint64_t ino;
+
+    return dslot_decode(row, &ino, &mode, ret_name) && ino == dir->ino;
+}
+
+/* A directory knows where its name is once the usage scan has reached it (PROTOCOL 15.1). Until then its parent has to be searched. */
+static bool name_prepend(struct fsm *f, const struct inode *dir, struct path_tail *t)
+{
+    struct kv_value row = {0};
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(l->f, &bounds, key_u64(TAB_DENTRY, parent), key_u64(TAB_DENTRY, parent + 1));
-    bool found = false;
+    struct wire_str name;
+    struct kv_iter *it;
+    bool done;
 
-    for (; kv_iter_valid(it) && !found; kv_iter_next(it)) {
-        struct wire_str name;
-        uint32_t mode;
-        uint64_t there;
-
-        l->rows++;
-        if (!dslot_decode(kv_iter_value(it), &there, &mode, &name) || there != ino)
-            continue;
-        if (*n + name.n + 1 > PATH_MAX_BYTES)
-            break;
-        if (*n)
-            path[PATH_MAX_BYTES - ++*n] = '/';
-        *n += name.n;
-        memcpy(path + PATH_MAX_BYTES - *n, name.p, name.n);
-        found = true;
+    if (dir->home) {
+        done = row_get(f, key_u64x2(TAB_DENTRY, dir->parent, dir->cookie), &row) == 0 && leads_to(value_slice(&row), dir, &name) &&
+               tail_prepend(t, name);
+        kv_value_free(&row);
+        return done;
     }
-    row_iter_end(l->f, it);
-    return found;
+    it = range_from(f, &bounds, key_u64x2(TAB_DENTRY, dir->parent, 0));
+    while (kv_iter_valid(it) && !leads_to(kv_iter_value(it), dir, &name))
+        kv_iter_next(it);
+    done = kv_iter_valid(it) && tail_prepend(t, name);
+    row_iter_end(f, it);
+    return done;
 }
 
-static enum trash_access place_look(struct looking *l, uint64_t ino, struct wire_str *ret_path)
+static bool place_known(const struct looking *l, uint64_t dir, struct place *ret)
 {
-    const struct inode *dir = fsm_inode_get(l->f, ino);
-    bool owned = dir && trash_is_owner(dir, l->user.uid), open = l->access == ACCESS_ALL;
-    char path[PATH_MAX_BYTES], *copy;
-    uint32_t n = 0;
-
-    while (dir && dir->ino != l->req->dir) {
-        bool readable = may_read(dir, l->user.uid);
-
-        if (!in_tree(dir) || dir->ino == INO_ROOT || !(readable || trash_permits(l->f, dir, &l->user, MAY_READ | MAY_SEARCH)) ||
-            !path_prepend(l, dir->parent, dir->ino, path, &n))
-            return ACCESS_NONE;
-        open = open && readable;
-        dir = fsm_inode_get(l->f, dir->parent);
+    if (dir == l->req->dir) {
+        *ret = (struct place){.dir = dir, .shown = true, .open = l->access == ACCESS_ALL};
+        return true;
     }
-    copy = dir ? wire_arena_alloc(l->a, n + 1) : NULL;
-    if (!copy)
-        return ACCESS_NONE;
-    memcpy(copy, path + PATH_MAX_BYTES - n, n);
-    *ret_path = (struct wire_str){copy, n};
-    return owned || open ? ACCESS_ALL : ACCESS_OWN;
-}
-
-static const struct place *place_of(struct looking *l, uint64_t dir)
-{
-    struct place *p;
-
     for (uint32_t i = 0; i < MIN(l->n_places, PLACES); i++) {
-        if (l->places[i].dir == dir)
-            return &l->places[i];
+        if (l->places[i].dir == dir) {
+            *ret = l->places[i];
+            return true;
+        }
     }
-    p = &l->places[l->n_places++ % PLACES];
-    *p = (struct place){.dir = dir};
-    p->access = place_look(l, dir, &p->path);
+    return false;
+}
+
+/* Walks up from @ino to a place that is known, and remembers the result. */
+static struct place place_look(struct looking *l, uint64_t ino)
+{
+    struct place p = {.dir = ino, .shown = true, .open = true}, above = {0};
+    struct path_tail tail;
+    char *copy;
+
+    if (place_known(l, ino, &above))
+        return above;
+    tail.n = 0;
+    for (uint64_t at = ino; p.shown && !place_known(l, at, &above);) {
+        const struct inode *dir = fsm_inode_get(l->f, at);
+        bool readable = dir && may_read(dir, l->user.uid);
+
+        p.shown = in_tree(dir) && at != INO_ROOT && (readable || trash_permits(l->f, dir, &l->user, MAY_READ | MAY_SEARCH)) &&
+                  name_prepend(l->f, dir, &tail);
+        p.open = p.open && readable;
+        at = p.shown ? dir->parent : 0;
+    }
+    copy = p.shown && above.shown && tail_prepend(&tail, above.path) ? wire_arena_alloc(l->a, tail.n + 1) : NULL;
+    p.shown = copy != NULL;
+    p.open = p.open && above.open;
+    if (copy)
+        p.path = (struct wire_str){memcpy(copy, tail.bytes + PATH_MAX_BYTES - tail.n, tail.n), tail.n};
+    l->places[l->n_places++ % PLACES] = p;
     return p;
 }
 
+/* Returns the user's access to the trash of @ino, which is none outside the directory that was asked for. */
+static enum trash_access place_access(struct looking *l, uint64_t ino, struct wire_str *ret_path)
+{
+    const struct inode *dir = inode_peek(l->f, ino, &l->room), *top = fsm_inode_get(l->f, l->req->dir);
+    bool owned = dir && trash_is_owner(dir, l->user.uid);
+    struct place p;
+
+    if (!dir || !top || !dir->trash.held)
+        return ACCESS_NONE;
+    if (ino != top->ino) {
+        if (!in_tree(dir) || !dir_is_within(l->f, dir->parent, top))
+            return ACCESS_NONE;
+        (void)place_look(l, dir->parent); /* Its siblings are likely to follow. */
+    }
+    p = place_look(l, ino);
+    *ret_path = p.path;
+    return !p.shown ? ACCESS_NONE : owned || p.open ? ACCESS_ALL : ACCESS_OWN;
+}
+
 /* ---- a page ---- */
+
+static bool page_has_room(const struct looking *l)
+{
+    return l->res->items.n < l->max && work_left(&l->budget);
+}
 
 static struct wire_str copy_str(struct wire_arena *a, struct wire_str s)
 {
@@ -209,9 +267,10 @@ static bool is_spent_journal(struct seen_name *seen, const struct fsm_trash *t)
 
 /*
  * Adds up the files that a restore of the deleted directory @dir brings back. The totals in its entry include previous versions, and may
- * lack sizes that were uncommitted at the time. False: there are too many for one page.
+ * lack sizes that were uncommitted at the time. False: there are too many for @budget, which is exact so that the result
+ * does not vary.
  */
-static bool sum_up(struct looking *l, uint64_t dir, unsigned depth, uint64_t *files, uint64_t *bytes)
+static bool sum_up(struct looking *l, struct work_budget *budget, uint64_t dir, unsigned depth, uint64_t *files, uint64_t *bytes)
 {
     struct row_bounds bounds;
     struct kv_iter *it = trash_newest(l->f, &bounds, dir);
@@ -222,11 +281,12 @@ static bool sum_up(struct looking *l, uint64_t dir, unsigned depth, uint64_t *fi
         struct fsm_trash t;
         const struct inode *in = trash_decode(kv_iter_value(it), &t) ? inode_peek(l->f, t.ino, &l->room) : NULL;
 
-        whole = in && ++l->summed <= SUM_MAX;
+        whole = in && work_left(budget);
+        work_spend(budget, WORK_ROWS, 1);
         if (!whole || is_spent_journal(seen, &t) || !first_of_name(l, &seen, t.name))
             continue;
         if (S_ISDIR(in->mode) && in->nlink == 0) {
-            whole = sum_up(l, t.ino, depth + 1, files, bytes);
+            whole = !in->trash.held || sum_up(l, budget, t.ino, depth + 1, files, bytes);
         } else {
             *files += t.files;
             *bytes += S_ISDIR(in->mode) ? t.bytes : size_of(&t, in);
@@ -266,6 +326,7 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
         l->res->withheld += req->here;
         return;
     }
+    work_count(WORK_ITEMS, path.n / PATH_BYTES_PER_ITEM);
     s = session_find(l->f, t->session);
     it = &l->res->items.items[l->res->items.n++];
     *it = (struct trash_item){.dir = t->dir, .id = t->id, .ino = t->ino, .mode = in->mode, .name = copy_str(l->a, t->name), .path = path,
@@ -277,7 +338,8 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     if (S_ISREG(in->mode)) {
         it->bytes = size_of(t, in);
     } else if (S_ISDIR(in->mode) && in->nlink == 0) {
-        bool counted = sum_up(l, t->ino, 0, &files, &bytes);
+        struct work_budget budget = work_budget_exact();
+        bool counted = sum_up(l, &budget, t->ino, 0, &files, &bytes);
 
         it->files = counted ? files : it->files;
         it->bytes = counted ? bytes : it->bytes;
@@ -291,27 +353,33 @@ static void add(struct looking *l, const struct fsm_trash *t, struct wire_str pa
     it->replaced = req->here && !S_ISDIR(it->mode) && is_replaced(l, t);
 }
 
-/* Lists the trash of one directory, by ID. */
-static void list_here(struct looking *l, uint32_t max)
+/* Lists the trash of @dir by ID, and advances *@after. Returns true at its end. It examines at least one entry, so that pages progress. */
+static bool list_entries(struct looking *l, uint64_t dir, uint64_t *after, struct wire_str path, enum trash_access access)
 {
-    const struct trash_list_req *req = l->req;
     struct row_bounds bounds;
-    struct kv_iter *it = trash_oldest(l->f, &bounds, req->dir, req->after_id + 1);
+    struct kv_iter *it = trash_oldest(l->f, &bounds, dir, *after + 1);
+    bool end;
 
-    for (; kv_iter_valid(it) && l->rows < ROWS_MAX && l->res->items.n < max; kv_iter_next(it)) {
-        struct fsm_trash t = {.dir = req->dir, .id = key_get_u64(kv_iter_key(it), 10)};
+    for (bool room = true; room && kv_iter_valid(it); kv_iter_next(it), room = page_has_room(l)) {
+        struct fsm_trash t = {.dir = dir, .id = key_get_u64(kv_iter_key(it), 10)};
 
-        l->rows++;
-        l->res->after_id = t.id;
+        *after = t.id;
         if (trash_decode(kv_iter_value(it), &t))
-            add(l, &t, (struct wire_str){0}, l->access);
+            add(l, &t, path, access);
     }
-    l->res->eof = !kv_iter_valid(it);
+    end = !kv_iter_valid(it);
     row_iter_end(l->f, it);
+    return end;
+}
+
+static void list_here(struct looking *l)
+{
+    l->res->after_id = l->req->after_id;
+    l->res->eof = list_entries(l, l->req->dir, &l->res->after_id, (struct wire_str){0}, l->access);
 }
 
 /* The entries that @dir still has, if it is part of a tree that was deleted whole. */
-static void list_inside(struct looking *l, const struct inode *dir, uint32_t max)
+static void list_inside(struct looking *l, const struct inode *dir)
 {
     const struct trash_list_req *req = l->req;
     const struct inode *top = dir;
@@ -322,14 +390,13 @@ static void list_inside(struct looking *l, const struct inode *dir, uint32_t max
     if (!dir->nlink || ino_is_view(dir->ino) || tree_being_built(l->f, dir))
         return;
     while (top && !top->trash.names) /* an ancestor without links is of a tree that has expired */
-        top = top->nlink && top->ino != INO_ROOT ? fsm_inode_get(l->f, top->parent) : NULL;
+        top = top->nlink && top->ino != INO_ROOT ? dir_skip(l->f, fsm_inode_get(l->f, top->parent), 0) : NULL;
     if (!top)
         return;
-    it = row_iter(l->f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, req->after_id + 1), key_u64(TAB_DENTRY, dir->ino + 1));
-    for (; kv_iter_valid(it) && l->rows < ROWS_MAX && l->res->items.n < max; kv_iter_next(it)) {
+    it = range_from(l->f, &bounds, key_u64x2(TAB_DENTRY, dir->ino, req->after_id + 1));
+    for (bool room = true; room && kv_iter_valid(it); kv_iter_next(it), room = page_has_room(l)) {
         struct fsm_trash t = {.dir = dir->ino, .removed = top->ctime}; /* the deletion set that time */
 
-        l->rows++;
         l->res->after_id = key_get_u64(kv_iter_key(it), 9);
         if (dslot_decode(kv_iter_value(it), &t.ino, &t.mode, &t.name))
             add(l, &t, (struct wire_str){0}, l->access);
@@ -338,30 +405,43 @@ static void list_inside(struct looking *l, const struct inode *dir, uint32_t max
     row_iter_end(l->f, it);
 }
 
-/* Lists the entries from everywhere below a directory, by their expiry time. */
-static void list_below(struct looking *l, uint32_t max)
+/*
+ * Lists the entries from everywhere below a directory. The cursor has a directory in `after_id`, and the last ID listed there in `after`.
+ * If leaders of different releases follow each other, each takes the other's cursor for the beginning, so nothing is omitted.
+ */
+static void list_below(struct looking *l)
 {
-    const struct trash_list_req *req = l->req;
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(l->f, &bounds, key_trash(TRASH_TIMES, req->after, req->after_id + 1),
-                                  key_trash(TRASH_TIMES, UINT64_MAX, UINT64_MAX));
+    struct trash_list_res *res = l->res;
+    struct holder_walk *walk;
 
-    for (; kv_iter_valid(it) && l->rows < ROWS_MAX && l->res->items.n < max; kv_iter_next(it)) {
-        uint64_t dir = key_get_u64(kv_iter_value(it), 0), id = key_get_u64(kv_iter_key(it), 10);
-        const struct place *p = place_of(l, dir);
-        struct kv_value row = {0};
-        struct fsm_trash t;
-
-        l->rows++;
-        l->res->after = key_get_u64(kv_iter_key(it), 2);
-        l->res->after_id = id;
-        if (p->access == ACCESS_NONE || trash_get(l->f, dir, id, &row, &t) < 0)
-            continue;
-        add(l, &t, p->path, p->access);
-        kv_value_free(&row);
+    if (l->req->after < OLD_CURSOR) {
+        res->after = l->req->after;
+        res->after_id = l->req->after_id;
     }
-    l->res->eof = !kv_iter_valid(it);
-    row_iter_end(l->f, it);
+    walk = holders_begin_page(l->f, l->req->dir, res->after_id == 0);
+    for (bool first = true;; first = false) {
+        const bool room = first || page_has_room(l);
+        const uint64_t before = work_done(), dir = holders_next(l->f, walk, res->after_id);
+        struct wire_str path = {0};
+        enum trash_access access;
+
+        res->eof = dir == 0;
+        if (res->eof || !room)
+            break;
+        res->after = dir == res->after_id ? res->after : 0;
+        res->after_id = dir;
+        access = place_access(l, dir, &path);
+        if (first) /* The path of a deep directory must not leave every page without room for its entries. */
+            l->budget = work_budget();
+        if (access == ACCESS_NONE)
+            holders_wasted(walk, work_done() - before);
+        else if (!list_entries(l, dir, &res->after, path, access))
+            break;
+        res->after = 0;
+        res->after_id = dir + 1;
+    }
+    if (res->eof || l->f->io_error)
+        holders_forget(l->f, l->req->dir);
 }
 
 int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_arena *a, struct trash_list_res *ret)
@@ -372,7 +452,7 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
     const struct inode *dir, *top;
     struct looking *l;
 
-    inode_cache_trim(f);
+    trash_cache_trim(f);
     dir = fsm_inode_get(f, req->dir);
     if (!dir)
         return -TC_E_NOENT;
@@ -392,13 +472,15 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
         return -TC_E_LIMIT;
     ret->keep = trash_retention(f, dir, &ret->from);
     l = tc_calloc(1, sizeof(*l));
-    *l = (struct looking){.f = f, .req = req, .a = a, .res = ret, .user = user, .access = access};
+    *l = (struct looking){.f = f, .req = req, .a = a, .res = ret, .user = user, .access = access, .max = max, .budget = work_budget()};
     if (req->inside)
-        list_inside(l, dir, max);
+        list_inside(l, dir);
+    else if (ino_is_view(dir->ino) || (req->here && !dir->trash.held))
+        ret->eof = true;
     else if (req->here)
-        list_here(l, max);
+        list_here(l);
     else
-        list_below(l, max);
+        list_below(l);
     free(l);
     return io_error_take(f, 0);
 }

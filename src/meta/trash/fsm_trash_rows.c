@@ -199,6 +199,7 @@ void trash_open(struct fsm *f)
 
 void trash_close(struct fsm *f)
 {
+    holders_forget(f, 0);
     free(f->trash->keeps);
     free(f->trash);
 }

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
 
 #define TRASH_PAUSE_NS (60 * NS_PER_S) /* a longer pause ends a run of deletions (struct inode_trash) */
@@ -20,6 +21,8 @@ struct trash_state {
     struct trash_keep *keeps; /* of directories that have their own retention, in ascending order */
     uint32_t n_keeps;
     uint64_t recent[64]; /* some directories with recent deletions: a hint for the leader, and not replicated */
+    struct holder_walk *walks[16]; /* of the latest recursive listings */
+    uint64_t n_walks;              /* that were ever given a slot */
 };
 
 /* Makes room for the inodes that one step on a tree brings in. It invalidates pointers to inodes. */
@@ -79,6 +82,16 @@ struct kv_iter *trash_oldest(struct fsm *f, struct row_bounds *bounds, uint64_t 
 struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t dir);
 /* Saves the quota, if there is one, of a directory that is being deleted. */
 void trash_quota_save(struct fsm *f, uint64_t dir);
+
+/* ---- fsm_trash_holders.c ---- */
+/* Call this for each page of a recursive listing of @top. It may use half of the work budget. The result is valid during that page. */
+struct holder_walk *holders_begin_page(struct fsm *f, uint64_t top, bool first);
+/* Returns the lowest directory from @from on that may have trash entries and may be in the listed tree, or 0. */
+uint64_t holders_next(struct fsm *f, const struct holder_walk *w, uint64_t from);
+/* Reports the work that was spent on a directory that the listing does not include. */
+void holders_wasted(struct holder_walk *w, uint64_t units);
+/* Frees what is remembered about @top, or with 0 about all directories. */
+void holders_forget(struct fsm *f, uint64_t top);
 
 /* ---- fsm_trash_access.c ---- */
 enum trash_access {
