@@ -15,9 +15,8 @@
 #include "meta/trash/trash_int.h"
 
 #define HOLDERS_MAX 320u  /* directories that are compared */
-#define SEEKS_MAX 2048u   /* directories that are visited to find them; deleted ones count only as part of their tree */
 #define SAMPLE 4u         /* entries that are read to weigh a directory */
-#define PASSED_MAX 4096u  /* small entries that are passed over */
+#define PASSED_MAX (WORK_BUDGET / WORK_ROW_UNITS) /* small entries that are passed over */
 #define SMALL_DIVISOR 8u  /* an entry is small below this fraction of the directory's average */
 /* A file weighs at least its size up to here, because its block count omits what a dead client wrote and the inodes of sparse chunks. */
 #define BY_SIZE_MAX (UINT64_C(128) << 20)
@@ -94,20 +93,23 @@ static void holder_add(struct eviction *e, uint64_t ino)
     e->total += h.weight;
 }
 
-/* True if every directory that has a trash was seen. */
-static bool holders_find(struct eviction *e)
+/* Stops when the total exceeds @enough. True if every directory that has a trash was seen. */
+static bool holders_find(struct eviction *e, uint64_t enough)
 {
+    struct work_budget passing = work_budget_exact(); /* for deleted directories, which count only as part of their tree */
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(e->f, &bounds, key_trash(TRASH_NAMES, e->s->cursor, 0), key_trash(TRASH_NAMES, UINT64_MAX, UINT64_MAX));
     bool from_start = e->s->cursor == 0, to_end;
 
-    for (size_t i = 0; i < ARRAY_SIZE(e->f->trash->recent); i++)
+    for (size_t i = 0; i < ARRAY_SIZE(e->f->trash->recent) && e->total <= enough; i++)
         holder_add(e, e->f->trash->recent[i]);
-    for (uint32_t i = 0; i < SEEKS_MAX && e->n_holders < HOLDERS_MAX && kv_iter_valid(it); i++) {
+    while (work_left(&passing) && e->n_holders < HOLDERS_MAX && e->total <= enough && kv_iter_valid(it)) {
         uint64_t dir = key_get_u64(kv_iter_key(it), 2);
         struct key next = key_trash(TRASH_NAMES, dir + 1, 0);
+        const uint32_t n_before = e->n_holders;
 
         holder_add(e, dir);
+        work_spend(&passing, WORK_ITERATORS, e->n_holders == n_before);
         e->s->cursor = dir + 1;
         kv_iter_seek(it, key_slice(&next));
     }
@@ -194,9 +196,24 @@ static bool give_next(struct eviction *e, struct holder *h)
     return true;
 }
 
+bool fsm_trash_exceeds(struct fsm *f, uint64_t spare)
+{
+    struct eviction *e = tc_calloc(1, sizeof(*e));
+    struct fsm_shortage bytes = {0};
+    bool exceeds;
+
+    e->f = f;
+    e->s = &bytes;
+    exceeds = !holders_find(e, spare) || e->total > spare;
+    free(e);
+    f->io_error = 0;
+    return exceeds;
+}
+
 uint32_t fsm_trash_evict(struct fsm *f, struct fsm_shortage *s, uint64_t *ret_pairs, uint32_t max)
 {
     struct eviction *e = tc_calloc(1, sizeof(*e));
+    struct work_budget budget;
     uint64_t spare;
     uint32_t n;
     bool all;
@@ -206,12 +223,13 @@ uint32_t fsm_trash_evict(struct fsm *f, struct fsm_shortage *s, uint64_t *ret_pa
     e->pairs = ret_pairs;
     e->max = max;
     s->freed = 0;
-    all = holders_find(e);
+    all = holders_find(e, UINT64_MAX);
+    budget = work_budget();
     spare = all ? s->spare : 0;
     for (uint32_t i = 0; i < 2 * max + HOLDERS_MAX && e->n < max && s->freed < s->wanted && e->total > spare; i++) {
         struct holder *h = heaviest(e);
 
-        if (!h || !give_next(e, h))
+        if (!h || !give_next(e, h) || (s->freed && !work_left(&budget)))
             break;
     }
     n = e->n;

@@ -490,7 +490,8 @@ int fsm_trash_list(struct fsm *f, const struct trash_list_req *req, struct wire_
 uint32_t fsm_trash_due(struct fsm *f, uint64_t *until, uint64_t *id, uint64_t now, uint64_t *ret_pairs, uint32_t max)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_TIMES, *until, *id + 1), key_trash(TRASH_TIMES, UINT64_MAX, UINT64_MAX));
+    struct kv_iter *it = row_iter(f, &bounds, key_trash(TRASH_TIMES, *until, *id + 1),
+                                  key_trash(TRASH_TIMES, MAX(now, *until), UINT64_MAX));
     uint32_t n = 0;
 
     for (; n < max && kv_iter_valid(it) && key_get_u64(kv_iter_key(it), 2) <= now; kv_iter_next(it), n++) {

@@ -41,6 +41,15 @@ void trash_put(struct fsm *f, const struct fsm_trash *t)
     }
     row_put(f, key_trash(TRASH_NAMES, t->dir, t->id), row, (size_t)(b.p - row));
     row_put(f, key_trash(TRASH_TIMES, t->until, t->id), &dir, sizeof(dir));
+    f->trash->earliest_added = MIN(f->trash->earliest_added, t->until);
+}
+
+uint64_t fsm_trash_earliest_added(struct fsm *f)
+{
+    uint64_t until = f->trash->earliest_added;
+
+    f->trash->earliest_added = UINT64_MAX;
+    return until;
 }
 
 bool trash_decode(struct slice row, struct fsm_trash *ret)

@@ -10,11 +10,16 @@
  * restores that their clients have abandoned, invalidates the clients' caches when the trash changes link counts, raises the feature level
  * that the trash needs, and reports its size in the status.
  */
+#include "common/base/work.h"
 #include "common/store/space_reserve.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/server/server_expiry.h"
 #include "meta/nodes/server_shortage.h"
+#include "meta/trash/trash_expiry.h"
 
+/* Entries that one log entry drops, at about eight rows each. It takes two budgets, so that slow commits do not limit the rate. */
+#define DROPS_MAX (2U * WORK_BUDGET / (8 * WORK_ROW_UNITS))
+static_assert(DROPS_MAX <= TRASH_PAIRS_MAX, "the state machine ignores the rest");
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
 #define DISMANTLE_MS 50u
@@ -32,7 +37,7 @@
 struct trash_lead {
     struct proposal drop;
     uint64_t next;      /* when to check again */
-    uint64_t until, id; /* the last entry that expired */
+    uint64_t until, id; /* All entries up to this one have been dropped. */
     uint64_t gc_at;     /* when entries were last dropped, or the nodes last deleted data */
     uint64_t early_at;  /* when entries were last evicted */
     uint64_t going;     /* the evicted bytes that may still be on the storage nodes */
@@ -139,10 +144,7 @@ static uint64_t spare_bytes(struct meta_server *s)
 
 bool trash_is_evictable(struct meta_server *s)
 {
-    struct fsm_shortage any = {.wanted = 1, .spare = spare_bytes(s)};
-    uint64_t pair[2];
-
-    return fsm_trash_evict(s->fsm, &any, pair, 1) > 0 || !any.spent;
+    return fsm_trash_exceeds(s->fsm, spare_bytes(s));
 }
 
 /* The bytes that users need on one storage node, less those that were dropped already and are still on their way out. */
@@ -166,16 +168,38 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0, .spare = spare_bytes(s)};
 }
 
+/* A new entry may expire before a cursor, because it has a short retention or comes from a client's write-back log. */
+static void cursors_rewind(struct meta_server *s)
+{
+    struct trash_lead *t = s->lead->trash;
+    const uint64_t added = fsm_trash_earliest_added(s->fsm);
+
+    if (added <= t->until) {
+        t->until = added;
+        t->id = 0;
+    }
+    for (struct trash_era_cursor *c = t->eras; c < t->eras + ARRAY_SIZE(t->eras); c++) {
+        if (added <= c->until) {
+            c->until = MAX(added, c->began);
+            c->id = 0;
+        }
+    }
+}
+
 static uint32_t expired(struct meta_server *s, uint64_t *ret_pairs)
 {
-    struct lead *l = s->lead;
-    uint64_t horizon = server_expiry_horizon(s);
-    uint32_t n = fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, horizon, ret_pairs, TRASH_PAIRS_MAX);
+    struct trash_lead *t = s->lead->trash;
+    uint64_t horizon = server_expiry_horizon(s), until = t->until, id = t->id;
+    uint32_t n = fsm_trash_due(s->fsm, &until, &id, horizon, ret_pairs, DROPS_MAX);
 
-    if (n || !l->trash->until)
-        return n;
-    l->trash->until = l->trash->id = 0; /* Start over, because newer entries may expire earlier. */
-    return fsm_trash_due(s->fsm, &l->trash->until, &l->trash->id, horizon, ret_pairs, TRASH_PAIRS_MAX);
+    if (n) { /* The cursor passes an entry only once that is gone, because the proposal may be lost. */
+        t->until = ret_pairs[0];
+        t->id = ret_pairs[1] - 1;
+    } else if (horizon > t->until && fsm_store_error(s->fsm) == 0) {
+        t->until = horizon;
+        t->id = 0;
+    }
+    return n;
 }
 
 /* The entries that were added after a jump of the clocks, and so expire before the earliest horizon reaches their deadlines. */
@@ -191,8 +215,11 @@ static uint32_t expired_by_era(struct meta_server *s, uint64_t *ret_pairs)
 
         if (c->began != era->began || c->after_id != after_id || c->last_id != era->last_id)
             *c = (struct trash_era_cursor){.began = era->began, .after_id = after_id, .last_id = era->last_id, .until = era->began};
-        if (horizon > expiry_earliest(&v.h, v.now))
-            n = fsm_trash_due_in_era(s->fsm, c, horizon, ret_pairs);
+        if (horizon <= expiry_earliest(&v.h, v.now))
+            continue;
+        n = fsm_trash_due_in_era(s->fsm, c, horizon, ret_pairs, DROPS_MAX);
+        if (n || c->until < horizon)
+            s->lead->trash->next = 0;
     }
     return n;
 }
@@ -208,6 +235,8 @@ static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage
     need->cursor = l->trash->cursors[need->names];
     n = fsm_trash_evict(s->fsm, need, ret_pairs, max);
     l->trash->cursors[need->names] = need->cursor;
+    if (n ? need->freed < need->wanted : need->cursor != 0) /* The work budget has ended this round. */
+        l->trash->next = now;
     if (n == 0)
         return 0;
     if (now > l->trash->early_at + GONE_NS)
@@ -219,10 +248,18 @@ static uint32_t evicted(struct meta_server *s, uint64_t now, struct fsm_shortage
     return n;
 }
 
+/* A backlog does not wait for the next tick, so entries leave as fast as the log commits. */
+static void dropped(struct meta_server *s, int status)
+{
+    trash_space_freed(s, status);
+    if (status == 0 && server_has_lease(s))
+        trash_tick(s, env_now(s->env));
+}
+
 void trash_tick(struct meta_server *s, uint64_t now)
 {
     struct lead *l = s->lead;
-    uint64_t pairs[2 * TRASH_PAIRS_MAX];
+    uint64_t pairs[2 * DROPS_MAX];
     struct cmd_trash cmd = {.rows = {pairs, 0}};
     struct fsm_shortage bytes, names;
     struct salvage_row salvage;
@@ -243,21 +280,22 @@ void trash_tick(struct meta_server *s, uint64_t now)
     need = shortage_need(s);
     bytes = shortage_of_bytes(s, now, need.bytes);
     names = shortage_of_names(s, now, &names_cause);
+    cursors_rewind(s);
     n = expired(s, pairs);
-    l->trash->next = now + (n == TRASH_PAIRS_MAX ? 0 : names.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
+    l->trash->next = now + (n == DROPS_MAX ? 0 : names.wanted || stores_tight(s) ? TIGHT_MS : DUE_MS) * NS_PER_MS;
     /* Servers that share a disk lack both. One round serves only one shortage, so that no entry is chosen twice. */
-    cmd.early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+    cmd.early = evicted(s, now, &bytes, pairs + 2 * (size_t)n, DROPS_MAX - n);
     if (cmd.early) {
         cmd.cause = EARLY_TRASH_SPACE;
         cmd.node = need.node;
     } else {
-        cmd.early = evicted(s, now, &names, pairs + 2 * (size_t)n, TRASH_PAIRS_MAX - n);
+        cmd.early = evicted(s, now, &names, pairs + 2 * (size_t)n, DROPS_MAX - n);
         cmd.cause = cmd.early ? names_cause : 0;
     }
     n += cmd.early;
     l->trash->spent = bytes.spent;
-    if (n == 0 && (n = expired_by_era(s, pairs)) > 0)
-        l->trash->next = now;
+    if (n == 0)
+        n = expired_by_era(s, pairs);
     if (n == 0 && (pairs[1] = fsm_trash_abandoned(s->fsm, server_time(s))) != 0) {
         pairs[0] = TRASH_ABANDONED;
         l->trash->next = now + DISMANTLE_MS * NS_PER_MS;
@@ -265,5 +303,5 @@ void trash_tick(struct meta_server *s, uint64_t now)
     }
     cmd.rows.n = 2 * n;
     if (n)
-        (void)proposal_submit(s, &l->trash->drop, CMD_TRASH, &cmd_trash_schema, &cmd, trash_space_freed);
+        (void)proposal_submit(s, &l->trash->drop, CMD_TRASH, &cmd_trash_schema, &cmd, dropped);
 }

@@ -21,6 +21,8 @@
  * in->trash.names says whether the trash refers to the inode.
  */
 void trash_take(struct fsm *f, struct inode *dir, struct wire_str name, struct inode *in, const struct deletion *how);
+/* Returns how many names one log entry restores, dismantles or reclaims. */
+uint32_t trash_step_names(const struct fsm *f);
 /*
  * Deletes up to *@left of the entries and trash entries that the orphan @dir still has, and reduces *@left. Returns true if none remains.
  */
@@ -48,7 +50,7 @@ bool trash_contains(struct fsm *f, const struct inode *dir);
 bool tree_being_built(struct fsm *f, const struct inode *dir);
 
 /* ---- fsm_trash_restore.c ---- */
-/* Returns the ID of the newest trash entry for @name in the deleted directory @dir, or 0. */
+/* Returns the ID of the newest trash entry for @name in the deleted directory @dir, or 0 if the next request will not find one. */
 uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name);
 
 /* ---- fsm_trash_dismantle.c ---- */
@@ -65,6 +67,7 @@ enum trash_rows {
     TRASH_NAMES = 'n', /* directory, id: struct fsm_trash */
     TRASH_PARTS = 'p', /* top of a tree being restored, deleted directory in it: that directory's new inode */
     TRASH_QUOTAS = 'q', /* deleted directory, 0: the limits of its quota */
+    TRASH_SEARCHES = 's', /* deleted directory, hash of a name: the ID from which the search for that name continues downwards */
     TRASH_TIMES = 't', /* expiry time, id: directory */
 };
 void trash_open(struct fsm *f);
@@ -125,5 +128,5 @@ struct trash_era_cursor {
 };
 
 uint64_t fsm_trash_last_id(const struct fsm *f);
-/* Like fsm_trash_due(), for up to TRASH_PAIRS_MAX entries of one era. It may return 0 before it has reached @horizon. */
-uint32_t fsm_trash_due_in_era(struct fsm *f, struct trash_era_cursor *c, uint64_t horizon, uint64_t *ret_pairs);
+/* Like fsm_trash_due(), for the entries of one era. It may return 0 before c->until has reached @horizon. */
+uint32_t fsm_trash_due_in_era(struct fsm *f, struct trash_era_cursor *c, uint64_t horizon, uint64_t *ret_pairs, uint32_t max);

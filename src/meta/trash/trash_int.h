@@ -10,6 +10,7 @@
 
 #include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/trash/trash_expiry.h"
 
 #define TRASH_PAUSE_NS (60 * NS_PER_S) /* a longer pause ends a run of deletions (struct inode_trash) */
 
@@ -21,6 +22,7 @@ struct trash_state {
     struct trash_keep *keeps; /* of directories that have their own retention, in ascending order */
     uint32_t n_keeps;
     uint64_t recent[64]; /* some directories with recent deletions: a hint for the leader, and not replicated */
+    uint64_t earliest_added; /* see fsm_trash_earliest_added() */
     struct holder_walk *walks[16]; /* of the latest recursive listings */
     uint64_t n_walks;              /* that were ever given a slot */
 };
