@@ -74,6 +74,7 @@ meta_fsm_sources = files(
   'trash/fsm_trash_list.c',
   'trash/fsm_trash_restore.c',
   'trash/fsm_trash_rows.c',
+  'trash/fsm_trash_search.c',
 )
 
 meta_fsm_lib = static_library('tc_meta_fsm', meta_fsm_sources,

@@ -402,7 +402,7 @@ static void reap_rows(struct fsm *f, struct inode *in)
 
 int op_reap(struct fsm *f, const struct cmd_reap *cmd)
 {
-    uint32_t names = TRASH_PAIRS_MAX;
+    uint32_t names = trash_step_names(f);
 
     for (uint32_t i = 0; i < cmd->inos.n; i++) {
         struct inode *in = fsm_inode_get(f, cmd->inos.items[i]);

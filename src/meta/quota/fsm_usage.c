@@ -17,6 +17,9 @@
  * A cluster that predates LEVEL_USAGE is scanned once, in the order of the directory entries' rows (op_usage()). Changes to entries that
  * the cursor has not reached yet are left to that scan.
  */
+#include <limits.h>
+
+#include "common/base/work.h"
 #include "meta/quota/quota_int.h"
 
 /* A change of usage that has yet to be added to a directory and its ancestors. */
@@ -284,17 +287,24 @@ void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir)
     home_enter(f, in, dir);
 }
 
-/* Chooses the next home, and moves it to the front of the list. It must not be below a quota that did not count the file (quota_link()). */
-static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first)
+/*
+ * Chooses the home that follows @old, and moves it to the front of the list. It must not be below a quota that did not count the file
+ * (quota_link()). For the same reason no link is below more quotas than @old, which ends the search early.
+ */
+static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first, uint64_t old)
 {
+    const bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
+    const unsigned most = bounded && f->quota->n ? quota_depth(f, old) : UINT_MAX;
+    struct work_budget budget = work_budget_exact();
     uint64_t best = first;
     unsigned depth = 0;
 
-    for (uint64_t dir = f->quota->n ? first : 0; dir; dir = place_get(f, in, dir).next) {
+    for (uint64_t dir = f->quota->n ? first : 0; dir && depth < most && work_left(&budget); dir = place_get(f, in, dir).next) {
         unsigned d = quota_depth(f, dir);
 
         best = d > depth ? dir : best;
         depth = MAX(depth, d);
+        work_spend(&budget, WORK_ROWS, bounded ? 2 : 0);
     }
     if (best != first)
         place_lead(f, in, best, first);
@@ -337,7 +347,7 @@ static void name_less(struct fsm *f, struct inode *in, uint64_t dir)
         row_del(f, key_u64x2(TAB_NAMES, in->ino, dir));
         if (dir == in->home) {
             home_leave(f, in);
-            home_enter(f, in, place_next(f, in, p.next));
+            home_enter(f, in, place_next(f, in, p.next, dir));
         }
     }
     p = place_get(f, in, in->home);

@@ -21,6 +21,7 @@
 #include "namespace/trash_rule.h"
 
 #define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
+#define ROWS_PER_NAME 8U         /* that restoring or reclaiming reads and writes, roughly */
 #define KEEPS_MAX 1000u          /* directories that have their own retention */
 
 /* ---- adding entries ---- */
@@ -204,6 +205,11 @@ void trash_drop_entry(struct fsm *f, const struct fsm_trash *t)
         io_fail(f, -TC_E_DAMAGED);
 }
 
+uint32_t trash_step_names(const struct fsm *f)
+{
+    return fsm_level(f) >= LEVEL_BOUNDED ? WORK_BUDGET / (ROWS_PER_NAME * WORK_ROW_UNITS) : TRASH_PAIRS_MAX;
+}
+
 /* Unlinks an inode from a directory that is being reclaimed. */
 static void lose(struct fsm *f, struct inode *dir, uint64_t cookie, uint64_t ino)
 {
@@ -237,6 +243,16 @@ static void parts_end(struct fsm *f, const struct inode *root, uint32_t *left)
     row_iter_end(f, it);
 }
 
+static void searches_end(struct fsm *f, const struct inode *dir, uint32_t *left)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = range_from(f, &bounds, key_trash(TRASH_SEARCHES, dir->ino, 0));
+
+    for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left)
+        kv_batch_del(f->batch, kv_iter_key(it));
+    row_iter_end(f, it);
+}
+
 bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
 {
     struct row_bounds bounds;
@@ -246,6 +262,8 @@ bool trash_emptied(struct fsm *f, struct inode *dir, uint32_t *left)
         return true;
     parts_end(f, dir, left);
     clone_tree_end(f, dir, left);
+    if (fsm_level(f) >= LEVEL_BOUNDED)
+        searches_end(f, dir, left);
     if (dir->trash.held) {
         it = trash_oldest(f, &bounds, dir->ino, 0);
         for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
@@ -343,9 +361,8 @@ int op_trash_due(struct fsm *f, const struct cmd_trash *cmd)
 /* ---- users' requests ---- */
 
 /* True also if the entry no longer exists. */
-static bool may_drop(struct fsm *f, const struct inode *dir, uint64_t id, const struct trash_user *u)
+static bool may_drop(struct fsm *f, const struct inode *dir, uint64_t id, enum trash_access access, const struct trash_user *u)
 {
-    enum trash_access access = trash_access(f, dir, u);
     struct kv_value row = {0};
     const struct inode *in;
     struct fsm_trash t;
@@ -361,13 +378,16 @@ static int drop(struct fsm *f, const struct trash_req *req, struct trash_res *re
 {
     const struct trash_user user = trash_user_of(f, req);
     const struct wire_u64s *l = &req->drop;
+    enum trash_access access = ACCESS_NONE;
 
     if (l->n % 2 || l->n > 2 * TRASH_PAIRS_MAX)
         return -TC_E_INVAL;
     for (uint32_t i = 0; i < l->n; i += 2) {
         struct inode *dir = fsm_inode_get(f, l->items[i]);
 
-        if (dir && !may_drop(f, dir, l->items[i + 1], &user))
+        if (dir && (i == 0 || l->items[i] != l->items[i - 2]))
+            access = trash_access(f, dir, &user);
+        if (dir && !may_drop(f, dir, l->items[i + 1], access, &user))
             return -TC_E_PERM;
         if (!req->dir || (ino_share(req->dir) && ino_share(l->items[i]) != ino_share(req->dir)))
             return -TC_E_PERM; /* A key that is confined to a share was checked against req->dir (PROTOCOL 12.5). */

@@ -145,7 +145,7 @@ static uint32_t entries_delete(struct fsm *f, struct inode *top, uint64_t remove
     uint64_t *cookies = tc_calloc(1, sizeof(*cookies)); /* the position in each directory from @top down to @dir */
     uint32_t n = 0, depth = 0;
 
-    while (n < TRASH_PAIRS_MAX && top->size && !f->io_error) {
+    while (n < trash_step_names(f) && top->size && !f->io_error) {
         char room[NAME_LEN_MAX];
         struct wire_str name = {0};
         struct inode *in = dir && dir->size ? entry_next(f, dir, &cookies[depth], room, &name) : NULL;

@@ -223,7 +223,7 @@ static bool tree_fill(struct fsm *f, struct restore *r)
     uint32_t n = 0;
 
     pending_begin(f);
-    for (; n < TRASH_PAIRS_MAX && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
+    for (; n < trash_step_names(f) && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;
 
         if (kv_iter_value(it).len == 8)
@@ -233,7 +233,7 @@ static bool tree_fill(struct fsm *f, struct restore *r)
             break;
         }
         if (old->trash.held)
-            n += part_fill(f, r, old, dir, TRASH_PAIRS_MAX - n);
+            n += part_fill(f, r, old, dir, trash_step_names(f) - n);
         if (old->trash.held)
             break;
         row_del(f, key_trash(TRASH_PARTS, root->ino, old->ino));
@@ -360,25 +360,6 @@ static int dismantle(struct fsm *f, const struct restore *r, struct inode *top, 
     return status == 0 && refused && top->nlink == 0 ? -TC_E_DQUOT : status;
 }
 
-uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name)
-{
-    const struct inode *in = fsm_level(f) >= LEVEL_SAFEGUARDS ? fsm_inode_get(f, dir) : NULL;
-    struct row_bounds bounds;
-    struct kv_iter *it;
-    uint64_t id = 0;
-
-    if (!in || in->nlink)
-        return 0;
-    for (it = trash_newest(f, &bounds, dir); !id && kv_iter_valid(it); kv_iter_prev(it)) {
-        struct fsm_trash t;
-
-        if (trash_decode(kv_iter_value(it), &t) && t.name.n == name.n && memcmp(t.name.p, name.p, name.n) == 0)
-            id = key_get_u64(kv_iter_key(it), 10);
-    }
-    row_iter_end(f, it);
-    return id;
-}
-
 /* A tree that was deleted whole still has its directory entries, so restoring one of them is a rename. */
 static int restore_inside(struct fsm *f, struct restore *r)
 {
@@ -453,7 +434,9 @@ int trash_restore(struct fsm *f, const struct trash_req *req, struct trash_res *
     trash_cache_trim(f);
     res->newest = fsm_level(f) >= LEVEL_RETENTION;
     if (req->entry.n && fsm_level(f) >= LEVEL_RETENTION) {
-        res->id = fsm_trash_id_of(f, req->dir, req->entry); /* The tree may have been dismantled since the caller listed it. */
+        status = trash_search(f, req, res); /* The tree may have been dismantled since the caller listed it. */
+        if (status < 0 || res->more)
+            return status;
         if (!res->id)
             return restore_inside(f, &r);
     }

@@ -85,6 +85,10 @@ struct kv_iter *trash_newest(struct fsm *f, struct row_bounds *bounds, uint64_t 
 /* Saves the quota, if there is one, of a directory that is being deleted. */
 void trash_quota_save(struct fsm *f, uint64_t dir);
 
+/* ---- fsm_trash_search.c ---- */
+/* Sets res->id to the newest trash entry called req->entry in req->dir, or to 0. With res->more, the client must repeat its request. */
+TC_MUST_CHECK int trash_search(struct fsm *f, const struct trash_req *req, struct trash_res *res);
+
 /* ---- fsm_trash_holders.c ---- */
 /* Call this for each page of a recursive listing of @top. It may use half of the work budget. The result is valid during that page. */
 struct holder_walk *holders_begin_page(struct fsm *f, uint64_t top, bool first);
