@@ -142,6 +142,7 @@ static int do_list(struct trash *t, int n, char **dirs)
 /* ---- empty, keep ---- */
 
 #define DROP_PAIRS 500u /* in one request, which has to fit into struct tercet_message */
+#define DROP_DIRS 64U   /* in one request; the servers check the permissions of each */
 
 static int by_directory(const void *a, const void *b)
 {
@@ -159,10 +160,29 @@ static bool confirmed(size_t entries)
     return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
 }
 
+/* Drops the leading entries among the @n, from at most @max_dirs directories, and sets *@ret_n to their number even if that fails. */
+static int drop_some(int fd, const struct trash_entry *entries, size_t n, unsigned max_dirs, size_t *ret_n)
+{
+    uint64_t pairs[2 * DROP_PAIRS];
+    struct trash_req req = {.op = TRASH_DROP, .drop = {pairs, 0}};
+    struct trash_res res;
+    unsigned dirs = 0;
+
+    for (size_t i = 0; i < MIN(n, (size_t)DROP_PAIRS); i++) {
+        dirs += i == 0 || entries[i].dir != entries[i - 1].dir;
+        if (dirs > max_dirs)
+            break;
+        pairs[req.drop.n++] = entries[i].dir;
+        pairs[req.drop.n++] = entries[i].id;
+    }
+    *ret_n = req.drop.n / 2;
+    return trash_ask_change(fd, &req, &res);
+}
+
 static int do_empty(struct trash *t, int n, char **dirs)
 {
     const char *dir = n ? dirs[0] : ".";
-    uint64_t files = 0, bytes = 0, denied = 0, pairs[2 * DROP_PAIRS];
+    uint64_t files = 0, bytes = 0, denied = 0;
     struct trash_entries l = {0};
     char text[16];
     int fd = mount_dir_open(t->cli, dir, NULL), status;
@@ -177,21 +197,18 @@ static int do_empty(struct trash *t, int n, char **dirs)
         status = cli_fail(t->cli, FAIL_UNCONFIRMED, "nothing was deleted");
     if (l.n)
         qsort(l.items, l.n, sizeof *l.items, by_directory);
-    for (size_t at = 0; status == 0 && at < l.n;) {
-        struct trash_req req = {.op = TRASH_DROP, .drop = {pairs, 0}};
-        struct trash_res res;
-        int r;
+    for (size_t at = 0, singly_until = 0, sent; status == 0 && at < l.n; at += sent) {
+        int r = drop_some(fd, l.items + at, l.n - at, at < singly_until ? 1 : DROP_DIRS, &sent);
 
-        for (; at < l.n && req.drop.n < 2 * DROP_PAIRS && l.items[at].dir == l.items[at - req.drop.n / 2].dir; at++) {
-            pairs[req.drop.n++] = l.items[at].dir;
-            pairs[req.drop.n++] = l.items[at].id;
-        }
-        r = trash_ask_change(fd, &req, &res);
-        if (r == -TC_E_PERM)
-            denied += req.drop.n / 2;
-        else if (r)
+        if (r && l.items[at].dir != l.items[at + sent - 1].dir) { /* One directory may have caused the refusal of all. */
+            singly_until = at + sent;
+            sent = 0;
+        } else if (r == -TC_E_PERM) {
+            denied += sent;
+        } else if (r) {
             status = trash_refused(t, dir, r);
-        for (size_t i = at - req.drop.n / 2; r == 0 && i < at; i++) {
+        }
+        for (size_t i = at; r == 0 && i < at + sent; i++) {
             files += S_ISDIR(l.items[i].mode) ? l.items[i].files : 1;
             bytes += l.items[i].bytes;
         }
