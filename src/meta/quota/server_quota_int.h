@@ -22,6 +22,8 @@ struct quota_lead {
     struct quota_writer *writers;
     unsigned releasing; /* the number of CMD_QUOTA_RELEASE entries in flight */
     uint64_t release_at, ask_at; /* when to next release the charges of deleted files, and to ask the clients that may cache them */
+    uint32_t release_from;       /* where the current pass over the deleted files continues */
+    bool pass_asks;              /* That pass asks the clients. */
     /* server_quota_trees.c: a search for open files is due; the first one of this term has been scheduled. */
     bool search_due, knows_leases;
     struct wire_u64s held;         /* the inodes that its search has yet to examine */

@@ -14,6 +14,7 @@
  */
 #include <utlist.h>
 
+#include "common/base/work.h"
 #include "meta/quota/server_quota_int.h"
 
 #define WRITER_NS (2 * NS_PER_S)     /* a refused writer that has not asked again for so long has given up */
@@ -21,6 +22,7 @@
 #define DECIDE_NS (40 * NS_PER_S)    /* as long as a writer tries */
 #define CLOSE_NS (3 * NS_PER_S)      /* for a client to give back the lease of a file that was closed */
 #define ASK_NS NS_PER_S              /* between two questions to the clients that may merely have one cached */
+#define LOOKED_MAX ((uint32_t)WORK_BUDGET / WORK_ROW_UNITS) /* deleted files that one tick examines */
 
 struct quota_round {
     uint64_t dir;
@@ -85,20 +87,16 @@ static void released(struct meta_server *s, struct meta_op *op, int status)
     s->lead->quota->releasing--;
 }
 
-/* Releases the deleted files below @dir that nobody has open. True: all that are charged there are known to be open. */
-static bool release(struct meta_server *s, uint64_t dir)
+/* Releases those of the deleted @files that nobody has open, and returns their number. It overwrites the list. */
+static uint32_t release_closed(struct meta_server *s, struct wire_u64s files, bool *ret_all_open)
 {
-    struct wire_u64s files;
     uint32_t closed = 0;
-    bool all_open = true;
 
-    if (!fsm_quota_has_deleted(s->fsm))
-        return true;
-    files = fsm_quota_deleted(s->fsm, dir);
+    *ret_all_open = true;
     for (uint32_t i = 0; i < files.n; i++) {
         enum openness is = openness(s, files.items[i]);
 
-        all_open = all_open && is == OPEN;
+        *ret_all_open = *ret_all_open && is == OPEN;
         if (is == CLOSED)
             files.items[closed++] = files.items[i];
     }
@@ -107,6 +105,19 @@ static bool release(struct meta_server *s, uint64_t dir)
 
         s->lead->quota->releasing += internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, released, NULL) == 0;
     }
+    return closed;
+}
+
+/* Releases the deleted files below @dir that nobody has open. True: all that are charged there are known to be open. */
+static bool release(struct meta_server *s, uint64_t dir)
+{
+    struct wire_u64s files;
+    bool all_open;
+
+    if (!fsm_quota_has_deleted(s->fsm))
+        return true;
+    files = fsm_quota_deleted(s->fsm, dir);
+    (void)release_closed(s, files, &all_open);
     free(files.items);
     return all_open;
 }
@@ -123,24 +134,34 @@ static void ask_open(struct meta_server *s, struct meta_op *op, uint64_t ino, ui
     }
 }
 
+/* A pass over the deleted files may take several ticks. If the list changes meanwhile, the next pass finds what this one has missed. */
 static void deleted_tick(struct meta_server *s, uint64_t now)
 {
-    struct lead *l = s->lead;
-    struct wire_u64s files;
+    struct quota_lead *q = s->lead->quota;
+    struct wire_u64s files, slice;
+    bool asks, last, all_open;
+    uint32_t closed;
 
-    if (!fsm_quota_has_deleted(s->fsm) || l->quota->releasing || now < l->quota->release_at)
+    if (!fsm_quota_has_deleted(s->fsm) || q->releasing || now < q->release_at)
         return;
-    l->quota->release_at = now + RELEASE_NS;
-    (void)release(s, 0);
-    if (now < l->quota->ask_at)
-        return;
-    l->quota->ask_at = now + ASK_NS;
     files = fsm_quota_deleted(s->fsm, 0);
-    for (uint32_t i = 0; i < files.n; i++) {
-        reap_held(s, files.items[i]);
-        ask_open(s, NULL, files.items[i], LEASE_S); /* the other leases are given back unasked */
+    q->release_from = q->release_from < files.n ? q->release_from : 0;
+    slice = (struct wire_u64s){files.items + q->release_from, MIN(files.n - q->release_from, LOOKED_MAX)};
+    last = q->release_from + slice.n == files.n;
+    if (q->release_from == 0)
+        q->pass_asks = now >= q->ask_at;
+    asks = q->pass_asks;
+    for (uint32_t i = 0; asks && i < slice.n; i++) {
+        reap_held(s, slice.items[i]);
+        ask_open(s, NULL, slice.items[i], LEASE_S); /* the other leases are given back unasked */
     }
+    closed = release_closed(s, slice, &all_open);
+    q->release_from = last ? 0 : q->release_from + slice.n - closed;
+    q->release_at = last ? now + RELEASE_NS : now;
     free(files.items);
+    if (!asks)
+        return;
+    q->ask_at = now + ASK_NS;
     server_turn(s);
 }
 

@@ -10,6 +10,7 @@
 #include "meta/quota/server_quota_int.h"
 
 #define SEARCH_BATCH 4096u /* inodes that are looked up at once */
+#define FOUND_MAX 512U     /* files that one log entry charges, which takes about one work budget */
 
 static void search_begin(struct meta_server *s)
 {
@@ -29,14 +30,20 @@ static void search_step(struct meta_server *s)
 {
     struct wire_u64s *held = &s->lead->quota->held;
     uint32_t first = held->n - MIN(held->n, SEARCH_BATCH), end = first;
-    struct cmd_reap cmd = {.held.items = held->items + first};
 
     for (uint32_t i = first; i < held->n; i++) {
         if (fsm_quota_is_uncharged(s->fsm, held->items[i]))
             held->items[end++] = held->items[i];
     }
-    cmd.held.n = end - first;
-    held->n = cmd.held.n && internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, NULL, NULL) < 0 ? end : first;
+    while (end > first) {
+        struct cmd_reap cmd = {.held.n = MIN(end - first, FOUND_MAX)};
+
+        cmd.held.items = held->items + end - cmd.held.n;
+        if (internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, NULL, NULL) < 0)
+            break;
+        end -= cmd.held.n;
+    }
+    held->n = end;
 }
 
 void quota_trees_tick(struct meta_server *s)
