@@ -67,6 +67,7 @@ static void on_register(struct fake_leader *f, uint64_t peer, const struct wire_
 static void on_beat(struct fake_leader *f, uint64_t peer, const struct wire_header *h, const struct store_beat_req *req)
 {
     struct store_beat_res res = {.map_epoch = f->epoch, .time = UINT64_C(1800000000000000000) + env_now(f->env)};
+    struct gc_item batch[256];
 
     f->beats++;
     f->found = MAX(f->found, req->found); /* of all stores */
@@ -90,6 +91,12 @@ static void on_beat(struct fake_leader *f, uint64_t peer, const struct wire_head
     }
     res.gc.items = f->gc;
     res.gc.n = f->n_gc;
+    if (f->gc_backlog) {
+        res.gc.items = batch;
+        for (uint64_t id = req->gc_done + 1; id <= f->gc_backlog && res.gc.n < ARRAY_SIZE(batch); id++)
+            batch[res.gc.n++] = (struct gc_item){.id = id, .ino = id, .epoch = UINT64_MAX, .reach = BLOCK_SIZE};
+        res.gc_more = req->gc_done + res.gc.n < f->gc_backlog;
+    }
     leader_answer(f, peer, h, 0, &store_beat_res_schema, &res);
 }
 

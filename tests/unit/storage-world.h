@@ -31,6 +31,7 @@ struct fake_leader { /* runs on any env */
     uint32_t n_dead;
     struct gc_item gc[8];
     uint32_t n_gc;
+    uint64_t gc_backlog; /* If set, the inodes up to this number are deleted instead, in batches, each by the row of its number. */
     uint64_t gc_done[STORES + 1];
     uint64_t ready[STORES + 1][PGS]; /* epoch reported */
     uint64_t behind[STORES + 1];

@@ -124,6 +124,24 @@ START_TEST(meant_for_another)
 }
 END_TEST
 
+/* With one batch per heartbeat, this would take eight seconds. Afterwards the heartbeats return to their interval. */
+START_TEST(gc_backlog)
+{
+    struct world *w = world_new(3, 3);
+    uint32_t beats;
+
+    ck_assert_int_eq(world_write(w, 1, 9999, 0, 0, 1, 1, 1, 0), 0);
+    w->leader.gc_backlog = 10000;
+    world_run(w, 1000);
+    ck_assert_uint_eq(w->leader.gc_done[1], 10000);
+    world_expect(w, 1, 9999, 0, 0, 1, 0, 0);
+    beats = w->leader.beats;
+    world_run(w, 1000);
+    ck_assert_uint_le(w->leader.beats - beats, 18);
+    world_free(w);
+}
+END_TEST
+
 /* Deleted inodes and truncated tails go, the cursor is durable, other inodes stay. */
 START_TEST(gc)
 {
@@ -842,6 +860,7 @@ int main(void)
     tcase_add_test(t, admission);
     tcase_add_test(t, next_map_after_waiting);
     tcase_add_test(t, meant_for_another);
+    tcase_add_test(t, gc_backlog);
     tcase_add_test(t, gc);
     tcase_add_test(t, gc_sparse);
     tcase_add_test(t, sizes);

@@ -7,6 +7,7 @@
 #include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/store/space_marks.h"
 #include "common/wire/rpc.h"
 #include "meta/server/server_backup.h"
@@ -16,6 +17,7 @@
 #define RELIEVED_DIVISOR 16u
 #define BEAT_LATE_NS (2 * NS_PER_S) /* A heartbeat may have been sent before an acknowledgement that arrived up to this much earlier. */
 #define SPACE_SETTLES_NS (4 * NS_PER_S) /* for a storage node to merge its journal, delete files and measure its disk */
+#define GC_TRIM_ROWS (WORK_BUDGET / WORK_ROW_UNITS) /* that one entry deletes from the queue */
 #define FIND_LEADER_MS 1600 /* besides the heartbeat interval: for a storage node to try two dead servers before the new leader */
 
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id)
@@ -279,6 +281,16 @@ void build_take(char version[BUILD_TEXT_SIZE], char commit[BUILD_TEXT_SIZE], uin
     build_text_take(commit, said_commit);
 }
 
+/* Adds the trims that follow @done to @res, which has space for GC_BATCH of them. */
+static void gc_send(struct meta_server *s, uint64_t done, struct store_beat_res *res)
+{
+    uint64_t first, last;
+
+    fsm_gc_range(s->fsm, &first, &last);
+    res->gc.n = snapshots_of_gc(s, res->gc.items, fsm_gc(s->fsm, done, res->gc.items, GC_BATCH));
+    res->gc_more = res->gc.n && res->gc.items[res->gc.n - 1].id < last;
+}
+
 void store_beat(struct meta_server *s, const struct request *q)
 {
     const struct store_beat_req *req = q->msg;
@@ -355,7 +367,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     res.draining = st->admin == STORE_DRAIN;
     res.gc.items = gc;
     if (!req->map_epoch || req->map_epoch >= fsm_trim_barrier(s->fsm)) /* A node without a map trims nothing. */
-        res.gc.n = snapshots_of_gc(s, gc, fsm_gc(s->fsm, req->gc_done, gc, GC_BATCH));
+        gc_send(s, req->gc_done, &res);
     server_reply(s, q->peer, q->id, q->type, 0, &store_beat_res_schema, &res);
     if (turned) {
         placement_soon(s);
@@ -374,6 +386,15 @@ bool store_holds_groups(struct meta_server *s, uint64_t store)
             return true;
     }
     return false;
+}
+
+static void gc_tick(struct meta_server *s);
+
+static void gc_trimmed_part(struct meta_server *s, int status)
+{
+    trash_space_freed(s, status);
+    if (status == 0 && server_ready(s))
+        gc_tick(s);
 }
 
 /* Rows that every store has done go. A store that is away keeps them, but not one whose groups are all elsewhere: it
@@ -400,10 +421,12 @@ static void gc_tick(struct meta_server *s)
         if (cmd.cursors.n < ARRAY_SIZE(cursors))
             cursors[cmd.cursors.n++] = (struct pg_ready){.pg = st[i].store, .epoch = done};
     }
-    cmd.upto = MIN(upto, last);
-    if (cmd.upto < first || upto == UINT64_MAX)
+    if (upto < first || upto == UINT64_MAX)
         return;
-    (void)proposal_submit(s, &s->lead->gc_trim, CMD_GC_TRIM, &cmd_gc_trim_schema, &cmd, trash_space_freed);
+    upto = MIN(upto, last);
+    cmd.upto = MIN(upto, first + GC_TRIM_ROWS - 1);
+    (void)proposal_submit(s, &s->lead->gc_trim, CMD_GC_TRIM, &cmd_gc_trim_schema, &cmd,
+                          cmd.upto < upto ? gc_trimmed_part : trash_space_freed);
 }
 
 void stores_tick(struct meta_server *s)

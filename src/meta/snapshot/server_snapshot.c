@@ -22,6 +22,7 @@
 #include <sys/stat.h>
 
 #include "common/base/text.h"
+#include "common/base/work.h"
 #include "common/wire/schedule.h"
 #include "meta/server/server_narrow.h"
 
@@ -518,10 +519,11 @@ static bool kept_of(struct meta_server *s, uint64_t ino, uint32_t *room, struct 
 
 uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t n)
 {
+    struct work_budget budget = work_budget();
     uint32_t room = KEPT_NUMBERS_MAX;
 
     for (uint32_t i = 0; fsm_snapshots_made(s->fsm) && i < n; i++) {
-        if (!kept_of(s, items[i].ino, &room, &items[i].kept, &items[i].made))
+        if (!work_left(&budget) || !kept_of(s, items[i].ino, &room, &items[i].kept, &items[i].made))
             return i;
     }
     return n;

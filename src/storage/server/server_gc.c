@@ -30,6 +30,7 @@ struct gc_run {
     bool begun;
     uint32_t pg_count;
     bool last;
+    bool more; /* The leader has further rows. */
     int status;
 };
 
@@ -142,6 +143,8 @@ static void gc_step(struct storage_server *s)
         if (g->left)
             return;
     }
+    if (g->status == 0 && g->more) /* The disk sets the pace, and not the heartbeat interval. */
+        leader_tell(s);
     server_gc_end(s);
 }
 
@@ -162,6 +165,7 @@ void server_gc_take(struct storage_server *s, const struct store_beat_res *res)
     g->s = s;
     g->timer.fn = gc_fire;
     g->pg_count = s->map->pg_count;
+    g->more = res->gc_more;
     for (uint32_t i = 0; i < n; i++) {
         const struct gc_item *it = &res->gc.items[i];
 
