@@ -60,6 +60,7 @@ meta_fsm_sources = files(
   'snapshot/fsm_schedule.c',
   'snapshot/fsm_snapshot.c',
   'snapshot/fsm_snapshot_policy.c',
+  'snapshot/fsm_snapshot_rate.c',
   'snapshot/fsm_snapshot_set.c',
   'snapshot/fsm_snapshot_space.c',
   'snapshot/fsm_file_sizes.c',

@@ -58,7 +58,8 @@ static int tree_failed(struct clone *c, int r)
         return cli_fail(cli, FAIL_AGAIN, "%s: a file there is still being written or recovered; try again, or see tercet status for its "
                         "name", cli_quote(c->from));
     case -TC_E_MLINK:
-        return cli_fail(cli, FAIL_LIMIT, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095; delete some first");
+        return cli_fail(cli, FAIL_LIMIT, "cloning needs a temporary snapshot, but the cluster is at its limit of 4095 or at its rate "
+                        "limit; see tercet status");
     case -TC_E_DQUOT:
         return cli_fail(cli, FAIL_QUOTA, "%s would exceed a quota, because a clone counts at its full size; see tercet quota list",
                         cli_quote(c->to));

@@ -38,8 +38,8 @@ int snapshot_failed(struct cli *cli, const char *dir, const char *name, int err)
     if (err == EDQUOT)
         return cli_fail(cli, FAIL_LIMIT, "%s: you have as many snapshots as the snapshot policy allows per user; delete some first", d);
     if (err == EMLINK)
-        return cli_fail(cli, FAIL_LIMIT, "%s: all 4095 snapshot numbers are in use or reserved for root; see tercet snapshot list --all",
-                        d);
+        return cli_fail(cli, FAIL_LIMIT, "%s: all 4095 snapshot numbers are in use or reserved for root, or the cluster has reached its "
+                        "rate limit; see tercet snapshot list --all and tercet status", d);
     if (err == ENOENT)
         return cli_fail(cli, FAIL_NOT_FOUND, "%s has no snapshot %s of its own; see tercet snapshot list %s", d, n, d);
     return cli_fail(cli, failure_of(err), "%s, snapshot %s: %s", d, n, strerror(err));

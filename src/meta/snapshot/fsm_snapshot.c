@@ -13,16 +13,14 @@
  */
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/fsm/fsm_expiry.h"
+#include "meta/snapshot/snapshot_rate.h"
 
 #define FORM 1
 #define FORM_OWNED 2 /* the format of a row that includes the owner; LEVEL_RETENTION */
 #define FORM_FAULTS 3 /* the format that also has the faults of a mirror; LEVEL_SAFEGUARDS */
 #define FORM_BIRTHS 4 /* the format that also has a struct births; LEVEL_EVIDENCE */
 #define LEAP 4096u /* generations that a restore skips: more than can have been begun since the dump */
-/*
- * Rate limits for the generations that clones and truncates begin (PROTOCOL 16.5). Their half of the numbers lasts for 8 years or more, and
- * snapshots have the other half.
- */
+/* Rate limits for the generations that clones and truncates begin (PROTOCOL 16.5). fsm_snapshot_rate.c limits the total. */
 #define PACE_NS (60 * NS_PER_S)
 #define PACE_BURST 1024u
 #define PACE_BURST_CUTS 4096u
@@ -253,13 +251,13 @@ void bump_generations(struct fsm *f, uint64_t age, uint32_t more)
 }
 
 /* A snapshot lifts every file that is written to the highest generation. The reserve keeps those clear of another file's churn. */
-bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate)
+bool generation_allowed(struct fsm *f, uint32_t gen, bool truncate)
 {
     const struct past *p = f->past;
 
     if (gen <= p->made)
         return true;
-    if (gen > SNAPSHOTS_EVER / 2)
+    if (fsm_level(f) >= LEVEL_BOUNDED ? gen - p->made > fsm_numbers_left(f, NUMBERS_FOR_USERS, f->now) : gen > SNAPSHOTS_EVER / 2)
         return false;
     if (truncate && fsm_level(f) >= LEVEL_RETENTION)
         return p->paced_cuts < f->now + (PACE_BURST_CUTS + (p->newest == p->made ? PACE_RESERVE_CUTS : 0)) * PACE_NS;

@@ -9,6 +9,7 @@
  */
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/snapshot/snapshot_admin_int.h"
+#include "meta/snapshot/snapshot_rate.h"
 
 #define RESERVE_DEFAULT 512u
 
@@ -132,6 +133,15 @@ static int check(struct fsm *f, const struct demand *d)
     return r;
 }
 
+/* For a request that takes a snapshot now. */
+static int check_request(struct fsm *f, const struct demand *d)
+{
+    bool has_number = fsm_numbers_left(f, d->uid ? NUMBERS_FOR_USERS : NUMBERS_FOR_ROOT, f->clock) > 0;
+    int r = check(f, d);
+
+    return r == 0 && !has_number ? -TC_E_MLINK : r;
+}
+
 int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg)
 {
     const struct clone_tree_req *clone = msg;
@@ -140,7 +150,7 @@ int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg)
     const struct inode *dir;
 
     if (type == MSG_CLONE_TREE)
-        return clone->id || ino_is_view(clone->from) ? 0 : check(f, &(struct demand){.uid = clone->uid, .kind = CLONES});
+        return clone->id || ino_is_view(clone->from) ? 0 : check_request(f, &(struct demand){.uid = clone->uid, .kind = CLONES});
     if (req->has_schedule && (s->hourly || s->daily || s->weekly || s->monthly))
         return check(f, &(struct demand){.uid = req->uid, .keeps = schedule_keeps(s), .kind = SCHEDULES});
     if (req->has_schedule)
@@ -148,7 +158,7 @@ int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg)
     if (req->remove)
         return mirror_holds(f, req) ? -TC_E_PERM : 0;
     dir = fsm_inode_get(f, req->ino);
-    return check(f, &(struct demand){.uid = req->with_uid ? req->uid : dir ? dir->uid : 0, .kind = TAKES});
+    return check_request(f, &(struct demand){.uid = req->with_uid ? req->uid : dir ? dir->uid : 0, .kind = TAKES});
 }
 
 /* A schedule of an earlier release may well be root's, so it can use the reserve. */
@@ -158,6 +168,8 @@ int fsm_policy_check_due(struct fsm *f, uint64_t ino, uint64_t now)
     const struct inode *dir = fsm_inode_get(f, ino);
     struct demand d = {0};
 
+    if (s && !schedule_has_number(f, s->done, now))
+        return io_error_take(f, -TC_E_LIMIT);
     if (s && dir)
         d = (struct demand){.uid = s->owner ? (uint32_t)(s->owner - 1) : dir->uid, .kind = s->owner ? TAKES : UNKNOWN_SCHEDULE};
     if (d.uid)

@@ -13,11 +13,13 @@
 #include "common/wire/schedule.h"
 #include "meta/server/server_expiry.h"
 #include "meta/nodes/server_shortage.h"
+#include "meta/snapshot/snapshot_rate.h"
 
 #define LOOK_NS NS_PER_S
 #define AGAIN_NS (30 * NS_PER_S) /* before failed snapshots are tried again */
 #define LATE_NS (300 * NS_PER_S) /* The status warns about a snapshot that is this late. */
 #define LATE_CHECKED 10u         /* late schedules that one status document reports at most, and as many refused ones */
+#define NUMBERS_LOW 1000000u     /* The status warns from here on. The most schedules that there can be use so many in 40 days. */
 #define ROOM_NS (60 * NS_PER_S)  /* for the storage nodes to report the space that a deletion has freed */
 #define TRASH_NS (3 * NS_PER_S)  /* the same after the last of the trash was dropped */
 
@@ -96,14 +98,33 @@ static void late_problem(struct meta_server *s, struct meta_status *d, uint64_t 
     free(quoted);
 }
 
+static void rate_problem(struct meta_server *s, struct meta_status *d, uint64_t now)
+{
+    uint32_t left = fsm_numbers_left(s->fsm, NUMBERS_FOR_USERS, now), used = fsm_snapshots_made(s->fsm);
+
+    if (left >= NUMBERS_LOW)
+        return;
+    if (left)
+        problem_add(d, PROBLEM_SNAPSHOT_RATE, 0, "snapshots and clones will be limited to one per minute after %u more: the cluster has "
+                    "used %u of its 16.7 million snapshot numbers", left, used);
+    else
+        problem_add(d, PROBLEM_SNAPSHOT_RATE, 0, "%s: the cluster has used %u of its 16.7 million snapshot numbers, and gets at most one "
+                    "more per minute", fsm_numbers_left(s->fsm, NUMBERS_FOR_SCHEDULES, now)
+                                           ? "users' snapshots, clones and previous versions may be refused"
+                                           : "scheduled snapshots are delayed, and users cannot take any", used);
+}
+
 void schedule_problems(struct meta_server *s, struct meta_status *d)
 {
     uint64_t now = server_time(s), dir = 0, since;
     unsigned late = 0, refused = 0;
 
+    rate_problem(s, d, now);
     while (late < LATE_CHECKED && fsm_schedule_due(s->fsm, now, dir, &dir, &since)) {
         int refusal = fsm_policy_check_due(s->fsm, dir, now);
 
+        if (refusal == -TC_E_LIMIT) /* rate_problem() speaks for all of them. */
+            continue;
         if (refusal ? refused++ < LATE_CHECKED : now - since >= LATE_NS && late++ < LATE_CHECKED)
             late_problem(s, d, dir, now - since, refusal);
     }

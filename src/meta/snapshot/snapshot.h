@@ -76,7 +76,7 @@ uint64_t generation_epoch_floor(const struct fsm *f);
  * The first says whether the rate limit lets a file continue in generation @gen, and the second records that one does. Truncates have a
  * budget of their own (PROTOCOL 16.5).
  */
-bool generation_allowed(const struct fsm *f, uint32_t gen, bool truncate);
+bool generation_allowed(struct fsm *f, uint32_t gen, bool truncate);
 void generation_begin(struct fsm *f, uint32_t gen, bool truncate);
 /* Takes a snapshot of @dir. It fails with BUSY if @dir is delegated, or a file below it is being written or awaits recovery. */
 int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, bool scheduled, uint64_t owner);
