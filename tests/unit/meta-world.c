@@ -10,6 +10,7 @@ struct member members[MEMBERS];
 struct client clients[CLIENTS];
 int only = -1;
 bool snapshots;
+uint64_t session_idle_ms = 300000;
 
 /* ---- members ---- */
 
@@ -17,7 +18,7 @@ void member_start(unsigned i)
 {
     struct meta_member all[MEMBERS];
     struct meta_server_config cfg = {.id = i + 1, .members = all, .n_members = MEMBERS, .dir = "meta", .kv_mem = true,
-                                     .level = members[i].level, .session_idle_ms = 300000, .snapshots = snapshots};
+                                     .level = members[i].level, .session_idle_ms = session_idle_ms, .snapshots = snapshots};
     char why[256];
 
     for (unsigned n = 0; n < MEMBERS; n++)

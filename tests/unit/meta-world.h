@@ -48,6 +48,7 @@ extern struct sim *s;
 extern struct member members[MEMBERS];
 extern struct client clients[CLIENTS];
 extern bool snapshots; /* there may be, whatever the level */
+extern uint64_t session_idle_ms; /* of the members that start from now on */
 extern int only; /* requests go to this member alone; -1: to all */
 
 #define A (&clients[0])

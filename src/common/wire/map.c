@@ -41,6 +41,7 @@ struct map *map_free(struct map *m)
     free(m->snapshots.live.items);
     free(m->pgs);
     free(m->dead);
+    free(m->survivors.items);
     free(m);
     return NULL;
 }
@@ -174,6 +175,10 @@ int map_apply(struct map *m, const struct cluster_map *msg)
         memcpy(m->dead, msg->dead.items, msg->dead.n * sizeof(*m->dead));
     m->n_dead = msg->dead.n;
     m->dead_below = msg->dead_below;
+    free(m->survivors.items);
+    m->survivors = (struct wire_u64s){tc_calloc(msg->survivors.n, sizeof(uint64_t)), msg->survivors.n};
+    if (msg->survivors.n)
+        memcpy(m->survivors.items, msg->survivors.items, msg->survivors.n * sizeof(uint64_t));
     m->names = msg->names;
     m->n = target_of(msg).n;
     m->w = target_of(msg).w;
@@ -226,6 +231,7 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     msg->dead.items = m->dead;
     msg->dead.n = m->n_dead;
     msg->dead_below = m->dead_below;
+    msg->survivors = m->survivors;
     msg->names = m->names;
     msg->has_keys = m->has_keys;
     msg->keys = m->keys.list;
@@ -265,9 +271,16 @@ const struct map_store *map_store(const struct map *m, uint64_t store)
     return NULL;
 }
 
+static int by_session(const void *a, const void *b)
+{
+    const uint64_t *x = a, *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
 bool map_session_dead(const struct map *m, uint64_t session, uint32_t incarnation)
 {
-    if (session < m->dead_below)
+    if (session < m->dead_below && !(m->survivors.n && bsearch(&session, m->survivors.items, m->survivors.n, sizeof(session), by_session)))
         return true;
     for (uint32_t i = 0; i < m->n_dead; i++) {
         if (m->dead[i].session == session && incarnation <= m->dead[i].incarnation)

@@ -14,3 +14,6 @@ void fenced_status(struct meta_server *s, struct meta_status *d);
 bool session_is_evicting(struct meta_server *s, const struct meta_session *x);
 /* Refuses @q and returns true if it is a change in a session that an evicted client has opened. */
 bool evict_refuses(struct meta_server *s, const struct request *q);
+
+/* server_ended_sessions.c */
+void ended_sessions_tick(struct meta_server *s, uint64_t now);

@@ -6,7 +6,7 @@
  * When another client needs a file, the leader proposes on the silent client's behalf the commit that releases that write lease, and marks
  * the file for recovery. This fences the session's incarnation. When the client resumes, its next keepalive reply has a new incarnation,
  * which tells it that leases were revoked. After an hour of silence, all its leases are revoked. If more than 1000 sessions have been
- * silent for five minutes, the longest silent one is expired after all.
+ * silent for five minutes, the longest silent ones are expired after all.
  *
  * This is safe only for clients that check the incarnation, and that stop using a write lease as early as a read lease (LEVEL_SLEEP). The
  * sessions of older clients are expired instead.
@@ -84,21 +84,48 @@ void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t
         session_take(s, x, inos, n);
 }
 
+static bool is_long_silent(const struct meta_session *x, uint64_t now)
+{
+    return now - x->heard_at > LONG_NS && !x->expiring;
+}
+
+static int by_silence(const void *a, const void *b)
+{
+    const struct meta_session *x = *(struct meta_session *const *)a, *y = *(struct meta_session *const *)b;
+
+    if (x->heard_at != y->heard_at)
+        return x->heard_at < y->heard_at ? -1 : 1;
+    return (x->lease.id > y->lease.id) - (x->lease.id < y->lease.id);
+}
+
+/* Programs that exit without closing their sessions can leave many of them in each tick. */
+static void expire_longest_silent(struct meta_server *s, uint64_t now, uint32_t n_silent)
+{
+    struct meta_session **silent = tc_calloc(n_silent, sizeof(struct meta_session *));
+    uint32_t n = 0;
+
+    for (struct meta_session *x = s->lead->sessions; x && n < n_silent; x = x->hh.next) {
+        if (is_long_silent(x, now))
+            silent[n++] = x;
+    }
+    ASSERT(n == n_silent);
+    qsort(silent, n, sizeof(struct meta_session *), by_silence);
+    sessions_expire(s, silent, MIN(n - SILENT_MAX, EXPIRE_BATCH),
+                    "too many clients are unresponsive, and this one has been unresponsive the longest");
+    free(silent);
+}
+
 void sessions_silent_tick(struct meta_server *s, uint64_t now)
 {
-    struct meta_session *x, *tmp, *longest = NULL;
-    unsigned n = 0;
+    uint32_t n = 0;
 
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        if (now - x->heard_at <= LONG_NS || x->expiring)
+    for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (!is_long_silent(x, now))
             continue;
         n++;
-        if (!longest || x->heard_at < longest->heard_at)
-            longest = x;
         if (now - x->heard_at > TAKE_ALL_NS && x->lease.n_refs > 0)
             lease_session_forget(s->lead->leases, &x->lease);
     }
     if (n > SILENT_MAX)
-        session_expire(s, longest, "too many clients are unresponsive, and this one has been unresponsive the longest");
+        expire_longest_silent(s, now, n);
 }

@@ -34,6 +34,8 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
     trash_open(f);
     r = meta_load(f);
     if (r == 0)
+        r = queues_load(f);
+    if (r == 0)
         r = expiry_load(f);
     if (r == 0)
         r = cluster_load(f);
@@ -64,6 +66,7 @@ struct fsm *fsm_close(struct fsm *f)
     if (!f)
         return NULL;
     session_unload(f);
+    queues_unload(f);
     inode_cache_drop(f);
     cluster_unload(f);
     keys_close(f);

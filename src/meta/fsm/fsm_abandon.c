@@ -122,10 +122,8 @@ static void pg_shrink(struct fsm *f, const struct abandon_nodes *cmd, uint32_t i
 
 void sessions_expire_all(struct fsm *f)
 {
-    for (struct session *s = f->sessions; s; s = s->hh.next) {
-        if (s->state == FSM_SESSION_LIVE)
-            session_end(f, s, FSM_SESSION_EXPIRED);
-    }
+    while (f->live)
+        session_end(f, f->live, FSM_SESSION_EXPIRED);
 }
 
 int op_abandon_nodes(struct fsm *f, const struct abandon_nodes *cmd)

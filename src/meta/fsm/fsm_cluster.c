@@ -8,6 +8,7 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
 
+#include "common/base/work.h"
 #include "common/config/config.h"
 #include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_replication.h"
@@ -20,28 +21,27 @@ void map_touch(struct fsm *f)
     f->map_epoch++;
 }
 
-static uint64_t lowest_live_session(const struct fsm *f)
-{
-    for (const struct session *s = f->sessions; s; s = s->hh.next) {
-        if (s->state == FSM_SESSION_LIVE)
-            return s->id;
-    }
-    return f->next_session;
-}
-
+/*
+ * Every session below dead_below that is not live counts as dead, so its own entry can go. Below LEVEL_BOUNDED, that limit is the lowest
+ * live session. From that level on, CMD_SESSION_FORGET may move it past live ones, which the map then lists as survivors.
+ */
 void map_finish(struct fsm *f)
 {
+    bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
+    struct work_budget budget = work_budget_exact();
     uint32_t n = 0;
 
     if (!f->map_dirty)
         return;
     f->map_dirty = false;
-    f->dead_below = lowest_live_session(f);
+    f->dead_below = MAX(bounded ? f->dead_below : 0, f->live ? f->live->id : f->next_session);
     for (uint32_t i = 0; i < f->n_dead; i++) {
-        if (f->dead[i].session < f->dead_below)
+        if (f->dead[i].session < f->dead_below && (!bounded || work_left(&budget)) && !fsm_session_live(f, f->dead[i].session)) {
             row_del(f, key_u64(TAB_DEAD, f->dead[i].session));
-        else
+            work_spend(&budget, WORK_ROWS, 1);
+        } else {
             f->dead[n++] = f->dead[i];
+        }
     }
     f->n_dead = n;
     effect_add(f, FSM_MAP_CHANGED, 0, 0)->epoch = f->map_epoch;
@@ -49,10 +49,8 @@ void map_finish(struct fsm *f)
 
 void dead_add(struct fsm *f, uint64_t session, uint32_t incarnation)
 {
-    uint32_t at = 0, le = htole32(incarnation);
+    uint32_t at = LOWER_BOUND(i, f->n_dead, f->dead[i].session < session), le = htole32(incarnation);
 
-    while (at < f->n_dead && f->dead[at].session < session)
-        at++;
     if (at == f->n_dead || f->dead[at].session != session) {
         f->dead = tc_realloc(f->dead, (f->n_dead + 1) * sizeof(*f->dead));
         memmove(&f->dead[at + 1], &f->dead[at], (f->n_dead - at) * sizeof(*f->dead));
@@ -106,6 +104,9 @@ static void map_stores(const struct fsm *f, struct wire_arena *a, struct cluster
     if (f->n_dead)
         memcpy(ret->dead.items, f->dead, f->n_dead * sizeof(*f->dead));
     ret->dead_below = f->dead_below;
+    ret->survivors.items = map_alloc(a, f->n_live * sizeof(*ret->survivors.items));
+    for (const struct session *s = f->live; s && s->id < f->dead_below; s = s->next)
+        ret->survivors.items[ret->survivors.n++] = s->id;
 }
 
 static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,

@@ -44,6 +44,7 @@ int op_client_evict(struct fsm *f, const struct client_req *req)
         if (s->evicted || !same_client(s, named))
             continue;
         s->evicted = true;
+        f->n_evicted++;
         session_save(f, s);
     }
     return 0;
@@ -51,10 +52,8 @@ int op_client_evict(struct fsm *f, const struct client_req *req)
 
 uint64_t fsm_evict_horizon(const struct fsm *f)
 {
-    uint64_t n = 0;
+    uint64_t n = f->n_evicted;
 
-    for (const struct session *s = f->sessions; s; s = s->hh.next)
-        n += s->evicted;
     for (const struct session *s = f->sessions; s && n >= EVICTED_KEPT; s = s->hh.next) {
         if (s->evicted && n-- == EVICTED_KEPT)
             return s->id;
@@ -79,8 +78,8 @@ int fsm_evict_ended(const struct fsm *f, uint64_t session)
 
     if (!named || !named->evicted)
         return -TC_E_NOENT;
-    for (const struct session *s = f->sessions; s; s = s->hh.next) {
-        if (s->state == FSM_SESSION_LIVE && s->evicted && !s->read_only && same_client(s, named))
+    for (const struct session *s = f->live; s; s = s->next) {
+        if (s->evicted && !s->read_only && same_client(s, named))
             return -TC_E_AGAIN;
     }
     return 0;

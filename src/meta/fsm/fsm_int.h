@@ -37,6 +37,7 @@
 #define FSM_CACHE_DIR_LIVES 4 /* every name below leads through it */
 #define FSM_CACHE_VISITS 64u
 #define FSM_COOKIE_MIN 16u
+#define COOKIE_HAS_MARKS 1u /* From LEVEL_BOUNDED, a directory that has ever had the mark of a removed slot has one here too. */
 #define HINT_SHIFT 47 /* of a cookie's 63 bits a file knows the upper 16 */
 
 /* First bytes of the keys. */
@@ -227,6 +228,7 @@ struct session {
     char shown[256];     /* the same for people: nothing in it moves a terminal */
     uint64_t kept[FSM_SEQ_WINDOW / 64]; /* bit seq % window: a reply is kept */
     struct stream stream;
+    struct session *prev, *next; /* in fsm.live, while it is live */
     UT_hash_handle hh;
 };
 
@@ -277,6 +279,9 @@ struct fsm {
     struct cluster_settings settings;
     struct expiry_horizon expiry;
     struct session *sessions; /* in ascending order of ids */
+    struct session *live;     /* those that have not ended, in the same order */
+    uint64_t n_live, n_evicted;
+    struct queue *queues;     /* fsm_queues.c */
     struct fsm_store *stores; /* in ascending order of ids */
     uint32_t n_stores;
     struct map_pg *pgs;        /* NULL: no table */
@@ -413,6 +418,11 @@ void pending_end(struct fsm *f);
 void pending_put(struct fsm *f, struct slice key, struct slice value, bool gone);
 /* True: the entry has this row in its hands. The value is borrowed until pending_end(). */
 bool pending_get(const struct fsm *f, struct slice key, struct kv_value *ret, int *ret_status);
+
+/* ---- fsm_queues.c ---------------------------------------------------------------------------- */
+int queues_load(struct fsm *f);
+void queues_unload(struct fsm *f);
+void queues_note(struct fsm *f, struct slice key, bool present); /* a row of any table is put or deleted */
 
 /* ---- directory slots ------------------------------------------------------------------------- */
 int dslot_find(struct fsm *f, uint64_t parent, struct wire_str name, struct dslot *ret);

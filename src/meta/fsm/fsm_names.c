@@ -385,12 +385,23 @@ static void rows_delete(struct fsm *f, uint8_t table, uint64_t ino)
     row_iter_end(f, it);
 }
 
+/* Searching an emptied directory for marks would pass over the tombstones of all its entries, and almost none has any. */
+static bool may_have_marks(struct fsm *f, uint64_t dir)
+{
+    struct kv_value v = {0};
+    bool has = fsm_level(f) < LEVEL_BOUNDED || row_get(f, key_u64x2(TAB_DENTRY, dir, COOKIE_HAS_MARKS), &v) == 0;
+
+    kv_value_free(&v);
+    return has;
+}
+
 static void reap_rows(struct fsm *f, struct inode *in)
 {
     if (in->xattrs)
         rows_delete(f, TAB_XATTR, in->ino);
     if (S_ISDIR(in->mode)) {
-        rows_delete(f, TAB_DENTRY, in->ino); /* marks of removed slots */
+        if (may_have_marks(f, in->ino))
+            rows_delete(f, TAB_DENTRY, in->ino); /* marks of removed slots */
         schedule_drop(f, in->ino);
     }
     if (S_ISLNK(in->mode))

@@ -386,21 +386,6 @@ bool fsm_lease(struct fsm *f, uint64_t ino, struct fsm_lease *ret_lease)
     return true;
 }
 
-uint32_t fsm_leases_of(struct fsm *f, uint64_t session, uint64_t after, uint64_t *ret_inos,
-                       uint32_t max)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_XHELD, session, after + 1),
-                                  key_u64(TAB_XHELD, session + 1));
-    uint32_t n = 0;
-
-    for (; n < max && kv_iter_valid(it); kv_iter_next(it))
-        ret_inos[n++] = key_get_u64(kv_iter_key(it), 9);
-    row_iter_end(f, it);
-    f->io_error = 0;
-    return n;
-}
-
 static void session_fill(const struct session *s, struct fsm_session *ret)
 {
     *ret = (struct fsm_session){.id = s->id,
@@ -473,71 +458,7 @@ enum fsm_known fsm_known(struct fsm *f, uint64_t session, uint64_t seq, struct f
     return known;
 }
 
-/* ---- work lists ------------------------------------------------------------------------------ */
-
-static uint32_t list_inos(struct fsm *f, uint8_t table, uint64_t after, uint64_t *ret_inos,
-                          uint32_t max)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64(table, after + 1), key_table((uint8_t)(table + 1)));
-    uint32_t n = 0;
-
-    for (; n < max && kv_iter_valid(it); kv_iter_next(it))
-        ret_inos[n++] = key_get_u64(kv_iter_key(it), 1);
-    row_iter_end(f, it);
-    f->io_error = 0;
-    return n;
-}
-
-uint32_t fsm_orphans(struct fsm *f, uint64_t after, uint64_t *ret_inos, uint32_t max)
-{
-    return list_inos(f, TAB_ORPHAN, after, ret_inos, max);
-}
-
-/* X rows of sessions that are not live. */
-static uint32_t list_dead_x(struct fsm *f, struct fsm_unclean_cursor *c, uint64_t *ret_inos,
-                            uint32_t max)
-{
-    struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_XHELD, c->session, c->ino + 1), key_table(TAB_XHELD + 1));
-    uint32_t n = 0;
-
-    while (n < max && kv_iter_valid(it)) {
-        uint64_t session = key_get_u64(kv_iter_key(it), 1);
-
-        if (fsm_session_live(f, session)) {
-            struct key next = key_u64(TAB_XHELD, session + 1);
-
-            kv_iter_seek(it, key_slice(&next));
-            continue;
-        }
-        c->session = session;
-        c->ino = key_get_u64(kv_iter_key(it), 9);
-        ret_inos[n++] = c->ino;
-        kv_iter_next(it);
-    }
-    row_iter_end(f, it);
-    f->io_error = 0;
-    return n;
-}
-
-uint32_t fsm_unclean(struct fsm *f, struct fsm_unclean_cursor *c, uint64_t *ret_inos, uint32_t max)
-{
-    uint32_t n;
-
-    if (max == 0)
-        return 0;
-    if (c->phase == 0) {
-        n = list_dead_x(f, c, ret_inos, max);
-        if (n > 0)
-            return n;
-        *c = (struct fsm_unclean_cursor){.phase = 1};
-    }
-    n = list_inos(f, TAB_UNCLEAN, c->ino, ret_inos, max);
-    if (n > 0)
-        c->ino = ret_inos[n - 1];
-    return n;
-}
+/* ---- the hash of the state ------------------------------------------------------------------- */
 
 static void hash_part(XXH3_state_t *x, struct slice s)
 {

@@ -63,6 +63,7 @@ void row_put(struct fsm *f, struct key k, const void *value, size_t len)
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(value, len), false);
     range_widen(f, &k);
+    queues_note(f, key_slice(&k), true);
     kv_batch_put(f->batch, key_slice(&k), slice_of(value, len));
 }
 
@@ -73,6 +74,7 @@ void row_del(struct fsm *f, struct key k)
     f->changes++;
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(NULL, 0), true);
+    queues_note(f, key_slice(&k), false);
     kv_batch_del(f->batch, key_slice(&k));
 }
 
@@ -81,6 +83,7 @@ void row_del_once(struct fsm *f, struct key k)
     f->changes++;
     if (f->has_pending)
         pending_put(f, key_slice(&k), slice_of(NULL, 0), true);
+    queues_note(f, key_slice(&k), false);
     kv_batch_del_once(f->batch, key_slice(&k));
 }
 
@@ -718,6 +721,8 @@ void dslot_del(struct fsm *f, uint64_t parent, uint64_t cookie, uint64_t taken)
         next = row_get(f, key_u64x2(TAB_DENTRY, parent, cookie + 1), &v) == 0;
         kv_value_free(&v);
     }
+    if (next && fsm_level(f) >= LEVEL_BOUNDED)
+        row_put(f, key_u64x2(TAB_DENTRY, parent, COOKIE_HAS_MARKS), &mark, 1);
     if (next)
         row_put(f, k, &mark, 1);
     else

@@ -13,6 +13,9 @@
 #include "common/base/text.h"
 #include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_queues.h"
+
+#include <utlist.h>
 
 struct session *session_find(const struct fsm *f, uint64_t id)
 {
@@ -27,6 +30,35 @@ bool fsm_session_live(const struct fsm *f, uint64_t session)
     const struct session *s = session_find(f, session);
 
     return s && s->state == FSM_SESSION_LIVE;
+}
+
+struct fsm_session_counts fsm_session_counts(const struct fsm *f)
+{
+    return (struct fsm_session_counts){.live = f->n_live,
+                                       .ended = HASH_COUNT(f->sessions) - f->n_live,
+                                       .in_map = f->n_dead,
+                                       .survivors = f->live && f->live->id < f->dead_below};
+}
+
+uint64_t fsm_live_session_next(const struct fsm *f, uint64_t after)
+{
+    const struct session *s = f->live;
+
+    if (after) {
+        ASSERT(fsm_session_live(f, after));
+        s = session_find(f, after)->next;
+    }
+    return s ? s->id : 0;
+}
+
+uint64_t fsm_session_rows(const struct fsm *f, uint64_t session)
+{
+    const struct session *s = session_find(f, session);
+    uint64_t rows = 3; /* its own, its nonce and its write-back position */
+
+    for (size_t i = 0; s && i < ARRAY_SIZE(s->kept); i++)
+        rows += (uint64_t)__builtin_popcountll(s->kept[i]);
+    return rows;
 }
 
 #define ROW_SLEEPS 0x80u /* beside the state */
@@ -65,6 +97,16 @@ static struct session *session_new(struct fsm *f, uint64_t id)
     s->id = id;
     HASH_ADD(hh, f->sessions, id, sizeof(s->id), s);
     return s;
+}
+
+/* Adds the new session @s, whose fields are complete, to the list and the counters. */
+static void session_enter(struct fsm *f, struct session *s)
+{
+    f->n_evicted += s->evicted;
+    if (s->state != FSM_SESSION_LIVE)
+        return;
+    DL_APPEND(f->live, s);
+    f->n_live++;
 }
 
 /* Control characters of any encoding become question marks. */
@@ -216,7 +258,12 @@ int reply_load(struct fsm *f, uint64_t session, uint64_t seq, struct fsm_result 
 
 static int load_session(struct fsm *f, uint64_t id, struct slice row)
 {
-    return session_decode(session_new(f, id), row) ? 0 : -TC_E_DAMAGED;
+    struct session *s = session_new(f, id);
+
+    if (!session_decode(s, row))
+        return -TC_E_DAMAGED;
+    session_enter(f, s);
+    return 0;
 }
 
 static int load_replies(struct fsm *f)
@@ -255,6 +302,8 @@ void session_unload(struct fsm *f)
         HASH_DEL(f->sessions, s);
         free(s);
     }
+    f->live = NULL;
+    f->n_live = f->n_evicted = 0;
 }
 
 int session_load(struct fsm *f)
@@ -312,6 +361,10 @@ int path_resolve(struct fsm *f, uint64_t ino, struct wire_str path, uint64_t *re
 
 void session_end(struct fsm *f, struct session *s, enum fsm_session_state state)
 {
+    if (s->state == FSM_SESSION_LIVE) {
+        DL_DELETE(f->live, s);
+        f->n_live--;
+    }
     s->state = state;
     s->ended = f->now;
     credits_session_ended(f, s->id);
@@ -409,6 +462,7 @@ int op_session_open(struct fsm *f, const struct session_open_req *req)
         memcpy(s->client, req->client.p, req->client.n);
     client_shown(s);
     evict_session_opened(f, s, req->previous);
+    session_enter(f, s);
     session_save(f, s);
     be = htobe64(s->id);
     row_put(f, key_u64(TAB_NONCE, s->nonce), &be, 8);
@@ -459,8 +513,13 @@ int op_session_forget(struct fsm *f, const struct cmd_sessions *cmd)
         stream_forget(f, s);
         row_del(f, key_u64(TAB_NONCE, s->nonce));
         row_del(f, key_u64(TAB_SESSION, s->id));
+        f->n_evicted -= s->evicted;
         HASH_DEL(f->sessions, s);
         free(s);
+    }
+    if (cmd->compacts_map && fsm_level(f) >= LEVEL_BOUNDED) {
+        f->dead_below = f->next_session;
+        map_touch(f);
     }
     return 0;
 }

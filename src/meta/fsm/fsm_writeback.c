@@ -51,8 +51,8 @@ bool stream_ino_open(const struct fsm *f, uint64_t ino)
 {
     const struct session *s;
 
-    for (s = f->sessions; s; s = s->hh.next) {
-        if (s->state == FSM_SESSION_LIVE && (in_range(&s->stream, 0, ino) || in_range(&s->stream, 1, ino)))
+    for (s = f->live; s; s = s->next) {
+        if (in_range(&s->stream, 0, ino) || in_range(&s->stream, 1, ino))
             return true;
     }
     return false;

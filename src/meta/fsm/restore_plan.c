@@ -104,7 +104,7 @@ struct buf *restore_map_encode(const struct map *newest, enum placement placemen
         return buf_copy("", 0);
     map_to_msg(newest, &arena, &msg);
     msg.has_keys = false;
-    msg.dead.n = 0;
+    msg.dead.n = msg.survivors.n = 0;
     if (placement != PLACEMENT_NODES)
         msg.sets.n = msg.pg_set_of.n = msg.pg_epochs.n = 0;
     b = wire_encode(&cluster_map_schema, &msg);

@@ -630,8 +630,8 @@ static uint32_t sessions_of(struct meta_server *s, uint64_t key)
     struct fsm_session f;
     uint32_t n = 0;
 
-    for (uint64_t after = 0; fsm_session_next(s->fsm, after, &f); after = f.id)
-        n += f.state == FSM_SESSION_LIVE && f.key == key;
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next)
+        n += fsm_session(s->fsm, x->lease.id, &f) && f.key == key;
     return n;
 }
 

@@ -16,7 +16,7 @@
  *   server_history.c    metadata that is behind the storage nodes
  *   server_stores.c     stores: registration, beats, the PG table, transitions, gc
  *   server_recovery.c   unclean inodes (PROTOCOL 3.6)
- *   server_reap.c       orphans, and sessions to be forgotten
+ *   server_reap.c       orphans
  *   server_suspended_clients.c      what is taken from mounts that are silent
  *   server_members.c    the members' endpoints, META_CHANGE
  *   server_settings.c   settings of the whole cluster
@@ -173,10 +173,8 @@ struct lead {
     struct behind *behind; /* server_writeback.c: requests that came before the batch that they follow */
     unsigned n_behind;
     bool behind_again;
-    uint64_t reap_after;
-    bool reap_more; /* there were more orphans than go at once */
+    struct reaper *reaper; /* server_reap.c */
     struct lock_queues *lock_queues; /* server_lock_queue.c */
-    struct proposal reap;
     struct recovery *recoveries; /* server_recovery.c */
     unsigned n_recoveries;
     struct fsm_unclean_cursor sweep;
@@ -214,9 +212,11 @@ struct lead {
     struct proposal take_back;     /* reinstates a replaced storage node ... */
     uint64_t take_back_store;      /* ... which is this one */
     uint64_t replacing;            /* store that took another's place last: its entry may be under way */
-    uint64_t reap_inos[REAP_BATCH];
-    uint32_t n_reap_inos;
-    uint64_t reaped_at, forgot_at;
+    struct {
+        struct proposal entry;
+        bool passing;
+        uint64_t began, after; /* when the last pass began, and the session that it has reached */
+    } forget; /* server_ended_sessions.c */
     struct proposal level; /* server_feature_level.c */
     uint32_t level_wanted; /* asked for last */
     struct mount_stats mounts; /* server_stats.c: what all have done since this lead began */
@@ -542,6 +542,9 @@ bool lock_waits_look(struct meta_server *s, const struct lock_req *req, const st
 uint64_t session_right_ns(const struct meta_server *s); /* silent for so long it uses nothing any more (PROTOCOL 2.7) */
 bool session_silent(const struct meta_server *s, const struct meta_session *x);
 void session_expire(struct meta_server *s, struct meta_session *x, const char *why);
+#define EXPIRE_BATCH 256u
+/* Expires up to EXPIRE_BATCH sessions, none of which is expiring yet, with one entry. */
+void sessions_expire(struct meta_server *s, struct meta_session *const *list, uint32_t n, const char *why);
 void keepalive(struct meta_server *s, const struct request *q);
 void leases_list(struct meta_server *s, const struct request *q);
 void lease_release_msg(struct meta_server *s, const struct request *q);

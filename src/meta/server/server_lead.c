@@ -5,6 +5,7 @@
  * A session's struct exists from lead_begin() (or the entry that opened it) to the entry that ends it. Times
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
+#include "meta/fsm/fsm_queues.h"
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_lock_queue.h"
@@ -107,22 +108,33 @@ bool session_silent(const struct meta_server *s, const struct meta_session *x)
     return env_now(s->env) - x->heard_at > ttl_ns(s);
 }
 
-void session_expire(struct meta_server *s, struct meta_session *x, const char *why)
+void sessions_expire(struct meta_server *s, struct meta_session *const *list, uint32_t n, const char *why)
 {
-    struct dead_session dead = {x->lease.id, x->incarnation};
-    struct cmd_sessions cmd = {.sessions = {&dead, 1}};
+    struct dead_session dead[EXPIRE_BATCH];
+    struct cmd_sessions cmd = {.sessions = {dead, n}};
 
-    if (x->expiring)
-        return;
+    ASSERT(n <= EXPIRE_BATCH);
+    for (uint32_t i = 0; i < n; i++)
+        dead[i] = (struct dead_session){list[i]->lease.id, list[i]->incarnation};
     if (internal_propose(s, CMD_SESSION_EXPIRE, &cmd_sessions_schema, &cmd, NULL, NULL) < 0)
         return;
-    x->expiring = true;
-    s->n.expired++;
-    event_client(s, x->lease.id, session_is_evicting(s, x) ? "was evicted; any writes that it had not flushed are discarded"
-                                                           : "was expired; any writes that it had not flushed may be lost");
-    LOG_WARN("meta", "expiring a client session; any writes that it has not flushed may be lost",
-             "session=%llu why=\"%s\" silent_ms=%llu", (unsigned long long)x->lease.id, why,
-             (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
+    for (uint32_t i = 0; i < n; i++) {
+        struct meta_session *x = list[i];
+
+        x->expiring = true;
+        s->n.expired++;
+        event_client(s, x->lease.id, session_is_evicting(s, x) ? "was evicted; any writes that it had not flushed are discarded"
+                                                               : "was expired; any writes that it had not flushed may be lost");
+        LOG_WARN("meta", "expiring a client session; any writes that it has not flushed may be lost",
+                 "session=%llu why=\"%s\" silent_ms=%llu", (unsigned long long)x->lease.id, why,
+                 (unsigned long long)((env_now(s->env) - x->heard_at) / NS_PER_MS));
+    }
+}
+
+void session_expire(struct meta_server *s, struct meta_session *x, const char *why)
+{
+    if (!x->expiring)
+        sessions_expire(s, &x, 1, why);
 }
 
 struct meta_session *session_of(struct meta_server *s, const struct request *q)
@@ -160,9 +172,7 @@ void lead_begin(struct meta_server *s)
     quota_lead_begin(l);
     snapshots_lead_begin(l);
     trash_lead_begin(l);
-    for (uint64_t after = 0; fsm_session_next(s->fsm, after, &f); after = f.id) {
-        if (f.state != FSM_SESSION_LIVE)
-            continue;
+    for (uint64_t id = fsm_live_session_next(s->fsm, 0); fsm_session(s->fsm, id, &f); id = fsm_live_session_next(s->fsm, id)) {
         session_add(s, &f, false);
         l->unasserted++;
     }
@@ -202,6 +212,7 @@ void lead_end(struct meta_server *s)
     salvage_end(l);
     delegations_end(l);
     free(l->contention);
+    free(l->reaper);
     lock_queues_end(l);
     quota_lead_end(l);
     snapshots_lead_end(l);
@@ -595,6 +606,7 @@ void lead_tick(struct meta_server *s)
         session_tick(s, x, now);
     }
     sessions_silent_tick(s, now);
+    ended_sessions_tick(s, now);
     grace_tick(s, now);
     reclaim_tick(s, now);
     members_record_addresses(s);

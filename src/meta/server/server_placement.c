@@ -11,6 +11,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/wire/map_sets.h"
+#include "meta/fsm/fsm_queues.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
 #include "meta/nodes/server_abandon.h"
@@ -243,6 +244,8 @@ static enum placement_role role_of(struct meta_server *s, const struct fsm_store
     if (h->level < LEVEL_SNAPSHOTS && fsm_generations_used(s->fsm)) /* it would replace what they see */
         return PLACEMENT_KEEP;
     if (h->level < LEVEL_REPLICATION && fsm_unconverted(s->fsm)) /* It rejects the map (PROTOCOL 6.9). */
+        return PLACEMENT_KEEP;
+    if (h->level < LEVEL_BOUNDED && fsm_session_counts(s->fsm).survivors) /* It would refuse the oldest clients (PROTOCOL 2.4). */
         return PLACEMENT_KEEP;
     return h->filled || h->sparing ? PLACEMENT_FULL : PLACEMENT_LIVE;
 }

@@ -1,33 +1,52 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is forgotten: orphans (removed files that nobody holds any more) are reaped, sessions that ended long ago and that nobody
- * asks for go.
+ * Reaps the orphans, which are the deleted inodes, once no client holds them any more.
+ *
+ * The leader passes over all orphans once a second, in the order of their inode numbers. It fills each entry up to the work budget, keeps
+ * several in flight, and continues as soon as one is applied, so that it outpaces the clients that delete. A deleted directory that still
+ * has content releases one part of it per pass, and the next pass follows at once. A huge tree thus takes turns with all other orphans.
  */
 #include "common/base/test_rules.h"
-#include "meta/fsm/fsm_evict.h"
-#include "meta/server/server_expiry.h"
+#include "common/base/work.h"
+#include "meta/fsm/fsm_queues.h"
 #include "meta/server/server_internal.h"
 
-#define FORGET_AFTER_NS (3600 * NS_PER_S)
 #define TIGHT_REAP_MS 200u /* some store is short of space: what was removed goes soon */
+#define REAPS_MAX 4u       /* entries in flight */
 
-/* ---- orphans ---- */
+struct reap_entry {
+    uint64_t units; /* the estimated work of applying it; 0: it is not in flight */
+    uint32_t n;
+    uint64_t inos[REAP_BATCH];
+};
 
-static void reap_applied(struct meta_server *s, int status TC_UNUSED)
+struct reaper {
+    struct reap_entry entries[REAPS_MAX];
+    uint64_t units;    /* of all entries in flight */
+    bool passing;
+    uint64_t after;    /* the orphan that the pass has reached */
+    uint64_t began;    /* when the last pass began, ... */
+    uint64_t inodes, orphans; /* ... and how many of these there were */
+    bool releases;     /* That pass has released the content of a directory. */
+    uint64_t hurry_at; /* The next pass begins no later than this; 0: not set. */
+};
+
+static struct reaper *reaper_of(struct meta_server *s)
 {
-    for (uint32_t i = 0; i < s->lead->n_reap_inos; i++)
-        lease_reaped(s->lead->leases, s->lead->reap_inos[i]);
-    if (s->lead->reap_more)
-        s->lead->reaped_at = 0; /* with the next tick */
+    if (!s->lead->reaper)
+        s->lead->reaper = tc_calloc(1, sizeof(*s->lead->reaper));
+    return s->lead->reaper;
 }
+
+/* ---- orphans that clients hold ---- */
 
 /* @hurry: the orphan is a directory that keeps others alive, so a wait would be repeated at every level of a tree. */
 static void ask(struct meta_server *s, struct lease_ref *r, bool hurry)
 {
-    uint64_t now = env_now(s->env), period = s->cfg.sweep_ms * NS_PER_MS;
+    uint64_t now = env_now(s->env);
 
     if (hurry && lease_hurry_orphan(r, now))
-        s->lead->reaped_at = now - MIN(now, period - MIN(period, TIGHT_REAP_MS * NS_PER_MS));
+        reaper_of(s)->hurry_at = now + TIGHT_REAP_MS * NS_PER_MS;
     lease_ask_orphan(s->lead->leases, r, now);
 }
 
@@ -66,9 +85,7 @@ void reap_held(struct meta_server *s, uint64_t ino)
 
 bool reap_waits(struct meta_server *s)
 {
-    uint64_t any;
-
-    return !s->lead->settled && (fsm_orphans(s->fsm, 0, &any, 1) > 0 || fsm_quota_has_deleted(s->fsm));
+    return !s->lead->settled && (fsm_orphan_count(s->fsm) > 0 || fsm_quota_has_deleted(s->fsm));
 }
 
 static bool quota_is_undecided(const struct meta_server *s)
@@ -96,76 +113,103 @@ static void reap_unsettled(struct meta_server *s)
     }
 }
 
-static void reap(struct meta_server *s)
+/* ---- passes ---- */
+
+static void pass_continue(struct meta_server *s);
+
+static void pass_begin(struct meta_server *s, struct reaper *r)
+{
+    uint64_t blocks;
+
+    r->began = env_now(s->env);
+    r->after = r->hurry_at = 0;
+    r->releases = false;
+    r->orphans = fsm_orphan_count(s->fsm);
+    fsm_usage(s->fsm, &r->inodes, &blocks);
+    if (!s->lead->settled)
+        reap_unsettled(s);
+    r->passing = s->lead->settled || !TC_RULE(REAP_LISTED);
+}
+
+static bool pass_had_effect(struct meta_server *s, const struct reaper *r)
+{
+    uint64_t inodes, blocks;
+
+    fsm_usage(s->fsm, &inodes, &blocks);
+    return inodes != r->inodes || fsm_orphan_count(s->fsm) != r->orphans;
+}
+
+static void reap_applied(struct meta_server *s, struct meta_op *op, int status TC_UNUSED)
+{
+    struct reaper *r = s->lead->reaper;
+    struct reap_entry *e = op->arg;
+
+    for (uint32_t i = 0; i < e->n; i++)
+        lease_reaped(s->lead->leases, e->inos[i]);
+    r->units -= e->units;
+    e->units = 0;
+    if (!server_ready(s))
+        return;
+    if (!r->passing && !r->units && r->releases && pass_had_effect(s, r)) /* Otherwise the tick sets the pace. */
+        pass_begin(s, r);
+    pass_continue(s);
+}
+
+/* Looks at the next orphans, and proposes @e for those that can go. Returns false if it has proposed nothing. */
+static bool pass_step(struct meta_server *s, struct reaper *r, struct reap_entry *e)
 {
     struct lead *l = s->lead;
-    uint64_t inos[REAP_BATCH], go[REAP_BATCH], dirs[REAP_BATCH];
-    struct cmd_reap cmd = {.inos = {go, 0}, .held = {dirs, 0}};
+    uint64_t inos[REAP_BATCH], dirs[REAP_BATCH];
+    struct cmd_reap cmd = {.inos = {e->inos, 0}, .held = {dirs, 0}};
+    struct work_budget entry = work_budget_exact();
+    uint32_t n = fsm_orphans(s->fsm, r->after, inos, REAP_BATCH), i;
     struct fsm_lease f;
-    uint32_t n;
 
-    if (!l->settled)
-        reap_unsettled(s);
-    if ((!l->settled && TC_RULE(REAP_LISTED)) || l->reap.in_flight)
-        return;
-    n = fsm_orphans(s->fsm, l->reap_after, inos, REAP_BATCH);
-    l->reap_after = n == REAP_BATCH ? inos[n - 1] : 0;
-    l->reap_more = n == REAP_BATCH;
-    for (uint32_t i = 0; i < n; i++) {
+    for (i = 0; i < n && work_left(&entry); i++) {
         bool held = lease_any_ref(l->leases, inos[i]) || (fsm_lease(s->fsm, inos[i], &f) && !f.dead);
         bool hidden = false, holds = fsm_trash_holds(s->fsm, inos[i], &hidden);
 
+        r->after = inos[i];
         if (!held || !TC_RULE(REAP_REFS)) {
-            go[cmd.inos.n++] = inos[i];
-            l->reap_more = l->reap_more || holds; /* the next level of the tree follows */
-            continue;
-        }
-        ask_holders(s, inos[i], holds);
-        if (holds && hidden && fsm_level(s->fsm) >= LEVEL_RETENTION) {
+            e->inos[cmd.inos.n++] = inos[i];
+        } else {
+            ask_holders(s, inos[i], holds);
+            if (!holds || !hidden || fsm_level(s->fsm) < LEVEL_RETENTION)
+                continue;
             dirs[cmd.held.n++] = inos[i];
-            l->reap_more = true;
         }
+        r->releases = r->releases || holds;
+        work_spend(&entry, WORK_ROWS, fsm_reap_rows(s->fsm, inos[i]));
     }
-    if (!cmd.inos.n && !cmd.held.n)
-        return;
-    if (proposal_submit(s, &l->reap, CMD_REAP, &cmd_reap_schema, &cmd, reap_applied) < 0)
-        return;
-    memcpy(l->reap_inos, go, cmd.inos.n * sizeof(go[0]));
-    l->n_reap_inos = cmd.inos.n;
-    for (uint32_t i = 0; i < cmd.inos.n; i++)
-        lease_set_reaping(l->leases, go[i], true);
+    r->passing = i < n || n == REAP_BATCH;
+    if (!entry.spent || internal_propose(s, CMD_REAP, &cmd_reap_schema, &cmd, reap_applied, e) < 0)
+        return false;
+    e->n = cmd.inos.n;
+    e->units = entry.spent;
+    r->units += e->units;
+    for (i = 0; i < e->n; i++)
+        lease_set_reaping(l->leases, e->inos[i], true);
+    return true;
 }
 
-/* ---- sessions that nobody asks for any more ---- */
-
-static void forget(struct meta_server *s)
+/* A follower may apply all entries in flight in one step, so their sum is limited too. */
+static void pass_continue(struct meta_server *s)
 {
-    struct dead_session dead[64];
-    struct cmd_sessions cmd = {.sessions = {dead, 0}};
-    struct expiry_view v = expiry_view(s);
-    uint64_t horizon = fsm_evict_horizon(s->fsm);
-    struct fsm_session f;
+    struct reaper *r = s->lead->reaper;
 
-    for (uint64_t after = 0; cmd.sessions.n < ARRAY_SIZE(dead) && fsm_session_next(s->fsm, after, &f); after = f.id) {
-        uint64_t now = MIN(expiry_of_stamp(&v.h, f.ended, v.now), v.limit);
-
-        if (f.evicted && f.id >= horizon)
-            continue;
-        if (f.state != FSM_SESSION_LIVE && f.ended + (TC_RULE(REPLIES_STAY) ? FORGET_AFTER_NS : 0) < now && f.n_x == 0)
-            dead[cmd.sessions.n++] = (struct dead_session){f.id, f.incarnation};
+    for (struct reap_entry *e = r->entries; e < r->entries + REAPS_MAX && r->passing && r->units < UINT64_C(3) * WORK_BUDGET; e++) {
+        if (!e->units && !pass_step(s, r, e))
+            return; /* Many orphans that clients hold are looked at no faster than one batch per tick. */
     }
-    if (cmd.sessions.n)
-        (void)internal_propose(s, CMD_SESSION_FORGET, &cmd_sessions_schema, &cmd, NULL, NULL); /* or the next time */
 }
 
 void reap_tick(struct meta_server *s, uint64_t now)
 {
-    if (now - s->lead->reaped_at >= (stores_tight(s) ? MIN(s->cfg.sweep_ms, TIGHT_REAP_MS) : s->cfg.sweep_ms) * NS_PER_MS) {
-        s->lead->reaped_at = now;
-        reap(s);
-    }
-    if (now - s->lead->forgot_at >= 60 * NS_PER_S) {
-        s->lead->forgot_at = now;
-        forget(s);
-    }
+    struct reaper *r = reaper_of(s);
+    uint64_t period = (stores_tight(s) ? MIN(s->cfg.sweep_ms, TIGHT_REAP_MS) : s->cfg.sweep_ms) * NS_PER_MS;
+
+    /* Passes do not overlap, so no orphan is in two entries. */
+    if (!r->passing && !r->units && (r->releases || now - r->began >= period || (r->hurry_at && now >= r->hurry_at)))
+        pass_begin(s, r);
+    pass_continue(s);
 }
