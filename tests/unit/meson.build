@@ -139,6 +139,10 @@ test('test-fsm-trash-cost',
   executable('test-fsm-trash-cost', 'test-fsm-trash-cost.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+test('test-fsm-cleanup',
+  executable('test-fsm-cleanup', 'test-fsm-cleanup.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
+    dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-expect',
   executable('test-fsm-expect', 'test-fsm-expect.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
@@ -173,7 +177,7 @@ test('test-fsm-random',
 meta_world_lib = static_library('meta_world', 'meta-world.c', 'row-count.c', include_directories: tests_inc,
   dependencies: [check_dep, meta_dep])
 foreach name : ['test-meta-server', 'test-meta-rules', 'test-meta-writeback', 'test-meta-snapshot', 'test-meta-quota',
-    'test-meta-trash', 'test-feature-level', 'test-keys']
+    'test-meta-trash', 'test-meta-cleanup', 'test-feature-level', 'test-keys']
   test(name,
     executable(name, name + '.c', link_with: [meta_world_lib, op_batch_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, meta_dep, sim_dep]),

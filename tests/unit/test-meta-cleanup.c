@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Tests that the metadata leader keeps up with clients that produce sessions, orphans and trims as fast as they can, in steps that stay
+ * within the work budget, and that it rations the snapshot numbers. All times are simulated.
+ */
+#include <stdio.h>
+
+#include "common/base/log.h"
+#include "common/base/work.h"
+#include "common/wire/map.h"
+#include "meta/fsm/fsm_queues.h"
+#include "meta/snapshot/snapshot_int.h"
+#include "meta/snapshot/snapshot_rate.h"
+#include "unit/meta-world.h"
+#include "unit/op-batch.h"
+
+enum { WINDOW = 100 }; /* requests that a client has in flight */
+
+static struct op_batch batch;
+
+static struct fsm *state(void)
+{
+    return meta_server_fsm(members[leader()].server);
+}
+
+static void begin(void)
+{
+    snapshots = true;
+    session_idle_ms = UINT64_C(1000) * 3600;
+    setup();
+    while (meta_server_level(members[leader()].server, LEVEL_BOUNDED) < 0)
+        sim_run_until(s, in_ms(100));
+    work_strict(true);
+}
+
+static void end(void)
+{
+    sim_run_until(s, in_ms(200));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        ck_assert_uint_eq(fsm_state_hash(meta_server_fsm(members[i].server)), fsm_state_hash(state()));
+    op_batch_clear(&batch);
+    teardown();
+}
+
+static struct store_beat_res beat(uint32_t node, uint32_t level, uint64_t gc_done)
+{
+    struct store_beat_req req = {.store = 99 + node, .start = 1, .capacity = UINT64_C(1) << 40, .free = UINT64_C(1) << 39,
+                                 .level = level, .gc_done = gc_done};
+    struct store_beat_res res;
+
+    ck_assert_int_eq(ASK(B, MSG_STORE_BEAT, store_beat_req, req, store_beat_res, &res), 0);
+    return res;
+}
+
+static void node_add(uint32_t node, uint32_t level)
+{
+    struct store_register_req req = {.store = 99 + node, .start = 1, .node = node, .empty = true, .endpoint = wire_str_of("tcp://node:1"),
+                                     .capacity = UINT64_C(1) << 40};
+
+    ck_assert_int_eq(ASK(B, MSG_STORE_REGISTER, store_register_req, req, store_register_res, NULL), 0);
+    (void)beat(node, level, 0);
+}
+
+static struct net_port *nodes_port;
+
+/* Any reply shows the leader that it can reach a node. */
+static void nodes_on_msg(void *arg TC_UNUSED, uint64_t peer, struct buf *head, struct buf *payload TC_UNUSED)
+{
+    struct wire_header h;
+    struct slice body;
+
+    ck_assert_int_eq(wire_check_frame(slice_of(head->data, head->len), &h, &body), 0);
+    h = (struct wire_header){.kind = WIRE_REPLY, .type = h.type, .status = tc_error_to_wire(-TC_E_NO_MAP), .id = h.id};
+    (void)env_send(nodes_port, peer, wire_encode_frame(&h, NULL, NULL), NULL);
+}
+
+static void table_make(void)
+{
+    ck_assert_int_eq(env_listen(sim_node_boot(sim_node_new(s, "node")), "tcp://node:1", nodes_on_msg, NULL, &nodes_port), 0);
+    for (uint32_t node = 1; node <= 3; node++)
+        node_add(node, LEVEL_NOW);
+    sim_run_until(s, in_ms(500));
+    ck_assert(fsm_has_table(state()));
+}
+
+/* ---- sessions ---- */
+
+/* Their IDs follow those of the world's clients. */
+static void sessions_open(unsigned n)
+{
+    only = leader();
+    for (unsigned i = 1; i <= n; i++) {
+        struct session_open_req req = {.nonce = 5000 + i, .client = wire_str_of("program")};
+        uint64_t id = post(A, MSG_SESSION_OPEN, &session_open_req_schema, &req);
+
+        if (i % WINDOW == 0) {
+            expect(A, id);
+            ck_assert_int_eq(await_answer(A, NULL, NULL, 3000), 0);
+        }
+    }
+    ck_assert_uint_eq(fsm_session_counts(state()).live, CLIENTS + n);
+}
+
+static int session_close(uint64_t session, bool waits)
+{
+    struct session_close_req req = {.ctx.seq = 1};
+    uint64_t own = A->session;
+
+    A->session = session;
+    expect(A, post(A, MSG_SESSION_CLOSE, &session_close_req_schema, &req));
+    A->session = own;
+    return waits ? await_answer(A, NULL, NULL, 3000) : 0;
+}
+
+START_TEST(closed_sessions_are_forgotten)
+{
+    enum { N = 7000, STAY = 4096 };
+
+    sessions_open(N);
+    for (unsigned i = 1; i <= N; i++)
+        ck_assert_int_eq(session_close(CLIENTS + i, i % WINDOW == 0), 0);
+    sim_run_until(s, in_ms(10000));
+    ck_assert_uint_eq(fsm_session_counts(state()).ended, N);
+    ck_assert_int_eq(session_close(CLIENTS + 1, true), 0); /* A resent request still gets its reply. */
+    sim_run_until(s, in_ms(11000));
+    ck_assert_uint_eq(fsm_session_counts(state()).ended, STAY);
+    ck_assert_int_eq(session_close(CLIENTS + 1, true), -TC_E_SESSION_UNKNOWN);
+    ck_assert_int_eq(session_close(CLIENTS + N, true), 0);
+}
+END_TEST
+
+static struct map *map_now(void)
+{
+    struct map_get_req req = {0};
+    struct cluster_map msg;
+    struct map *m = map_new();
+
+    ck_assert_int_eq(ASK(B, MSG_MAP_GET, map_get_req, req, cluster_map, &msg), 0);
+    ck_assert_int_eq(map_apply(m, &msg), 0);
+    return m;
+}
+
+/* Returns the number of dead sessions in the map, which must fence exactly those that have ended. */
+static uint32_t map_check(uint64_t last_session)
+{
+    struct map *m = map_now();
+    uint32_t n = m->n_dead;
+
+    for (uint64_t id = 1; id <= last_session; id++)
+        ck_assert(map_session_dead(m, id, 1) == !fsm_session_live(state(), id));
+    ck_assert(!map_session_dead(m, last_session + 1, 1));
+    map_free(m);
+    return n;
+}
+
+START_TEST(silent_sessions_expire_together)
+{
+    enum { N = 1100, SILENT_MAX = 1000 };
+
+    sessions_open(N);
+    sim_run_until(s, in_ms(300200));
+    ck_assert_uint_eq(fsm_session_counts(state()).live, CLIENTS + SILENT_MAX);
+    ck_assert(!fsm_session_live(state(), CLIENTS + 1) && fsm_session_live(state(), CLIENTS + N));
+}
+END_TEST
+
+START_TEST(crashed_clients_leave_the_map)
+{
+    enum { N = 300 };
+    struct session_open_res res = {0};
+
+    node_add(1, LEVEL_EVIDENCE);
+    for (unsigned i = 0; i <= N; i++) { /* Each session expires the previous one. */
+        struct session_open_req req = {.nonce = 5000 + i, .client = wire_str_of("program"), .previous = res.session};
+
+        ck_assert_int_eq(ASK(A, MSG_SESSION_OPEN, session_open_req, req, session_open_res, &res), 0);
+    }
+    sim_run_until(s, in_ms(6000));
+    ck_assert_uint_eq(map_check(res.session), N); /* The node would not understand a list of survivors. */
+    (void)beat(1, LEVEL_BOUNDED, 0);
+    sim_run_until(s, in_ms(6000));
+    ck_assert_uint_eq(map_check(res.session), 0);
+    ck_assert_uint_eq(fsm_session_counts(state()).ended, N); /* Expired clients may still ask for their replies. */
+}
+END_TEST
+
+/* ---- orphans and trims ---- */
+
+static void batch_send(void)
+{
+    struct stream_req req = op_batch_request(&batch, ++batch.batch);
+
+    ck_assert_int_eq(ASK(A, MSG_STREAM, stream_req, req, stream_res, &batch.res), 0);
+    ck_assert_uint_eq(batch.res.status, 0);
+    if (!batch.ino)
+        batch.ino = batch.res.ino_from;
+    batch.first += batch.n;
+    op_batch_clear(&batch);
+}
+
+/* Creates the directory @name with @n symbolic links, as fast as a client can. With @deletes, each is deleted again at once. */
+static void fill(const char *name, unsigned n, bool deletes)
+{
+    struct make_req req = {.parent = INO_ROOT, .name = wire_str_of(name), .mode = S_IFDIR | 0755, .excl = true, .want = LEASE_X};
+    struct entry_res res;
+    struct lease_release_req release;
+    uint64_t dir;
+
+    ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    dir = res.attr.ino;
+    batch = (struct op_batch){.first = 1, .time = 1};
+    batch_send();
+    for (unsigned i = 0; i < n; i++) {
+        char link[16];
+
+        (void)snprintf(link, sizeof link, "%u", i);
+        op_batch_make(&batch, dir, link, S_IFLNK | 0777);
+        if (deletes)
+            op_batch_unlink(&batch, dir, link, false);
+        if (batch.n == STREAM_OPS_MAX)
+            batch_send();
+    }
+    op_batch_end(&batch, dir);
+    batch_send();
+    release = (struct lease_release_req){.items = {&(struct lease_item){.ino = dir, .gterm = res.grant.gterm,
+                                                                        .gcount = fsm_applied(state())}, 1}};
+    ck_assert_int_eq(ASK(A, MSG_LEASE_RELEASE, lease_release_req, release, empty_msg, NULL), 0);
+}
+
+static uint64_t inodes(void)
+{
+    uint64_t n, blocks;
+
+    fsm_usage(state(), &n, &blocks);
+    return n;
+}
+
+static bool inodes_fell_below(void *arg)
+{
+    return inodes() < *(const uint64_t *)arg;
+}
+
+START_TEST(reaping_outpaces_deletion)
+{
+    enum { N = 8000 };
+    uint64_t started = sim_now(s), took, left;
+
+    fill("d", N, true);
+    took = sim_now(s) - started;
+    left = inodes();
+    ck_assert_uint_gt(left, N / 2);
+    ck_assert(sim_run(s, in_ms(1100), inodes_fell_below, &left)); /* The next pass begins. */
+    left = 3;
+    ck_assert(sim_run(s, sim_now(s) + took / 4, inodes_fell_below, &left));
+}
+END_TEST
+
+START_TEST(large_tree_takes_turns)
+{
+    enum { N = 8000 };
+    struct trash_req drop = {.op = TRASH_DROP, .dir = INO_ROOT, .name = wire_str_of("tree")};
+    struct unlink_req unlink = {.parent = INO_ROOT, .name = wire_str_of("small"), .dir = true};
+    struct make_req small = {.parent = INO_ROOT, .name = unlink.name, .mode = S_IFDIR | 0755};
+    struct entry_res res;
+    uint64_t left;
+
+    fill("tree", N, false);
+    ck_assert_int_eq(ASK(B, MSG_MAKE, make_req, small, entry_res, &res), 0);
+    small.parent = res.attr.ino;
+    drop.ctx.seq = ++A->seq;
+    ck_assert_int_eq(ASK(A, MSG_TRASH, trash_req, drop, trash_res, NULL), 0);
+    left = inodes();
+    ck_assert(sim_run(s, in_ms(5000), inodes_fell_below, &left));
+    ck_assert_int_eq(ASK(B, MSG_UNLINK, unlink_req, unlink, entry_res, NULL), 0);
+    while (fsm_ino_state(state(), small.parent) == 1)
+        sim_run_until(s, sim_now(s) + 100 * NS_PER_US);
+    ck_assert_uint_gt(inodes(), N / 4);
+    left = 2;
+    ck_assert(sim_run(s, in_ms(200), inodes_fell_below, &left));
+}
+END_TEST
+
+START_TEST(trims_follow_the_node)
+{
+    enum { N = 5000 };
+    uint64_t ino = make(A, "f", 0).attr.ino, done = 0, first, last;
+    struct store_beat_res res;
+    struct work peak;
+
+    table_make();
+    only = leader();
+    for (unsigned i = 0; i <= N; i++) {
+        struct setattr_req req = {.ctx.watermark = A->seq - i % WINDOW, .ino = ino, .mask = SET_SIZE, .size = N + 1 - i};
+
+        expect(A, post(A, MSG_SETATTR, &setattr_req_schema, &req));
+        if (i % WINDOW == WINDOW - 1 || i == N)
+            ck_assert_int_eq(await_answer(A, NULL, NULL, 3000), 0);
+    }
+    fsm_gc_range(state(), &first, &last);
+    ck_assert_uint_ge(last + 1 - first, N);
+    do {
+        res = beat(1, LEVEL_NOW, done);
+        ck_assert_uint_eq(res.gc.items[0].id, done + 1);
+        done = res.gc.items[res.gc.n - 1].id;
+    } while (res.gc_more);
+    ck_assert_uint_eq(done, last);
+    (void)work_peak_take();
+    for (uint32_t node = 1; node <= 3; node++)
+        (void)beat(node, LEVEL_NOW, done);
+    sim_run_until(s, in_ms(1100));
+    fsm_gc_range(state(), &first, &last);
+    ck_assert_uint_gt(first, last);
+    peak = work_peak_take();
+    ck_assert_uint_lt(work_units(&peak), UINT64_C(2) * WORK_BUDGET);
+}
+END_TEST
+
+/* ---- snapshot numbers ---- */
+
+static int snapshot_as(uint32_t uid, const char *name)
+{
+    struct snapshot_req req = {.ino = INO_ROOT, .name = wire_str_of(name), .uid = uid, .with_uid = true};
+
+    return ASK(A, MSG_SNAPSHOT, snapshot_req, req, entry_res, NULL);
+}
+
+static void numbers_leave(enum number_allowance allowance, uint32_t left)
+{
+    uint32_t used = fsm_snapshots_made(state()) + fsm_numbers_left(state(), allowance, fsm_clock(state())) - left;
+
+    sim_run_until(s, in_ms(100));
+    for (unsigned i = 0; i < MEMBERS; i++)
+        meta_server_fsm(members[i].server)->past->made = used;
+}
+
+static bool status_has(const char *text)
+{
+    char *status = meta_server_status_json(members[leader()].server);
+    bool has = strstr(status, text) != NULL;
+
+    free(status);
+    return has;
+}
+
+START_TEST(snapshot_numbers_are_rationed)
+{
+    ck_assert_int_eq(snapshot_as(1000, "a"), 0);
+    numbers_leave(NUMBERS_FOR_USERS, 1000001);
+    ck_assert(!status_has("snapshot_rate"));
+    numbers_leave(NUMBERS_FOR_USERS, 1);
+    ck_assert(status_has("snapshot_rate") && status_has("after 1 more"));
+    ck_assert_int_eq(snapshot_as(1000, "b"), 0);
+    ck_assert_int_eq(snapshot_as(1000, "c"), -TC_E_MLINK);
+    ck_assert(status_has("may be refused"));
+    sim_run_until(s, in_ms(60000));
+    (void)make(A, "f", 0); /* An entry advances the cluster's clock. */
+    ck_assert_int_eq(snapshot_as(1000, "c"), 0);
+    numbers_leave(NUMBERS_FOR_ROOT, 1);
+    ck_assert(status_has("scheduled snapshots are delayed"));
+    ck_assert_int_eq(snapshot_as(0, "d"), 0);
+    ck_assert_int_eq(snapshot_as(0, "e"), -TC_E_MLINK);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
+                                  reaping_outpaces_deletion,     large_tree_takes_turns,          trims_follow_the_node,
+                                  snapshot_numbers_are_rationed};
+    Suite *suite = suite_create("meta-cleanup");
+    TCase *all = tcase_create("all");
+    SRunner *runner = srunner_create(suite);
+
+    log_setup(LOG_LEVEL_ERR, 2);
+    tcase_add_checked_fixture(all, begin, end);
+    tcase_set_timeout(all, 120);
+    for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
+        tcase_add_test(all, tests[i]);
+    suite_add_tcase(suite, all);
+    srunner_run_all(runner, CK_ENV);
+    srunner_free(runner);
+    return 0;
+}
