@@ -484,6 +484,34 @@ START_TEST(many_holders)
 }
 END_TEST
 
+/* An ended session's references are invisible at once, and are freed one budget at a time. */
+START_TEST(retired_session)
+{
+    enum { N = 30000 };
+    struct lease_session c = {.id = 3, .caching_until = 1000};
+    struct work_budget budget;
+    unsigned steps = 0;
+    uint64_t before;
+
+    lease_session_init(l, &c, true);
+    for (uint64_t ino = 1; ino <= N; ino++)
+        ck_assert_ptr_nonnull(lease_give(l, &c, ino, LEASE_S, 0));
+    ck_assert_ptr_nonnull(lease_give(l, &a, N, LEASE_S, 0));
+    lease_recall_x(l, NULL, 5, &c, RECALL_ALL, 1, 1, 0);
+    before = work_done();
+    lease_session_retire(l, &c);
+    ck_assert_uint_eq(work_done(), before);
+    ck_assert(!c.recalls && !lease_recalls_of(&c, 5));
+    ck_assert(!lease_any_ref(l, N - 1) && lease_sole(l, &a, N) && lease_find(l, &a, N));
+    do {
+        budget = work_budget();
+        steps++;
+    } while (!lease_session_drain(l, &c, &budget));
+    ck_assert_uint_eq(steps, 2 * N / WORK_BUDGET + 1);
+    ck_assert_uint_eq(leases_refs(l), 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("leases");
@@ -509,6 +537,7 @@ int main(void)
     tcase_add_test(c, session_ends);
     tcase_add_test(c, recovery_waits);
     tcase_add_test(c, many_holders);
+    tcase_add_test(c, retired_session);
     suite_add_tcase(s, c);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -117,14 +117,15 @@ static void expire_longest_silent(struct meta_server *s, uint64_t now, uint32_t 
 
 void sessions_silent_tick(struct meta_server *s, uint64_t now)
 {
+    struct work_budget budget = work_budget();
     uint32_t n = 0;
 
     for (struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
         if (!is_long_silent(x, now))
             continue;
         n++;
-        if (now - x->heard_at > TAKE_ALL_NS && x->lease.n_refs > 0)
-            lease_session_forget(s->lead->leases, &x->lease);
+        if (now - x->heard_at > TAKE_ALL_NS && x->lease.n_refs > 0 && work_left(&budget))
+            lease_session_forget(s->lead->leases, &x->lease, &budget);
     }
     if (n > SILENT_MAX)
         expire_longest_silent(s, now, n);

@@ -185,6 +185,13 @@ uint32_t fsm_leases_of(struct fsm *f, uint64_t session, uint64_t after, uint64_t
     return queue_list(&f->queues[QUEUE_LEASES], (struct place){session, after}, ret_inos, max);
 }
 
+bool fsm_holds_file(const struct fsm *f, uint64_t session, uint64_t ino)
+{
+    struct place p = {session, ino - 1};
+
+    return queue_next(&f->queues[QUEUE_LEASES], &p) && p.session == session && p.ino == ino;
+}
+
 /* Lists the write leases of sessions that have ended. */
 static uint32_t list_dead_x(const struct fsm *f, struct fsm_unclean_cursor *c, uint64_t *ret_inos, uint32_t max)
 {

@@ -9,6 +9,8 @@
 uint64_t fsm_orphan_count(const struct fsm *f);
 /* Estimates the rows that CMD_REAP reads and writes for the orphan @ino. */
 uint64_t fsm_reap_rows(struct fsm *f, uint64_t ino);
+/* Whether @session has the write lease of a regular file @ino. This reads no row. */
+bool fsm_holds_file(const struct fsm *f, uint64_t session, uint64_t ino);
 
 /* ---- fsm_session.c ---- */
 

@@ -26,10 +26,18 @@ struct lease_sharer {
     UT_hash_handle hh;
 };
 
+/* The recalls of one inode from one session, so that recalling thousands of leases needs no search through them. */
+struct lease_recalled {
+    uint64_t ino;
+    struct lease_recall *recalls;
+    UT_hash_handle hh;
+};
+
 struct leases {
     uint64_t term;
     uint64_t recall_counter, grant_counter;
     uint32_t n_refs;
+    uint32_t n_retired; /* sessions that have not been drained */
     struct lease_inode *inodes;
     struct lease_sharer *sharers;
     struct lease_op *ready;

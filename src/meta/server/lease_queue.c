@@ -197,6 +197,47 @@ unsigned lease_queue_length(struct leases *l, uint64_t ino)
 
 /* ---- recalls ---- */
 
+static struct lease_recalled *recalled_find(const struct lease_session *s, uint64_t ino)
+{
+    struct lease_recalled *x;
+
+    HASH_FIND(hh, s->recalled, &ino, sizeof(ino), x);
+    return x;
+}
+
+struct lease_recall *lease_recalls_of(const struct lease_session *s, uint64_t ino)
+{
+    const struct lease_recalled *x = recalled_find(s, ino);
+
+    return x ? x->recalls : NULL;
+}
+
+static void recall_link(struct lease_session *s, struct lease_recall *c)
+{
+    struct lease_recalled *x = recalled_find(s, c->ino);
+
+    if (!x) {
+        x = tc_calloc(1, sizeof(*x));
+        x->ino = c->ino;
+        HASH_ADD(hh, s->recalled, ino, sizeof(x->ino), x);
+    }
+    DL_APPEND2(x->recalls, c, same_prev, same_next);
+    DL_APPEND(s->recalls, c);
+}
+
+static void recall_unlink(struct lease_session *s, struct lease_recall *c)
+{
+    struct lease_recalled *x = recalled_find(s, c->ino);
+
+    ASSERT(x);
+    DL_DELETE(s->recalls, c);
+    DL_DELETE2(x->recalls, c, same_prev, same_next);
+    if (x->recalls)
+        return;
+    HASH_DEL(s->recalled, x);
+    free(x);
+}
+
 static struct lease_recall *recall_new(struct leases *l, struct lease_session *s, uint64_t ino, uint32_t kind,
                                        uint64_t now)
 {
@@ -208,7 +249,7 @@ static struct lease_recall *recall_new(struct leases *l, struct lease_session *s
     c->number = ++l->recall_counter;
     c->progress_at = now;
     if (s)
-        DL_APPEND(s->recalls, c);
+        recall_link(s, c);
     return c;
 }
 
@@ -238,7 +279,7 @@ void lease_recall_complete(struct leases *l, struct lease_recall *c)
     struct lease_waiter *w;
 
     if (c->session)
-        DL_DELETE(c->session->recalls, c);
+        recall_unlink(c->session, c);
     LL_FOREACH(c->waiters, w)
     {
         ASSERT(w->op->waits > 0);
@@ -283,10 +324,9 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
 {
     struct lease_recall *c;
 
-    DL_FOREACH(s->recalls, c)
+    DL_FOREACH2(lease_recalls_of(s, ino), c, same_next)
     {
-        if (c->ino == ino && c->of_x && c->kind == kind && c->gterm == gterm && c->gcount == gcount &&
-            (kind != RECALL_ASK || c->sent_at == 0)) {
+        if (c->of_x && c->kind == kind && c->gterm == gterm && c->gcount == gcount && (kind != RECALL_ASK || c->sent_at == 0)) {
             recall_wait(c, op);
             return;
         }
@@ -302,9 +342,9 @@ struct lease_recall *lease_sole_recall(const struct lease_session *s, uint64_t i
 {
     struct lease_recall *c, *found = NULL;
 
-    DL_FOREACH(s->recalls, c)
+    DL_FOREACH2(lease_recalls_of(s, ino), c, same_next)
     {
-        if (c->ino != ino || !c->waiters)
+        if (!c->waiters)
             continue;
         if (found || c->waiters->next || !c->of_x || c->kind != RECALL_ALL)
             return NULL;
@@ -382,10 +422,10 @@ void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64
 void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64_t now)
 {
     for (struct lease_ref *r = lease_refs_of(l, ino); r; r = r->next) {
-        const struct lease_recall *c = r->session->recalls;
+        const struct lease_recall *c = lease_recalls_of(r->session, ino);
 
-        while (c && !(c->ino == ino && c->kind == RECALL_ALL))
-            c = c->next;
+        while (c && c->kind != RECALL_ALL)
+            c = c->same_next;
         if (!c && (r->kinds & LEASE_S) && r->session->id != except)
             reclaim(l, r, now);
     }
@@ -462,9 +502,9 @@ struct lease_recall *leases_ack(struct leases *l, struct lease_session *s, const
     struct lease_recall *c;
     struct lease_ref *r;
 
-    DL_FOREACH(s->recalls, c)
+    DL_FOREACH2(lease_recalls_of(s, item->ino), c, same_next)
     {
-        if (c->ino == item->ino && (c->number == item->recall || !TC_RULE(ACK_NUMBER)))
+        if (c->number == item->recall || !TC_RULE(ACK_NUMBER))
             break;
     }
     if (!c)
@@ -486,9 +526,9 @@ void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, ui
 {
     struct lease_recall *c, *tmp;
 
-    DL_FOREACH_SAFE(s->recalls, c, tmp)
+    DL_FOREACH_SAFE2(lease_recalls_of(s, ino), c, tmp, same_next)
     {
-        if (c->ino != ino || !c->of_x)
+        if (!c->of_x)
             continue;
         if (TC_RULE(PROGRESS))
             c->progress_at = now;

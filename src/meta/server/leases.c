@@ -51,10 +51,22 @@ uint32_t leases_refs(const struct leases *l)
     return l->n_refs;
 }
 
+static void ref_drop(struct leases *l, struct lease_ref *r);
+
+/* The references of retired sessions are dropped here, before anybody can see them. */
 struct lease_inode *lease_inode_find(struct leases *l, uint64_t ino)
 {
     struct lease_inode *i;
+    struct lease_ref *r, *tmp;
 
+    HASH_FIND(hh, l->inodes, &ino, sizeof(ino), i);
+    if (!i || !l->n_retired)
+        return i;
+    DL_FOREACH_SAFE(i->refs, r, tmp)
+    {
+        if (r->session->retired)
+            ref_drop(l, r); /* The last one may free @i. */
+    }
     HASH_FIND(hh, l->inodes, &ino, sizeof(ino), i);
     return i;
 }
@@ -230,9 +242,9 @@ void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, ui
     struct lease_ref *r = ref_of(l, i, s);
     struct lease_recall *c;
 
-    DL_FOREACH(s->recalls, c)
+    DL_FOREACH2(lease_recalls_of(s, ino), c, same_next)
     {
-        if (c->ino != ino || !c->of_x)
+        if (!c->of_x)
             continue;
         c->gterm = gterm; /* granted anew under a recall of the one before */
         c->gcount = gcount;
@@ -255,9 +267,9 @@ void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint
     struct lease_ref *r;
     struct lease_recall *c, *tmp;
 
-    DL_FOREACH_SAFE(s->recalls, c, tmp)
+    DL_FOREACH_SAFE2(lease_recalls_of(s, ino), c, tmp, same_next)
     {
-        if (c->ino == ino && c->of_x) /* whatever its id: a session holds one X of an inode */
+        if (c->of_x) /* whatever its id: a session holds one X of an inode */
             lease_recall_complete(l, c);
     }
     i = lease_inode_find(l, ino);
@@ -282,11 +294,7 @@ void lease_locks_ended(struct leases *l, struct lease_session *s, uint64_t ino)
 {
     struct lease_recall *c, *tmp;
 
-    DL_FOREACH_SAFE(s->recalls, c, tmp)
-    {
-        if (c->ino == LEASE_LOCKS_OF(ino))
-            lease_recall_complete(l, c);
-    }
+    DL_FOREACH_SAFE2(lease_recalls_of(s, LEASE_LOCKS_OF(ino)), c, tmp, same_next) lease_recall_complete(l, c);
 }
 
 void leases_release(struct leases *l, struct lease_session *s, const struct lease_item *item)
@@ -404,22 +412,45 @@ void lease_session_init(struct leases *l, struct lease_session *s, bool fresh)
     s->list_gen = 0;
 }
 
-void lease_session_end(struct leases *l, struct lease_session *s)
+/* Without a budget, this drops all of them. */
+static void refs_drop(struct leases *l, struct lease_session *s, const struct work_budget *budget)
 {
-    struct lease_ref *r, *tmp;
-
-    while (s->recalls)
-        lease_recall_complete(l, s->recalls);
-    DL_FOREACH_SAFE2(s->refs, r, tmp, snext) ref_drop(l, r);
-    ASSERT(s->n_refs == 0);
+    while (s->refs && (!budget || work_left(budget))) {
+        ref_drop(l, s->refs);
+        work_count(WORK_ITEMS, 2); /* the reference and its inode */
+    }
 }
 
-void lease_session_forget(struct leases *l, struct lease_session *s)
+void lease_session_retire(struct leases *l, struct lease_session *s)
 {
-    struct lease_ref *r, *tmp;
+    while (s->recalls)
+        lease_recall_complete(l, s->recalls);
+    s->retired = true;
+    l->n_retired++;
+}
 
+bool lease_session_drain(struct leases *l, struct lease_session *s, const struct work_budget *budget)
+{
+    ASSERT(s->retired);
+    refs_drop(l, s, budget);
+    if (s->refs)
+        return false;
+    ASSERT(s->n_refs == 0);
+    s->retired = false;
+    l->n_retired--;
+    return true;
+}
+
+void lease_session_end(struct leases *l, struct lease_session *s)
+{
+    lease_session_retire(l, s);
+    (void)lease_session_drain(l, s, NULL);
+}
+
+void lease_session_forget(struct leases *l, struct lease_session *s, const struct work_budget *budget)
+{
     lease_session_drop_s(l, s);
-    DL_FOREACH_SAFE2(s->refs, r, tmp, snext) ref_drop(l, r);
+    refs_drop(l, s, budget);
 }
 
 void lease_session_drop_s(struct leases *l, struct lease_session *s)

@@ -22,6 +22,7 @@
 
 #include <uthash.h>
 
+#include "common/base/work.h"
 #include "common/wire/schema.h"
 
 #define LEASE_OP_INOS 4
@@ -44,6 +45,8 @@ struct lease_session {
     struct lease_ref *x_refs; /* those of them under which it may hold X: granted and not ended, or listed */
     uint32_t n_refs;
     struct lease_recall *recalls; /* not acknowledged yet, oldest first */
+    struct lease_recalled *recalled; /* the same by inode */
+    bool retired;                 /* It has ended, and its remaining references count for nothing. */
     uint64_t list_gen;            /* generation that a paged list is coming in for */
     uint32_t list_page;
 };
@@ -102,6 +105,7 @@ struct lease_recall {
     uint64_t disowned_at; /* of X: the session said that it does not hold it */
     struct lease_waiter *waiters;
     struct lease_recall *prev, *next; /* session->recalls */
+    struct lease_recall *same_prev, *same_next; /* lease_recalls_of() */
 };
 
 struct lease_ref {
@@ -133,10 +137,14 @@ uint32_t leases_refs(const struct leases *l);
 void lease_session_init(struct leases *l, struct lease_session *s, bool fresh);
 /* Everything it held is gone, every recall of it completed. */
 void lease_session_end(struct leases *l, struct lease_session *s);
+/* Has the same effect, but takes no time for the references. The memory of @s must stay until lease_session_drain() returns true. */
+void lease_session_retire(struct leases *l, struct lease_session *s);
+bool lease_session_drain(struct leases *l, struct lease_session *s, const struct work_budget *budget);
 /* Its S become O, generation n+1 begins: it has to send its list. Recalls of S complete. */
 void lease_session_drop_s(struct leases *l, struct lease_session *s);
-/* The same, and nothing of it is remembered: the session is silent for long, and lists when it is heard again. */
-void lease_session_forget(struct leases *l, struct lease_session *s);
+/* The same, and nothing of it is remembered: the session is silent for long, and lists when it is heard again.
+ * References remain if @budget is used up. */
+void lease_session_forget(struct leases *l, struct lease_session *s, const struct work_budget *budget);
 /*
  * A page of its list. Counts only for the current generation, in order of pages from 0. Returns true
  * when the list is complete: what was not on it and is older than the generation is dropped. An S on the first list
@@ -246,6 +254,8 @@ void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, ui
 void lease_progress(struct lease_session *s, uint64_t now);
 /* Recalls of S of sessions whose caching right has run out by @now are given up, as in lease_recall_s(). */
 void lease_expire_caching(struct leases *l, struct lease_session *s, uint64_t now);
+/* The oldest recall of @ino that @s has not acknowledged, or NULL. The others follow by same_next. */
+struct lease_recall *lease_recalls_of(const struct lease_session *s, uint64_t ino);
 /* The recall of @s's write lease on @ino, if exactly one operation waits for anything of that lease; otherwise NULL. */
 struct lease_recall *lease_sole_recall(const struct lease_session *s, uint64_t ino);
 /* That operation stops waiting, and the caller makes it continue. The recall stays until the lease has ended. */

@@ -149,6 +149,7 @@ struct meta_session {
     bool taking;   /* the same, until the entry is applied that takes something from it (server_suspended_clients.c) */
     bool unheard;  /* it was not told of its incarnation yet */
     bool old;      /* lived before this term: may hold what we do not know */
+    struct meta_session *next_ended;
     UT_hash_handle hh;
 };
 
@@ -162,6 +163,7 @@ struct lead {
     uint64_t awake_at; /* it was last seen to run */
     struct leases *leases;
     struct meta_session *sessions;
+    struct meta_session *ended; /* those whose references are still being freed */
     struct meta_op *ops, *by_seq;
     unsigned n_ops;
     unsigned unasserted; /* old sessions whose list is still to come */

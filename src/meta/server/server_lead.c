@@ -94,13 +94,35 @@ void session_asserted(struct meta_server *s, struct meta_session *x)
     }
 }
 
+/* A session may have hundreds of thousands of references, which sessions_drain() frees later. */
+static void session_retire(struct lead *l, struct meta_session *x)
+{
+    HASH_DEL(l->sessions, x);
+    lease_session_retire(l->leases, &x->lease);
+    free(TAKE(x->stats));
+    LL_PREPEND2(l->ended, x, next_ended);
+}
+
 static void session_gone(struct meta_server *s, struct meta_session *x)
 {
-    HASH_DEL(s->lead->sessions, x);
-    lease_session_end(s->lead->leases, &x->lease);
+    session_retire(s->lead, x);
     session_asserted(s, x);
-    free(x->stats);
+}
+
+static void session_free_ended(struct lead *l)
+{
+    struct meta_session *x = l->ended;
+
+    l->ended = x->next_ended;
     free(x);
+}
+
+static void sessions_drain(struct lead *l)
+{
+    struct work_budget budget = work_budget();
+
+    while (l->ended && lease_session_drain(l->leases, &l->ended->lease, &budget))
+        session_free_ended(l);
 }
 
 bool session_silent(const struct meta_server *s, const struct meta_session *x)
@@ -184,21 +206,16 @@ void lead_begin(struct meta_server *s)
 void lead_end(struct meta_server *s)
 {
     struct lead *l = s->lead;
-    struct meta_session *x, *xtmp;
     struct meta_op *op, *tmp;
 
     if (!l)
         return;
     recovery_end(s);
-    HASH_ITER(hh, l->sessions, x, xtmp)
-    {
-        HASH_DEL(l->sessions, x);
-        lease_session_end(l->leases, &x->lease);
-        free(x->stats);
-        free(x);
-    }
-    leases_free(l->leases);
-    l->leases = NULL;
+    while (l->sessions)
+        session_retire(l, l->sessions);
+    l->leases = leases_free(l->leases);
+    while (l->ended)
+        session_free_ended(l);
     DL_FOREACH_SAFE(l->ops, op, tmp)
     {
         for (unsigned i = 0; i < op->n_waiters && !op->answered; i++)
@@ -453,6 +470,7 @@ void lead_turn(struct meta_server *s)
     struct lease_op *op;
     unsigned n = 0;
 
+    sessions_drain(s->lead);
     if (!server_ready(s))
         return; /* the tick comes back to it */
     lead_awake(s);

@@ -12,6 +12,7 @@
  * *credit*, see quota/quota.h).
  */
 #include "common/base/test_rules.h"
+#include "meta/fsm/fsm_queues.h"
 #include "meta/sharing/server_contention.h"
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
@@ -210,8 +211,8 @@ static bool ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bo
         for (const struct lease_ref *r = x->lease.x_refs; r; r = r->xnext) {
             uint64_t ino = lease_ref_ino(r);
 
-            if ((r->gcount & GCOUNT_MEMORY) || !fsm_is_dir(s->fsm, ino) || !fsm_lease(s->fsm, ino, &f) ||
-                (spare_credits && fsm_has_credit(s->fsm, ino)) ||
+            if ((r->gcount & GCOUNT_MEMORY) || fsm_holds_file(s->fsm, x->lease.id, ino) || !fsm_is_dir(s->fsm, ino) ||
+                !fsm_lease(s->fsm, ino, &f) || (spare_credits && fsm_has_credit(s->fsm, ino)) ||
                 !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
                 continue;
             x_downgrade(s, op, ino, &f);

@@ -18,9 +18,9 @@ static bool is_recalled(const struct lease_session *holder, uint64_t ino)
 {
     const struct lease_recall *c;
 
-    DL_FOREACH(holder->recalls, c)
+    DL_FOREACH2(lease_recalls_of(holder, ino), c, same_next)
     {
-        if (c->ino == ino && c->of_x)
+        if (c->of_x)
             return true;
     }
     return false;
