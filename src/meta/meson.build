@@ -127,6 +127,7 @@ meta_server_sources = files(
   'nodes/server_abandon.c',
   'nodes/server_capacity.c',
   'nodes/server_node_replacement.c',
+  'nodes/server_plan_job.c',
   'nodes/server_reachability.c',
   'nodes/server_replica_sets.c',
   'nodes/server_replication.c',

@@ -10,6 +10,7 @@ struct member members[MEMBERS];
 struct client clients[CLIENTS];
 int only = -1;
 bool snapshots;
+uint32_t placement_groups = 16;
 uint64_t session_idle_ms = 300000;
 
 /* ---- members ---- */
@@ -228,7 +229,7 @@ static void format(void)
 {
     static const uint8_t id[16] = "a test's cluster", key[16] = "keyofthecookies!";
     struct member_info infos[MEMBERS];
-    struct genesis g = {.cluster = {id, 16}, .name = wire_str_of("test"), .n = 3, .w = 2, .r = 2, .pg_count = 16,
+    struct genesis g = {.cluster = {id, 16}, .name = wire_str_of("test"), .n = 3, .w = 2, .r = 2, .pg_count = placement_groups,
                         .siphash_key = {key, 16}, .time = 1700000000 * NS_PER_S, .stores = 3, .root_mode = 0755,
                         .members = {infos, MEMBERS}};
     struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_FORMAT, .id = 1};

@@ -49,6 +49,7 @@ extern struct member members[MEMBERS];
 extern struct client clients[CLIENTS];
 extern bool snapshots; /* there may be, whatever the level */
 extern uint64_t session_idle_ms; /* of the members that start from now on */
+extern uint32_t placement_groups; /* for setup() */
 extern int only; /* requests go to this member alone; -1: to all */
 
 #define A (&clients[0])

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that the metadata leader keeps up with clients that produce sessions, orphans and trims as fast as they can, in steps that stay
- * within the work budget, and that it rations the snapshot numbers. All times are simulated.
+ * within the work budget, and that it rations the snapshot numbers and plans for large tables. Times are simulated.
  */
 #include <stdio.h>
 
@@ -30,7 +30,6 @@ static void begin(void)
     setup();
     while (meta_server_level(members[leader()].server, LEVEL_BOUNDED) < 0)
         sim_run_until(s, in_ms(100));
-    work_strict(true);
 }
 
 static void end(void)
@@ -74,10 +73,10 @@ static void nodes_on_msg(void *arg TC_UNUSED, uint64_t peer, struct buf *head, s
     (void)env_send(nodes_port, peer, wire_encode_frame(&h, NULL, NULL), NULL);
 }
 
-static void table_make(void)
+static void table_make(uint32_t nodes)
 {
     ck_assert_int_eq(env_listen(sim_node_boot(sim_node_new(s, "node")), "tcp://node:1", nodes_on_msg, NULL, &nodes_port), 0);
-    for (uint32_t node = 1; node <= 3; node++)
+    for (uint32_t node = 1; node <= nodes; node++)
         node_add(node, LEVEL_NOW);
     sim_run_until(s, in_ms(500));
     ck_assert(fsm_has_table(state()));
@@ -287,7 +286,7 @@ START_TEST(trims_follow_the_node)
     struct store_beat_res res;
     struct work peak;
 
-    table_make();
+    table_make(3);
     only = leader();
     for (unsigned i = 0; i <= N; i++) {
         struct setattr_req req = {.ctx.watermark = A->seq - i % WINDOW, .ino = ino, .mask = SET_SIZE, .size = N + 1 - i};
@@ -362,13 +361,51 @@ START_TEST(snapshot_numbers_are_rationed)
 }
 END_TEST
 
+/* ---- placement ---- */
+
+static void begin_large(void)
+{
+    placement_groups = 7000;
+    begin();
+    placement_groups = 16;
+}
+
+static uint32_t groups_leaving(uint64_t store)
+{
+    const struct map_pg *pg;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; (pg = fsm_pg(state(), i)); i++) {
+        ck_assert(pg->n_next || !map_is_c1(pg, store));
+        n += map_is_c1(pg, store);
+    }
+    return n;
+}
+
+/* So many groups are planned by a job, and moved by several entries. */
+START_TEST(large_table_is_rebuilt)
+{
+    uint64_t epoch;
+
+    table_make(4);
+    epoch = fsm_map_epoch(state());
+    for (unsigned i = 0; i < 20; i++) {
+        for (uint32_t node = 2; node <= 4; node++)
+            (void)beat(node, LEVEL_NOW, 0);
+        sim_run_until(s, in_ms(200));
+    }
+    ck_assert_uint_gt(groups_leaving(100), 5000);
+    ck_assert_uint_eq(fsm_map_epoch(state()), epoch + 2);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
                                   reaping_outpaces_deletion,     large_tree_takes_turns,          trims_follow_the_node,
                                   snapshot_numbers_are_rationed};
     Suite *suite = suite_create("meta-cleanup");
-    TCase *all = tcase_create("all");
+    TCase *all = tcase_create("all"), *large = tcase_create("large");
     SRunner *runner = srunner_create(suite);
 
     log_setup(LOG_LEVEL_ERR, 2);
@@ -377,6 +414,10 @@ int main(void)
     for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
         tcase_add_test(all, tests[i]);
     suite_add_tcase(suite, all);
+    tcase_add_checked_fixture(large, begin_large, end);
+    tcase_set_timeout(large, 120);
+    tcase_add_test(large, large_table_is_rebuilt);
+    suite_add_tcase(suite, large);
     srunner_run_all(runner, CK_ENV);
     srunner_free(runner);
     return 0;

@@ -117,6 +117,7 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
     uint8_t *set_of = map_alloc(a, count * 2), *epochs = map_alloc(a, count * 8);
     struct map_sets sets = {0};
 
+    work_count(WORK_GROUPS, count);
     for (uint32_t i = 0; i < count; i++) {
         uint64_t epoch = htole64(f->pgs[i].epoch);
         uint16_t le;

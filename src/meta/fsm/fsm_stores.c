@@ -16,11 +16,9 @@
 
 struct fsm_store *store_find(const struct fsm *f, uint64_t store)
 {
-    for (uint32_t i = 0; i < f->n_stores; i++) {
-        if (f->stores[i].store == store)
-            return &f->stores[i];
-    }
-    return NULL;
+    uint32_t at = LOWER_BOUND(i, f->n_stores, f->stores[i].store < store);
+
+    return at < f->n_stores && f->stores[at].store == store ? &f->stores[at] : NULL;
 }
 
 const struct fsm_store *fsm_stores(const struct fsm *f, uint32_t *ret_n)

@@ -190,6 +190,7 @@ struct lead {
     uint64_t *plan_former; /* per group: store that left it last */
     struct abandon *abandon; /* server_abandon.c */
     struct salvage *salvage; /* server_salvage.c */
+    struct plan_job *plan_job; /* server_plan_job.c */
     uint64_t plan_at;      /* next run of the planner; 0: now */
     uint32_t plan_waiting, plan_stuck;
     bool plan_idle; /* nothing moves and nothing is to move */

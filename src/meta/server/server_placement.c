@@ -10,16 +10,19 @@
 #include "meta/server/server_internal.h"
 
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_queues.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
 #include "meta/nodes/server_abandon.h"
 #include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_plan_job.h"
 #include "meta/server/server_narrow.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
+#define ENTRY_GROUPS_MAX 4096u       /* that one entry changes in an existing table; the others follow when it has been applied */
 
 /* Every replica that has to copy has all chunks at this very epoch. */
 static bool pg_complete(struct meta_server *s, uint32_t i, const struct map_pg *pg)
@@ -41,6 +44,7 @@ struct moves {
     struct pg_move *items;
     struct map_sets sets; /* numbers the items */
     uint32_t n, cap;
+    uint32_t groups;
     uint32_t *caps; /* of each move's lists */
     bool completes; /* They end transitions. */
 };
@@ -83,6 +87,7 @@ static void move_add(struct moves *m, const uint64_t *voters, uint32_t n, const 
         mv->pgs.items = tc_realloc(mv->pgs.items, m->caps[i] * sizeof(uint64_t));
         mv->expected.items = tc_realloc(mv->expected.items, m->caps[i] * sizeof(uint64_t));
     }
+    m->groups++;
     mv->pgs.items[mv->pgs.n++] = pg;
     mv->expected.items[mv->expected.n++] = epoch;
 }
@@ -124,23 +129,21 @@ static void table_applied(struct meta_server *s TC_UNUSED, int status)
         LOG_ERR("meta", "the placement table was rejected", "error=\"%s\"", tc_strerror(status));
 }
 
-static void table_make(struct meta_server *s, const struct placement_store *stores, uint32_t n_stores)
+static void table_take(struct meta_server *s, const struct plan_job *job)
 {
-    const struct genesis *g = fsm_genesis(s->fsm);
-    uint64_t *voters = tc_malloc((size_t)g->pg_count * g->n * sizeof(*voters));
+    uint32_t n = job->task.n;
     struct moves m = {0};
     struct cmd_pg_update cmd;
 
-    if (placement_compute(stores, n_stores, g->n, g->pg_count, voters) == 0) {
-        for (uint32_t i = 0; i < g->pg_count; i++)
-            move_add(&m, voters + (size_t)i * g->n, g->n, NULL, 0, i, 0);
-        for (uint32_t i = 0; i < m.n; i++)
-            m.items[i].expected.n = 0;
-        cmd = (struct cmd_pg_update){.moves = {m.items, m.n}};
-        (void)proposal_submit(s, &s->lead->first_table, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, table_applied);
-        moves_fini(&m);
-    }
-    free(voters);
+    if (!job->voters || fsm_has_table(s->fsm))
+        return;
+    for (uint32_t i = 0; i < job->task.pg_count; i++)
+        move_add(&m, job->voters + (size_t)i * n, n, NULL, 0, i, 0);
+    for (uint32_t i = 0; i < m.n; i++)
+        m.items[i].expected.n = 0;
+    cmd = (struct cmd_pg_update){.moves = {m.items, m.n}};
+    (void)proposal_submit(s, &s->lead->first_table, CMD_PG_UPDATE, &cmd_pg_update_schema, &cmd, table_applied);
+    moves_fini(&m);
 }
 
 /* A new group has no older version to go back to: it begins at LEVEL_FORMATTED, if all its members know that (PROTOCOL 1.9). */
@@ -164,7 +167,7 @@ static void table_tick(struct meta_server *s, uint64_t now)
     const struct fsm_store *st;
     uint32_t n, up = 0;
 
-    if (!g || fsm_has_table(s->fsm) || s->lead->first_table.in_flight)
+    if (!g || fsm_has_table(s->fsm) || s->lead->first_table.in_flight || s->lead->plan_job)
         return;
     st = fsm_stores(s->fsm, &n);
     ps = capacity_stores(s, &n);
@@ -181,7 +184,7 @@ static void table_tick(struct meta_server *s, uint64_t now)
         if (!s->lead->table_wait_since)
             s->lead->table_wait_since = now;
         if (table_due(s, up >= g->stores, now - s->lead->table_wait_since >= TABLE_WAIT_NS))
-            table_make(s, ps, up);
+            plan_job_start(s, &(struct placement_task){.stores = ps, .n_stores = up, .n = g->n, .pg_count = g->pg_count}, table_take);
     }
     free(ps);
 }
@@ -207,7 +210,8 @@ static bool transitions_end(struct meta_server *s)
     struct moves m = {.completes = true};
     const struct map_pg *pg;
 
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+    work_count(WORK_GROUPS, fsm_genesis(s->fsm)->pg_count);
+    for (uint32_t i = 0; m.groups < ENTRY_GROUPS_MAX && (pg = fsm_pg(s->fsm, i)); i++) {
         if (!pg->n_next || !pg_complete(s, i, pg))
             continue;
         remember_former(s->lead, i, pg);
@@ -273,15 +277,31 @@ static bool arrives(struct meta_server *s, const struct meta_store *h)
            (h->heard_at < h->came_at || !store_reached(h));
 }
 
-static void plan_take(struct meta_server *s, const struct placement_plan *p)
+/* Also records the share of each node. Returns false if some node is only just arriving. */
+static bool plan_is_final(struct meta_server *s, const struct plan_job *job)
 {
+    bool final = true;
+
+    for (uint32_t i = 0; i < job->task.n_stores; i++) {
+        struct meta_store *h = store_find_health(s, job->task.stores[i].store);
+
+        if (h)
+            h->quota = job->plan.quota[i];
+        final = final && !arrives(s, h);
+    }
+    return final;
+}
+
+static void plan_take(struct meta_server *s, const struct plan_job *job)
+{
+    const struct placement_plan *p = &job->plan;
     struct lead *l = s->lead;
     struct moves m = {0};
     uint32_t refused = 0;
 
-    for (uint32_t i = 0; i < p->n_moves; i++) {
+    for (uint32_t i = 0; i < p->n_moves && m.groups < ENTRY_GROUPS_MAX; i++) {
         const struct placement_move *mv = &p->moves[i];
-        const struct map_pg *pg = fsm_pg(s->fsm, mv->pg);
+        const struct map_pg *pg = &job->task.pgs[mv->pg];
         bool allowed = !mv->n_next || fsm_may_move_to(s->fsm, pg, mv->n_next);
 
         refused += !allowed;
@@ -294,9 +314,10 @@ static void plan_take(struct meta_server *s, const struct placement_plan *p)
     l->plan_stalled = p->stalled;
     if (m.n || p->moving > p->stalled)
         l->space.moved_at = env_now(s->env);
-    l->plan_idle = p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
+    /* Without a time for the next plan, something has changed since this one began. */
+    l->plan_idle = plan_is_final(s, job) && l->plan_at && p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
     if (m.n)
-        LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", p->n_moves, p->moving,
+        LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", m.groups, p->moving,
                  p->waiting, p->stuck);
     moves_propose(s, &m);
 }
@@ -325,27 +346,14 @@ static void plan_make(struct meta_server *s)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct lead *l = s->lead;
-    struct placement_plan p;
     struct placement_store *ps;
     struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
                                .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX, .spread = abandon_spreads(s)};
-    const struct fsm_store *st = fsm_stores(s->fsm, &t.n_stores);
     uint8_t *quorums = describe_quorums(s, &t);
-    bool last = true;
 
     ps = capacity_stores(s, &t.n_stores);
     t.stores = ps;
-    placement_plan(&t, &p);
-    for (uint32_t i = 0; i < t.n_stores; i++) {
-        struct meta_store *h = store_find_health(s, st[i].store);
-
-        if (h)
-            h->quota = p.quota[i];
-        last = last && !arrives(s, h);
-    }
-    plan_take(s, &p);
-    l->plan_idle = l->plan_idle && last;
-    placement_plan_fini(&p);
+    plan_job_start(s, &t, plan_take);
     free(quorums);
     free(ps);
 }
@@ -369,7 +377,7 @@ void placement_tick(struct meta_server *s)
 
     table_tick(s, now);
     abandon_tick(s);
-    if (!fsm_has_table(s->fsm) || l->pg_update.in_flight || now < l->plan_at)
+    if (!fsm_has_table(s->fsm) || l->pg_update.in_flight || l->plan_job || now < l->plan_at)
         return;
     if (!l->plan_why) {
         l->plan_why = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof(*l->plan_why));
@@ -384,6 +392,7 @@ void placement_tick(struct meta_server *s)
 void placement_end(struct lead *l)
 {
     abandon_end(l);
+    plan_job_abandon(l);
     free(l->plan_why);
     free(l->plan_former);
     free(l->newcomers);
@@ -423,7 +432,7 @@ bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint
     if (!s->lead->plan_why || !TC_RULE(NARROW))
         return false;
     seen = tc_calloc(table.pg_count, 1);
-    for (uint32_t k = 0; k < MIN(chunks, table.pg_count); k++) {
+    for (uint32_t k = 0; k < MIN(chunks, table.pg_count) && m.groups < ENTRY_GROUPS_MAX; k++) {
         uint32_t i = all ? k : map_pg_of(&table, ino, k);
 
         if (map_pg_narrows(fsm_pg(s->fsm, i)))
