@@ -534,7 +534,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
     bool open = false; /* @l has a chunk, of which more may come */
     bool recounts;
     struct kv_iter *it;
-    uint32_t max = *n, bad = 0;
+    uint32_t max = *n, bad = 0, placeholders = 0;
     int r = chunk_rows_flush(cs, pg);
     const struct work_budget budget = work_budget();
 
@@ -575,6 +575,7 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
             open = true;
         }
         bad += !list_row(cs, &l, &k, kv_iter_value(it));
+        placeholders += !k.gen && !kv_iter_value(it).len;
     }
     if (open)
         listed_end(cs, &l, recounts, &items[(*n)++]);
@@ -584,7 +585,8 @@ int chunk_store_manifest(struct chunk_store *cs, uint64_t pg, const struct chunk
         digests_forget(cs, pg);
     else if (recounts && *ret_eof)
         digests_last_page(cs, pg);
-    for (uint32_t i = 0; i < *n && bad && r == 0; i++) {
+    /* A placeholder already says all that is known, and one sparse file in a gap can have a million of them. */
+    for (uint32_t i = 0; i < *n && bad > placeholders && r == 0; i++) {
         if (items[i].damaged)
             r = row_mend(cs, &items[i].key);
     }
