@@ -348,6 +348,55 @@ START_TEST(listing_ends_with_its_budget)
 }
 END_TEST
 
+static void read_done(struct chunk_read_op *op TC_UNUSED)
+{
+    in_flight--;
+}
+
+static bool has_begun(void *op)
+{
+    return ((struct chunk_read_op *)op)->looked_up > 0;
+}
+
+/* Applies a record that punches out the chunk's first block in generation 100. */
+static void move_to_history(const struct chunk_key *key)
+{
+    const struct rec_item zero = {.key = *key, .count = 1, .vepoch = UINT64_C(100) << EPOCH_GEN_SHIFT, .vseq = 1, .zero = true};
+    struct chunk *c;
+
+    ck_assert_int_eq(chunk_get(s.cs, key, false, &c), 0);
+    (void)rec_apply(s.cs, c, &zero, NULL, NULL);
+    chunk_put(s.cs, c);
+}
+
+/* No version is found for the unwritten blocks, so every chunk's whole history is searched. A write moves the data in the meantime. */
+START_TEST(snapshot_read_takes_steps)
+{
+    struct chunk_read items[64];
+    struct chunk_read_op op = {.items = items, .n = ARRAY_SIZE(items), .done = read_done};
+
+    begin(64);
+    for (uint32_t gen = 0; gen < 100; gen++)
+        write_chunks(0, op.n, 1, gen);
+    restart();
+    for (uint32_t i = 0; i < op.n; i++)
+        items[i] = (struct chunk_read){.key = chunk_key_of(INO, i, groups), .count = BLOCKS_PER_CHUNK, .data = true, .below = 100};
+    (void)work_peak_take();
+    in_flight++;
+    chunk_store_read(s.cs, &op);
+    ck_assert(sim_run(s.sim, sim_now(s.sim) + NS_PER_S, has_begun, &op));
+    move_to_history(&items[0].key);
+    wait_idle();
+    expect_small_steps();
+    for (uint32_t i = 0; i < op.n; i++) {
+        ck_assert_int_eq(items[i].status, 0);
+        ck_assert_uint_eq(get32(op.payload->data + (size_t)i * BLOCK_SIZE), 100);
+    }
+    chunk_read_op_fini(&op);
+    lone_store_fini(&s);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("chunk-growth");
@@ -363,6 +412,7 @@ int main(void)
     tcase_add_loop_test(tc, snapshot_deletion, 0, 3);
     tcase_add_test(tc, other_groups_are_dirty);
     tcase_add_test(tc, listing_ends_with_its_budget);
+    tcase_add_test(tc, snapshot_read_takes_steps);
     suite_add_tcase(suite, tc);
     sr = srunner_create(suite);
     srunner_run_all(sr, CK_ENV);

@@ -122,44 +122,54 @@ static void have_read(struct chunk_read_op *op)
         chunk_write_now(m->cs, &m->write);
 }
 
-/* Returns the key generation of the history chunk whose block is stored at block @b of the file, or 0 if there is none. */
-static uint32_t owner(struct chunk_store *cs, struct chunk *c, uint32_t b)
+/* Finds the history chunk that has its bytes in the place of each pending block. @out has its key generation, or 0 if there is none. */
+static void find_owners(struct chunk_store *cs, struct chunk *c, uint32_t out[BLOCKS_PER_CHUNK])
 {
-    for (uint32_t i = c->older->n; i-- > 0;) {
+    uint32_t sought[BLOCKS_PER_CHUNK], n = 0;
+
+    memset(out, 0, BLOCKS_PER_CHUNK * sizeof(*out));
+    for (uint32_t b = 0; b < c->n; b++) {
+        if (c->pend[b].buf && history_is_lent(c, b))
+            sought[n++] = b;
+    }
+    for (uint32_t i = c->older->n; n && i-- > 0;) {
         struct chunk_key k = c->key;
         struct chunk *p;
-        bool lent;
+        uint32_t left = 0;
         int r;
 
         k.gen = c->older->keys[i];
         r = chunk_get(cs, &k, false, &p);
         if (r == -TC_E_NOENT)
             continue;
-        if (r < 0) {
+        if (r < 0)
             cs_fail(cs, r, "index write failed");
-            return k.gen; /* Assume that it is lent, so that it is not overwritten. */
+        for (uint32_t at = 0; at < n; at++) {
+            if (r < 0 || block_is_lent(p, sought[at])) /* After an error, assume that it is lent, so that it is not overwritten. */
+                out[sought[at]] = k.gen;
+            else
+                sought[left++] = sought[at];
         }
-        lent = block_is_lent(p, b);
-        chunk_put(cs, p);
-        if (lent)
-            return k.gen;
+        n = left;
+        if (r == 0)
+            chunk_put(cs, p);
     }
-    return 0;
 }
 
 bool history_copy_lent(struct chunk_store *cs, struct chunk *c, void (*done)(void *arg, int status), void *arg)
 {
     struct lent_move *m;
-    uint32_t blocks = 0;
+    uint32_t blocks = 0, owners[BLOCKS_PER_CHUNK];
 
     if (!history_has_lent(c) || !c->pend)
         return false;
     m = tc_calloc(1, sizeof(*m));
     m->reads = tc_calloc(c->n_pend, sizeof(*m->reads));
     ASSERT(m->reads && c->n_pend > 0);
+    find_owners(cs, c, owners);
     for (uint32_t b = 0; b < c->n; b++) {
         struct chunk_read *last = m->n ? &m->reads[m->n - 1] : NULL;
-        uint32_t key = c->pend[b].buf && history_is_lent(c, b) ? owner(cs, c, b) : 0;
+        uint32_t key = owners[b];
 
         if (!key) {
             if (c->pend[b].buf)

@@ -275,6 +275,7 @@ static bool all_newer(const struct chunk_read *rd, uint32_t key)
 
 static void look_at(struct chunk_read *rd, const struct chunk *c)
 {
+    work_count(WORK_ITEMS, rd->count / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < rd->count; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
         struct chunk_block *to = &rd->blocks[i];

@@ -267,6 +267,7 @@ struct chunk_store {
     uint64_t inflight_bytes; /* taken in, not applied */
     struct chunk_write_op *stalled;
     uint64_t stalled_bytes;
+    struct env_timer resume_timer; /* starts the stalled writes that fit, if one step was not enough */
 
     uint64_t file_last; /* highest file number used */
     struct unlink_work *unlinks;

@@ -69,6 +69,11 @@ static void merge_task(struct env_task *t)
     merge_step(container_of(t, struct merge, task));
 }
 
+static void merge_fire(struct env_timer *t)
+{
+    merge_step(container_of(t, struct merge, timer));
+}
+
 /* ---- files ---------------------------------------------------------------------------------------------------- */
 
 static bool wants_file(const struct chunk *c)
@@ -252,9 +257,17 @@ static void chunk_file(struct merge *m, struct chunk *c)
 
 static bool files_step(struct merge *m)
 {
-    while (m->next < m->n && m->jobs < MERGE_JOBS_MAX && m->ways < MERGE_WAYS_MAX && m->status == 0) {
-        struct chunk *c = m->chunks[m->next++];
+    const struct work_budget budget = work_budget();
 
+    while (m->next < m->n && m->jobs < MERGE_JOBS_MAX && m->ways < MERGE_WAYS_MAX && m->status == 0) {
+        struct chunk *c;
+
+        if (!work_left(&budget)) {
+            env_timer_set(m->cs->env, &m->timer, env_now(m->cs->env));
+            return false;
+        }
+        work_count(WORK_ITEMS, 1);
+        c = m->chunks[m->next++];
         if (!c->n_pend || !wants_file(c))
             continue;
         c->merge_filed = true;
@@ -392,17 +405,17 @@ static bool release_step(struct merge *m)
     return m->next == m->n && (!m->looks || !cs_cache_excess(cs));
 }
 
-static void release_fire(struct env_timer *t)
+static void release(struct merge *m)
 {
-    struct merge *m = container_of(t, struct merge, timer);
     struct chunk_store *cs = m->cs;
     int status = m->status;
     uint64_t delay = MERGE_IDLE_NS;
 
     if (!release_step(m)) {
-        env_timer_set(cs->env, t, env_now(cs->env));
+        env_timer_set(cs->env, &m->timer, env_now(cs->env));
         return;
     }
+    env_timer_cancel(cs->env, &m->timer);
     cs->merge = NULL;
     cs->last_merge = env_now(cs->env);
     if (status < 0 || m->held)
@@ -421,8 +434,7 @@ static void merge_end(struct merge *m)
     m->state = MERGE_RELEASE;
     m->next = 0;
     m->looks = HASH_COUNT(m->cs->chunks);
-    m->timer.fn = release_fire;
-    release_fire(&m->timer);
+    release(m);
 }
 
 static void flush_run(struct env_job *j)
@@ -498,6 +510,7 @@ static void merge_step(struct merge *m)
     case MERGE_FILES:
         if (!files_step(m))
             return;
+        env_timer_cancel(cs->env, &m->timer);
         m->state = MERGE_HOLES;
         m->next = 0;
         /* fall through */
@@ -530,7 +543,9 @@ static void merge_step(struct merge *m)
         }
         return;
     case MERGE_FLUSH:
+        return;
     case MERGE_RELEASE:
+        release(m);
         return;
     }
 }
@@ -546,6 +561,7 @@ static void merge_start(struct chunk_store *cs)
     m->chunks = cs->dirty;
     m->n = cs->n_dirty;
     m->task.fn = merge_task;
+    m->timer.fn = merge_fire;
     cs->dirty = NULL;
     cs->n_dirty = cs->cap_dirty = 0;
     for (uint32_t i = 0; i < m->n; i++) {

@@ -242,7 +242,7 @@ static void file_done(struct env_job *j)
 
 /* ---- one pass over an operation ---------------------------------------------------------------------------- */
 
-static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
+static void look_up(struct chunk_store *cs, struct chunk_read *rd)
 {
     struct chunk *c;
     int r;
@@ -253,17 +253,17 @@ static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
     rd->status = 0;
     r = chunk_get(cs, &rd->key, false, &c);
     if (r == -TC_E_NOENT)
-        return 0; /* an intact index says: never written */
+        return; /* an intact index says: never written */
     if (r < 0) {
         rd->status = r;
-        return 0;
+        return;
     }
     if (rd->below) {
         history_read_as_of(cs, rd, c);
         for (uint32_t i = 0; i < rd->count; i++)
             rd->n_data += rd->blocks[i].kind == RUN_DATA;
         chunk_put(cs, c);
-        return rd->data ? rd->n_data : 0;
+        return;
     }
     rd->pair = c->pair;
     /* A node that copies this chunk must look at the history to learn that it is in doubt. */
@@ -277,7 +277,6 @@ static uint32_t look_up(struct chunk_store *cs, struct chunk_read *rd)
         rd->n_data += blk.kind == RUN_DATA;
     }
     chunk_put(cs, c);
-    return rd->data ? rd->n_data : 0;
 }
 
 /* Is block @i of an item with `from` another's, or in another place than what is gathered now? */
@@ -483,6 +482,48 @@ static bool recheck(struct chunk_read_op *op)
     return op->left > 0;
 }
 
+/* Whether the data that an earlier step has found for the item is still where it was. */
+static bool is_in_place(struct chunk_store *cs, const struct chunk_read *rd)
+{
+    bool same = true;
+
+    for (uint32_t i = 0; i < rd->count && same; i++) {
+        struct chunk_key key = rd->key;
+        struct block blk;
+        struct chunk *c;
+
+        if (rd->blocks[i].kind != RUN_DATA)
+            continue;
+        key.gen = rd->from ? rd->from[i] : key.gen;
+        if (chunk_get(cs, &key, false, &c) < 0)
+            return false;
+        blk = chunk_block_get(c, rd->first + i);
+        same = blk.kind == RUN_DATA && blk.vepoch == rd->blocks[i].vepoch && blk.vseq == rd->blocks[i].vseq;
+        chunk_put(cs, c);
+    }
+    return same;
+}
+
+/* Looking up a snapshot's blocks may load a chunk's whole history, so it can take several steps. Returns whether it is done. */
+static bool look_up_all(struct chunk_read_op *op)
+{
+    const struct work_budget budget = work_budget();
+    uint32_t earlier = op->looked_up;
+
+    for (; op->looked_up < op->n; op->looked_up++) {
+        if (op->from && !work_left(&budget))
+            return false;
+        if (op->items[op->looked_up].status != -TC_E_INVAL)
+            look_up(op->cs, &op->items[op->looked_up]);
+    }
+    for (struct chunk_read *rd = op->items; rd < op->items + earlier; rd++) {
+        if (rd->data && rd->status == 0 && !is_in_place(op->cs, rd))
+            look_up(op->cs, rd);
+    }
+    op->looked_up = 0;
+    return true;
+}
+
 static void op_run(struct chunk_read_op *op)
 {
     struct chunk_store *cs = op->cs;
@@ -491,14 +532,13 @@ static void op_run(struct chunk_read_op *op)
 
     op->tries &= ~(UINT32_C(1) << 31);
     op->payload = buf_unref(op->payload);
+    if (!look_up_all(op)) {
+        env_defer(cs->env, &op->task);
+        return;
+    }
     for (uint32_t i = 0; i < op->n; i++) {
-        uint32_t n;
-
-        if (op->items[i].status == -TC_E_INVAL)
-            continue;
-        n = look_up(cs, &op->items[i]);
         op->items[i].payload_off = (uint32_t)(blocks * BLOCK_SIZE);
-        blocks += n;
+        blocks += op->items[i].data ? op->items[i].n_data : 0;
     }
     if (recheck(op))
         return;
@@ -535,7 +575,7 @@ void chunk_store_read(struct chunk_store *cs, struct chunk_read_op *op)
     op->cs = cs;
     op->task = (struct env_task){.fn = op_task};
     op->payload = NULL;
-    op->tries = 0;
+    op->tries = op->looked_up = 0;
     op->rechecked = false;
     op->left = 0;
     for (uint32_t i = 0; i < op->n; i++) {

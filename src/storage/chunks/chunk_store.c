@@ -317,6 +317,7 @@ void chunk_store_close(struct chunk_store *cs)
         return;
     env_timer_cancel(cs->env, &cs->merge_timer);
     env_timer_cancel(cs->env, &cs->space_timer);
+    env_timer_cancel(cs->env, &cs->resume_timer);
     env_defer_cancel(cs->env, &cs->fail_task);
     watch_close(&cs->watch);
     if (cs->opt.fast_dir)

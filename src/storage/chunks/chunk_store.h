@@ -147,6 +147,7 @@ struct chunk_read_op {
     struct chunk_block *blocks;
     uint32_t *from;
     uint32_t left, tries;
+    uint32_t looked_up; /* items of the current pass */
     bool rechecked;
 };
 void chunk_store_read(struct chunk_store *cs, struct chunk_read_op *op);

@@ -562,11 +562,24 @@ void chunk_write_now(struct chunk_store *cs, struct chunk_write_op *op)
     start(cs, op);
 }
 
+static void resume_fire(struct env_timer *t)
+{
+    write_resume(container_of(t, struct chunk_store, resume_timer));
+}
+
 void write_resume(struct chunk_store *cs)
 {
+    const struct work_budget budget = work_budget();
+
     while (cs->stalled && (fits(cs, cs->stalled) || cs->failed)) {
         struct chunk_write_op *op = cs->stalled;
 
+        if (!work_left(&budget) || env_timer_armed(&cs->resume_timer)) { /* One step may call this for many finished writes. */
+            cs->resume_timer.fn = resume_fire;
+            if (!env_timer_armed(&cs->resume_timer))
+                env_timer_set(cs->env, &cs->resume_timer, env_now(cs->env));
+            return;
+        }
         DL_DELETE(cs->stalled, op);
         cs->stalled_bytes -= op->bytes;
         start(cs, op);

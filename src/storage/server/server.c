@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/steps.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/env/vfs_tree.h"
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
@@ -175,6 +176,7 @@ bool requests_waiting(const struct storage_server *s)
 
 void requests_map_changed(struct storage_server *s)
 {
+    const struct work_budget budget = work_budget();
     struct request *q, *tmp;
 
     DL_FOREACH(s->requests, q) {
@@ -185,10 +187,19 @@ void requests_map_changed(struct storage_server *s)
     }
     DL_FOREACH_SAFE(s->requests, q, tmp) {
         if (q->waiting && s->map->epoch >= q->need) {
+            if (!work_left(&budget)) {
+                env_timer_set(s->env, &s->dispatch_timer, env_now(s->env));
+                return;
+            }
             q->waiting = false;
             request_dispatch(q);
         }
     }
+}
+
+static void dispatch_fire(struct env_timer *t)
+{
+    requests_map_changed(container_of(t, struct storage_server, dispatch_timer));
 }
 
 /* ---- taking in --------------------------------------------------------------------------------------------- */
@@ -527,6 +538,7 @@ int storage_server_open(struct env *env, const struct storage_config *cfg, struc
     s->advertise = tc_strdup(cfg->advertise ? cfg->advertise : cfg->listen);
     s->zone = tc_strdup(cfg->zone ? cfg->zone : "");
     s->wait_timer.fn = wait_sweep;
+    s->dispatch_timer.fn = dispatch_fire;
     s->held_task.fn = held_run;
     pace_init(&s->pace);
     env_queue_init(env, &s->jobs, true);
@@ -567,6 +579,7 @@ void storage_server_close(struct storage_server *s)
         rpc_link_close(s->peers[i]);
     env_port_close(s->port);
     env_timer_cancel(s->env, &s->wait_timer);
+    env_timer_cancel(s->env, &s->dispatch_timer);
     env_defer_cancel(s->env, &s->held_task);
     chunk_store_close(s->cs);
     DL_FOREACH_SAFE(s->requests, q, tmp) {

@@ -226,6 +226,7 @@ struct storage_server {
     struct stranger strangers[STRANGERS_MAX]; /* by peer; one is forgotten for another */
     uint64_t plain_told; /* when somebody without a key was logged last */
     struct env_timer wait_timer;
+    struct env_timer dispatch_timer; /* continues with the requests that have waited for the current map */
 
     struct rpc_link *peers[LINKS_MAX]; /* by endpoint */
     uint32_t n_peers;
