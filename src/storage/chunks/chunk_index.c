@@ -509,8 +509,7 @@ static bool list_row(struct chunk_store *cs, struct listed *l, const struct chun
 
     if (!key->gen) {
         whole = chunk_row_decode(cs, &l->c, row.data, row.len);
-        if (!whole)
-            make_unknown(cs, &l->c);
+        l->damaged = l->damaged || !whole;
         digest_sum_add(&l->share, digest_share(&l->c));
         return whole;
     }
