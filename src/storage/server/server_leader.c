@@ -150,6 +150,7 @@ static void map_job_run(struct env_job *j)
 {
     struct storage_server *s = container_of(j, struct storage_server, map_job);
 
+    s->map_new_bytes = map_encode(s->map_new); /* This visits every placement group. The loop does not change the new map. */
     s->map_save_status = joined_map_save(s);
     if (s->map_save_status == 0 && TC_RULE(MAP_DURABLE))
         s->map_save_status = durable_save(&s->map_file, slice_of(s->map_new_bytes->data, s->map_new_bytes->len));
@@ -212,7 +213,6 @@ static void map_take(struct storage_server *s, const struct cluster_map *msg)
         s->map_new = map_free(s->map_new);
         return;
     }
-    s->map_new_bytes = map_encode(s->map_new);
     joined_plan(s, s->map_new);
     s->map_job.run = map_job_run;
     s->map_job.done = map_job_done;
