@@ -416,6 +416,48 @@ START_TEST(waiting_fibers_are_abandoned_at_the_end)
 }
 END_TEST
 
+static bool loop_stopped;
+
+static int run_loop(struct env *env TC_UNUSED)
+{
+    for (loop_stopped = false; !loop_stopped;)
+        ck_assert(sim_step(sim));
+    return 0;
+}
+
+static void stop_loop(struct env *env TC_UNUSED, int code TC_UNUSED)
+{
+    loop_stopped = true;
+}
+
+static int sleeps_then_notes(struct fiber *f, void *arg)
+{
+    ck_assert_int_eq(fiber_sleep_ms(f, 10), 0);
+    note(*(char *)arg);
+    return 0;
+}
+
+START_TEST(an_adopted_thread_runs_the_loop_while_it_waits)
+{
+    struct fibers set = {.env = fs.env};
+    struct fiber *f = fiber_adopt(&set, run_loop, stop_loop);
+    struct fiber_group group = {.parent = f, .max = 1};
+    const uint64_t began = env_now(f->env);
+
+    ck_assert_int_eq(fiber_group_start(&group, sleeps_then_notes, "a", 1), 0);
+    ck_assert_int_eq(fiber_group_start(&group, sleeps_then_notes, "b", 1), 0);
+    ck_assert_int_eq(fiber_group_wait(&group, 0), 0);
+    ck_assert_int_eq(sleeps_then_notes(f, &(char){'c'}), 0);
+    ck_assert_str_eq(trace, "abc");
+    ck_assert_uint_ge(env_now(f->env) - began, 30 * NS_PER_MS);
+    fiber_cancel(f);
+    ck_assert_int_eq(fiber_sleep_ms(f, 10), -TC_E_CANCELLED);
+    (void)fiber_own(f, tc_malloc(1));
+    fiber_disown(f);
+    fibers_fini(&set);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("fiber");
@@ -437,6 +479,7 @@ int main(void)
     tcase_add_test(tc, waiting_fibers_are_abandoned_at_the_end);
     tcase_add_test(tc, an_abandoned_fiber_drops_what_it_holds_and_leaves_no_timer);
     tcase_add_test(tc, a_fiber_without_a_stack_does_not_start);
+    tcase_add_test(tc, an_adopted_thread_runs_the_loop_while_it_waits);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     failed = srunner_ntests_failed(sr);

@@ -39,6 +39,8 @@ struct coroutine {
     char *mapping;
     struct context self, waker;
     enum { RUNNING, WAITING, ENDED } state;
+    int (*run)(struct env *env); /* These two replace the stack of a fiber from fiber_adopt(). */
+    void (*stop)(struct env *env, int code);
 
     fiber_fn *fn;
     void *arg;
@@ -228,6 +230,25 @@ void fibers_fini(struct fibers *set)
     set->n = set->n_spare = 0;
 }
 
+struct fiber *fiber_adopt(struct fibers *set, int (*run)(struct env *env), void (*stop)(struct env *env, int code))
+{
+    struct coroutine *c = tc_malloc(sizeof *c);
+
+    *c = (struct coroutine){.fiber = {.set = set, .env = set->env}, .state = RUNNING, .run = run, .stop = stop, .timer.fn = on_timer};
+    return &c->fiber;
+}
+
+void fiber_disown(struct fiber *f)
+{
+    struct coroutine *c = coroutine_of(f);
+
+    ASSERT(c->run && c->state == RUNNING);
+    fiber_release(f, 0);
+    env_timer_cancel(f->env, &c->timer);
+    free(c->cleanups);
+    free(c);
+}
+
 void fiber_cancel(struct fiber *f)
 {
     f->cancelled = true;
@@ -249,6 +270,10 @@ void fiber_wake(struct fiber *f)
 
     if (c->state != WAITING)
         return;
+    if (c->stop) {
+        c->stop(f->env, 0);
+        return;
+    }
     c->state = RUNNING;
     switch_to(&c->waker, &c->self, NULL);
     if (c->state == ENDED)
@@ -259,9 +284,15 @@ void fiber_wait(struct fiber *f)
 {
     struct coroutine *c = coroutine_of(f);
 
-    ASSERT(c->state == RUNNING && (size_t)((char *)__builtin_frame_address(0) - c->mapping) < GUARD_SIZE + STACK_SIZE);
+    ASSERT(c->state == RUNNING);
     c->state = WAITING;
-    switch_to(&c->self, &c->waker, NULL);
+    if (c->run) {
+        (void)c->run(f->env);
+        c->state = RUNNING;
+    } else {
+        ASSERT((size_t)((char *)__builtin_frame_address(0) - c->mapping) < GUARD_SIZE + STACK_SIZE);
+        switch_to(&c->self, &c->waker, NULL);
+    }
 }
 
 bool fiber_wait_until(struct fiber *f, uint64_t deadline)
@@ -284,6 +315,11 @@ int fiber_sleep_until(struct fiber *f, uint64_t deadline)
     while (!fiber_cancelled(f) && fiber_wait_until(f, deadline))
         ;
     return fiber_cancelled(f) ? -TC_E_CANCELLED : 0;
+}
+
+int fiber_sleep_ms(struct fiber *f, uint64_t ms)
+{
+    return fiber_sleep_until(f, env_now(f->env) + ms * NS_PER_MS);
 }
 
 int fiber_await(struct fiber *f)

@@ -51,6 +51,14 @@ void fiber_cancel(struct fiber *f);
 /* Whether the fiber should give up: it is not shielded, and it or its parent was cancelled, or another member of its group has failed. */
 bool fiber_cancelled(const struct fiber *f);
 
+/*
+ * Lets a program that is outside the loop, such as a command, call functions that wait. The result stands for the calling thread, on its
+ * own stack. To wait, it calls @run, which must run the loop until @stop is called. It therefore continues only after the turn in which
+ * it was woken, and cannot use `reply.data`. It is not counted in @set, and ends with fiber_disown().
+ */
+struct fiber *fiber_adopt(struct fibers *set, int (*run)(struct env *env), void (*stop)(struct env *env, int code));
+void fiber_disown(struct fiber *f);
+
 /* ---- Waiting ---- */
 
 /* Suspends the running fiber @f until fiber_wake(). Wakeups can be spurious, so callers test their condition in a loop. */
@@ -63,6 +71,8 @@ void fiber_wake(struct fiber *f);
 void fiber_wake_soon(struct fiber *f);
 /* Waits until the env_now() time @deadline, and at least for the next step of the loop. Returns 0, or CANCELLED as soon as that applies. */
 int fiber_sleep_until(struct fiber *f, uint64_t deadline);
+/* The same for a duration. */
+int fiber_sleep_ms(struct fiber *f, uint64_t ms);
 /* Waits for fiber_complete(), and returns its status, even if the fiber is cancelled. */
 int fiber_await(struct fiber *f);
 /* The same, but if the fiber is cancelled meanwhile, @interrupt is called once, unless it is NULL. It must not wait. */
