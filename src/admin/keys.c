@@ -14,7 +14,7 @@
 #define POLL_MS 200
 
 struct keys_call {
-    struct env *env;
+    struct fiber *f;
     struct tool_members *m;
     uint64_t until;
     bool existed; /* the key existed before the request */
@@ -27,7 +27,7 @@ static uint64_t ask(const struct keys_call *c, const struct key_admin_req *body,
     struct leader_request req = {.type = MSG_KEY_ADMIN, .body = body, .search.limits.until = c->until,
                                  .once = body->op == KEY_RENEW};
     struct leader_reply reply;
-    int r = leader_ask(c->env, c->m, &req, &reply);
+    int r = leader_ask(c->f, c->m, &req, &reply);
     uint64_t term = reply.term;
 
     ret->status = r;
@@ -71,26 +71,26 @@ static uint64_t look_up(const struct keys_call *c, struct wire_str name, struct 
 static bool was_dropped(const struct keys_call *call, const struct key_admin_req *body, const struct key_info *before, uint64_t term,
                         struct keys_answer *ret)
 {
-    const struct keys_call own = {.env = call->env, .m = call->m, .until = leader_deadline(call->env, call->m)}, *c = &own;
+    const struct keys_call own = {.f = call->f, .m = call->m, .until = leader_deadline(call->f->env, call->m)}, *c = &own;
     const struct key_info *k = &ret->res.key;
 
-    while (env_now(c->env) < c->until) {
+    while (env_now(c->f->env) < c->until) {
         uint64_t now = look_up(c, body->name, ret);
 
         if (ret->end != KEYS_DONE)
             break;
         if (k->id == before->id && k->newest == before->newest) {
-            if (now > term && env_now(c->env) < call->until)
+            if (now > term && env_now(c->f->env) < call->until)
                 return true;
             if (now > term)
                 break;
-            rpc_pause(c->env, POLL_MS);
+            (void)fiber_sleep_ms(c->f, POLL_MS);
             continue;
         }
         if (body->op == KEY_RENEW ? k->id != before->id : before->id || k->flags != body->flags || k->root != body->root)
             break; /* somebody else has changed it */
         /* The servers' secret yields the key that the lost answer held. With any other key the caller gets no value. */
-        if (env_derive(c->env, k->id, k->newest, &ret->res.secret, ret->derived) == 0)
+        if (env_derive(c->f->env, k->id, k->newest, &ret->res.secret, ret->derived) == 0)
             ret->res.value = (struct wire_bin){ret->derived, sizeof ret->derived};
         return false;
     }
@@ -98,9 +98,9 @@ static bool was_dropped(const struct keys_call *call, const struct key_admin_req
     return false;
 }
 
-void keys_ask(struct env *env, struct tool_members *m, const struct key_admin_req *body, struct keys_answer *ret)
+void keys_ask(struct fiber *f, struct tool_members *m, const struct key_admin_req *body, struct keys_answer *ret)
 {
-    struct keys_call c = {.env = env, .m = m, .until = leader_deadline(env, m)};
+    struct keys_call c = {.f = f, .m = m, .until = leader_deadline(f->env, m)};
     struct key_info before;
     uint64_t term;
 

@@ -143,17 +143,17 @@ void leader_find_start(struct env *env, struct tool_members *m, const struct lea
     tool_status_start(env, m, round_ms[0], false, ret, on_round, f);
 }
 
-bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret)
+bool leader_find(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct tool_status *ret)
 {
-    RPC_AWAIT(env, leader_find_start, env, m, search, ret);
+    RPC_AWAIT(f, leader_find_start, f->env, m, search, ret);
     return ret->leader >= 0;
 }
 
-bool leader_fetch(struct env *env, struct tool_members *m, const struct leader_search *search, struct meta_status *status)
+bool leader_fetch(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct meta_status *status)
 {
     struct tool_status s;
 
-    (void)leader_find(env, m, search, &s);
+    (void)leader_find(f, m, search, &s);
     meta_status_copy(status, tool_leader(&s));
     tool_status_fini(&s);
     return status->present;
@@ -296,9 +296,9 @@ void leader_ask_start(struct env *env, struct tool_members *m, const struct lead
     leader_find_start(env, m, &a->req.search, &ret->found, on_found, a);
 }
 
-int leader_ask(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret)
+int leader_ask(struct fiber *f, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret)
 {
-    RPC_AWAIT(env, leader_ask_start, env, m, req, ret);
+    RPC_AWAIT(f, leader_ask_start, f->env, m, req, ret);
     return ret->status;
 }
 

@@ -48,10 +48,10 @@ struct leader_search {
 /* @ret has the last answers, and its `leader` is -1 if none was found. The caller ends with tool_status_fini(). @search may be NULL. */
 void leader_find_start(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
-/* The blocking form, which runs the event loop itself. Returns whether a leader was found. */
-bool leader_find(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
+/* The blocking form. Returns whether a leader was found. */
+bool leader_find(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
 /* The same for a caller that needs only the leader's status. It replaces @status, which is zeroed or was parsed, even on failure. */
-bool leader_fetch(struct env *env, struct tool_members *m, const struct leader_search *search, struct meta_status *status);
+bool leader_fetch(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct meta_status *status);
 /* A condition for leader_search: the leader has had the time to hear from every storage node that is up. */
 bool leader_knows_stores(const struct meta_status *leader, void *arg);
 
@@ -81,6 +81,6 @@ struct leader_reply {
 /* Finds the leader and sends it @req, retrying as @req allows. Call leader_reply_fini() afterwards. */
 void leader_ask_start(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret,
                       void (*done)(void *arg), void *arg);
-/* The blocking form, which runs the event loop itself. Returns ret->status. */
-int leader_ask(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret);
+/* The blocking form. Returns ret->status. */
+int leader_ask(struct fiber *f, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret);
 void leader_reply_fini(struct leader_reply *r);

@@ -60,26 +60,26 @@ json_t *tool_answer_json(struct rpc_answer *a)
     return json;
 }
 
-static json_t *ask_one(struct env *env, const char *endpoint, uint16_t type, uint64_t timeout_ms)
+static json_t *ask_one(struct fiber *f, const char *endpoint, uint16_t type, uint64_t timeout_ms)
 {
     const struct rpc_request req = {.type = type, .body = &(struct status_req){0}, .timeout_ms = timeout_ms, .once = true};
     struct rpc_answer answer;
     json_t *json;
 
-    rpc_ask(env, &endpoint, 1, &req, &answer);
+    rpc_ask(f, &endpoint, 1, &req, &answer);
     json = tool_answer_json(&answer);
     rpc_answers_fini(&answer, 1);
     return json;
 }
 
-void tool_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct meta_status *out)
+void tool_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct meta_status *out)
 {
-    meta_status_parse(ask_one(env, endpoint, MSG_STATUS, timeout_ms), out);
+    meta_status_parse(ask_one(f, endpoint, MSG_STATUS, timeout_ms), out);
 }
 
-void tool_node_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct node_status *out)
+void tool_node_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct node_status *out)
 {
-    node_status_parse(ask_one(env, endpoint, MSG_STORE_STATUS, timeout_ms), out);
+    node_status_parse(ask_one(f, endpoint, MSG_STORE_STATUS, timeout_ms), out);
 }
 
 void tool_members_copy(const struct tool_members *m, struct tool_members *ret)
@@ -342,9 +342,14 @@ void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout
     status_next(a);
 }
 
-void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret)
+void tool_status_query(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret)
 {
-    RPC_AWAIT(env, tool_status_start, env, m, timeout_ms, true, ret);
+    RPC_AWAIT(f, tool_status_start, f->env, m, timeout_ms, all, ret);
+}
+
+void tool_status_ask(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret)
+{
+    RPC_AWAIT(f, tool_status_start, f->env, m, timeout_ms, true, ret);
 }
 
 bool tool_status_refused(const struct tool_status *s)

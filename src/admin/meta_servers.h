@@ -59,16 +59,18 @@ struct tool_status {
  * Asks every server for its status, and blocks until all have replied or timed out. Servers that the replies name and @m lacks are added to
  * @m and asked too.
  */
-void tool_status_ask(struct env *env, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret);
+void tool_status_ask(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret);
 /*
  * The asynchronous form. It calls @done(arg) once, never from inside this call, and uses @m and @ret until then. Unless @all is set, it
  * finishes as soon as the leader has replied.
  */
 void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
                        void (*done)(void *arg), void *arg);
+/* Its blocking form. */
+void tool_status_query(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret);
 /* These ask one daemon for its status, and block. @out is not `present` if there is no valid reply. End with status_fini(). */
-void tool_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct meta_status *out);
-void tool_node_status_of(struct env *env, const char *endpoint, uint64_t timeout_ms, struct node_status *out);
+void tool_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct meta_status *out);
+void tool_node_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct node_status *out);
 /* The JSON object in a reply of type status_res, which the caller releases. Returns NULL if there is none, and a->status has the error. */
 json_t *tool_answer_json(struct rpc_answer *a);
 /* The leader's status. Without a leader it is not `present`, but it is never NULL. */

@@ -25,7 +25,7 @@ struct facts {
 struct facts *facts_start(struct env *env, const struct tool_members *m, enum facts_what what,
                           void (*done)(void *arg, struct facts *facts), void *arg);
 /* The blocking form. */
-struct facts *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what);
+struct facts *facts_ask(struct fiber *f, const struct tool_members *m, enum facts_what what);
 void facts_free(struct facts *facts); /* accepts NULL */
 
 /* A mount's latest statistics, as the leader has received them. */

@@ -69,17 +69,16 @@ struct facts *facts_start(struct env *env, const struct tool_members *m, enum fa
     return a->facts;
 }
 
-static void on_facts(void *wait, struct facts *facts TC_UNUSED)
+static void on_facts(void *f, struct facts *facts TC_UNUSED)
 {
-    rpc_wait_done(wait);
+    rpc_wake(f);
 }
 
-struct facts *facts_ask(struct env *env, const struct tool_members *m, enum facts_what what)
+struct facts *facts_ask(struct fiber *f, const struct tool_members *m, enum facts_what what)
 {
-    struct rpc_wait wait = {.env = env};
-    struct facts *facts = facts_start(env, m, what, on_facts, &wait);
+    struct facts *facts = facts_start(f->env, m, what, on_facts, f);
 
-    rpc_wait(&wait);
+    (void)fiber_await(f);
     return facts;
 }
 

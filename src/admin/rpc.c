@@ -229,24 +229,22 @@ int rpc_apply_map(const struct rpc_answer *a, struct map *map)
     return r;
 }
 
-void rpc_wait_done(void *arg)
+void rpc_wake(void *f)
 {
-    struct rpc_wait *w = arg;
-
-    w->done = true;
-    os_env_stop(w->env, 0);
+    fiber_complete(f, 0, (struct fiber_reply){0});
 }
 
-void rpc_wait(struct rpc_wait *w)
+void rpc_ask(struct fiber *f, const char *const *endpoints, unsigned n, const struct rpc_request *req, struct rpc_answer *answers)
 {
-    while (!w->done)
-        (void)os_env_run(w->env);
+    RPC_AWAIT(f, rpc_start, f->env, endpoints, n, req, answers);
 }
 
-void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
-             struct rpc_answer *answers)
+int rpc_ask_one(struct fiber *f, const char *endpoint, const struct rpc_request *req, void *ret_res)
 {
-    RPC_AWAIT(env, rpc_start, env, endpoints, n, req, answers);
+    struct rpc_answer *a = rpc_answer_new(f);
+
+    rpc_ask(f, &endpoint, 1, req, a);
+    return ret_res ? rpc_decode(a, schema_of(req->type, WIRE_REPLY), ret_res) : a->status;
 }
 
 bool rpc_any_answer(struct rpc_answer *a TC_UNUSED)
@@ -254,22 +252,24 @@ bool rpc_any_answer(struct rpc_answer *a TC_UNUSED)
     return true;
 }
 
-/* ---- between two tries ---- */
-
-struct pause {
-    struct env_timer timer;
-    struct rpc_wait wait;
-};
-
-static void on_pause(struct env_timer *t)
+struct fiber *tool_loop_open(void)
 {
-    rpc_wait_done(&container_of(t, struct pause, timer)->wait);
+    struct fibers *set = tc_calloc(1, sizeof *set);
+
+    if (os_env_new(&(struct os_env_options){.threads = 1}, &set->env) == 0)
+        return fiber_adopt(set, os_env_run, os_env_stop);
+    free(set);
+    return NULL;
 }
 
-void rpc_pause(struct env *env, uint64_t ms)
+void tool_loop_close(struct fiber *f)
 {
-    struct pause p = {.timer.fn = on_pause, .wait.env = env};
+    struct fibers *set = f ? f->set : NULL;
 
-    env_timer_set(env, &p.timer, env_now(env) + ms * NS_PER_MS);
-    rpc_wait(&p.wait);
+    if (!set)
+        return;
+    fiber_disown(f);
+    fibers_fini(set);
+    os_env_free(set->env);
+    free(set);
 }

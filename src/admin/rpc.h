@@ -8,6 +8,11 @@
 #include "common/fiber/call.h"
 #include "common/wire/map.h"
 
+/* Creates an event loop for a command, and returns the fiber of the calling thread (see fiber_adopt()), or NULL on failure. */
+struct fiber *tool_loop_open(void);
+/* Frees the fiber and its loop. Accepts NULL. */
+void tool_loop_close(struct fiber *f);
+
 /* Connections that stay open between requests. It starts zeroed, and ends with rpc_pool_fini() when no request is using it. */
 struct rpc_pool {
     struct rpc_connection *idle;
@@ -33,25 +38,15 @@ void rpc_start(struct env *env, const char *const *endpoints, unsigned n, const 
 /* Ends an asynchronous operation: frees @op, and then calls its member `done` with its member `arg`. */
 #define RPC_FINISH(op) rpc_finish(op, (op)->done, (op)->arg)
 void rpc_finish(void *op, void (*done)(void *arg), void *arg);
-/* For a program that is not in the loop: set `env`, start something that calls rpc_wait_done(&w) at its end, then rpc_wait(). */
-struct rpc_wait {
-    struct env *env;
-    bool done;
-};
-void rpc_wait_done(void *w);
-void rpc_wait(struct rpc_wait *w);
-/* All of that for the function @start, whose last two parameters are `done` and `arg`. */
-#define RPC_AWAIT(env_, start, ...) \
-    do { \
-        struct rpc_wait wait_ = {.env = (env_)}; \
-        start(__VA_ARGS__, rpc_wait_done, &wait_); \
-        rpc_wait(&wait_); \
-    } while (0)
-void rpc_pause(struct env *env, uint64_t ms);
+/* Calls the function @start, whose last two parameters are `done` and `arg`, and lets the fiber @f wait for its end. */
+#define RPC_AWAIT(f, start, ...) (start(__VA_ARGS__, rpc_wake, f), (void)fiber_await(f))
+void rpc_wake(void *f);
 /* Send @req to each of @n @endpoints and wait for all answers or the timeout. Fills @answers[n]; the
  * caller ends with rpc_answers_fini(). UNREACHABLE: no connection until the deadline. */
-void rpc_ask(struct env *env, const char *const *endpoints, unsigned n, const struct rpc_request *req,
+void rpc_ask(struct fiber *f, const char *const *endpoints, unsigned n, const struct rpc_request *req,
              struct rpc_answer *answers);
+/* Asks one server, and returns the status. The reply belongs to the fiber, and is decoded into @ret_res unless that is NULL. */
+int rpc_ask_one(struct fiber *f, const char *endpoint, const struct rpc_request *req, void *ret_res);
 /* Applies the cluster map in @a, a reply to MAP_GET, to @map. Returns 0, or the error of the request or of the map. */
 int rpc_apply_map(const struct rpc_answer *a, struct map *map);
 /* For rpc_request.enough: the first successful answer ends the wait. */

@@ -12,7 +12,7 @@
 #include "namespace/rules.h"
 
 struct share {
-    struct env *env;
+    struct fiber *f;
     struct tool_members *m;
     uint64_t session, seq;
     uint32_t incarnation;
@@ -29,7 +29,7 @@ static int ask(struct share *s, uint16_t type, const void *body, const struct wi
 {
     struct leader_request req = {.type = type, .body = body, .transient = may_pass};
     struct leader_reply reply;
-    int r = leader_ask(s->env, s->m, &req, &reply);
+    int r = leader_ask(s->f, s->m, &req, &reply);
 
     if (r == 0 && schema)
         r = rpc_decode(&reply.answer, schema, res);
@@ -45,7 +45,7 @@ static struct req_ctx ctx_of(struct share *s)
 /* Opens a session that is rooted at @path, and stores that directory's inode number in s->root. */
 static int session_open(struct share *s, struct wire_str path)
 {
-    struct session_open_req req = {.has_ctx = true, .nonce = env_random(s->env) | 1, .client = wire_str_of("tercet key"), .root = path,
+    struct session_open_req req = {.has_ctx = true, .nonce = env_random(s->f->env) | 1, .client = wire_str_of("tercet key"), .root = path,
                                    .level = LEVEL_NOW};
     struct session_open_res res = {0};
     int r = ask(s, MSG_SESSION_OPEN, &req, &session_open_res_schema, &res);
@@ -95,9 +95,9 @@ static int failed(int status, char *text, size_t size, const char *path, const c
     return status;
 }
 
-int share_get(struct env *env, struct tool_members *m, const char *path, uint64_t *ret_root, char *text, size_t size)
+int share_get(struct fiber *f, struct tool_members *m, const char *path, uint64_t *ret_root, char *text, size_t size)
 {
-    struct share s = {.env = env, .m = m};
+    struct share s = {.f = f, .m = m};
     const char *name = strrchr(path, '/');
     char *above = tc_asprintf("%.*s", name == path ? 1 : (int)(name - path), path);
     int r = session_open(&s, wire_str_of(path));

@@ -9,7 +9,6 @@
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
 #include "common/config/known_servers.h"
-#include "common/env/os_env.h"
 
 /* A round waits its full time for a server that is down, so the first one is short. */
 #define ANSWER_MS 1000
@@ -29,7 +28,7 @@ static void remember(const struct meta_status *leader)
 }
 
 /* Those of @servers that answer; if @cluster is not 0, only those that belong to it. Otherwise the first answer is enough. */
-static struct server_set answering(struct env *env, const struct server_set *servers, uint64_t cluster, uint64_t timeout_ms)
+static struct server_set answering(struct fiber *f, const struct server_set *servers, uint64_t cluster, uint64_t timeout_ms)
 {
     struct rpc_request req = {.type = MSG_STATUS, .body = &(struct status_req){0}, .timeout_ms = timeout_ms, .once = true,
                               .enough = cluster ? NULL : rpc_any_answer};
@@ -38,7 +37,7 @@ static struct server_set answering(struct env *env, const struct server_set *ser
     unsigned n = server_set_list(servers, endpoints);
     struct server_set found = {0};
 
-    rpc_ask(env, endpoints, n, &req, answers);
+    rpc_ask(f, endpoints, n, &req, answers);
     for (unsigned i = 0; i < n; i++) {
         if (answers[i].frame && (!cluster || answers[i].h.cluster == cluster))
             server_set_add(&found, endpoints[i]);
@@ -63,22 +62,22 @@ void tool_cluster_follow(struct tool_members *m)
 {
     const char *endpoints[KNOWN_SERVERS_MAX];
     struct known_servers known;
-    struct env *env;
+    struct fiber *f;
 
     named = server_set_of((const char *const *)m->endpoints, m->n);
     if (!known_servers_apply_to(&named) || is_server(m->config))
         return;
     m->on_leader = remember;
-    if (!known_servers_read(&named, &known) || os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
+    if (!known_servers_read(&named, &known) || !(f = tool_loop_open()))
         return;
-    if (answering(env, &named, 0, ANSWER_MS).n == 0) {
-        struct server_set confirmed = answering(env, &known.servers, map_cluster_tag(known.cluster), ANSWER_MS);
+    if (answering(f, &named, 0, ANSWER_MS).n == 0) {
+        struct server_set confirmed = answering(f, &known.servers, map_cluster_tag(known.cluster), ANSWER_MS);
 
         if (confirmed.n == 0)
-            confirmed = answering(env, &known.servers, map_cluster_tag(known.cluster), SLOW_ANSWER_MS);
+            confirmed = answering(f, &known.servers, map_cluster_tag(known.cluster), SLOW_ANSWER_MS);
         if (confirmed.n > 0)
             tool_members_replace(m, endpoints, server_set_list(&confirmed, endpoints));
     }
-    os_env_free(env);
+    tool_loop_close(f);
     own_key_refused(""); /* Another cluster at one of the addresses may have refused the key. */
 }

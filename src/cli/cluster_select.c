@@ -19,7 +19,6 @@
 #include "cli/mount/mount_path.h"
 #include "cli/tercet.h"
 #include "common/auth/own_key.h"
-#include "common/env/os_env.h"
 
 #define KEY_TRIAL_MS 3000
 
@@ -48,14 +47,14 @@ static bool accepts_key(const char *servers, const char *key)
     char **endpoints = NULL, err[256];
     int n = config_parse_servers(servers, &endpoints);
     bool accepted = false;
-    struct env *env;
+    struct fiber *f;
 
-    if (n > 0 && own_key_open(key, true, false, err, sizeof err) == 0 && os_env_new(&(struct os_env_options){.threads = 1}, &env) == 0) {
-        rpc_ask(env, (const char *const *)endpoints, (unsigned)n, &req, answers);
+    if (n > 0 && own_key_open(key, true, false, err, sizeof err) == 0 && (f = tool_loop_open())) {
+        rpc_ask(f, (const char *const *)endpoints, (unsigned)n, &req, answers);
         for (int i = 0; i < n; i++)
             accepted = accepted || answers[i].status == 0;
         rpc_answers_fini(answers, (unsigned)n);
-        os_env_free(env);
+        tool_loop_close(f);
     }
     for (int i = 0; i < n; i++)
         free(endpoints[i]);

@@ -29,10 +29,10 @@ extern bool tradeoffs_measure;
 int tradeoffs_run(struct context *c);
 /* newest_map.c */
 /* What the entry that restores @o says of the stores' map. Returns an exit status; the caller drops *@ret in any case. */
-int stores_map_for_restore(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o,
+int stores_map_for_restore(const struct cli *cli, struct fiber *f, const struct config *config, const struct older_state *o,
                            struct buf **ret);
 /* The newest map that the storage nodes have, which is empty if none responds. The caller ends with map_free(). */
-struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster);
+struct map *stores_newest_map(struct fiber *f, const struct config *config, uint64_t cluster);
 /* cmd_meta_recover.c. Returns an exit status. */
 int meta_recover(const struct context *c, bool sure, enum placement placement);
 /* The same for `tercet recover`, which has made the checks, shown the plan and stopped the server. */

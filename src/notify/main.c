@@ -4,11 +4,11 @@
  * server does, and also when one of its two configuration files changes, upon which the server starts it again.
  */
 #include <curl/curl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/env/os_env.h"
 #include "notify/notifier.h"
 
 #define CHECK_MS UINT64_C(500) /* between checks for changed files */
@@ -62,7 +62,8 @@ static int serve(struct cli *cli, uint32_t id, const char *targets_path)
     config.dir = config_meta(members.config, id)->data;
     log_setup((enum log_level)members.config->log.level, STDERR_FILENO);
     (void)signal(SIGPIPE, SIG_IGN);
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &config.env) < 0 || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
+    config.f = tool_loop_open();
+    if (!config.f || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
         return cli_failed(cli, "cannot initialize the network libraries");
     targets_load(targets_path, &targets);
     if (targets.error)
@@ -78,7 +79,7 @@ static int serve(struct cli *cli, uint32_t id, const char *targets_path)
     notifier_free(n);
     targets_fini(&targets);
     curl_global_cleanup();
-    os_env_free(config.env);
+    tool_loop_close(config.f);
     tool_members_fini(&members);
     return CLI_OK;
 }

@@ -35,7 +35,7 @@ struct notifier {
 
 static uint64_t now_ms(const struct notifier *n)
 {
-    return env_now(n->cfg.env) / NS_PER_MS;
+    return env_now(n->cfg.f->env) / NS_PER_MS;
 }
 
 /* ---- the saved ledger, which covers a restart of all servers ---- */
@@ -138,7 +138,7 @@ static bool exchange(struct notifier *n, const struct report *r, uint64_t token,
             endpoints[count++] = r->m.endpoints[i];
     }
     if (count)
-        rpc_ask(n->cfg.env, endpoints, count,
+        rpc_ask(n->cfg.f, endpoints, count,
                 &(struct rpc_request){.type = MSG_NOTIFY_SYNC, .body = &body, .timeout_ms = ASK_MS, .once = true}, answers);
     free(body.entries.items);
     free(trouble);
@@ -156,7 +156,7 @@ static char *send_message(struct notifier *n, const struct report *r, unsigned i
     const struct target *t = &n->cfg.targets->items[i];
     char *summary = report_headline(r), *error;
     struct message_origin from = {.cluster = r->leader->present ? r->leader->name : r->m.config->cluster.name, .summary = summary,
-                                  .server = n->cfg.id, .time_ns = env_realtime(n->cfg.env)};
+                                  .server = n->cfg.id, .time_ns = env_realtime(n->cfg.f->env)};
     struct message m;
 
     message_compose(&from, plan, &m);
@@ -194,7 +194,7 @@ static void run_test(struct notifier *n, const struct report *r)
 static void make_plan(struct notifier *n, unsigned i, struct plan *out)
 {
     watch_confirm(&n->states[i].watch, &n->ledger);
-    watch_plan(&n->states[i].watch, &n->ledger, env_realtime(n->cfg.env) / NS_PER_MS, out);
+    watch_plan(&n->states[i].watch, &n->ledger, env_realtime(n->cfg.f->env) / NS_PER_MS, out);
 }
 
 static bool is_due(struct notifier *n, unsigned i)
@@ -220,7 +220,7 @@ static bool has_time(const struct notifier *n, const struct target_state *s)
 static bool serve_target(struct notifier *n, const struct report *r, unsigned i)
 {
     struct target_state *s = &n->states[i];
-    uint64_t token = env_random(n->cfg.env) | 1;
+    uint64_t token = env_random(n->cfg.f->env) | 1;
     struct plan plan = {0};
     bool attempted;
 
@@ -246,7 +246,7 @@ static void observe(struct notifier *n, struct report *r)
     struct observation o = {.problems = &r->problems, .began_ms = now_ms(n)};
 
     report_hosts_begin(&r->m);
-    tool_status_ask(n->cfg.env, &r->m, ASK_MS, &r->s);
+    tool_status_ask(n->cfg.f, &r->m, ASK_MS, &r->s);
     report_conclude(r);
     o.ended_ms = now_ms(n);
     if (r->leader->has.sessions && !r->leader->has.history && !r->leader->stores_unheard)
@@ -276,7 +276,7 @@ uint64_t notifier_round(struct notifier *n)
         save(n);
     report_fini(&r);
     /* The jitter separates notifiers that have each got only some of the locks. */
-    return attempted ? 0 : n->interval_ms - env_random(n->cfg.env) % (n->interval_ms / 2);
+    return attempted ? 0 : n->interval_ms - env_random(n->cfg.f->env) % (n->interval_ms / 2);
 }
 
 struct notifier *notifier_new(const struct notifier_config *config)

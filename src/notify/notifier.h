@@ -13,7 +13,7 @@
 #include "notify/targets.h"
 
 struct notifier_config {
-    struct env *env;
+    struct fiber *f;
     const struct tool_members *members; /* with the configuration */
     const struct targets *targets;
     uint32_t id;

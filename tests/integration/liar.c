@@ -14,27 +14,15 @@
 
 #include "admin/rpc.h"
 #include "common/auth/own_key.h"
-#include "common/env/os_env.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
 
-static struct env *env;
+static struct fiber *self;
 static struct session_open_res session;
 
 static int ask(const char *endpoint, uint16_t type, const void *msg, struct session_open_res *ret)
 {
-    struct rpc_request req = {.type = type, .body = msg, .timeout_ms = 3000};
-    struct wire_arena arena = {0};
-    struct rpc_answer a;
-    int r;
-
-    rpc_ask(env, &endpoint, 1, &req, &a);
-    r = a.status;
-    if (r == 0 && ret && wire_decode(a.body, &session_open_res_schema, &arena, ret) < 0)
-        r = -TC_E_BAD_MESSAGE;
-    rpc_answers_fini(&a, 1);
-    wire_arena_fini(&arena);
-    return r;
+    return rpc_ask_one(self, endpoint, &(struct rpc_request){.type = type, .body = msg, .timeout_ms = 3000}, ret);
 }
 
 /* Sets every inode field of @msg to @ino. Each list gets one item, which is stored in @room. */
@@ -76,9 +64,9 @@ int main(int argc, char **argv)
     struct session_open_req open = {.has_ctx = true, .client = {"liar", 4}, .level = LEVEL_NOW};
     char err[512];
 
-    if (argc != 5 || own_key_open(argv[1], false, false, err, sizeof err) < 0 || os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
+    if (argc != 5 || own_key_open(argv[1], false, false, err, sizeof err) < 0 || !(self = tool_loop_open()))
         return 2;
-    open.nonce = env_random(env) | 1;
+    open.nonce = env_random(self->env) | 1;
     printf("session %s\n", tc_error_name(ask(argv[3], MSG_SESSION_OPEN, &open, &session)));
     printf("root %" PRIu64 "\n", session.root);
     for (uint16_t type = 1; type < (uint16_t)MSG_RAFT; type++) {
@@ -88,6 +76,6 @@ int main(int argc, char **argv)
         if (d && d->request && type != MSG_SESSION_OPEN)
             lie(d, argv[to_leader ? 3 : 4], strtoull(argv[2], NULL, 10));
     }
-    env = os_env_free(env);
+    tool_loop_close(self);
     return 0;
 }

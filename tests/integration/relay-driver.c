@@ -14,50 +14,24 @@
 #include "common/auth/own_key.h"
 #include "common/base/le.h"
 #include "common/base/block_checksum.h"
-#include "common/env/os_env.h"
 #include "common/wire/map.h"
-#include "common/fiber/link.h"
 
-static struct env *env;
+static struct fiber *self;
 static struct rpc_link *node;
-static struct wire_arena arena;
 static uint64_t timeout = NS_PER_S;
-
-struct question {
-    struct rpc_call call;
-    struct rpc_wait wait;
-    int status;
-    struct slice body; /* in the arena */
-};
-
-static void answered(struct rpc_call *c, const struct rpc_reply *reply)
-{
-    struct question *q = container_of(c, struct question, call);
-    void *copy = wire_arena_alloc(&arena, reply->body.len + 1);
-
-    ASSERT(copy);
-    if (reply->body.len)
-        memcpy(copy, reply->body.data, reply->body.len);
-    q->status = reply->status;
-    q->body = slice_of(copy, reply->body.len);
-    rpc_wait_done(&q->wait);
-}
 
 static int ask(uint16_t type, const void *msg, struct buf *payload, void *ret)
 {
-    struct question q = {.call.done = answered};
+    const struct rpc_query q = {.type = type, .body = msg, .payload = payload, .deadline = env_now(self->env) + timeout};
 
-    q.wait = (struct rpc_wait){.env = env};
-    rpc_call(node, &q.call, type, schema_of(type, WIRE_REQUEST), msg, payload, timeout);
-    rpc_wait(&q.wait);
-    return q.status == 0 && ret ? wire_decode(q.body, schema_of(type, WIRE_REPLY), &arena, ret) : q.status;
+    return rpc(self, node, &q, ret);
 }
 
 /* A request is lost if the connection takes long to be made. */
 static void await_connection(void)
 {
     for (unsigned i = 0; i < 100 && ask(MSG_MAP_GET, &(struct map_get_req){0}, NULL, NULL) < 0; i++)
-        rpc_pause(env, 200);
+        (void)fiber_sleep_ms(self, 200);
     timeout = 60 * NS_PER_S;
 }
 
@@ -128,14 +102,13 @@ int main(int argc, char **argv)
     int r;
 
     if ((argc != 3 && argc != 5) || own_key_open(argv[1], false, false, err, sizeof err) < 0 ||
-        os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0 || rpc_link_open(env, argv[2], &any_cluster, &node) < 0)
+        !(self = tool_loop_open()) || rpc_link_open(self->env, argv[2], &any_cluster, &node) < 0)
         return 2;
     await_connection();
     r = argc == 3 ? print_status() : misuse(strtoull(argv[3], NULL, 10), strtoul(argv[4], NULL, 10));
     if (r < 0)
         fprintf(stderr, "relay-driver: %s\n", tc_strerror(r));
     rpc_link_close(node);
-    wire_arena_fini(&arena);
-    env = os_env_free(env);
+    tool_loop_close(self);
     return r < 0;
 }

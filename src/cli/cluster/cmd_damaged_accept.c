@@ -186,7 +186,7 @@ static int send_to_nodes(struct context *c, struct storage_query *query, const s
 
         if (!map_store_there(query->map, s->store))
             continue;
-        RPC_AWAIT(c->env, storage_query_send, query, &endpoint, 1, &req, &answer);
+        RPC_AWAIT(c->f, storage_query_send, query, &endpoint, 1, &req, &answer);
         r = answer.status;
         rpc_answers_fini(&answer, 1);
         if (r == -TC_E_BAD_MESSAGE)
@@ -278,7 +278,7 @@ static int carry_out(struct acceptance *a)
         status = send_selected(a);
         if (status != 0)
             break;
-        rpc_pause(a->c->env, pause_ms);
+        (void)fiber_sleep_ms(a->c->f, pause_ms);
         left = 0;
         status = count_left(a, &left);
         work = left + a->latest.report.corrupt_chunks;

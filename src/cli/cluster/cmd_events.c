@@ -51,7 +51,7 @@ static int run(struct context *c)
     int status = 0;
 
     c->members.what = STATUS_EVENTS;
-    tool_status_ask(c->env, &c->members, EVENTS_TIMEOUT_MS, &s);
+    tool_status_ask(c->f, &c->members, EVENTS_TIMEOUT_MS, &s);
     if (!events_merge(&s, &query, env_realtime(c->env), &h))
         status = cli_fail(c->cli, FAIL_UNREACHABLE, "cannot read the event history: %s", events_why_none(&s));
     else if (c->json)

@@ -51,7 +51,7 @@ static int change(const struct context *c, const struct meta_change_req *body)
 {
     struct meta_change_result result;
 
-    RPC_AWAIT(c->env, meta_change_start, c->env, &c->members, body, &result);
+    RPC_AWAIT(c->f, meta_change_start, c->env, &c->members, body, &result);
     cli_keep(result.text);
     if (result.end == META_CHANGE_NO_LEADER)
         return no_leader(c);
@@ -80,7 +80,7 @@ static int move(struct context *c, const struct meta_change_req *body, const cha
         return say(c, body->member, -TC_E_NOENT, "there is no such metadata server; see `tercet meta list`");
     if (strcmp(listed->endpoint, endpoint) == 0)
         return say(c, body->member, 0, NULL);
-    tool_status_of(c->env, endpoint, MOVE_ANSWER_MS, &own);
+    tool_status_of(c->f, endpoint, MOVE_ANSWER_MS, &own);
     there = own.id == body->member && strcmp(own.cluster, context_leader(c)->cluster) == 0;
     status_fini(&own);
     return there ? change(c, body) : say(c, body->member, 0,
@@ -111,7 +111,7 @@ static int list(struct context *c)
     struct report r;
 
     report_init(&r, &c->members);
-    tool_status_ask(c->env, &r.m, timeout_ms, &r.s);
+    tool_status_ask(c->f, &r.m, timeout_ms, &r.s);
     report_conclude_servers(&r);
     if (c->json) {
         json_print(doc_members(&r));
@@ -174,7 +174,7 @@ static int checkpoint(struct context *x)
 {
     struct meta_checkpoint_result c;
 
-    RPC_AWAIT(x->env, meta_checkpoint_start, x->env, &x->members, &c);
+    RPC_AWAIT(x->f, meta_checkpoint_start, x->env, &x->members, &c);
     for (struct meta_checkpoint *s = c.servers.items; s < c.servers.items + c.servers.n; s++) {
         if (x->json)
             s->error = NULL; /* programs know it without */

@@ -51,23 +51,19 @@ static void out_write_buf(struct out *o, struct buf *b)
 
 /* The head and all rows of @view, which only the server at @endpoint has. Nothing is written before the first rows have come.
  * Returns 0 or -TC_E_x. */
-static int dump_rows(struct env *env, const char *endpoint, const struct dump_res *view, const struct genesis *g, struct out *o)
+static int dump_rows(struct fiber *f, const char *endpoint, const struct dump_res *view, const struct genesis *g, struct out *o)
 {
     struct dump_req req = {.id = view->id};
     const struct rpc_request piece = {.type = MSG_DUMP, .body = &req, .timeout_ms = PIECE_MS};
+    const size_t mark = fiber_mark(f);
     struct buf *from = NULL;
     bool more = true;
     int r = 0;
 
     while (r == 0 && more && !o->err) {
-        struct wire_arena a = {0};
-        struct rpc_answer answer;
         struct dump_res res;
 
-        rpc_ask(env, &endpoint, 1, &piece, &answer);
-        r = answer.status;
-        if (r == 0)
-            r = wire_decode(answer.body, &dump_res_schema, &a, &res);
+        r = rpc_ask_one(f, endpoint, &piece, &res);
         if (r == 0) {
             if (!from)
                 out_write_buf(o, dump_writer_head(&o->writer, view, g->cluster));
@@ -78,8 +74,7 @@ static int dump_rows(struct env *env, const char *endpoint, const struct dump_re
             from = buf_copy(res.next.p, res.next.n);
             req.from = (struct wire_bin){from->data, from->len};
         }
-        wire_arena_fini(&a);
-        rpc_answers_fini(&answer, 1);
+        fiber_release(f, mark);
     }
     buf_unref(from);
     return r;
@@ -99,7 +94,7 @@ static int dump_once(struct context *c, struct out *o, bool *ret_begun)
     if (r == 0)
         r = wire_decode(slice_of(res.genesis.p, res.genesis.n), &genesis_schema, &c->arena, &g);
     if (r == 0)
-        r = dump_rows(c->env, c->members.endpoints[c->reply.found.leader], &res, &g, o);
+        r = dump_rows(c->f, c->members.endpoints[c->reply.found.leader], &res, &g, o);
     if (r == 0 && o->writer.sum)
         out_write_buf(o, dump_writer_tail(&o->writer));
     if (r == 0 && !o->err)

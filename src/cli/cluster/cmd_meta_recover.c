@@ -27,7 +27,7 @@ static int quorum_is_lost(const struct context *c, const struct replica_status *
     running_add_state(&running, members, n_members, stores, n_stores);
     for (unsigned i = 0; s && i < s->n_peers; i++)
         running_add_server(&running, s->peers[i].endpoint);
-    status = running_refuse_quorum(&running, c->cli, c->env, c->members.config->n_metas);
+    status = running_refuse_quorum(&running, c->cli, c->f, c->members.config->n_metas);
     running_fini(&running);
     return status;
 }
@@ -73,7 +73,7 @@ static int store_look(const struct context *c, const char *dir, const char *path
         o.replicas = fsm_fewest_replicas(fsm);
         ahead->term_floor = fsm_term_floor(fsm);
         buf_unref(ahead->map);
-        status = stores_map_for_restore(c->cli, c->env, c->members.config, &o, &ahead->map);
+        status = stores_map_for_restore(c->cli, c->f, c->members.config, &o, &ahead->map);
         ahead->map_level = fsm_adoption_level(g, (struct wire_bin){ahead->map->data, ahead->map->len});
         ahead->age = g ? env_realtime(c->env) - MIN(env_realtime(c->env), fsm_clock(fsm)) : 0;
         ahead->knows_deletions = fsm_level(fsm) >= LEVEL_REBUILD || restore_map_lists_snapshots(ahead->map);
@@ -91,7 +91,7 @@ static int newer_state_make(const struct context *c, const char *dir, const char
                             const struct replica *r, const struct ahead *ahead, struct backup_info *ret_at)
 {
     uint64_t term = replica_term_at(r, replica_last(r)), floor = MAX(ahead->term_floor, term - MIN(term, (uint64_t)MAP_LEAP / 2));
-    struct saved_metadata saved = {.cli = c->cli, .env = c->env, .cluster = ahead->cluster};
+    struct saved_metadata saved = {.cli = c->cli, .f = c->f, .cluster = ahead->cluster};
     const struct saved_backup *backup = NULL;
     struct backup_info at = {0};
     struct dump_input in = {0};

@@ -11,7 +11,7 @@
 
 static int run(struct context *c)
 {
-    struct facts *facts = facts_ask(c->env, &c->members, FACTS_ALL);
+    struct facts *facts = facts_ask(c->f, &c->members, FACTS_ALL);
     struct metrics *out = metrics_new(c->json);
     int status = tool_status_answers(&facts->report.s) ? CLI_OK : CLI_FAILED;
 

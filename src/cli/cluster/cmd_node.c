@@ -77,7 +77,7 @@ static int say(struct node_cmd *c, enum node_action verb, const struct node_prog
 {
     struct node_admin_result said;
 
-    RPC_AWAIT(c->x->env, node_admin_start, c->x->env, &c->x->members, c->node, verb, &said);
+    RPC_AWAIT(c->x->f, node_admin_start, c->x->env, &c->x->members, c->node, verb, &said);
     c->error = said.error;
     cli_keep(said.text);
     if (p && node_already_applied(p, &said))

@@ -66,14 +66,14 @@ static int run_test(struct context *c)
     struct tool_status s;
     unsigned n;
 
-    tool_status_ask(c->env, &c->members, STATUS_TIMEOUT_MS, &s); /* This completes the list of servers. */
+    tool_status_ask(c->f, &c->members, STATUS_TIMEOUT_MS, &s); /* This completes the list of servers. */
     tool_status_fini(&s);
     n = MIN(c->members.n, (unsigned)TOOL_MEMBERS_MAX);
     for (unsigned i = 0; i < n; i++)
         t.waiting[i] = c->members.endpoints[i];
     for (bool pending = true; pending;) {
         pending = false;
-        rpc_ask(c->env, t.waiting, n, &req, answers);
+        rpc_ask(c->f, t.waiting, n, &req, answers);
         for (unsigned i = 0; i < n; i++) {
             if (t.waiting[i])
                 take_answer(&t, i, &answers[i]);
@@ -82,7 +82,7 @@ static int run_test(struct context *c)
             pending = pending || t.waiting[i];
         }
         rpc_answers_fini(answers, n);
-        rpc_pause(c->env, pending ? POLL_MS : 0);
+        (void)fiber_sleep_ms(c->f, pending ? POLL_MS : 0);
     }
     if (c->json)
         json_print(json_pack("{s:b, s:O}", "ok", !t.failed, "results", t.results));

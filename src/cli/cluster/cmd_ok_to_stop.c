@@ -105,7 +105,7 @@ static struct stop_answer ask_once(struct question *q, uint64_t since)
     struct stop_answer answer;
     struct tool_status s;
 
-    tool_status_ask(q->c->env, &q->c->members, STATUS_TIMEOUT_MS, &s);
+    tool_status_ask(q->c->f, &q->c->members, STATUS_TIMEOUT_MS, &s);
     for (int i = 0; i < MAX(cli->n_args, 1); i++)
         add_target(q, tool_leader(&s), cli->n_args ? cli->args[i] : "localhost");
     answer = tolerance_ok_to_stop(&s, &q->targets, since);
@@ -147,7 +147,7 @@ static int run(struct context *c)
 
     while (!answer.ok && !answer.unknown.n && !answer.permanent && (answer.early || (env_now(c->env) - began) / NS_PER_S < wait_s)) {
         since = answer.early ? since : env_now(c->env);
-        rpc_pause(c->env, answer.early ? EARLY_RETRY_MS : WAIT_RETRY_MS);
+        (void)fiber_sleep_ms(c->f, answer.early ? EARLY_RETRY_MS : WAIT_RETRY_MS);
         status_fini(&answer);
         answer = ask_once(&q, since);
     }

@@ -59,9 +59,9 @@ static struct verdict judge_own(struct check *c, const struct meta_status *leade
 
     ASSERT(c->storage ? node != NULL : member != NULL);
     if (!c->own_at && c->storage)
-        tool_node_status_of(c->x->env, node->endpoint, ANSWER_MS, &c->node);
+        tool_node_status_of(c->x->f, node->endpoint, ANSWER_MS, &c->node);
     else if (!c->own_at)
-        tool_status_of(c->x->env, member->endpoint, ANSWER_MS, &c->server);
+        tool_status_of(c->x->f, member->endpoint, ANSWER_MS, &c->server);
     c->own_at = c->own_at ? c->own_at : env_now(c->x->env);
     if (!c->node.present && !c->server.present)
         return (struct verdict){.fault = "does not respond at its address"};
@@ -107,7 +107,7 @@ static struct verdict ask_once(struct check *c)
     struct tool_status s;
     struct verdict v;
 
-    RPC_AWAIT(c->x->env, tool_status_start, c->x->env, &c->x->members, ANSWER_MS, false, &s);
+    tool_status_query(c->x->f, &c->x->members, ANSWER_MS, false, &s);
     v = tool_leader(&s)->lease ? judge(c, tool_leader(&s), asked_at) : without_leader(&s);
     tool_status_fini(&s);
     return v;
@@ -120,7 +120,7 @@ static const char *ask(struct check *c)
     struct verdict v = ask_once(c);
 
     for (bool first = c->own_at != 0; v.fault && v.transient && (first || env_now(c->x->env) < until); first = false) {
-        rpc_pause(c->x->env, PAUSE_MS);
+        (void)fiber_sleep_ms(c->x->f, PAUSE_MS);
         v = ask_once(c);
     }
     forget_own(c);

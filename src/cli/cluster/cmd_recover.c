@@ -60,7 +60,7 @@ static bool own_responds(const struct recover *r)
     struct rpc_answer answer;
     bool responds;
 
-    rpc_ask(r->s.env, &endpoint, 1, &req, &answer);
+    rpc_ask(r->s.f, &endpoint, 1, &req, &answer);
     responds = answer.frame != NULL;
     rpc_answers_fini(&answer, 1);
     return responds;
@@ -125,7 +125,7 @@ static json_t *server_json(uint32_t id, const char *endpoint)
 /* For the plan only. The recovery itself compares the stopped server's log with the nodes. */
 static int assess_saved(struct recover *r, uint64_t cluster)
 {
-    struct saved_metadata saved = {.cli = r->c->cli, .env = r->s.env, .cluster = cluster};
+    struct saved_metadata saved = {.cli = r->c->cli, .f = r->s.f, .cluster = cluster};
     int status = saved_survey(&saved, r->c->members.config, NULL);
 
     r->saved_until = saved_newest(&saved).last.time;
@@ -150,7 +150,7 @@ static int assess_survivor(struct recover *r, const struct tool_status *s)
         r->metadata = json_pack("{s:I,s:o}", "survivor", (json_int_t)r->own->id, "abandoned", abandoned);
         snprintf(r->endpoint, sizeof r->endpoint, "%s", r->own->endpoint);
         (void)status_cluster_id(own, cluster);
-        r->map = stores_newest_map(r->s.env, r->c->members.config, map_cluster_tag(cluster));
+        r->map = stores_newest_map(r->s.f, r->c->members.config, map_cluster_tag(cluster));
         status = assess_saved(r, map_cluster_tag(cluster));
     }
     return status;
@@ -176,14 +176,14 @@ static void servers_ask(struct recover *r, struct tool_status *ret)
 {
     struct running running = {0};
 
-    tool_status_ask(r->s.env, &r->c->members, PROBE_MS, ret);
+    tool_status_ask(r->s.f, &r->c->members, PROBE_MS, ret);
     if (ret->leader >= 0)
         return;
     running_add_members(&running, &r->c->members);
-    running_search(&running, r->c->cli, r->s.env);
+    running_search(&running, r->c->cli, r->s.f);
     if (running_learn(&running, &r->c->members)) {
         tool_status_fini(ret);
-        tool_status_ask(r->s.env, &r->c->members, PROBE_MS, ret);
+        tool_status_ask(r->s.f, &r->c->members, PROBE_MS, ret);
     }
     running_fini(&running);
 }
@@ -231,7 +231,7 @@ static void find_lost(struct recover *r)
 
     for (uint32_t i = 0; i < m->n_stores; i++)
         endpoints[i] = m->stores[i].endpoint;
-    rpc_ask(r->s.env, endpoints, m->n_stores, &req, answers);
+    rpc_ask(r->s.f, endpoints, m->n_stores, &req, answers);
     r->lost.items = tc_calloc(m->n_stores, sizeof(uint64_t));
     for (uint32_t i = 0; i < m->n_stores; i++) {
         if (m->stores[i].state != STORE_REPLACED && !node_responds(&m->stores[i], &answers[i]))

@@ -199,7 +199,7 @@ static int await_groups(struct replicas_cmd *c)
         snprintf(told, sizeof told, "%s", obstacle);
         progress_show("%" PRIu64 " of %" PRIu64 " placement groups are complete", c->leader.pg_count - c->leader.replication.pgs_left,
                       c->leader.pg_count);
-        rpc_pause(c->x->env, POLL_MS);
+        (void)fiber_sleep_ms(c->x->f, POLL_MS);
         status = look(c);
     }
     progress_end();

@@ -34,7 +34,7 @@ static void comparison_await(struct context *c)
         steps = now->steps;
         if (now->state != RESTORE_COMPARING || env_now(c->env) - progress_at > (now->has.blocked ? BLOCKED_NS : STALLED_NS))
             return;
-        rpc_pause(c->env, POLL_MS);
+        (void)fiber_sleep_ms(c->f, POLL_MS);
     }
 }
 

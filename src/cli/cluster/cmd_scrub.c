@@ -101,7 +101,7 @@ static int print_all(const struct scrub *c)
 
 static void ask(struct scrub *c, const struct scrub_req *req)
 {
-    RPC_AWAIT(c->d->env, scrub_servers_ask, &c->s, req);
+    RPC_AWAIT(c->d->f, scrub_servers_ask, &c->s, req);
 }
 
 static int scrub_stores(struct scrub *c)
@@ -127,7 +127,7 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     struct scrub_servers *s = &c->s;
     uint64_t unknown = 0;
 
-    RPC_AWAIT(c->d->env, storage_query_scrub, s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
+    RPC_AWAIT(c->d->f, storage_query_scrub, s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
     for (unsigned i = 0; i < s->n; i++) {
         unknown += s->reports[i].unknown;
         if (first) {
@@ -145,7 +145,7 @@ static uint32_t chunk_from(struct context *d, const struct data_file *f, uint32_
 {
     uint32_t at;
 
-    RPC_AWAIT(d->env, storage_query_seek, &d->query, f, from, &at);
+    RPC_AWAIT(d->f, storage_query_seek, &d->query, f, from, &at);
     return at;
 }
 
@@ -172,7 +172,7 @@ static void scrub_layer(struct scrub *c, const char *path, const struct data_lay
         c->left += unknown;
         c->chunks += n;
         if (c->rate)
-            rpc_pause(c->d->env, MIN((uint64_t)n * CHUNK_SIZE, layer->size) * 1000 / c->rate);
+            (void)fiber_sleep_ms(c->d->f, MIN((uint64_t)n * CHUNK_SIZE, layer->size) * 1000 / c->rate);
         progress_show("scrubbing: %" PRIu64 " file%s, %" PRIu64 " chunk%s", c->files, plural(c->files), c->chunks, plural(c->chunks));
     }
 }
@@ -249,7 +249,7 @@ static int run(struct context *context)
     status = context_connect(context, NEEDS_MAP);
     if (status != 0)
         return status;
-    RPC_AWAIT(context->env, storage_query_probe, &context->query, false);
+    RPC_AWAIT(context->f, storage_query_probe, &context->query, false);
     scrub_servers_init(&c.s, &context->query, node.id, !node.id && (stop || !cli->cluster_path));
     if (!c.s.n_stores)
         status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");

@@ -14,7 +14,6 @@
 #include "admin/mount_rates.h"
 #include "cli/tercet.h"
 #include "cli/terminal.h"
-#include "common/env/os_env.h"
 
 #define HEAD_EVERY 20 /* on a terminal, the heading is repeated after this many lines */
 #define EARLY_MAX 3   /* seconds to wait for a first rate; mounts report every second while they are being watched */
@@ -22,11 +21,8 @@
 struct stats {
     struct context *c;
     const char *mount; /* NULL: all */
-    bool asking;
     uint64_t interval_s, count, n; /* a `count` of 0 means no limit */
-    unsigned failures;              /* consecutive queries that found no leader */
     unsigned early;                 /* queries that completed before any rate was available */
-    struct env_timer timer;
     struct mount_rates flow;
 };
 
@@ -81,57 +77,48 @@ static bool is_early(struct stats *s)
             return false;
     }
     s->early++;
-    env_timer_set(s->c->env, &s->timer, env_now(s->c->env) + NS_PER_S);
     return true;
 }
 
-static void on_facts(void *arg, struct facts *facts)
+/* Returns an exit status, or -1 to continue. */
+static int report(struct stats *s, const struct facts *facts)
 {
-    struct stats *s = arg;
     const struct meta_status *leader = facts->report.leader->present ? facts->report.leader : NULL;
     struct rate_sum sum = {0};
 
-    s->asking = false;
     if (leader)
         mount_rates_update(&s->flow, facts, env_now(s->c->env));
     for (unsigned i = 0; i < s->flow.n; i++) {
         if (!s->mount || strcmp(s->flow.mounts[i].name, s->mount) == 0)
             rate_sum_add(&sum, &s->flow.mounts[i]);
     }
-    s->failures = leader ? 0 : s->failures + 1;
-    if (leader && s->mount && sum.mounts == 0 && s->n == 0) {
-        (void)cli_fail(s->c->cli, FAIL_NOT_FOUND, "there is no mount named %s; `tercet top` lists the mounts", cli_quote(s->mount));
-        os_env_stop(s->c->env, CLI_FAILED);
-    } else if (!leader || !is_early(s)) {
-        (s->c->json ? print_json : print_line)(s, &sum, leader);
-        fflush(stdout);
-        s->n++;
-        if (ferror(stdout) || s->n == s->count)
-            os_env_stop(s->c->env, s->failures ? CLI_FAILED : CLI_OK);
-    }
-    facts_free(facts);
+    if (leader && s->mount && sum.mounts == 0 && s->n == 0)
+        return cli_fail(s->c->cli, FAIL_NOT_FOUND, "there is no mount named %s; `tercet top` lists the mounts", cli_quote(s->mount));
+    if (leader && is_early(s))
+        return -1;
+    (s->c->json ? print_json : print_line)(s, &sum, leader);
+    fflush(stdout);
+    if (++s->n != s->count && !ferror(stdout))
+        return -1;
+    return leader ? CLI_OK : CLI_FAILED;
 }
 
-static void on_timer(struct env_timer *t)
-{
-    struct stats *s = container_of(t, struct stats, timer);
-
-    env_timer_set(s->c->env, t, env_now(s->c->env) + s->interval_s * NS_PER_S);
-    if (s->asking)
-        return;
-    s->asking = true;
-    facts_start(s->c->env, &s->c->members, FACTS_LEADER, on_facts, s);
-}
-
-static struct stats stats = {.timer.fn = on_timer, .interval_s = 1};
+static struct stats stats = {.interval_s = 1};
 
 static int run(struct context *c)
 {
-    int status;
+    int status = -1;
 
     stats.c = c;
-    on_timer(&stats.timer);
-    status = os_env_run(c->env);
+    for (uint64_t due = 0; status < 0 && fiber_sleep_until(c->f, due) == 0;) {
+        const uint64_t began = env_now(c->env), interval = stats.interval_s * NS_PER_S;
+        struct facts *facts = facts_ask(c->f, &c->members, FACTS_LEADER);
+
+        status = report(&stats, facts);
+        facts_free(facts);
+        due = env_now(c->env); /* A query that was too early is repeated after a second, and a slow one skips its intervals. */
+        due += stats.n == 0 ? NS_PER_S : interval - (due - began) % interval;
+    }
     mount_rates_fini(&stats.flow);
     return status;
 }

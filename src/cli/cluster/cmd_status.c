@@ -161,7 +161,7 @@ static int run(struct context *c)
 
     report_init(&r, &c->members);
     report_hosts_begin(&r.m);
-    tool_status_ask(c->env, &r.m, timeout_ms, &r.s);
+    tool_status_ask(c->f, &r.m, timeout_ms, &r.s);
     report_conclude(&r);
     if (c->json)
         json_print(report_json(&r));

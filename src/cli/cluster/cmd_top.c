@@ -28,13 +28,12 @@ static const struct {
 
 struct top {
     struct context *c;
-    bool screen, asking; /* `screen` means an interactive terminal, which is redrawn in place */
+    bool screen; /* `screen` means an interactive terminal, which is redrawn in place */
     uint64_t count, n;
     char sort;
     bool typing;
     char filter[64]; /* part of a mount's name */
     struct facts *facts; /* the latest ones */
-    struct env_timer timer;
     struct mount_rates flow;
     unsigned rows, columns, row; /* `rows` is 0 if there is no limit */
 };
@@ -286,11 +285,14 @@ static void print_sample(const struct top *t)
 
 /* ---- the loop ---- */
 
-static void on_facts(void *arg, struct facts *facts)
+static void update(struct top *t)
 {
-    struct top *t = arg;
+    struct facts *facts = facts_ask(t->c->f, &t->c->members, FACTS_LEADER);
 
-    t->asking = false;
+    if (fiber_cancelled(t->c->f)) { /* The user has quit. */
+        facts_free(facts);
+        return;
+    }
     facts_free(t->facts);
     t->facts = facts;
     if (facts->report.leader->present)
@@ -299,19 +301,21 @@ static void on_facts(void *arg, struct facts *facts)
         print_sample(t);
     else
         draw(t);
-    if (ferror(stdout) || ++t->n == t->count)
-        os_env_stop(t->c->env, facts->report.leader->present ? CLI_OK : CLI_FAILED);
 }
 
-static void on_timer(struct env_timer *timer)
+/* Updates once a second until the count is reached or the user quits. Returns an exit status. */
+static int watch(struct top *t)
 {
-    struct top *t = container_of(timer, struct top, timer);
+    for (;;) {
+        uint64_t began = env_now(t->c->env), now;
 
-    env_timer_set(t->c->env, timer, env_now(t->c->env) + NS_PER_S);
-    if (t->asking)
-        return;
-    t->asking = true;
-    facts_start(t->c->env, &t->c->members, FACTS_LEADER, on_facts, t);
+        update(t);
+        if (!fiber_cancelled(t->c->f) && (ferror(stdout) || ++t->n == t->count))
+            return t->facts->report.leader->present ? CLI_OK : CLI_FAILED;
+        now = env_now(t->c->env);
+        if (fiber_sleep_until(t->c->f, now + NS_PER_S - (now - began) % NS_PER_S) < 0)
+            return CLI_OK;
+    }
 }
 
 static void type(struct top *t, char key)
@@ -335,7 +339,7 @@ static void on_key(void *arg, short revents TC_UNUSED)
     ssize_t n = read(STDIN_FILENO, keys, sizeof keys);
 
     if (n <= 0) { /* the terminal has gone */
-        os_env_stop(t->c->env, CLI_OK);
+        fiber_cancel(t->c->f);
         return;
     }
     for (ssize_t i = 0; i < n; i++) {
@@ -344,7 +348,7 @@ static void on_key(void *arg, short revents TC_UNUSED)
             continue;
         }
         if (keys[i] == 'q')
-            os_env_stop(t->c->env, CLI_OK);
+            fiber_cancel(t->c->f);
         if (keys[i] == 'f') {
             t->typing = !t->filter[0];
             t->filter[0] = '\0';
@@ -361,7 +365,7 @@ static const char *mount = "";
 
 static int run(struct context *c)
 {
-    struct top t = {.c = c, .count = count, .timer.fn = on_timer, .sort = 'o'};
+    struct top t = {.c = c, .count = count, .sort = 'o'};
     int status;
 
     snprintf(t.filter, sizeof t.filter, "%s", mount);
@@ -371,8 +375,7 @@ static int run(struct context *c)
         fputs("\033[?1049h\033[?25l\033[?7l\033[2J", stdout); /* alternate screen, no cursor, no line wrapping */
         os_env_add_fd(c->env, STDIN_FILENO, POLLIN, on_key, &t);
     }
-    on_timer(&t.timer);
-    status = os_env_run(c->env);
+    status = watch(&t);
     terminal_end();
     facts_free(t.facts);
     mount_rates_fini(&t.flow);

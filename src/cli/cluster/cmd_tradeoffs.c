@@ -74,7 +74,7 @@ static struct facts *facts_with_leader(struct context *c)
     const struct leader_search search = {.limits.until = leader_deadline(c->env, &c->members)};
 
     for (;;) {
-        struct facts *facts = facts_ask(c->env, &c->members, FACTS_ALL);
+        struct facts *facts = facts_ask(c->f, &c->members, FACTS_ALL);
 
         if (facts->report.leader->present || env_now(c->env) >= search.limits.until || !context_search(c, &search))
             return facts;

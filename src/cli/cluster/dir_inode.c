@@ -41,7 +41,7 @@ static bool is_other_cluster(struct context *c, const char *dir)
     }
     if (!*mounted.id)
         return false;
-    RPC_AWAIT(c->env, tool_status_start, c->env, &c->members, CLUSTER_CHECK_MS, false, &status);
+    tool_status_query(c->f, &c->members, CLUSTER_CHECK_MS, false, &status);
     for (unsigned i = 0; i < status.n && !other; i++)
         other = mount_of_other_cluster(c->cli, dir, mounted.id, status.servers[i].cluster);
     tool_status_fini(&status);

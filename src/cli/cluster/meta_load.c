@@ -216,7 +216,7 @@ static int others_check(struct context *c, const struct dump_input *in)
 
     running_add_members(&running, &c->members);
     running_add_state(&running, g->members.items, g->members.n, in->stores, in->n_stores);
-    status = running_refuse_others(&running, c->cli, c->env, &c->members);
+    status = running_refuse_others(&running, c->cli, c->f, &c->members);
     running_fini(&running);
     return status;
 }
@@ -228,7 +228,7 @@ int load_check(struct context *c, const struct dump_input *in, bool *ret_begun)
     char hex[33];
 
     sodium_bin2hex(hex, sizeof hex, in->head.genesis.cluster.p, 16);
-    tool_status_ask(c->env, &c->members, TOOL_TIMEOUT_MS, &s);
+    tool_status_ask(c->f, &c->members, TOOL_TIMEOUT_MS, &s);
     *ret_begun = false;
     for (unsigned i = 0; i < s.n; i++)
         *ret_begun = *ret_begun || (s.servers[i].loading && strcmp(s.servers[i].cluster, hex) == 0);
@@ -351,7 +351,7 @@ static int newer_take(const struct saved_metadata *saved, const char *dir, struc
     if (status == 0 && backup)
         status = saved_continue(saved, dir, &newer);
     if (status == 0 && backup &&
-        is_later(saved->env, &(struct backup_info){.term = newer.head.term, .index = newer.head.index, .time = newer.head.time}, in)) {
+        is_later(saved->f->env, &(struct backup_info){.term = newer.head.term, .index = newer.head.index, .time = newer.head.time}, in)) {
         dump_input_fini(in);
         *in = newer;
         return 0;
@@ -361,22 +361,22 @@ static int newer_take(const struct saved_metadata *saved, const char *dir, struc
 }
 
 /* Replaces the dump with the newest state that it and the storage nodes can make together. */
-static int newest_take(const struct cli *cli, struct env *env, const struct config *config, struct dump_input *in)
+static int newest_take(const struct cli *cli, struct fiber *f, const struct config *config, struct dump_input *in)
 {
     struct older_state o = dump_input_state(in, PLACEMENT_AUTO);
-    struct saved_metadata saved = {.cli = cli, .env = env, .cluster = o.cluster};
+    struct saved_metadata saved = {.cli = cli, .f = f, .cluster = o.cluster};
     struct backup_info dumped = {.term = in->head.term, .index = in->head.index, .time = in->head.time}, at;
     char *dir = tc_asprintf("%s/tercet-load-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/var/tmp"), from[TIME_TEXT], to[TIME_TEXT];
     int status = saved_survey(&saved, config, &o);
 
     at = saved_newest(&saved).last;
-    if (status == 0 && (is_later(env, &at, in) || backup_is_newer(&at, &dumped)) && !backup_is_same(&at, &dumped)) {
+    if (status == 0 && (is_later(f->env, &at, in) || backup_is_newer(&at, &dumped)) && !backup_is_same(&at, &dumped)) {
         if (!mkdtemp(dir)) {
             status = cli_fail(cli, failure_of(errno), "cannot create %s: %s; set TMPDIR to another directory", cli_quote(dir),
                               strerror(errno));
         } else {
             status = newer_take(&saved, dir, in);
-            (void)!vfs_tree_remove(env_vfs(env), dir);
+            (void)!vfs_tree_remove(env_vfs(f->env), dir);
         }
     }
     at = (struct backup_info){.term = in->head.term, .index = in->head.index, .time = in->head.time};
@@ -410,11 +410,11 @@ int meta_load_file(struct context *c, const char *file, enum placement placement
     if (status == 0)
         status = load_check(c, &in, &begun);
     if (status == 0 && !as_dumped)
-        status = newest_take(c->cli, c->env, c->members.config, &in);
+        status = newest_take(c->cli, c->f, c->members.config, &in);
     if (status == 0) {
         struct older_state o = dump_input_state(&in, placement);
 
-        status = stores_map_for_restore(c->cli, c->env, c->members.config, &o, &in.map);
+        status = stores_map_for_restore(c->cli, c->f, c->members.config, &o, &in.map);
         in.snapshots = dump_input_level(&in) >= LEVEL_REBUILD && restore_map_lists_snapshots(in.map);
     }
     if (status == 0)

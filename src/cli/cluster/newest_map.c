@@ -22,7 +22,7 @@ struct asked {
 };
 
 struct search {
-    struct env *env;
+    struct fiber *f;
     uint64_t cluster;
     struct asked *all;
     unsigned n, n_asked;
@@ -58,7 +58,7 @@ static void ask_new(struct search *s)
 
     for (unsigned i = 0; i < n; i++)
         endpoints[i] = s->all[s->n_asked + i].endpoint;
-    rpc_ask(s->env, endpoints, n, &req, answers);
+    rpc_ask(s->f, endpoints, n, &req, answers);
     for (unsigned i = 0; i < n; i++)
         s->all[s->n_asked++].has_map = rpc_apply_map(&answers[i], s->newest) == 0;
     for (uint32_t i = 0; i < s->newest->n_stores; i++) {
@@ -82,9 +82,9 @@ static void ask_all(struct search *s, const struct config *config, const struct 
         ask_new(s);
 }
 
-struct map *stores_newest_map(struct env *env, const struct config *config, uint64_t cluster)
+struct map *stores_newest_map(struct fiber *f, const struct config *config, uint64_t cluster)
 {
-    struct search s = {.env = env, .cluster = cluster, .newest = map_new()};
+    struct search s = {.f = f, .cluster = cluster, .newest = map_new()};
 
     ask_all(&s, config, NULL);
     free(s.all);
@@ -93,7 +93,7 @@ struct map *stores_newest_map(struct env *env, const struct config *config, uint
 
 int saved_survey(struct saved_metadata *saved, const struct config *config, const struct older_state *o)
 {
-    struct search s = {.env = saved->env, .cluster = saved->cluster, .newest = map_new()};
+    struct search s = {.f = saved->f, .cluster = saved->cluster, .newest = map_new()};
     int status = 0;
 
     ask_all(&s, config, o);
@@ -140,10 +140,10 @@ static int explain(const struct cli *cli, const struct restore_plan *plan)
     return 0;
 }
 
-int stores_map_for_restore(const struct cli *cli, struct env *env, const struct config *config, const struct older_state *o,
+int stores_map_for_restore(const struct cli *cli, struct fiber *f, const struct config *config, const struct older_state *o,
                            struct buf **ret)
 {
-    struct search s = {.env = env, .cluster = o->cluster, .newest = map_new()};
+    struct search s = {.f = f, .cluster = o->cluster, .newest = map_new()};
     struct restore_plan plan;
     int status;
 

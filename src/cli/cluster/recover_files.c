@@ -155,18 +155,13 @@ static void scan_report(struct scan *l, json_t *report)
 }
 
 /* Adds the next page to @l, and advances @req. @ret has no items, because they would borrow from the reply. */
-static int page_read(struct env *env, const char *endpoint, struct risk_scan_req *req, struct scan *l, struct risk_scan_res *ret)
+static int page_read(struct fiber *f, const char *endpoint, struct risk_scan_req *req, struct scan *l, struct risk_scan_res *ret)
 {
-    const struct rpc_request rpc = {.type = MSG_RISK_SCAN, .body = req, .timeout_ms = TOOL_TIMEOUT_MS};
-    struct wire_arena arena = {0};
-    struct rpc_answer answer;
+    const struct rpc_request request = {.type = MSG_RISK_SCAN, .body = req, .timeout_ms = TOOL_TIMEOUT_MS};
+    const size_t mark = fiber_mark(f);
     struct risk_scan_res res;
-    int r;
+    int r = rpc_ask_one(f, endpoint, &request, &res);
 
-    rpc_ask(env, &endpoint, 1, &rpc, &answer);
-    r = answer.status;
-    if (r == 0)
-        r = wire_decode(answer.body, &risk_scan_res_schema, &arena, &res);
     if (r == 0) {
         for (uint32_t i = 0; i < res.items.n; i++)
             scan_add(l, &res.items.items[i]);
@@ -174,8 +169,7 @@ static int page_read(struct env *env, const char *endpoint, struct risk_scan_req
         req->cookie = res.cookie;
         *ret = (struct risk_scan_res){.eof = res.eof, .clock = res.clock};
     }
-    wire_arena_fini(&arena);
-    rpc_answers_fini(&answer, 1);
+    fiber_release(f, mark);
     return r;
 }
 
@@ -186,7 +180,7 @@ int recover_list_files(const struct context *c, const char *endpoint, struct ris
     int r = 0;
 
     for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
-        r = page_read(c->env, endpoint, &req, &l, &res);
+        r = page_read(c->f, endpoint, &req, &l, &res);
     if (r == 0)
         scan_report(&l, report);
     if (r == 0 && !req.salvage)

@@ -108,7 +108,7 @@ static void take_status(struct running *r, unsigned at, struct rpc_answer *a)
         running_add_server(r, member->endpoint);
 }
 
-static void take_map(struct running *r, const struct rpc_answer *a)
+static void take_map(struct running *r, struct rpc_answer *a)
 {
     struct map *map = map_new();
 
@@ -117,32 +117,32 @@ static void take_map(struct running *r, const struct rpc_answer *a)
     map_free(map);
 }
 
-struct round {
-    struct rpc_wait wait;
-    unsigned pending;
+struct question {
+    const struct running_address *to;
+    struct rpc_answer *answer;
 };
 
-static void on_answer(void *arg)
-{
-    struct round *round = arg;
-
-    if (--round->pending == 0)
-        rpc_wait_done(&round->wait);
-}
-
-static void ask_new(struct running *r, struct env *env)
+static int ask(struct fiber *f, void *arg)
 {
     const struct rpc_request status = {.type = MSG_STATUS, .body = &(struct status_req){0}, .timeout_ms = ASK_MS, .once = true};
     const struct rpc_request map = {.type = MSG_MAP_GET, .body = &(struct map_get_req){0}, .timeout_ms = ASK_MS, .once = true};
+    const struct question *q = arg;
+
+    rpc_ask(f, (const char *const *)&q->to->endpoint, 1, q->to->meta ? &status : &map, q->answer);
+    return 0;
+}
+
+static void ask_new(struct running *r, struct fiber *f)
+{
     const unsigned from = r->n_asked, n = r->n - from;
     struct rpc_answer *answers = tc_calloc(n, sizeof(*answers));
-    struct round round = {.pending = n};
+    struct fiber_group all = {.parent = f, .max = n};
+    int err;
 
-    round.wait = (struct rpc_wait){.env = env};
     for (unsigned i = 0; i < n; i++)
-        rpc_start(env, (const char *const *)&r->all[from + i].endpoint, 1, r->all[from + i].meta ? &status : &map, &answers[i], on_answer,
-                  &round);
-    rpc_wait(&round.wait);
+        (void)fiber_group_start(&all, ask, &(struct question){&r->all[from + i], &answers[i]}, sizeof(struct question));
+    err = fiber_group_wait(&all, 0);
+    ASSERT(err == 0); /* Only memory can run out. A server that was not asked must not count as stopped. */
     r->n_asked = r->n;
     for (unsigned i = 0; i < n; i++) {
         if (r->all[from + i].meta)
@@ -154,12 +154,12 @@ static void ask_new(struct running *r, struct env *env)
     free(answers);
 }
 
-void running_search(struct running *r, const struct cli *cli, struct env *env)
+void running_search(struct running *r, const struct cli *cli, struct fiber *f)
 {
     bool refused = own_key_refusal() != NULL;
 
     while (r->n_asked < r->n)
-        ask_new(r, env);
+        ask_new(r, f);
     if (refused || !own_key_refusal())
         return;
     cli_note(cli, "a daemon at one of the cluster's addresses does not accept this host's key, so it may belong to another cluster. If it "
@@ -200,11 +200,11 @@ bool running_learn(const struct running *r, struct tool_members *m)
     return m->n > before;
 }
 
-int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *env, unsigned n_servers)
+int running_refuse_quorum(struct running *r, const struct cli *cli, struct fiber *f, unsigned n_servers)
 {
     unsigned up = 0;
 
-    running_search(r, cli, env);
+    running_search(r, cli, f);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
         if (leads(a))
             return cli_fail(cli, FAIL_REFUSED, "the cluster is running: metadata server %u at %s is the leader, so there is nothing to "
@@ -218,11 +218,11 @@ int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *
     return 0;
 }
 
-int running_refuse_others(struct running *r, const struct cli *cli, struct env *env, const struct tool_members *into)
+int running_refuse_others(struct running *r, const struct cli *cli, struct fiber *f, const struct tool_members *into)
 {
     const struct running_address *other = NULL;
 
-    running_search(r, cli, env);
+    running_search(r, cli, f);
     for (const struct running_address *a = r->all; a < r->all + r->n; a++) {
         if (a->status.present && !tool_members_have(into, a->endpoint) && (!other || leads(a)))
             other = a;

@@ -34,7 +34,7 @@ void running_add_state(struct running *r, const struct member_info *members, uin
                        uint32_t n_stores);
 
 /* Asks the addresses that have not been asked yet. It changes nothing. */
-void running_search(struct running *r, const struct cli *cli, struct env *env);
+void running_search(struct running *r, const struct cli *cli, struct fiber *f);
 /* Adds the metadata servers that were found to @m, unless it has their endpoints. Returns whether there were any to add. */
 bool running_learn(const struct running *r, struct tool_members *m);
 void running_fini(struct running *r);
@@ -42,6 +42,6 @@ void running_fini(struct running *r);
 /* These search, and return 0 or an exit status after printing the reason. */
 
 /* For a recovery from one survivor: refuses if there is a leader, or a majority of at least @n_servers that could elect one. */
-int running_refuse_quorum(struct running *r, const struct cli *cli, struct env *env, unsigned n_servers);
+int running_refuse_quorum(struct running *r, const struct cli *cli, struct fiber *f, unsigned n_servers);
 /* For a load into the servers @into: refuses if any other server still has the metadata. */
-int running_refuse_others(struct running *r, const struct cli *cli, struct env *env, const struct tool_members *into);
+int running_refuse_others(struct running *r, const struct cli *cli, struct fiber *f, const struct tool_members *into);

@@ -29,7 +29,7 @@ struct saved_backup {
 
 struct saved_metadata {
     const struct cli *cli;
-    struct env *env;
+    struct fiber *f;
     uint64_t cluster; /* the cluster's ID, as from map_cluster_tag() */
     struct saved_node *nodes;
     uint32_t n_nodes;

@@ -11,14 +11,12 @@
 
 #define PIECE_MS 30000
 
-/* @ret borrows from @answer and @arena. */
-static int ask(const struct saved_metadata *s, const char *endpoint, uint16_t type, const void *body, struct rpc_answer *answer,
-               struct wire_arena *arena, void *ret)
+/* @ret borrows from the fiber. */
+static int ask(const struct saved_metadata *s, const char *endpoint, uint16_t type, const void *body, void *ret)
 {
     struct rpc_request req = {.type = type, .cluster = s->cluster, .body = body, .timeout_ms = PIECE_MS};
 
-    rpc_ask(s->env, &endpoint, 1, &req, answer);
-    return answer->status ? answer->status : wire_decode(answer->body, schema_of(type, WIRE_REPLY), arena, ret);
+    return rpc_ask_one(s->f, endpoint, &req, ret);
 }
 
 /* ---- listing ---- */
@@ -36,10 +34,8 @@ static void backup_add(struct saved_metadata *s, const struct backup_info *backu
 void saved_add_node(struct saved_metadata *s, const char *endpoint, const char *name, const struct backup_list_res *list)
 {
     struct saved_node node = {.endpoint = cli_keep(tc_strdup(endpoint)), .name = cli_keep(tc_strdup(name)), .store = list->store};
-    struct wire_arena arena = {0};
     struct log_list_res res = {0};
-    struct rpc_answer answer;
-    int err = ask(s, endpoint, MSG_LOG_LIST, &(struct empty_msg){0}, &answer, &arena, &res);
+    int err = ask(s, endpoint, MSG_LOG_LIST, &(struct empty_msg){0}, &res);
 
     node.log_status = err == -TC_E_BAD_MESSAGE ? 0 : err; /* An earlier release does not know the request. */
     if (err == 0) {
@@ -52,21 +48,15 @@ void saved_add_node(struct saved_metadata *s, const char *endpoint, const char *
         backup_add(s, &list->backups.items[i]);
     s->nodes = tc_realloc(s->nodes, (s->n_nodes + 1) * sizeof(*s->nodes));
     s->nodes[s->n_nodes++] = node;
-    rpc_answers_fini(&answer, 1);
-    wire_arena_fini(&arena);
 }
 
 int saved_ask_node(struct saved_metadata *s, const char *endpoint)
 {
     struct backup_list_res list = {0};
-    struct wire_arena arena = {0};
-    struct rpc_answer answer;
-    int err = ask(s, endpoint, MSG_BACKUP_LIST, &(struct empty_msg){0}, &answer, &arena, &list);
+    int err = ask(s, endpoint, MSG_BACKUP_LIST, &(struct empty_msg){0}, &list);
 
     if (err == 0)
         saved_add_node(s, endpoint, endpoint, &list);
-    rpc_answers_fini(&answer, 1);
-    wire_arena_fini(&arena);
     if (err == 0 || err == -TC_E_BAD_MESSAGE)
         return 0;
     return cli_fail(s->cli, failure_of(err), "cannot list the metadata backups on %s: %s; nothing was changed", cli_quote(endpoint),
@@ -99,15 +89,13 @@ int saved_read(const struct saved_metadata *s, uint32_t node, uint16_t type, con
                struct buf **ret)
 {
     struct backup_get_req req = {.has_backup = true, .backup = *file, .offset = offset, .store = s->nodes[node].store};
-    struct wire_arena arena = {0};
+    const size_t mark = fiber_mark(s->f);
     struct bytes_res res = {0};
-    struct rpc_answer answer;
-    int err = ask(s, s->nodes[node].endpoint, type, &req, &answer, &arena, &res);
+    int err = ask(s, s->nodes[node].endpoint, type, &req, &res);
 
     if (err == 0)
         *ret = buf_copy(res.value.p, res.value.n);
-    rpc_answers_fini(&answer, 1);
-    wire_arena_fini(&arena);
+    fiber_release(s->f, mark);
     return err;
 }
 

@@ -96,10 +96,10 @@ static int replay_into(const struct saved_metadata *s, struct dump_input *in, co
 {
     struct fsm *fsm = NULL;
     struct kv *kv = NULL;
-    int status = 0, err = vfs_tree_remove(env_vfs(s->env), kv_path); /* An interrupted run may have left it. */
+    int status = 0, err = vfs_tree_remove(env_vfs(s->f->env), kv_path); /* An interrupted run may have left it. */
 
     if (err == 0)
-        err = vfs_make_dir(env_vfs(s->env), kv_path); /* Only its owner may read it. */
+        err = vfs_make_dir(env_vfs(s->f->env), kv_path); /* Only its owner may read it. */
     if (err == 0)
         err = kv_open_rocks(kv_path, NULL, &kv);
     if (err == 0)
@@ -149,7 +149,7 @@ int saved_continue(const struct saved_metadata *s, const char *dir, struct dump_
         return status;
     kv_path = cli_keep(tc_asprintf("%s/replay", dir));
     status = replay_into(s, in, kv_path, f, &at);
-    (void)!vfs_tree_remove(env_vfs(s->env), kv_path); /* If this fails, the next run tries again. */
+    (void)!vfs_tree_remove(env_vfs(s->f->env), kv_path); /* If this fails, the next run tries again. */
     if (status != 0 || at.index == in->head.index) {
         (void)fclose(f);
         return status;

@@ -34,7 +34,8 @@ struct context {
     bool json;
     const char *servers;       /* --servers, or NULL */
     struct daemon_name daemon; /* the argument NODE, SERVER or DAEMON; the ID is 0 without one */
-    struct env *env;
+    struct fiber *f;           /* the command's thread, for the functions of src/admin; NULL until it is connected */
+    struct env *env;           /* that of `f` */
     struct tool_members members;
     struct storage_query query; /* NEEDS_MAP */
     struct leader_reply reply;  /* the last reply to context_ask(), and its decoded form */
@@ -135,6 +136,8 @@ void daemon_names_join(struct cli *cli, struct daemon_name *ret_last);
 
 /* ---- context.c: each function returns 0, or an exit status after printing the reason, unless its comment says otherwise ---- */
 
+/* Replaces the event loop, if there is one, by a new one. */
+TC_MUST_CHECK int context_new_loop(struct context *c);
 /* Provides what @needs describes, as far as the context lacks it. */
 TC_MUST_CHECK int context_connect(struct context *c, enum needs needs);
 /* Ends the connection, so that another cluster can be selected. */

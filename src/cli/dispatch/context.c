@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Connects a subcommand to its cluster, and sends its requests to the leader (see command.h). */
 #include "cli/tercet.h"
-#include "common/env/os_env.h"
+
+int context_new_loop(struct context *c)
+{
+    tool_loop_close(c->f);
+    c->f = tool_loop_open();
+    c->env = c->f ? c->f->env : NULL;
+    return c->f ? 0 : cli_failed(c->cli, "cannot initialize the event loop");
+}
 
 int context_connect(struct context *c, enum needs needs)
 {
@@ -16,11 +23,11 @@ int context_connect(struct context *c, enum needs needs)
         if (needs != NEEDS_CONFIG && !c->servers && !c->command->probes)
             tool_cluster_follow(&c->members);
     }
-    if (!c->env && os_env_new(&(struct os_env_options){.threads = 1}, &c->env) < 0)
-        return cli_failed(c->cli, "cannot initialize the event loop");
+    if (!c->f && (status = context_new_loop(c)) != 0)
+        return status;
     if (needs < NEEDS_MAP || c->query.map)
         return 0;
-    RPC_AWAIT(c->env, storage_query_open, c->env, &c->members, &c->query);
+    RPC_AWAIT(c->f, storage_query_open, c->env, &c->members, &c->query);
     return c->query.why ? cli_fail(c->cli, FAIL_NO_LEADER, "%s", c->query.why) : 0;
 }
 
@@ -30,7 +37,7 @@ void context_close(struct context *c)
         storage_query_fini(&c->query);
     leader_reply_fini(&c->reply);
     wire_arena_fini(&c->arena);
-    os_env_free(c->env);
+    tool_loop_close(c->f);
     tool_members_fini(&c->members);
     *c = (struct context){.cli = c->cli, .command = c->command, .json = c->json, .servers = c->servers, .daemon = c->daemon};
 }
@@ -41,7 +48,7 @@ int context_ask(struct context *c, const struct leader_request *req, void *res)
 
     leader_reply_fini(&c->reply);
     wire_arena_reset(&c->arena);
-    r = leader_ask(c->env, &c->members, req, &c->reply);
+    r = leader_ask(c->f, &c->members, req, &c->reply);
     return r < 0 || !res ? r : wire_decode(c->reply.answer.body, schema_of(req->type, WIRE_REPLY), &c->arena, res);
 }
 
@@ -86,7 +93,7 @@ int context_failed(const struct context *c, const char *what, int err)
 bool context_search(struct context *c, const struct leader_search *search)
 {
     leader_reply_fini(&c->reply);
-    return leader_find(c->env, &c->members, search, &c->reply.found);
+    return leader_find(c->f, &c->members, search, &c->reply.found);
 }
 
 int context_find_leader(struct context *c)

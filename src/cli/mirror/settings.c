@@ -160,7 +160,7 @@ static int create_with_own_keys(struct restorer *t, const char *path)
     else if (ioctl(parent, TERCET_IOC_SYNC) < 0)
         r = mirror_fail_errno("cannot sync its parent");
     else
-        r = share_get(t->context->env, &t->context->members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
+        r = share_get(t->context->f, &t->context->members, full, &root, why, sizeof(why)) < 0 ? mirror_fail("%s", why) : 0;
     if (r == 0)
         printf("Created %s; give its clients a new key with: tercet key add NAME --dir=%s\n", cli_quote(full), cli_quote(full));
     close_fd(&parent);

@@ -62,7 +62,7 @@ static char *source_of_map(struct mount *m, struct tool_members *list)
     struct leader_reply a;
     char *source = NULL;
 
-    if (leader_ask(m->s.env, list, &(struct leader_request){.type = MSG_MAP_GET, .body = &(struct map_get_req){0}}, &a) == 0 &&
+    if (leader_ask(m->s.f, list, &(struct leader_request){.type = MSG_MAP_GET, .body = &(struct map_get_req){0}}, &a) == 0 &&
         wire_decode(a.answer.body, &cluster_map_schema, &arena, &map) == 0) {
         for (uint32_t i = 0; i < map.members.n; i++)
             source = source_with(source, map.members.items[i].endpoint);
@@ -84,7 +84,7 @@ static int find_members(struct mount *m)
         struct tool_status t;
 
         again = false;
-        (void)leader_find(m->s.env, &list, SETUP_FIRST_CONTACT, &t);
+        (void)leader_find(m->s.f, &list, SETUP_FIRST_CONTACT, &t);
         STATUS_FOREACH(e, tool_leader(&t)->members)
             source = source_with(source, wire_str_of(e->has.endpoint ? e->endpoint : "tcp://?"));
         answers = answers || tool_status_answers(&t);

@@ -48,7 +48,7 @@ static int format_check_members(struct context *c, const char **ret_begun)
     int status = 0;
 
     *ret_begun = NULL;
-    tool_status_ask(c->env, &c->members, TOOL_TIMEOUT_MS, &s);
+    tool_status_ask(c->f, &c->members, TOOL_TIMEOUT_MS, &s);
     for (unsigned i = 0; i < s.n && status == 0; i++) {
         const struct meta_status *d = &s.servers[i];
         const char *begun = d->has.genesis ? d->genesis : NULL;
@@ -83,7 +83,7 @@ static int format_send(struct context *c, const struct genesis *g)
     unsigned good = 0;
     int status = 0;
 
-    rpc_ask(c->env, (const char *const *)c->members.endpoints, c->members.n, &req, answers);
+    rpc_ask(c->f, (const char *const *)c->members.endpoints, c->members.n, &req, answers);
     for (unsigned i = 0; i < c->members.n; i++)
         good += answers[i].status == 0;
     for (unsigned i = 0; i < c->members.n && status == 0; i++) {
@@ -157,7 +157,7 @@ static bool format_await(struct context *c, int *ret_status)
         unsigned silent;
         bool late, all_answer, misdirected = false;
 
-        tool_status_ask(c->env, &c->members, MIN(ask_ms, MAX((end - MIN(end, env_now(c->env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
+        tool_status_ask(c->f, &c->members, MIN(ask_ms, MAX((end - MIN(end, env_now(c->env))) / NS_PER_MS, (uint64_t)ASK_MS)), &s);
         silent = s.n;
         for (unsigned i = s.n; i-- > 0;) {
             const struct meta_status *d = &s.servers[i];

@@ -122,7 +122,7 @@ static bool ask(const struct init *i, struct meta_status *doc)
     struct tool_status t;
 
     tool_members_add(&m, 1, i->meta);
-    tool_status_ask(i->s.env, &m, 1000, &t);
+    tool_status_ask(i->s.f, &m, 1000, &t);
     meta_status_copy(doc, &t.servers[MAX(t.leader, 0)]);
     tool_status_fini(&t);
     tool_members_fini(&m);
@@ -137,7 +137,7 @@ static int format(const struct init *i)
     int status = 0;
 
     while (!ask(i, &doc) && env_now(i->s.env) < until) /* it has only just been started */
-        rpc_pause(i->s.env, 100);
+        (void)fiber_sleep_ms(i->s.f, 100);
     if (!doc.present)
         status = cli_fail(i->s.cli, FAIL_UNREACHABLE, "the metadata server at %s does not respond; check its log, then run this command "
                           "again", i->meta);
@@ -167,7 +167,7 @@ static int await(const struct init *i, bool *ret_alone)
         status_fini(&doc);
         if (up || (*ret_alone && env_now(i->s.env) - since > ALONE_NS))
             return 0;
-        rpc_pause(i->s.env, 200);
+        (void)fiber_sleep_ms(i->s.f, 200);
     }
     return cli_fail(i->s.cli, FAIL_INCOMPLETE, "the storage node did not come up; check `tercet status`, then run this command again");
 }

@@ -70,7 +70,7 @@ static int add_member(struct join *j, bool *ret_again)
             return give_back(j);
         }
         if (setup_change(&j->s, &j->m, META_ADD, j->meta, j->meta_endpoint).end != META_CHANGE_DONE)
-            rpc_pause(j->s.env, AWAIT_MS);
+            (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "this host could not be added to the metadata cluster; check `tercet meta list`, then run "
                     "this command again");
@@ -101,7 +101,7 @@ static int await_disk(struct join *j, const struct disk *d, bool *ret_again)
             setup_unmark(&j->s, "storage", d->node);
             return 0;
         }
-        rpc_pause(j->s.env, AWAIT_MS);
+        (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " did not come up%s%s; check `tercet status`, then run this command "
                     "again", d->node, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
@@ -138,7 +138,7 @@ static int promote(struct join *j)
         if (c.text && *c.text)
             why = c.text;
         if (c.end != META_CHANGE_DONE)
-            rpc_pause(j->s.env, AWAIT_MS);
+            (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
     }
     return cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot promote all metadata servers to voters: %s. Run this command again once they are up",
                     why);
@@ -337,7 +337,7 @@ static int tell(struct join *j)
     STATUS_FOREACH(st, j->doc.stores)
         up += st->state == NODE_UP;
     while (env_now(j->s.env) - since < AWAIT_NS && up >= n && !j->doc.pgs.total) {
-        rpc_pause(j->s.env, AWAIT_MS);
+        (void)fiber_sleep_ms(j->s.f, AWAIT_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }

@@ -134,7 +134,7 @@ int key_ask(struct context *c, const struct key_admin_req *req, struct keys_answ
 {
     int status = CLI_FAILED;
 
-    keys_ask(c->env, &c->members, req, a);
+    keys_ask(c->f, &c->members, req, a);
     if (a->end == KEYS_DONE)
         return CLI_OK;
     if (a->status == -TC_E_PERM && cluster_is_keyless(c)) {
@@ -188,7 +188,7 @@ static int get_dir(struct context *c, struct key_admin_req *req)
     if (path[0] != '/' || n < 2 || n >= PATH_MAX || strstr(path, "//"))
         return cli_usage_error(c->cli, "invalid --dir=%s: expected an absolute path within the Tercet filesystem, such as /home/web1",
                                cli_quote(given.dir));
-    r = share_get(c->env, &c->members, path, &req->root, text, sizeof text);
+    r = share_get(c->f, &c->members, path, &req->root, text, sizeof text);
     req->dir = wire_str_of(path);
     if (r < 0 && r != -TC_E_PERM)
         return cli_fail(c->cli, failure_of(r), "%s", text);

@@ -30,7 +30,7 @@ static int look(struct leave *l)
     /* The configuration lags behind the cluster, and may list only the server that has just been removed. */
     STATUS_FOREACH(e, l->doc.members)
         tool_members_learn(&m, e->id, e->endpoint);
-    (void)leader_fetch(l->s.env, &m, NULL, &l->doc);
+    (void)leader_fetch(l->s.f, &m, NULL, &l->doc);
     tool_members_fini(&m);
     if (l->doc.present)
         return 0;

@@ -36,7 +36,7 @@ static bool survivors_find(const struct rebuild *r, struct running *running, str
         running_add_map(running, r->disks[i].info.map);
     if (r->newest)
         running_add_map(running, r->newest);
-    running_search(running, r->s.cli, r->s.env);
+    running_search(running, r->s.cli, r->s.f);
     return running_learn(running, ret);
 }
 
@@ -45,7 +45,7 @@ static int rejoin(struct rebuild *r, struct tool_members *survivors)
     struct tool_status s;
     int status;
 
-    if (leader_find(r->s.env, survivors, NULL, &s) && tool_leader(&s)->history == HISTORY_STATE_OUTDATED) {
+    if (leader_find(r->s.f, survivors, NULL, &s) && tool_leader(&s)->history == HISTORY_STATE_OUTDATED) {
         status = cli_fail(r->s.cli, FAIL_REFUSED, "the metadata servers are running, but their metadata is out of date; nothing was "
                           "changed. To bring it up to date, " CURE_OUTDATED);
     } else if (s.leader >= 0) {
@@ -199,7 +199,7 @@ static int placement_take(const struct rebuild *r, struct dump_input *in)
     for (uint32_t i = 0; i < r->n_nodes; i++)
         found.storages[i].endpoint = r->nodes[i].endpoint;
     state.n_stores = 0; /* Their old addresses mean nothing any more. */
-    status = stores_map_for_restore(r->s.cli, r->s.env, &found, &state, &in->map);
+    status = stores_map_for_restore(r->s.cli, r->s.f, &found, &state, &in->map);
     free(found.storages);
     return status;
 }

@@ -109,12 +109,12 @@ static int find_cluster(struct move *v)
     if (status != 0)
         return status;
     if (v->m.n) {
-        tool_status_ask(v->s.env, &v->m, ASK_MS, &v->found);
+        tool_status_ask(v->s.f, &v->m, ASK_MS, &v->found);
         tool_status_fini(&v->found);
     }
     for (uint32_t i = 0; i < v->conf->n_metas; i++)
         tool_members_learn(&v->m, v->conf->metas[i].id, v->conf->metas[i].endpoint);
-    (void)leader_find(v->s.env, &v->m, &(struct leader_search){.limits = {env_now(v->s.env) + 10 * NS_PER_S, ASK_MS}}, &v->found);
+    (void)leader_find(v->s.f, &v->m, &(struct leader_search){.limits = {env_now(v->s.env) + 10 * NS_PER_S, ASK_MS}}, &v->found);
     return 0;
 }
 
@@ -371,7 +371,7 @@ static int await(struct move *v)
         struct leader_search search = {.limits = {env_now(v->s.env) + ELECTION_MS * NS_PER_MS, ASK_MS}};
         struct tool_status t;
 
-        if (!leader_find(v->s.env, &v->m, &search, &t))
+        if (!leader_find(v->s.f, &v->m, &search, &t))
             status = cli_fail(v->s.cli, FAIL_NO_LEADER, "this host's daemons now run at %s, but the cluster has no quorum yet. If other "
                               "servers have changed their address too, run `tercet set-address --servers=%s` on each of them. Otherwise "
                               "start the servers that are down, and run this command again", v->address, v->address);
@@ -381,7 +381,7 @@ static int await(struct move *v)
             status = cli_fail(v->s.cli, FAIL_INCOMPLETE, "the cluster does not use the new address yet%s%s. Check `tercet status`, then "
                               "run this command again", why ? ": " : "", why ? why : "");
         else
-            rpc_pause(v->s.env, POLL_MS);
+            (void)fiber_sleep_ms(v->s.f, POLL_MS);
         tool_status_fini(&t);
     }
     return status;

@@ -23,7 +23,7 @@ int join_fetch_status(struct join *j)
 
     status_fini(&j->doc);
     while (env_now(j->s.env) - began < LEADER_NS && !j->doc.present) { /* the other machines may still be starting */
-        if (leader_find(j->s.env, &j->m, SETUP_FIRST_CONTACT, &t)) {
+        if (leader_find(j->s.f, &j->m, SETUP_FIRST_CONTACT, &t)) {
             meta_status_copy(&j->doc, tool_leader(&t));
             snprintf(j->leader, sizeof j->leader, "%s", j->m.endpoints[t.leader]);
         }
@@ -43,7 +43,7 @@ int join_fetch_status(struct join *j)
         if (!answers)
             return setup_no_answer(&j->s, j->host, &j->m);
         if (!j->doc.present)
-            rpc_pause(j->s.env, 250);
+            (void)fiber_sleep_ms(j->s.f, 250);
     }
     if (j->doc.present)
         return 0;

@@ -176,7 +176,7 @@ int replace_check(struct join *j)
         if (running && env_now(j->s.env) - since > DYING_NS)
             return cli_fail(j->s.cli, FAIL_REFUSED, "%s is still running at %s; nothing was changed. To retire a working server, join this "
                             "host without --replace, then run `tercet leave` on the old one", cli_quote(j->replace), running);
-        rpc_pause(j->s.env, POLL_MS);
+        (void)fiber_sleep_ms(j->s.f, POLL_MS);
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
@@ -228,7 +228,7 @@ int replace_remove_member(struct join *j)
             status = cli_fail(j->s.cli, FAIL_INCOMPLETE, "cannot remove metadata server %" PRIu32 ": %s. Check `tercet meta list`, then "
                               "run this command again", id, c.text ? c.text : "the leader does not respond");
         else if (c.end != META_CHANGE_DONE)
-            rpc_pause(j->s.env, POLL_MS);
+            (void)fiber_sleep_ms(j->s.f, POLL_MS);
         if (status == 0)
             status = join_fetch_status(j);
     }
@@ -239,7 +239,7 @@ void replace_request(struct join *j, uint32_t node, enum node_action verb)
 {
     struct node_admin_result said;
 
-    RPC_AWAIT(j->s.env, node_admin_start, j->s.env, &j->m, node, verb, &said);
+    RPC_AWAIT(j->s.f, node_admin_start, j->s.env, &j->m, node, verb, &said);
     cli_keep(said.text);
     if (said.refused)
         j->refusal = said.text;
@@ -315,6 +315,6 @@ int replace_await(struct join *j)
             fflush(stdout);
             told_at = now;
         }
-        rpc_pause(j->s.env, POLL_MS);
+        (void)fiber_sleep_ms(j->s.f, POLL_MS);
     }
 }

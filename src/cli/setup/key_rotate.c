@@ -70,7 +70,7 @@ static void servers_ask(const struct rotation *r, const struct server *servers, 
     for (unsigned attempt = 1;; attempt++) {
         bool all = true;
 
-        rpc_ask(r->c->env, endpoints, n, &req, ret);
+        rpc_ask(r->c->f, endpoints, n, &req, ret);
         for (unsigned i = 0; i < n; i++)
             all = all && ret[i].frame;
         if (all || attempt == ATTEMPTS)
@@ -354,7 +354,7 @@ static int clients_await(const struct rotation *r, struct keys_answer *a)
     }
     until = env_now(r->c->env) + (r->ssh ? RELOAD_NS : RELOAD_NS / 2);
     while (status == 0 && clients_may_move(r, a) && env_now(r->c->env) < until) {
-        rpc_pause(r->c->env, POLL_MS);
+        (void)fiber_sleep_ms(r->c->f, POLL_MS);
         keys_answer_fini(a);
         status = clients_list(r, KEY_LIST, a);
     }

@@ -62,7 +62,7 @@ static const char *destination(const struct move *m)
 static bool is_up(struct move *m, uint64_t since, bool sound)
 {
     struct meta_status leader = {0};
-    const struct status_node *n = leader_fetch(m->s->env, m->members, NULL, &leader) ? status_find_node(&leader, m->node->id) : NULL;
+    const struct status_node *n = leader_fetch(m->s->f, m->members, NULL, &leader) ? status_find_node(&leader, m->node->id) : NULL;
     bool up = n && setup_store_up(m->s, n, since) && !(sound && node_has_flag(n, NODE_DISK_ERROR));
 
     status_fini(&leader);
@@ -152,7 +152,7 @@ static int await_move(struct move *m)
     int status;
 
     while ((status = read_state(m)) == 0 && m->state.moving && is_running(m) && !is_up(m, since, false))
-        rpc_pause(m->s->env, POLL_MS);
+        (void)fiber_sleep_ms(m->s->f, POLL_MS);
     status = status ? status : read_state(m);
     if (status == 0 && has_arrived(m) && m->state.moving)
         return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but could not delete the old copy; its log "
@@ -175,10 +175,10 @@ static int await_up(struct move *m)
             return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check "
                             "`tercet status`", m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
-            RPC_AWAIT(m->s->env, node_admin_start, m->s->env, m->members, m->node->id, NODE_REPLACE, &said);
+            RPC_AWAIT(m->s->f, node_admin_start, m->s->env, m->members, m->node->id, NODE_REPLACE, &said);
             free(said.text);
         }
-        rpc_pause(m->s->env, POLL_MS);
+        (void)fiber_sleep_ms(m->s->f, POLL_MS);
     }
     return 0;
 }

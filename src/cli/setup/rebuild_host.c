@@ -276,7 +276,7 @@ static bool is_blank(const struct rebuild *r, const char *endpoint)
     struct meta_status status;
     bool blank;
 
-    tool_status_of(r->s.env, endpoint, REBUILD_ASK_MS, &status);
+    tool_status_of(r->s.f, endpoint, REBUILD_ASK_MS, &status);
     blank = status_is_blank(&status);
     status_fini(&status);
     return blank;

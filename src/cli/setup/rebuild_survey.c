@@ -31,26 +31,21 @@ static uint32_t count_missing(const struct rebuild *r)
 }
 
 /* @listed is the answer of @endpoint to BACKUP_LIST. Returns whether it is a node of this cluster. */
-static bool node_add(struct rebuild *r, const struct rebuild_host *host, const char *endpoint, const struct rpc_answer *listed)
+static bool node_add(struct rebuild *r, const struct rebuild_host *host, const char *endpoint, struct rpc_answer *listed)
 {
     struct rpc_request req = {.type = MSG_MAP_GET, .cluster = r->saved.cluster, .body = &(struct map_get_req){0}, .timeout_ms = MAP_MS};
-    struct wire_arena arena = {0};
-    struct rpc_answer answer = {0};
+    const size_t mark = fiber_mark(r->s.f);
     struct backup_list_res list;
     struct cluster_map map;
-    bool good = listed->status == 0 && wire_decode(listed->body, &backup_list_res_schema, &arena, &list) == 0;
+    bool good = rpc_decode(listed, &backup_list_res_schema, &list) == 0 && rpc_ask_one(r->s.f, endpoint, &req, &map) == 0 &&
+                map_apply(r->newest, &map) == 0;
 
-    if (good)
-        rpc_ask(r->s.env, &endpoint, 1, &req, &answer);
-    good = good && answer.status == 0 && wire_decode(answer.body, &cluster_map_schema, &arena, &map) == 0 &&
-           map_apply(r->newest, &map) == 0;
     if (good) {
         saved_add_node(&r->saved, endpoint, host->name, &list);
         r->nodes = tc_realloc(r->nodes, (r->n_nodes + 1) * sizeof(*r->nodes));
         r->nodes[r->n_nodes++] = (struct rebuild_node){cli_keep(tc_strdup(endpoint)), list.store, map.epoch, map.has_snapshots};
     }
-    rpc_answers_fini(&answer, 1);
-    wire_arena_fini(&arena);
+    fiber_release(r->s.f, mark);
     return good;
 }
 
@@ -65,7 +60,7 @@ static uint32_t port_try(struct rebuild *r, int port, uint32_t *hosts, uint32_t 
 
     for (uint32_t i = 0; i < n; i++)
         endpoints[i] = cli_keep(tc_asprintf("tcp://%s:%d", r->hosts[hosts[i]].address, port));
-    rpc_ask(r->s.env, (const char *const *)endpoints, n, &req, answers);
+    rpc_ask(r->s.f, (const char *const *)endpoints, n, &req, answers);
     for (uint32_t i = 0; i < n; i++) {
         if (node_add(r, &r->hosts[hosts[i]], endpoints[i], &answers[i])) {
             r->hosts[hosts[i]].ready = true;
@@ -85,7 +80,7 @@ static void metas_check(struct rebuild *r)
     struct tool_status s;
 
     tool_members_copy(&r->c->members, &metas);
-    tool_status_ask(r->s.env, &metas, REBUILD_ASK_MS, &s);
+    tool_status_ask(r->s.f, &metas, REBUILD_ASK_MS, &s);
     for (uint32_t i = 0; i < r->c->members.n; i++)
         r->hosts[i].ready = r->hosts[i].ready && s.servers[i].id == i + 1;
     tool_status_fini(&s);
@@ -99,7 +94,7 @@ void rebuild_survey(struct rebuild *r)
 
     rebuild_survey_fini(r);
     r->newest = map_new();
-    r->saved = (struct saved_metadata){.cli = r->s.cli, .env = r->s.env, .cluster = map_cluster_tag(r->own_map->cluster)};
+    r->saved = (struct saved_metadata){.cli = r->s.cli, .f = r->s.f, .cluster = map_cluster_tag(r->own_map->cluster)};
     for (uint32_t i = 0; i < n; i++) {
         hosts[i] = i;
         r->hosts[i].ready = false;

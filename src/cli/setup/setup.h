@@ -29,6 +29,7 @@
 
 struct setup {
     struct cli *cli;
+    struct fiber *f; /* These two are those of the context. */
     struct env *env;
     const char *conf;  /* path of the configuration */
     const char *state; /* the directory for metadata, and for PID files and logs if systemd is not used */

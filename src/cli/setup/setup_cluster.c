@@ -19,7 +19,7 @@ struct meta_change_result setup_change(const struct setup *s, const struct tool_
     struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
     struct meta_change_result c = {0};
 
-    RPC_AWAIT(s->env, meta_change_start, s->env, m, &body, &c);
+    RPC_AWAIT(s->f, meta_change_start, s->env, m, &body, &c);
     cli_keep(c.text);
     return c;
 }
@@ -31,7 +31,7 @@ uint32_t setup_server_at(const struct setup *s, const char *endpoint)
     uint32_t id;
 
     tool_members_add(&m, 0, endpoint);
-    tool_status_ask(s->env, &m, PROBE_MS, &t);
+    tool_status_ask(s->f, &m, PROBE_MS, &t);
     id = t.servers[0].id;
     tool_status_fini(&t);
     tool_members_fini(&m);
@@ -46,12 +46,12 @@ struct tolerance setup_verdict(const struct setup *s, struct tool_members *m)
         struct tool_status t;
         struct tolerance verdict;
 
-        (void)leader_find(s->env, m, SETUP_FIRST_CONTACT, &t);
+        (void)leader_find(s->f, m, SETUP_FIRST_CONTACT, &t);
         verdict = tolerance_of(tool_leader(&t), NULL);
         tool_status_fini(&t);
         if (verdict.level >= TOLERANCE_NOT_REDUNDANT || env_now(s->env) - since > (verdict.settling ? SETTLING_NS : UNSETTLED_NS))
             return verdict;
-        rpc_pause(s->env, POLL_MS);
+        (void)fiber_sleep_ms(s->f, POLL_MS);
     }
 }
 

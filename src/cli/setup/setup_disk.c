@@ -21,7 +21,7 @@ static bool runs_at(const struct setup *s, const char *endpoint, uint64_t store)
     struct node_status own;
     bool runs;
 
-    tool_node_status_of(s->env, endpoint, PROBE_MS, &own);
+    tool_node_status_of(s->f, endpoint, PROBE_MS, &own);
     runs = own.has.store && own.store == store;
     status_fini(&own);
     return runs;

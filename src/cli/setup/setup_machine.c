@@ -21,7 +21,6 @@
 
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
-#include "common/env/os_env.h"
 
 #define CONNECT_MS 5000
 #define PREFER_PUBLIC 2 /* IPV6_PREFER_SRC_PUBLIC of linux/in6.h, which cannot be included beside netinet/in.h */
@@ -94,13 +93,11 @@ int setup_begin(struct setup *s, struct context *c)
     status = setup_fast_resolve(s);
     if (status == 0)
         status = key_open(s);
-    if (status != 0)
-        return status;
-    os_env_free(TAKE(c->env)); /* The new one has the key that was just loaded. */
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &s->env) < 0)
-        return cli_failed(s->cli, "cannot initialize the event loop");
-    c->env = s->env;
-    return 0;
+    if (status == 0)
+        status = context_new_loop(c); /* The new one has the key that was just loaded. */
+    s->f = c->f;
+    s->env = c->env;
+    return status;
 }
 
 int setup_begin_server(struct setup *s, struct context *c)
@@ -573,37 +570,33 @@ bool setup_store_up(const struct setup *s, const struct status_node *store, uint
 }
 
 /* Asks the metadata server at @member to connect back to @own. Returns false if it stops responding, so that the test has no result. */
-static bool ask_back(struct env *env, const char *own, const char *member, const struct back *b)
+static bool ask_back(struct fiber *f, const char *own, const char *member, const struct back *b)
 {
     struct status_req body = {.back = wire_str_of(own)};
     struct rpc_request req = {.type = MSG_STATUS, .body = &body, .timeout_ms = 2000};
     bool answers = true;
 
     for (int i = 0; i < BACK_TRIES && !b->reached && answers; i++) {
-        struct rpc_answer a;
-
-        rpc_ask(env, &member, 1, &req, &a);
-        answers = a.status == 0;
-        rpc_answers_fini(&a, 1);
+        answers = rpc_ask_one(f, member, &req, NULL) == 0;
         if (!b->reached)
-            rpc_pause(env, BACK_PAUSE_MS);
+            (void)fiber_sleep_ms(f, BACK_PAUSE_MS);
     }
     return answers || b->reached;
 }
 
 int setup_port_check(const struct setup *s, const char *own, const char *member)
 {
-    struct env *env; /* a separate one, because freeing it releases the port for the daemon */
+    struct fiber *f = tool_loop_open(); /* a separate one, because freeing it releases the port for the daemon */
     struct back b = {0};
     int r, status = 0;
 
-    if (os_env_new(&(struct os_env_options){.threads = 1}, &env) < 0)
+    if (!f)
         return cli_failed(s->cli, "cannot initialize the event loop");
-    r = env_listen(env, own, on_msg, &b, &b.port);
+    r = env_listen(f->env, own, on_msg, &b, &b.port);
     if (r < 0)
         status = cli_fail(s->cli, failure_of(r), "cannot listen on %s: %s; nothing was changed. `ss -ltnp` shows which process uses the "
                           "port", own, tc_strerror(r));
-    else if (member && !ask_back(env, own, member, &b))
+    else if (member && !ask_back(f, own, member, &b))
         status = SETUP_AGAIN;
     else if (member && !b.reached)
         status = cli_fail(s->cli, FAIL_UNREACHABLE, "%s cannot reach %s; nothing was changed. Open that port in this host's firewall, or "
@@ -611,6 +604,6 @@ int setup_port_check(const struct setup *s, const char *own, const char *member)
                           "first)", member, own);
     if (r == 0)
         env_port_close(b.port);
-    os_env_free(env);
+    tool_loop_close(f);
     return status;
 }
