@@ -1,13 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Implements damaged.h.
- *
- *   OPEN ──► PROBE ──► CHUNKS, from each node ──► FILES, a page from the leader ──► done
- *                                                  ▲           │
- *                                                  └── COMPARE, for each file of the page
- *
- * COMPARE walks only those chunks of a file that some node has listed. It decides whether the file is affected at all: another replica may
- * have the block, a snapshot may see another version, and a clone may have overwritten it.
+ * Implements damaged.h. The storage nodes list their corrupt chunks, the leader names the files that use them, and the replicas of those
+ * chunks are then compared for each file. That decides whether the file is affected at all: another replica may have the block, a snapshot
+ * may see another version, and a clone may have overwritten it.
  */
 #include "admin/damaged.h"
 
@@ -19,21 +14,9 @@ struct damage_search {
     struct damaged *d;
     struct storage_query *query;
     struct status_pool *pool;
-    struct rpc_answer answer;
-    struct rpc_pool connections; /* There is a request for every damaged chunk. */
-    const char *leader, *endpoint;
-    uint32_t store; /* its position in the map */
-    struct damaged_chunks_req listing;
-    struct chunk_id *chunks; /* After CHUNKS, they are sorted and distinct. */
-    uint32_t n_chunks, next_chunk;
-    uint64_t inos[FILES_OF_INODES_MAX];
-    struct files_of_req files;
-    struct files_of_res page;
-    uint32_t next_file;
+    uint32_t n_chunks;        /* in d->chunks */
     struct damaged_file file; /* the one that is being compared */
     void (*compare)(struct replica_walk *c, const struct chunk_replicas *k); /* that of verify.c */
-    void (*done)(void *arg);
-    void *arg;
 };
 
 static int by_path(const void *a, const void *b)
@@ -45,23 +28,6 @@ static int by_path(const void *a, const void *b)
     return order ? order : strcmp(x->path, y->path);
 }
 
-static void finish(struct damage_search *s)
-{
-    struct damage_report *report = &s->d->report;
-
-    if (s->d->stop && s->d->status == 0) {
-        s->d->status = -TC_E_INTR;
-        s->d->why = "the search was cancelled";
-    }
-    if (report->files.n)
-        qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
-    report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;
-    s->d->chunks = s->chunks;
-    s->query->connections = NULL;
-    rpc_pool_fini(&s->connections);
-    RPC_FINISH(s);
-}
-
 static void note_unanswered(struct damage_search *s, uint32_t node)
 {
     STATUS_FOREACH(known, s->d->report.unanswered_nodes) {
@@ -71,7 +37,7 @@ static void note_unanswered(struct damage_search *s, uint32_t node)
     *STATUS_APPEND(s->pool, s->d->report.unanswered_nodes) = node;
 }
 
-/* ---- COMPARE ---- */
+/* ---- comparing the replicas of a file ---- */
 
 /* A node that has listed a chunk may fail before it is asked for the blocks, and the other replicas then show no damage. */
 static void on_replicas(struct replica_walk *c, const struct chunk_replicas *k)
@@ -94,25 +60,26 @@ int chunk_id_cmp(const void *a, const void *b)
     return x->index == y->index ? 0 : x->index < y->index ? -1 : 1;
 }
 
-static uint32_t next_listed(void *arg, const struct data_file *f, uint32_t from)
+/* The first chunk of @f from @from on that a node has listed in any layer, or f->chunks. */
+static uint32_t next_listed(const struct damage_search *s, const struct data_file *f, uint32_t from)
 {
-    const struct damage_search *s = arg;
+    const struct chunk_id *chunks = s->d->chunks;
     uint32_t first = f->chunks;
 
-    for (unsigned i = 0; i < f->n_layers && !s->d->stop; i++) {
+    for (unsigned i = 0; i < f->n_layers; i++) {
         struct chunk_id key = {f->layers[i].ino, from};
         uint32_t low = 0, high = s->n_chunks;
 
         while (low < high) {
             uint32_t middle = low + (high - low) / 2;
 
-            if (chunk_id_cmp(&s->chunks[middle], &key) < 0)
+            if (chunk_id_cmp(&chunks[middle], &key) < 0)
                 low = middle + 1;
             else
                 high = middle;
         }
-        if (low < s->n_chunks && s->chunks[low].ino == key.ino)
-            first = MIN(first, s->chunks[low].index);
+        if (low < s->n_chunks && chunks[low].ino == key.ino)
+            first = MIN(first, chunks[low].index);
     }
     return first;
 }
@@ -154,199 +121,171 @@ static struct data_file layers_of(const struct attr *a)
     return f;
 }
 
-static void files_ask(struct damage_search *s);
-static void compare_next(struct damage_search *s);
-
-static void on_compared(void *arg)
+/* Adds @named to the report if it is affected. Returns false if the report is full. */
+static bool compare_file(struct damage_search *s, const struct named_file *named)
 {
-    struct damage_search *s = arg;
-    const struct named_file *named = &s->page.files.items[s->next_file++];
     struct damage_report *report = &s->d->report;
-
-    if (s->file.ranges.n && report->files.n == DAMAGED_FILES_MAX) {
-        report->truncated = true;
-        rpc_answers_fini(&s->answer, 1);
-        finish(s);
-        return;
-    }
-    if (s->file.ranges.n) {
-        s->file.path = status_format(s->pool, "%.*s", (int)named->path.n, named->path.p);
-        if (named->snapshot.n)
-            s->file.snapshot = status_format(s->pool, "%.*s", (int)named->snapshot.n, named->snapshot.p);
-        *STATUS_APPEND(s->pool, report->files) = s->file;
-    }
-    compare_next(s);
-}
-
-static void compare_next(struct damage_search *s)
-{
     struct verify *v = &s->d->verify;
-    const struct named_file *named;
+    struct replica_walk *c = &v->c;
 
-    if (s->next_file == s->page.files.n) {
-        s->files.at = s->page.next;
-        rpc_answers_fini(&s->answer, 1);
-        files_ask(s);
-        return;
-    }
-    named = &s->page.files.items[s->next_file];
-    v->c.file = layers_of(&named->attr);
+    c->file = layers_of(&named->attr);
     v->clean[0] = named->attr.data_state == DATA_CLEAN && !(named->attr.flags & ATTR_HELD);
-    for (unsigned i = 1; i < v->c.file.n_layers; i++)
+    for (unsigned i = 1; i < c->file.n_layers; i++)
         v->clean[i] = named->attr.bases.items[i - 1].clean;
-    v->c.at = 0;
     v->chunk = UINT32_MAX;
-    s->file = (struct damaged_file){.in_trash = named->in_trash, .inode = v->c.file.ino, .size = v->c.file.size};
-    replica_walk_start(s->query->env, NULL, &v->c, on_compared, s);
-}
-
-/* ---- FILES ---- */
-
-static void on_files(void *arg)
-{
-    struct damage_search *s = arg;
-    int r = rpc_decode(&s->answer, &files_of_res_schema, &s->page);
-
-    if (r < 0) {
-        s->d->status = r;
-        s->d->why = status_format(s->pool, "the metadata leader did not name the files: %s",
-                                  r == -TC_E_BAD_MESSAGE ? "it runs an older version" : tc_strerror(r));
-        rpc_answers_fini(&s->answer, 1);
-        finish(s);
-        return;
+    s->file = (struct damaged_file){.in_trash = named->in_trash, .inode = c->file.ino, .size = c->file.size};
+    for (c->at = 0; !fiber_cancelled(c->d.f) && (c->at = next_listed(s, &c->file, c->at)) < c->file.chunks;)
+        replica_walk_visit(c);
+    if (!s->file.ranges.n)
+        return true;
+    if (report->files.n == DAMAGED_FILES_MAX) {
+        report->truncated = true;
+        return false;
     }
-    s->next_file = 0;
-    compare_next(s);
+    s->file.path = status_format(s->pool, "%.*s", (int)named->path.n, named->path.p);
+    if (named->snapshot.n)
+        s->file.snapshot = status_format(s->pool, "%.*s", (int)named->snapshot.n, named->snapshot.p);
+    *STATUS_APPEND(s->pool, report->files) = s->file;
+    return true;
 }
 
-/* Starts a new search for as many inodes as fit into a request. */
-static void take_inodes(struct damage_search *s)
+/* ---- the files that use the chunks ---- */
+
+/* Stores as many inodes as fit into a request, from the chunk *@next on, and returns their number. */
+static uint32_t take_inodes(const struct damage_search *s, uint32_t *next, uint64_t inos[FILES_OF_INODES_MAX])
 {
     uint32_t n = 0;
 
-    for (; s->next_chunk < s->n_chunks; s->next_chunk++) {
-        uint64_t ino = s->chunks[s->next_chunk].ino;
+    for (; *next < s->n_chunks; ++*next) {
+        uint64_t ino = s->d->chunks[*next].ino;
 
-        if (n && s->inos[n - 1] == ino)
+        if (n && inos[n - 1] == ino)
             continue;
         if (n == FILES_OF_INODES_MAX)
             break;
-        s->inos[n++] = ino;
+        inos[n++] = ino;
     }
-    s->files = (struct files_of_req){.inos = {s->inos, n}, .has_at = true};
+    return n;
 }
 
-static void files_ask(struct damage_search *s)
+static int compare_files(struct damage_search *s, const char *leader)
 {
-    const struct rpc_request req = {.type = MSG_FILES_OF, .cluster = s->query->tag, .body = &s->files, .timeout_ms = DATA_TIMEOUT_MS,
-                                    .pool = &s->connections};
+    uint64_t inos[FILES_OF_INODES_MAX];
+    struct files_of_req body = {.at.pass = FILES_END};
+    const struct rpc_request req = {.type = MSG_FILES_OF, .cluster = s->query->tag, .body = &body, .timeout_ms = DATA_TIMEOUT_MS,
+                                    .pool = s->query->connections};
+    const size_t mark = fiber_mark(s->query->f);
+    bool room = true;
+    int r = 0;
 
-    if (s->files.at.pass >= FILES_END)
-        take_inodes(s);
-    if (!s->files.inos.n || s->d->stop)
-        finish(s);
-    else
-        rpc_start(s->query->env, &s->leader, 1, &req, &s->answer, on_files, s);
+    for (uint32_t next = 0; r == 0 && room && (body.at.pass < FILES_END || next < s->n_chunks);) {
+        struct files_of_res page = {0};
+
+        if (body.at.pass >= FILES_END)
+            body = (struct files_of_req){.inos = {inos, take_inodes(s, &next, inos)}, .has_at = true};
+        r = rpc_ask_one(s->query->f, leader, &req, &page);
+        for (uint32_t i = 0; r == 0 && room && i < page.files.n; i++)
+            room = compare_file(s, &page.files.items[i]);
+        body.at = page.next;
+        fiber_release(s->query->f, mark);
+    }
+    if (r < 0)
+        s->d->why = status_format(s->pool, "the metadata leader did not name the files: %s",
+                                  r == -TC_E_BAD_MESSAGE ? "it runs an older version" : tc_strerror(r));
+    return r;
 }
 
-/* ---- CHUNKS ---- */
+/* ---- the corrupt chunks ---- */
 
 static void chunks_sort(struct damage_search *s)
 {
+    struct chunk_id *chunks = s->d->chunks;
     uint32_t n = 0;
 
-    qsort(s->chunks, s->n_chunks, sizeof(*s->chunks), chunk_id_cmp);
+    qsort(chunks, s->n_chunks, sizeof(*chunks), chunk_id_cmp);
     for (uint32_t i = 0; i < s->n_chunks; i++) {
-        if (!n || chunk_id_cmp(&s->chunks[n - 1], &s->chunks[i]) != 0)
-            s->chunks[n++] = s->chunks[i];
+        if (!n || chunk_id_cmp(&chunks[n - 1], &chunks[i]) != 0)
+            chunks[n++] = chunks[i];
     }
     s->d->report.truncated = s->d->report.truncated || n > DAMAGED_CHUNKS_MAX;
     s->d->report.corrupt_chunks = s->n_chunks = MIN(n, DAMAGED_CHUNKS_MAX);
 }
 
-static void chunks_ask(void *arg);
-
-static void on_chunks(void *arg)
+static int list_chunks(struct damage_search *s, const struct map_store *node)
 {
-    struct damage_search *s = arg;
-    struct damaged_chunks_res res = {0};
-    int r = rpc_decode(&s->answer, &damaged_chunks_res_schema, &res);
+    const size_t mark = fiber_mark(s->query->f);
+    struct damaged_chunks_req body = {0};
 
-    if (r == -TC_E_PERM) {
-        s->d->status = r;
-        s->d->why = "listing damaged files requires an administrator's key";
+    for (;;) {
+        struct damaged_chunks_res res = {0};
+        int r = storage_query_call(s->query, node, MSG_DAMAGED_CHUNKS, &body, &res);
+
+        for (uint32_t i = 0; r == 0 && i < res.chunks.n; i++) {
+            if (s->n_chunks == 2 * DAMAGED_CHUNKS_MAX)
+                chunks_sort(s);
+            s->d->chunks[s->n_chunks++] = res.chunks.items[i];
+        }
+        fiber_release(s->query->f, mark);
+        if (r < 0 || !res.has_next)
+            return r;
+        body = res.next;
     }
-    for (uint32_t i = 0; r == 0 && i < res.chunks.n; i++) {
-        if (s->n_chunks == 2 * DAMAGED_CHUNKS_MAX)
-            chunks_sort(s);
-        s->chunks[s->n_chunks++] = res.chunks.items[i];
-    }
-    if (r < 0)
-        note_unanswered(s, s->query->map->stores[s->store].node);
-    s->listing = r == 0 && res.has_next ? res.next : (struct damaged_chunks_req){0};
-    s->store += r < 0 || !res.has_next;
-    rpc_answers_fini(&s->answer, 1);
-    chunks_ask(s);
 }
 
-static void chunks_ask(void *arg)
+static int search(struct damage_search *s)
 {
-    struct damage_search *s = arg;
+    const char *leader = status_format(s->pool, "%s", s->query->members.endpoints[s->query->status.leader]);
     const struct map *map = s->query->map;
-    struct rpc_request req = {.type = MSG_DAMAGED_CHUNKS, .cluster = s->query->tag, .body = &s->listing, .timeout_ms = DATA_TIMEOUT_MS};
 
-    while (s->store < map->n_stores && !map_store_there(map, map->stores[s->store].store))
-        s->store++;
-    if (s->d->stop || s->d->status) {
-        finish(s);
-    } else if (s->store < map->n_stores) {
-        req.stores = &map->stores[s->store].store;
-        s->endpoint = map->stores[s->store].endpoint;
-        storage_query_send(s->query, &s->endpoint, 1, &req, &s->answer, on_chunks, s);
-    } else {
-        chunks_sort(s);
-        take_inodes(s);
-        files_ask(s);
-    }
-}
-
-static void on_open(void *arg)
-{
-    struct damage_search *s = arg;
-
-    if (s->query->why) {
-        s->d->status = -TC_E_UNREACHABLE;
-        s->d->why = status_format(s->pool, "%s", s->query->why);
-        finish(s);
-        return;
-    }
-    s->query->connections = &s->connections;
-    s->leader = status_format(s->pool, "%s", s->query->members.endpoints[s->query->status.leader]);
     STATUS_FOREACH(n, storage_query_leader(s->query)->nodes) {
         if (n->state != NODE_REPLACED && node_has_flag(n, NODE_INDEX_GAPS))
             *STATUS_APPEND(s->pool, s->d->report.nodes_with_gaps) = n->node;
     }
-    storage_query_probe(s->query, true, chunks_ask, s);
+    storage_query_probe(s->query, true);
+    for (const struct map_store *node = map->stores; node < map->stores + map->n_stores; node++) {
+        int r = map_store_there(map, node->store) ? list_chunks(s, node) : 0;
+
+        if (r == -TC_E_PERM) {
+            s->d->why = "listing damaged files requires an administrator's key";
+            return r;
+        }
+        if (r < 0)
+            note_unanswered(s, node->node);
+    }
+    chunks_sort(s);
+    return compare_files(s, leader);
 }
 
-void damaged_start(struct env *env, const struct tool_members *m, struct damaged *d, void (*done)(void *arg), void *arg)
+int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *d)
 {
-    struct damage_search *s = tc_calloc(1, sizeof(*s));
+    struct damage_search s = {.d = d, .query = &d->verify.c.d, .pool = &d->verify.c.pool};
+    struct damage_report *report = &d->report;
+    struct rpc_pool connections = {0}; /* There is a request for every damaged chunk. */
+    int r;
 
     verify_init(&d->verify, &(struct data_file){0});
-    d->verify.c.data = false;
-    d->verify.c.next_chunk = next_listed;
-    s->compare = d->verify.c.chunk;
+    s.compare = d->verify.c.chunk;
     d->verify.c.chunk = on_replicas;
-    d->verify.c.arg = s;
+    d->verify.c.data = false;
+    d->verify.c.arg = &s;
     d->verify.unreadable = on_unreadable;
-    s->d = d;
-    s->query = &d->verify.c.d;
-    s->pool = &d->verify.c.pool;
-    s->chunks = tc_calloc(2 * (size_t)DAMAGED_CHUNKS_MAX, sizeof(*s->chunks));
-    s->done = done;
-    s->arg = arg;
-    storage_query_open(env, m, s->query, on_open, s);
+    d->chunks = tc_calloc(2 * (size_t)DAMAGED_CHUNKS_MAX, sizeof(*d->chunks));
+    if (storage_query_open(f, m, s.query)) {
+        s.query->connections = &connections;
+        r = search(&s);
+    } else {
+        d->why = s.query->why;
+        r = -TC_E_UNREACHABLE;
+    }
+    s.query->connections = d->verify.c.arg = NULL;
+    rpc_pool_fini(&connections);
+    if (report->files.n)
+        qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
+    report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;
+    if (!fiber_cancelled(f))
+        return r;
+    d->why = "the search was cancelled";
+    return -TC_E_CANCELLED;
 }
 
 json_t *damaged_json(const struct damaged *d)

@@ -35,14 +35,12 @@ STATUS_DECLARE(damage_report, DAMAGE_REPORT)
 struct damaged {
     struct damage_report report;
     struct chunk_id *chunks; /* the report's `corrupt_chunks`, in the order of chunk_id_cmp() */
-    bool stop;       /* The caller may set this to end the search early. */
-    int status;      /* not 0 if there is no report */
-    const char *why; /* the explanation of that */
+    const char *why;         /* why there is no report */
     struct verify verify;
 };
 
-/* @d is zeroed. This calls @done(arg) once, never from inside the call. Call damaged_fini() afterwards. */
-void damaged_start(struct env *env, const struct tool_members *m, struct damaged *d, void (*done)(void *arg), void *arg);
+/* Fills the zeroed @d. Returns 0, or an error that d->why explains. Call damaged_fini() in either case. */
+int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *d);
 json_t *damaged_json(const struct damaged *d);
 void damaged_fini(struct damaged *d);
 int chunk_id_cmp(const void *a, const void *b);

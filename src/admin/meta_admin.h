@@ -3,8 +3,6 @@
  * Administrative operations on the metadata cluster, shared by the `tercet` command and the gateway: membership changes (add, promote and
  * remove a server, or transfer the leadership) and a checkpoint, in which every server that responds writes the changes in its Raft log to
  * its database.
- *
- * Both are asynchronous. They call @done(arg) once, never from inside the starting call, and borrow their arguments until then.
  */
 #pragma once
 
@@ -31,8 +29,7 @@ struct meta_change_result {
  * Sends a membership change to the leader, retrying across elections. If the leader hands over or removes itself, this also waits for its
  * successor.
  */
-void meta_change_start(struct env *env, const struct tool_members *m, const struct meta_change_req *body, struct meta_change_result *ret,
-                       void (*done)(void *arg), void *arg);
+struct meta_change_result meta_change_ask(struct fiber *f, const struct tool_members *m, const struct meta_change_req *body);
 
 /*
  * In a checkpoint, each metadata server writes the changes in its Raft log to its database. That can take minutes, so a quick status
@@ -47,5 +44,4 @@ struct meta_checkpoint_result {
     struct status_pool pool; /* The caller ends with status_pool_fini(). */
     unsigned good;           /* the number of servers that completed the checkpoint */
 };
-void meta_checkpoint_start(struct env *env, const struct tool_members *m, struct meta_checkpoint_result *ret, void (*done)(void *arg),
-                           void *arg);
+struct meta_checkpoint_result meta_checkpoint_ask(struct fiber *f, const struct tool_members *m);

@@ -21,10 +21,6 @@ struct facts {
     struct report report;
     struct node_status_list nodes; /* of the storage nodes that have responded */
 };
-/* Fills the facts that it returns, and then calls @done, never from inside this call. @done owns @facts. @m is borrowed until then. */
-struct facts *facts_start(struct env *env, const struct tool_members *m, enum facts_what what,
-                          void (*done)(void *arg, struct facts *facts), void *arg);
-/* The blocking form. */
 struct facts *facts_ask(struct fiber *f, const struct tool_members *m, enum facts_what what);
 void facts_free(struct facts *facts); /* accepts NULL */
 

@@ -45,15 +45,12 @@ static char *replace_refusal(uint32_t node, int err)
     }
 }
 
-static void refuse(struct node_admin_result *ret, uint32_t node, enum node_action verb, int err)
+static struct node_admin_result refuse(uint32_t node, enum node_action verb, int err)
 {
-    ret->refused = true;
-    ret->err = err;
-    ret->text = verb == NODE_REPLACE ? replace_refusal(node, err) : NULL;
-    if (ret->text)
-        return;
-    ret->error = tc_error_name(err);
-    ret->text = refusal(node, err);
+    char *text = verb == NODE_REPLACE ? replace_refusal(node, err) : NULL;
+
+    return (struct node_admin_result){.refused = true, .err = err, .error = text ? NULL : tc_error_name(err),
+                                      .text = text ? text : refusal(node, err)};
 }
 
 static char *said(uint32_t node, enum node_action verb)
@@ -74,94 +71,67 @@ static char *said(uint32_t node, enum node_action verb)
 
 /* ---- the request ---- */
 
-/* One action in progress. If it depends on the node's administrative state, the leader's status is fetched before the request is sent. */
-struct say {
-    struct env *env;
-    struct tool_members m;
-    enum node_action verb;
-    struct node_admin_req body;
-    struct leader_search search;
-    struct leader_reply reply;
-    struct node_admin_result *ret;
-    void (*done)(void *arg);
-    void *arg;
-};
-
 static const uint32_t admin_of[] = {
     [NODE_ADD] = STORE_IN,        [NODE_DRAIN] = STORE_DRAIN,             [NODE_DRAIN_STOP] = STORE_IN, [NODE_REPLACE] = STORE_REPLACE,
     [NODE_REMOVE] = STORE_REMOVE, [NODE_MAINTENANCE] = STORE_MAINTENANCE, [NODE_MAINTENANCE_STOP] = STORE_IN,
 };
 
-static void finish(struct say *y)
-{
-    tool_members_fini(&y->m);
-    RPC_FINISH(y);
-}
-
-static void on_answer(void *arg)
-{
-    struct say *y = arg;
-    int err = y->reply.answered && y->reply.status != -TC_E_NO_GENESIS ? y->reply.status : -TC_E_NO_QUORUM;
-
-    if (y->verb == NODE_REMOVE && y->reply.in_doubt && err == -TC_E_NOENT)
-        err = 0;
-    leader_reply_fini(&y->reply);
-    if (err == 0)
-        y->ret->text = said(y->body.node, y->verb);
-    else
-        refuse(y->ret, y->body.node, y->verb, err);
-    finish(y);
-}
-
 /* Each of these requests sets a state, so sending it twice does no harm. */
-static void say(struct say *y)
+static struct node_admin_result say(struct fiber *f, struct tool_members *m, const struct leader_search *search, uint32_t node,
+                                    enum node_action verb)
 {
-    struct leader_request req = {.type = MSG_NODE_ADMIN, .body = &y->body, .search = y->search,
-                                 .transient_ms = y->verb == NODE_REPLACE ? NEWCOMER_MS : 0};
+    const struct leader_request req = {.type = MSG_NODE_ADMIN, .body = &(struct node_admin_req){.node = node, .admin = admin_of[verb]},
+                                       .search = *search, .transient_ms = verb == NODE_REPLACE ? NEWCOMER_MS : 0};
+    struct leader_reply reply;
+    int err = leader_ask(f, m, &req, &reply);
 
-    leader_ask_start(y->env, &y->m, &req, &y->reply, on_answer, y);
+    if (!reply.answered || err == -TC_E_NO_GENESIS)
+        err = -TC_E_NO_QUORUM;
+    if (verb == NODE_REMOVE && reply.in_doubt && err == -TC_E_NOENT)
+        err = 0;
+    leader_reply_fini(&reply);
+    return err == 0 ? (struct node_admin_result){.text = said(node, verb)} : refuse(node, verb, err);
 }
 
-/* Checks the action against the node's administrative state, if that is known. */
-static void on_looked(void *arg)
+/* Checks the action against the node's administrative state, if that is known. The result has a text if nothing is to be sent. */
+static struct node_admin_result check(struct fiber *f, struct tool_members *m, const struct leader_search *search, uint32_t id,
+                                      enum node_action verb)
 {
-    struct say *y = arg;
-    const struct status_node *node = status_find_node(tool_leader(&y->reply.found), y->body.node);
+    struct node_admin_result result = {0};
+    struct tool_status s;
+    const bool found = leader_find(f, m, search, &s);
+    const struct status_node *node = status_find_node(tool_leader(&s), id);
     enum admin_state now = node ? node->admin : ADMIN_STATE_UNKNOWN;
 
-    if (y->reply.found.leader < 0 && !tool_status_refused(&y->reply.found)) {
-        refuse(y->ret, y->body.node, y->verb, -TC_E_NO_QUORUM);
-    } else if (y->verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
-        y->ret->idle = true;
-        y->ret->text = tc_asprintf("storage node %u is not being drained", y->body.node);
-    } else if (y->verb != NODE_DRAIN_STOP && now == ADMIN_DRAIN) {
-        y->ret->refused = true;
-        y->ret->text = tc_asprintf("storage node %u is being drained; stop the drain first with `tercet node drain %u --cancel`",
-                                   y->body.node, y->body.node);
-    } else if (y->verb == NODE_MAINTENANCE_STOP && now == ADMIN_IN) {
-        y->ret->idle = true;
-        y->ret->text = tc_asprintf("storage node %u is not in maintenance", y->body.node);
+    if (!found && !tool_status_refused(&s)) {
+        result = refuse(id, verb, -TC_E_NO_QUORUM);
+    } else if (verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
+        result.idle = true;
+        result.text = tc_asprintf("storage node %u is not being drained", id);
+    } else if (verb != NODE_DRAIN_STOP && now == ADMIN_DRAIN) {
+        result.refused = true;
+        result.text = tc_asprintf("storage node %u is being drained; stop the drain first with `tercet node drain %u --cancel`", id, id);
+    } else if (verb == NODE_MAINTENANCE_STOP && now == ADMIN_IN) {
+        result.idle = true;
+        result.text = tc_asprintf("storage node %u is not in maintenance", id);
     }
-    tool_status_fini(&y->reply.found);
-    if (y->ret->text)
-        finish(y);
-    else
-        say(y);
+    tool_status_fini(&s);
+    return result;
 }
 
-void node_admin_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_action verb, struct node_admin_result *ret,
-                      void (*done)(void *arg), void *arg)
+struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb)
 {
-    struct say *y = tc_calloc(1, sizeof *y);
+    const struct leader_search search = {.limits.until = leader_deadline(f->env, m)};
+    struct node_admin_result result = {0};
+    struct tool_members own;
 
-    *ret = (struct node_admin_result){0};
-    *y = (struct say){.env = env, .verb = verb, .body = {.node = node, .admin = admin_of[verb]}, .ret = ret, .done = done, .arg = arg};
-    tool_members_copy(m, &y->m);
-    y->search.limits.until = leader_deadline(env, m);
+    tool_members_copy(m, &own);
     if (verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)
-        leader_find_start(env, &y->m, &y->search, &y->reply.found, on_looked, y);
-    else
-        say(y);
+        result = check(f, &own, &search, node, verb);
+    if (!result.text)
+        result = say(f, &own, &search, node, verb);
+    tool_members_fini(&own);
+    return result;
 }
 
 /* ---- progress ---- */

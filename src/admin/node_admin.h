@@ -30,9 +30,8 @@ struct node_admin_result {
     char *text;         /* a message for the user, or NULL; the caller frees it */
 };
 
-/* Requests the action @verb for @node. It calls @done(arg) once, never from inside this call, and uses @m and @ret until then. */
-void node_admin_start(struct env *env, const struct tool_members *m, uint32_t node, enum node_action verb, struct node_admin_result *ret,
-                      void (*done)(void *arg), void *arg);
+/* Requests the action @verb for @node. */
+struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb);
 
 /* The progress of an action that moves data. Initialize @node and @verb, and set the rest to zero. */
 struct node_progress {

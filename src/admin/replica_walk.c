@@ -2,12 +2,8 @@
 /*
  * Walks over the chunks of a file and reads each one from all of its replicas. replica_walk.h describes the contract.
  *
- *   OPEN ──► PROBE ──► SEEK ──► READ ──(scrubbed)──► REPORT ──► chunk() ──┐
- *                       ▲                                                 │
- *                       └─────────────────────────────────────────────────┘──► done
- *
- * A clone consists of several layers (PROTOCOL 16.2), and SEEK and READ are done for each of them. If a node replies that the placement
- * group has a newer epoch, the walk fetches the cluster map again and repeats the READ.
+ * A clone consists of several layers (PROTOCOL 16.2), each of which is searched and read. If a node replies that the placement group has a
+ * newer epoch, the walk fetches the cluster map again and repeats the READ.
  */
 #include "admin/replica_walk.h"
 
@@ -15,27 +11,6 @@
 
 STATUS_DEFINE(replica_view, REPLICA_VIEW)
 STATUS_DEFINE(chunk_view, CHUNK_VIEW)
-
-struct replica_walk_state {
-    struct replica_walk *c;
-    struct chunk_replicas k;
-    struct read_item item;
-    struct read_req read;
-    struct scrub_req report;
-    uint64_t which;
-    unsigned layer;        /* the layer that is being searched or read */
-    struct data_file part; /* that layer, described as a file of its own */
-    uint32_t first, found; /* the next chunk with data in any layer searched so far, and in this layer */
-    uint64_t ids[PG_VOTERS_MAX];
-    const char *endpoints[PG_VOTERS_MAX];
-    int statuses[PG_VOTERS_MAX];
-    struct storage_query fresh; /* while a new map is fetched */
-    void (*done)(void *arg);
-    void *arg;
-};
-
-static void next(void *arg);
-static void layer_read(void *arg);
 
 static struct replica_version version_of(struct rpc_answer *a)
 {
@@ -67,155 +42,96 @@ static bool is_nothing(const struct chunk_replicas *k)
     return true;
 }
 
-static void on_chunk(void *arg)
+/* Replaces @d if the leader has a later epoch than it for the placement group @pg. Returns whether it did. */
+static bool follow_map(struct storage_query *d, uint64_t pg)
 {
-    struct replica_walk_state *w = arg;
-    struct replica_walk *c = w->c;
+    struct storage_query fresh;
 
-    if (c->file.n_layers == 1 || !is_nothing(&w->k))
-        c->chunk(c, &w->k);
-    for (unsigned i = 0; i < w->k.n; i++)
-        status_fini(&w->k.scrubs[i]);
-    rpc_answers_fini(w->k.answers, w->k.n);
-    w->layer++;
-    layer_read(w);
-}
-
-static void on_read(void *arg)
-{
-    struct replica_walk_state *w = arg;
-    struct replica_walk *c = w->c;
-
-    if (!c->scrubbed) {
-        on_chunk(w);
-        return;
+    if (!storage_query_open(d->f, &d->members, &fresh) || fresh.map->pg_count != d->map->pg_count ||
+        fresh.map->pgs[pg].epoch <= d->map->pgs[pg].epoch) {
+        storage_query_fini(&fresh);
+        return false;
     }
-    w->which = w->k.index;
-    w->report = (struct scrub_req){.action = SCRUB_REPORT, .ino = w->item.ino, .indexes = {&w->which, 1}};
-    storage_query_scrub(&c->d, w->endpoints, w->ids, w->k.n, &w->report, DATA_TIMEOUT_MS, w->k.scrubs, w->statuses, on_chunk, w);
-}
-
-static void on_new_map(void *arg)
-{
-    struct replica_walk_state *w = arg;
-    struct storage_query *d = &w->c->d;
-
-    if (w->fresh.why || w->fresh.map->pg_count != d->map->pg_count || w->fresh.map->pgs[w->k.pg].epoch <= w->item.pg_epoch) {
-        storage_query_fini(&w->fresh);
-        on_read(w);
-        return;
-    }
-    rpc_answers_fini(w->k.answers, w->k.n);
-    w->fresh.connections = d->connections;
+    fresh.connections = d->connections;
     storage_query_fini(d);
-    *d = w->fresh;
-    storage_query_probe(d, true, layer_read, w);
+    *d = fresh;
+    storage_query_probe(d, true);
+    return true;
 }
 
-static void on_answers(void *arg)
+/* Reads the layer @y of the chunk c->at into @k. Returns false if that has to be repeated with the new cluster map. */
+static bool read_replicas(struct replica_walk *c, const struct data_layer *y, struct chunk_replicas *k)
 {
-    struct replica_walk_state *w = arg;
+    struct storage_query *d = &c->d;
+    uint64_t ids[PG_VOTERS_MAX], index = c->at, pg = map_pg_of(d->map, y->ino, c->at);
+    struct read_item item = {.pg = pg, .pg_epoch = d->map->pgs[pg].epoch, .ino = y->ino, .index = c->at, .count = DATA_CHUNK_BLOCKS,
+                             .data = c->data, .below = y->below};
+    const struct read_req read = {.barrier = d->map->epoch, .items = {&item, 1}};
+    const struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &read, .stores = ids,
+                                    .timeout_ms = c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
+    const struct scrub_req report = {.action = SCRUB_REPORT, .ino = y->ino, .indexes = {&index, 1}};
+    const char *endpoints[PG_VOTERS_MAX];
+    int statuses[PG_VOTERS_MAX];
     bool stale = false;
 
-    for (unsigned i = 0; i < w->k.n; i++) {
-        w->k.versions[i] = version_of(&w->k.answers[i]);
-        stale = stale || w->k.versions[i].status == -TC_E_STALE_EPOCH;
-    }
-    if (stale)
-        storage_query_open(w->c->d.env, &w->c->d.members, &w->fresh, on_new_map, w);
-    else
-        on_read(w);
-}
-
-static void layer_read(void *arg)
-{
-    struct replica_walk_state *w = arg;
-    struct replica_walk *c = w->c;
-    struct storage_query *d = &c->d;
-    struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &w->read, .stores = w->ids,
-                              .timeout_ms = c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
-    struct chunk_replicas *k = &w->k;
-    const struct data_layer *y = &c->file.layers[w->layer];
-
-    if (w->layer == c->file.n_layers || y->size <= (uint64_t)c->at * DATA_CHUNK_BYTES) { /* No layer is longer than the one above. */
-        if (c->chunk_end)
-            c->chunk_end(c);
-        c->at++;
-        c->n++;
-        next(w);
-        return;
-    }
-    *k = (struct chunk_replicas){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .pg = map_pg_of(d->map, y->ino, c->at)};
-    k->layer = y;
-    k->p = &d->map->pgs[k->pg];
+    *k = (struct chunk_replicas){.index = c->at, .of = y->ino == c->file.ino ? 0 : y->ino, .layer = y, .pg = pg, .p = &d->map->pgs[pg]};
     k->n = storage_query_replicas(d, k->p, k->stores);
-    w->item = (struct read_item){.pg = k->pg, .pg_epoch = k->p->epoch, .ino = y->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
-                                 .data = c->data, .below = y->below};
-    w->read = (struct read_req){.barrier = d->map->epoch, .items = {&w->item, 1}};
     for (unsigned i = 0; i < k->n; i++) {
-        w->ids[i] = k->stores[i]->store;
-        w->endpoints[i] = k->stores[i]->endpoint;
+        ids[i] = k->stores[i]->store;
+        endpoints[i] = k->stores[i]->endpoint;
     }
-    storage_query_send(d, w->endpoints, k->n, &req, k->answers, on_answers, w);
-}
-
-static void on_sought(void *arg)
-{
-    struct replica_walk_state *w = arg;
-    struct replica_walk *c = w->c;
-
-    if (w->found < w->part.chunks)
-        w->first = MIN(w->first, w->found);
-    if (w->layer < c->file.n_layers && w->first > c->at) {
-        w->part = data_file_of(c->file.layers[w->layer].ino, c->file.layers[w->layer].size);
-        w->layer++;
-        storage_query_seek(&c->d, &w->part, c->at, &w->found, on_sought, w);
-        return;
+    storage_query_send(d, endpoints, k->n, &req, k->answers);
+    for (unsigned i = 0; i < k->n; i++) {
+        k->versions[i] = version_of(&k->answers[i]);
+        stale = stale || k->versions[i].status == -TC_E_STALE_EPOCH;
     }
-    c->at = w->first;
-    w->layer = 0;
-    if (c->at >= c->file.chunks)
-        RPC_FINISH(w);
-    else
-        layer_read(w);
+    if (stale && follow_map(d, pg))
+        return false;
+    if (c->scrubbed)
+        storage_query_scrub(d, endpoints, ids, k->n, &report, DATA_TIMEOUT_MS, k->scrubs, statuses);
+    return true;
 }
 
-static void next(void *arg)
+void replica_walk_visit(struct replica_walk *c)
 {
-    struct replica_walk_state *w = arg;
-    struct replica_walk *c = w->c;
+    const struct data_layer *end = c->file.layers + c->file.n_layers;
 
-    if (c->stop || c->at >= c->file.chunks || (c->max && c->n >= c->max)) {
-        RPC_FINISH(w);
-        return;
+    /* No layer is longer than the one above. */
+    for (const struct data_layer *y = c->file.layers; y < end && y->size > (uint64_t)c->at * DATA_CHUNK_BYTES; y++) {
+        struct chunk_replicas k;
+
+        while (!read_replicas(c, y, &k))
+            rpc_answers_fini(k.answers, k.n);
+        if (c->file.n_layers == 1 || !is_nothing(&k))
+            c->chunk(c, &k);
+        for (unsigned i = 0; i < k.n; i++)
+            status_fini(&k.scrubs[i]);
+        rpc_answers_fini(k.answers, k.n);
     }
-    w->layer = c->next_chunk ? c->file.n_layers : 0;
-    w->found = UINT32_MAX;
-    w->first = c->next_chunk ? c->next_chunk(c->arg, &c->file, c->at) : c->file.chunks;
-    on_sought(w);
+    if (c->chunk_end)
+        c->chunk_end(c);
+    c->at++;
+    c->n++;
 }
 
-static void on_open(void *arg)
+bool replica_walk_next(struct replica_walk *c)
 {
-    struct replica_walk_state *w = arg;
+    uint32_t first = c->file.chunks;
 
-    if (w->c->d.why)
-        RPC_FINISH(w);
-    else
-        storage_query_probe(&w->c->d, true, next, w);
-}
+    if (c->at >= c->file.chunks || (c->max && c->n >= c->max) || fiber_cancelled(c->d.f))
+        return false;
+    for (unsigned i = 0; i < c->file.n_layers && first > c->at; i++) {
+        const struct data_file layer = data_file_of(c->file.layers[i].ino, c->file.layers[i].size);
+        uint32_t found = storage_query_seek(&c->d, &layer, c->at);
 
-void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg)
-{
-    struct replica_walk_state *w = tc_calloc(1, sizeof *w);
-
-    *w = (struct replica_walk_state){.c = c, .done = done, .arg = arg};
-    if (c->next_chunk)
-        rpc_start(env, NULL, 0, &(struct rpc_request){.type = MSG_READ}, NULL, next, w); /* This only defers the call. */
-    else if (c->d.map)
-        on_open(w);
-    else
-        storage_query_open(env, m, &c->d, on_open, w);
+        if (found < layer.chunks)
+            first = MIN(first, found);
+    }
+    c->at = first;
+    if (first == c->file.chunks)
+        return false;
+    replica_walk_visit(c);
+    return true;
 }
 
 void replica_walk_fini(struct replica_walk *c)

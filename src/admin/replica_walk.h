@@ -5,8 +5,8 @@
  * The walk visits the file's chunks in order, skipping holes where it can. For each chunk it sends a READ to every storage node that should
  * hold a replica, and passes all replies to a callback. A clone is walked layer by layer: first its own blocks, and then those that it
  * shares with its sources. The READ returns block versions, and the data only on request. The three consumers, which are declared below and
- * implemented in explain.c, verify.c and locate.c, embed a walk and interpret the replies: set one up with its _init() function, run
- * replica_walk_start() on its member `c`, take the result, and end with replica_walk_fini().
+ * implemented in explain.c, verify.c and locate.c, embed a walk and interpret the replies: set one up with its _init() function, open
+ * and probe the query `c.d`, call replica_walk_next() on `c` until it returns false, take the result, and end with replica_walk_fini().
  */
 #pragma once
 
@@ -56,18 +56,17 @@ struct replica_walk {
     uint32_t max;  /* the number of chunks to visit; 0 means all */
     void (*chunk)(struct replica_walk *c, const struct chunk_replicas *k);
     void (*chunk_end)(struct replica_walk *c); /* after the last layer of the chunk `at`; it may be NULL */
-    /* If this is set, it returns the next chunk to visit, or f->chunks. `d` must then have been opened and probed. */
-    uint32_t (*next_chunk)(void *arg, const struct data_file *f, uint32_t from);
     void *arg;
     /* The state of the walk. */
     uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
-    bool stop;              /* the caller sets this to end the walk after the current chunk */
-    struct storage_query d; /* opened by the walk if necessary; d.why is set if that failed */
+    struct storage_query d; /* The walk replaces it if the cluster map is outdated. */
     struct status_pool pool; /* for the results of its consumer */
 };
 
-/* Starts the walk. It calls @done(arg) once, never from inside this call. Call replica_walk_fini() afterwards. */
-void replica_walk_start(struct env *env, const struct tool_members *m, struct replica_walk *c, void (*done)(void *arg), void *arg);
+/* Visits the chunk c->at, and advances. */
+void replica_walk_visit(struct replica_walk *c);
+/* Visits the next chunk that may have data. Returns false instead at the end of the walk, or if the fiber is cancelled. */
+bool replica_walk_next(struct replica_walk *c);
 void replica_walk_fini(struct replica_walk *c);
 
 /* Describes the replica on @store. Its `state` is "ok" or the name of the error. */

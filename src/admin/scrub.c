@@ -33,10 +33,10 @@ void scrub_servers_fini(struct scrub_servers *s)
         status_fini(&s->reports[i]);
 }
 
-void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req, void (*done)(void *arg), void *arg)
+void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req)
 {
     scrub_servers_fini(s);
-    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, req, DATA_TIMEOUT_MS, s->reports, s->statuses, done, arg);
+    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, req, DATA_TIMEOUT_MS, s->reports, s->statuses);
 }
 
 bool scrub_servers_busy(const struct scrub_servers *s)

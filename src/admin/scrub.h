@@ -22,8 +22,8 @@ struct scrub_servers {
 /* Selects storage node @node, or all nodes if it is 0. With @members, it adds the metadata servers that the leader is hearing from. */
 void scrub_servers_init(struct scrub_servers *s, struct storage_query *d, uint64_t node, bool members);
 void scrub_servers_fini(struct scrub_servers *s);
-/* Sends @req to all selected servers. It calls @done(arg) once, never from inside this call, and borrows @req until then. */
-void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req, void (*done)(void *arg), void *arg);
+/* Sends @req to all selected servers. */
+void scrub_servers_ask(struct scrub_servers *s, const struct scrub_req *req);
 /* Returns true if any server is still scrubbing, or repairing what it has found. */
 bool scrub_servers_busy(const struct scrub_servers *s);
 /* Returns a new document with the lists "stores" and "members", as `tercet scrub --json` prints it. */

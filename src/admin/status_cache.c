@@ -2,122 +2,110 @@
 /* Coalesces and caches the gateway's status queries to the metadata servers (see status_cache.h). */
 #include "admin/status_cache.h"
 
+#include <utlist.h>
+
 #include "admin/leader.h"
 
-/* One kind of query, with its cached result and its waiters. */
+struct waiter {
+    struct waiter *prev, *next;
+    struct fiber *f;
+};
+
+/* One kind of query. The first fiber that needs it runs it, and the others wait. If that fiber is cancelled, the next takes over. */
 struct question {
-    struct status_cache *watch;
-    enum status_query query;
     bool asking, changed; /* `changed` means that the query in progress was invalidated */
-    struct status_waiter *waiters;
-    struct report report, next; /* the cached result, and that of the running query */
-    char *answer;
+    struct waiter *waiters;
+    struct facts *result;
+    uint64_t results; /* how many there have been */
     uint64_t fresh_until;
-    struct env_task give;
 };
 
 struct status_cache {
-    struct env *env;
     const struct tool_members *m;
     struct question questions[STATUS_QUERIES];
 };
 
-static void give(struct env_task *t)
+static struct facts *ask(struct fiber *f, const struct tool_members *m, enum status_query query)
 {
-    struct question *q = container_of(t, struct question, give);
-    struct status_waiter *w = TAKE(q->waiters), *next;
+    struct facts *facts = tc_calloc(1, sizeof *facts);
+    struct report *r = &facts->report;
 
-    for (; w; w = next) {
-        next = w->next;
-        w->report = &q->report;
-        w->fn(w, q->answer);
+    report_init(r, m);
+    r->m.what = query == QUERY_MOUNTS ? STATUS_MOUNTS : 0;
+    if (query == QUERY_ALL) {
+        report_hosts_begin(&r->m);
+        tool_status_ask(f, &r->m, STATUS_CACHE_TIMEOUT_MS, &r->s);
+        report_conclude(r);
+    } else if (query == QUERY_LEADER) {
+        tool_status_query(f, &r->m, STATUS_CACHE_TIMEOUT_MS, false, &r->s);
+        r->tolerance = tolerance_of(tool_leader(&r->s), NULL);
+    } else {
+        (void)leader_find(f, &r->m, NULL, &r->s);
     }
-}
-
-/* ---- the results ---- */
-
-static char *status_text(struct report *r)
-{
-    json_t *doc;
-    char *text;
-
-    report_conclude(r);
-    doc = report_json(r);
-    text = json_dumps(doc, JSON_INDENT(2));
-    json_decref(doc);
-    return text;
-}
-
-/* Returns an empty document if there is a leader, all data has a quorum and files can be created, and otherwise NULL. */
-static char *serves_text(struct report *r)
-{
     r->leader = tool_leader(&r->s);
-    r->tolerance = tolerance_of(r->leader, NULL);
-    return r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && !r->leader->refuses_new ? tc_strdup("{}") : NULL;
+    return facts;
 }
 
-/* ---- queries ---- */
-
-static void on_status(void *arg)
-{
-    struct question *q = arg;
-
-    report_fini(&q->report);
-    q->report = q->next;
-    free(TAKE(q->answer));
-    if (q->query != QUERY_MOUNTS)
-        q->answer = q->query == QUERY_ALL ? status_text(&q->report) : serves_text(&q->report);
-    q->asking = false;
-    q->fresh_until = q->changed ? 0 : env_now(q->watch->env) + STATUS_CACHE_FRESH_MS * NS_PER_MS;
-    q->changed = false;
-    give(&q->give);
-}
-
-void status_cache_get(struct status_cache *w, enum status_query query, struct status_waiter *waiter)
+static void refresh(struct fiber *f, struct status_cache *w, enum status_query query)
 {
     struct question *q = &w->questions[query];
-    struct env *env = w->env;
+    struct facts *result;
 
-    waiter->next = q->waiters;
-    q->waiters = waiter;
-    if (q->asking)
-        return;
-    if (env_now(env) < q->fresh_until) {
-        env_defer(env, &q->give);
-        return;
-    }
     q->asking = true;
-    report_init(&q->next, w->m);
-    q->next.m.what = query == QUERY_MOUNTS ? STATUS_MOUNTS : 0;
-    if (query == QUERY_ALL)
-        report_hosts_begin(&q->next.m);
-    if (query == QUERY_MOUNTS)
-        leader_find_start(env, &q->next.m, NULL, &q->next.s, on_status, q);
-    else
-        tool_status_start(env, &q->next.m, STATUS_CACHE_TIMEOUT_MS, query == QUERY_ALL, &q->next.s, on_status, q);
+    q->changed = false;
+    result = query == QUERY_FACTS ? facts_ask(f, w->m, FACTS_ALL) : ask(f, w->m, query);
+    q->asking = false;
+    if (fiber_cancelled(f)) {
+        facts_free(result);
+    } else {
+        facts_free(q->result);
+        q->result = result;
+        q->results++;
+        q->fresh_until = q->changed ? 0 : env_now(f->env) + STATUS_CACHE_FRESH_MS * NS_PER_MS;
+    }
+    for (struct waiter *waiter = q->waiters; waiter; waiter = waiter->next)
+        fiber_wake_soon(waiter->f);
 }
 
-struct status_cache *status_cache_new(struct env *env, const struct tool_members *m)
+static struct facts *get(struct fiber *f, struct status_cache *w, enum status_query query)
+{
+    struct question *q = &w->questions[query];
+    const uint64_t results = q->results;
+    struct waiter self = {.f = f};
+
+    DL_APPEND(q->waiters, &self);
+    while (q->asking && q->results == results && !fiber_cancelled(f))
+        fiber_wait(f);
+    DL_DELETE(q->waiters, &self);
+    if (q->results == results && env_now(f->env) >= q->fresh_until && !fiber_cancelled(f))
+        refresh(f, w, query);
+    return fiber_cancelled(f) ? NULL : q->result;
+}
+
+const struct report *status_cache_get(struct fiber *f, struct status_cache *w, enum status_query query)
+{
+    const struct facts *facts = get(f, w, query);
+
+    return facts ? &facts->report : NULL;
+}
+
+const struct facts *status_cache_facts(struct fiber *f, struct status_cache *w)
+{
+    return get(f, w, QUERY_FACTS);
+}
+
+struct status_cache *status_cache_new(const struct tool_members *m)
 {
     struct status_cache *w = tc_calloc(1, sizeof *w);
 
-    *w = (struct status_cache){.env = env, .m = m};
-    for (enum status_query query = 0; query < STATUS_QUERIES; query++)
-        w->questions[query] = (struct question){.watch = w, .query = query, .give.fn = give};
+    w->m = m;
     return w;
-}
-
-bool status_cache_busy(const struct status_cache *w)
-{
-    return w->questions[QUERY_ALL].asking || w->questions[QUERY_LEADER].asking || w->questions[QUERY_MOUNTS].asking;
 }
 
 void status_cache_free(struct status_cache *w)
 {
-    for (unsigned i = 0; w && i < STATUS_QUERIES; i++) {
-        report_fini(&w->questions[i].report);
-        free(w->questions[i].answer);
-    }
+    for (unsigned i = 0; w && i < STATUS_QUERIES; i++)
+        facts_free(w->questions[i].result);
     free(w);
 }
 
@@ -130,6 +118,6 @@ void status_cache_invalidate(struct status_cache *w)
 {
     for (struct question *q = &w->questions[QUERY_ALL]; q <= &w->questions[QUERY_LEADER]; q++) {
         q->fresh_until = 0;
-        q->changed = q->asking;
+        q->changed = true;
     }
 }

@@ -7,39 +7,26 @@
  */
 #pragma once
 
-#include "admin/report.h"
+#include "admin/metrics.h"
 
 #define STATUS_CACHE_FRESH_MS 1000
 #define STATUS_CACHE_TIMEOUT_MS 2000 /* the same timeout as in `tercet status` */
 
 enum status_query {
-    /* All metadata servers. The waiter's @json is the text that `tercet status --json` prints. */
-    QUERY_ALL,
-    /*
-     * Does not wait for followers, and the report has only the replies, `leader` and `tolerance`. @json is NULL unless there is a leader,
-     * all data has a quorum and files can be created.
-     */
-    QUERY_LEADER,
-    /* The leader's list of mounts, after an election if necessary. The report has only the replies, and @json is NULL. */
-    QUERY_MOUNTS,
+    QUERY_ALL,    /* The complete report of `tercet status`. */
+    QUERY_LEADER, /* Does not wait for followers. The report has only the replies, `leader` and `tolerance`. */
+    QUERY_MOUNTS, /* The leader's list of mounts, after an election if necessary. The report has only the replies and `leader`. */
+    QUERY_FACTS,  /* The statistics of all daemons; see status_cache_facts(). */
     STATUS_QUERIES,
 };
 
-/* A caller that waits for a result. Set @fn, and keep the struct alive and unchanged until @fn has been called. */
-struct status_waiter {
-    void (*fn)(struct status_waiter *w, const char *json);
-    const struct report *report; /* the result; like @json, it is valid only during the call of @fn */
-    struct status_waiter *next;
-};
-
 /* @m must outlive the cache. */
-struct status_cache *status_cache_new(struct env *env, const struct tool_members *m);
-/* Whether a query is in progress. */
-bool status_cache_busy(const struct status_cache *w);
-/* Frees the cache without calling any waiters. Call it after the env has been freed. Accepts NULL. */
+struct status_cache *status_cache_new(const struct tool_members *m);
+/* Accepts NULL. */
 void status_cache_free(struct status_cache *w);
 const struct tool_members *status_cache_servers(const struct status_cache *w);
-/* Calls @waiter once, never from inside this call. */
-void status_cache_get(struct status_cache *w, enum status_query query, struct status_waiter *waiter);
+/* The results of these two are valid until @f next waits. They are NULL if it has been cancelled. */
+const struct report *status_cache_get(struct fiber *f, struct status_cache *w, enum status_query query);
+const struct facts *status_cache_facts(struct fiber *f, struct status_cache *w);
 /* Discards the cached full status and leader's status. Call it after changing the cluster. */
 void status_cache_invalidate(struct status_cache *w);

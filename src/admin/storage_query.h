@@ -7,8 +7,7 @@
  * nodes are reachable, find a file's next chunk with data, and send scrub requests, which may also go to metadata servers. struct data_file
  * describes a file for such queries.
  *
- * Each function with a @done calls it once, never from inside the call, and borrows its arguments until then. Only one such call may be in
- * progress on a storage_query. A parameter named @store is a storage node's 64-bit ID, not its node number.
+ * A storage_query belongs to the fiber that has opened it. A parameter named @store is a storage node's 64-bit ID, not its node number.
  */
 #pragma once
 
@@ -21,7 +20,7 @@
 #define DATA_CHUNK_BLOCKS 256u
 
 struct storage_query {
-    struct env *env;
+    struct fiber *f;
     struct tool_members members;
     struct tool_status status; /* the replies of the metadata servers, which include the leader's */
     uint64_t looked;           /* when the status was last requested */
@@ -51,8 +50,8 @@ struct data_file {
 struct data_file data_file_of(uint64_t ino, uint64_t size);
 struct data_layer data_layer_of(const struct base *b);
 
-/* Fetches the status and the whole cluster map, and sets d->why on failure. Call storage_query_fini() in either case. */
-void storage_query_open(struct env *env, const struct tool_members *m, struct storage_query *d, void (*done)(void *arg), void *arg);
+/* Fetches the status and the whole cluster map. On failure it sets d->why and returns false. Call storage_query_fini() in either case. */
+bool storage_query_open(struct fiber *f, const struct tool_members *m, struct storage_query *d);
 void storage_query_fini(struct storage_query *d);
 
 /* The leader's status. It is borrowed, and the next request may replace it. */
@@ -67,26 +66,26 @@ bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store)
 unsigned storage_query_replicas(const struct storage_query *d, const struct map_pg *pg, const struct map_store *ret[PG_VOTERS_MAX]);
 
 /*
- * Like rpc_start(), but a node that is down fails at once with UNREACHABLE, and one that this host cannot reach with DEADLINE. req->stores
+ * Like rpc_ask(), but a node that is down fails at once with UNREACHABLE, and one that this host cannot reach with DEADLINE. req->stores
  * must give the ID for each endpoint, or 0 for a metadata server.
  */
 void storage_query_send(struct storage_query *d, const char *const *endpoints, unsigned n, const struct rpc_request *req,
-                        struct rpc_answer *answers, void (*done)(void *arg), void *arg);
+                        struct rpc_answer *answers);
+/* Likewise, this is rpc_ask_one() for a storage node, with the timeout DATA_TIMEOUT_MS. */
+int storage_query_call(struct storage_query *d, const struct map_store *node, uint16_t type, const void *body, void *ret_res);
 /*
  * Tests for up to 2 s which storage nodes this host can reach. Later requests skip the others. With @later, they also skip any node that
  * stops responding afterwards.
  */
-void storage_query_probe(struct storage_query *d, bool later, void (*done)(void *arg), void *arg);
+void storage_query_probe(struct storage_query *d, bool later);
 /*
- * Skips holes: sets *@ret to the first chunk of @f at or after @from that has data, or to f->chunks if there is none. The result is @from
- * if the file is small or too few nodes respond.
+ * Skips holes: returns the first chunk of @f at or after @from that has data, or f->chunks if there is none. The result is @from if the
+ * file is small or too few nodes respond.
  */
-void storage_query_seek(struct storage_query *d, const struct data_file *f, uint32_t from, uint32_t *ret, void (*done)(void *arg),
-                        void *arg);
+uint32_t storage_query_seek(struct storage_query *d, const struct data_file *f, uint32_t from);
 /*
  * Sends a SCRUB request to @n servers at once. @stores has their IDs, with 0 for a metadata server. Each reports[i] must be ended with
  * status_fini(). If it is not `present`, statuses[i] has the error.
  */
 void storage_query_scrub(struct storage_query *d, const char *const *endpoints, const uint64_t *stores, unsigned n,
-                         const struct scrub_req *req, uint64_t timeout_ms, struct scrub_status *reports, int *statuses,
-                         void (*done)(void *arg), void *arg);
+                         const struct scrub_req *req, uint64_t timeout_ms, struct scrub_status *reports, int *statuses);

@@ -21,13 +21,19 @@ struct gateway {
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
     unsigned verifying; /* files whose replicas are being verified */
-    struct metrics_cache *counted; /* metrics.h */
+    bool measuring;     /* The benchmark of /api/v1/tradeoffs is running. */
+    struct history *history;
     const struct config_gateway *settings;
     struct login *login;    /* NULL: there is no users file */
     struct user *everybody; /* the user of every request if there is no users file */
     struct user *nobody;    /* otherwise, that of a request without credentials */
     struct user *local;     /* the same for a request from this machine */
 };
+
+static inline struct gateway *gateway_of(struct files *files)
+{
+    return container_of(files, struct gateway, files);
+}
 
 typedef void route_fn(struct gateway *g, struct exchange *x, const struct exchange_request *req);
 

@@ -31,7 +31,7 @@
 #include "gateway/http/listen.h"
 #include "gateway/http/tls.h"
 #include "gateway/files/cleanup.h"
-#include "gateway/administration/metrics.h"
+#include "gateway/administration/metrics_history.h"
 #include "gateway/s3/protocol/fields.h"
 #include "gateway/s3/s3.h"
 
@@ -238,14 +238,15 @@ static void on_closed(void *arg, int status)
     os_env_stop(d->gateway.env, status < 0 ? CLI_FAILED : CLI_OK);
 }
 
-/* Waits for interrupted uploads to delete their temporary files, and for status queries to end. */
+/* Waits for interrupted uploads to delete their temporary files, and for jobs to end. */
 static void on_leave(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, leave);
     struct env *env = d->gateway.env;
-    bool asking = metrics_cache_stop(d->gateway.counted) || status_cache_busy(d->gateway.watch);
+    bool late = env_now(env) >= d->leave_until;
 
-    if ((jobs_shutdown(d->gateway.jobs) > 0 || d->gateway.files.fs.fibers.n > 0 || asking) && env_now(env) < d->leave_until)
+    jobs_shutdown(d->gateway.jobs, late);
+    if (d->gateway.files.fs.fibers.n > 0 && !late)
         env_timer_set(env, t, env_now(env) + LEAVE_LOOK_NS);
     else if (d->gateway.files.fs.client)
         tc_client_shutdown(d->client, LEAVE_MS, on_closed, d);
@@ -267,6 +268,7 @@ static void on_signal(void *arg, int signo)
     if (d->gateway.s3_http)
         http_stop(d->gateway.s3_http);
     cleanup_stop(&d->gateway.files);
+    history_stop(d->gateway.history);
     on_leave(&d->leave);
 }
 
@@ -348,9 +350,9 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
     const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL, .access_log = d->access_log,
                                      .connections_max = d->connections_max, .is_probe = gateway_is_probe};
 
-    d->gateway.watch = status_cache_new(env, &d->members);
+    d->gateway.watch = status_cache_new(&d->members);
     d->gateway.jobs = jobs_new(env);
-    d->gateway.counted = metrics_cache_new(env, &d->members);
+    d->gateway.history = history_new(&d->gateway);
     if (http_new(env, &http, gateway_route, &d->gateway, &d->gateway.http) < 0)
         return cli_failed(cli, "cannot start the HTTP server");
     if (g->s3_listen && serve_s3(cli, d, g) != 0)
@@ -389,6 +391,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
         status = serve(cli, d, g, fd);
     http_free(d->gateway.http);
     http_free(d->gateway.s3_http);
+    history_free(d->gateway.history);
     tc_client_free(d->client);
     os_env_free(env);
     server_tracker_free(d->tracker);
@@ -398,7 +401,6 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     pathfs_fini(&d->gateway.files.fs);
     status_cache_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
-    metrics_cache_free(d->gateway.counted);
     login_free(d->gateway.login);
     tls_close(d->tls);
     user_unref(d->gateway.everybody);

@@ -40,8 +40,8 @@ static const struct scrub_status *ask(struct context *c, unsigned at, uint32_t a
     struct scrub_req req = {.action = action};
 
     status_fini(&servers.reports[at]);
-    RPC_AWAIT(c->f, storage_query_scrub, &c->query, &servers.endpoints[at], &servers.stores[at], 1, &req, DATA_TIMEOUT_MS,
-              &servers.reports[at], &servers.statuses[at]);
+    storage_query_scrub(&c->query, &servers.endpoints[at], &servers.stores[at], 1, &req, DATA_TIMEOUT_MS, &servers.reports[at],
+                        &servers.statuses[at]);
     return &servers.reports[at];
 }
 
@@ -113,7 +113,7 @@ static int run(struct context *c)
 {
     int status;
 
-    RPC_AWAIT(c->f, storage_query_probe, &c->query, false);
+    storage_query_probe(&c->query, false);
     scrub_servers_init(&servers, &c->query, 0, true);
     status = c->daemon.id ? clean(c) : show(c);
     scrub_servers_fini(&servers);

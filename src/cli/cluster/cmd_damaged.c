@@ -66,10 +66,9 @@ static void print_report(const struct damage_report *r)
 
 int damaged_search(struct context *c, struct damaged *out)
 {
-    RPC_AWAIT(c->f, damaged_start, c->env, &c->members, out);
-    if (out->status == 0)
-        return 0;
-    return cli_fail(c->cli, out->status == -TC_E_PERM ? FAIL_KEY : failure_of(out->status), "cannot list the damaged files: %s", out->why);
+    int r = damaged_find(c->f, &c->members, out);
+
+    return r < 0 ? cli_fail(c->cli, r == -TC_E_PERM ? FAIL_KEY : failure_of(r), "cannot list the damaged files: %s", out->why) : 0;
 }
 
 static int run_list(struct context *c)

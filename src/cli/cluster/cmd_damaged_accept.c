@@ -178,17 +178,8 @@ static void plan_print(const struct acceptance *a)
 static int send_to_nodes(struct context *c, struct storage_query *query, const struct accept_chunks_req *body)
 {
     for (const struct map_store *s = query->map->stores; s < query->map->stores + query->map->n_stores; s++) {
-        const struct rpc_request req = {
-            .type = MSG_ACCEPT_CHUNKS, .cluster = query->tag, .body = body, .stores = &s->store, .timeout_ms = DATA_TIMEOUT_MS};
-        const char *endpoint = s->endpoint;
-        struct rpc_answer answer;
-        int r;
+        int r = map_store_there(query->map, s->store) ? storage_query_call(query, s, MSG_ACCEPT_CHUNKS, body, NULL) : 0;
 
-        if (!map_store_there(query->map, s->store))
-            continue;
-        RPC_AWAIT(c->f, storage_query_send, query, &endpoint, 1, &req, &answer);
-        r = answer.status;
-        rpc_answers_fini(&answer, 1);
         if (r == -TC_E_BAD_MESSAGE)
             return cli_fail(c->cli, FAIL_TOO_OLD, "storage node %u runs an older version; upgrade it and try again", s->node);
         if (r < 0)

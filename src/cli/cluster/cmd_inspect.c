@@ -17,7 +17,9 @@ static void walk(struct context *d, struct replica_walk *c)
 {
     c->d = d->query;
     d->query = (struct storage_query){0};
-    RPC_AWAIT(d->f, replica_walk_start, d->env, &d->members, c);
+    storage_query_probe(&c->d, true);
+    while (replica_walk_next(c))
+        ;
 }
 
 /* Why a storage node gave no answer. @error is the name of its error, and @state is its state according to the leader. */

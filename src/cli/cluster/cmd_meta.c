@@ -49,9 +49,8 @@ static int no_leader(const struct context *c)
 
 static int change(const struct context *c, const struct meta_change_req *body)
 {
-    struct meta_change_result result;
+    struct meta_change_result result = meta_change_ask(c->f, &c->members, body);
 
-    RPC_AWAIT(c->f, meta_change_start, c->env, &c->members, body, &result);
     cli_keep(result.text);
     if (result.end == META_CHANGE_NO_LEADER)
         return no_leader(c);
@@ -172,9 +171,8 @@ static int backup(struct context *c)
 /* Every server that responds writes out what its log holds. */
 static int checkpoint(struct context *x)
 {
-    struct meta_checkpoint_result c;
+    struct meta_checkpoint_result c = meta_checkpoint_ask(x->f, &x->members);
 
-    RPC_AWAIT(x->f, meta_checkpoint_start, x->env, &x->members, &c);
     for (struct meta_checkpoint *s = c.servers.items; s < c.servers.items + c.servers.n; s++) {
         if (x->json)
             s->error = NULL; /* programs know it without */

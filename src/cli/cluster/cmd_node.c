@@ -75,9 +75,8 @@ static int list(struct context *c)
 /* Returns an exit status; what there is to say is said. @p: what goes on already, or NULL. */
 static int say(struct node_cmd *c, enum node_action verb, const struct node_progress *p)
 {
-    struct node_admin_result said;
+    struct node_admin_result said = node_admin_ask(c->x->f, &c->x->members, c->node, verb);
 
-    RPC_AWAIT(c->x->f, node_admin_start, c->x->env, &c->x->members, c->node, verb, &said);
     c->error = said.error;
     cli_keep(said.text);
     if (p && node_already_applied(p, &said))

@@ -99,20 +99,15 @@ static int print_all(const struct scrub *c)
     return status;
 }
 
-static void ask(struct scrub *c, const struct scrub_req *req)
-{
-    RPC_AWAIT(c->d->f, scrub_servers_ask, &c->s, req);
-}
-
 static int scrub_stores(struct scrub *c)
 {
     unsigned silent = 0;
 
-    ask(c, &(struct scrub_req){.action = stop ? SCRUB_STOP : SCRUB_START, .rate = c->rate});
+    scrub_servers_ask(&c->s, &(struct scrub_req){.action = stop ? SCRUB_STOP : SCRUB_START, .rate = c->rate});
     while (!no_wait && !stop && (scrub_servers_busy(&c->s) || (any_silent(c) && silent++ < SILENT_MAX))) {
         show_progress(c);
         usleep(250000);
-        ask(c, &(struct scrub_req){.action = SCRUB_REPORT});
+        scrub_servers_ask(&c->s, &(struct scrub_req){.action = SCRUB_REPORT});
     }
     progress_end();
     return print_all(c);
@@ -127,7 +122,7 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     struct scrub_servers *s = &c->s;
     uint64_t unknown = 0;
 
-    RPC_AWAIT(c->d->f, storage_query_scrub, s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
+    storage_query_scrub(s->d, s->endpoints, s->stores, s->n, &req, CHUNKS_TIMEOUT_MS, s->reports, s->statuses);
     for (unsigned i = 0; i < s->n; i++) {
         unknown += s->reports[i].unknown;
         if (first) {
@@ -140,21 +135,12 @@ static uint64_t scrub_chunks(struct scrub *c, uint64_t ino, uint64_t *indexes, u
     return unknown;
 }
 
-/* The first chunk of @f from @from on that may hold data. */
-static uint32_t chunk_from(struct context *d, const struct data_file *f, uint32_t from)
-{
-    uint32_t at;
-
-    RPC_AWAIT(d->f, storage_query_seek, &d->query, f, from, &at);
-    return at;
-}
-
 static void scrub_layer(struct scrub *c, const char *path, const struct data_layer *layer)
 {
     struct data_file f = data_file_of(layer->ino, layer->size);
     uint64_t indexes[AT_ONCE], unknown;
 
-    for (uint32_t at = 0; (at = chunk_from(c->d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
+    for (uint32_t at = 0; (at = storage_query_seek(c->s.d, &f, at)) < f.chunks; at = MIN(at, UINT32_MAX - AT_ONCE) + AT_ONCE) {
         uint32_t n = MIN(f.chunks - at, (uint32_t)AT_ONCE);
 
         for (uint32_t i = 0; i < n; i++)
@@ -249,7 +235,7 @@ static int run(struct context *context)
     status = context_connect(context, NEEDS_MAP);
     if (status != 0)
         return status;
-    RPC_AWAIT(context->f, storage_query_probe, &context->query, false);
+    storage_query_probe(&context->query, false);
     scrub_servers_init(&c.s, &context->query, node.id, !node.id && (stop || !cli->cluster_path));
     if (!c.s.n_stores)
         status = cli_fail(cli, FAIL_NOT_FOUND, "no such storage node; see tercet node list");

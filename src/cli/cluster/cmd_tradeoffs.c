@@ -10,62 +10,35 @@
 #include "admin/tradeoffs.h"
 #include "cli/tercet.h"
 #include "client/ops/benchmark.h"
-#include "common/env/os_env.h"
 
 #define WAIT_MS 10000
 #define LEAVE_MS 5000
 
-struct measuring {
-    struct env *env;
-    struct tc_client *c;
-    int status;
-    struct mount_stats counted;
-    double seconds;
-};
-
-static void on_closed(void *arg, int status TC_UNUSED)
+static void on_status(void *f, int status)
 {
-    struct measuring *m = arg;
-
-    os_env_stop(m->env, 0);
+    fiber_complete(f, status, (struct fiber_reply){0});
 }
 
-static void on_measured(void *arg, int status, const struct mount_stats *counted, double seconds)
+static int measure(const struct context *c, struct mount_stats *ret_counted, double *ret_seconds)
 {
-    struct measuring *m = arg;
-
-    m->status = status;
-    if (counted)
-        m->counted = *counted;
-    m->seconds = seconds;
-    tc_client_shutdown(m->c, LEAVE_MS, on_closed, m);
-}
-
-static void on_ready(void *arg, int status)
-{
-    struct measuring *m = arg;
-
-    m->status = status;
-    if (status < 0)
-        os_env_stop(m->env, 0);
-    else
-        benchmark_start(m->env, m->c, on_measured, m);
-}
-
-static int measure(const struct tool_members *members, struct measuring *m)
-{
+    struct tc_client_config config = {.members = (const char *const *)c->members.endpoints, .n_members = c->members.n, .wait_ms = WAIT_MS};
+    struct tc_client *client;
     char host[200] = "?";
-    struct tc_client_config config = {.members = (const char *const *)members->endpoints, .n_members = members->n, .wait_ms = WAIT_MS};
     int r;
 
     (void)gethostname(host, sizeof host - 1);
     config.name = cli_keep(tc_asprintf("%s:tercet tradeoffs", host));
-    r = tc_client_open(m->env, &config, on_ready, m, &m->c);
+    r = tc_client_open(c->env, &config, on_status, c->f, &client);
     if (r < 0)
         return r;
-    (void)os_env_run(m->env);
-    tc_client_free(m->c);
-    return m->status;
+    r = fiber_await(c->f);
+    if (r == 0) {
+        r = benchmark_run(c->f, client, ret_counted, ret_seconds);
+        tc_client_shutdown(client, LEAVE_MS, on_status, c->f);
+        (void)fiber_await(c->f);
+    }
+    tc_client_free(client);
+    return r;
 }
 
 /* Collects the facts, and waits for a leader if there is none. They lack a leader only after a timeout. The caller frees them. */
@@ -86,9 +59,10 @@ bool tradeoffs_measure;
 
 int tradeoffs_run(struct context *c)
 {
-    struct measuring m = {.env = c->env};
-    int status, r = tradeoffs_measure ? measure(&c->members, &m) : 0;
-    const struct mount_stats *measured = tradeoffs_measure ? &m.counted : NULL;
+    struct mount_stats counted;
+    double seconds = 0;
+    int status, r = tradeoffs_measure ? measure(c, &counted, &seconds) : 0;
+    const struct mount_stats *measured = tradeoffs_measure ? &counted : NULL;
     struct facts *facts;
 
     if (r < 0)
@@ -96,9 +70,9 @@ int tradeoffs_run(struct context *c)
     facts = facts_with_leader(c);
     status = facts->report.leader->present ? CLI_OK : CLI_FAILED;
     if (c->json)
-        json_print(tradeoffs_json(facts, measured, m.seconds));
+        json_print(tradeoffs_json(facts, measured, seconds));
     else
-        fputs(cli_keep(tradeoffs_text(facts, measured, m.seconds)), stdout);
+        fputs(cli_keep(tradeoffs_text(facts, measured, seconds)), stdout);
     facts_free(facts);
     return status;
 }

@@ -25,10 +25,9 @@ int context_connect(struct context *c, enum needs needs)
     }
     if (!c->f && (status = context_new_loop(c)) != 0)
         return status;
-    if (needs < NEEDS_MAP || c->query.map)
+    if (needs < NEEDS_MAP || c->query.map || storage_query_open(c->f, &c->members, &c->query))
         return 0;
-    RPC_AWAIT(c->f, storage_query_open, c->env, &c->members, &c->query);
-    return c->query.why ? cli_fail(c->cli, FAIL_NO_LEADER, "%s", c->query.why) : 0;
+    return cli_fail(c->cli, FAIL_NO_LEADER, "%s", c->query.why);
 }
 
 void context_close(struct context *c)

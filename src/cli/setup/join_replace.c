@@ -237,9 +237,8 @@ int replace_remove_member(struct join *j)
 
 void replace_request(struct join *j, uint32_t node, enum node_action verb)
 {
-    struct node_admin_result said;
+    struct node_admin_result said = node_admin_ask(j->s.f, &j->m, node, verb);
 
-    RPC_AWAIT(j->s.f, node_admin_start, j->s.env, &j->m, node, verb, &said);
     cli_keep(said.text);
     if (said.refused)
         j->refusal = said.text;

@@ -175,7 +175,7 @@ static int await_up(struct move *m)
             return cli_fail(m->s->cli, FAIL_INCOMPLETE, "storage node %" PRIu32 " now uses %s, but has not rejoined the cluster; check "
                             "`tercet status`", m->node->id, destination(m));
         if (m->asked->rebuild) { /* The leader refuses until the empty node has asked to be admitted. */
-            RPC_AWAIT(m->s->f, node_admin_start, m->s->env, m->members, m->node->id, NODE_REPLACE, &said);
+            said = node_admin_ask(m->s->f, m->members, m->node->id, NODE_REPLACE);
             free(said.text);
         }
         (void)fiber_sleep_ms(m->s->f, POLL_MS);

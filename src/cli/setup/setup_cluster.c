@@ -17,9 +17,8 @@ struct meta_change_result setup_change(const struct setup *s, const struct tool_
                                        const char *endpoint)
 {
     struct meta_change_req body = {.op = op, .member = member, .endpoint = wire_str_of(endpoint)};
-    struct meta_change_result c = {0};
+    struct meta_change_result c = meta_change_ask(s->f, m, &body);
 
-    RPC_AWAIT(s->f, meta_change_start, s->env, m, &body, &c);
     cli_keep(c.text);
     return c;
 }

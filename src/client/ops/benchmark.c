@@ -1,11 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The steps of the built-in benchmark (benchmark.h), which uses only the public operations of the client:
- *
- *   create the directories ──► create the file ──► write ◄──► fsync ──► read ──► delete the file ──► done
- *
- * The file is deleted even if a step fails. When a step runs out of time, the next one begins with the data that has been written.
- */
+/* Implements benchmark.h with only the public operations of the client. */
 #include "client/ops/benchmark.h"
 
 #include <inttypes.h>
@@ -19,187 +13,132 @@
 #define WRITE_NS (3 * NS_PER_S)
 #define READ_NS (1500 * NS_PER_MS)
 
-static const char *const dirs[] = {".tercet", "upload"};
+static void on_status(void *f, int status)
+{
+    fiber_complete(f, status, (struct fiber_reply){0});
+}
 
-struct measure {
-    struct env *env;
-    struct tc_client *c;
-    benchmark_fn *done;
-    void *arg;
-    struct mount_stats before;
-    uint64_t began, until;
-    bool rooted; /* It holds a reference to the cluster's root, whichever directory the client has mounted. */
-    uint64_t inos[ARRAY_SIZE(dirs)]; /* It holds references to these and to @ino. */
-    unsigned depth;
-    uint64_t ino;
-    char name[40];
-    struct tc_file *file;
-    struct buf *piece;
-    unsigned at, written, pending;
+static void on_entry(void *f, int status, const struct tc_entry *e)
+{
+    fiber_complete(f, status, (struct fiber_reply){.off = status < 0 ? 0 : e->ino});
+}
+
+static void on_read(void *f, int status, const struct iovec *iov TC_UNUSED, int n TC_UNUSED, size_t len TC_UNUSED)
+{
+    on_status(f, status);
+}
+
+struct writes {
+    struct fiber *f;
+    unsigned pending;
     int status;
 };
 
-static void write_next(struct measure *m);
-static void read_next(struct measure *m);
-static void look_dir(struct measure *m);
-
-static void finish(struct measure *m)
-{
-    struct mount_stats now = *tc_client_counts(m->c);
-
-    if (m->ino)
-        tc_forget(m->c, m->ino, 1);
-    for (unsigned i = 0; i < m->depth; i++)
-        tc_forget(m->c, m->inos[i], 1);
-    if (m->rooted)
-        tc_forget(m->c, INO_ROOT, 1);
-    stats_subtract(&now, &m->before, sizeof now);
-    m->done(m->arg, m->status, m->status < 0 ? NULL : &now, (double)(env_now(m->env) - m->began) / (double)NS_PER_S);
-    buf_unref(m->piece);
-    free(m);
-}
-
-static void on_removed(void *arg, int status)
-{
-    struct measure *m = arg;
-
-    if (m->status == 0)
-        m->status = status;
-    finish(m);
-}
-
-static void end(struct measure *m, int status)
-{
-    m->status = status;
-    if (m->file)
-        tc_release(m->c, TAKE(m->file));
-    if (m->ino)
-        (void)tc_unlink(m->c, m->inos[m->depth - 1], m->name, false, on_removed, m);
-    else
-        finish(m);
-}
-
-static void on_read(void *arg, int status, const struct iovec *iov TC_UNUSED, int n TC_UNUSED, size_t len TC_UNUSED)
-{
-    struct measure *m = arg;
-
-    if (status < 0 || ++m->at == m->written || env_now(m->env) >= m->until)
-        end(m, status);
-    else
-        read_next(m);
-}
-
-static void read_next(struct measure *m)
-{
-    (void)tc_read(m->c, m->file, (uint64_t)(m->at * STRIDE % m->written) * CHUNK_SIZE, PIECE, on_read, m);
-}
-
-static void on_synced(void *arg, int status)
-{
-    struct measure *m = arg;
-
-    if (status < 0) {
-        end(m, status);
-        return;
-    }
-    m->written += AT_ONCE;
-    if (m->written < PIECES && env_now(m->env) < m->until) {
-        write_next(m);
-        return;
-    }
-    m->until = env_now(m->env) + READ_NS;
-    read_next(m);
-}
-
 static void on_written(void *arg, int status, size_t len TC_UNUSED, uint64_t off TC_UNUSED)
 {
-    struct measure *m = arg;
+    struct writes *w = arg;
 
     if (status < 0)
-        m->status = status;
-    if (--m->pending > 0)
-        return;
-    if (m->status < 0)
-        end(m, m->status);
-    else
-        (void)tc_fsync(m->c, m->file, on_synced, m);
+        w->status = status;
+    if (--w->pending == 0)
+        on_status(w->f, w->status);
 }
 
-static void write_next(struct measure *m)
+/* Writes AT_ONCE pieces from the chunk @first on, and syncs them. */
+static int write_round(struct fiber *f, struct tc_client *c, struct tc_file *file, struct buf *piece, uint64_t first)
 {
-    for (m->pending = 0; m->pending < AT_ONCE; m->pending++)
-        (void)tc_write(m->c, m->file, m->piece, 0, PIECE, (uint64_t)(m->written + m->pending) * CHUNK_SIZE, false, false, on_written, m);
+    struct writes w = {.f = f, .pending = AT_ONCE};
+    int r;
+
+    for (unsigned i = 0; i < AT_ONCE; i++)
+        (void)tc_write(c, file, piece, 0, PIECE, (first + i) * CHUNK_SIZE, false, false, on_written, &w);
+    r = fiber_await(f);
+    if (r < 0)
+        return r;
+    (void)tc_fsync(c, file, on_status, f);
+    return fiber_await(f);
 }
 
-static void on_made(void *arg, int status, const struct tc_entry *e)
+/* When the writing runs out of time, the reading begins with the data that has been written. */
+static int write_and_read(struct fiber *f, struct tc_client *c, uint64_t ino, struct buf *piece)
 {
-    struct measure *m = arg;
+    struct tc_file *file = tc_file_new(c, ino, TC_OPEN_READ | TC_OPEN_WRITE);
+    uint64_t until = env_now(f->env) + WRITE_NS;
+    unsigned written = 0;
+    int r;
 
-    if (status < 0) {
-        end(m, status);
-        return;
+    do {
+        r = write_round(f, c, file, piece, written);
+        written += AT_ONCE;
+    } while (r == 0 && written < PIECES && env_now(f->env) < until);
+    until = env_now(f->env) + READ_NS;
+    for (unsigned at = 0; r == 0 && at < written && env_now(f->env) < until; at++) {
+        (void)tc_read(c, file, (uint64_t)(at * STRIDE % written) * CHUNK_SIZE, PIECE, on_read, f);
+        r = fiber_await(f);
     }
-    m->ino = e->ino;
-    m->file = tc_file_new(m->c, m->ino, TC_OPEN_READ | TC_OPEN_WRITE);
-    m->before = *tc_client_counts(m->c);
-    m->began = env_now(m->env);
-    m->until = m->began + WRITE_NS;
-    write_next(m);
+    tc_release(c, file);
+    return r;
 }
 
-static uint64_t parent(const struct measure *m)
+/* Creates @name, or finds it if it is a directory. On success, the caller has a reference to *@ret_ino. */
+static int make(struct fiber *f, struct tc_client *c, uint64_t parent, const char *name, uint32_t mode, uint64_t *ret_ino)
 {
-    return m->depth ? m->inos[m->depth - 1] : INO_ROOT;
-}
+    int r;
 
-static void on_dir(void *arg, int status, const struct tc_entry *e)
-{
-    struct measure *m = arg;
-
-    if (status == -TC_E_EXIST) {
-        (void)tc_lookup(m->c, parent(m), dirs[m->depth], on_dir, m);
-        return;
+    (void)tc_make(c, parent, name, mode, 0, NULL, &(struct tc_cred){0}, true, on_entry, f);
+    r = fiber_await(f);
+    if (r == -TC_E_EXIST && S_ISDIR(mode)) {
+        (void)tc_lookup(c, parent, name, on_entry, f);
+        r = fiber_await(f);
     }
-    if (status < 0 || !e->ino) {
-        end(m, status < 0 ? status : -TC_E_NOENT);
-        return;
-    }
-    m->inos[m->depth++] = e->ino;
-    look_dir(m);
+    *ret_ino = f->reply.off;
+    return r == 0 && !*ret_ino ? -TC_E_NOENT : r;
 }
 
-static void look_dir(struct measure *m)
+static int measure_in(struct fiber *f, struct tc_client *c, uint64_t dir, struct mount_stats *ret_counted, double *ret_seconds)
 {
-    const struct tc_cred root = {0};
+    struct mount_stats before;
+    struct buf *piece;
+    uint64_t began, ino;
+    char name[40];
+    int r, unlinked;
 
-    if (m->depth < ARRAY_SIZE(dirs))
-        (void)tc_make(m->c, parent(m), dirs[m->depth], S_IFDIR | 0700, 0, NULL, &root, true, on_dir, m);
-    else
-        (void)tc_make(m->c, parent(m), m->name, S_IFREG | 0600, 0, NULL, &root, true, on_made, m);
+    snprintf(name, sizeof name, "measure-%016" PRIx64, env_random(f->env));
+    r = make(f, c, dir, name, S_IFREG | 0600, &ino);
+    if (r < 0)
+        return r;
+    piece = buf_new(PIECE);
+    for (piece->len = 0; piece->len < PIECE; piece->len += sizeof(uint64_t)) /* Random data cannot be compressed. */
+        memcpy(piece->data + piece->len, &(uint64_t){env_random(f->env)}, sizeof(uint64_t));
+    before = *tc_client_counts(c);
+    began = env_now(f->env);
+    r = write_and_read(f, c, ino, piece);
+    (void)tc_unlink(c, dir, name, false, on_status, f);
+    unlinked = fiber_await(f);
+    *ret_seconds = (double)(env_now(f->env) - began) / (double)NS_PER_S;
+    *ret_counted = *tc_client_counts(c);
+    stats_subtract(ret_counted, &before, sizeof before);
+    tc_forget(c, ino, 1);
+    buf_unref(piece);
+    return r < 0 ? r : unlinked;
 }
 
-static void on_root(void *arg, int status, const struct tc_entry *e TC_UNUSED)
+int benchmark_run(struct fiber *f, struct tc_client *c, struct mount_stats *ret_counted, double *ret_seconds)
 {
-    struct measure *m = arg;
+    static const char *const dirs[] = {".tercet", "upload"};
+    uint64_t inos[1 + ARRAY_SIZE(dirs)] = {INO_ROOT}; /* That is the cluster's root, whichever directory the client has mounted. */
+    size_t depth = 0;
+    int r;
 
-    m->rooted = status == 0;
-    if (status < 0)
-        end(m, status);
-    else
-        look_dir(m);
-}
-
-void benchmark_start(struct env *env, struct tc_client *c, benchmark_fn *done, void *arg)
-{
-    struct measure *m = tc_calloc(1, sizeof *m);
-
-    *m = (struct measure){.env = env, .c = c, .done = done, .arg = arg, .piece = buf_new(PIECE)};
-    m->piece->len = PIECE;
-    for (uint32_t i = 0; i < PIECE; i += sizeof(uint64_t)) { /* Random data cannot be compressed. */
-        uint64_t v = env_random(env);
-
-        memcpy(m->piece->data + i, &v, sizeof v);
-    }
-    snprintf(m->name, sizeof m->name, "measure-%016" PRIx64, env_random(env));
-    (void)tc_refer(c, INO_ROOT, on_root, m);
+    (void)tc_refer(c, INO_ROOT, on_entry, f);
+    r = fiber_await(f);
+    if (r < 0)
+        return r;
+    while (depth < ARRAY_SIZE(dirs) && (r = make(f, c, inos[depth], dirs[depth], S_IFDIR | 0700, &inos[depth + 1])) == 0)
+        depth++;
+    if (r == 0)
+        r = measure_in(f, c, inos[depth], ret_counted, ret_seconds);
+    for (size_t i = 0; i <= depth; i++)
+        tc_forget(c, inos[i], 1);
+    return r;
 }

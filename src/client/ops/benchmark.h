@@ -8,12 +8,12 @@
 #pragma once
 
 #include "client/client.h"
+#include "common/fiber/fiber.h"
 
 #define BENCHMARK_BYTES (64u << 20)
 
 /*
- * @counted has the client's statistics for the @seconds of the run, including any concurrent operations. It is NULL if @status is an error.
+ * Returns 0 or an error. @ret_counted gets the client's statistics for the *@ret_seconds of the run, including any concurrent operations.
+ * The run is completed even if the fiber is cancelled.
  */
-typedef void benchmark_fn(void *arg, int status, const struct mount_stats *counted, double seconds);
-/* Calls @done exactly once, and never before returning. The client must exist until then. */
-void benchmark_start(struct env *env, struct tc_client *c, benchmark_fn *done, void *arg);
+int benchmark_run(struct fiber *f, struct tc_client *c, struct mount_stats *ret_counted, double *ret_seconds);

@@ -11,58 +11,54 @@
 #include "admin/leader.h"
 #include "admin/mount_rates.h"
 #include "gateway/administration/cluster.h"
-#include "gateway/administration/metrics.h"
+#include "gateway/administration/metrics_history.h"
 #include "gateway/http/flags.h"
+#include "gateway/request.h"
 
-#define AGAIN_NS (200 * NS_PER_MS)
+#define AGAIN_MS 200
 
-/* A request that waits for the status cache. It is freed once the cache has called back and the exchange has ended, in either order. */
-struct question {
-    struct gateway *g;
-    struct exchange *x; /* NULL once the exchange has ended */
-    struct status_waiter waiter;
+/* Returns a new document, or NULL if that needs a leader and there is none. */
+typedef json_t *document_fn(struct gateway *g, const struct report *r);
+
+struct document {
     enum status_query query;
-    json_t *(*doc)(struct gateway *g, const struct report *r); /* returns NULL if it needs a leader and there is none */
-    struct leader_wait wait; /* limits the wait for an election */
-    struct env_timer again;
-    uint64_t began;
-    bool answered;
+    document_fn *build;
 };
 
-static void on_over(void *op)
+/* Pauses, and then gets a new result, as status_cache_get() does. */
+static const struct report *ask_again(struct fiber *f, struct gateway *g, enum status_query query)
 {
-    struct question *q = op;
-
-    q->x = NULL;
-    if (q->answered)
-        free(q);
+    if (fiber_sleep_ms(f, AGAIN_MS) == 0)
+        status_cache_invalidate(g->watch);
+    return status_cache_get(f, g->watch, query);
 }
 
-/* Marks the request as answered and returns true, or frees it and returns false if the HTTP client has gone. */
-static bool still_wanted(struct question *q)
+static int serve_document(struct request *rq)
 {
-    if (!q->x) {
-        free(q);
-        return false;
+    struct gateway *g = gateway_of(rq->files);
+    const struct document d = *(const struct document *)rq->arg;
+    struct leader_wait wait = leader_wait_begin(g->env, status_cache_servers(g->watch), (struct leader_limits){0});
+
+    for (const struct report *r = status_cache_get(rq->f, g->watch, d.query); r; r = ask_again(rq->f, g, d.query)) {
+        json_t *doc = d.build(g, r);
+
+        if (doc) {
+            exchange_json(rq->x, 200, doc);
+            return 0;
+        }
+        if (d.query == QUERY_MOUNTS || !leader_wait_continues(&wait, g->env, &r->s)) /* That query has waited for an election itself. */
+            return exchange_error(rq->x, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems",
+                                  "the metadata cluster has no leader");
     }
-    q->answered = true;
-    return true;
+    return -TC_E_CANCELLED;
 }
 
-static void no_leader(struct exchange *x)
+static void ask(struct gateway *g, struct exchange *x, enum status_query query, document_fn *build)
 {
-    exchange_error(x, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "the metadata cluster has no leader");
+    request_start(&g->files, x, serve_document, &(struct document){query, build});
 }
 
-static void on_text(struct status_waiter *w, const char *json)
-{
-    struct question *q = container_of(w, struct question, waiter);
-
-    if (!still_wanted(q))
-        return;
-    exchange_add(q->x, "Cache-Control", "no-store");
-    exchange_text(q->x, 200, "application/json", json, strlen(json));
-}
+/* ---- mounts ---- */
 
 static const struct mount_rate *flow_of(const struct mount_rates *f, uint64_t session)
 {
@@ -93,48 +89,15 @@ static void extend_mount(json_t *item, uint64_t session, void *arg)
 {
     const struct gateway *g = arg;
 
-    add_flow(item, flow_of(metrics_cache_rates(g->counted), session));
+    add_flow(item, flow_of(history_rates(g->history), session));
 }
 
-static void on_mounts(struct status_waiter *w, const char *json TC_UNUSED)
+static json_t *mounts(struct gateway *g, const struct report *r)
 {
-    struct question *q = container_of(w, struct question, waiter);
-    const struct meta_status *leader = tool_leader(&w->report->s);
-
-    if (!still_wanted(q))
-        return;
-    if (leader->present)
-        exchange_json(q->x, 200, doc_mounts(leader, extend_mount, q->g));
-    else
-        no_leader(q->x);
+    return r->leader->present ? doc_mounts(r->leader, extend_mount, g) : NULL;
 }
 
-static void on_again(struct env_timer *t)
-{
-    struct question *q = container_of(t, struct question, again);
-
-    status_cache_invalidate(q->g->watch);
-    status_cache_get(q->g->watch, q->query, &q->waiter);
-}
-
-static void on_doc(struct status_waiter *w, const char *json TC_UNUSED)
-{
-    struct question *q = container_of(w, struct question, waiter);
-    uint64_t now = env_now(q->g->env);
-    const struct report *r = w->report;
-    json_t *doc = q->x ? q->doc(q->g, r) : NULL;
-
-    if (q->x && !doc && leader_wait_continues(&q->wait, q->g->env, &r->s)) { /* An election is in progress. */
-        env_timer_set(q->g->env, &q->again, now + AGAIN_NS);
-        return;
-    }
-    if (!still_wanted(q))
-        return;
-    if (doc)
-        exchange_json(q->x, 200, doc);
-    else
-        no_leader(q->x);
-}
+/* ---- health checks ---- */
 
 /* Returns the name of a port that is refusing requests, or NULL. */
 static const char *full_port(const struct gateway *g, bool s3_only)
@@ -154,24 +117,20 @@ static void say_serves(struct exchange *x, bool serves, bool tolerant, const cha
     free(text);
 }
 
-static void answer_health(struct status_waiter *w, bool has_leader, bool s3_only)
+/* The cluster serves if there is a leader, all data has a quorum and files can be created. */
+static int serve_health(struct request *rq)
 {
-    struct question *q = container_of(w, struct question, waiter);
-    const struct gateway *g = q->g;
+    const struct gateway *g = gateway_of(rq->files);
+    const bool s3_only = *(const bool *)rq->arg;
+    const struct report *r = status_cache_get(rq->f, g->watch, QUERY_LEADER);
+    bool serves;
 
-    if (still_wanted(q))
-        say_serves(q->x, has_leader && g->files.fs.client && !files_evicted(&g->files),
-                   w->report->tolerance.level == TOLERANCE_ONE_MACHINE, full_port(g, s3_only));
-}
-
-static void on_serves(struct status_waiter *w, const char *json)
-{
-    answer_health(w, json != NULL, false);
-}
-
-static void on_serves_s3(struct status_waiter *w, const char *json)
-{
-    answer_health(w, json != NULL, true);
+    if (!r)
+        return -TC_E_CANCELLED;
+    serves = r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && !r->leader->refuses_new;
+    say_serves(rq->x, serves && g->files.fs.client && !files_evicted(&g->files), r->tolerance.level == TOLERANCE_ONE_MACHINE,
+               full_port(g, s3_only));
+    return 0;
 }
 
 /* The names in ?hosts=, which is a comma-separated list. */
@@ -189,44 +148,37 @@ static struct status_texts hosts_of(const struct exchange *x, struct status_pool
     return hosts;
 }
 
-static void on_ok_to_stop(struct status_waiter *w, const char *json TC_UNUSED)
+static int serve_ok_to_stop(struct request *rq)
 {
-    struct question *q = container_of(w, struct question, waiter);
+    struct gateway *g = gateway_of(rq->files);
+    const uint64_t began = env_now(g->env);
     struct status_pool pool = {0};
+    const struct status_texts hosts = hosts_of(rq->x, &pool);
     struct stop_answer answer = {0};
+    const struct report *r;
 
-    if (q->x) {
-        struct status_texts hosts = hosts_of(q->x, &pool);
-
-        answer = tolerance_ok_to_stop(&w->report->s, &hosts, q->began);
+    for (r = status_cache_get(rq->f, g->watch, QUERY_ALL); r; r = ask_again(rq->f, g, QUERY_ALL)) {
+        status_fini(&answer);
+        answer = tolerance_ok_to_stop(&r->s, &hosts, began);
+        if (!answer.early)
+            break;
     }
-    if (answer.early) {
-        env_timer_set(q->g->env, &q->again, env_now(q->g->env) + AGAIN_NS);
-    } else if (still_wanted(q)) {
-        if (answer.unknown.n)
-            exchange_error(q->x, 400, "bad_parameter", "use the hosts of the endpoints in /api/v1/status, meta.ID or storage.ID",
-                           "%s matches no server or daemon of this cluster", answer.unknown.items[0]);
-        else
-            exchange_json(q->x, answer.ok ? 200 : 409, status_write(stop_answer_schema(), &answer, STATUS_ALWAYS));
-    }
+    if (r && answer.unknown.n)
+        exchange_error(rq->x, 400, "bad_parameter", "use the hosts of the endpoints in /api/v1/status, meta.ID or storage.ID",
+                       "%s matches no server or daemon of this cluster", answer.unknown.items[0]);
+    else if (r)
+        exchange_json(rq->x, answer.ok ? 200 : 409, status_write(stop_answer_schema(), &answer, STATUS_ALWAYS));
     status_fini(&answer);
     status_pool_fini(&pool);
-}
-
-static void ask(struct gateway *g, struct exchange *x, void (*fn)(struct status_waiter *w, const char *json), enum status_query query,
-                json_t *(*doc)(struct gateway *g, const struct report *r))
-{
-    static const struct exchange_ops ops = {.over = on_over};
-    struct question *q = tc_calloc(1, sizeof *q);
-
-    *q = (struct question){.g = g, .x = x, .waiter.fn = fn, .query = query, .doc = doc, .again.fn = on_again,
-                           .began = env_now(g->env),
-                           .wait = leader_wait_begin(g->env, status_cache_servers(g->watch), (struct leader_limits){0})};
-    exchange_own(x, &ops, q);
-    status_cache_get(g->watch, query, &q->waiter);
+    return r ? 0 : -TC_E_CANCELLED;
 }
 
 /* ---- documents ---- */
+
+static json_t *status(struct gateway *g TC_UNUSED, const struct report *r)
+{
+    return report_json(r);
+}
 
 static json_t *nodes(struct gateway *g TC_UNUSED, const struct report *r)
 {
@@ -294,7 +246,7 @@ static void check_health(struct gateway *g, struct exchange *x, bool s3_only)
     if (files_limits(&g->files) & KEY_ONE_DIR) /* A key for one directory may not query the cluster's status. */
         say_serves(x, tc_client_is_heard(g->files.fs.client), false, full_port(g, s3_only));
     else
-        ask(g, x, s3_only ? on_serves_s3 : on_serves, QUERY_LEADER, NULL);
+        request_start(&g->files, x, serve_health, &s3_only);
 }
 
 static void get_health(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -309,7 +261,7 @@ void cluster_get_s3_health(struct gateway *g, struct exchange *x, const struct e
 
 static void get_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_text, QUERY_ALL, NULL);
+    ask(g, x, QUERY_ALL, status);
 }
 
 static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -319,47 +271,47 @@ static void get_ok_to_stop(struct gateway *g, struct exchange *x, const struct e
     if (!hosts || !*hosts)
         exchange_error(x, 400, "bad_parameter", "add ?hosts=HOST,...", "the parameter ?hosts is missing");
     else
-        ask(g, x, on_ok_to_stop, QUERY_ALL, NULL);
+        request_start(&g->files, x, serve_ok_to_stop, NULL);
 }
 
 static void get_mounts(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_mounts, QUERY_MOUNTS, NULL);
+    ask(g, x, QUERY_MOUNTS, mounts);
 }
 
 static void get_nodes(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_LEADER, nodes);
+    ask(g, x, QUERY_LEADER, nodes);
 }
 
 static void get_members(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_ALL, members);
+    ask(g, x, QUERY_ALL, members);
 }
 
 static void get_health_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_ALL, health);
+    ask(g, x, QUERY_ALL, health);
 }
 
 static void get_repair(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_LEADER, repair);
+    ask(g, x, QUERY_LEADER, repair);
 }
 
 static void get_checkpoint(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_ALL, checkpoint);
+    ask(g, x, QUERY_ALL, checkpoint);
 }
 
 static void get_time(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_ALL, clocks);
+    ask(g, x, QUERY_ALL, clocks);
 }
 
 static void get_old_status(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    ask(g, x, on_doc, QUERY_ALL, old_status);
+    ask(g, x, QUERY_ALL, old_status);
 }
 
 const struct route cluster_routes[] = {

@@ -16,7 +16,7 @@
 #include "admin/node_admin.h"
 #include "gateway/administration/cluster.h"
 
-#define LOOK_NS NS_PER_S
+#define LOOK_MS 1000
 
 bool cluster_target(const char *rest, uint64_t *ret_id, const char **ret_verb)
 {
@@ -37,44 +37,20 @@ void cluster_unknown(struct exchange *x, const char *what)
 
 /* ---- storage nodes ---- */
 
-/*
- * One action on a storage node. The request is sent to the leader. If the action moves data, the job then polls the leader's status once a
- * second until that is finished, and repeats the request if a new leader does not know of it.
- */
-struct node_act {
-    struct gateway *g;
-    struct job *job;
-    struct node_admin_result said;
-    struct node_progress progress;
-    bool watched, stopped;
-    uint64_t began;
-    struct env_timer timer;
-    struct status_waiter waiter;
-};
-
 static const struct {
     const char *name;
     enum node_action verb;
-    bool watched; /* it moves data, so the job monitors its progress */
 } node_verbs[] = {
-    {"add", NODE_ADD, true},         {"drain", NODE_DRAIN, true},
-    {"drain/stop", NODE_DRAIN_STOP, false}, {"replace", NODE_REPLACE, true},
-    {"remove", NODE_REMOVE, false},  {"maintenance", NODE_MAINTENANCE, false},
-    {"maintenance/stop", NODE_MAINTENANCE_STOP, false},
+    {"add", NODE_ADD},               {"drain", NODE_DRAIN},
+    {"drain/stop", NODE_DRAIN_STOP}, {"replace", NODE_REPLACE},
+    {"remove", NODE_REMOVE},         {"maintenance", NODE_MAINTENANCE},
+    {"maintenance/stop", NODE_MAINTENANCE_STOP},
 };
 
-static void node_stop(void *arg)
-{
-    struct node_act *a = arg;
-
-    a->stopped = true;
-}
-
-static void node_refused(struct job *job, enum node_action verb, const struct node_admin_result *said)
+static int node_refused(struct job *job, enum node_action verb, const struct node_admin_result *said)
 {
     static const struct {
-        int err;
-        unsigned status;
+        int err, status;
         const char *error, *cure;
     } known[] = {
         {-TC_E_NOENT, 404, "no_node", "GET /api/v1/nodes lists the storage nodes"},
@@ -88,109 +64,84 @@ static void node_refused(struct job *job, enum node_action verb, const struct no
         if (said->err == known[i].err && (said->err != -TC_E_AGAIN || verb == NODE_REPLACE)) {
             const char *cure = verb == NODE_REPLACE && said->err == -TC_E_BUSY ? "stop the node first" : known[i].cure;
 
-            job_failed(job, known[i].status, known[i].error, cure, "%s", said->text);
-            return;
+            return job_failed(job, known[i].status, known[i].error, cure, "%s", said->text);
         }
     }
-    job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", said->text);
+    return job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", said->text);
 }
 
-static void node_end(struct node_act *a, const char *message)
+static int node_end(struct job *job, const struct node_progress *p, const char *message)
 {
-    json_t *doc = a->progress.begun ? node_progress_json(&a->progress) : json_pack("{s:I}", "node", (json_int_t)a->progress.node);
+    json_t *doc = p->begun ? node_progress_json(p) : json_pack("{s:I}", "node", (json_int_t)p->node);
 
     json_object_set_new(doc, "message", json_string(message));
-    job_end(a->job, 200, doc);
-    free(a);
-}
-
-static void on_said(void *arg);
-static void on_look(struct status_waiter *w, const char *json);
-
-static void node_say(struct node_act *a)
-{
-    node_admin_start(a->g->env, status_cache_servers(a->g->watch), a->progress.node, a->progress.verb, &a->said, on_said, a);
+    return job_result(job, 200, doc);
 }
 
 /* Records how many placement groups the node holds before the drain, which is the total for its progress. */
-static void on_before(struct status_waiter *w, const char *json TC_UNUSED)
+static void drain_begin(struct job *job, struct node_progress *p)
 {
-    struct node_act *a = container_of(w, struct node_act, waiter);
-    const struct status_node *n = status_find_node(w->report->leader, a->progress.node);
+    const struct report *r = status_cache_get(job->f, job->g->watch, QUERY_LEADER);
+    const struct status_node *n = r ? status_find_node(r->leader, p->node) : NULL;
 
-    a->progress.first = n ? n->pgs + n->coming : 0;
-    a->progress.begun = n != NULL;
-    a->waiter.fn = on_look;
-    node_say(a);
+    p->first = n ? n->pgs + n->coming : 0;
+    p->begun = n != NULL;
 }
 
-/* The progress document, with an estimate of the remaining time at the average rate so far. */
-static json_t *node_progress(const struct node_act *a)
+/* Polls until the work is over, the job is stopped, or the request has to be repeated. The remaining time assumes a constant rate. */
+static void node_watch(struct job *job, struct node_progress *p, uint64_t began)
 {
-    const struct node_progress *p = &a->progress;
-    json_t *o = node_progress_json(p);
-    uint64_t s = (env_now(a->g->env) - a->began) / NS_PER_S;
+    const struct report *r;
 
-    if (p->done > 0 && p->done <= p->of)
-        json_object_set_new(o, "left_s", json_integer((json_int_t)(s * (p->of - p->done) / p->done)));
-    return o;
-}
+    p->unheard = false;
+    while (fiber_sleep_ms(job->f, LOOK_MS) == 0 && (r = status_cache_get(job->f, job->g->watch, QUERY_LEADER))) {
+        uint64_t s = (env_now(job->f->env) - began) / NS_PER_S;
+        json_t *doc;
 
-static void on_look(struct status_waiter *w, const char *json TC_UNUSED)
-{
-    struct node_act *a = container_of(w, struct node_act, waiter);
-    const struct report *r = w->report;
-    struct node_progress *p = &a->progress;
-
-    if (r->leader->present)
-        node_progress_update(p, r->leader);
-    if (a->stopped) {
-        node_end(a, "stopped monitoring; the operation continues in the background");
-    } else if (p->gone || p->off) {
-        job_failed(a->job, 409, p->gone ? "gone" : "called_off", "GET /api/v1/nodes shows the current state",
-                   p->gone ? "node %u was removed or replaced during the operation" : "the drain of node %u was cancelled", p->node);
-        free(a);
-    } else if (p->unheard) {
-        p->unheard = false;
-        node_say(a);
-    } else if (p->end) {
-        node_end(a, "done");
-    } else {
-        if (p->fresh)
-            job_progress(a->job, node_progress(a));
-        env_timer_set(a->g->env, &a->timer, env_now(a->g->env) + LOOK_NS);
+        if (r->leader->present)
+            node_progress_update(p, r->leader);
+        if (job->stopped || p->gone || p->off || p->unheard || p->end)
+            return;
+        if (!p->fresh)
+            continue;
+        doc = node_progress_json(p);
+        if (p->done > 0 && p->done <= p->of)
+            json_object_set_new(doc, "left_s", json_integer((json_int_t)(s * (p->of - p->done) / p->done)));
+        job_progress(job, doc);
     }
 }
 
-static void on_timer(struct env_timer *t)
+static int node_act(struct job *job)
 {
-    struct node_act *a = container_of(t, struct node_act, timer);
+    struct node_progress p = *(const struct node_progress *)job->arg;
+    const char *done = p.verb == NODE_DRAIN_STOP ? "the drain was stopped, and the node is back in service" : "done";
+    const uint64_t began = env_now(job->f->env);
 
-    status_cache_get(a->g->watch, QUERY_LEADER, &a->waiter);
-}
+    if (p.verb == NODE_DRAIN)
+        drain_begin(job, &p);
+    do {
+        const struct node_admin_result said = node_admin_ask(job->f, status_cache_servers(job->g->watch), p.node, p.verb);
 
-static void on_said(void *arg)
-{
-    struct node_act *a = arg;
-    char *text = TAKE(a->said.text);
-
-    status_cache_invalidate(a->g->watch);
-    if (a->said.refused && !node_already_applied(&a->progress, &a->said)) {
-        a->said.text = text;
-        node_refused(a->job, a->progress.verb, &a->said);
-        free(a);
-    } else if (a->watched) {
-        job_detach(a->job);
-        env_timer_set(a->g->env, &a->timer, env_now(a->g->env) + LOOK_NS);
-    } else {
-        node_end(a, text ? text : a->progress.verb == NODE_DRAIN_STOP ? "the drain was stopped, and the node is back in service" : "done");
-    }
-    free(text);
+        (void)fiber_own(job->f, said.text);
+        status_cache_invalidate(job->g->watch);
+        if (said.refused && !node_already_applied(&p, &said))
+            return node_refused(job, p.verb, &said);
+        if (p.verb != NODE_ADD && p.verb != NODE_DRAIN && p.verb != NODE_REPLACE) /* Only those move data. */
+            return node_end(job, &p, said.text ? said.text : done);
+        job_detach(job);
+        node_watch(job, &p, began);
+        if (job->stopped)
+            return node_end(job, &p, "stopped monitoring; the operation continues in the background");
+        if (p.gone || p.off)
+            return job_failed(job, 409, p.gone ? "gone" : "called_off", "GET /api/v1/nodes shows the current state",
+                              p.gone ? "node %u was removed or replaced during the operation" : "the drain of node %u was cancelled",
+                              p.node);
+    } while (p.unheard);
+    return node_end(job, &p, done);
 }
 
 void cluster_post_node(struct gateway *g, struct exchange *x, const struct exchange_request *req)
 {
-    struct node_act *a;
     uint64_t node;
     const char *verb;
     size_t i = 0;
@@ -210,28 +161,11 @@ void cluster_post_node(struct gateway *g, struct exchange *x, const struct excha
                         "unknown action; use add, drain, drain/stop, maintenance, maintenance/stop, replace, remove, scrub or scrub/stop");
         return;
     }
-    a = tc_calloc(1, sizeof *a);
-    *a = (struct node_act){.g = g, .watched = node_verbs[i].watched, .began = env_now(g->env), .timer.fn = on_timer, .waiter.fn = on_look};
-    a->progress = (struct node_progress){.node = (uint32_t)node, .verb = node_verbs[i].verb};
-    a->job = job_begin(g->jobs, x, node_stop, a, "%s node %llu", verb, (unsigned long long)node);
-    if (!a->job) {
-        free(a);
-    } else if (a->progress.verb == NODE_DRAIN) {
-        a->waiter.fn = on_before;
-        status_cache_get(g->watch, QUERY_LEADER, &a->waiter);
-    } else {
-        node_say(a);
-    }
+    job_start(g, x, node_act, &(struct node_progress){.node = (uint32_t)node, .verb = node_verbs[i].verb}, "%s node %llu", verb,
+              (unsigned long long)node);
 }
 
 /* ---- metadata servers ---- */
-
-struct member_act {
-    struct gateway *g;
-    struct job *job;
-    struct meta_change_req req;
-    struct meta_change_result changed;
-};
 
 static const struct {
     const char *name;
@@ -243,52 +177,35 @@ static const struct {
     {"remove", META_REMOVE, "was removed; stop it and delete it from the configuration"},
 };
 
-static void ignore_stop(void *arg TC_UNUSED)
+static int member_act(struct job *job)
 {
-    /* It ends by itself within seconds. */
-}
-
-static void on_changed(void *arg)
-{
-    struct member_act *a = arg;
-    struct meta_change_result *c = &a->changed;
+    const struct meta_change_req req = *(const struct meta_change_req *)job->arg;
+    const struct meta_change_result c = meta_change_ask(job->f, status_cache_servers(job->g->watch), &req);
+    const char *reason = fiber_own(job->f, c.text);
     size_t i = 0;
 
-    status_cache_invalidate(a->g->watch);
-    while (member_verbs[i].op != a->req.op)
+    status_cache_invalidate(job->g->watch);
+    if (c.end == META_CHANGE_REFUSED)
+        return job_failed(job, 409, "refused", "GET /api/v1/members shows the state of the metadata servers", "refused: %s", reason);
+    if (c.end == META_CHANGE_NO_LEADER)
+        return job_failed(job, 503, "no_leader", "/api/v1/status lists the cluster's problems",
+                          "the metadata cluster has no leader; nothing was changed");
+    if (c.end == META_CHANGE_NO_ANSWER)
+        return job_failed(job, 503, "no_answer", "check GET /api/v1/members to see whether the change took effect",
+                          "the leader did not respond: %s", tc_strerror(c.status));
+    if (c.end == META_CHANGE_NO_SUCCESSOR)
+        return job_failed(job, 503, "no_leader", "/api/v1/status lists the cluster's problems", "no new leader was elected within %d s",
+                          META_SUCCESSOR_MS / 1000);
+    while (member_verbs[i].op != req.op)
         i++;
-    if (c->end == META_CHANGE_DONE) {
-        char *text = tc_asprintf("metadata server %u %s", c->member, member_verbs[i].done);
-
-        job_end(a->job, 200, json_pack("{s:I, s:s}", "member", (json_int_t)c->member, "message", text));
-        free(text);
-    } else if (c->end == META_CHANGE_REFUSED) {
-        job_failed(a->job, 409, "refused", "GET /api/v1/members shows the state of the metadata servers", "refused: %s", c->text);
-    } else if (c->end == META_CHANGE_NO_LEADER) {
-        job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems",
-                   "the metadata cluster has no leader; nothing was changed");
-    } else if (c->end == META_CHANGE_NO_ANSWER) {
-        job_failed(a->job, 503, "no_answer", "check GET /api/v1/members to see whether the change took effect",
-                   "the leader did not respond: %s",
-                   tc_strerror(c->status));
-    } else {
-        job_failed(a->job, 503, "no_leader", "/api/v1/status lists the cluster's problems", "no new leader was elected within %d s",
-                   META_SUCCESSOR_MS / 1000);
-    }
-    free(c->text);
-    free(a);
+    return job_result(job, 200, json_pack("{s:I, s:o}", "member", (json_int_t)c.member, "message",
+                                          json_sprintf("metadata server %u %s", c.member, member_verbs[i].done)));
 }
 
 static void member_change(struct gateway *g, struct exchange *x, uint32_t op, uint64_t member, const char *verb)
 {
-    struct member_act *a = tc_calloc(1, sizeof *a);
-
-    *a = (struct member_act){.g = g, .req = {.op = op, .member = (uint32_t)member}};
-    a->job = job_begin(g->jobs, x, ignore_stop, a, "%s metadata server %llu", verb, (unsigned long long)member);
-    if (a->job)
-        meta_change_start(g->env, status_cache_servers(g->watch), &a->req, &a->changed, on_changed, a);
-    else
-        free(a);
+    job_start(g, x, member_act, &(struct meta_change_req){.op = op, .member = (uint32_t)member}, "%s metadata server %llu", verb,
+              (unsigned long long)member);
 }
 
 void cluster_post_member(struct gateway *g, struct exchange *x, const struct exchange_request *req)
@@ -311,30 +228,19 @@ void cluster_post_member(struct gateway *g, struct exchange *x, const struct exc
 
 /* ---- checkpoint ---- */
 
-struct checkpoint_act {
-    struct job *job;
-    struct meta_checkpoint_result c;
-};
-
-static void on_checkpoint(void *arg)
+static int checkpoint(struct job *job)
 {
-    struct checkpoint_act *a = arg;
-    json_t *members = status_write_list(meta_checkpoint_schema(), a->c.servers.items, a->c.servers.n);
+    struct meta_checkpoint_result c = meta_checkpoint_ask(job->f, status_cache_servers(job->g->watch));
+    json_t *doc = json_pack("{s:b, s:o}", "complete", c.good == c.servers.n, "members",
+                            status_write_list(meta_checkpoint_schema(), c.servers.items, c.servers.n));
 
-    job_end(a->job, a->c.good ? 200 : 503, json_pack("{s:b, s:o}", "complete", a->c.good == a->c.servers.n, "members", members));
-    status_pool_fini(&a->c.pool);
-    free(a);
+    status_pool_fini(&c.pool);
+    return job_result(job, c.good ? 200 : 503, doc);
 }
 
 void cluster_post_checkpoint(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    struct checkpoint_act *a = tc_calloc(1, sizeof *a);
-
-    a->job = job_begin(g->jobs, x, ignore_stop, a, "checkpoint");
-    if (a->job)
-        meta_checkpoint_start(g->env, status_cache_servers(g->watch), &a->c, on_checkpoint, a);
-    else
-        free(a);
+    job_start(g, x, checkpoint, NULL, "checkpoint");
 }
 
 /* ---- jobs ---- */

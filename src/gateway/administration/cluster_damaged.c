@@ -3,41 +3,26 @@
 #include "admin/damaged.h"
 #include "gateway/administration/cluster.h"
 
-struct damaged_request {
-    struct job *job;
-    struct damaged search;
-};
-
-static void on_stop(void *arg)
+static int list_damaged(struct job *job)
 {
-    struct damaged_request *r = arg;
+    struct damaged d = {0};
+    int r;
 
-    r->search.stop = true;
-}
-
-static void on_done(void *arg)
-{
-    struct damaged_request *r = arg;
-
-    if (r->search.stop)
-        job_failed(r->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
-    else if (r->search.status == -TC_E_PERM)
-        job_failed(r->job, 403, "forbidden", "run `tercet damaged` on a server", "%s, which the gateway does not have", r->search.why);
-    else if (r->search.status < 0)
-        job_failed(r->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", r->search.why);
+    job->interruptible = true;
+    r = damaged_find(job->f, status_cache_servers(job->g->watch), &d);
+    if (job->stopped)
+        r = job_interrupted(job);
+    else if (r == -TC_E_PERM)
+        r = job_failed(job, 403, "forbidden", "run `tercet damaged` on a server", "%s, which the gateway does not have", d.why);
+    else if (r < 0)
+        r = job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", d.why);
     else
-        job_end(r->job, 200, damaged_json(&r->search));
-    damaged_fini(&r->search);
-    free(r);
+        r = job_result(job, 200, damaged_json(&d));
+    damaged_fini(&d);
+    return r;
 }
 
 void cluster_get_damaged(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    struct damaged_request *r = tc_calloc(1, sizeof(*r));
-
-    r->job = job_begin(g->jobs, x, on_stop, r, "list the damaged files");
-    if (r->job)
-        damaged_start(g->env, status_cache_servers(g->watch), &r->search, on_done, r);
-    else
-        free(r);
+    job_start(g, x, list_damaged, NULL, "list the damaged files");
 }

@@ -4,7 +4,7 @@
  * and the older POST /repair/verify with the path in a JSON body). The path is resolved as for /files, below the user's home directory.
  *
  * Each request runs as a background job that reports progress and can be cancelled (jobs.h). At most VERIFIES_MAX files are verified at a
- * time, and the others wait. An explanation covers at most EXPLAIN_CHUNKS_MAX chunks, and ?from= continues it. struct look is one request.
+ * time, and the others wait. An explanation covers at most EXPLAIN_CHUNKS_MAX chunks, and ?from= continues it.
  */
 #include <string.h>
 #include <sys/stat.h>
@@ -12,112 +12,76 @@
 #include "admin/replica_walk.h"
 #include "common/base/json_any.h"
 #include "gateway/administration/cluster.h"
+#include "gateway/files/handlers.h"
 #include "gateway/home.h"
 #include "gateway/http/json_body.h"
 
 #define VERIFY_HINT "send {\"file_path\": \"directory/name\"}"
 #define VERIFIES_MAX 4          /* at a time, because each reads as fast as it can; the others wait */
-#define TURN_NS (100 * NS_PER_MS)
+#define TURN_MS 100
 #define EXPLAIN_CHUNKS_MAX 1024 /* in one response, at about 1 KiB each */
 
+/* One request. */
 struct look {
-    struct gateway *g;
-    struct job *job;
-    struct path path;
-    char *name; /* the file's path, for messages */
+    struct path *path; /* These two are valid only until the job first waits. */
     struct user *user;
-    union {
-        struct explain explain;
-        struct verify verify;
-    };
-    struct replica_walk *walk; /* of one of the two, once it has started */
+    bool verifies;
     uint32_t from;
-    bool verifies, stopped;
-    struct data_file file;
-    struct env_timer turn, progress;
 };
 
-static void look_free(struct look *l)
-{
-    env_timer_cancel(l->g->env, &l->progress);
-    if (l->walk)
-        replica_walk_fini(l->walk);
-    path_fini(&l->path);
-    user_unref(l->user);
-    free(l->name);
-    free(l);
-}
+/* ---- the replicas ---- */
 
-/* ---- the end ---- */
+/* Returns 0, or the status of the job if that has failed. */
+static int walk(struct job *job, struct replica_walk *c)
+{
+    if (storage_query_open(job->f, status_cache_servers(job->g->watch), &c->d)) {
+        storage_query_probe(&c->d, true);
+        do
+            job_progress(job, json_pack("{s:I, s:I}", "done", (json_int_t)c->at, "of", (json_int_t)c->file.chunks));
+        while (replica_walk_next(c));
+    }
+    if (job->stopped)
+        return job_interrupted(job);
+    return c->d.why ? job_failed(job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", c->d.why) : 0;
+}
 
 /* A large file has more chunks than fit into one response, so "next" says where to continue. */
-static json_t *explain_doc(const struct look *l)
+static int explain(struct job *job, const struct data_file *file, const char *name, uint32_t from)
 {
-    const struct replica_walk *c = &l->explain.c;
-    json_t *o = explain_json(&l->explain, l->name);
+    struct explain *e = fiber_alloc(job->f, sizeof *e, NULL);
+    int status;
 
-    json_object_set_new(o, "next", c->at < c->file.chunks ? json_integer((json_int_t)c->at) : json_null());
-    return o;
-}
+    explain_init(e, file);
+    e->c.max = EXPLAIN_CHUNKS_MAX;
+    e->c.at = from;
+    status = walk(job, &e->c);
+    if (status == 0) {
+        json_t *doc = explain_json(e, name);
 
-static void on_done(void *arg)
-{
-    struct look *l = arg;
-    const char *why = l->walk->d.why;
-
-    l->g->verifying -= l->verifies;
-    if (why)
-        job_failed(l->job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", why);
-    else if (l->stopped)
-        job_failed(l->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
-    else
-        job_end(l->job, 200, l->verifies ? verify_json(&l->verify, l->name) : explain_doc(l));
-    look_free(l);
-}
-
-static void on_progress(struct env_timer *t)
-{
-    struct look *l = container_of(t, struct look, progress);
-    const struct replica_walk *c = l->walk;
-
-    job_progress(l->job, json_pack("{s:I, s:I}", "done", (json_int_t)c->at, "of", (json_int_t)c->file.chunks));
-    env_timer_set(l->g->env, t, env_now(l->g->env) + NS_PER_S);
-}
-
-static void on_stop(void *arg)
-{
-    struct look *l = arg;
-
-    l->stopped = true;
-    if (l->walk)
-        l->walk->stop = true;
-}
-
-static void on_turn(struct env_timer *t)
-{
-    struct look *l = container_of(t, struct look, turn);
-    struct gateway *g = l->g;
-
-    if (l->stopped) {
-        job_failed(l->job, 409, "stopped", "repeat the request", "the job was cancelled before it finished");
-        look_free(l);
-        return;
+        json_object_set_new(doc, "next", e->c.at < file->chunks ? json_integer((json_int_t)e->c.at) : json_null());
+        status = job_result(job, 200, doc);
     }
-    if (l->verifies && g->verifying >= VERIFIES_MAX) {
-        env_timer_set(g->env, t, env_now(g->env) + TURN_NS);
-        return;
+    replica_walk_fini(&e->c);
+    return status;
+}
+
+static int verify(struct job *job, const struct data_file *file, const char *name)
+{
+    struct verify v;
+    int status;
+
+    while (job->g->verifying >= VERIFIES_MAX) {
+        if (fiber_sleep_ms(job->f, TURN_MS) < 0)
+            return job_interrupted(job);
     }
-    if (l->verifies) {
-        verify_init(&l->verify, &l->file);
-        g->verifying++;
-    } else {
-        explain_init(&l->explain, &l->file);
-        l->explain.c.max = EXPLAIN_CHUNKS_MAX;
-        l->explain.c.at = l->from;
-    }
-    l->walk = l->verifies ? &l->verify.c : &l->explain.c;
-    replica_walk_start(g->env, status_cache_servers(g->watch), l->walk, on_done, l);
-    env_timer_set(g->env, &l->progress, env_now(g->env) + NS_PER_S);
+    verify_init(&v, file);
+    job->g->verifying++;
+    status = walk(job, &v.c);
+    job->g->verifying--;
+    if (status == 0)
+        status = job_result(job, 200, verify_json(&v, name));
+    replica_walk_fini(&v.c);
+    return status;
 }
 
 /* ---- the file ---- */
@@ -127,63 +91,54 @@ static void on_layers(void *f, int status, const struct base *layers, unsigned n
     fiber_complete(f, status, (struct fiber_reply){.data = layers, .len = n});
 }
 
-static void report_failure(struct look *l, int status)
+static int report_failure(struct job *job, const char *name, int err)
 {
-    const struct http_failure *f = http_failure_of(status == -TC_E_NOTDIR ? -TC_E_NOENT : status == -TC_E_ACCES ? -TC_E_PERM : status);
+    const struct http_failure *f = http_failure_of(err == -TC_E_NOTDIR ? -TC_E_NOENT : err == -TC_E_ACCES ? -TC_E_PERM : err);
 
-    if (status == 0)
-        job_failed(l->job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", l->name);
-    else if (f)
-        job_failed(l->job, f->status, f->name, f->cure, "%s: %s", l->name, f->message);
-    else
-        job_failed(l->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s: %s", l->name,
-                   tc_strerror(status));
+    if (job->stopped)
+        return job_interrupted(job);
+    if (err == 0)
+        return job_failed(job, 409, "no_file", "give the path of a regular file", "%s is not a regular file, so it has no replicas", name);
+    if (f)
+        return job_failed(job, (int)f->status, f->name, f->cure, "%s: %s", name, f->message);
+    return job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s: %s", name, tc_strerror(err));
 }
 
-static int find_file(struct fiber *f, void *arg)
+static int look_at_file(struct job *job)
 {
-    struct look *l = arg;
+    struct fiber *f = job->f;
+    const struct look l = *(const struct look *)job->arg;
+    const char *name = fiber_own(f, path_text(l.path));
+    const size_t mark = fiber_mark(f);
+    struct data_file file;
     struct pathfs_path p;
-    int r = home_resolve(f, l->user, &l->path, (struct pathfs_how){.flags = PATHFS_FOLLOW}, &p);
+    int r;
 
+    job->interruptible = true;
+    r = home_resolve(f, user_ref(l.user), files_own_path(f, path_copy(l.path)), (struct pathfs_how){.flags = PATHFS_FOLLOW}, &p);
+    user_unref(l.user);
     if (r == 0 && S_ISREG(p.node.mode))
         r = PATHFS_CALL(f, tc_layers, p.node.ino, on_layers);
-    if (r < 0 || !S_ISREG(p.node.mode)) {
-        report_failure(l, r);
-        look_free(l);
-        return 0;
-    }
-    l->file = data_file_of(p.node.ino, p.node.size);
+    if (r < 0 || !S_ISREG(p.node.mode))
+        return report_failure(job, name, r);
+    file = data_file_of(p.node.ino, p.node.size);
     for (unsigned k = 0; k < f->reply.len; k++) {
-        l->file.layers[k] = data_layer_of((const struct base *)f->reply.data + k);
-        l->file.n_layers = k + 1;
+        file.layers[k] = data_layer_of((const struct base *)f->reply.data + k);
+        file.n_layers = k + 1;
     }
-    on_turn(&l->turn);
-    return 0;
+    fiber_release(f, mark);
+    return l.verifies ? verify(job, &file, name) : explain(job, &file, name, l.from);
 }
 
 /* Takes @p. */
 static void begin(struct gateway *g, struct exchange *x, struct path *p, bool verifies, uint32_t from)
 {
-    struct look *l;
+    char *name = path_text(p);
 
-    if (!files_ready(&g->files, x)) {
-        path_fini(p);
-        return;
-    }
-    l = tc_calloc(1, sizeof *l);
-    *l = (struct look){.g = g, .path = *p, .name = path_text(p), .verifies = verifies, .from = from, .turn.fn = on_turn,
-                       .progress.fn = on_progress};
-    l->job = job_begin(g->jobs, x, on_stop, l, "%s %s", verifies ? "verify" : "explain", l->name);
-    if (!l->job) {
-        look_free(l);
-        return;
-    }
-    l->user = user_ref(exchange_user(x));
-    if (pathfs_start(&g->files.fs, find_file, l) < 0) {
-        report_failure(l, -TC_E_NOMEM);
-        look_free(l);
-    }
+    if (files_ready(&g->files, x))
+        job_start(g, x, look_at_file, &(struct look){p, exchange_user(x), verifies, from}, "%s %s", verifies ? "verify" : "explain", name);
+    free(name);
+    path_fini(p);
 }
 
 /* @raw is a percent-encoded path that begins with a slash. */

@@ -15,8 +15,8 @@
 #include "admin/scrub.h"
 #include "gateway/administration/cluster.h"
 
-#define LOOK_NS (250 * NS_PER_MS)
-#define LOOK_SLOW_NS NS_PER_S /* the interval after the first two seconds */
+#define LOOK_MS 250
+#define LOOK_SLOW_MS 1000 /* the interval after the first two seconds */
 
 enum act_kind {
     REPORT,
@@ -28,36 +28,9 @@ enum act_kind {
 };
 
 struct store_act {
-    struct gateway *g;
-    struct job *job;
     enum act_kind kind;
     uint64_t node; /* 0 means all nodes */
-    struct storage_query d;
-    struct scrub_servers *s;
-    struct scrub_req req;
-    struct node_admin_result said;
-    bool stopped;
-    unsigned looks;
-    struct env_timer timer;
 };
-
-static void act_free(struct store_act *a)
-{
-    if (a->s) {
-        scrub_servers_fini(a->s);
-        free(a->s);
-    }
-    storage_query_fini(&a->d);
-    free(a->said.text);
-    free(a);
-}
-
-/* Ends the job successfully. Takes ownership of @doc. */
-static void end(struct store_act *a, json_t *doc)
-{
-    job_end(a->job, 200, doc);
-    act_free(a);
-}
 
 /* ---- recovery as a document ---- */
 
@@ -103,10 +76,10 @@ static json_t *behind_json(const struct behind *b)
     return json_pack("{s:I, s:f, s:o, s:o}", "behind", (json_int_t)b->chunks, "speed", b->speed, "left_s", left, "stores", b->stores);
 }
 
-static json_t *recovery_json(const struct store_act *a)
+static json_t *recovery_json(const struct scrub_servers *s)
 {
-    const struct meta_status *leader = storage_query_leader(&a->d);
-    struct behind b = behind_of(a->s);
+    const struct meta_status *leader = storage_query_leader(s->d);
+    struct behind b = behind_of(s);
     json_t *o = behind_json(&b);
     json_int_t moving = (json_int_t)leader->pgs.moving, lacking = (json_int_t)leader->pgs.degraded,
                unavailable = (json_int_t)leader->pgs.unavailable, unclean = (json_int_t)leader->unclean;
@@ -120,172 +93,119 @@ static json_t *recovery_json(const struct store_act *a)
 
 /* ---- sending the command and polling ---- */
 
-static void on_asked(void *arg);
-
-static void ask(struct store_act *a, uint32_t action)
+static void ask(struct scrub_servers *s, uint32_t action)
 {
-    a->req = (struct scrub_req){.action = action};
-    scrub_servers_ask(a->s, &a->req, on_asked, a);
+    scrub_servers_ask(s, &(struct scrub_req){.action = action});
 }
 
-static void on_timer(struct env_timer *t)
+/* @looks is the number of times that the servers have been polled. */
+static void look_again(struct scrub_servers *s, unsigned looks)
 {
-    ask(container_of(t, struct store_act, timer), SCRUB_REPORT);
+    (void)fiber_sleep_ms(s->d->f, looks < 8 ? LOOK_MS : LOOK_SLOW_MS);
+    ask(s, SCRUB_REPORT);
 }
 
-static void look_later(struct store_act *a)
+static int scrub(struct job *job, struct scrub_servers *s)
 {
-    env_timer_set(a->g->env, &a->timer, env_now(a->g->env) + (a->looks++ < 8 ? LOOK_NS : LOOK_SLOW_NS));
-}
+    ask(s, SCRUB_START);
+    for (unsigned looks = 0; scrub_servers_busy(s) && !job->stopped; looks++) {
+        struct scrub_sums sums = scrub_servers_sums(s);
 
-static void scrub_look(struct store_act *a)
-{
-    struct scrub_sums sums = scrub_servers_sums(a->s);
-
-    if (!scrub_servers_busy(a->s) || a->stopped) {
-        end(a, scrub_servers_json(a->s));
-        return;
+        job_progress(job, json_pack("{s:I, s:I, s:I, s:I}", "permille", (json_int_t)sums.permille, "found", (json_int_t)sums.found,
+                                    "repaired", (json_int_t)sums.repaired, "unrepaired", (json_int_t)sums.unrepaired));
+        job_detach(job);
+        look_again(s, looks);
     }
-    job_progress(a->job, json_pack("{s:I, s:I, s:I, s:I}", "permille", (json_int_t)sums.permille, "found", (json_int_t)sums.found,
-                                   "repaired", (json_int_t)sums.repaired, "unrepaired", (json_int_t)sums.unrepaired));
-    job_detach(a->job);
-    look_later(a);
+    return job_result(job, 200, scrub_servers_json(s));
 }
 
-static void compare_look(struct store_act *a)
+/* @node is the one that is being recovered, or 0. */
+static int resynchronize(struct job *job, struct scrub_servers *s, unsigned node)
 {
-    struct behind b = behind_of(a->s);
-    json_t *o = behind_json(&b);
+    ask(s, SCRUB_COMPARE);
+    for (unsigned looks = 0;; looks++) {
+        struct behind b = behind_of(s);
+        json_t *o = behind_json(&b);
 
-    if (a->kind == RECOVER && b.silent) {
-        json_decref(o);
-        job_failed(a->job, 409, "is_down", "start the node; it then resynchronizes its replicas automatically",
-                   "node %u stopped responding",
-                   (unsigned)a->node);
-        act_free(a);
-        return;
+        if (node && b.silent) {
+            json_decref(o);
+            return job_failed(job, 409, "is_down", "start the node; it then resynchronizes its replicas automatically",
+                              "node %u stopped responding", node);
+        }
+        if (node)
+            json_object_set_new(o, "node", json_integer(node));
+        if (!b.chunks || job->stopped) {
+            json_object_set_new(o, "message", json_string(b.chunks   ? "stopped monitoring; recovery continues in the background"
+                                                          : b.silent ? "done; unreachable storage nodes will resynchronize when they return"
+                                                                     : "no replicas are missing"));
+            return job_result(job, 200, o);
+        }
+        job_progress(job, o);
+        look_again(s, looks);
     }
-    if (a->kind == RECOVER)
-        json_object_set_new(o, "node", json_integer((json_int_t)a->node));
-    if (b.chunks && !a->stopped) {
-        job_progress(a->job, o);
-        look_later(a);
-        return;
+}
+
+/* POST /recover/NODE */
+static int recover(struct job *job, struct scrub_servers *s, unsigned n)
+{
+    const struct status_node *node = status_find_node(storage_query_leader(s->d), n);
+
+    if (status_find_problem(&storage_query_leader(s->d)->newcomers, n))
+        return job_failed(job, 409, "is_empty", "if its disk is lost, replace it with POST /api/v1/nodes/N/replace",
+                          "node %u was started with an empty data directory", n);
+    if (!node || node->state != NODE_UP)
+        return job_failed(job, 409, "is_down", "start tercet-storage on its host, with an empty data directory if the disk is lost",
+                          "node %u (%s) is down, and the gateway cannot start it", n, node ? node->endpoint : "?");
+    if (node->admin != ADMIN_IN) {
+        const struct node_admin_result said = node_admin_ask(job->f, status_cache_servers(job->g->watch), n,
+                                                             node->admin == ADMIN_DRAIN ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP);
+
+        (void)fiber_own(job->f, said.text);
+        status_cache_invalidate(job->g->watch);
+        if (said.refused)
+            return job_failed(job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", said.text);
     }
-    json_object_set_new(o, "message", json_string(b.chunks   ? "stopped monitoring; recovery continues in the background"
-                                                  : b.silent ? "done; unreachable storage nodes will resynchronize when they return"
-                                                             : "no replicas are missing"));
-    end(a, o);
-}
-
-static void on_asked(void *arg)
-{
-    struct store_act *a = arg;
-
-    if (a->kind == SCRUB)
-        scrub_look(a);
-    else if (a->kind == SYNC || a->kind == RECOVER)
-        compare_look(a);
-    else
-        end(a, a->kind == RECOVERY ? recovery_json(a) : scrub_servers_json(a->s));
-}
-
-/* ---- POST /recover/NODE ---- */
-
-static void on_said(void *arg)
-{
-    struct store_act *a = arg;
-
-    status_cache_invalidate(a->g->watch);
-    if (a->said.refused) {
-        job_failed(a->job, 503, "unavailable", "try again; /api/v1/status lists the cluster's problems", "%s", a->said.text);
-        act_free(a);
-        return;
-    }
-    ask(a, SCRUB_COMPARE);
-}
-
-/* Returns true if the node is up and has its data. Otherwise it fails the job. */
-static bool may_recover(struct store_act *a, const struct status_node *node)
-{
-    unsigned n = (unsigned)a->node;
-
-    if (status_find_problem(&storage_query_leader(&a->d)->newcomers, n))
-        job_failed(a->job, 409, "is_empty", "if its disk is lost, replace it with POST /api/v1/nodes/N/replace",
-                   "node %u was started with an empty data directory", n);
-    else if (!node || node->state != NODE_UP)
-        job_failed(a->job, 409, "is_down", "start tercet-storage on its host, with an empty data directory if the disk is lost",
-                   "node %u (%s) is down, and the gateway cannot start it", n, node ? node->endpoint : "?");
-    else
-        return true;
-    return false;
-}
-
-static void recover(struct store_act *a)
-{
-    const struct status_node *node = status_find_node(storage_query_leader(&a->d), a->node);
-
-    if (!may_recover(a, node)) {
-        act_free(a);
-        return;
-    }
-    if (node->admin == ADMIN_IN)
-        ask(a, SCRUB_COMPARE);
-    else
-        node_admin_start(a->g->env, status_cache_servers(a->g->watch), (uint32_t)a->node,
-                         node->admin == ADMIN_DRAIN ? NODE_DRAIN_STOP : NODE_MAINTENANCE_STOP, &a->said, on_said, a);
+    return resynchronize(job, s, n);
 }
 
 /* ---- starting a job ---- */
 
-static void on_probed(void *arg)
+static int act_on(struct job *job, struct store_act a, struct storage_query *d, struct scrub_servers *s)
 {
-    static const uint32_t actions[] = {[REPORT] = SCRUB_REPORT, [SCRUB] = SCRUB_START,   [SCRUB_END] = SCRUB_STOP,
-                                       [RECOVERY] = SCRUB_REPORT, [SYNC] = SCRUB_COMPARE, [RECOVER] = SCRUB_COMPARE};
-    struct store_act *a = arg;
-
-    a->s = tc_calloc(1, sizeof *a->s);
-    scrub_servers_init(a->s, &a->d, a->node, !a->node && a->kind <= SCRUB_END);
-    if (a->node && !a->s->n_stores) {
-        job_failed(a->job, 404, "no_node", "GET /api/v1/nodes lists the storage nodes", "there is no storage node %u", (unsigned)a->node);
-        act_free(a);
-    } else if (a->kind == RECOVER) {
-        recover(a);
-    } else {
-        ask(a, actions[a->kind]);
-    }
+    if (!storage_query_open(job->f, status_cache_servers(job->g->watch), d))
+        return job_failed(job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", d->why);
+    storage_query_probe(d, false);
+    scrub_servers_init(s, d, a.node, !a.node && a.kind <= SCRUB_END);
+    if (a.node && !s->n_stores)
+        return job_failed(job, 404, "no_node", "GET /api/v1/nodes lists the storage nodes", "there is no storage node %u",
+                          (unsigned)a.node);
+    if (a.kind == SCRUB)
+        return scrub(job, s);
+    if (a.kind == SYNC)
+        return resynchronize(job, s, 0);
+    if (a.kind == RECOVER)
+        return recover(job, s, (unsigned)a.node);
+    ask(s, a.kind == SCRUB_END ? SCRUB_STOP : SCRUB_REPORT);
+    return job_result(job, 200, a.kind == RECOVERY ? recovery_json(s) : scrub_servers_json(s));
 }
 
-static void on_open(void *arg)
+static int act(struct job *job)
 {
-    struct store_act *a = arg;
+    struct scrub_servers *s = fiber_alloc(job->f, sizeof *s, NULL); /* It is too large for the stack. */
+    struct storage_query d;
+    int status = act_on(job, *(const struct store_act *)job->arg, &d, s);
 
-    if (a->d.why) {
-        job_failed(a->job, 503, "no_leader", "try again; /api/v1/status lists the cluster's problems", "%s", a->d.why);
-        act_free(a);
-        return;
-    }
-    storage_query_probe(&a->d, false, on_probed, a);
-}
-
-static void on_stop(void *arg)
-{
-    struct store_act *a = arg;
-
-    a->stopped = true;
+    scrub_servers_fini(s);
+    storage_query_fini(&d);
+    return status;
 }
 
 static void begin(struct gateway *g, struct exchange *x, enum act_kind kind, uint64_t node, const char *what)
 {
-    struct store_act *a = tc_calloc(1, sizeof *a);
-
-    *a = (struct store_act){.g = g, .kind = kind, .node = node, .timer.fn = on_timer};
-    a->job = node ? job_begin(g->jobs, x, on_stop, a, "%s node %llu", what, (unsigned long long)node)
-                  : job_begin(g->jobs, x, on_stop, a, "%s", what);
-    if (a->job)
-        storage_query_open(g->env, status_cache_servers(g->watch), &a->d, on_open, a);
+    if (node)
+        job_start(g, x, act, &(struct store_act){kind, node}, "%s node %llu", what, (unsigned long long)node);
     else
-        free(a);
+        job_start(g, x, act, &(struct store_act){kind, 0}, "%s", what);
 }
 
 void cluster_scrub(struct gateway *g, struct exchange *x, uint64_t node, bool stop)

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The gateway's cache of the cluster's statistics (see metrics.h), and the routes that are served from it: /metrics for Prometheus,
- * /api/v1/tradeoffs and /api/v1/history. /metrics adds this gateway's own HTTP and S3 counters to those of the cluster.
+ * The routes that are served from the cluster's cached statistics (admin/status_cache.h). /metrics, in Prometheus format or as JSON, adds
+ * this gateway's HTTP and S3 counters to those of the cluster. /api/v1/tradeoffs is the report of `tercet tradeoffs`; a POST to it first
+ * runs a 64 MiB benchmark. /api/v1/history serves the dashboard's charts (metrics_history.h).
  */
-#include "gateway/administration/metrics.h"
-
 #include <stdio.h>
 #include <string.h>
 
@@ -12,141 +11,12 @@
 #include "client/ops/benchmark.h"
 #include "gateway/administration/metrics_history.h"
 #include "gateway/gateway.h"
+#include "gateway/request.h"
 #include "gateway/s3/s3.h"
 
-#define FRESH_NS (1 * NS_PER_S)
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 
-struct metrics_cache {
-    struct env *env;
-    const struct tool_members *m;
-    struct metrics_waiter *waiters;
-    bool asking;
-    struct facts *facts;
-    uint64_t fresh_until;
-    struct env_task give;
-    struct history *history;
-    bool measuring;
-};
-
-static void give(struct metrics_cache *c)
-{
-    struct metrics_waiter *w = TAKE(c->waiters), *next;
-
-    for (; w; w = next) {
-        next = w->next;
-        w->fn(w, c->facts);
-    }
-}
-
-static void on_give(struct env_task *t)
-{
-    give(container_of(t, struct metrics_cache, give));
-}
-
-static void on_facts(void *arg, struct facts *facts)
-{
-    struct metrics_cache *c = arg;
-
-    facts_free(c->facts);
-    c->facts = facts;
-    c->asking = false;
-    c->fresh_until = env_now(c->env) + FRESH_NS;
-    give(c);
-}
-
-struct metrics_cache *metrics_cache_new(struct env *env, const struct tool_members *m)
-{
-    struct metrics_cache *c = tc_calloc(1, sizeof *c);
-
-    *c = (struct metrics_cache){.env = env, .m = m, .give.fn = on_give};
-    c->history = history_new(env, c);
-    return c;
-}
-
-bool metrics_cache_stop(struct metrics_cache *c)
-{
-    history_stop(c->history);
-    return c->asking || c->measuring;
-}
-
-void metrics_cache_free(struct metrics_cache *c)
-{
-    if (c) {
-        facts_free(c->facts);
-        history_free(c->history);
-    }
-    free(c);
-}
-
-const struct mount_rates *metrics_cache_rates(const struct metrics_cache *c)
-{
-    return history_rates(c->history);
-}
-
-void metrics_cache_get(struct metrics_cache *c, struct metrics_waiter *w)
-{
-    w->next = c->waiters;
-    c->waiters = w;
-    if (c->asking)
-        return;
-    if (env_now(c->env) < c->fresh_until) {
-        env_defer(c->env, &c->give);
-        return;
-    }
-    c->asking = true;
-    facts_start(c->env, c->m, FACTS_ALL, on_facts, c);
-}
-
-/* ---- /metrics, /api/v1/tradeoffs ---- */
-
-/* A request that waits for the facts. It is freed once they have arrived and the exchange has ended, in either order. */
-struct question {
-    struct gateway *g;
-    struct exchange *x; /* NULL once the exchange has ended */
-    struct metrics_waiter waiter;
-    char *(*answer)(const struct question *q, const struct facts *facts); /* builds the response, which the caller frees */
-    const char *type;
-    bool json, answered, measured;
-    struct mount_stats load; /* the statistics of the benchmark */
-    double seconds;          /* its duration */
-};
-
-static void on_over(void *op)
-{
-    struct question *q = op;
-
-    q->x = NULL;
-    if (q->answered)
-        free(q);
-}
-
-static void on_counted(struct metrics_waiter *w, const struct facts *facts)
-{
-    struct question *q = container_of(w, struct question, waiter);
-    char *text;
-
-    if (!q->x) {
-        free(q);
-        return;
-    }
-    text = q->answer(q, facts);
-    q->answered = true;
-    exchange_add(q->x, "Cache-Control", "no-store");
-    exchange_text(q->x, 200, q->type, text, strlen(text));
-    free(text);
-}
-
-static struct question *question_new(struct gateway *g, struct exchange *x,
-                                     char *(*answer)(const struct question *q, const struct facts *facts), const char *type)
-{
-    static const struct exchange_ops ops = {.over = on_over};
-    struct question *q = tc_calloc(1, sizeof *q);
-
-    *q = (struct question){.g = g, .x = x, .waiter.fn = on_counted, .answer = answer, .type = type};
-    exchange_own(x, &ops, q);
-    return q;
-}
+/* ---- /metrics ---- */
 
 static void add_gateway(struct metrics *m, const struct http_counts *c)
 {
@@ -190,76 +60,78 @@ static void add_load(struct metrics *m, const struct gateway *g)
     add_per_port(m, g, http->stalled, s3->stalled);
 }
 
-static char *say_metrics(const struct question *q, const struct facts *facts)
+static int serve_metrics(struct request *rq)
 {
-    struct metrics *m = metrics_new(q->json);
+    const struct gateway *g = gateway_of(rq->files);
+    const struct facts *facts = status_cache_facts(rq->f, g->watch);
+    const char *accept = exchange_header(rq->x, "Accept"), *text;
+    bool json = accept && strstr(accept, "application/json");
+    struct metrics *m;
 
+    if (!facts)
+        return -TC_E_CANCELLED;
+    m = metrics_new(json);
     metrics_cluster(m, facts);
-    add_gateway(m, http_counts(q->g->http));
-    add_load(m, q->g);
-    if (q->g->s3)
-        s3_metrics(q->g->s3, m);
-    return metrics_end(m);
+    add_gateway(m, http_counts(g->http));
+    add_load(m, g);
+    if (g->s3)
+        s3_metrics(g->s3, m);
+    text = fiber_own(rq->f, metrics_end(m));
+    exchange_add(rq->x, "Cache-Control", "no-store");
+    exchange_text(rq->x, 200, json ? "application/json" : TEXT_TYPE, text, strlen(text));
+    return 0;
 }
 
 static void get_metrics(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    const char *accept = exchange_header(x, "Accept");
-    bool json = accept && strstr(accept, "application/json");
-    struct question *q = question_new(g, x, say_metrics, json ? "application/json" : TEXT_TYPE);
-
-    q->json = json;
-    metrics_cache_get(g->counted, &q->waiter);
+    request_start(&g->files, x, serve_metrics, NULL);
 }
 
-static char *say_tradeoffs(const struct question *q, const struct facts *facts)
-{
-    json_t *doc = tradeoffs_json(facts, q->measured ? &q->load : NULL, q->seconds);
-    char *text = json_dumps(doc, JSON_INDENT(2));
+/* ---- /api/v1/tradeoffs ---- */
 
-    json_decref(doc);
-    return text;
+static int answer_tradeoffs(struct request *rq, const struct mount_stats *load, double seconds)
+{
+    const struct facts *facts = status_cache_facts(rq->f, gateway_of(rq->files)->watch);
+
+    if (!facts)
+        return -TC_E_CANCELLED;
+    exchange_json(rq->x, 200, tradeoffs_json(facts, load, seconds));
+    return 0;
+}
+
+static int serve_tradeoffs(struct request *rq)
+{
+    return answer_tradeoffs(rq, NULL, 0);
 }
 
 static void get_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    metrics_cache_get(g->counted, &question_new(g, x, say_tradeoffs, "application/json")->waiter);
+    request_start(&g->files, x, serve_tradeoffs, NULL);
 }
 
-static void on_measured(void *arg, int status, const struct mount_stats *load, double seconds)
+static int serve_measurement(struct request *rq)
 {
-    struct question *q = arg;
+    struct gateway *g = gateway_of(rq->files);
+    struct mount_stats load;
+    double seconds;
+    int r;
 
-    q->g->counted->measuring = false;
-    if (!q->x) {
-        free(q);
-        return;
-    }
-    if (status < 0) {
-        q->answered = true;
-        exchange_failed(q->x, status);
-        return;
-    }
-    q->measured = true;
-    q->load = *load;
-    q->seconds = seconds;
-    metrics_cache_get(q->g->counted, &q->waiter);
+    g->measuring = true;
+    r = benchmark_run(rq->f, g->files.fs.client, &load, &seconds);
+    g->measuring = false;
+    return r < 0 ? r : answer_tradeoffs(rq, &load, seconds);
 }
 
 /* Runs the 64 MiB benchmark before it builds the report. Only one runs at a time, because two would distort each other's results. */
 static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
 {
-    if (!g->files.fs.client) {
+    if (!g->files.fs.client)
         exchange_error(x, 503, "unavailable", "try again; tercet status shows which servers are down",
                        "the gateway is not connected to the metadata cluster yet");
-        return;
-    }
-    if (g->counted->measuring) {
+    else if (g->measuring)
         exchange_error(x, 409, "busy", "try again in 5 seconds", "a measurement is already in progress");
-        return;
-    }
-    g->counted->measuring = true;
-    benchmark_start(g->env, g->files.fs.client, on_measured, question_new(g, x, say_tradeoffs, "application/json"));
+    else
+        request_start(&g->files, x, serve_measurement, NULL);
 }
 
 /* ---- /api/v1/history ---- */
@@ -275,7 +147,7 @@ static void get_history(struct gateway *g, struct exchange *x, const struct exch
                        "invalid value for ?span or ?after");
         return;
     }
-    text = history_json(g->counted->history, span && strcmp(span, "day") == 0, from);
+    text = history_json(g->history, span && strcmp(span, "day") == 0, from);
     exchange_add(x, "Cache-Control", "no-store");
     exchange_text(x, 200, "application/json", text, strlen(text));
     free(text);

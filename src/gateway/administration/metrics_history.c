@@ -34,10 +34,8 @@ struct journal_seen {
 
 struct history {
     struct env *env;
-    struct metrics_cache *counted;
-    struct metrics_waiter waiter;
-    bool asking;
-    struct env_timer timer;
+    struct status_cache *cache;
+    struct fiber *sampler; /* NULL once it has ended */
     struct mount_rates flow;
     struct journal_seen *journals;
     unsigned n_journals;
@@ -117,16 +115,14 @@ static void add_point(struct history *h, const float *point)
         day_add(h);
 }
 
-static void on_facts(struct metrics_waiter *w, const struct facts *facts)
+static void add_sample(struct history *h, const struct facts *facts)
 {
-    struct history *h = container_of(w, struct history, waiter);
     const struct meta_status *leader = facts->report.leader;
     struct stats_hist sync = syncs(h, facts);
     uint64_t quorum = leader->w;
     struct rate_sum sum = {0};
     float point[SERIES];
 
-    h->asking = false;
     for (unsigned s = 0; s < SERIES; s++)
         point[s] = -1;
     if (leader->present) {
@@ -146,45 +142,52 @@ static void on_facts(struct metrics_waiter *w, const struct facts *facts)
     add_point(h, point);
 }
 
-static void on_timer(struct env_timer *t)
+static int sample(struct fiber *f, void *arg)
 {
-    struct history *h = container_of(t, struct history, timer);
+    struct history *h = arg;
+    uint64_t due = env_now(f->env) + NS_PER_S;
     float unknown[SERIES];
 
-    env_timer_set(h->env, t, env_now(h->env) + STEP_S * NS_PER_S);
-    if (!h->asking) {
-        h->asking = true;
-        metrics_cache_get(h->counted, &h->waiter);
-        return;
-    }
     for (unsigned s = 0; s < SERIES; s++)
         unknown[s] = -1;
-    add_point(h, unknown); /* The previous sample has not arrived yet. */
+    h->sampler = f;
+    while (fiber_sleep_until(f, due) == 0) {
+        const uint64_t began = env_now(f->env);
+        const struct facts *facts = status_cache_facts(f, h->cache);
+
+        for (due = began + STEP_S * NS_PER_S; due <= env_now(f->env); due += STEP_S * NS_PER_S)
+            add_point(h, unknown); /* The query took so long that a sample was missed. */
+        if (facts)
+            add_sample(h, facts);
+    }
+    h->sampler = NULL;
+    return 0;
 }
 
-struct history *history_new(struct env *env, struct metrics_cache *c)
+struct history *history_new(struct gateway *g)
 {
     struct history *h = tc_calloc(1, sizeof *h);
 
-    h->env = env;
-    h->counted = c;
-    h->waiter.fn = on_facts;
-    h->timer.fn = on_timer;
+    h->env = g->env;
+    h->cache = g->watch;
     h->hour.step_s = STEP_S;
     h->day.step_s = STEP_S * DAY_POINTS;
-    env_timer_set(env, &h->timer, env_now(env) + NS_PER_S);
+    if (pathfs_start(&g->files.fs, sample, h) < 0)
+        LOG_WARN("gateway", "out of memory; the dashboard's charts will stay empty");
     return h;
 }
 
 void history_stop(struct history *h)
 {
-    env_timer_cancel(h->env, &h->timer);
+    if (h->sampler)
+        fiber_cancel(h->sampler);
 }
 
 void history_free(struct history *h)
 {
     if (!h)
         return;
+    history_stop(h);
     mount_rates_fini(&h->flow);
     free(h->journals);
     free(h);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The time series behind the dashboard's charts: the cluster's throughput, operation and error rates and latencies over the last hour and
- * the last day. The gateway samples the metrics cache every 5 s and keeps the samples in memory only, so each gateway has its own history
+ * the last day. The gateway samples the status cache every 5 s and keeps the samples in memory only, so each gateway has its own history
  * and loses it on restart. docs/reference/http-api.md describes the document.
  *
  * The hour has a point every 5 s, and the day has their mean for every 2 minutes. The samples also yield the current rates of each mount,
@@ -9,15 +9,14 @@
  */
 #pragma once
 
-#include "gateway/administration/metrics.h"
+#include "gateway/gateway.h"
 
 struct history;
 
-/* Starts sampling. @c must outlive the history. */
-struct history *history_new(struct env *env, struct metrics_cache *c);
-/* Stops sampling. A sample that has already been requested is still recorded. */
+/* Starts sampling. */
+struct history *history_new(struct gateway *g);
 void history_stop(struct history *h);
-/* Call this after the env has been freed. Accepts NULL. */
+/* Also stops sampling, so the env must still exist. Accepts NULL. */
 void history_free(struct history *h);
 /* The current rates of each mount. The result is valid until control returns to the event loop. */
 struct mount_rates;

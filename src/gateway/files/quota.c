@@ -27,11 +27,6 @@ struct quota_request {
     struct leader_reply reply;
 };
 
-static void on_reply(void *f)
-{
-    pathfs_on_status(f, 0);
-}
-
 /* Sends a request to the metadata leader, and waits for q->reply. */
 static int ask(struct quota_request *q, uint16_t type, const void *body)
 {
@@ -40,10 +35,7 @@ static int ask(struct quota_request *q, uint16_t type, const void *body)
     if (fiber_cancelled(q->rq->f))
         return -TC_E_CANCELLED;
     leader_reply_fini(&q->reply);
-    q->reply = (struct leader_reply){0};
-    leader_ask_start(q->g->env, &q->members, &request, &q->reply, on_reply, q->rq->f);
-    (void)fiber_await(q->rq->f);
-    return q->reply.status;
+    return leader_ask(q->rq->f, &q->members, &request, &q->reply);
 }
 
 static int ask_usage(struct quota_request *q, const struct usage_req *req, struct usage_res *out)
@@ -204,6 +196,7 @@ static int change(struct quota_request *q, struct quota_req *req)
     int r;
 
     req->dir = q->dir.node.ino;
+    q->rq->detached = true; /* The cached status must be discarded after the change, so its outcome is awaited. */
     r = ask(q, MSG_QUOTA, req);
     status_cache_invalidate(q->g->watch);
     if (!req->remove || (r < 0 && !(r == -TC_E_NODATA && q->reply.in_doubt)))
@@ -217,7 +210,7 @@ static int change(struct quota_request *q, struct quota_req *req)
 /* The argument is the change to make, or NULL to read. */
 static int serve(struct request *rq)
 {
-    struct quota_request q = {.rq = rq, .g = container_of(rq->files, struct gateway, files)};
+    struct quota_request q = {.rq = rq, .g = gateway_of(rq->files)};
     struct quota_req req = rq->arg ? *(const struct quota_req *)rq->arg : (struct quota_req){0};
     int r = files_find_directory(rq, &q.path, &q.dir);
 
