@@ -1,12 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Finds the metadata leader and sends it a request, retrying across elections. leader.h states how long it waits.
- *
- *   search ──► ask ──► answered
- *     ▲ │       └── no answer, not the leader, or a transient refusal ──► pause ──┐
- *     │ └── no leader in time ──► failed                                          │
- *     └───────────────────────────────────────────────────────────────────────────┘
- */
+/* Finds the metadata leader and sends it a request, retrying across elections. leader.h states how long it waits. */
 #include "admin/leader.h"
 
 #include "common/auth/own_key.h"
@@ -66,87 +59,55 @@ bool leader_wait_continues(struct leader_wait *w, struct env *env, const struct 
 
 /* ---- finding a leader ---- */
 
-struct finding {
-    struct env *env;
-    struct tool_members *m;
-    struct leader_search search;
-    struct leader_wait wait;
-    uint64_t began;
-    struct tool_status *ret;
-    unsigned round;
-    struct env_timer pause;
-    void (*done)(void *arg);
-    void *arg;
-};
-
 bool leader_knows_stores(const struct meta_status *leader, void *arg TC_UNUSED)
 {
     return !leader->stores_unheard;
 }
 
 /* A server that calls itself the leader may be cut off, about to step down, or still without the cluster's state. */
-static bool usable(const struct finding *f)
+static bool usable(const struct meta_status *leader, const struct leader_search *search)
 {
-    const struct meta_status *leader = tool_leader(f->ret);
-
     return leader->has.members && (leader->lease || !leader->has.lease) &&
-           (!f->search.accept || f->search.accept(leader, f->search.arg));
+           (!search || !search->accept || search->accept(leader, search->arg));
 }
 
 /* A key that is refused in the handshake gets no answer. */
-static bool locked_out(const struct finding *f)
+static bool locked_out(const struct tool_status *s)
 {
-    for (unsigned i = 0; i < f->ret->n; i++) {
-        if (f->ret->answers[i].frame)
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->answers[i].frame)
             return false;
     }
-    return f->round > 0 && own_key_refusal();
+    return own_key_refusal() != NULL;
 }
 
-static void on_round(void *arg)
+/* Whether a longer round might have found the leader. */
+static bool was_too_short(const struct tool_status *s)
 {
-    struct finding *f = arg;
-
-    if (!usable(f)) {
-        if (!locked_out(f) && leader_wait_continues(&f->wait, f->env, f->ret)) {
-            env_timer_set(f->env, &f->pause, next_attempt(f->env, &f->wait, f->began));
-            return;
-        }
-        f->ret->leader = -1;
-    }
-    RPC_FINISH(f);
-}
-
-static void on_next_round(struct env_timer *t)
-{
-    struct finding *f = container_of(t, struct finding, pause);
     bool named = false;
 
-    for (unsigned i = 0; i < f->ret->n; i++)
-        named = named || f->ret->servers[i].leader;
-    if (f->ret->leader < 0 && (named || !has_quorum(f->ret))) /* A longer round might have found the leader. */
-        f->round = MIN(f->round + 1, (unsigned)ARRAY_SIZE(round_ms) - 1);
-    tool_status_fini(f->ret);
-    tool_status_start(f->env, f->m, round_ms[f->round], false, f->ret, on_round, f);
-}
-
-void leader_find_start(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret,
-                       void (*done)(void *arg), void *arg)
-{
-    struct finding *f = tc_calloc(1, sizeof *f);
-
-    *f = (struct finding){.env = env, .m = m, .ret = ret, .pause.fn = on_next_round, .done = done, .arg = arg};
-    if (search)
-        f->search = *search;
-    f->began = env_now(env);
-    f->wait = leader_wait_begin(env, m, f->search.limits);
-    tool_status_start(env, m, round_ms[0], false, ret, on_round, f);
+    for (unsigned i = 0; i < s->n; i++)
+        named = named || s->servers[i].leader;
+    return s->leader < 0 && (named || !has_quorum(s));
 }
 
 bool leader_find(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct tool_status *ret)
 {
-    RPC_AWAIT(f, leader_find_start, f->env, m, search, ret);
-    return ret->leader >= 0;
+    struct leader_wait wait = leader_wait_begin(f->env, m, search ? search->limits : (struct leader_limits){0});
+    const uint64_t began = env_now(f->env);
+
+    for (size_t round = 0;; tool_status_fini(ret)) {
+        tool_status_query(f, m, round_ms[round], false, ret);
+        if (usable(tool_leader(ret), search))
+            return true;
+        if ((round > 0 && locked_out(ret)) || !leader_wait_continues(&wait, f->env, ret) ||
+            fiber_sleep_until(f, next_attempt(f->env, &wait, began)) < 0)
+            break;
+        if (was_too_short(ret))
+            round = MIN(round + 1, ARRAY_SIZE(round_ms) - 1);
+    }
+    ret->leader = -1;
+    return false;
 }
 
 bool leader_fetch(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct meta_status *status)
@@ -161,28 +122,6 @@ bool leader_fetch(struct fiber *f, struct tool_members *m, const struct leader_s
 
 /* ---- sending it a request ---- */
 
-struct asking {
-    struct env *env;
-    struct tool_members *m;
-    struct leader_request req;
-    struct leader_reply *ret;
-    struct leader_wait wait;
-    struct rpc_answer answers[TOOL_MEMBERS_MAX];
-    unsigned n;
-    uint64_t refused_at; /* the first transient refusal of this leader; 0: none */
-    struct env_timer pause;
-    void (*done)(void *arg);
-    void *arg;
-};
-
-static void finish(struct asking *a)
-{
-    struct leader_reply *ret = a->ret;
-
-    ret->status = ret->answered ? ret->answer.status : ret->in_doubt ? -TC_E_DEADLINE : -TC_E_UNREACHABLE;
-    RPC_FINISH(a);
-}
-
 static void learn_leader(struct tool_members *m, struct rpc_answer *a)
 {
     struct leader_msg who;
@@ -195,23 +134,22 @@ static void learn_leader(struct tool_members *m, struct rpc_answer *a)
     }
 }
 
-/* Moves the leader's answer, if there is one, into the reply. Returns how many servers answered at all. */
-static unsigned take_answers(struct asking *a)
+/* Sends @req to @n servers from @first on, and moves the leader's answer, if there is one, into @ret. Returns how many answered at all. */
+static unsigned send_to(struct fiber *f, struct tool_members *m, unsigned first, unsigned n, const struct leader_request *req,
+                        struct leader_reply *ret)
 {
-    struct leader_reply *ret = a->ret;
+    const struct rpc_request rpc = {.type = req->type, .body = req->body, .timeout_ms = ANSWER_MS, .enough = rpc_any_answer, .once = true};
+    struct rpc_answer answers[TOOL_MEMBERS_MAX];
     unsigned heard = 0;
     bool lost = false;
 
-    rpc_answers_fini(&ret->answer, 1);
-    ret->answered = false;
-    for (unsigned i = 0; i < a->n; i++) {
-        struct rpc_answer *one = &a->answers[i];
-
+    rpc_ask(f, (const char *const *)m->endpoints + first, n, &rpc, answers);
+    for (struct rpc_answer *one = answers; one < answers + n; one++) {
         heard += one->frame != NULL;
         if (!one->frame) {
             lost = lost || one->sent;
         } else if (one->status == -TC_E_NOT_LEADER) {
-            learn_leader(a->m, one);
+            learn_leader(m, one);
         } else if (!ret->answered || one->status == 0 || ret->answer.status == -TC_E_NO_GENESIS) { /* from an unformatted server */
             rpc_answers_fini(&ret->answer, 1);
             ret->answer = *one;
@@ -220,85 +158,53 @@ static unsigned take_answers(struct asking *a)
         }
     }
     ret->in_doubt = ret->in_doubt || (lost && !ret->answered);
-    rpc_answers_fini(a->answers, a->n);
+    rpc_answers_fini(answers, n);
     return heard;
 }
 
-static bool refusal_may_pass(struct asking *a, uint64_t now)
+/* *@refused_at is the time of the first transient refusal by this leader, or 0. */
+static bool refusal_may_pass(const struct leader_request *req, int status, uint64_t now, uint64_t *refused_at)
 {
-    int status = a->ret->answer.status;
-
-    if (a->req.transient ? !a->req.transient(status) : status != -TC_E_AGAIN && status != -TC_E_BACKPRESSURE)
+    if (req->transient ? !req->transient(status) : status != -TC_E_AGAIN && status != -TC_E_BACKPRESSURE)
         return false;
-    if (!a->refused_at)
-        a->refused_at = now;
-    return !a->req.transient_ms || now - a->refused_at < a->req.transient_ms * NS_PER_MS;
-}
-
-static void on_answers(void *arg)
-{
-    struct asking *a = arg;
-    struct leader_reply *ret = a->ret;
-    uint64_t now = env_now(a->env);
-    unsigned heard = take_answers(a);
-    bool again = ret->answered ? refusal_may_pass(a, now) : !(a->req.once && ret->in_doubt);
-
-    if (again && wait_continues(&a->wait, now, ret->found.leader >= 0 || 2 * heard > a->n))
-        env_timer_set(a->env, &a->pause, now + PAUSE_NS);
-    else
-        finish(a);
-}
-
-static void on_found(void *arg)
-{
-    struct asking *a = arg;
-    struct leader_reply *ret = a->ret;
-    const struct tool_status *s = &ret->found;
-    struct rpc_request req = {.type = a->req.type, .body = a->req.body, .timeout_ms = ANSWER_MS, .enough = rpc_any_answer, .once = true};
-    unsigned first = 0;
-
-    if (s->leader >= 0) {
-        if (tool_leader(s)->term != ret->term)
-            a->refused_at = 0;
-        ret->term = tool_leader(s)->term;
-        ret->member = tool_leader(s)->id;
-        first = (unsigned)s->leader;
-        a->n = 1;
-    } else if (tool_status_refused(s) && !a->req.search.accept) {
-        /* A key for one directory is shown no status, so all servers get the request. Only a refusal of that is worth reporting. */
-        own_key_refused("");
-        a->n = MIN(a->m->n, (unsigned)TOOL_MEMBERS_MAX);
-    } else {
-        ret->answered = false;
-        finish(a);
-        return;
-    }
-    rpc_start(a->env, (const char *const *)a->m->endpoints + first, a->n, &req, a->answers, on_answers, a);
-}
-
-static void on_pause(struct env_timer *t)
-{
-    struct asking *a = container_of(t, struct asking, pause);
-
-    tool_status_fini(&a->ret->found);
-    leader_find_start(a->env, a->m, &a->req.search, &a->ret->found, on_found, a);
-}
-
-void leader_ask_start(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret,
-                      void (*done)(void *arg), void *arg)
-{
-    struct asking *a = tc_calloc(1, sizeof *a);
-
-    *ret = (struct leader_reply){0};
-    *a = (struct asking){.env = env, .m = m, .req = *req, .ret = ret, .pause.fn = on_pause, .done = done, .arg = arg};
-    a->wait = leader_wait_begin(env, m, req->search.limits);
-    a->req.search.limits = a->wait.limits;
-    leader_find_start(env, m, &a->req.search, &ret->found, on_found, a);
+    if (!*refused_at)
+        *refused_at = now;
+    return !req->transient_ms || now - *refused_at < req->transient_ms * NS_PER_MS;
 }
 
 int leader_ask(struct fiber *f, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret)
 {
-    RPC_AWAIT(f, leader_ask_start, f->env, m, req, ret);
+    struct leader_wait wait = leader_wait_begin(f->env, m, req->search.limits);
+    const struct leader_search search = {wait.limits, req->search.accept, req->search.arg};
+    uint64_t refused_at = 0;
+
+    for (*ret = (struct leader_reply){0};; tool_status_fini(&ret->found)) {
+        bool quorum = true, again;
+        uint64_t now;
+
+        rpc_answers_fini(&ret->answer, 1);
+        ret->answered = false;
+        if (leader_find(f, m, &search, &ret->found)) {
+            if (tool_leader(&ret->found)->term != ret->term)
+                refused_at = 0;
+            ret->term = tool_leader(&ret->found)->term;
+            ret->member = tool_leader(&ret->found)->id;
+            (void)send_to(f, m, (unsigned)ret->found.leader, 1, req, ret);
+        } else if (tool_status_refused(&ret->found) && !search.accept) {
+            unsigned n = MIN(m->n, (unsigned)TOOL_MEMBERS_MAX);
+
+            /* A key for one directory is shown no status, so all servers get the request. Only a refusal of that is worth reporting. */
+            own_key_refused("");
+            quorum = 2 * send_to(f, m, 0, n, req, ret) > n;
+        } else {
+            break;
+        }
+        now = env_now(f->env);
+        again = ret->answered ? refusal_may_pass(req, ret->answer.status, now, &refused_at) : !(req->once && ret->in_doubt);
+        if (!again || !wait_continues(&wait, now, quorum) || fiber_sleep_until(f, now + PAUSE_NS) < 0)
+            break;
+    }
+    ret->status = ret->answered ? ret->answer.status : ret->in_doubt ? -TC_E_DEADLINE : -TC_E_UNREACHABLE;
     return ret->status;
 }
 

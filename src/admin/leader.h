@@ -9,7 +9,7 @@
  *   - Without a majority it ends after LEADER_OUTAGE_MS.
  *   - It ends at once if no server is formatted, or if the servers refuse the key.
  *
- * Each function with a @done calls it once, never from inside the call; until then its arguments are borrowed.
+ * Cancelling the fiber ends the wait too.
  */
 #pragma once
 
@@ -45,10 +45,7 @@ struct leader_search {
     void *arg;
 };
 
-/* @ret has the last answers, and its `leader` is -1 if none was found. The caller ends with tool_status_fini(). @search may be NULL. */
-void leader_find_start(struct env *env, struct tool_members *m, const struct leader_search *search, struct tool_status *ret,
-                       void (*done)(void *arg), void *arg);
-/* The blocking form. Returns whether a leader was found. */
+/* Returns whether a leader was found. @ret has the last answers, and the caller ends with tool_status_fini(). @search may be NULL. */
 bool leader_find(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct tool_status *ret);
 /* The same for a caller that needs only the leader's status. It replaces @status, which is zeroed or was parsed, even on failure. */
 bool leader_fetch(struct fiber *f, struct tool_members *m, const struct leader_search *search, struct meta_status *status);
@@ -78,9 +75,6 @@ struct leader_reply {
     struct tool_status found; /* the last search */
 };
 
-/* Finds the leader and sends it @req, retrying as @req allows. Call leader_reply_fini() afterwards. */
-void leader_ask_start(struct env *env, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret,
-                      void (*done)(void *arg), void *arg);
-/* The blocking form. Returns ret->status. */
+/* Finds the leader and sends it @req, retrying as @req allows. Returns ret->status. Call leader_reply_fini() afterwards. */
 int leader_ask(struct fiber *f, struct tool_members *m, const struct leader_request *req, struct leader_reply *ret);
 void leader_reply_fini(struct leader_reply *r);

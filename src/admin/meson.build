@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_lib = static_library('tc_admin', files(
+  'ask.c',
   'damaged.c',
   'events.c',
   'explain.c',
@@ -26,7 +27,6 @@ admin_lib = static_library('tc_admin', files(
   'report_space.c',
   'report_storage.c',
   'quarantine.c',
-  'rpc.c',
   'scrub.c',
   'shares.c',
   'status_cache.c',

@@ -270,86 +270,48 @@ static void status_drop_misdirected(const struct tool_members *m, struct tool_st
 
 enum { ROUNDS = 3 }; /* rounds that may discover more servers; one further round only queries those */
 
-struct status_ask {
-    struct env *env;
-    struct tool_members *m;
-    struct tool_status *ret;
-    uint64_t timeout_ms;
-    bool all;
-    unsigned from; /* the index of the first server in this round */
-    int round;
-    void (*done)(void *arg);
-    void *arg;
-};
-
-static void status_next(struct status_ask *a);
-
-static void on_answers(void *arg)
+/* Queries the servers that have not been asked yet. */
+static void status_round(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *s)
 {
-    struct status_ask *a = arg;
-    struct tool_status *ret = a->ret;
+    const struct rpc_request req = {.type = MSG_STATUS, .body = &(struct status_req){.what = m->what}, .timeout_ms = timeout_ms,
+                                    .enough = all ? NULL : leads};
+    const unsigned from = s->n;
 
-    for (unsigned i = a->from; i < ret->n; i++)
-        meta_status_parse(tool_answer_json(&ret->answers[i]), &ret->servers[i]);
-    if (a->all) /* Otherwise only the leader is wanted, under whichever name. */
-        status_drop_misdirected(a->m, ret, a->from);
-    for (unsigned i = a->from; i < ret->n; i++) {
-        if (ret->servers[i].role == SERVER_LEADER && ret->servers[i].term >= tool_leader(ret)->term)
-            ret->leader = (int)i;
+    s->n = m->n;
+    s->answers = tc_realloc(s->answers, s->n * sizeof *s->answers);
+    s->servers = tc_realloc(s->servers, s->n * sizeof *s->servers);
+    rpc_ask(f, (const char *const *)m->endpoints + from, s->n - from, &req, s->answers + from);
+    for (unsigned i = from; i < s->n; i++)
+        meta_status_parse(tool_answer_json(&s->answers[i]), &s->servers[i]);
+    if (all) /* Otherwise only the leader is wanted, under whichever name. */
+        status_drop_misdirected(m, s, from);
+    for (unsigned i = from; i < s->n; i++) {
+        if (s->servers[i].role == SERVER_LEADER && s->servers[i].term >= tool_leader(s)->term)
+            s->leader = (int)i;
     }
-    if (a->m->on_leader && tool_leader(ret)->lease) {
-        a->m->on_leader(tool_leader(ret));
-        a->m->on_leader = NULL;
+    if (m->on_leader && tool_leader(s)->lease) {
+        m->on_leader(tool_leader(s));
+        m->on_leader = NULL;
     }
-    if (a->round < ROUNDS && (a->all || ret->leader < 0)) /* otherwise the others were not waited for */
-        status_forget_moved(a->m, ret);
-    if (a->round <= ROUNDS)
-        status_learn(a->m, ret);
-    status_next(a);
-}
-
-/* Queries the servers that have not been asked yet, or finishes. */
-static void status_next(struct status_ask *a)
-{
-    struct status_req body = {.what = a->m->what};
-    struct rpc_request req = {.type = MSG_STATUS, .body = &body, .timeout_ms = a->timeout_ms, .enough = a->all ? NULL : leads};
-    struct tool_status *ret = a->ret;
-    struct tool_members *m = a->m;
-    bool wanted = a->all ? a->round <= ROUNDS : a->round < ROUNDS && ret->leader < 0;
-
-    if (ret->n == m->n || !wanted) {
-        RPC_FINISH(a);
-        return;
-    }
-    a->round++;
-    a->from = ret->n;
-    ret->answers = tc_realloc(ret->answers, m->n * sizeof *ret->answers);
-    ret->servers = tc_realloc(ret->servers, m->n * sizeof *ret->servers);
-    for (unsigned i = a->from; i < m->n; i++)
-        ret->servers[i] = *meta_status_none();
-    ret->n = m->n;
-    rpc_start(a->env, (const char *const *)m->endpoints + a->from, m->n - a->from, &req, ret->answers + a->from, on_answers, a);
-}
-
-void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
-                       void (*done)(void *arg), void *arg)
-{
-    struct status_ask *a = tc_calloc(1, sizeof *a);
-
-    ASSERT(m->n > 0);
-    *ret = (struct tool_status){.leader = -1};
-    *a = (struct status_ask){.env = env, .m = m, .ret = ret, .timeout_ms = timeout_ms, .all = all, .done = done, .arg = arg};
-    status_next(a);
 }
 
 void tool_status_query(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret)
 {
-    RPC_AWAIT(f, tool_status_start, f->env, m, timeout_ms, all, ret);
+    ASSERT(m->n > 0);
+    *ret = (struct tool_status){.leader = -1};
+    for (int round = 1; round <= ROUNDS && ret->n < m->n && (all || ret->leader < 0); round++) {
+        status_round(f, m, timeout_ms, all, ret);
+        if (round < ROUNDS && (all || ret->leader < 0)) /* Otherwise the others were not waited for. */
+            status_forget_moved(m, ret);
+        status_learn(m, ret);
+    }
+    if (all && ret->n < m->n)
+        status_round(f, m, timeout_ms, all, ret);
 }
 
 void tool_status_ask(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret)
 {
-    RPC_AWAIT(f, tool_status_start, f->env, m, timeout_ms, true, ret);
+    tool_status_query(f, m, timeout_ms, true, ret);
 }
 
 bool tool_status_refused(const struct tool_status *s)

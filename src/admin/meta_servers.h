@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "admin/rpc.h"
+#include "admin/ask.h"
 #include "common/base/json_any.h"
 #include "common/config/cli.h"
 #include "common/env/env.h"
@@ -23,7 +23,7 @@ struct tool_members {
     unsigned n;
     struct config *config;                /* NULL if the servers were given as a list */
     bool borrowed;                        /* `config` belongs to another list */
-    uint32_t what;                        /* enum status_what that tool_status_start() asks for */
+    uint32_t what;                        /* enum status_what that tool_status_query() asks for */
     /* If set, this gets the status of the first leader that is found. */
     void (*on_leader)(const struct meta_status *leader);
 };
@@ -56,19 +56,13 @@ struct tool_status {
     int leader; /* the index of the server that claims to be the leader in the highest term, or -1 */
 };
 /*
- * Asks every server for its status, and blocks until all have replied or timed out. Servers that the replies name and @m lacks are added to
- * @m and asked too.
+ * Asks every server for its status. Servers that the replies name and @m lacks are added to @m and asked too. With @all, it waits until all
+ * have replied or timed out, and otherwise only until the leader has replied.
  */
-void tool_status_ask(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret);
-/*
- * The asynchronous form. It calls @done(arg) once, never from inside this call, and uses @m and @ret until then. Unless @all is set, it
- * finishes as soon as the leader has replied.
- */
-void tool_status_start(struct env *env, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret,
-                       void (*done)(void *arg), void *arg);
-/* Its blocking form. */
 void tool_status_query(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, bool all, struct tool_status *ret);
-/* These ask one daemon for its status, and block. @out is not `present` if there is no valid reply. End with status_fini(). */
+/* The same with @all. */
+void tool_status_ask(struct fiber *f, struct tool_members *m, uint64_t timeout_ms, struct tool_status *ret);
+/* These ask one daemon for its status. @out is not `present` if there is no valid reply. End with status_fini(). */
 void tool_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct meta_status *out);
 void tool_node_status_of(struct fiber *f, const char *endpoint, uint64_t timeout_ms, struct node_status *out);
 /* The JSON object in a reply of type status_res, which the caller releases. Returns NULL if there is none, and a->status has the error. */

@@ -9,23 +9,12 @@
 
 #include "admin/status_documents.h"
 #include "sim/life.h"
+#include "sim/observer.h"
 
 #define LOOK_MS 5000
 #define AFTER_ACTION_MS 15000
 #define PATIENCE_NS (600 * NS_PER_S)
 #define ACTIONS_MAX 8u
-
-static bool answered;
-
-static void on_answers(void *arg TC_UNUSED)
-{
-    answered = true;
-}
-
-static bool is_answered(struct cluster *c TC_UNUSED)
-{
-    return answered;
-}
 
 /* Each simulated daemon has its own host, so the endpoints are rewritten to show the servers of the story. */
 static void name_servers(const struct life_story *l, json_t *leader)
@@ -47,10 +36,8 @@ json_t *life_status(struct life_story *l)
 
     if (l->c->failed)
         return NULL;
-    answered = false;
     report_init(&r, &l->members);
-    tool_status_start(l->observer, &r.m, 500, true, &r.s, on_answers, NULL);
-    if (!cluster_run(l->c, sim_now(l->c->s) + 10 * NS_PER_S, is_answered)) {
+    if (!observer_ask(l->c, l->observer, &r, 10 * NS_PER_S)) {
         cluster_fail(l->c, "status does not return");
         return NULL;
     }

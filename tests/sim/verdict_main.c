@@ -19,6 +19,7 @@
 #include "admin/report.h"
 #include "common/wire/map.h"
 #include "sim/nemesis.h"
+#include "sim/observer.h"
 #include "sim/seed_runner.h"
 #include "sim/workload.h"
 
@@ -33,7 +34,7 @@ enum outcome { WRONG = 1, HEALTHY = 10, PARTLY_STOPPABLE, NOT_STOPPABLE };
 struct world {
     struct nemesis *nemesis;
     unsigned machines;
-    bool answered, probed;
+    bool probed;
 };
 
 static struct world world;
@@ -126,16 +127,6 @@ static bool survives_loss_of(struct cluster *c, unsigned machine)
 
 /* ---- the observer ---- */
 
-static void on_answers(void *arg TC_UNUSED)
-{
-    world.answered = true;
-}
-
-static bool answered(struct cluster *c TC_UNUSED)
-{
-    return world.answered;
-}
-
 /* tcp://m2:7101 and tcp://s2:7201 are both on machine1. */
 static void rename_hosts(json_t *daemons)
 {
@@ -196,8 +187,7 @@ static enum outcome sample(struct cluster *c, bool cut_links)
         if (c->members[i].in)
             tool_members_add(&r.m, c->members[i].id, c->members[i].endpoint);
     }
-    tool_status_start(env, &r.m, 500, true, &r.s, on_answers, NULL);
-    if (!cluster_run(c, sim_now(c->s) + PROBE_NS, answered))
+    if (!observer_ask(c, env, &r, PROBE_NS))
         return WRONG;
     if (r.s.leader >= 0) {
         rename_hosts(json_object_get(tool_leader(&r.s)->json, "members"));

@@ -181,6 +181,7 @@ void history_stop(struct history *h)
 {
     if (h->sampler)
         fiber_cancel(h->sampler);
+    ASSERT(!h->sampler);
 }
 
 void history_free(struct history *h)
