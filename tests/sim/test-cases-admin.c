@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the operations of src/admin against a simulated cluster and cancels them at every step, and tests the gateway's status cache. */
+#include "admin/damaged.h"
+#include "admin/leader.h"
+#include "admin/meta_admin.h"
+#include "admin/node_admin.h"
+#include "admin/status_cache.h"
+#include "sim/scene.h"
+
+static struct scene scene;
+static struct sim_node *observer;
+static struct fibers set;
+static struct tool_members servers;
+
+static void writer(struct actor *a)
+{
+    scene.written = actor_ready(a) && make_file(a, LEN) == 0 && a_fsync(a, scene.f) == 0;
+}
+
+static void start(void)
+{
+    ck_assert(scene_start(&scene, 1, (uint64_t[RULE_LAYERS]){0}));
+    actor_new(&scene.c->clients[0], writer, &scene);
+    ck_assert(scene_wait(&scene, &scene.written, 20000));
+    scene_run(&scene, 1000);
+    observer = sim_node_new(scene.c->s, "observer");
+    set.env = sim_node_boot(observer);
+    tool_members_add(&servers, 0, scene.c->members[0].endpoint); /* The others have to be discovered. */
+}
+
+static bool all_ended(struct cluster *c TC_UNUSED)
+{
+    return set.n == 0;
+}
+
+static void run_to_end(void)
+{
+    ck_assert(cluster_run(scene.c, sim_now(scene.c->s) + 60 * NS_PER_S, all_ended));
+}
+
+/* ---- Operations. Each returns whether it has succeeded. ---- */
+
+static bool maintain(struct fiber *f)
+{
+    const struct node_admin_result said = node_admin_ask(f, &servers, 1, NODE_MAINTENANCE);
+
+    free(said.text);
+    return !said.refused;
+}
+
+static bool transfer(struct fiber *f)
+{
+    const struct meta_change_result c = meta_change_ask(f, &servers, &(struct meta_change_req){.op = META_TRANSFER, .member = 2});
+
+    free(c.text);
+    return c.end == META_CHANGE_DONE || c.status == -TC_E_INVAL; /* An earlier attempt may have made it the leader. */
+}
+
+static bool checkpoint(struct fiber *f)
+{
+    struct meta_checkpoint_result c = meta_checkpoint_ask(f, &servers);
+
+    status_pool_fini(&c.pool);
+    return c.good == 3;
+}
+
+static bool collect_facts(struct fiber *f)
+{
+    struct facts *facts = facts_ask(f, &servers, FACTS_ALL);
+    bool complete = facts->nodes.n == 3;
+
+    facts_free(facts);
+    return complete;
+}
+
+static bool verify(struct fiber *f)
+{
+    const struct data_file file = data_file_of(scene.ino, LEN);
+    struct verify v;
+
+    verify_init(&v, &file);
+    if (storage_query_open(f, &servers, &v.c.d)) {
+        storage_query_probe(&v.c.d, true);
+        while (replica_walk_next(&v.c))
+            ;
+    }
+    replica_walk_fini(&v.c);
+    return verify_ok(&v) && v.read == 3 * LEN / BLOCK_SIZE;
+}
+
+static bool find_damage(struct fiber *f)
+{
+    struct damaged d = {0};
+    int r = damaged_find(f, &servers, &d);
+
+    ck_assert_int_eq(r, fiber_cancelled(f) ? -TC_E_CANCELLED : 0);
+    damaged_fini(&d);
+    return r == 0 && d.report.complete;
+}
+
+struct attempt {
+    bool (*operation)(struct fiber *f);
+    struct fiber *f;
+    bool succeeded;
+};
+
+static int attempt(struct fiber *f, void *arg)
+{
+    struct attempt *a = arg;
+
+    a->f = f;
+    a->succeeded = a->operation(f);
+    return 0;
+}
+
+/* A cancelled operation ends without waiting again, and the one that is left alone succeeds. */
+START_TEST(operations_can_be_cancelled_at_every_step)
+{
+    static bool (*const operations[])(struct fiber *f) = {maintain, checkpoint, collect_facts, verify, find_damage, transfer};
+
+    start();
+    for (size_t i = 0; i < ARRAY_SIZE(operations); i++) {
+        struct attempt a = {.operation = operations[i]};
+
+        for (uint64_t steps = 0;; steps++) {
+            const uint64_t until = sim_node_events(observer) + steps;
+
+            ck_assert_int_eq(fiber_start(&set, attempt, &a), 0);
+            while (set.n > 0 && sim_node_events(observer) < until)
+                ck_assert(sim_step(scene.c->s));
+            if (set.n == 0)
+                break;
+            fiber_cancel(a.f);
+            ck_assert_uint_eq(set.n, 0);
+        }
+        ck_assert_msg(a.succeeded, "operation %zu has failed", i);
+    }
+}
+END_TEST
+
+/* ---- The status cache ---- */
+
+static struct status_cache *cache;
+
+struct asker {
+    struct fiber *f;
+    uint64_t answered_at; /* when the leader's reply came, which identifies the query; 0: there was no result */
+};
+
+static int ask_cache(struct fiber *f, void *arg)
+{
+    struct asker *a = arg;
+    const struct report *r;
+
+    a->f = f;
+    r = status_cache_get(f, cache, QUERY_ALL);
+    ck_assert(r ? r->leader->present : fiber_cancelled(f));
+    a->answered_at = r ? r->s.answers[r->s.leader].came_at : 0;
+    return 0;
+}
+
+static void start_askers(struct asker *askers, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++)
+        ck_assert_int_eq(fiber_start(&set, ask_cache, &askers[i]), 0);
+}
+
+START_TEST(callers_share_a_query_until_it_is_invalidated)
+{
+    struct asker a[5];
+
+    start();
+    cache = status_cache_new(&servers);
+    start_askers(a, 2);
+    status_cache_invalidate(cache); /* Those that wait still get the result, but nobody else does. */
+    run_to_end();
+    start_askers(a + 2, 1);
+    run_to_end();
+    start_askers(a + 3, 1);
+    ck_assert_uint_eq(set.n, 0);
+    scene_run(&scene, STATUS_CACHE_FRESH_MS + 100);
+    start_askers(a + 4, 1);
+    run_to_end();
+    ck_assert(a[0].answered_at == a[1].answered_at && a[1].answered_at < a[2].answered_at);
+    ck_assert(a[2].answered_at == a[3].answered_at && a[3].answered_at < a[4].answered_at);
+}
+END_TEST
+
+START_TEST(a_cancelled_caller_does_not_affect_the_others)
+{
+    struct asker a[4];
+
+    start();
+    cache = status_cache_new(&servers);
+    start_askers(a, 4);
+    fiber_cancel(a[1].f);
+    fiber_cancel(a[0].f); /* It was running the query. */
+    ck_assert_uint_eq(set.n, 2);
+    run_to_end();
+    ck_assert(!a[0].answered_at && !a[1].answered_at && a[2].answered_at && a[2].answered_at == a[3].answered_at);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {operations_can_be_cancelled_at_every_step, callers_share_a_query_until_it_is_invalidated,
+                                  a_cancelled_caller_does_not_affect_the_others};
+
+    return cases_run("admin", tests, ARRAY_SIZE(tests));
+}
