@@ -314,6 +314,48 @@ START_TEST(trims_follow_the_node)
 }
 END_TEST
 
+/* ---- requests that have waited ---- */
+
+enum { LISTINGS = 40, LISTED = 1000 }; /* Together they are several times the limit of a step. */
+
+static void listings_post(uint64_t dir, bool anywhere)
+{
+    for (unsigned i = 0; i < LISTINGS; i++) {
+        struct readdir_req req = {.ctx.anywhere = anywhere, .ino = dir, .max = LISTED, .plus = true};
+
+        expect(B, post(B, MSG_READDIR, &readdir_req_schema, &req));
+    }
+}
+
+static uint64_t root_entry(const char *name)
+{
+    uint64_t ino;
+    uint32_t mode;
+
+    ck_assert_int_eq(fsm_dentry(state(), INO_ROOT, wire_str_of(name), &ino, &mode), 0);
+    return ino;
+}
+
+/* The simulator fails the test if one step answers all of them. */
+START_TEST(waiting_requests_take_turns)
+{
+    struct lease_get_req get = {.want = LEASE_X};
+
+    fill("d", LISTED, false);
+    get.ino = root_entry("d");
+    only = (leader() + 1) % MEMBERS;
+    listings_post(get.ino, true); /* They wait for one read index. */
+    ck_assert_int_eq(await_answer(B, NULL, NULL, 3000), 0);
+    only = leader();
+    ck_assert_int_eq(ASK(A, MSG_LEASE_GET_X, lease_get_req, get, entry_res, NULL), 0);
+    listings_post(get.ino, false); /* They wait for one delegation. */
+    ck_assert_uint_eq(next_recall(A).ino, get.ino);
+    op_batch_end(&batch, get.ino);
+    batch_send();
+    ck_assert_int_eq(await_answer(B, NULL, NULL, 3000), 0);
+}
+END_TEST
+
 /* ---- snapshot numbers ---- */
 
 static int snapshot_as(uint32_t uid, const char *name)
@@ -403,7 +445,7 @@ int main(void)
 {
     const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
                                   reaping_outpaces_deletion,     large_tree_takes_turns,          trims_follow_the_node,
-                                  snapshot_numbers_are_rationed};
+                                  waiting_requests_take_turns,   snapshot_numbers_are_rationed};
     Suite *suite = suite_create("meta-cleanup");
     TCase *all = tcase_create("all"), *large = tcase_create("large");
     SRunner *runner = srunner_create(suite);

@@ -5,6 +5,8 @@
  */
 #include "meta/replica/replica_int.h"
 
+#include "common/base/work.h"
+
 void replica_read(struct replica *r, void *cookie)
 {
     if (r->n_reads == r->cap_reads) {
@@ -61,16 +63,20 @@ void replica_reads_revoke(struct replica *r)
 
 void replica_reads_work(struct replica *r)
 {
+    const struct work_budget budget = work_budget();
     size_t n = 0;
 
     /* A callback may bring new ones: those stand behind, and are not over. */
     for (size_t i = 0; i < r->n_reads && !r->closing; i++) {
         struct replica_read_wait w = r->reads[i];
 
-        if (w.over)
+        if (w.over && work_left(&budget)) {
             r->ops->read_done(r->arg, w.cookie, w.err);
-        else
-            r->reads[n++] = w;
+            continue;
+        }
+        r->reads[n++] = w;
+        if (w.over)
+            replica_work(r);
     }
     if (!r->closing)
         r->n_reads = n;

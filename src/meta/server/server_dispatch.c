@@ -99,11 +99,16 @@ void server_hold(struct meta_server *s, uint64_t peer, struct buf *head, struct 
 
 void server_held_release(struct meta_server *s, bool drop)
 {
+    const struct work_budget budget = work_budget();
     uint64_t now = env_now(s->env);
 
     for (unsigned n = s->n_held; n > 0; n--) {
         struct held *h = s->held;
 
+        if (!work_left(&budget)) {
+            server_turn(s);
+            return;
+        }
         DL_DELETE(s->held, h);
         s->n_held--;
         s->held_bytes -= h->head->len;

@@ -467,6 +467,7 @@ static void recalls_turn(struct meta_server *s)
 
 void lead_turn(struct meta_server *s)
 {
+    struct work_budget budget;
     struct lease_op *op;
     unsigned n = 0;
 
@@ -474,13 +475,14 @@ void lead_turn(struct meta_server *s)
     if (!server_ready(s))
         return; /* the tick comes back to it */
     lead_awake(s);
+    budget = work_budget();
     while ((op = lease_ready_next(s->lead->leases))) {
         struct meta_op *ready = container_of(op, struct meta_op, lease);
 
         step_part(STEP_REQUEST, msg_name(ready->type));
         step_about(ready->session, ready->n_inos ? ready->inos[0] : 0);
         op_ready(ready);
-        if (++n >= 1000) { /* let others in */
+        if (++n >= 1000 || !work_left(&budget)) { /* let others in */
             server_turn(s);
             break;
         }

@@ -64,6 +64,7 @@ static void behind_free(struct lead *l, struct behind *b)
 
 void stream_turn(struct meta_server *s)
 {
+    const struct work_budget budget = work_budget();
     struct behind *b, *tmp, *ready = NULL;
 
     if (!s->lead->behind_again)
@@ -82,6 +83,13 @@ void stream_turn(struct meta_server *s)
     DL_FOREACH_SAFE(ready, b, tmp)
     {
         DL_DELETE(ready, b);
+        if (s->lead && !work_left(&budget)) { /* It waits for the next turn. */
+            DL_APPEND(s->lead->behind, b);
+            s->lead->n_behind++;
+            s->lead->behind_again = true;
+            server_turn(s);
+            continue;
+        }
         server_dispatch(s, b->peer, b->head, b->payload);
         buf_unref(b->head);
         buf_unref(b->payload);
