@@ -114,6 +114,7 @@ START_TEST(a_request_is_sent_once_unless_it_asks_for_resends)
     ck_assert(servers[0].heard == 1 && took == 1000);
     query.deadline = 0;
     query.resend_ns = 100 * NS_PER_MS;
+    query.backoff = 5;
     ck_assert_int_eq(ask_one(), 0);
     ck_assert(servers[0].heard == 5 && took >= 700 && took < 800); /* after 100, 200 and 400 ms */
 }
@@ -161,6 +162,7 @@ static int asks_all(struct fiber *f, void *arg TC_UNUSED)
 static void start_batch(void)
 {
     query.resend_ns = 100 * NS_PER_MS;
+    query.backoff = 5;
     servers[1].ignores = servers[1].heard + 2;
     servers[2].ignores = UINT32_MAX;
     ck_assert_int_eq(fiber_start(&set, asks_all, NULL), 0);

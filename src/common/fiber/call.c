@@ -118,7 +118,7 @@ static void attempt(struct request *r, uint64_t now)
     if (status < 0 && q->retry_ns)
         r->send_at = now + q->retry_ns;
     else if (q->resend_ns)
-        r->send_at = now + (q->resend_ns << MIN(r->tries++, RPC_BACKOFF_MAX));
+        r->send_at = now + (q->resend_ns << MIN(r->tries++, q->backoff));
     else if (status == 0)
         r->send_at = NEVER;
     else

@@ -22,11 +22,10 @@ struct rpc_query {
 
     /* Without these two, a request is sent once, and fails at once if it cannot be sent or its connection ends. */
     uint64_t retry_ns;  /* A request that the port does not take is offered again at this interval. It leaves at most once. */
-    uint64_t resend_ns; /* An unanswered request is repeated after this time, which doubles up to RPC_BACKOFF_MAX times. */
+    uint64_t resend_ns; /* An unanswered request is repeated after this time ... */
+    unsigned backoff;   /* ... which doubles up to this many times. */
     bool probe;         /* At the deadline one more copy is sent, and the status is UNREACHABLE if the port does not take it. */
 };
-
-#define RPC_BACKOFF_MAX 5u
 
 struct rpc_answer {
     int status;          /* 0, the server's error, CANCELLED, or without a reply DEADLINE (it was sent) or UNREACHABLE */

@@ -13,6 +13,8 @@
 #include <ucontext.h>
 #include <utlist.h>
 
+#include "common/base/work.h"
+
 /* Only the pages that are touched use memory. The deepest user is jansson, which needs about 180 KiB for the most nested JSON. */
 #define STACK_SIZE ((size_t)512 << 10)
 #define GUARD_SIZE ((size_t)64 << 10)  /* inaccessible, so that an overflow faults; a multiple of every page size */
@@ -48,6 +50,7 @@ struct coroutine {
     bool awaits;
     int status; /* of fiber_complete() */
     struct env_timer timer;
+    struct work_budget budget; /* since it was last woken */
     struct cleanup *cleanups;
     size_t n_cleanups, cleanups_cap;
 };
@@ -270,6 +273,7 @@ void fiber_wake(struct fiber *f)
 
     if (c->state != WAITING)
         return;
+    c->budget = work_budget();
     if (c->stop) {
         c->stop(f->env, 0);
         return;
@@ -320,6 +324,13 @@ int fiber_sleep_until(struct fiber *f, uint64_t deadline)
 int fiber_sleep_ms(struct fiber *f, uint64_t ms)
 {
     return fiber_sleep_until(f, env_now(f->env) + ms * NS_PER_MS);
+}
+
+int fiber_yield(struct fiber *f)
+{
+    if (!work_left(&coroutine_of(f)->budget))
+        return fiber_sleep_until(f, env_now(f->env));
+    return fiber_cancelled(f) ? -TC_E_CANCELLED : 0;
 }
 
 int fiber_await(struct fiber *f)
@@ -403,6 +414,16 @@ void *fiber_hold(struct fiber *f, void (*drop)(void *object), void *object)
 void *fiber_own(struct fiber *f, void *memory)
 {
     return fiber_hold(f, free, memory);
+}
+
+static void drop_buf(void *b)
+{
+    buf_unref(b);
+}
+
+struct buf *fiber_own_buf(struct fiber *f, struct buf *b)
+{
+    return fiber_hold(f, drop_buf, b);
 }
 
 void *fiber_alloc(struct fiber *f, size_t size, fiber_cleanup_fn *fini)

@@ -23,8 +23,8 @@ struct fibers {
 };
 
 /*
- * Frees all fibers. Those that are still waiting are abandoned: their code never continues, and only what fiber_hold(), fiber_own() and
- * fiber_alloc() gave them is freed. If the env has already been freed, clear `env` first.
+ * Frees all fibers. Those that are still waiting are abandoned: their code never continues, and what they own is freed, but no
+ * cleanup function runs. If the env has already been freed, clear `env` first.
  */
 void fibers_fini(struct fibers *set);
 
@@ -73,6 +73,8 @@ void fiber_wake_soon(struct fiber *f);
 int fiber_sleep_until(struct fiber *f, uint64_t deadline);
 /* The same for a duration. */
 int fiber_sleep_ms(struct fiber *f, uint64_t ms);
+/* If the fiber has used up a work budget (work.h) since it last waited, waits for the next step of the loop. Returns 0 or CANCELLED. */
+int fiber_yield(struct fiber *f);
 /* Waits for fiber_complete(), and returns its status, even if the fiber is cancelled. */
 int fiber_await(struct fiber *f);
 /* The same, but if the fiber is cancelled meanwhile, @interrupt is called once, unless it is NULL. It must not wait. */
@@ -89,6 +91,8 @@ void fiber_defer(struct fiber *f, fiber_cleanup_fn *fn, void *arg);
 void *fiber_hold(struct fiber *f, void (*drop)(void *object), void *object);
 /* Takes over memory from malloc(), and returns it. */
 void *fiber_own(struct fiber *f, void *memory);
+/* Takes over a reference to @b, and returns it. */
+struct buf *fiber_own_buf(struct fiber *f, struct buf *b);
 /* Returns zeroed memory that is passed to @fini, unless that is NULL, before it is freed. */
 void *fiber_alloc(struct fiber *f, size_t size, fiber_cleanup_fn *fini);
 size_t fiber_mark(const struct fiber *f);

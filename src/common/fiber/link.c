@@ -62,7 +62,7 @@ static void on_msg(void *arg, uint64_t peer TC_UNUSED, struct buf *head, struct 
         env_doubt(l->port);
     if (reply.header.kind == WIRE_NOTICE && l->notice && !l->foreign)
         l->notice(l->arg, &reply.header, reply.body);
-    if (reply.header.kind != WIRE_REPLY)
+    if (reply.header.kind != WIRE_REPLY || (misdirected && l->patient))
         return;
     l->silent = misdirected ? env_now(l->env) : 0;
     if (l->foreign) /* Neither its results nor its redirections apply to this cluster. */
@@ -81,7 +81,7 @@ static void on_reset(void *arg)
     struct rpc_link *l = arg;
 
     for (struct rpc_call *c = l->calls; c; c = c->hh.next) {
-        if (c->outlasts_reset)
+        if (c->outlasts_reset || l->patient)
             continue;
         c->early = -TC_E_UNREACHABLE;
         env_defer(l->env, &c->task);

@@ -32,6 +32,7 @@ struct rpc_link {
     struct env_timer timer;
     uint64_t silent; /* a call's deadline passed then, or another store refused it, and nothing came since; 0: not */
     bool foreign;    /* The last message came from another cluster. */
+    bool patient;    /* The owner may set this: neither the end of a connection nor the reply of another daemon ends a call. */
     /* Notices (not replies) go here; may be NULL. */
     void (*notice)(void *arg, const struct wire_header *h, struct slice body);
     void *arg;
