@@ -116,6 +116,8 @@ meta_server_sources = files(
   'clients/server_clients.c',
   'clients/server_ended_sessions.c',
   'clients/server_suspended_clients.c',
+  'jobs/job.c',
+  'jobs/round.c',
   'clone/server_clone.c',
   'events/server_commands.c',
   'events/server_early_expiry.c',

@@ -42,7 +42,7 @@ PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}, 'src/clien
 for feature in 'clone', 'events', 'keys', 'quota', 'snapshot', 'trash':
     PRIVATE_TOO['src/meta/' + feature] = {'meta/fsm/fsm_int.h', 'meta/server/server_internal.h'}
 # These folders hold one subject of the metadata server each, and work on its state.
-for subject in 'backup', 'clients', 'nodes', 'sharing', 'status':
+for subject in 'backup', 'clients', 'jobs', 'nodes', 'sharing', 'status':
     PRIVATE_TOO['src/meta/' + subject] = {'meta/server/server_internal.h'}
 # Parts of src/client, lowest first; operations are at the top. None includes a header of a higher one or uses its symbols.
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')

@@ -18,6 +18,7 @@
 #include "common/base/timestamp.h"
 #include "common/env/resolver.h"
 #include "common/store/space_reserve.h"
+#include "meta/jobs/job.h"
 
 #define COPIES_MIN 3U
 #define LOOK_NS NS_PER_S
@@ -40,7 +41,7 @@ struct answer { /* to the request of an operator */
 };
 
 struct backups {
-    struct backup_send *send; /* NULL: none is running */
+    struct fiber *job; /* NULL: no backup is running */
     struct backup_targets targets; /* of the log, as chosen at `chosen_at` */
     uint64_t chosen_at;
     uint64_t bridge_at; /* A gap in the log causes no backup before this ... */
@@ -50,7 +51,7 @@ struct backups {
     uint64_t look_at;
     uint64_t due_since; /* 0: no backup is due */
     uint64_t refill_at; /* An unchanged state is sent at most once per interval, even if a node keeps refusing it. */
-    uint64_t asked;     /* ID of the operator's request that `send` serves, or 0 */
+    uint64_t asked;     /* ID of the operator's request that `job` serves, or 0 */
     char error[160];    /* why the last attempt fell short; empty if it did not */
     struct answer answers[ANSWERS];
     uint32_t n_answered;
@@ -69,13 +70,6 @@ static struct backups *backups_of(struct meta_server *s)
     if (!s->lead->backups)
         s->lead->backups = tc_calloc(1, sizeof(struct backups));
     return s->lead->backups;
-}
-
-void backups_end(struct lead *l)
-{
-    if (l->backups)
-        backup_send_free(l->backups->send);
-    free(l->backups);
 }
 
 static struct holdings holdings_of(struct meta_server *s)
@@ -222,22 +216,21 @@ static void attempt_done(struct meta_server *s, const struct backup_info *backup
         memcpy(a->error, b->error, sizeof b->error);
     }
     b->asked = 0;
-    backup_send_free(TAKE(b->send));
 }
 
-static void attempt_begin(struct meta_server *s, struct backups *b, const struct backup_targets *targets)
+static void attempt(struct fiber *f, struct meta_server *s, void *arg)
+{
+    struct backup_targets targets = *(const struct backup_targets *)arg;
+    struct backup_info backup = targets.n ? backup_send(f, &targets) : (struct backup_info){0};
+
+    attempt_done(s, &backup, &targets);
+}
+
+static void attempt_begin(struct meta_server *s, struct backups *b, struct backup_targets *targets)
 {
     b->tried = targets_choose(s, backups_wanted(s));
-    if (targets->n)
-        b->send = backup_send_new(s, targets, attempt_done);
-    else
-        attempt_done(s, &(struct backup_info){0}, targets);
-}
-
-void backups_on_reply(struct meta_server *s, const struct wire_header *h)
-{
-    if (h->type == MSG_BACKUP_PUT && s->lead->backups && s->lead->backups->send)
-        backup_send_on_reply(s->lead->backups->send, h);
+    if (job_start(s, &b->job, attempt, targets) < 0)
+        b->asked = 0; /* The backup stays due, and an operator's request is repeated. */
 }
 
 /* ---- the schedule ---- */
@@ -307,10 +300,8 @@ void backups_tick(struct meta_server *s)
 
     if (scheduled)
         log_tick(s, b);
-    if (b->send) {
-        backup_send_tick(b->send);
+    if (b->job)
         return;
-    }
     if (scheduled && log_needs_backup(s, b)) {
         b->due_since = b->due_since ? b->due_since : now;
         b->bridge_at = now + LOOK_NS;
@@ -365,7 +356,7 @@ void backups_request(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, -TC_E_INVAL, NULL, NULL);
         return;
     }
-    if (!answer_find(b, req->id) && !b->send && !stores_unheard(s)) {
+    if (!answer_find(b, req->id) && !b->job && !stores_unheard(s)) {
         struct backup_targets targets = targets_choose(s, wanted);
 
         b->asked = req->id;
@@ -436,7 +427,7 @@ void backups_status(struct meta_server *s, struct meta_status *d)
     size_t first = d->problems.n;
 
     *o = (struct status_backup){.interval_s = s->cfg.backup_interval_ns / NS_PER_S, .copies = all.copies, .wanted = all.wanted,
-                                .current = all.current, .running = b->send != NULL, .stale = is_stale(s, b, &all),
+                                .current = all.current, .running = b->job != NULL, .stale = is_stale(s, b, &all),
                                 .error = b->error};
     if (all.copies) {
         STATUS_SET(o, time, all.newest.time);

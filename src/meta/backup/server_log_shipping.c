@@ -12,6 +12,7 @@
 
 #include "common/store/space_marks.h"
 #include "common/store/shipped_log.h"
+#include "meta/jobs/job.h"
 
 #define EVERY_NS NS_PER_S              /* An entry waits this long for others, so that a node syncs at most once a second. */
 #define RESEND_NS NS_PER_S
@@ -74,41 +75,52 @@ static uint64_t batch_end(struct meta_server *s, uint64_t prev, uint64_t *ret_by
     return end;
 }
 
-static void batch_send(struct meta_server *s, struct meta_store *h, const struct backup_info *prev, uint64_t end, uint64_t bytes)
+/* Sends the entries that the node lacks, or the first batch of them. */
+static void ship(struct fiber *f, struct meta_server *s, void *arg)
 {
-    struct wire_header head = {.kind = WIRE_REQUEST, .type = MSG_LOG_PUT, .id = ++s->serial, .cluster = s->cluster_tag};
-    struct log_put_req req = {.has_prev = true, .prev = {.term = prev->term, .index = prev->index}, .store = h->id};
-    struct net_port *port = store_port(s, h->id);
-    struct buf *batch = buf_new((uint32_t)bytes);
+    struct meta_store *h = arg;
+    struct backup_info prev = cursor_of(s, h);
+    struct log_put_req req = {.has_prev = true, .prev = {.term = prev.term, .index = prev.index}};
+    uint64_t bytes, end = batch_end(s, prev.index, &bytes), now = env_now(s->env);
+    struct rpc_query q = {.type = MSG_LOG_PUT, .body = &req, .store = h->id, .resend_ns = RESEND_NS, .deadline = now + RESEND_NS};
+    struct shipped_log log;
+    struct buf *batch;
+    int r;
 
+    if (end == prev.index) {
+        h->shipping.owed_since = 0;
+        return;
+    }
+    batch = fiber_own_buf(f, buf_new((uint32_t)bytes));
     batch->len = 0;
-    for (uint64_t i = prev->index + 1; i <= end; i++)
+    for (uint64_t i = prev.index + 1; i <= end; i++)
         shipped_batch_add(batch, (struct shipped_entry){replica_term_at(s->replica, i), replica_applied_data(s->replica, i)});
     req.batch = (struct wire_bin){batch->data, batch->len};
-    if (port)
-        (void)env_send(port, 0, wire_encode_frame(&head, &log_put_req_schema, &req), NULL); /* It is resent if it is lost. */
-    buf_unref(batch);
-    h->shipping.request = head.id;
-    h->shipping.sent_at = env_now(s->env);
+    h->shipping.sent_at = now;
+    h->shipping.send_at = q.deadline;
     h->shipping.backlog = end < fsm_applied(s->fsm) && bytes >= BATCH_BYTES;
-    h->shipping.send_at = h->shipping.sent_at + RESEND_NS;
+    r = job_call(f, &q, &log);
+    if (r == 0) {
+        h->log = log;
+        h->shipping.acked_at = env_now(s->env);
+        h->shipping.send_at = 0;
+        if (!h->shipping.backlog)
+            h->shipping.owed_since = 0;
+    } else if (r != -TC_E_AGAIN && r != -TC_E_DEADLINE && r != -TC_E_UNREACHABLE) {
+        h->shipping.send_at = env_now(s->env) + RETRY_NS;
+    }
 }
 
 static void target_tick(struct meta_server *s, struct meta_store *h)
 {
     struct backup_info prev = cursor_of(s, h);
-    uint64_t now = env_now(s->env), bytes, end;
+    uint64_t now = env_now(s->env), bytes;
     bool urgent = h->shipping.backlog || fsm_applied(s->fsm) - prev.index >= BATCH_ENTRIES;
 
     if (!h->shipping.owed_since && batch_end(s, prev.index, &bytes) > prev.index)
         h->shipping.owed_since = now;
-    if (!h->shipping.owed_since || now < h->shipping.send_at || (!urgent && now < h->shipping.sent_at + EVERY_NS))
-        return;
-    end = batch_end(s, prev.index, &bytes);
-    if (end > prev.index)
-        batch_send(s, h, &prev, end, bytes);
-    else
-        h->shipping.owed_since = 0;
+    if (h->shipping.owed_since && !h->shipping.job && now >= h->shipping.send_at && (urgent || now >= h->shipping.sent_at + EVERY_NS))
+        (void)job_start(s, &h->shipping.job, ship, h); /* The next tick makes up for a failure. */
 }
 
 static struct meta_store *target_at(struct meta_server *s, const struct backup_targets *targets, uint32_t i)
@@ -126,25 +138,6 @@ void shipping_tick(struct meta_server *s, const struct backup_targets *targets)
         if (h)
             target_tick(s, h);
     }
-}
-
-void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *head, struct slice body)
-{
-    int status = tc_error_from_wire(head->status);
-    struct shipped_log log;
-
-    if (head->type != MSG_LOG_PUT || !head->id || head->id != h->shipping.request || status == -TC_E_AGAIN)
-        return;
-    h->shipping.request = 0;
-    if (status < 0 || wire_decode(body, &shipped_log_schema, &s->arena, &log) < 0) {
-        h->shipping.send_at = env_now(s->env) + RETRY_NS;
-        return;
-    }
-    h->log = log;
-    h->shipping.acked_at = env_now(s->env);
-    h->shipping.send_at = 0;
-    if (!h->shipping.backlog)
-        h->shipping.owed_since = 0;
 }
 
 bool store_refuses_backups(const struct meta_store *h)

@@ -9,45 +9,45 @@
  *
  * connect_back() offers the same check to a host that is about to join the cluster, by connecting to an address that it names.
  */
-#include "meta/server/server_internal.h"
-
 #include <stdio.h>
 
 #include "common/config/config.h"
+#include "meta/jobs/job.h"
 
 #define ASK_NS (300 * NS_PER_MS)
 #define AGAIN_NS (5 * NS_PER_S)  /* between probes of a node that has replied */
 #define SILENT_NS (3 * NS_PER_S) /* The status warns about a node that sends heartbeats but does not reply for this long. */
 
+/* Any reply will do, because the link drops those of other daemons. */
+static void probe(struct fiber *f, struct meta_server *s, void *arg)
+{
+    struct meta_store *h = arg;
+    struct rpc_answer *answer = rpc_answer_new(f);
+    struct rpc_batch *batch = rpc_batch_new(f);
+    struct rpc_query q = {.type = MSG_MAP_GET, .body = &(struct map_get_req){.have = fsm_map_epoch(s->fsm)}, .store = h->id,
+                          .resend_ns = ASK_NS, .deadline = env_now(s->env) + AGAIN_NS};
+
+    h->reach.asked = env_now(s->env);
+    rpc_batch_send(batch, store_link(s, h->id), &q, answer);
+    if (!rpc_batch_next(batch, 0)->frame || fiber_cancelled(f))
+        return;
+    if (!h->reach.answered)
+        placement_soon(s);
+    h->reach.answered = env_now(s->env) + 1;
+}
+
 void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st)
 {
     uint64_t now = env_now(s->env);
-    struct map_get_req req = {.have = fsm_map_epoch(s->fsm), .store = h->id};
-    struct wire_header hdr = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .cluster = s->cluster_tag};
-    struct net_port *port;
 
-    if (h->reach.start != st->start || !h->endpoint || strcmp(h->endpoint, st->endpoint) != 0) {
+    if (h->reach.start != st->start || !h->link || strcmp(h->link->endpoint, st->endpoint) != 0) {
+        job_cancel(&h->reach.job);
         h->reach.start = st->start;
         h->reach.answered = h->reach.asked = 0;
         h->reach.since = now;
     }
-    if (h->reach.asked && now - h->reach.asked < (h->reach.answered > h->reach.asked ? AGAIN_NS : ASK_NS))
-        return;
-    port = store_port(s, h->id);
-    if (!port)
-        return;
-    h->reach.asked = now;
-    h->reach.id = hdr.id = ++s->serial;
-    (void)env_send(port, 0, wire_encode_frame(&hdr, &map_get_req_schema, &req), NULL);
-}
-
-void reachability_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr)
-{
-    if (hdr->type != MSG_MAP_GET)
-        return;
-    if (!h->reach.answered)
-        placement_soon(s);
-    h->reach.answered = env_now(s->env) + 1; /* The caller has dropped the replies of other daemons. */
+    if (!h->reach.job && (h->reach.answered <= h->reach.asked || now - h->reach.asked >= AGAIN_NS))
+        (void)job_start(s, &h->reach.job, probe, h); /* The next heartbeat makes up for a failure. */
 }
 
 bool store_reached(const struct meta_store *h)

@@ -14,11 +14,11 @@
 #include <inttypes.h>
 
 #include "common/base/units.h"
-#include "meta/fsm/fsm_replication.h"
+#include "meta/jobs/round.h"
 
-#define RANGE_INODES 16384u      /* bounds the memory, together with the inodes in the range that the metadata does not know */
-#define JUDGED_PER_STEP 1024u    /* so that clients are served in between */
-#define ROUND_NS (2 * NS_PER_S)  /* after this, the nodes that have answered must do */
+#define RANGE_INODES 16384u     /* bounds the memory, together with the inodes in the range that the metadata does not know */
+#define RANGE_PIECE 256u        /* of them are listed at once */
+#define ROUND_NS (2 * NS_PER_S) /* after this, the nodes that have answered must do */
 #define RETRY_NS (250 * NS_PER_MS)
 
 struct file {
@@ -26,37 +26,23 @@ struct file {
     UT_hash_handle hh;
 };
 
-struct asked {
-    uint64_t store;
-    bool answered, good;
-};
-
-struct round {
-    uint64_t id; /* of its requests; 0: no round is running */
-    uint64_t map_epoch, deadline;
-    struct survey_cursor limit; /* all good answers are complete before this position */
-    struct asked *asked;
-    uint32_t n_asked;
-    struct surveyed_chunk *chunks;
+struct range {
+    uint32_t generation;
+    uint64_t from, to;
+    struct file *files;
+    struct survey_cursor at;
+    uint32_t span;                 /* the number of groups in the next round */
+    struct surveyed_chunk *chunks; /* of the current round */
     uint32_t n_chunks;
+    struct salvage_finding findings[SALVAGE_FINDINGS_MAX];
 };
 
 struct salvage {
-    uint64_t from, to; /* the range; to is 0 between two ranges */
-    struct file *files;
-    struct survey_cursor at;
-    uint32_t span; /* the number of groups in the next round */
-    struct round round;
-    uint64_t retry_at;
+    struct fiber *job;
     uint64_t steps;      /* rises with any progress */
     const char *blocked; /* why there is none, or NULL */
-    struct cmd_salvage cmd;
-    struct salvage_finding findings[SALVAGE_FINDINGS_MAX];
-    bool recording; /* an operation carries cmd */
     struct proposal accept, release;
 };
-
-static void step(struct meta_server *s);
 
 static struct salvage *salvage_of(struct meta_server *s)
 {
@@ -65,15 +51,9 @@ static struct salvage *salvage_of(struct meta_server *s)
     return s->lead->salvage;
 }
 
-static void round_clear(struct round *r)
+static void range_free(void *range)
 {
-    free(r->asked);
-    free(r->chunks);
-    *r = (struct round){0};
-}
-
-static void range_clear(struct salvage *v)
-{
+    struct range *v = range;
     struct file *file = v->files;
 
     HASH_CLEAR(hh, v->files);
@@ -83,18 +63,19 @@ static void range_clear(struct salvage *v)
         free(file);
         file = next;
     }
-    round_clear(&v->round);
-    v->to = 0;
+    free(v->chunks);
+    free(v);
 }
 
-void salvage_end(struct lead *l)
+/* An operator may have accepted the restore without waiting for the comparison. */
+static bool is_wanted(struct meta_server *s, uint32_t generation)
 {
-    if (l->salvage)
-        range_clear(l->salvage);
-    free(l->salvage);
+    struct salvage_row row = fsm_salvage(s->fsm);
+
+    return row.phase == SALVAGE_COMPARING && row.generation == generation && fsm_store_error(s->fsm) == 0;
 }
 
-static struct salvage_seen *seen_of(struct salvage *v, uint64_t ino)
+static struct salvage_seen *seen_of(struct range *v, uint64_t ino)
 {
     struct file *file;
 
@@ -128,86 +109,38 @@ static int by_position(const void *a, const void *b)
     return cursor_cmp(&((const struct surveyed_chunk *)a)->at, &((const struct surveyed_chunk *)b)->at);
 }
 
-static struct asked *asked_find(const struct round *r, uint64_t store)
+/* Collects the chunks of one round. Returns the position up to which they are complete. */
+static struct survey_cursor survey_round(struct fiber *f, struct meta_server *s, struct range *v)
 {
-    for (uint32_t i = 0; i < r->n_asked; i++) {
-        if (r->asked[i].store == store)
-            return &r->asked[i];
-    }
-    return NULL;
-}
+    struct chunk_survey_req req = {.below = v->generation, .from = v->from, .to = v->to, .at = v->at, .has_at = true,
+                                   .pg_to = MIN(v->at.pg + v->span, fsm_genesis(s->fsm)->pg_count)};
+    struct rpc_query q = {.type = MSG_CHUNK_SURVEY, .body = &req, .deadline = env_now(s->env) + ROUND_NS};
+    size_t mark = fiber_mark(f);
+    struct round *round = round_new(f, &(struct round_rules){.query = q, .barrier = &req.barrier, .only_up = true});
+    struct survey_cursor limit = {.pg = req.pg_to};
 
-static void ask(struct meta_server *s, struct round *r, struct chunk_survey_req req)
-{
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_CHUNK_SURVEY, .id = r->id, .cluster = s->cluster_tag};
-    struct net_port *port = store_up(s, req.store) ? store_port(s, req.store) : NULL;
-    bool sent = port && env_send(port, 0, wire_encode_frame(&h, &chunk_survey_req_schema, &req), NULL) == 0;
+    v->n_chunks = 0;
+    for (uint32_t pg = v->at.pg; pg < req.pg_to; pg++)
+        round_ask_group(round, pg);
+    while (round_is_open(round)) {
+        struct round_node *n = round_next(round);
+        struct chunk_survey_res res;
 
-    r->asked = tc_realloc(r->asked, (r->n_asked + 1) * sizeof(*r->asked));
-    r->asked[r->n_asked++] = (struct asked){.store = req.store, .answered = !sent};
-}
-
-static void round_begin(struct meta_server *s, struct salvage *v, uint32_t generation)
-{
-    struct round *r = &v->round;
-    struct chunk_survey_req req = {.barrier = fsm_map_epoch(s->fsm), .below = generation, .from = v->from, .to = v->to, .at = v->at,
-                                   .has_at = true, .pg_to = MIN(v->at.pg + v->span, fsm_genesis(s->fsm)->pg_count)};
-
-    *r = (struct round){.id = ++s->serial, .map_epoch = req.barrier, .deadline = env_now(s->env) + ROUND_NS, .limit.pg = req.pg_to};
-    for (uint32_t i = v->at.pg; i < req.pg_to; i++) {
-        const struct map_pg *pg = fsm_pg(s->fsm, i);
-
-        for (unsigned k = 0; k < pg->n; k++) {
-            req.store = pg->voters[k];
-            if (!asked_find(r, req.store))
-                ask(s, r, req);
-        }
-    }
-}
-
-void salvage_on_reply(struct meta_server *s, uint64_t store, const struct wire_header *h, struct slice body)
-{
-    struct salvage *v = s->lead->salvage;
-    struct asked *a = v && h->type == MSG_CHUNK_SURVEY && h->id == v->round.id ? asked_find(&v->round, store) : NULL;
-    struct chunk_survey_res res = {0};
-
-    if (!a || a->answered)
-        return;
-    a->answered = true;
-    a->good = h->status == 0 && wire_decode(body, &chunk_survey_res_schema, &s->arena, &res) == 0 && cursor_cmp(&res.next, &v->at) > 0;
-    if (a->good) {
-        struct round *r = &v->round;
-
-        if (cursor_cmp(&res.next, &r->limit) < 0)
-            r->limit = res.next;
-        r->chunks = tc_realloc(r->chunks, (r->n_chunks + res.items.n + 1) * sizeof(*r->chunks));
+        if (!n || rpc_decode(&n->answer, &chunk_survey_res_schema, &res) < 0 || cursor_cmp(&res.next, &v->at) <= 0)
+            continue;
+        n->counts = true;
+        if (cursor_cmp(&res.next, &limit) < 0)
+            limit = res.next;
+        v->chunks = tc_realloc(v->chunks, (v->n_chunks + res.items.n + 1) * sizeof(*v->chunks));
         for (uint32_t i = 0; i < res.items.n; i++)
-            r->chunks[r->n_chunks++] = res.items.items[i];
+            v->chunks[v->n_chunks++] = res.items.items[i];
     }
-    step(s);
-}
-
-static bool round_is_over(const struct meta_server *s, const struct round *r)
-{
-    for (uint32_t i = 0; i < r->n_asked; i++) {
-        if (!r->asked[i].answered)
-            return env_now(s->env) >= r->deadline;
+    for (uint32_t pg = v->at.pg; cursor_cmp(&(struct survey_cursor){.pg = pg}, &limit) < 0; pg++) {
+        if (!round_is_settled(round, pg))
+            limit = (struct survey_cursor){.pg = pg};
     }
-    return true;
-}
-
-/* A read quorum has every acknowledged write. */
-static bool group_answered(struct meta_server *s, const struct round *r, uint32_t i)
-{
-    const struct map_pg *pg = fsm_pg(s->fsm, i);
-    uint32_t good = 0;
-
-    for (unsigned k = 0; k < pg->n; k++) {
-        const struct asked *a = asked_find(r, pg->voters[k]);
-
-        good += a && a->good;
-    }
-    return good >= map_read_quorum(pg) && fsm_pg_changed(s->fsm, i) <= r->map_epoch;
+    fiber_release(f, mark);
+    return limit;
 }
 
 /* @counted is the most blocks that another replica has reported for the same chunk. */
@@ -228,180 +161,112 @@ static void chunk_count(struct salvage_seen *seen, const struct surveyed_chunk *
         seen->end = MAX(seen->end, (uint64_t)c->at.index * CHUNK_SIZE + (uint64_t)c->end * BLOCK_SIZE);
 }
 
-static void round_end(struct meta_server *s, struct salvage *v)
+/* Counts the chunks of the range in all placement groups, unless the comparison ends meanwhile. */
+static void survey(struct fiber *f, struct meta_server *s, struct range *v)
 {
-    struct round *r = &v->round;
-    uint32_t counted = 0;
+    struct salvage *state = salvage_of(s);
 
-    for (uint32_t pg = v->at.pg; cursor_cmp(&(struct survey_cursor){.pg = pg}, &r->limit) < 0; pg++) {
-        if (!group_answered(s, r, pg))
-            r->limit = (struct survey_cursor){.pg = pg};
-    }
-    if (cursor_cmp(&r->limit, &v->at) <= 0) {
-        v->blocked = "too few storage nodes respond, or they run an older version";
-        v->retry_at = env_now(s->env) + RETRY_NS;
-        round_clear(r);
-        return;
-    }
-    if (r->n_chunks)
-        qsort(r->chunks, r->n_chunks, sizeof(*r->chunks), by_position);
-    for (uint32_t i = 0; i < r->n_chunks && cursor_cmp(&r->chunks[i].at, &r->limit) < 0; i++) {
-        const struct surveyed_chunk *c = &r->chunks[i];
+    while (fsm_has_table(s->fsm) && v->at.pg < fsm_genesis(s->fsm)->pg_count && is_wanted(s, v->generation)) {
+        struct survey_cursor limit = survey_round(f, s, v);
+        uint32_t counted = 0;
 
-        counted = i > 0 && by_position(c - 1, c) == 0 ? MAX(counted, c[-1].blocks) : 0;
-        chunk_count(seen_of(v, c->at.ino), c, counted);
+        if (cursor_cmp(&limit, &v->at) <= 0) {
+            state->blocked = "too few storage nodes respond, or they run an older version";
+            (void)job_pause(f, RETRY_NS);
+            continue;
+        }
+        if (v->n_chunks)
+            qsort(v->chunks, v->n_chunks, sizeof(*v->chunks), by_position);
+        for (uint32_t i = 0; i < v->n_chunks && cursor_cmp(&v->chunks[i].at, &limit) < 0; i++) {
+            const struct surveyed_chunk *c = &v->chunks[i];
+
+            counted = i > 0 && by_position(c - 1, c) == 0 ? MAX(counted, c[-1].blocks) : 0;
+            chunk_count(seen_of(v, c->at.ino), c, counted);
+        }
+        v->span = MIN(2 * (limit.pg - v->at.pg) + 1, SURVEY_PGS_MAX); /* Pages of groups that a round does not reach are wasted. */
+        v->at = limit;
+        state->blocked = NULL;
+        state->steps++;
     }
-    v->span = MIN(2 * (r->limit.pg - v->at.pg) + 1, SURVEY_PGS_MAX); /* Pages of groups that a round does not reach are wasted. */
-    v->at = r->limit;
-    v->blocked = NULL;
-    v->steps++;
-    round_clear(r);
 }
 
 /* ---- recording the findings ---- */
 
-static void recorded(struct meta_server *s, struct meta_op *op TC_UNUSED, int status)
+/* Proposes @cmd, which changes the @n inodes @inos, and then lets a tick pass. Returns whether it has taken effect. */
+static bool record(struct fiber *f, struct meta_server *s, const struct cmd_salvage *cmd, const uint64_t *inos, unsigned n)
 {
-    struct salvage *v = s->lead->salvage;
+    bool done = !s->lead->grace && job_propose_change(f, CMD_SALVAGE, &cmd_salvage_schema, cmd, inos, n) == 0;
+    struct salvage_row row = fsm_salvage(s->fsm);
 
-    v->recording = false;
-    if (status < 0)
-        return; /* The next tick tries again. */
-    if (v->cmd.upto)
-        range_clear(v);
-    if (v->cmd.upto >= INO_VIEW && fsm_salvage(s->fsm).phase != SALVAGE_COMPARING)
+    if (done && cmd->upto >= INO_VIEW && row.phase != SALVAGE_COMPARING)
         LOG_INFO("meta", "compared the restored metadata with the storage nodes", "files_that_may_differ=%" PRIu64 " saved=%" PRIu64,
-                 fsm_salvage(s->fsm).files, fsm_salvage(s->fsm).saved);
-    v->cmd = (struct cmd_salvage){0};
-    v->steps++;
+                 row.files, row.saved);
+    salvage_of(s)->steps += done;
+    (void)job_pause(f, TICK_NS);
+    return done;
 }
 
-/* Like a client's create, the entry waits until nobody caches its inodes or holds a delegation for them (PROTOCOL 3.2). */
-static bool is_recalled(struct meta_op *op)
-{
-    struct meta_server *s = op->s;
-
-    if (op->lease.state == LEASE_OP_QUEUED && !lease_op_admissible(&op->lease))
-        return false;
-    if (op->lease.state == LEASE_OP_QUEUED)
-        lease_op_begin(&op->lease);
-    if (!op->told && !op_wait_dirs(op)) {
-        op->told = true;
-        for (unsigned i = 0; i < op->n_inos; i++)
-            lease_recall_s(s->lead->leases, &op->lease, op->inos[i], 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
-    }
-    if (op->lease.waits)
-        server_turn(s);
-    if (op->lease.waits || lease_op_blocked(&op->lease))
-        return false;
-    lease_op_proposed(s->lead->leases, &op->lease);
-    return true;
-}
-
-void salvage_ready(struct meta_op *op)
-{
-    struct meta_server *s = op->s;
-    struct buf *body;
-
-    if (op->proposed || (op->n_inos && !is_recalled(op)))
-        return;
-    body = wire_encode(&cmd_salvage_schema, &s->lead->salvage->cmd);
-    op->proposed = server_propose(s, CMD_SALVAGE, slice_of(body->data, body->len), op) == 0;
-    buf_unref(body);
-    if (!op->proposed) {
-        s->lead->salvage->recording = false;
-        op_free(op);
-    }
-}
-
-/* Proposes v->cmd, which changes the @n inodes @inos. */
-static void propose(struct meta_server *s, struct salvage *v, const uint64_t *inos, unsigned n)
-{
-    struct meta_op *op = s->lead->grace ? NULL : op_new(s, OP_INTERNAL, NULL);
-
-    if (!op)
-        return;
-    v->recording = true;
-    op->type = CMD_SALVAGE;
-    op->applied = recorded;
-    for (; op->n_inos < n; op->n_inos++) {
-        op->inos[op->n_inos] = inos[op->n_inos];
-        lease_op_add(&op->lease, inos[op->n_inos], LEASE_MODE_CHANGE);
-    }
-    if (n)
-        lease_op_enqueue(s->lead->leases, &op->lease);
-    salvage_ready(op);
-}
-
-static void record(struct meta_server *s, struct salvage *v)
+static void record_findings(struct fiber *f, struct meta_server *s, struct cmd_salvage *cmd)
 {
     bool copies = false;
 
-    for (uint32_t i = 0; i < v->cmd.findings.n; i++)
-        copies = copies || v->findings[i].size;
-    v->blocked = copies && !fsm_clones_on(s->fsm) ? "a storage node or client runs an older version, or has not been heard from" : NULL;
-    v->cmd.dir = copies ? fsm_salvage_dir(s->fsm) : 0;
-    if (!v->blocked)
-        propose(s, v, &v->cmd.dir, copies);
+    for (uint32_t i = 0; i < cmd->findings.n; i++)
+        copies = copies || cmd->findings.items[i].size;
+    while (is_wanted(s, cmd->generation)) {
+        bool blocked = copies && !fsm_clones_on(s->fsm);
+
+        salvage_of(s)->blocked = blocked ? "a storage node or client runs an older version, or has not been heard from" : NULL;
+        cmd->dir = copies ? fsm_salvage_dir(s->fsm) : 0;
+        if (blocked)
+            (void)job_pause(f, TICK_NS);
+        else if (record(f, s, cmd, &cmd->dir, copies))
+            return;
+    }
+}
+
+static void compare_range(struct fiber *f, struct meta_server *s, const struct salvage_row *row)
+{
+    struct range *v = fiber_hold(f, range_free, tc_calloc(1, sizeof *v));
+
+    v->generation = row->generation;
+    v->from = v->to = row->cursor;
+    v->span = SURVEY_PGS_MAX;
+    for (uint32_t n = 0; n < RANGE_INODES && v->to < INO_VIEW; n += RANGE_PIECE, (void)fiber_yield(f))
+        v->to = fsm_salvage_range(s->fsm, v->to, RANGE_PIECE, file_add, v);
+    survey(f, s, v);
+    for (bool last = false; !last && is_wanted(s, v->generation);) {
+        struct cmd_salvage cmd = {.step = SALVAGE_RECORD, .generation = v->generation, .findings.items = v->findings};
+
+        for (; v->files && cmd.findings.n < SALVAGE_FINDINGS_MAX; salvage_of(s)->steps++, (void)fiber_yield(f)) {
+            struct file *file = v->files;
+
+            cmd.findings.n += fsm_salvage_judge(s->fsm, &file->seen, &v->findings[cmd.findings.n]);
+            HASH_DEL(v->files, file); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
+            free(file);
+        }
+        last = !v->files;
+        cmd.upto = last ? v->to : 0;
+        record_findings(f, s, &cmd);
+    }
 }
 
 static_assert(SALVAGE_DATABASE_INOS <= LEASE_OP_INOS, "one operation recalls them all");
 
-static void judge_journals(struct meta_server *s, struct salvage *v)
+/* Compares the next range, or has the journals of the next database judged. Nobody cancels this job. */
+static void compare(struct fiber *f, struct meta_server *s, void *arg)
 {
-    uint64_t inos[SALVAGE_DATABASE_INOS];
-    unsigned n = fsm_salvage_next_database(s->fsm, &v->cmd, inos);
+    struct salvage_row row = *(const struct salvage_row *)arg;
 
-    if (fsm_store_error(s->fsm) == 0)
-        propose(s, v, inos, n);
-}
-
-static void judge(struct meta_server *s, struct salvage *v, uint32_t generation)
-{
-    struct cmd_salvage *cmd = &v->cmd;
-
-    cmd->step = SALVAGE_RECORD;
-    cmd->generation = generation;
-    cmd->findings.items = v->findings;
-    for (uint32_t n = 0; v->files && n < JUDGED_PER_STEP && cmd->findings.n < SALVAGE_FINDINGS_MAX; n++, v->steps++) {
-        struct file *file = v->files;
-
-        cmd->findings.n += fsm_salvage_judge(s->fsm, &file->seen, &v->findings[cmd->findings.n]);
-        HASH_DEL(v->files, file); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
-        free(file);
-    }
-    cmd->upto = v->files ? 0 : v->to;
-    if ((cmd->upto || cmd->findings.n == SALVAGE_FINDINGS_MAX) && fsm_store_error(s->fsm) == 0)
-        record(s, v);
-}
-
-static void step(struct meta_server *s)
-{
-    struct salvage_row row = fsm_salvage(s->fsm);
-    struct salvage *v = salvage_of(s);
-
-    if (v->recording)
-        return;
-    if (row.phase != SALVAGE_COMPARING) {
-        range_clear(v);
-        return;
-    }
     if (row.databases) {
-        judge_journals(s, v);
-        return;
+        struct cmd_salvage cmd = {0};
+        uint64_t inos[SALVAGE_DATABASE_INOS];
+        unsigned n = fsm_salvage_next_database(s->fsm, &cmd, inos);
+
+        if (fsm_store_error(s->fsm) == 0)
+            (void)record(f, s, &cmd, inos, n);
+    } else {
+        compare_range(f, s, &row);
     }
-    if (!v->to) {
-        v->from = row.cursor;
-        v->to = fsm_salvage_range(s->fsm, v->from, RANGE_INODES, file_add, v);
-        v->at = (struct survey_cursor){.pg = fsm_has_table(s->fsm) ? 0 : UINT32_MAX};
-        v->span = SURVEY_PGS_MAX;
-    }
-    if (v->round.id && round_is_over(s, &v->round))
-        round_end(s, v);
-    if (v->at.pg >= fsm_genesis(s->fsm)->pg_count)
-        judge(s, v, row.generation);
-    else if (!v->round.id && env_now(s->env) >= v->retry_at)
-        round_begin(s, v, row.generation);
 }
 
 void salvage_tick(struct meta_server *s)
@@ -409,9 +274,8 @@ void salvage_tick(struct meta_server *s)
     struct salvage_row row = fsm_salvage(s->fsm);
     struct cmd_salvage release = {.step = SALVAGE_RELEASE, .generation = row.generation};
 
-    if (row.phase == SALVAGE_NONE)
-        return;
-    step(s);
+    if (row.phase == SALVAGE_COMPARING && !salvage_of(s)->job)
+        (void)job_start(s, &salvage_of(s)->job, compare, &row); /* The next tick makes up for a failure. */
     if (row.phase == SALVAGE_RELEASING) /* If this fails, the next tick tries again. */
         (void)proposal_submit(s, &salvage_of(s)->release, CMD_SALVAGE, &cmd_salvage_schema, &release, NULL);
 }

@@ -13,11 +13,7 @@
 #include "meta/server/server_internal.h"
 
 void salvage_tick(struct meta_server *s);
-void salvage_on_reply(struct meta_server *s, uint64_t store, const struct wire_header *h, struct slice body);
-/* Continues the internal operation that records findings, once the lease recalls that it waits for are complete. */
-void salvage_ready(struct meta_op *op);
 void salvage_accept_request(struct meta_server *s, const struct request *q);
 /* Removes from the answer to a node's INO_CHECK everything that would let it delete data that is being held. */
 void salvage_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
 void salvage_status(struct meta_server *s, struct meta_status *d);
-void salvage_end(struct lead *l);

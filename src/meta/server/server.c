@@ -434,7 +434,7 @@ int meta_server_open(struct env *env, const struct meta_server_config *cfg, char
         why_size = sizeof(none);
     }
     why[0] = 0;
-    s->env = env;
+    s->env = s->fibers.env = env;
     s->started = s->flush_at = env_now(env);
     config_copy(s, cfg);
     keys_server_open(s);

@@ -14,8 +14,7 @@
 struct backup_target {
     uint64_t store;
     uint32_t node;
-    uint64_t request; /* ID of the piece that it has not acknowledged yet; 0: none */
-    int status;       /* not 0: it was given up for this reason */
+    int status; /* not 0: it was given up for this reason */
 };
 
 struct backup_targets {
@@ -23,15 +22,8 @@ struct backup_targets {
     uint32_t n;
 };
 
-struct backup_send;
-/* @backup is durable on the targets whose status is 0. The callback must call backup_send_free(). */
-typedef void backup_sent_fn(struct meta_server *s, const struct backup_info *backup, const struct backup_targets *targets);
-
-/* Starts sending the state as it is now. @done is never called from inside this call. */
-struct backup_send *backup_send_new(struct meta_server *s, const struct backup_targets *targets, backup_sent_fn *done);
-void backup_send_tick(struct backup_send *b);
-void backup_send_on_reply(struct backup_send *b, const struct wire_header *h);
-void backup_send_free(struct backup_send *b); /* accepts NULL */
+/* Sends the state as it is now, on a job's fiber. The backup is durable on the @targets whose status is 0 afterwards. */
+struct backup_info backup_send(struct fiber *f, struct backup_targets *targets);
 
 /* ---- server_log_shipping.c: the log between backups ---- */
 
@@ -45,7 +37,6 @@ struct shipping_state {
 
 bool store_refuses_backups(const struct meta_store *h); /* for lack of space */
 void shipping_tick(struct meta_server *s, const struct backup_targets *targets);
-void shipping_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *head, struct slice body);
 struct shipping_state shipping_state(struct meta_server *s, const struct backup_targets *targets);
 
 /* ---- server_backup_plan.c: the schedule and the choice of targets ---- */
@@ -55,7 +46,5 @@ uint32_t backups_wanted(struct meta_server *s);
 /* Notes changes of the key list, which call for an early backup. Followers do this too, because one of them may be the next leader. */
 void backups_watch_keys(struct meta_server *s);
 void backups_tick(struct meta_server *s);
-void backups_on_reply(struct meta_server *s, const struct wire_header *h);
 void backups_request(struct meta_server *s, const struct request *q);
 void backups_status(struct meta_server *s, struct meta_status *d);
-void backups_end(struct lead *l);

@@ -40,6 +40,7 @@
 #include "common/store/aside.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
+#include "common/fiber/fiber.h"
 #include "common/wire/devices.h"
 #include "common/wire/machine.h"
 #include "common/wire/map.h"
@@ -178,7 +179,6 @@ struct lead {
     struct reaper *reaper; /* server_reap.c */
     struct lock_queues *lock_queues; /* server_lock_queue.c */
     struct recovery *recoveries; /* server_recovery.c */
-    unsigned n_recoveries;
     struct fsm_unclean_cursor sweep;
     uint64_t sweep_at;
     uint32_t sweeps; /* that have ended */
@@ -263,7 +263,7 @@ struct meta_store {
     struct shipped_log log; /* the part of the metadata log that it holds */
     struct {
         struct backup_info after_gap;
-        uint64_t request; /* ID of the batch in flight; 0: none */
+        struct fiber *job; /* sends one batch */
         uint64_t sent_at, send_at, acked_at;
         uint64_t owed_since; /* It has lacked an entry since then; 0: it lacks none. */
         bool backlog;        /* The last batch was full. */
@@ -274,7 +274,8 @@ struct meta_store {
     uint64_t disk; /* 0: not known */
     struct {
         uint64_t start, since;           /* of the store; of this start, as first heard */
-        uint64_t asked, answered, id;    /* times; 0: never */
+        uint64_t asked, answered;        /* times; 0: never */
+        struct fiber *job;
     } reach; /* server_reachability.c */
     bool down, serving;
     bool filled; /* it is too short of space to take more groups */
@@ -296,8 +297,7 @@ struct meta_store {
     bool has_clock;           /* ... if it did */
     uint64_t *ready;  /* per PG: epoch reported ready */
     uint32_t n_ready;
-    struct net_port *port; /* to it */
-    char *endpoint;        /* of port */
+    struct rpc_link *link; /* to it; NULL until it is needed */
     struct meta_server *s;
     UT_hash_handle hh;
 };
@@ -384,7 +384,8 @@ struct meta_server {
     struct seen members_seen[REPLICA_PEERS_MAX];
     uint64_t seen_at; /* looked at last */
     uint64_t stores_swept;
-    uint64_t serial; /* of requests to stores */
+    uint64_t serial; /* numbers requests, and other things whose order matters */
+    struct fibers fibers; /* the jobs of this term (jobs/job.h) */
 
     struct env_timer tick;
     struct turn *turn; /* ready operations, recalls to send */
@@ -671,7 +672,7 @@ struct meta_store *health_get(struct meta_server *s, uint64_t id); /* created if
 struct meta_store *store_find_health(struct meta_server *s, uint64_t id); /* NULL: never heard here */
 bool store_up(struct meta_server *s, uint64_t id);
 /* The port to a store, opened when first needed; NULL: unknown or not possible. */
-struct net_port *store_port(struct meta_server *s, uint64_t id);
+struct rpc_link *store_link(struct meta_server *s, uint64_t id); /* NULL: it is gone. Valid only until the caller waits. */
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
 uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node below store_relieved_at(); 0: there is none */
@@ -709,7 +710,6 @@ void client_versions_status(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_reachability.c ---- */
 void reachability_probe(struct meta_server *s, struct meta_store *h, const struct fsm_store *st); /* asks it, if it is time */
-void reachability_on_reply(struct meta_server *s, struct meta_store *h, const struct wire_header *hdr);
 bool store_reached(const struct meta_store *h); /* since its last start: it may get groups */
 void reachability_problems(struct meta_server *s, struct meta_status *d);
 void connect_back(struct meta_server *s, struct wire_str endpoint); /* connect to it and say something */
@@ -738,10 +738,7 @@ void replacement_problems(struct meta_server *s, struct meta_status *d);
 
 /* ---- server_recovery.c ---- */
 void recovery_size(struct meta_server *s, uint64_t ino); /* begin 3.6 (a), if it is not under way */
-void recovery_turn(struct meta_server *s);
 void recovery_tick(struct meta_server *s);
-void recovery_end(struct meta_server *s); /* with the lead */
-void recovery_on_reply(struct meta_server *s, uint64_t store, const struct wire_header *h, struct slice body);
 
 /* ---- server_suspended_clients.c ---- */
 /* @x is silent, and somebody waits for what it has: may that be taken? Else its session has to end. */

@@ -210,7 +210,7 @@ void lead_end(struct meta_server *s)
 
     if (!l)
         return;
-    recovery_end(s);
+    fibers_fini(&s->fibers);
     while (l->sessions)
         session_retire(l, l->sessions);
     l->leases = leases_free(l->leases);
@@ -224,9 +224,9 @@ void lead_end(struct meta_server *s)
     }
     s->lead = NULL;
     placement_end(l);
-    backups_end(l);
+    free(l->backups);
     stream_end(l);
-    salvage_end(l);
+    free(l->salvage);
     delegations_end(l);
     free(l->contention);
     free(l->reaper);
@@ -489,7 +489,6 @@ void lead_turn(struct meta_server *s)
     }
     if (n > 0)
         step_part(STEP_TASK, "leases");
-    recovery_turn(s);
     recalls_turn(s);
     stream_turn(s);
 }
@@ -636,5 +635,10 @@ void lead_tick(struct meta_server *s)
     STEP_TASK_RUN("salvage", salvage_tick(s));
     STEP_TASK_RUN("backups", backups_tick(s));
     STEP_TASK_RUN("uptime", uptime_tick(s));
+    wire_arena_reset(&s->arena);
     STEP_TASK_RUN("file recovery", recovery_tick(s));
+    STEP_TASK_RUN("reaping", reap_tick(s, now));
+    STEP_TASK_RUN("trash", trash_tick(s, now));
+    STEP_TASK_RUN("usage", usage_tick(s));
+    STEP_TASK_RUN("quotas", quota_tick(s, now));
 }

@@ -11,7 +11,7 @@
  * and one that was applied gets the kept reply without an entry.
  */
 #include "meta/server/server_internal.h"
-#include "meta/nodes/server_salvage.h"
+#include "meta/jobs/job.h"
 #include "meta/sharing/server_expect.h"
 #include "meta/sharing/server_guard.h"
 #include "meta/sharing/server_handoff.h"
@@ -214,8 +214,8 @@ void op_ready(struct meta_op *op)
         snapshot_ready(op);
     else if (op->type == CMD_QUOTA_RELEASE)
         quota_round_ready(op);
-    else if (op->type == CMD_SALVAGE)
-        salvage_ready(op);
+    else
+        job_op_ready(op);
 }
 
 /* A mount that would answer changes of names itself (PROTOCOL 11). */

@@ -4,12 +4,11 @@
  * entry. Where their groups go: server_placement.c.
  */
 #include "meta/server/server_internal.h"
-#include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/store/space_marks.h"
-#include "common/wire/rpc.h"
+#include "meta/jobs/job.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_shortage.h"
 
@@ -48,9 +47,10 @@ void store_came(struct meta_server *s, uint64_t id)
 
 static void health_free(struct meta_server *s, struct meta_store *h)
 {
+    job_cancel(&h->reach.job);
+    job_cancel(&h->shipping.job);
     HASH_DEL(s->stores, h);
-    env_port_close(h->port);
-    free(h->endpoint);
+    rpc_link_close(h->link);
     free(h->ready);
     free(h);
 }
@@ -83,33 +83,9 @@ void stores_awake(struct meta_server *s, uint64_t stalled_ns)
     }
 }
 
-/* ---- ports to stores ---- */
+/* ---- links to stores ---- */
 
-static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
-{
-    struct meta_store *h = arg;
-    struct wire_header hdr;
-    struct slice body;
-
-    (void)peer;
-    (void)payload;
-    if (wire_check_frame(slice_of(head->data, head->len), &hdr, &body) < 0 || hdr.kind != WIRE_REPLY)
-        return;
-    if (rpc_is_misdirected(&hdr, h->s->cluster_tag)) {
-        env_doubt(h->port);
-        return;
-    }
-    wire_arena_reset(&h->s->arena);
-    reachability_on_reply(h->s, h, &hdr);
-    if (!h->s->lead)
-        return;
-    backups_on_reply(h->s, &hdr);
-    shipping_on_reply(h->s, h, &hdr, body);
-    recovery_on_reply(h->s, h->id, &hdr, body);
-    salvage_on_reply(h->s, h->id, &hdr, body);
-}
-
-struct net_port *store_port(struct meta_server *s, uint64_t id)
+struct rpc_link *store_link(struct meta_server *s, uint64_t id)
 {
     const struct fsm_store *st = fsm_store(s->fsm, id);
     struct meta_store *h;
@@ -117,14 +93,10 @@ struct net_port *store_port(struct meta_server *s, uint64_t id)
     if (!st || st->state == STORE_REPLACED) /* another listens there, and would refuse it */
         return NULL;
     h = health_get(s, id);
-    if (h->port && strcmp(h->endpoint, st->endpoint) == 0)
-        return h->port;
-    env_port_close(h->port);
-    free(h->endpoint);
-    h->endpoint = tc_strdup(st->endpoint);
-    if (env_connect(s->env, h->endpoint, store_on_msg, h, &h->port) < 0)
-        h->port = NULL;
-    return h->port;
+    if (!h->link && rpc_link_open(s->env, st->endpoint, &s->cluster_tag, &h->link) < 0)
+        return NULL;
+    h->link->patient = true;
+    return strcmp(h->link->endpoint, st->endpoint) == 0 || rpc_link_move(h->link, st->endpoint) == 0 ? h->link : NULL;
 }
 
 /* ---- registration ---- */
