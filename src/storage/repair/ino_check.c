@@ -4,11 +4,40 @@
 
 #define CALL_NS NS_PER_S
 
+static struct ino_check_req request_for(const struct storage_server *s, uint64_t *inos, uint32_t n)
+{
+    ASSERT(n > 0 && s->map->epoch > 0); /* The leader would take an epoch of 0 for an earlier release, and skip the barrier. */
+    return (struct ino_check_req){.inos = {inos, n}, .map_epoch = s->map->epoch};
+}
+
+/* Replaces the states of @res by a copy in @states, in which the inodes that are still needed are alive. */
+static void keep_needed(struct ino_check_res *res, uint8_t *states)
+{
+    res->states.p = memcpy(states, res->states.p, res->states.n);
+    for (uint32_t i = 0; i < res->kept.n; i++) {
+        const struct ino_kept *kept = &res->kept.items[i];
+
+        if (kept->at < res->states.n && kept->kept.n && states[kept->at] == INO_DEAD)
+            states[kept->at] = INO_ALIVE;
+    }
+}
+
+void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
+{
+    struct ino_check_req req = request_for(s, inos, n);
+    struct rpc_query q = {.type = MSG_INO_CHECK, .body = &req, .deadline = env_now(s->env) + CALL_NS};
+    uint8_t *states = fiber_alloc(f, n, NULL);
+
+    if (rpc(f, leader_current(s), &q, out) == 0 && out->states.n == n)
+        keep_needed(out, states);
+    else
+        *out = (struct ino_check_res){.states = {states, n}};
+}
+
 void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n)
 {
-    struct ino_check_req req = {.inos = {inos, n}, .map_epoch = s->map->epoch};
+    struct ino_check_req req = request_for(s, inos, n);
 
-    ASSERT(n > 0 && req.map_epoch > 0); /* The leader would take an epoch of 0 for an earlier release, and skip the barrier. */
     rpc_call(leader_current(s), call, MSG_INO_CHECK, &ino_check_req_schema, &req, NULL, CALL_NS);
 }
 
@@ -19,15 +48,7 @@ bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_are
     if (reply->status != 0 || wire_decode(reply->body, &ino_check_res_schema, arena, out) < 0 || out->states.n != n)
         return false;
     states = wire_arena_alloc(arena, n);
-    if (!states)
-        return false;
-    memcpy(states, out->states.p, n);
-    for (uint32_t i = 0; i < out->kept.n; i++) {
-        const struct ino_kept *kept = &out->kept.items[i];
-
-        if (kept->at < n && kept->kept.n && states[kept->at] == INO_DEAD)
-            states[kept->at] = INO_ALIVE;
-    }
-    out->states.p = states;
-    return true;
+    if (states)
+        keep_needed(out, states);
+    return states != NULL;
 }

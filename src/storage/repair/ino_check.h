@@ -9,10 +9,13 @@
 
 enum ino_state { INO_UNKNOWN, INO_ALIVE, INO_DEAD };
 
-/* The caller has set call->done. */
-void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n);
 /*
- * Decodes the reply to a request for @n inodes into memory of @arena and of @reply. Returns false if there is no valid answer. Otherwise
- * out->states has an enum ino_state for each inode, in which a deleted inode that a snapshot or clone still needs is alive.
+ * Asks about @n inodes on the fiber @f, which owns the result. out->states has an enum ino_state for each inode, in which a deleted inode
+ * that a snapshot or clone still needs is alive. Without a valid answer, all states are INO_UNKNOWN and the rest of @out is empty.
  */
+void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out);
+
+/* The same in two halves, for code that is not on a fiber. The caller has set call->done. */
+void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n);
+/* Decodes the reply into memory of @arena and of @reply. Returns false if there is no valid answer. */
 TC_MUST_CHECK bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_arena *arena, struct ino_check_res *out);

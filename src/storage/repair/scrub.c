@@ -2,9 +2,8 @@
 /*
  * Scrub: everything this store has is read from the disk and checked, slowly, again and again.
  *
- *   IDLE ──► index and journal (a job) ──► placement group after group, page after page of chunks:
- *     ▲        ask the leader whose inodes live ──► read a chunk ──► wait for the rate ──► the next     ──┐
- *     └───────────────────────────────────────────── all groups done ◄────────────────────────────────────┘
+ * A pass runs on a fiber. It checks the index and the journal, and then goes through the placement groups in pages of chunks. For each page
+ * it asks the leader which inodes exist, and then reads one chunk after another at the configured rate.
  *
  * What older generations left of a chunk is read behind it, and goes if no snapshot sees it (PROTOCOL 13).
  *
@@ -32,6 +31,7 @@
 #define IDLE_NS (500 * NS_PER_MS)
 #define SAVE_EVERY_NS (10 * NS_PER_S)
 #define CHUNKS_MAX 64 /* of one request */
+#define SCRUB_PAGE 64 /* chunks whose inodes are asked for at once */
 #define HEAD_BYTES 56
 #define SCRUB_VERSION 1
 
@@ -68,29 +68,29 @@ static void load(struct scrub *c)
     buf_unref(b);
 }
 
-static void save_run(struct env_job *j)
+/* Runs @fn on a disk thread, and waits for it even if the fiber is cancelled. */
+static void run_job(struct fiber *f, struct scrub *c, struct env_queue *queue, void (*fn)(void *scrub))
 {
-    struct scrub *c = container_of(j, struct scrub, save_job);
+    c->s->busy++;
+    fiber_run_job(f, queue, fn, c);
+    c->s->busy--;
+}
+
+static void save_run(void *scrub)
+{
+    struct scrub *c = scrub;
 
     if (durable_save(&c->file, slice_of(c->saving->data, c->saving->len)) < 0)
         LOG_WARN("storage", "cannot save the scrub's progress", "node=%u", c->s->cfg.node);
 }
 
-static void save_done(struct env_job *j)
+static int save(struct fiber *f, void *scrub)
 {
-    struct scrub *c = container_of(j, struct scrub, save_job);
-
-    c->s->busy--;
-    c->save_busy = false;
-    c->saving = buf_unref(c->saving);
-}
-
-static void save(struct scrub *c)
-{
+    struct scrub *c = scrub;
     uint64_t found, repaired;
     uint8_t *p;
 
-    ASSERT(!c->save_busy && !c->saving);
+    ASSERT(!c->saving);
     c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs);
     c->saving->len = c->saving->cap;
     totals(c, &found, &repaired);
@@ -106,83 +106,12 @@ static void save(struct scrub *c)
         put64(p + HEAD_BYTES + 8 * i, c->verified[i]);
     c->save_wanted = false;
     c->saved_at = env_now(c->s->env);
-    c->save_busy = true;
-    c->s->busy++;
-    c->save_job.run = save_run;
-    c->save_job.done = save_done;
-    env_job_submit(c->s->env, &c->s->jobs, &c->save_job);
+    run_job(f, c, &c->s->jobs, save_run);
+    c->saving = buf_unref(c->saving);
+    return 0;
 }
 
 /* ---- the walk: what belongs to nobody ------------------------------------------------------------------------------ */
-
-static void again(struct scrub *c)
-{
-    env_timer_set(c->s->env, &c->timer, env_now(c->s->env));
-}
-
-static void forget_kept(struct walk *w)
-{
-    for (uint32_t i = 0; i < SCRUB_PAGE; i++) {
-        w->made[i] = 0;
-        free(w->kept[i]);
-        w->kept[i] = NULL;
-        w->n_kept[i] = 0;
-    }
-}
-
-static void take_kept(struct walk *w, const struct ino_check_res *res)
-{
-    for (uint32_t i = 0; i < w->n; i++)
-        w->made[i] = res->made;
-    for (uint32_t i = 0; i < res->kept.n; i++) {
-        const struct ino_kept *k = &res->kept.items[i];
-
-        if (k->at >= w->n || w->kept[k->at])
-            continue;
-        w->made[k->at] = MAX(res->made, k->made);
-        if (!k->kept.n)
-            continue;
-        w->kept[k->at] = tc_calloc(k->kept.n, sizeof(uint32_t));
-        w->n_kept[k->at] = (uint32_t)k->kept.n;
-        for (uint32_t n = 0; n < k->kept.n; n++)
-            w->kept[k->at][n] = (uint32_t)k->kept.items[n];
-    }
-}
-
-static void asked(struct rpc_call *call, const struct rpc_reply *reply)
-{
-    struct walk *w = container_of(call, struct walk, ask);
-    struct scrub *c = container_of(w, struct scrub, walk);
-    struct wire_arena a = {0};
-    struct ino_check_res res;
-
-    if (c->s->closing)
-        return;
-    w->asked = true;
-    memset(w->states, 0, sizeof w->states);
-    w->n_trims = 0;
-    forget_kept(w);
-    if (ino_check_decode(reply, w->n, &a, &res)) {
-        memcpy(w->states, res.states.p, w->n);
-        w->n_trims = MIN(res.trims.n, (uint32_t)ARRAY_SIZE(w->trims));
-        for (uint32_t i = 0; i < w->n_trims; i++)
-            w->trims[i] = res.trims.items[i];
-        take_kept(w, &res);
-    }
-    wire_arena_fini(&a);
-    again(c);
-}
-
-static void ask(struct scrub *c)
-{
-    struct walk *w = &c->walk;
-    uint64_t inos[SCRUB_PAGE];
-
-    for (uint32_t i = 0; i < w->n; i++)
-        inos[i] = w->page[i].key.ino;
-    w->ask.done = asked;
-    ino_check_send(c->s, &w->ask, inos, w->n);
-}
 
 static void dropped(struct chunk_drop_op *op, int status TC_UNUSED)
 {
@@ -193,7 +122,7 @@ static void drop(struct scrub *c, const struct chunk_key *key)
 {
     struct chunk_drop_op *op = tc_calloc(1, sizeof(*op));
 
-    ASSERT(c->walk.asked && !key->gen); /* Only the leader's answer about this page allows a deletion. */
+    ASSERT(!key->gen);
     *op = (struct chunk_drop_op){.key = *key, .done = dropped};
     if (chunk_store_drop(c->s->cs, op) < 0)
         free(op);
@@ -208,65 +137,68 @@ static void trimmed(struct chunk_trim_op *op, int status TC_UNUSED)
     free(op);
 }
 
-/* @epoch 0: only what older generations left, and no snapshot sees. */
-static void trim(struct scrub *c, const struct chunk_key *key, uint64_t size, uint64_t epoch)
+/* The inode of @key is number @at in the leader's answer @inos. @epoch 0: only what older generations left, and no snapshot sees. */
+static void trim(struct scrub *c, const struct chunk_key *key, const struct ino_check_res *inos, uint32_t at, uint64_t size, uint64_t epoch)
 {
-    struct walk *w = &c->walk;
-    uint32_t n = w->n_kept[w->at];
-    struct chunk_trim_op *op = tc_calloc(1, sizeof(*op) + n * sizeof(uint32_t));
-    uint32_t *kept = (uint32_t *)(op + 1);
+    struct ino_kept seen = {0};
+    struct chunk_trim_op *op;
+    uint32_t *kept;
 
-    ASSERT(w->asked && w->at < w->n && key->ino == w->page[w->at].key.ino); /* The snapshots in `kept` are those of this inode. */
-    if (n)
-        memcpy(kept, w->kept[w->at], n * sizeof(*kept));
+    for (uint32_t i = 0; i < inos->kept.n && !seen.kept.n; i++)
+        seen = inos->kept.items[i].at == at ? inos->kept.items[i] : seen;
+    seen.made = MAX(seen.made, inos->made);
+    if (!epoch && !seen.made)
+        return;
+    op = tc_calloc(1, sizeof(*op) + seen.kept.n * sizeof(*kept));
+    kept = (uint32_t *)(op + 1);
+    for (uint32_t i = 0; i < seen.kept.n; i++)
+        kept[i] = (uint32_t)seen.kept.items[i];
     *op = (struct chunk_trim_op){.ino = key->ino, .size = size, .epoch = epoch, .from = key->index, .to = key->index + 1,
-                                 .pg_count = c->s->map->pg_count, .done = trimmed, .kept = kept, .n_kept = n, .made = w->made[w->at]};
+                                 .pg_count = c->s->map->pg_count, .done = trimmed, .kept = kept, .n_kept = seen.kept.n, .made = seen.made};
     if (chunk_store_trim(c->s->cs, op) < 0)
         free(op);
     else
-        w->trimmed++;
+        c->walk.trimmed++;
 }
 
-/* Blocks of the chunk just read that a truncate left behind, or that came back from a store which had not trimmed yet. */
-static void trim_left(struct scrub *c, const struct chunk_read *rd)
+/* Trims the blocks that a truncate left behind, or that came back from a node which had not trimmed yet, and history that nobody sees. */
+static void trim_left(struct scrub *c, const struct chunk_read *rd, const struct ino_check_res *inos, uint32_t at)
 {
-    struct walk *w = &c->walk;
     uint64_t start = (uint64_t)rd->key.index * CHUNK_SIZE;
 
-    for (uint32_t i = 0; i < w->n_trims; i++) {
-        const struct ino_trim *t = &w->trims[i];
+    for (uint32_t i = 0; i < inos->trims.n; i++) {
+        const struct ino_trim *t = &inos->trims.items[i];
         bool any = false;
 
-        if (t->at != w->at)
-            continue;
-        for (uint32_t b = 0; b < rd->count; b++)
+        for (uint32_t b = 0; t->at == at && b < rd->count; b++)
             any = any || (rd->blocks[b].vepoch && rd->blocks[b].vepoch < t->epoch && start + (uint64_t)b * BLOCK_SIZE >= t->size);
         if (any)
-            trim(c, &rd->key, t->size, t->epoch);
+            trim(c, &rd->key, inos, at, t->size, t->epoch);
     }
+    if (rd->older)
+        trim(c, &rd->key, inos, at, 0, 0);
 }
-
-static void chunk_check(struct scrub *c, const struct chunk_key *key, uint32_t below);
 
 /* ---- the walk: index and journal -------------------------------------------------------------------------------------- */
 
-static void check_run(struct env_job *j)
+static void check_run(void *scrub)
 {
-    struct walk *w = container_of(j, struct walk, job);
-    struct scrub *c = container_of(w, struct scrub, walk);
+    struct scrub *c = scrub;
+    struct walk *w = &c->walk;
 
     w->journal_bad = chunk_store_check_journal(c->s->cs, w->journal_from);
     w->index_status = chunk_store_check_index(c->s->cs);
     chunk_store_recount_run(c->s->cs, &w->recount);
 }
 
-static void check_done(struct env_job *j)
+static void check(struct fiber *f, struct scrub *c)
 {
-    struct walk *w = container_of(j, struct walk, job);
-    struct scrub *c = container_of(w, struct scrub, walk);
+    struct walk *w = &c->walk;
 
-    ASSERT(w->checking && c->s->busy > 0);
-    c->s->busy--;
+    w->checking = true;
+    w->journal_from = chunk_store_journal_begin(c->s->cs);
+    chunk_store_recount_begin(c->s->cs, &w->recount);
+    run_job(f, c, &w->checks, check_run);
     w->checking = false;
     chunk_store_recount_end(c->s->cs, &w->recount);
     if (w->journal_bad) {
@@ -280,20 +212,51 @@ static void check_done(struct env_job *j)
     if (w->index_status < 0)
         LOG_ERR("storage", "cannot read all of the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(w->index_status));
     chunk_store_index_checked(c->s->cs, w->index_status);
-    again(c);
 }
 
-static void check(struct scrub *c)
+/* ---- reading a chunk from the disk, generation by generation ----------------------------------------------------------- */
+
+struct reader {
+    struct fiber *f;
+    struct storage_server *s;
+    struct chunk_read_op op;
+    struct chunk_read item;
+};
+
+static void reader_free(void *reader)
 {
-    if (c->walk.checking) /* A scrub was stopped and started again during the check. */
-        return;
-    c->walk.checking = true;
-    c->walk.journal_from = chunk_store_journal_begin(c->s->cs);
-    chunk_store_recount_begin(c->s->cs, &c->walk.recount);
-    c->walk.job.run = check_run;
-    c->walk.job.done = check_done;
-    c->s->busy++;
-    env_job_submit(c->s->env, &c->walk.checks, &c->walk.job);
+    struct reader *r = reader;
+
+    env_defer_cancel(r->s->env, &r->op.task);
+    chunk_read_op_fini(&r->op);
+    free(r);
+}
+
+/* The reader belongs to the fiber. */
+static struct reader *reader_new(struct fiber *f, struct storage_server *s, const struct chunk_key *key)
+{
+    struct reader *r = fiber_hold(f, reader_free, tc_malloc(sizeof *r));
+
+    *r = (struct reader){.f = f, .s = s, .item.key = *key};
+    return r;
+}
+
+static void on_read(struct chunk_read_op *op)
+{
+    fiber_complete(container_of(op, struct reader, op)->f, 0, (struct fiber_reply){0});
+}
+
+/* Reads the newest versions at first, and then what each older generation has left. Returns false at the end, or if cancelled. */
+static bool reader_next(struct reader *r)
+{
+    if (r->op.n && (r->item.status < 0 || !r->item.older))
+        return false;
+    chunk_read_op_fini(&r->op);
+    r->item = (struct chunk_read){.key = r->item.key, .count = BLOCKS_PER_CHUNK, .data = true, .below = r->item.older};
+    r->op = (struct chunk_read_op){.items = &r->item, .n = 1, .from_disk = true, .done = on_read};
+    chunk_store_read(r->s->cs, &r->op);
+    (void)fiber_await(r->f);
+    return !fiber_cancelled(r->f);
 }
 
 /* ---- the walk: chunks -------------------------------------------------------------------------------------------------- */
@@ -303,28 +266,93 @@ static uint64_t leader_time(const struct storage_server *s)
     return s->time_off ? s->time_off + env_now(s->env) : 0;
 }
 
-static void pass_begin(struct scrub *c, bool resumed)
+static bool may_scrub(const struct storage_server *s)
+{
+    return !s->fatal_told && s->map && s->map->pgs && s->registered && s->time_off;
+}
+
+/* Waits until the rate and the node's state allow more work. Returns false if the pass has been stopped. */
+static bool take_turn(struct fiber *f, struct scrub *c)
+{
+    int r = env_now(f->env) < c->walk.next_at ? fiber_sleep_until(f, c->walk.next_at) : fiber_yield(f);
+
+    while (r == 0 && !may_scrub(c->s))
+        r = fiber_sleep_until(f, env_now(f->env) + IDLE_NS);
+    return r == 0;
+}
+
+/* The inode of @key is number @at in the leader's answer @inos. */
+static void scrub_chunk(struct fiber *f, struct scrub *c, const struct chunk_key *key, const struct ino_check_res *inos, uint32_t at)
 {
     struct walk *w = &c->walk;
+    size_t mark = fiber_mark(f);
 
-    if (!resumed)
-        c->begun = MAX(leader_time(c->s), c->begun + 1);
-    w->running = true;
-    w->pg = 0;
-    w->in_pg = w->asked = false;
-    w->n = w->at = 0;
-    w->chunks = w->bytes = w->dropped = w->trimmed = 0;
-    w->rate = c->s->cfg.scrub_rate ? c->s->cfg.scrub_rate : RATE_DEFAULT;
-    w->next_at = env_now(c->s->env);
-    if (c->n_pgs != c->s->map->pg_count) {
-        free(c->verified);
-        c->n_pgs = c->s->map->pg_count;
-        c->verified = tc_calloc(c->n_pgs + 1, sizeof(*c->verified));
+    for (struct reader *r = reader_new(f, c->s, key); reader_next(r);) {
+        uint64_t bytes = 512 + (r->op.payload ? r->op.payload->len : 0);
+
+        if (r->item.status == 0 && !r->item.below && inos->states.p[at] == INO_ALIVE) /* else who sees it is not known */
+            trim_left(c, &r->item, inos, at);
+        w->bytes += bytes;
+        w->next_at = MAX(w->next_at, env_now(f->env)) + bytes * NS_PER_S / w->rate;
     }
+    w->chunks += !fiber_cancelled(f);
+    fiber_release(f, mark);
+}
+
+static void scrub_page(struct fiber *f, struct scrub *c, const struct chunk_digest *page, uint32_t n)
+{
+    size_t mark = fiber_mark(f);
+    uint64_t asked[SCRUB_PAGE];
+    struct ino_check_res inos;
+
+    for (uint32_t i = 0; i < n; i++) {
+        asked[i] = page[i].key.ino;
+        if (page[i].damaged)
+            scrub_damaged(c->s, &page[i].key);
+    }
+    ino_check(f, c->s, asked, n, &inos);
+    for (uint32_t i = 0; i < n && take_turn(f, c); i++) {
+        if (inos.states.p[i] == INO_DEAD || (inos.states.p[i] == INO_UNKNOWN && !TC_RULE(GONE_UNKNOWN)))
+            drop(c, &page[i].key);
+        else
+            scrub_chunk(f, c, &page[i].key, &inos, i);
+    }
+    fiber_release(f, mark);
+}
+
+/* Before its end; not gone on with after a restart. */
+static void stop(struct scrub *c)
+{
+    c->walk.running = false;
+    c->ended = MAX(c->ended, c->begun);
     c->save_wanted = true;
-    LOG_INFO("storage", resumed ? "scrub resumed" : "scrub started", "node=%u rate=%llu", c->s->cfg.node,
-             (unsigned long long)w->rate);
-    check(c);
+    if (c->walk.fiber)
+        fiber_cancel(c->walk.fiber);
+}
+
+static void scrub_group(struct fiber *f, struct scrub *c, uint32_t pg)
+{
+    struct chunk_digest page[SCRUB_PAGE];
+    struct chunk_key after;
+
+    for (bool eof = false, first = true; !eof; first = false) {
+        uint32_t n = SCRUB_PAGE;
+        int r = chunk_store_manifest(c->s->cs, pg, first ? NULL : &after, page, &n, &eof);
+
+        if (r < 0) { /* this group and those behind it were not read, and do not count as that */
+            LOG_ERR("storage", "scrub aborted: cannot read the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(r));
+            stop(c);
+            return;
+        }
+        ASSERT(n > 0 || eof);
+        if (n > 0) {
+            after = page[n - 1].key;
+            scrub_page(f, c, page, n);
+        }
+        if (!take_turn(f, c))
+            return;
+    }
+    c->verified[pg] = MAX(leader_time(c->s), c->begun);
 }
 
 static void pass_end(struct scrub *c)
@@ -343,115 +371,45 @@ static void pass_end(struct scrub *c)
              (unsigned long long)w->trimmed, (unsigned long long)found, (unsigned long long)repaired, c->n_failed);
 }
 
-static void chunk_read_done(struct chunk_read_op *op)
+static int pass(struct fiber *f, void *scrub)
 {
-    struct walk *w = container_of(op, struct walk, read);
-    struct scrub *c = container_of(w, struct scrub, walk);
-    uint64_t bytes = 512 + (op->payload ? op->payload->len : 0), now = env_now(c->s->env);
+    struct scrub *c = scrub;
 
-    if (w->item.status == 0 && !w->item.below && w->states[w->at] == 1) { /* else who sees it is not known */
-        trim_left(c, &w->item);
-        if (w->item.older && w->made[w->at])
-            trim(c, &w->item.key, 0, 0);
+    c->walk.fiber = f;
+    check(f, c);
+    for (uint32_t pg = 0; take_turn(f, c) && pg < c->n_pgs; pg++) {
+        ASSERT(c->n_pgs == c->s->map->pg_count);
+        c->walk.pg = pg;
+        if (map_is_voter(&c->s->map->pgs[pg], c->s->id.store) && c->verified[pg] < c->begun)
+            scrub_group(f, c, pg);
     }
-    chunk_read_op_fini(op);
-    w->reading = false;
-    w->bytes += bytes;
-    w->next_at = MAX(w->next_at, now) + bytes * NS_PER_S / w->rate;
-    if (w->item.status == 0 && w->item.older) {
-        chunk_check(c, &w->item.key, w->item.older);
-        return;
-    }
-    w->chunks++;
-    w->at++;
-    env_timer_set(c->s->env, &c->timer, MAX(w->next_at, now));
-}
-
-static void chunk_check(struct scrub *c, const struct chunk_key *key, uint32_t below)
-{
-    struct walk *w = &c->walk;
-
-    ASSERT(!w->reading && w->rate > 0);
-    w->item = (struct chunk_read){.key = *key, .count = BLOCKS_PER_CHUNK, .data = true, .below = below};
-    w->read = (struct chunk_read_op){.items = &w->item, .n = 1, .from_disk = true, .done = chunk_read_done};
-    w->reading = true;
-    chunk_store_read(c->s->cs, &w->read);
-}
-
-/* Before its end; not gone on with after a restart. */
-static void stop(struct scrub *c)
-{
-    c->walk.running = false;
-    c->ended = MAX(c->ended, c->begun);
-    c->save_wanted = true;
-}
-
-/* The next page of the group at hand, or the next group. False: an error ended the pass. */
-static bool page_next(struct scrub *c)
-{
-    struct walk *w = &c->walk;
-    struct storage_server *s = c->s;
-    struct chunk_key after = w->n ? w->page[w->n - 1].key : (struct chunk_key){0};
-    bool resume = w->in_pg && w->n;
-    int r;
-
-    ASSERT(c->n_pgs == s->map->pg_count && w->at >= w->n);
-    if (w->in_pg && w->eof) {
-        ASSERT(w->pg < c->n_pgs);
-        c->verified[w->pg] = MAX(leader_time(s), c->begun);
-        w->pg++;
-        w->in_pg = resume = false;
-    }
-    while (!w->in_pg && w->pg < c->n_pgs && (!map_is_voter(&s->map->pgs[w->pg], s->id.store) || c->verified[w->pg] >= c->begun))
-        w->pg++;
-    w->n = w->at = 0;
-    w->asked = false;
-    if (w->pg >= c->n_pgs) {
+    if (!fiber_cancelled(f))
         pass_end(c);
-        return true;
-    }
-    w->in_pg = true;
-    w->n = SCRUB_PAGE;
-    r = chunk_store_manifest(s->cs, w->pg, resume ? &after : NULL, w->page, &w->n, &w->eof);
-    if (r < 0) { /* this group and those behind it were not read, and do not count as that */
-        LOG_ERR("storage", "scrub aborted: cannot read the index", "node=%u err=%s", s->cfg.node, tc_error_name(r));
-        w->n = 0;
-        stop(c);
-    }
-    for (uint32_t i = 0; i < w->n; i++) {
-        if (w->page[i].damaged)
-            scrub_damaged(s, &w->page[i].key);
-    }
-    return r == 0;
+    c->walk.fiber = NULL;
+    env_timer_set(f->env, &c->timer, env_now(f->env));
+    return 0;
 }
 
-/* One step; returns when the next is due, UINT64_MAX if something will call. */
-static uint64_t walk_step(struct scrub *c)
+/* The next tick starts the pass's fiber. */
+static void pass_begin(struct scrub *c, bool resumed)
 {
     struct walk *w = &c->walk;
-    uint64_t now = env_now(c->s->env);
 
-    if (w->checking || w->reading || rpc_pending(&w->ask))
-        return UINT64_MAX;
-    if (now < w->next_at)
-        return w->next_at;
-    while (w->at < w->n && w->asked && (w->states[w->at] == 2 || (w->states[w->at] == 0 && !TC_RULE(GONE_UNKNOWN))))
-        drop(c, &w->page[w->at++].key);
-    if (w->at < w->n && !w->asked) {
-        ask(c);
-        return UINT64_MAX;
+    if (!resumed)
+        c->begun = MAX(leader_time(c->s), c->begun + 1);
+    w->running = true;
+    w->pg = 0;
+    w->chunks = w->bytes = w->dropped = w->trimmed = 0;
+    w->rate = c->s->cfg.scrub_rate ? c->s->cfg.scrub_rate : RATE_DEFAULT;
+    w->next_at = env_now(c->s->env);
+    if (c->n_pgs != c->s->map->pg_count) {
+        free(c->verified);
+        c->n_pgs = c->s->map->pg_count;
+        c->verified = tc_calloc(c->n_pgs + 1, sizeof(*c->verified));
     }
-    if (w->at < w->n) {
-        chunk_check(c, &w->page[w->at].key, 0);
-        return UINT64_MAX;
-    }
-    for (uint32_t looked = 0; looked < 64 && w->running; looked++) { /* empty groups are many */
-        if (!page_next(c))
-            return now + IDLE_NS;
-        if (w->n)
-            break;
-    }
-    return now;
+    c->save_wanted = true;
+    LOG_INFO("storage", resumed ? "scrub resumed" : "scrub started", "node=%u rate=%llu", c->s->cfg.node,
+             (unsigned long long)w->rate);
 }
 
 static bool pass_due(const struct scrub *c)
@@ -483,7 +441,7 @@ static void tick(struct env_timer *t)
     if (s->fatal_told)
         return;
     next = MIN(next, patients_run(c));
-    if (s->map && s->map->pgs && s->registered && s->time_off) {
+    if (may_scrub(s)) {
         if (!c->begun) {
             c->begun = c->ended = leader_time(s); /* a new store: nothing is old yet */
             c->save_wanted = true;
@@ -493,18 +451,24 @@ static void tick(struct env_timer *t)
             pass_begin(c, true);
         else if (!c->walk.running && pass_due(c))
             pass_begin(c, false);
-        if (c->walk.running)
-            next = MIN(next, walk_step(c));
+        if (c->walk.running && !c->walk.fiber)
+            (void)fiber_start(&s->fibers, pass, c); /* The next tick makes up for a failure, here and below. */
     }
-    if (c->save_wanted && !c->save_busy && now >= c->saved_at + SAVE_EVERY_NS)
-        save(c);
+    if (c->save_wanted && !c->saving && now >= c->saved_at + SAVE_EVERY_NS)
+        (void)fiber_start(&s->fibers, save, c);
     if (!env_timer_armed(t) || t->at > next)
         env_timer_set(s->env, t, MAX(next, now));
 }
 
 /* ---- requests ----------------------------------------------------------------------------------------------------------- */
 
-static void report(struct request *q)
+/* What a request has had read. */
+struct tally {
+    uint32_t chunks;
+    uint64_t blocks, damaged, unknown;
+};
+
+static void report(struct request *q, const struct tally *read)
 {
     struct storage_server *s = q->s;
     struct scrub *c = s->scrub;
@@ -515,8 +479,8 @@ static void report(struct request *q)
     struct scrub_status d = {
         .node = s->cfg.node, .store = s->id.store, .running = w->running, .permille = scrub_permille(s), .rate = w->rate,
         .chunks = w->chunks, .bytes = w->bytes, .dropped = w->dropped, .trimmed = w->trimmed, .begun = c->begun, .ended = c->ended,
-        .damaged = patients_count(c), .unrepaired = c->n_failed, .read_chunks = q->at, .read_blocks = q->scrubbed,
-        .read_damaged = q->damaged, .unknown = q->unknown, .aside = aside.n, .aside_bytes = aside.bytes, .cleaning = aside.busy,
+        .damaged = patients_count(c), .unrepaired = c->n_failed, .read_chunks = read->chunks, .read_blocks = read->blocks,
+        .read_damaged = read->damaged, .unknown = read->unknown, .aside = aside.n, .aside_bytes = aside.bytes, .cleaning = aside.busy,
         .behind = recovery_behind(s), .speed = (double)(uint64_t)(recovery_speed(s) * 10 + 0.5) / 10, .verified.items = verified,
     };
     struct status_res res;
@@ -534,55 +498,37 @@ static void report(struct request *q)
     free(json);
 }
 
-static void chunks_step(struct request *q);
-
-static void chunks_read(struct chunk_read_op *op)
+static struct chunk_key key_of(const struct request *q, uint32_t i)
 {
-    struct request *q = container_of(op, struct request, op.read);
-    struct chunk_read *rd = q->items;
-    uint32_t older;
+    uint32_t index = (uint32_t)q->u.scrub.indexes.items[i];
 
-    q->scrubbed += op->payload ? op->payload->len / BLOCK_SIZE : 0;
-    for (uint32_t b = 0; op->items[0].status == 0 && b < BLOCKS_PER_CHUNK; b++)
-        q->damaged += op->items[0].blocks[b].kind == RUN_UNKNOWN;
-    older = op->items[0].status == 0 ? op->items[0].older : 0;
-    chunk_read_op_fini(op);
-    if (older) {
-        *rd = (struct chunk_read){.key = rd->key, .count = BLOCKS_PER_CHUNK, .data = true, .below = older};
-        q->op.read = (struct chunk_read_op){.items = rd, .n = 1, .from_disk = true, .done = chunks_read};
-        chunk_store_read(q->s->cs, &q->op.read);
-        return;
-    }
-    q->at++;
-    chunks_step(q);
+    return (struct chunk_key){map_pg_of(q->s->map, q->u.scrub.ino, index), q->u.scrub.ino, index, 0};
 }
 
-static void chunks_step(struct request *q)
+static int scrub_chunks(struct fiber *f, void *request)
 {
+    struct request *q = request;
     struct storage_server *s = q->s;
-    const struct scrub_req *req = &q->u.scrub;
+    struct tally read = {.chunks = q->u.scrub.indexes.n};
 
-    while (q->at < req->indexes.n) {
-        uint32_t index = (uint32_t)req->indexes.items[q->at];
-        struct chunk_read *rd = q->items;
-        struct chunk_key key = {map_pg_of(s->map, req->ino, index), req->ino, index, 0};
+    for (uint32_t i = 0; i < read.chunks; i++, fiber_release(f, 0)) {
+        struct chunk_key key = key_of(q, i);
 
-        if (!map_is_voter(&s->map->pgs[key.pg], s->id.store)) {
-            q->at++;
+        if (!map_is_voter(&s->map->pgs[key.pg], s->id.store))
             continue;
+        for (struct reader *r = reader_new(f, s, &key); reader_next(r);) {
+            read.blocks += r->op.payload ? r->op.payload->len / BLOCK_SIZE : 0;
+            for (uint32_t b = 0; r->item.status == 0 && b < BLOCKS_PER_CHUNK; b++)
+                read.damaged += r->item.blocks[b].kind == RUN_UNKNOWN;
         }
-        *rd = (struct chunk_read){.key = key, .count = BLOCKS_PER_CHUNK, .data = true};
-        q->op.read = (struct chunk_read_op){.items = rd, .n = 1, .from_disk = true, .done = chunks_read};
-        chunk_store_read(s->cs, &q->op.read);
-        return;
     }
-    for (uint32_t i = 0; i < req->indexes.n; i++) {
-        uint32_t index = (uint32_t)req->indexes.items[i];
-        struct chunk_key key = {map_pg_of(s->map, req->ino, index), req->ino, index, 0};
+    for (uint32_t i = 0; i < read.chunks; i++) {
+        struct chunk_key key = key_of(q, i);
 
-        q->unknown += chunk_store_unknown(s->cs, &key, NULL);
+        read.unknown += chunk_store_unknown(s->cs, &key, NULL);
     }
-    report(q);
+    report(q, &read);
+    return 0;
 }
 
 void handle_scrub(struct request *q)
@@ -601,16 +547,15 @@ void handle_scrub(struct request *q)
     }
     switch (req->action) {
     case SCRUB_CHUNKS:
-        free(q->items);
-        q->items = tc_calloc(1, sizeof(struct chunk_read));
-        chunks_step(q);
+        if (fiber_start(&s->fibers, scrub_chunks, q) < 0)
+            request_reply(q, -TC_E_NOMEM, NULL, NULL, NULL);
         return;
     case SCRUB_START:
         if (!c->walk.running)
             pass_begin(c, false);
         if (req->rate)
             c->walk.rate = req->rate;
-        again(c);
+        env_timer_set(s->env, &c->timer, env_now(s->env));
         break;
     case SCRUB_STOP:
         if (c->walk.running)
@@ -626,7 +571,7 @@ void handle_scrub(struct request *q)
     default:
         break;
     }
-    report(q);
+    report(q, &(struct tally){0});
 }
 
 /* ---- what beats say, opening, closing ----------------------------------------------------------------------------------- */
@@ -672,17 +617,11 @@ void scrub_close(struct storage_server *s)
     if (!c)
         return;
     env_timer_cancel(s->env, &c->timer);
-    rpc_cancel(&c->walk.ask);
     if (c->walk.checking) { /* its job was killed */
         c->walk.recount.whole = false;
         chunk_store_recount_end(s->cs, &c->walk.recount);
     }
-    if (c->walk.reading) {
-        env_defer_cancel(s->env, &c->walk.read.task);
-        chunk_read_op_fini(&c->walk.read);
-    }
     patients_free(c);
-    forget_kept(&c->walk);
     durable_fini(&c->file);
     buf_unref(c->saving);
     free(c->verified);

@@ -9,28 +9,13 @@
 
 #include "storage/server/server_int.h"
 
-#define SCRUB_PAGE 64 /* chunks whose inodes are asked for at once */
-
 struct patient;
 
 struct walk { /* one pass over the store */
-    bool running, asked; /* asked: what inodes the page's chunks belong to is known, or cannot be */
+    bool running;
+    struct fiber *fiber; /* After a stop, it may still be waiting for the disk, and the next pass waits for it. */
     uint32_t pg;
-    bool in_pg, eof;
-    struct chunk_digest page[SCRUB_PAGE];
-    uint32_t n, at;
-    struct chunk_read_op read;
-    struct chunk_read item;
-    bool reading;
-    struct rpc_call ask;
-    uint8_t states[SCRUB_PAGE]; /* of inodes, as of INO_CHECK */
-    struct ino_trim trims[SCRUB_PAGE * 4];
-    uint32_t n_trims;
-    uint32_t made[SCRUB_PAGE];   /* generations, as of INO_CHECK; 0: none, or not known */
-    uint32_t *kept[SCRUB_PAGE];  /* those that see each inode */
-    uint32_t n_kept[SCRUB_PAGE];
     struct env_queue checks; /* Reading a large index takes minutes, for which saving a map must not wait. */
-    struct env_job job; /* index and journal */
     bool checking;
     int index_status;
     uint64_t journal_from, journal_bad;
@@ -49,9 +34,8 @@ struct scrub {
     uint64_t checkpoint_after; /* The next one is not requested before this time. */
     /* kept on disk */
     struct durable file;
-    struct env_job save_job;
-    struct buf *saving;
-    bool save_busy, save_wanted;
+    struct buf *saving; /* NULL: no save is running */
+    bool save_wanted;
     uint64_t saved_at;
     uint64_t found, repaired;      /* totals of earlier lives */
     uint64_t begun, ended;         /* leader's time: of the pass last begun, of the last one that was completed */

@@ -2,10 +2,7 @@
 /*
  * Chunks with damaged blocks, each a patient from the moment when anybody found it until it is whole.
  *
- *   WAITING ──► HEALING ──► (whole: gone)
- *      ▲ │          │
- *      │ └► ASKING ─┴─► HEALING ──► (whole: gone)     suspended in: ASKING (the leader), HEALING (peers), DROPPING
- *      └────────── not yet: later ┘
+ * Each attempt at a repair runs on a fiber, and a patient that waits for its next attempt has none.
  *
  * First the newest that a quorum has is fetched for blocks whose version is still known. What is then left (the version
  * itself was lost, or nobody has it) is settled when the leader says that no writer holds the inode: all that was
@@ -26,13 +23,11 @@
 #define CHECKPOINT_PAUSE_NS (10 * NS_PER_MS) /* for each chunk that could not be repaired */
 #define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
-enum patient_state { WAITING, ASKING, HEALING, DROPPING };
-
 struct patient {
     struct chunk_key key;
     UT_hash_handle hh;
     struct scrub *c;
-    enum patient_state state;
+    bool busy;   /* An attempt is running. */
     bool tried;  /* the first step is done */
     bool failed; /* and was not enough */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
@@ -46,7 +41,6 @@ struct patient {
         uint64_t corrupt; /* ... and the node's count of corrupt blocks, when the leader was last asked */
     } bound;
     struct heal heal;
-    struct rpc_call ask;
     struct chunk_drop_op drop;
 };
 
@@ -55,9 +49,8 @@ static void patient_free(struct patient *p)
     struct scrub *c = p->c;
 
     heal_cancel(&p->heal);
-    rpc_cancel(&p->ask);
-    ASSERT(c->n_healing >= (p->state != WAITING) && c->n_failed >= p->failed);
-    c->n_healing -= p->state != WAITING;
+    ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
+    c->n_healing -= p->busy;
     c->n_failed -= p->failed;
     HASH_DEL(c->patients, p);
     free(p);
@@ -76,9 +69,9 @@ static void later(struct patient *p, bool failed)
     struct scrub *c = p->c;
     uint64_t now = env_now(c->s->env);
 
-    ASSERT(p->state != WAITING && c->n_healing > 0 && !p->heal.work);
+    ASSERT(p->busy && c->n_healing > 0 && !p->heal.work);
     c->n_healing--;
-    p->state = WAITING;
+    p->busy = false;
     if (failed && !p->failed) {
         p->failed = true;
         c->n_failed++;
@@ -96,51 +89,33 @@ static void later(struct patient *p, bool failed)
     env_timer_set(c->s->env, &c->timer, now);
 }
 
-static bool whole(struct patient *p)
+static void on_healed(struct heal *h, int status)
 {
-    if (chunk_store_unknown(p->c->s->cs, &p->key, NULL))
-        return false;
-    LOG_INFO("storage", "repaired a corrupt chunk", "ino=%llu index=%u", (unsigned long long)p->key.ino, p->key.index);
-    p->c->save_wanted = true;
-    patient_free(p);
-    return true;
+    fiber_complete(h->arg, status, (struct fiber_reply){0});
 }
 
-static void heal_done(struct heal *h, int status)
+static int heal(struct fiber *f, struct patient *p, bool idle, bool clean, bool accepted)
 {
-    struct patient *p = h->arg;
-    bool settled = !h->unsettled;
+    int r;
 
-    ASSERT(p->state == HEALING);
-    p->tried = true;
-    if (!whole(p))
-        later(p, settled || status < 0);
-}
-
-static void heal(struct patient *p, bool idle, bool clean, bool accepted)
-{
     p->heal = (struct heal){.s = p->c->s, .key = p->key, .mode = HEAL_LOCAL, .unsettled = !idle, .idle = idle,
-                            .clean = idle && clean, .accepted = accepted, .done = heal_done, .arg = p};
-    p->state = HEALING;
+                            .clean = idle && clean, .accepted = accepted, .done = on_healed, .arg = f};
     heal_start(&p->heal);
+    r = fiber_await(f);
+    p->tried = true;
+    return r;
 }
 
-static void drop_done(struct chunk_drop_op *op, int status TC_UNUSED)
+static void on_dropped(struct chunk_drop_op *op, int status)
 {
-    struct patient *p = op->owner;
-
-    if (p->c->s->closing)
-        return;
-    if (!whole(p))
-        later(p, true);
+    fiber_complete(op->owner, status, (struct fiber_reply){0});
 }
 
-static void drop(struct patient *p)
+static void drop(struct fiber *f, struct patient *p)
 {
-    p->drop = (struct chunk_drop_op){.key = p->key, .done = drop_done, .owner = p};
-    p->state = DROPPING;
-    if (chunk_store_drop(p->c->s->cs, &p->drop) < 0)
-        later(p, true);
+    p->drop = (struct chunk_drop_op){.key = p->key, .done = on_dropped, .owner = f};
+    if (chunk_store_drop(p->c->s->cs, &p->drop) == 0)
+        (void)fiber_await(f);
 }
 
 /*
@@ -189,42 +164,12 @@ static bool take_acceptance(struct patient *p, bool writer)
     return valid && !writer;
 }
 
-static void ask_done(struct rpc_call *call, const struct rpc_reply *reply)
-{
-    struct patient *p = container_of(call, struct patient, ask);
-    struct wire_arena a = {0};
-    struct ino_check_res res;
-    enum ino_state state = INO_UNKNOWN;
-    bool held = true, writer = true, clean = false, accepted = false;
-
-    if (p->c->s->closing)
-        return;
-    ASSERT(p->state == ASKING);
-    if (ino_check_decode(reply, 1, &a, &res)) {
-        state = res.states.p[0];
-        held = res.held.n != 1 || res.held.p[0] || p->disturbed;
-        writer = held && (res.held.n != 1 || res.held.p[0] != HELD_UNRECONCILED || p->disturbed);
-    }
-    if (state == INO_ALIVE && res.facts.n == 1 && !p->disturbed) {
-        clean = res.facts.items[0].clean;
-        clear_obsolete(p, &res, held);
-    }
-    if (state == INO_ALIVE && res.held.n == 1 && !p->disturbed)
-        accepted = take_acceptance(p, writer);
-    wire_arena_fini(&a);
-    if (state == INO_DEAD) {
-        drop(p);
-    } else if (state == INO_ALIVE && (!writer || !TC_RULE(ALIVE_WAITS))) {
-        heal(p, true, clean, accepted);
-    } else if (!whole(p)) {
-        p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
-        later(p, true);
-    }
-}
-
-static void ask(struct patient *p, uint32_t bare)
+/* The second step, which needs the leader's word on the inode. The chunk has @bare blocks without a version. */
+static void settle(struct fiber *f, struct patient *p, uint32_t bare)
 {
     struct chunk_store_stats st;
+    struct ino_check_res res;
+    bool alive, known, held, writer, clean = false, accepted;
 
     chunk_store_stats(p->c->s->cs, &st);
     if (st.corrupt != p->bound.corrupt && bare >= p->bound.bare) /* The loss of an index row leaves all blocks without a version. */
@@ -233,30 +178,51 @@ static void ask(struct patient *p, uint32_t bare)
     p->bound.corrupt = st.corrupt;
     p->tried = true;
     p->disturbed = false;
-    p->state = ASKING;
-    p->ask.done = ask_done;
-    ino_check_send(p->c->s, &p->ask, &p->key.ino, 1);
+    ino_check(f, p->c->s, &p->key.ino, 1, &res);
+    alive = res.states.p[0] == INO_ALIVE;
+    known = res.held.n == 1 && !p->disturbed;
+    held = !known || res.held.p[0];
+    writer = held && (!known || res.held.p[0] != HELD_UNRECONCILED);
+    if (alive && res.facts.n == 1 && !p->disturbed) {
+        clean = res.facts.items[0].clean;
+        clear_obsolete(p, &res, held);
+    }
+    accepted = alive && res.held.n == 1 && !p->disturbed && take_acceptance(p, writer);
+    if (res.states.p[0] == INO_DEAD)
+        drop(f, p);
+    else if (alive && (!writer || !TC_RULE(ALIVE_WAITS)))
+        (void)heal(f, p, true, clean, accepted);
+    else
+        p->tried = false; /* a writer may hold it for ever, and the first step may succeed by now */
 }
 
-static void patient_start(struct patient *p)
+static int attempt(struct fiber *f, void *patient)
 {
-    struct storage_server *s = p->c->s;
-    uint32_t bare, n = chunk_store_unknown(s->cs, &p->key, &bare);
+    struct patient *p = patient;
+    struct scrub *c = p->c;
+    uint32_t bare, n = chunk_store_unknown(c->s->cs, &p->key, &bare);
+    bool failed = true;
 
-    ASSERT(p->state == WAITING && bare <= n);
-    if (p->key.pg >= s->map->pg_count || !map_is_voter(&s->map->pgs[p->key.pg], s->id.store) || joined_has_leftovers(s, p->key.pg)) {
-        patient_free(p); /* it goes, or is filled as a newcomer's */
-        return;
-    }
-    p->c->n_healing++;
-    if (n == 0) {
-        p->state = HEALING;
-        (void)whole(p);
-    } else if (!p->tried && n > bare) {
-        heal(p, false, false, false);
+    ASSERT(!p->busy && bare <= n);
+    p->busy = true;
+    c->n_healing++;
+    if (!p->tried && n > bare)
+        failed = heal(f, p, false, false, false) < 0; /* Otherwise the second step follows at once. */
+    else if (n > 0)
+        settle(f, p, bare);
+    if (chunk_store_unknown(c->s->cs, &p->key, NULL)) {
+        later(p, failed);
     } else {
-        ask(p, bare);
+        LOG_INFO("storage", "repaired a corrupt chunk", "ino=%llu index=%u", (unsigned long long)p->key.ino, p->key.index);
+        c->save_wanted = true;
+        patient_free(p);
     }
+    return 0;
+}
+
+static bool is_ours(struct storage_server *s, const struct chunk_key *key)
+{
+    return key->pg < s->map->pg_count && map_is_voter(&s->map->pgs[key->pg], s->id.store) && !joined_has_leftovers(s, key->pg);
 }
 
 uint32_t patients_count(const struct scrub *c)
@@ -287,14 +253,16 @@ uint64_t patients_run(struct scrub *c)
         return now + RETRY_NS;
     HASH_ITER(hh, c->patients, p, tmp)
     {
-        if (p->state != WAITING)
+        if (p->busy)
             continue;
         if (c->n_healing >= HEALS_MAX)
             break;
-        if (now >= p->retry_at)
-            patient_start(p);
-        else
+        if (now < p->retry_at)
             next = MIN(next, p->retry_at);
+        else if (!is_ours(s, &p->key))
+            patient_free(p); /* it goes, or is filled as a newcomer's */
+        else if (fiber_start(&s->fibers, attempt, p) < 0)
+            return MIN(next, now + RETRY_NS);
     }
     return next;
 }
@@ -317,7 +285,7 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
     }
     p->disturbed = true;
     p->heal.idle = p->heal.clean = false;
-    if (p->state == WAITING && !p->failed) {
+    if (!p->busy && !p->failed) {
         p->tried = false;
         p->retry_at = env_now(s->env);
         env_timer_set(s->env, &c->timer, p->retry_at);

@@ -529,7 +529,7 @@ int storage_server_open(struct env *env, const struct storage_config *cfg, struc
     struct storage_server *s = tc_calloc(1, sizeof(*s));
     int r;
 
-    s->env = env;
+    s->env = s->fibers.env = env;
     s->vfs = env_vfs(env);
     s->cfg = *cfg;
     storage_budget_complete(&s->cfg.memory);
@@ -567,6 +567,7 @@ void storage_server_close(struct storage_server *s)
     if (!s)
         return;
     s->closing = true;
+    fibers_fini(&s->fibers);
     refill_close(s);
     scrub_close(s);
     backups_close(s);

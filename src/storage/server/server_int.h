@@ -43,7 +43,7 @@
 #include "storage/chunks/chunk_store.h"
 #include "storage/server/device_pair.h"
 #include "storage/repair/pace.h"
-#include "common/fiber/link.h"
+#include "common/fiber/call.h"
 #include "storage/server/server.h"
 
 #define REQUESTS_MAX 4096              /* taken in and not answered */
@@ -113,9 +113,6 @@ struct request {
     int status;
     struct size_query_res size_res;
     struct chunk_seek_res seek_res;
-    uint64_t scrubbed; /* SCRUB: blocks read ... */
-    uint32_t damaged;  /* ... how many were found damaged ... */
-    uint32_t unknown;  /* ... and how many are unknown at the end */
 };
 
 #define LEADER_LINKS_MAX 16
@@ -231,6 +228,7 @@ struct storage_server {
     struct rpc_link *peers[LINKS_MAX]; /* by endpoint */
     uint32_t n_peers;
     struct recovery *recovery;
+    struct fibers fibers; /* Closing abandons them where they wait. */
     struct scrub *scrub;
     struct refill *refill; /* NULL: the index had no gaps when it was opened */
     struct backups *backups;
