@@ -30,7 +30,7 @@ scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, d
 # Scripted cases, by theme.
 foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
-  'test-cases-gaps',
+  'test-cases-gaps', 'test-cases-jobs',
   'test-cases-lost',
   'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
   'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',

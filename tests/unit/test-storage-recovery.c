@@ -478,6 +478,35 @@ START_TEST(scrubs)
 }
 END_TEST
 
+/* A pass is stopped and started again (_i == 0), or its node crashes, after every few events in turn. The next pass does all the work. */
+START_TEST(scrub_ends_at_every_step)
+{
+    for (unsigned steps = 0; steps <= 45; steps += 3) {
+        struct world *w = world_new(5, 3);
+
+        write_at(w, (int[]){1, 2, 3, 0}, 10, 0, 0, 256, 1, 1);
+        write_at(w, (int[]){1, 2, 3, 0}, 11, 0, 0, 3, 1, 2);
+        flip_chunk(w, 1, 50);
+        w->leader.dead_ino = 11;
+        (void)says(w, 1, SCRUB_START, "");
+        for (uint64_t until = sim_node_events(w->s[1]) + steps; sim_node_events(w->s[1]) < until;)
+            (void)sim_step(w->sim);
+        if (_i == 0) {
+            ck_assert(says(w, 1, SCRUB_STOP, "\"running\":false"));
+        } else {
+            world_kill(w, 1);
+            world_start(w, 1);
+            world_wait(w, world_caught_up);
+        }
+        scrub_all(w, 1);
+        ck_assert(says(w, 1, SCRUB_REPORT, "\"damaged\":0,\"unrepaired\":0"));
+        world_expect(w, 1, 10, 0, 0, 256, 1, 1);
+        world_expect(w, 1, 11, 0, 0, 3, 0, 0);
+        world_free(w);
+    }
+}
+END_TEST
+
 /* Two of three copies of a block rot: each still knows the version, so the third may repair both. All three: an error, and
  * never an answer. */
 START_TEST(rot_of_two)
@@ -586,6 +615,7 @@ int main(void)
     tcase_add_test(t, reconciles);
     tcase_add_test(t, rot_heals);
     tcase_add_test(t, scrubs);
+    tcase_add_loop_test(t, scrub_ends_at_every_step, 0, 2);
     tcase_add_test(t, rot_of_two);
     tcase_add_test(t, unknown_is_kept);
     tcase_add_test(t, rot_waits_for_the_writer);
