@@ -101,6 +101,28 @@ void backup_files_prune(struct vfs *vfs, const char *dir, const struct backup_li
     vfs_names_free(&names);
 }
 
+void backup_files_drop_leftovers(struct vfs *vfs, const char *dir)
+{
+    struct backup_list list = backup_files_list(vfs, dir);
+    struct vfs_names names = {0};
+    char *oldest;
+    int r;
+
+    if (list.n < BACKUP_GENERATIONS)
+        return;
+    oldest = backup_path(dir, &list.items[BACKUP_GENERATIONS - 1]);
+    r = vfs_names(vfs, dir, &names);
+    for (size_t i = 0; r == 0 && i < names.n; i++) {
+        char *path = tc_asprintf("%s/%s", dir, names.list[i]);
+
+        if (strcmp(path, oldest) < 0)
+            (void)!vfs_unlink(vfs, path); /* If this fails, the next backup tries again. */
+        free(path);
+    }
+    free(oldest);
+    vfs_names_free(&names);
+}
+
 int backup_read_back(struct dump_check *check, struct vfs_file *file, uint64_t synced)
 {
     int r = -TC_E_AGAIN;

@@ -41,3 +41,5 @@ TC_MUST_CHECK int backup_file_commit(struct vfs *vfs, const char *dir, struct vf
                                      const struct backup_info *b);
 /* Deletes everything in @dir that is not in @keep. */
 void backup_files_prune(struct vfs *vfs, const char *dir, const struct backup_list *keep);
+/* Deletes the backups that are older than those that are kept. A crash right after a commit leaves one behind. */
+void backup_files_drop_leftovers(struct vfs *vfs, const char *dir);

@@ -78,6 +78,8 @@ static int partial_open(struct backups *b)
 
     vfs_close(TAKE(t->file));
     dump_check_fini(&b->read_back);
+    if (r == 0)
+        backup_files_drop_leftovers(b->s->vfs, b->dir);
     if (r == 0 && t->freed)
         r = backup_files_keep_one(b->s->vfs, b->dir);
     if (r == 0)
