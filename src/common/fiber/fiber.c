@@ -44,6 +44,7 @@ struct coroutine {
     int (*run)(struct env *env); /* These two replace the stack of a fiber from fiber_adopt(). */
     void (*stop)(struct env *env, int code);
 
+    const char *origin;
     fiber_fn *fn;
     void *arg;
     struct fiber_group *group;
@@ -160,7 +161,7 @@ static void on_timer(struct env_timer *t)
     fiber_wake(&container_of(t, struct coroutine, timer)->fiber);
 }
 
-static struct fiber *fiber_new(struct fibers *set, fiber_fn *fn, void *arg, struct fiber_group *group)
+static struct fiber *fiber_new(const char *origin, struct fibers *set, fiber_fn *fn, void *arg, struct fiber_group *group)
 {
     struct coroutine *c = set->spare;
 
@@ -176,6 +177,7 @@ static struct fiber *fiber_new(struct fibers *set, fiber_fn *fn, void *arg, stru
     }
     c->fiber = (struct fiber){.set = set, .env = set->env};
     c->state = WAITING;
+    c->origin = origin;
     c->fn = fn;
     c->arg = arg;
     c->group = group;
@@ -205,9 +207,9 @@ static void fiber_ended(struct coroutine *c)
     }
 }
 
-int fiber_start(struct fibers *set, fiber_fn *fn, void *arg)
+int fiber_start_from(const char *origin, struct fibers *set, fiber_fn *fn, void *arg)
 {
-    struct fiber *f = fiber_new(set, fn, arg, NULL);
+    struct fiber *f = fiber_new(origin, set, fn, arg, NULL);
 
     if (!f)
         return -TC_E_NOMEM;
@@ -303,7 +305,7 @@ bool fiber_wait_until(struct fiber *f, uint64_t deadline)
 {
     struct coroutine *c = coroutine_of(f);
 
-    env_timer_set(f->env, &c->timer, deadline);
+    env_timer_set_from(c->origin, f->env, &c->timer, deadline);
     fiber_wait(f);
     env_timer_cancel(f->env, &c->timer);
     return env_now(f->env) < deadline;
@@ -311,7 +313,7 @@ bool fiber_wait_until(struct fiber *f, uint64_t deadline)
 
 void fiber_wake_soon(struct fiber *f)
 {
-    env_timer_set(f->env, &coroutine_of(f)->timer, env_now(f->env));
+    env_timer_set_from(coroutine_of(f)->origin, f->env, &coroutine_of(f)->timer, env_now(f->env));
 }
 
 int fiber_sleep_until(struct fiber *f, uint64_t deadline)
@@ -383,7 +385,7 @@ void fiber_run_job(struct fiber *f, struct env_queue *queue, void (*fn)(void *ar
 {
     struct job job = {.job = {.run = run_job, .done = on_job_done}, .f = f, .fn = fn, .arg = arg};
 
-    env_job_submit(f->env, queue, &job.job);
+    env_job_submit_from(coroutine_of(f)->origin, f->env, queue, &job.job);
     (void)fiber_await(f);
 }
 
@@ -464,7 +466,7 @@ int fiber_group_start(struct fiber_group *g, fiber_fn *fn, const void *arg, size
     while (g->running >= (g->parent->set->n < CROWD ? g->max : 1) && g->status == 0)
         fiber_wait(g->parent);
     if (g->status == 0) {
-        struct fiber *child = fiber_new(g->parent->set, fn, NULL, g);
+        struct fiber *child = fiber_new(coroutine_of(g->parent)->origin, g->parent->set, fn, NULL, g);
 
         if (!child)
             return g->status = -TC_E_NOMEM;

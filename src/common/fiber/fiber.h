@@ -46,7 +46,9 @@ typedef int fiber_fn(struct fiber *f, void *arg);
 typedef void fiber_cleanup_fn(struct fiber *f, void *arg);
 
 /* Runs @fn on a new fiber, and returns when that first waits or has ended. Its result is ignored. NOMEM: there is no stack for it. */
-int fiber_start(struct fibers *set, fiber_fn *fn, void *arg);
+#define fiber_start(...) fiber_start_from(__FILE__, __VA_ARGS__)
+/* @origin is the source file that a slow step of the fiber is blamed on (steps.h). */
+int fiber_start_from(const char *origin, struct fibers *set, fiber_fn *fn, void *arg);
 void fiber_cancel(struct fiber *f);
 /* Whether the fiber should give up: it is not shielded, and it or its parent was cancelled, or another member of its group has failed. */
 bool fiber_cancelled(const struct fiber *f);

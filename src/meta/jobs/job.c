@@ -30,10 +30,10 @@ static int job_main(struct fiber *f, void *arg)
     return 0;
 }
 
-int job_start(struct meta_server *s, struct fiber **handle, job_fn *fn, void *arg)
+int job_start_from(const char *origin, struct meta_server *s, struct fiber **handle, job_fn *fn, void *arg)
 {
     ASSERT(s->lead && (!handle || !*handle));
-    return fiber_start(&s->fibers, job_main, &(struct start){handle, fn, arg});
+    return fiber_start_from(origin, &s->fibers, job_main, &(struct start){handle, fn, arg});
 }
 
 void job_cancel(struct fiber **handle)

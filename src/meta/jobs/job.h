@@ -18,7 +18,8 @@
 typedef void job_fn(struct fiber *f, struct meta_server *s, void *arg);
 
 /* Runs @fn until it first waits, or fails with NOMEM. Unless it is NULL, @handle holds the job's fiber while that exists, and then NULL. */
-int job_start(struct meta_server *s, struct fiber **handle, job_fn *fn, void *arg);
+#define job_start(...) job_start_from(__FILE__, __VA_ARGS__)
+int job_start_from(const char *origin, struct meta_server *s, struct fiber **handle, job_fn *fn, void *arg);
 /* Ends the job *@handle, if there is one. It must be waiting, and has returned by the time that this function does. */
 void job_cancel(struct fiber **handle);
 struct meta_server *job_server(const struct fiber *f);
