@@ -163,6 +163,14 @@ static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struc
     w->left = 0;
 }
 
+/* Moves past the slots that are newer than the snapshot, and returns whether there is another. */
+static bool slot_follows(struct kv_iter *it)
+{
+    while (kv_iter_valid(it) && kv_iter_value(it).len == 0)
+        kv_iter_next(it);
+    return kv_iter_valid(it);
+}
+
 /* Clones the entries of @from that follow @cookie into @dir. Returns the last cookie that is done, or 0 if all are. */
 static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint64_t from, uint64_t cookie)
 {
@@ -172,7 +180,7 @@ static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint6
     struct wire_str name;
     uint32_t mode;
 
-    for (; w->left && kv_iter_valid(it); kv_iter_next(it)) {
+    for (; slot_follows(it) && w->left; kv_iter_next(it)) {
         int r;
 
         w->left--;

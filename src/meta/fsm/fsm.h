@@ -195,6 +195,7 @@ bool fsm_would_rename(struct fsm *f, const struct rename_req *req);
  * Cookies are unique in a directory and stay valid whatever is added or removed. plus: with
  * attributes, except of inodes that would be ATTR_HELD. "." and ".." are not among them (cookies 1
  * to 15 are never used). dir, parent, change, eof are set. sole is as fsm_sole() says: the leader knows who refers to it.
+ * A page also ends at the work budget. Use fsm_list() for a snapshot, where it can then be empty.
  */
 TC_MUST_CHECK int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie,
                               uint32_t max, size_t max_bytes, bool plus, struct wire_arena *a,
@@ -278,7 +279,8 @@ struct cmd_schedule;
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret); /* the oldest scheduled one that is not its directory's newest */
 struct snapshot_list_req;
 struct snapshot_list_res;
-int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret);
+/* Advances req->after to the last snapshot that it has examined, because a page may be empty without being the last. */
+int fsm_snapshot_list(struct fsm *f, struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret);
 bool fsm_has_snapshots(const struct fsm *f, uint64_t dir); /* of its own: it cannot be removed, and nobody gets X of it */
 uint32_t fsm_snapshots_made(const struct fsm *f); /* ever; generations that clones have begun are among them */
 bool fsm_generations_used(const struct fsm *f); /* every store has to keep older generations */

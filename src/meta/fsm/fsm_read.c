@@ -11,6 +11,7 @@
 #include "namespace/lineage.h"
 
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 
 #include <xxhash.h>
 
@@ -169,50 +170,37 @@ static bool readdir_attr(struct fsm *f, uint64_t session, const struct inode *di
     return true;
 }
 
-int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, uint32_t max,
-                size_t max_bytes, bool plus, struct wire_arena *a, struct readdir_res *ret)
+static int list_entries(struct fsm *f, struct listing *l, const struct inode *dir, struct wire_arena *a, struct readdir_res *ret)
 {
+    const struct work_budget budget = work_budget();
+    const uint64_t start = l->cookie;
     struct row_bounds bounds;
-    struct inode *dir;
-    struct kv_iter *it;
+    struct kv_iter *it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, l->ino, MIN(start, INT64_MAX) + 1), key_u64(TAB_DENTRY, l->ino + 1));
     size_t bytes = 0;
     int r = 0;
 
-    inode_cache_trim(f);
-    max = MIN(max, READDIR_MAX);
-    if (fsm_is_list(ino))
-        return io_error_take(f, view_list_readdir(f, session, ino, cookie, max, plus, a, ret));
-    dir = fsm_inode_get(f, ino);
-    if (!dir)
-        return io_error_take(f, -TC_E_STALE);
-    if (!S_ISDIR(dir->mode))
-        return -TC_E_NOTDIR;
-    *ret = (struct readdir_res){.change = inode_change(f, dir), .parent = dir->parent, .has_dir = true};
-    attr_fill(f, session, dir, a, &ret->dir);
-    ret->entries.items = wire_arena_alloc(a, (max + 1) * sizeof(struct dirent_item));
-    if (!ret->entries.items)
-        return -TC_E_LIMIT;
-    it = row_iter(f, &bounds, key_u64x2(TAB_DENTRY, ino, MIN(cookie, INT64_MAX) + 1),
-                  key_u64(TAB_DENTRY, ino + 1));
-    for (; kv_iter_valid(it); kv_iter_next(it)) {
+    for (; kv_iter_valid(it); l->cookie = key_get_u64(kv_iter_key(it), 9), kv_iter_next(it)) {
         struct dirent_item *d = &ret->entries.items[ret->entries.n];
         struct wire_str name;
 
+        /* A client caches a live page as of one moment, so that cannot be put together in several steps. */
+        if (!work_left(&budget) && (ino_is_view(l->ino) ? l->cookie != start : ret->entries.n > 0))
+            break;
         *d = (struct dirent_item){.cookie = key_get_u64(kv_iter_key(it), 9)};
         if (!dslot_decode(kv_iter_value(it), &d->ino, &d->mode, &name))
             continue;
-        if (view_hides(f, ino, d->ino))
+        if (view_hides(f, l->ino, d->ino))
             continue;
-        d->ino = view_beside(ino, d->ino);
-        if (ret->entries.n == max || (max_bytes && bytes >= max_bytes))
+        d->ino = view_beside(l->ino, d->ino);
+        if (ret->entries.n == l->max || (l->max_bytes && bytes >= l->max_bytes))
             break;
         d->name = (struct wire_str){copy_bytes(a, name.p, name.n), name.n};
-        if (!d->name.p || salvage_withholds(f, ino, d->name, d->ino, d->mode)) {
+        if (!d->name.p || salvage_withholds(f, l->ino, d->name, d->ino, d->mode)) {
             r = d->name.p ? -TC_E_BACKPRESSURE : -TC_E_LIMIT;
             break;
         }
-        if (plus)
-            readdir_attr(f, session, dir, a, d);
+        if (l->plus)
+            readdir_attr(f, l->session, dir, a, d);
         bytes += name.n + 32 + (d->has_attr ? 120 : 0);
         for (uint32_t k = 0; k < d->attr.bases.n; k++)
             bytes += 40 + 9 * (size_t)d->attr.bases.items[k].horizons.n;
@@ -220,7 +208,35 @@ int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, 
     }
     ret->eof = !kv_iter_valid(it);
     row_iter_end(f, it);
-    return io_error_take(f, r);
+    return r;
+}
+
+int fsm_list(struct fsm *f, struct listing *l, struct wire_arena *a, struct readdir_res *ret)
+{
+    struct inode *dir;
+
+    inode_cache_trim(f);
+    l->max = MIN(l->max, READDIR_MAX);
+    if (fsm_is_list(l->ino))
+        return io_error_take(f, view_list_readdir(f, l, a, ret));
+    dir = fsm_inode_get(f, l->ino);
+    if (!dir)
+        return io_error_take(f, -TC_E_STALE);
+    if (!S_ISDIR(dir->mode))
+        return -TC_E_NOTDIR;
+    *ret = (struct readdir_res){.change = inode_change(f, dir), .parent = dir->parent, .has_dir = true};
+    attr_fill(f, l->session, dir, a, &ret->dir);
+    ret->entries.items = wire_arena_alloc(a, (l->max + 1) * sizeof(struct dirent_item));
+    if (!ret->entries.items)
+        return -TC_E_LIMIT;
+    ret->eof = dir->size == 0; /* There is no need to pass over the entries that were deleted, or that are newer than the snapshot. */
+    return io_error_take(f, ret->eof ? 0 : list_entries(f, l, dir, a, ret));
+}
+
+int fsm_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, uint32_t max,
+                size_t max_bytes, bool plus, struct wire_arena *a, struct readdir_res *ret)
+{
+    return fsm_list(f, &(struct listing){session, ino, cookie, max, max_bytes, plus}, a, ret);
 }
 
 static int get_bytes(struct fsm *f, struct key k, int absent, struct wire_arena *a,

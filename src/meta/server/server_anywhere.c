@@ -110,6 +110,8 @@ static bool readdir_run(struct meta_server *s, const struct request *q)
     struct readdir_res res = {0};
     int r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus, &s->arena, &res);
 
+    if (r == 0 && req->max && !res.entries.n && !res.eof)
+        return false; /* The leader continues a listing that takes several steps. */
     for (uint32_t i = 0; i < res.entries.n; i++)
         res.entries.items[i].sole = false; /* the leader says that */
     server_reply(s, q->peer, q->id, q->type, r, r == 0 ? &readdir_res_schema : NULL, r == 0 ? &res : NULL);

@@ -253,9 +253,6 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_SNAPSHOT_DIFF:
         snapshot_diff_request(s, q);
         break;
-    case MSG_SNAPSHOT_LIST:
-        snapshot_list(s, q);
-        break;
     default:
         if (type_is_mutation(q->type))
             mutation_receive(s, q);

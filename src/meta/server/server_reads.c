@@ -11,9 +11,11 @@
 #include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
+#include "common/wire/schedule.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/sharing/server_contention.h"
 #include "meta/sharing/server_lock_queue.h"
+#include "meta/server/server_expiry.h"
 #include "meta/server/server_narrow.h"
 #include "meta/snapshot/file_sizes.h"
 
@@ -259,12 +261,19 @@ static void readdir_sole(struct meta_server *s, const struct meta_session *x, st
 static void readdir_run(struct meta_server *s, struct request *q, struct meta_session *x)
 {
     const struct readdir_req *req = q->msg;
+    struct listing l = {q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus};
     struct readdir_res res = {0};
-    int r;
+    int r = fsm_list(s->fsm, &l, &s->arena, &res);
 
-    r = fsm_readdir(s->fsm, q->ctx->session, req->ino, req->cookie, req->max, READDIR_BYTES_MAX, req->plus, &s->arena, &res);
     if (r < 0) {
         read_done(s, q, r, NULL, NULL);
+        return;
+    }
+    if (req->max && !res.entries.n && !res.eof) {
+        if (read_op(s, q)) {
+            ((struct readdir_req *)q->op->msg)->cookie = l.cookie;
+            listing_continue(q->op);
+        }
         return;
     }
     if (req->plus && req->want)
@@ -272,6 +281,23 @@ static void readdir_run(struct meta_server *s, struct request *q, struct meta_se
     readdir_sole(s, x, &res);
     res.has_dir_grant = grant_fill(s, x, req->ino, req->want_dir, q->id, NULL, &res.dir_grant);
     read_done(s, q, 0, &readdir_res_schema, &res);
+}
+
+static void snapshot_list(struct meta_server *s, struct request *q)
+{
+    struct snapshot_list_req req = *(const struct snapshot_list_req *)q->msg;
+    struct snapshot_list_res res = {0};
+    int r = fsm_snapshot_list(s->fsm, &req, &s->arena, &res);
+
+    if (r == 0 && !res.items.n && !res.eof) {
+        if (read_op(s, q)) {
+            ((struct snapshot_list_req *)q->op->msg)->after = req.after;
+            listing_continue(q->op);
+        }
+        return;
+    }
+    res.expiry_horizon = server_expiry_horizon(s);
+    read_done(s, q, r, r == 0 ? &snapshot_list_res_schema : NULL, r == 0 ? &res : NULL);
 }
 
 int read_bytes(struct meta_server *s, const struct request *q, struct wire_bin *ret)
@@ -488,6 +514,9 @@ void read_request(struct meta_server *s, struct request *q)
     case MSG_GETXATTR:
     case MSG_LISTXATTR:
         bytes_read(s, q);
+        break;
+    case MSG_SNAPSHOT_LIST:
+        snapshot_list(s, q);
         break;
     case MSG_STATFS:
         statfs_run(s, q);

@@ -74,7 +74,7 @@ static struct key by_key(const struct key *kept, uint32_t k)
     return j;
 }
 
-static uint32_t kept_k(struct slice kept)
+uint32_t preimage_number(struct slice kept)
 {
     uint32_t be;
 
@@ -174,7 +174,7 @@ static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct vie
     }
     it = row_iter(f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
     for (; kv_iter_valid(it); kv_iter_next(it)) {
-        *ret_k = kept_k(kv_iter_key(it));
+        *ret_k = preimage_number(kv_iter_key(it));
         if (!preimage_decode(kv_iter_value(it), ret, &present, &old))
             io_fail(f, -TC_E_DAMAGED);
         found = true;
@@ -217,10 +217,10 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
             s->top = p->newest;
             return;
         }
-        HASH_FIND(hh, p->dirs, &in->ino, sizeof(in->ino), d);
+        d = snapshots_of_dir(p, in->ino);
         if (d) {
             viewers_add(s, in->ino);
-            s->top = MAX(s->top, d->newest);
+            s->top = MAX(s->top, d->list[d->n - 1]->k);
         }
         if (in->ino == INO_ROOT)
             return;
@@ -383,7 +383,7 @@ static uint32_t kept_by_snapshots(struct fsm *f, uint64_t ino, const struct inod
         return 0;
     it = row_iter(f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
     for (; kv_iter_valid(it); kv_iter_next(it)) {
-        uint32_t k = kept_k(kv_iter_key(it));
+        uint32_t k = preimage_number(kv_iter_key(it));
         struct viewers s;
         struct slice old;
         bool present;
@@ -466,7 +466,7 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
     memcpy(row.b, kept->b + 1, row.n);
     it = row_iter(f, &bounds, preimage_key(&row, 0), *kept);
     for (; kv_iter_valid(it); kv_iter_next(it))
-        before = kept_k(kv_iter_key(it));
+        before = preimage_number(kv_iter_key(it));
     row_iter_end(f, it);
     older = viewers_newest(f->past, &s, before, k);
     if (older) {

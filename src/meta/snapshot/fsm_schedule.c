@@ -498,13 +498,32 @@ uint64_t schedule_next(const struct fsm *f, uint64_t after)
     return at < all->n ? all->list[at].dir : UINT64_MAX;
 }
 
-int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret)
+static void list_items(struct fsm *f, uint64_t dir, uint32_t *cursor, struct snapshot_list_res *res)
+{
+    struct fate *fates = tc_calloc(f->snapshots ? f->past->n : 1, sizeof(*fates));
+    struct visible *v = visible_new(f, dir);
+    const struct work_budget budget = work_budget();
+    const struct snapshot *s;
+
+    while (res->items.n < SNAPSHOT_LIST_MAX && (s = visible_next(v, &budget, cursor))) {
+        const struct fate *fate = &fates[snapshot_from(f->past, s->k)];
+
+        if (s->scheduled && !fate->known)
+            judge_all(f, s->dir, NULL, fates);
+        res->items.items[res->items.n++] =
+            (struct snapshot_item){.k = s->k, .name = {s->name, s->name_len}, .made = s->made, .scheduled = s->scheduled, .dir = s->dir,
+                                   .until = fate->until, .every = fate->every, .owner = UINT64_C(1) + snapshot_owner(f, s),
+                                   .by_user = snapshot_by_user(s), .faults = s->faults};
+    }
+    res->eof = visible_ended(v, *cursor);
+    visible_free(v);
+    free(fates);
+}
+
+int fsm_snapshot_list(struct fsm *f, struct snapshot_list_req *req, struct wire_arena *a, struct snapshot_list_res *ret)
 {
     const struct inode *dir = fsm_inode_get(f, req->dir);
     const struct scheduled *d = find(f, req->dir);
-    const struct past *p = f->past;
-    struct fate *fates;
-    uint32_t i;
 
     if (req->after == SNAPSHOT_LIST_SETTINGS)
         return dir_settings_list(f, req->dir, a, ret);
@@ -520,20 +539,6 @@ int fsm_snapshot_list(struct fsm *f, const struct snapshot_list_req *req, struct
     ret->items.items = wire_arena_alloc(a, SNAPSHOT_LIST_MAX * sizeof(struct snapshot_item));
     if (!ret->items.items)
         return -TC_E_LIMIT;
-    fates = tc_calloc(p ? p->n + 1 : 1, sizeof(*fates));
-    for (i = 0; p && i < p->n && ret->items.n < SNAPSHOT_LIST_MAX; i++) {
-        const struct snapshot *s = p->list[i];
-
-        if (s->k <= req->after || s->state != SNAPSHOT_LIVE || !view_shows(f, req->dir, s))
-            continue;
-        if (s->scheduled && !fates[i].known)
-            judge_all(f, s->dir, NULL, fates);
-        ret->items.items[ret->items.n++] =
-            (struct snapshot_item){.k = s->k, .name = {s->name, s->name_len}, .made = s->made, .scheduled = s->scheduled, .dir = s->dir,
-                                   .until = fates[i].until, .every = fates[i].every, .owner = UINT64_C(1) + snapshot_owner(f, s),
-                                   .by_user = snapshot_by_user(s), .faults = s->faults};
-    }
-    ret->eof = !p || i == p->n;
-    free(fates);
+    list_items(f, req->dir, &req->after, ret);
     return io_error_take(f, 0);
 }

@@ -42,12 +42,14 @@ static void past_dirs(struct fsm *f)
 
     HASH_ITER (hh, p->dirs, d, tmp) {
         HASH_DEL(p->dirs, d); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
+        free(d->list);
         free(d);
     }
     p->dirs = NULL;
+    locations_forget(p);
     p->newest = f->snapshots = 0;
     for (uint32_t i = 0; i < p->n; i++) {
-        const struct snapshot *s = p->list[i];
+        struct snapshot *s = p->list[i];
 
         if (s->state != SNAPSHOT_LIVE)
             continue;
@@ -57,7 +59,10 @@ static void past_dirs(struct fsm *f)
             d->ino = s->dir;
             HASH_ADD(hh, p->dirs, ino, sizeof(d->ino), d);
         }
-        d->newest = p->newest = s->k;
+        if ((d->n & (d->n + 1)) == 0) /* Its capacity is one less than a power of two. */
+            d->list = tc_realloc(d->list, (2 * d->n + 1) * sizeof(struct snapshot *));
+        d->list[d->n++] = s;
+        p->newest = s->k;
         f->snapshots++;
     }
     p->memo_ino = 0;
@@ -285,13 +290,18 @@ void snapshots_clock_reset(struct fsm *f, uint64_t by_ns)
     }
 }
 
-bool snapshot_follows(const struct past *p, const struct snapshot *s, const struct inode *in)
+bool snapshot_follows_birth(const struct past *p, const struct snapshot *s, uint64_t ino, uint64_t btime)
 {
     const struct births *births = &p->births[s->slot];
 
-    if (ino_count(in->ino) < births->from_ino)
+    if (ino_count(ino) < births->from_ino)
         return true;
-    return births->to_ino ? ino_count(in->ino) < births->to_ino && in->btime <= births->time : in->btime <= s->made;
+    return births->to_ino ? ino_count(ino) < births->to_ino && btime <= births->time : btime <= s->made;
+}
+
+bool snapshot_follows(const struct past *p, const struct snapshot *s, const struct inode *in)
+{
+    return snapshot_follows_birth(p, s, in->ino, in->btime);
 }
 
 void generation_begin(struct fsm *f, uint32_t gen, bool truncate)
@@ -332,13 +342,17 @@ uint64_t generation_epoch_floor(const struct fsm *f)
 
 /* ---- entries ---- */
 
+const struct snap_dir *snapshots_of_dir(const struct past *p, uint64_t dir)
+{
+    const struct snap_dir *d;
+
+    HASH_FIND(hh, p->dirs, &dir, sizeof(dir), d);
+    return d;
+}
+
 bool fsm_has_snapshots(const struct fsm *f, uint64_t dir)
 {
-    const struct snap_dir *d = NULL;
-
-    if (f->snapshots)
-        HASH_FIND(hh, f->past->dirs, &dir, sizeof(dir), d);
-    return d;
+    return f->snapshots && snapshots_of_dir(f->past, dir);
 }
 
 bool snapshots_within(struct fsm *f, const struct inode *top)
@@ -352,10 +366,12 @@ bool snapshots_within(struct fsm *f, const struct inode *top)
 
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name)
 {
-    for (uint32_t i = p->n; i > 0; i--) {
-        struct snapshot *s = p->list[i - 1];
+    const struct snap_dir *d = snapshots_of_dir(p, dir);
 
-        if (s->dir == dir && s->state == SNAPSHOT_LIVE && s->name_len == name.n && !memcmp(s->name, name.p, name.n))
+    for (uint32_t i = d ? d->n : 0; i > 0; i--) {
+        struct snapshot *s = d->list[i - 1];
+
+        if (s->name_len == name.n && !memcmp(s->name, name.p, name.n))
             return s;
     }
     return NULL;

@@ -3,7 +3,7 @@
  * Runs the snapshot schedules on the leader (PROTOCOL 13.17). It checks periodically whether a snapshot is due, and takes it in the same
  * way as a requested one, if the snapshot policy allows it. When users' writes need the space and the trash has nothing left to
  * give, it deletes the oldest scheduled snapshots early, but never a directory's newest. It also reports late or refused schedules in the
- * status, and answers requests for a directory's list of snapshots.
+ * status.
  *
  * The state machine decides what is due, by the cluster's clock (fsm_schedule.c). The leader remembers only which directory it tried last,
  * so a new leader continues seamlessly, and a duplicate entry has no effect.
@@ -11,7 +11,6 @@
 #include "meta/snapshot/server_snapshot_int.h"
 
 #include "common/wire/schedule.h"
-#include "meta/server/server_expiry.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/snapshot/snapshot_rate.h"
 
@@ -128,16 +127,4 @@ void schedule_problems(struct meta_server *s, struct meta_status *d)
         if (refusal ? refused++ < LATE_CHECKED : now - since >= LATE_NS && late++ < LATE_CHECKED)
             late_problem(s, d, dir, now - since, refusal);
     }
-}
-
-void snapshot_list(struct meta_server *s, const struct request *q)
-{
-    struct snapshot_list_res res;
-    int r;
-
-    if (!session_of(s, q))
-        return;
-    r = fsm_snapshot_list(s->fsm, q->msg, &s->arena, &res);
-    res.expiry_horizon = server_expiry_horizon(s);
-    server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &snapshot_list_res_schema, r < 0 ? NULL : &res);
 }

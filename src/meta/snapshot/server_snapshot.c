@@ -310,6 +310,7 @@ void snapshot_freed(struct meta_op *op)
     struct lead *l = op->s->lead;
     struct gate *g = l->snapshots->gate;
 
+    listing_forget(op);
     if (!g || g->op != op)
         return;
     if (l->leases && g->phase == GATE_CLOSED)

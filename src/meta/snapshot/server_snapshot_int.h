@@ -26,12 +26,16 @@ struct snapshots_lead {
         uint64_t epoch;     /* the epoch of that file at the time */
     } refused;
     struct survey *survey; /* NULL until there is a snapshot */
+    struct waiting_listing *listings; /* in the order in which they continue */
+    struct env_timer listing_timer;   /* armed while there are any */
 };
 
 /* Starts the scheduled snapshot of @dir. @applied is called when its entry has been applied, and not at all if the attempt is given up. */
 void snapshot_due(struct meta_server *s, uint64_t dir, void (*applied)(struct meta_server *s, struct meta_op *op, int status));
 /* Adds a problem that names the file, if there is one, which still prevents snapshots. */
 void refusal_problem(struct meta_server *s, struct meta_status *d);
+/* Takes @op out of the listings that wait to continue, if it is among them. */
+void listing_forget(struct meta_op *op);
 void schedule_tick(struct meta_server *s, uint64_t now);
 /* Adds a problem for each scheduled snapshot that is late or refused. */
 void schedule_problems(struct meta_server *s, struct meta_status *d);

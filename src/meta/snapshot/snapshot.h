@@ -41,6 +41,21 @@ struct snapshot {
     char name[NAME_LEN_MAX];
 };
 
+/* A request for one page of a directory. */
+struct listing {
+    uint64_t session, ino;
+    uint64_t cookie; /* The page starts after this one, and advances it to the last that was examined. */
+    uint32_t max;
+    size_t max_bytes; /* 0: no limit */
+    bool plus;
+};
+
+/*
+ * Works like fsm_readdir() (fsm_read.c). A page ends when the work budget is used up. In a snapshot and in `.snapshots` it may then be
+ * empty, and only l->cookie tells where to continue. Clients take an empty page for the end, so the server must not send it.
+ */
+TC_MUST_CHECK int fsm_list(struct fsm *f, struct listing *l, struct wire_arena *a, struct readdir_res *ret);
+
 /* ---- fsm_preimage.c: call these before changing anything that a snapshot may see ---- */
 /* Saves the pre-image of @row, which is about to be written or deleted, if it is a directory entry, an xattr or a symlink's target. */
 void preimage_save_row(struct fsm *f, const struct key *row);
@@ -115,21 +130,28 @@ uint64_t view_ino(uint32_t slot, uint64_t ino);
 uint64_t view_beside(uint64_t beside, uint64_t ino);
 /* Returns the snapshot of the view @ino, or NULL if there is none or it has been deleted. */
 const struct snapshot *view_snapshot(const struct fsm *f, uint64_t ino);
-/* These two read a row, or a range of rows, whose key starts with the number of a view. */
+/*
+ * These two read a row, or a range of rows, whose key starts with the number of a view. A directory slot that was first used after the
+ * snapshot appears with an empty value, which dslot_decode() rejects. The caller can thus stop among any number of newer entries.
+ */
 int view_get(struct fsm *f, struct key k, struct kv_value *ret);
 struct kv_iter *view_iter(struct fsm *f, struct key from, struct key to);
 /* Adjusts a view that has just been decoded. Returns false if its snapshot is deleted, or is older than the inode. */
 bool view_inode(const struct fsm *f, struct inode *in);
 void view_attr(struct fsm *f, const struct inode *in, struct attr *ret);
-/* These three implement the virtual directory `.snapshots`, whose inode number is @ino. */
+
+/* ---- fsm_snapshot_dir.c: the virtual directory `.snapshots`, whose inode number is @ino ---- */
 int view_list_getattr(struct fsm *f, uint64_t ino, struct attr *ret);
 int view_list_lookup(struct fsm *f, uint64_t session, uint64_t ino, struct wire_str name, struct wire_arena *a, struct attr *ret_attr,
                      struct attr *ret_dir);
-int view_list_readdir(struct fsm *f, uint64_t session, uint64_t ino, uint64_t cookie, uint32_t max, bool plus, struct wire_arena *a,
-                      struct readdir_res *ret);
+int view_list_readdir(struct fsm *f, struct listing *l, struct wire_arena *a, struct readdir_res *ret);
 
 /* ---- fsm_mirror.c ---- */
 bool view_hides(struct fsm *f, uint64_t dir, uint64_t ino); /* Is @dir a view that omits @ino because that is in a share? */
+
+/* ---- server_listing.c ---- */
+/* Runs the read @op again in a later step. The caller has advanced the cursor in op->msg. */
+void listing_continue(struct meta_op *op);
 
 /* ---- server_mirror.c ---- */
 void snapshot_diff_request(struct meta_server *s, const struct request *q);
@@ -150,7 +172,7 @@ bool snapshot_takes(struct meta_op *op);
 void snapshot_ready(struct meta_op *op);
 /* Returns true if @op has to wait at the barrier. It is resumed when the barrier is lifted. */
 bool snapshot_holds(struct meta_op *op);
-/* Call this for every operation that is freed. It lifts the barrier if that belongs to @op. */
+/* Call this for every operation that is freed. It lifts the barrier if that belongs to @op, and ends its listing. */
 void snapshot_freed(struct meta_op *op);
 void snapshots_tick(struct meta_server *s, uint64_t now);
 /* Returns the directory of which this request takes a snapshot, or 0. */
@@ -169,8 +191,7 @@ uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t 
 /* Does the same for the reply to INO_CHECK, and reports a deleted file as alive while a snapshot or clone needs its blocks. */
 void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res);
 
-/* ---- server_schedule.c, server_snapshot_survey.c ---- */
-void snapshot_list(struct meta_server *s, const struct request *q);
+/* ---- server_snapshot_survey.c ---- */
 /* Lists the snapshots of the whole cluster for an operator, with estimates of their space. */
 void survey_request(struct meta_server *s, const struct request *q);
 /* Logs a snapshot request that has been applied. */

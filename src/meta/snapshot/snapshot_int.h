@@ -11,6 +11,7 @@
  */
 #pragma once
 
+#include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
 
 #define SNAPSHOTS_MAX FSM_SNAPSHOTS_MAX    /* at one time; each needs a slot, and slot 0 is reserved */
@@ -32,7 +33,8 @@ struct viewers {
 
 struct snap_dir { /* a directory that has live snapshots */
     uint64_t ino;
-    uint32_t newest;
+    uint32_t n;
+    struct snapshot **list; /* those, by ascending k */
     UT_hash_handle hh;
 };
 
@@ -69,6 +71,8 @@ struct past {
     uint64_t memo_ino, memo_index;
     struct viewers memo; /* the cached viewers of memo_ino, valid during the entry memo_index */
     uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
+    bool viewed[SNAPSHOTS_MAX + 1];          /* by slot: the inode cache may have views of that snapshot */
+    struct location *locations;              /* the cache of fsm_snapshot_dir.c */
 };
 
 /* ---- fsm_preimage.c ---- */
@@ -76,6 +80,8 @@ struct past {
 uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max);
 /* Returns the key in table `h` of the pre-image of @row for snapshot @k. */
 struct key preimage_key(const struct key *row, uint32_t k);
+/* Returns the number of the snapshot under which the key @kept of table `h` is stored. */
+uint32_t preimage_number(struct slice kept);
 /* Returns whether snapshot @k, or a newer one, has a pre-image of @row. */
 bool preimage_since(struct fsm *f, const struct key *row, uint32_t k);
 /* Returns the first possible key of snapshot @k in table `j`. */
@@ -90,11 +96,14 @@ bool preimage_decode(struct slice value, struct viewers *ret_viewers, bool *ret_
 const struct snapshot *viewers_newest(const struct past *p, const struct viewers *s, uint32_t above, uint32_t below);
 
 /* ---- fsm_snapshot.c ---- */
+/* Returns the live snapshots of @dir itself, or NULL if it has none. */
+const struct snap_dir *snapshots_of_dir(const struct past *p, uint64_t dir);
 /* Returns the live snapshot of @dir itself that has @name, or NULL. */
 struct snapshot *snapshot_find(const struct past *p, uint64_t dir, struct wire_str name);
 void snapshot_save(struct fsm *f, const struct snapshot *s);
 /* Returns whether @in may have existed when @s was taken. If so, that also holds for all newer snapshots. */
 bool snapshot_follows(const struct past *p, const struct snapshot *s, const struct inode *in);
+bool snapshot_follows_birth(const struct past *p, const struct snapshot *s, uint64_t ino, uint64_t btime);
 /* Returns whether a user other than root is recorded as the owner of @s. */
 static inline bool snapshot_by_user(const struct snapshot *s)
 {
@@ -147,5 +156,15 @@ uint32_t schedule_replaces(const struct fsm *f, uint64_t dir, uint64_t now);
 /* ---- fsm_view.c ---- */
 /* Drops the views of the snapshot in @slot from the inode cache. */
 void view_forget(struct fsm *f, uint32_t slot);
-/* Returns whether @s appears in the `.snapshots` of @dir. */
-bool view_shows(struct fsm *f, uint64_t dir, const struct snapshot *s);
+/* Works like view_get(). The result also holds for the newer snapshots up to the number *@out_until. */
+int view_get_until(struct fsm *f, struct key k, struct kv_value *ret, uint32_t *out_until);
+
+/* ---- fsm_snapshot_dir.c ---- */
+/* Empties the cache. Call it whenever the set of snapshots changes. */
+void locations_forget(struct past *p);
+/* Prepares to list the snapshots that appear in the `.snapshots` of @dir. The result is valid until the next log entry. */
+struct visible *visible_new(struct fsm *f, uint64_t dir);
+void visible_free(struct visible *v);
+/* Returns the next of them above the number *@cursor, which it advances, or NULL if the list or the budget has ended. */
+const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor);
+bool visible_ended(const struct visible *v, uint32_t cursor);

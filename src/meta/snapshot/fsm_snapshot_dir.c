@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements the virtual directory `.snapshots` (PROTOCOL 13.14). It lists the snapshots of its directory, and those of the directory's
+ * current ancestors that contain it. If several have the same name, that of the nearest directory hides the others. The inode number of
+ * `.snapshots` is the view of its directory with slot 0, which no snapshot has.
+ *
+ * A snapshot contains a directory if the parents that it records lead from there to its root. Reading them for each snapshot would cost the
+ * number of snapshots times the depth. One version of a row serves a whole range of snapshots, however, so it is read once and cached. The
+ * cache stays valid while the tree changes, because nothing can enter or leave a snapshot. Log entries never use it.
+ */
+#include "meta/snapshot/snapshot_int.h"
+
+#define LOCATIONS_MAX 16384u /* The cache is emptied at this size, which is about 2 MiB. */
+
+/* Where a directory was in a range of snapshots. */
+struct location {
+    uint64_t ino;
+    uint32_t from, until; /* snapshot numbers, inclusive */
+    uint64_t parent, btime;
+    bool linked;
+    UT_hash_handle hh;
+};
+
+/* The directory itself or one of its ancestors, if it has snapshots. */
+struct source {
+    const struct snap_dir *dir;
+    uint32_t distance;
+    struct { /* the last answer of has_dir(), and the snapshots of this directory to which it applies */
+        uint32_t from, until;
+        bool shows_shares, contains;
+    } last;
+};
+
+struct candidate {
+    const struct snapshot *snapshot;
+    struct source *source;
+};
+
+struct visible {
+    struct fsm *f;
+    uint64_t dir;
+    struct source *sources; /* nearest first */
+    uint32_t n_sources, n;
+    struct candidate *by_number;
+    struct candidate *by_name; /* and then by distance; NULL if there is only one source, so that no name can be hidden */
+};
+
+/* ---- which snapshots contain a directory ---- */
+
+void locations_forget(struct past *p)
+{
+    struct location *l = p->locations;
+
+    HASH_CLEAR(hh, p->locations);
+    while (l) {
+        struct location *next = l->hh.next;
+
+        free(l);
+        l = next;
+    }
+}
+
+static void location_read(struct fsm *f, const struct snapshot *s, struct location *l)
+{
+    struct kv_value row = {0};
+    struct inode in;
+
+    l->from = s->k;
+    l->linked = false;
+    if (view_get_until(f, key_u64(TAB_INODE, view_ino(s->slot, l->ino)), &row, &l->until) < 0) {
+        l->until = f->io_error ? 0 : l->until;
+    } else if (!inode_decode(value_slice(&row), l->ino, &in)) {
+        io_fail(f, -TC_E_DAMAGED);
+        l->until = 0;
+    } else {
+        l->parent = ino_count(in.parent);
+        l->btime = in.btime;
+        l->linked = in.nlink && !in.trash.names; /* A tree that was deleted whole still has a parent. */
+    }
+    kv_value_free(&row);
+}
+
+/* The result is valid until the next call. */
+static const struct location *location_in(struct fsm *f, const struct snapshot *s, uint64_t dir)
+{
+    uint64_t ino = view_true_ino(f, view_ino(s->slot, dir));
+    struct past *p = f->past;
+    struct location *l;
+
+    work_count(WORK_ITEMS, 1);
+    HASH_FIND(hh, p->locations, &ino, sizeof(ino), l);
+    if (!l) {
+        if (HASH_COUNT(p->locations) == LOCATIONS_MAX)
+            locations_forget(p);
+        l = tc_calloc(1, sizeof(*l));
+        l->ino = ino;
+        HASH_ADD(hh, p->locations, ino, sizeof(l->ino), l);
+    }
+    if (s->k < l->from || s->k > l->until)
+        location_read(f, s, l);
+    return l;
+}
+
+/*
+ * Returns whether @s contains @dir, which may have been elsewhere at the time, or may not have existed. The answer also holds for the newer
+ * snapshots of the same directory up to *@out_until. Outside the snapshot, rows of different ages could form a cycle, which Brent's
+ * algorithm detects.
+ */
+static bool leads_to_root(struct fsm *f, const struct snapshot *s, uint64_t dir, uint32_t *out_until)
+{
+    uint64_t at = ino_count(dir), mark = 0;
+
+    *out_until = KEPT_END;
+    for (uint64_t steps = 1; at != s->dir; steps++) {
+        const struct location *l = location_in(f, s, at);
+
+        *out_until = MIN(*out_until, l->until);
+        if (!l->linked || at == INO_ROOT || at == mark)
+            return false;
+        if (!snapshot_follows_birth(f->past, s, at, l->btime)) {
+            *out_until = s->k;
+            return false;
+        }
+        if ((steps & (steps - 1)) == 0)
+            mark = at;
+        at = l->parent;
+    }
+    return true;
+}
+
+static bool has_dir(const struct visible *v, const struct candidate *c)
+{
+    const struct snapshot *s = c->snapshot;
+    bool shows_shares = snapshot_shows_shares(v->f, s);
+    struct source *source = c->source;
+
+    work_count(WORK_ITEMS, 1);
+    if (s->k < source->last.from || s->k > source->last.until || shows_shares != source->last.shows_shares) {
+        source->last.from = s->k;
+        source->last.shows_shares = shows_shares;
+        source->last.contains = leads_to_root(v->f, s, v->dir, &source->last.until);
+    }
+    return source->last.contains;
+}
+
+/* ---- which snapshots a directory shows ---- */
+
+static void sources_find(struct visible *v)
+{
+    struct fsm *f = v->f;
+    const struct inode *in = f->snapshots ? fsm_inode_get(f, v->dir) : NULL;
+
+    v->sources = tc_calloc(f->snapshots ? HASH_COUNT(f->past->dirs) + 1 : 1, sizeof(*v->sources));
+    for (uint32_t distance = 0; in; in = in->ino == INO_ROOT ? NULL : fsm_inode_get(f, in->parent), distance++) {
+        const struct snap_dir *d = snapshots_of_dir(f->past, in->ino);
+
+        work_count(WORK_ITEMS, 1);
+        if (!d)
+            continue;
+        v->sources[v->n_sources++] = (struct source){.dir = d, .distance = distance};
+        v->n += d->n;
+    }
+}
+
+static int name_order(const struct candidate *a, const struct candidate *b)
+{
+    return slice_cmp(slice_of(a->snapshot->name, a->snapshot->name_len), slice_of(b->snapshot->name, b->snapshot->name_len));
+}
+
+static int by_name(const void *left, const void *right)
+{
+    const struct candidate *a = left, *b = right;
+    int order = name_order(a, b);
+
+    return order ? order : (a->source->distance > b->source->distance) - (a->source->distance < b->source->distance);
+}
+
+static int by_number(const void *left, const void *right)
+{
+    const struct candidate *a = left, *b = right;
+
+    return (a->snapshot->k > b->snapshot->k) - (a->snapshot->k < b->snapshot->k);
+}
+
+struct visible *visible_new(struct fsm *f, uint64_t dir)
+{
+    struct visible *v = tc_calloc(1, sizeof(*v));
+    uint32_t n = 0;
+
+    *v = (struct visible){.f = f, .dir = dir};
+    sources_find(v);
+    v->by_number = tc_calloc(v->n + 1, sizeof(*v->by_number));
+    for (struct source *source = v->sources; source < v->sources + v->n_sources; source++) {
+        for (uint32_t i = 0; i < source->dir->n; i++)
+            v->by_number[n++] = (struct candidate){source->dir->list[i], source};
+    }
+    if (v->n_sources > 1) {
+        v->by_name = tc_calloc(n + 1, sizeof(*v->by_name));
+        memcpy(v->by_name, v->by_number, n * sizeof(*v->by_name));
+        qsort(v->by_name, n, sizeof(*v->by_name), by_name);
+        qsort(v->by_number, n, sizeof(*v->by_number), by_number);
+    }
+    return v;
+}
+
+void visible_free(struct visible *v)
+{
+    free(v->sources);
+    free(v->by_number);
+    free(v->by_name);
+    free(v);
+}
+
+static bool is_shown(const struct visible *v, const struct candidate *c)
+{
+    if (!c->snapshot->name_len || !has_dir(v, c))
+        return false;
+    if (!v->by_name)
+        return true;
+    for (uint32_t at = LOWER_BOUND(i, v->n, name_order(&v->by_name[i], c) < 0); v->by_name[at].source != c->source; at++) {
+        if (has_dir(v, &v->by_name[at]))
+            return false;
+    }
+    return true;
+}
+
+const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor)
+{
+    for (uint32_t at = LOWER_BOUND(i, v->n, v->by_number[i].snapshot->k <= *cursor); at < v->n && work_left(budget); at++) {
+        *cursor = v->by_number[at].snapshot->k;
+        if (is_shown(v, &v->by_number[at]))
+            return v->by_number[at].snapshot;
+    }
+    return NULL;
+}
+
+bool visible_ended(const struct visible *v, uint32_t cursor)
+{
+    return v->n == 0 || cursor >= v->by_number[v->n - 1].snapshot->k;
+}
+
+/* Finds the snapshot that @dir shows under @name. */
+static const struct snapshot *list_find(struct fsm *f, uint64_t dir, struct wire_str name)
+{
+    struct visible v = {.f = f, .dir = dir};
+    const struct snapshot *found = NULL;
+
+    sources_find(&v);
+    for (uint32_t i = 0; i < v.n_sources && !found; i++) {
+        const struct candidate c = {snapshot_find(f->past, v.sources[i].dir->ino, name), &v.sources[i]};
+
+        found = c.snapshot && has_dir(&v, &c) ? c.snapshot : NULL;
+    }
+    free(v.sources);
+    return found;
+}
+
+/* ---- requests ---- */
+
+static const struct inode *list_dir(struct fsm *f, uint64_t ino)
+{
+    const struct inode *dir = fsm_inode_get(f, ino_count(ino));
+
+    return dir && S_ISDIR(dir->mode) && dir->nlink ? dir : NULL;
+}
+
+/* The directory's owner may take and delete snapshots, and anyone who may list the directory may list them. */
+static void list_attr(const struct fsm *f, const struct inode *dir, struct attr *ret)
+{
+    uint64_t changed = dir->btime;
+
+    for (uint32_t i = 0; f->past && i < f->past->n; i++)
+        changed = MAX(changed, f->past->list[i]->made);
+    *ret = (struct attr){.ino = view_ino(0, dir->ino),
+                         .mode = S_IFDIR | (dir->mode & 0555) | S_IWUSR,
+                         .uid = dir->uid,
+                         .gid = dir->gid,
+                         .nlink = 1, /* By convention this means that subdirectories are not counted, and 2 that there are none. */
+                         .xattrs = dir->xattrs > 0, /* It may have an ACL. */
+                         .atime = changed,
+                         .mtime = changed,
+                         .ctime = changed,
+                         .btime = dir->btime,
+                         .change = f->change_base + f->applied,
+                         .parent = dir->ino,
+                         .file = dir->ino};
+}
+
+int view_list_getattr(struct fsm *f, uint64_t ino, struct attr *ret)
+{
+    const struct inode *dir = list_dir(f, ino);
+
+    if (!dir)
+        return -TC_E_NOENT;
+    list_attr(f, dir, ret);
+    return 0;
+}
+
+int view_list_lookup(struct fsm *f, uint64_t session, uint64_t ino, struct wire_str name, struct wire_arena *a, struct attr *ret_attr,
+                     struct attr *ret_dir)
+{
+    const struct inode *dir = list_dir(f, ino), *in;
+    const struct snapshot *s;
+
+    if (!dir)
+        return -TC_E_STALE;
+    if (ret_dir)
+        list_attr(f, dir, ret_dir);
+    s = list_find(f, dir->ino, name);
+    in = s ? fsm_inode_get(f, view_ino(s->slot, ino)) : NULL;
+    if (!in)
+        return -TC_E_NOENT;
+    attr_fill(f, session, in, a, ret_attr);
+    return 0;
+}
+
+static int entry_add(struct fsm *f, const struct listing *l, const struct snapshot *s, struct wire_arena *a, struct readdir_res *res)
+{
+    struct dirent_item *d = &res->entries.items[res->entries.n];
+    char *copy = wire_arena_alloc(a, s->name_len);
+    const struct inode *in;
+    struct inode room;
+
+    if (!copy)
+        return -TC_E_LIMIT;
+    memcpy(copy, s->name, s->name_len);
+    *d = (struct dirent_item){
+        .name = {copy, s->name_len}, .ino = view_ino(s->slot, l->ino), .mode = S_IFDIR, .cookie = FSM_COOKIE_MIN + s->k};
+    in = l->plus ? inode_peek(f, d->ino, &room) : NULL;
+    d->has_attr = in;
+    if (in)
+        attr_fill(f, l->session, in, a, &d->attr);
+    res->entries.n++;
+    return 0;
+}
+
+int view_list_readdir(struct fsm *f, struct listing *l, struct wire_arena *a, struct readdir_res *ret)
+{
+    uint32_t cursor = (uint32_t)MIN(l->cookie - MIN(l->cookie, (uint64_t)FSM_COOKIE_MIN), (uint64_t)KEPT_END);
+    const struct inode *dir = list_dir(f, l->ino);
+    struct work_budget budget;
+    const struct snapshot *s;
+    struct visible *v;
+    int r = 0;
+
+    if (!dir)
+        return -TC_E_STALE;
+    *ret = (struct readdir_res){.change = f->change_base + f->applied, .parent = dir->ino, .has_dir = true};
+    list_attr(f, dir, &ret->dir);
+    ret->entries.items = wire_arena_alloc(a, (l->max + 1) * sizeof(struct dirent_item));
+    if (!ret->entries.items)
+        return -TC_E_LIMIT;
+    v = visible_new(f, dir->ino);
+    budget = work_budget();
+    while (r == 0 && ret->entries.n < l->max && (s = visible_next(v, &budget, &cursor)))
+        r = entry_add(f, l, s, a, ret);
+    ret->eof = visible_ended(v, cursor);
+    l->cookie = cursor ? FSM_COOKIE_MIN + cursor : l->cookie;
+    visible_free(v);
+    return r;
+}
