@@ -463,7 +463,7 @@ void inode_flush(struct fsm *f)
         f->dirty = in->next_dirty;
         in->dirty = false;
         if (f->snapshots)
-            preimage_save_inode(f, in);
+            preimage_save_flushed(f, in);
         busy_written(f, in);
         if (in->gone) {
             row_del(f, key_u64(TAB_INODE, in->ino));

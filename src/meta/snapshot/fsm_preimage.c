@@ -135,13 +135,18 @@ static bool viewers_match(const struct viewers *s, const struct snapshot *snap)
 
 const struct snapshot *viewers_newest(const struct past *p, const struct viewers *s, uint32_t above, uint32_t below)
 {
-    for (uint32_t i = snapshot_from(p, below); i > 0 && p->list[i - 1]->k > above; i--) {
-        const struct snapshot *snap = p->list[i - 1];
+    const struct snapshot *newest = NULL;
 
-        if (snap->state == SNAPSHOT_LIVE && viewers_match(s, snap))
-            return snap;
+    for (uint32_t i = s->any ? snapshot_from(p, below) : 0; i > 0 && p->list[i - 1]->k > above && !newest; i--)
+        newest = p->list[i - 1]->state == SNAPSHOT_LIVE ? p->list[i - 1] : NULL;
+    for (unsigned n = 0; n < s->n && !s->any; n++) {
+        const struct snap_dir *d = snapshots_of_dir(p, s->dirs[n]);
+        uint32_t end = d ? LOWER_BOUND(i, d->n, d->list[i]->k < below) : 0;
+
+        if (end && (!newest || d->list[end - 1]->k > newest->k))
+            newest = d->list[end - 1];
     }
-    return NULL;
+    return newest && newest->k > above && newest->k >= s->from ? newest : NULL;
 }
 
 static void viewers_add(struct viewers *s, uint64_t dir)
@@ -154,6 +159,24 @@ static void viewers_add(struct viewers *s, uint64_t dir)
         s->dirs[s->n++] = dir;
     else
         s->any = true;
+}
+
+static void viewers_merge(struct viewers *s, const struct viewers *more, uint32_t top)
+{
+    s->top = MAX(s->top, top);
+    s->any = s->any || more->any;
+    for (unsigned i = 0; i < more->n; i++)
+        viewers_add(s, more->dirs[i]);
+}
+
+/* Returns an iterator at the last pre-image of @row that is numbered below @k, if there is one. */
+static struct kv_iter *last_before(struct fsm *f, struct row_bounds *bounds, const struct key *row, uint32_t k)
+{
+    struct kv_iter *it = row_iter(f, bounds, preimage_key(row, 0), preimage_key(row, k));
+
+    if (kv_iter_valid(it))
+        kv_iter_seek_before(it, key_slice(&bounds->to));
+    return it;
 }
 
 /* Finds the newest pre-image of an inode's row. Returns false if there is none. */
@@ -172,8 +195,8 @@ static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct vie
         *ret = fresh->viewers;
         return true;
     }
-    it = row_iter(f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
-    for (; kv_iter_valid(it); kv_iter_next(it)) {
+    it = last_before(f, &bounds, &row, KEPT_END);
+    if (kv_iter_valid(it)) {
         *ret_k = preimage_number(kv_iter_key(it));
         if (!preimage_decode(kv_iter_value(it), ret, &present, &old))
             io_fail(f, -TC_E_DAMAGED);
@@ -193,10 +216,7 @@ static void viewers_former(struct fsm *f, const struct inode *in, struct viewers
     if (!newest_kept(f, in->ino, &k, &was))
         return;
     snap = viewers_newest(f->past, &was, 0, k + 1);
-    s->top = MAX(s->top, snap ? snap->k : 0);
-    s->any = s->any || was.any;
-    for (unsigned i = 0; i < was.n; i++)
-        viewers_add(s, was.dirs[i]);
+    viewers_merge(s, &was, snap ? snap->k : 0);
 }
 
 static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *s)
@@ -206,6 +226,10 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
     for (; in; in = fsm_inode_get(f, in->parent)) {
         const struct snap_dir *d;
 
+        if (in->ino == p->flushed_dir) {
+            viewers_merge(s, &p->flushed, p->flushed.top);
+            return;
+        }
         if (in->moved)
             viewers_former(f, in, s);
         if (in->nlink == 0)
@@ -245,6 +269,10 @@ static const struct viewers *viewers_of(struct fsm *f, const struct inode *in)
     *s = (struct viewers){0};
     if (in->made_by != f->index) { /* No snapshot contains an inode that this entry has created. */
         viewers_walk(f, in, s);
+        if (p->flushing && S_ISDIR(in->mode) && !in->gone) {
+            p->flushed_dir = in->ino;
+            p->flushed = *s;
+        }
         s->from = first_since(p, in);
         if (s->top < s->from)
             s->top = 0;
@@ -314,6 +342,21 @@ bool preimage_save_inode(struct fsm *f, struct inode *in)
     return true;
 }
 
+/*
+ * A change of size rewrites all ancestors, from the top down. The tree no longer changes by then, so the search for the viewers of each can
+ * end at the previous one, with the same result as if it had continued to the root.
+ */
+void preimage_save_flushed(struct fsm *f, struct inode *in)
+{
+    struct past *p = f->past;
+
+    p->flushing = true;
+    (void)preimage_save_inode(f, in);
+    p->flushing = false;
+    if (!f->dirty || (S_ISDIR(in->mode) && p->flushed_dir != in->ino))
+        p->flushed_dir = 0;
+}
+
 void preimage_before_move(struct fsm *f, struct inode *in)
 {
     if (!f->snapshots)
@@ -365,8 +408,9 @@ void preimages_applied(struct fsm *f)
 /* Appends the snapshots of @s that are numbered above @above and up to @upto, and that clients may still read. */
 static void kept_add(const struct past *p, const struct viewers *s, uint32_t above, uint32_t upto, uint64_t *ret, uint32_t *n)
 {
-    for (uint32_t i = 0; i < p->n && p->list[i]->k <= upto; i++) {
-        if (p->list[i]->k > above && p->list[i]->state != SNAPSHOT_SWEPT && viewers_match(s, p->list[i]))
+    for (uint32_t i = snapshot_from(p, MAX(above + 1, s->from)); i < p->n && p->list[i]->k <= upto; i++) {
+        work_count(WORK_ITEMS, 1);
+        if (p->list[i]->state != SNAPSHOT_SWEPT && viewers_match(s, p->list[i]))
             ret[(*n)++] = p->list[i]->k;
     }
 }
@@ -464,8 +508,8 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
         return;
     }
     memcpy(row.b, kept->b + 1, row.n);
-    it = row_iter(f, &bounds, preimage_key(&row, 0), *kept);
-    for (; kv_iter_valid(it); kv_iter_next(it))
+    it = last_before(f, &bounds, &row, k);
+    if (kv_iter_valid(it))
         before = preimage_number(kv_iter_key(it));
     row_iter_end(f, it);
     older = viewers_newest(f->past, &s, before, k);

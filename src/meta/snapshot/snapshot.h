@@ -61,6 +61,8 @@ TC_MUST_CHECK int fsm_list(struct fsm *f, struct listing *l, struct wire_arena *
 void preimage_save_row(struct fsm *f, const struct key *row);
 /* Saves the pre-image of the row of @in. Returns true if any snapshot may see the inode. */
 bool preimage_save_inode(struct fsm *f, struct inode *in);
+/* Does the same for inode_flush(), which has just taken @in from the list of dirty inodes. */
+void preimage_save_flushed(struct fsm *f, struct inode *in);
 /* Call this before @in loses a name or moves to another directory. */
 void preimage_before_move(struct fsm *f, struct inode *in);
 /* Call this before the quota, the schedule or the trash retention of @dir changes. */

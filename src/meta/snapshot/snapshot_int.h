@@ -70,6 +70,9 @@ struct past {
     struct kept_row *fresh; /* pre-images of the entry being applied, which the database does not show yet */
     uint64_t memo_ino, memo_index;
     struct viewers memo; /* the cached viewers of memo_ino, valid during the entry memo_index */
+    bool flushing;       /* These three serve preimage_save_flushed(). */
+    uint64_t flushed_dir; /* 0 outside inode_flush() */
+    struct viewers flushed;
     uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
     bool viewed[SNAPSHOTS_MAX + 1];          /* by slot: the inode cache may have views of that snapshot */
     struct location *locations;              /* the cache of fsm_snapshot_dir.c */
