@@ -33,6 +33,18 @@ struct lease_recalled {
     UT_hash_handle hh;
 };
 
+/* The inode of a snapshot's view. These are listed by slot, so that deleting a snapshot does not search through all other leases. */
+struct lease_view {
+    struct lease_inode inode; /* first */
+    struct lease_view *prev, *next;
+};
+
+struct lease_views {
+    uint32_t slot, n;
+    struct lease_view *list;
+    UT_hash_handle hh;
+};
+
 struct leases {
     uint64_t term;
     uint64_t recall_counter, grant_counter;
@@ -40,6 +52,7 @@ struct leases {
     uint32_t n_retired; /* sessions that have not been drained */
     struct lease_inode *inodes;
     struct lease_sharer *sharers;
+    struct lease_views *views;
     struct lease_op *ready;
 };
 

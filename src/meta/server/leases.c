@@ -10,6 +10,8 @@
 
 #include <utlist.h>
 
+static void inode_free(struct leases *l, struct lease_inode *i);
+
 struct leases *leases_new(uint64_t term)
 {
     struct leases *l = tc_calloc(1, sizeof(*l));
@@ -40,7 +42,7 @@ struct leases *leases_free(struct leases *l)
         DL_FOREACH_SAFE(i->refs, r, rtmp) free(r);
         if (i->recovery)
             lease_recall_free(i->recovery);
-        free(i);
+        inode_free(l, i);
     }
     free(l);
     return NULL;
@@ -71,13 +73,76 @@ struct lease_inode *lease_inode_find(struct leases *l, uint64_t ino)
     return i;
 }
 
+static uint32_t view_slot(uint64_t ino)
+{
+    return (uint32_t)((ino & ~INO_VIEW) >> INO_VIEW_SLOT);
+}
+
+static struct lease_views *views_find(const struct leases *l, uint32_t slot)
+{
+    struct lease_views *views;
+
+    HASH_FIND(hh, l->views, &slot, sizeof(slot), views);
+    return views;
+}
+
+static struct lease_inode *view_new(struct leases *l, uint32_t slot)
+{
+    struct lease_views *views = views_find(l, slot);
+    struct lease_view *v = tc_calloc(1, sizeof(*v));
+
+    if (!views) {
+        views = tc_calloc(1, sizeof(*views));
+        views->slot = slot;
+        HASH_ADD(hh, l->views, slot, sizeof(slot), views);
+    }
+    DL_APPEND(views->list, v);
+    views->n++;
+    return &v->inode;
+}
+
+static void inode_free(struct leases *l, struct lease_inode *i)
+{
+    struct lease_views *views = ino_is_view(i->ino) ? views_find(l, view_slot(i->ino)) : NULL;
+
+    if (views) {
+        struct lease_view *v = container_of(i, struct lease_view, inode);
+
+        DL_DELETE(views->list, v);
+        if (--views->n == 0) {
+            HASH_DEL(l->views, views);
+            free(views);
+        }
+    }
+    free(i);
+}
+
+uint32_t lease_views_count(const struct leases *l, uint32_t slot)
+{
+    const struct lease_views *views = views_find(l, slot);
+
+    return views ? views->n : 0;
+}
+
+uint64_t lease_views_next(struct leases *l, uint32_t slot)
+{
+    struct lease_views *views = views_find(l, slot);
+    struct lease_view *v = views ? views->list : NULL;
+
+    if (!v)
+        return 0;
+    DL_DELETE(views->list, v);
+    DL_APPEND(views->list, v);
+    return v->inode.ino;
+}
+
 struct lease_inode *lease_inode_get(struct leases *l, uint64_t ino)
 {
     struct lease_inode *i = lease_inode_find(l, ino);
 
     if (i)
         return i;
-    i = tc_calloc(1, sizeof(*i));
+    i = ino_is_view(ino) ? view_new(l, view_slot(ino)) : tc_calloc(1, sizeof(*i));
     i->ino = ino;
     HASH_ADD(hh, l->inodes, ino, sizeof(i->ino), i);
     return i;
@@ -88,7 +153,7 @@ void lease_inode_put(struct leases *l, struct lease_inode *i)
     if (i->refs || i->queue || i->recovery || i->reaping || i->only)
         return;
     HASH_DEL(l->inodes, i);
-    free(i);
+    inode_free(l, i);
 }
 
 /* ---- references ---- */

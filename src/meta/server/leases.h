@@ -130,6 +130,9 @@ struct leases *leases_new(uint64_t term);
 /* Sessions have been ended. Operations in queues are not touched. Accepts NULL. */
 struct leases *leases_free(struct leases *l);
 uint32_t leases_refs(const struct leases *l);
+/* The number of views of the snapshot in @slot that the table has. That many calls of lease_views_next() return all that remain, or 0. */
+uint32_t lease_views_count(const struct leases *l, uint32_t slot);
+uint64_t lease_views_next(struct leases *l, uint32_t slot);
 
 /* ---- sessions ---- */
 

@@ -489,7 +489,7 @@ static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old
 }
 
 /* Passes the pre-image on to the next older snapshot that sees it, or deletes it if there is none. */
-static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
+static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept, struct work_budget *budget)
 {
     struct key row = {.n = kept->n - 5}, next, j = by_key(kept, k);
     struct kv_value v = {0};
@@ -513,6 +513,8 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
         before = preimage_number(kv_iter_key(it));
     row_iter_end(f, it);
     older = viewers_newest(f->past, &s, before, k);
+    work_spend(budget, WORK_ITERATORS, before ? 2 : 1);
+    work_spend(budget, WORK_ROWS, older || row.b[0] == TAB_INODE ? 6 : 4);
     if (older) {
         next = preimage_key(&row, older->k);
         kv_batch_put(f->batch, key_slice(&next), value_slice(&v));
@@ -536,22 +538,28 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept)
     kv_value_free(&v);
 }
 
-uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max)
+/*
+ * Nothing is added to the index of a deleted snapshot, so the cursor only avoids the tombstones of earlier steps. A server that has
+ * restarted finds the same rows without it.
+ */
+uint32_t preimages_sweep(struct fsm *f, uint32_t k)
 {
-    struct key *keys = tc_malloc(max * sizeof(*keys));
+    struct past *p = f->past;
+    struct work_budget budget = work_budget_exact();
+    bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, preimage_index_start(k), preimage_index_start(k + 1));
+    struct kv_iter *it = row_iter(f, &bounds, p->sweeping == k ? p->sweep_cursor : preimage_index_start(k), preimage_index_start(k + 1));
     uint32_t n = 0;
 
-    for (; n < max && kv_iter_valid(it); kv_iter_next(it)) {
+    for (; kv_iter_valid(it) && (bounded ? work_left(&budget) : n < SNAPSHOT_SWEEP_ROWS); kv_iter_next(it), n++) {
         struct slice j = kv_iter_key(it);
+        struct key kept = {.b = {TAB_KEPT}, .n = j.len - 4};
 
-        keys[n] = (struct key){.b = {TAB_KEPT}, .n = j.len - 4};
-        memcpy(keys[n++].b + 1, (const uint8_t *)j.data + 5, j.len - 5);
+        memcpy(kept.b + 1, (const uint8_t *)j.data + 5, j.len - 5);
+        sweep_one(f, k, &kept, &budget);
+        p->sweeping = k;
+        p->sweep_cursor = by_key(&kept, k);
     }
     row_iter_end(f, it);
-    for (uint32_t i = 0; i < n; i++)
-        sweep_one(f, k, &keys[i]);
-    free(keys);
     return n;
 }

@@ -520,7 +520,7 @@ int op_snapshot_sweep(struct fsm *f, const struct cmd_snapshot_sweep *cmd)
         p->list[i]->state = SNAPSHOT_SWEPT;
         snapshot_save(f, p->list[i]);
     }
-    if (preimages_sweep(f, cmd->k, SNAPSHOT_SWEEP_ROWS) > 0)
+    if (preimages_sweep(f, cmd->k) > 0)
         return 0;
     row_del(f, key_u64(TAB_SNAPSHOT, cmd->k));
     p->slots[p->list[i]->slot] = NULL;

@@ -30,6 +30,7 @@
 #define GATE_TRIES 3u
 #define ASKING_NS (20 * NS_PER_S) /* in total; after that the request fails */
 #define ASK_BATCH 4096u
+#define RECALL_ITEMS 4u /* the work of one recall */
 #define HURRY_NS (250 * NS_PER_MS) /* between two looks at the unclean files that a snapshot waits for */
 #define STORES_HEARD_NS (5 * NS_PER_S) /* By then, a new leader knows the storage nodes' versions. */
 
@@ -342,47 +343,60 @@ static void gate_tick(struct meta_server *s, struct gate *g, uint64_t now)
 
 /* ---- deleted snapshots ---- */
 
-/* Makes the clients drop what they have cached of the snapshot in @slot. */
-static void recall_views(struct meta_op *op, uint32_t slot)
+/* Makes the clients drop the next part of what they have cached of the snapshot in @slot. */
+static void recall_views(struct meta_server *s, struct snapshots_lead *state, uint32_t slot)
 {
-    struct meta_server *s = op->s;
-    struct meta_session *x, *tmp;
+    struct work_budget budget = work_budget_exact();
+    struct lease_op *op = &state->views->lease;
 
-    HASH_ITER(hh, s->lead->sessions, x, tmp)
-    {
-        for (const struct lease_ref *r = x->lease.refs, *next; r; r = next) {
-            uint64_t ino = lease_ref_ino(r);
+    for (; state->views_left && work_left(&budget); state->views_left--) {
+        uint64_t ino = lease_views_next(s->lead->leases, slot);
+        uint32_t before = op->waits;
 
-            next = r->snext;
-            if (ino_is_view(ino) && ((ino >> INO_VIEW_SLOT) & FSM_SNAPSHOTS_MAX) == slot && (r->kinds & LEASE_S))
-                lease_recall_s(s->lead->leases, &op->lease, ino, 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
-        }
+        lease_recall_s(s->lead->leases, op, ino, 0, RECALL_ALL, wire_str_of(""), env_now(s->env));
+        work_spend(&budget, WORK_ITEMS, 1 + RECALL_ITEMS * (uint64_t)(MAX(op->waits, before) - before));
     }
+    server_turn(s);
 }
 
-/* Proposes one entry at a time, so that clients have priority. */
+static void swept(struct meta_server *s, int status);
+
+static void sweep_propose(struct meta_server *s)
+{
+    struct snapshots_lead *state = s->lead->snapshots;
+
+    (void)proposal_submit(s, &state->sweep, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema,
+                          &(struct cmd_snapshot_sweep){.k = state->views_of}, swept);
+}
+
+/* The steps are short, so the next one does not wait for the tick. One entry is in flight at a time, and clients' entries come between. */
+static void swept(struct meta_server *s, int status)
+{
+    struct fsm_snapshot f;
+
+    if (status == 0 && fsm_snapshot_next(s->fsm, s->lead->snapshots->views_of - 1, &f) && f.k == s->lead->snapshots->views_of)
+        sweep_propose(s);
+}
+
 static void sweep_tick(struct meta_server *s)
 {
     struct snapshots_lead *state = s->lead->snapshots;
     struct fsm_snapshot f;
 
-    if (state->sweep.in_flight || !s->lead->settled || !fsm_snapshot_ended(s->fsm, &f))
-        return;
-    if (state->views_of != f.k) {
-        if (!state->views)
-            state->views = op_new(s, OP_INTERNAL, NULL);
-        if (!state->views)
-            return;
-        state->views_of = f.k;
-        recall_views(state->views, f.slot);
-        server_turn(s);
-    }
-    if (state->views && state->views->lease.waits)
+    if (state->sweep.in_flight || !s->lead->settled || (state->views && state->views->lease.waits))
         return;
     if (state->views)
-        op_free(state->views);
-    state->views = NULL;
-    (void)proposal_submit(s, &state->sweep, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema, &(struct cmd_snapshot_sweep){.k = f.k}, NULL);
+        op_free(TAKE(state->views));
+    if (!fsm_snapshot_ended(s->fsm, &f))
+        return;
+    if (state->views_of != f.k) {
+        state->views_of = f.k;
+        state->views_left = lease_views_count(s->lead->leases, f.slot);
+    }
+    if (!state->views_left)
+        sweep_propose(s);
+    else if ((state->views = op_new(s, OP_INTERNAL, NULL)))
+        recall_views(s, state, f.slot);
 }
 
 void snapshots_tick(struct meta_server *s, uint64_t now)

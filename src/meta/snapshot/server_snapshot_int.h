@@ -14,6 +14,7 @@ struct snapshots_lead {
     bool wanted;           /* A snapshot or a clone has been requested. */
     struct meta_op *views; /* waits until no client caches the deleted snapshot ... */
     uint32_t views_of;     /* ... that has this number */
+    uint32_t views_left;   /* At most this many of its views are still to be recalled. */
     struct proposal sweep; /* the Raft entry in flight that cleans up after a deleted snapshot */
     struct {
         uint64_t next;  /* when to look for a due snapshot again */

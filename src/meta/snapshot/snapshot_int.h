@@ -74,13 +74,15 @@ struct past {
     uint64_t flushed_dir; /* 0 outside inode_flush() */
     struct viewers flushed;
     uint64_t known_inos[4096], recent_share; /* hints for view_true_ino(), which are not replicated */
+    uint32_t sweeping;                       /* the deleted snapshot that was swept last ... */
+    struct key sweep_cursor;                 /* ... and the last key that was removed from table `j` for it */
     bool viewed[SNAPSHOTS_MAX + 1];          /* by slot: the inode cache may have views of that snapshot */
     struct location *locations;              /* the cache of fsm_snapshot_dir.c */
 };
 
 /* ---- fsm_preimage.c ---- */
-/* Removes up to @max pre-images of the deleted snapshot @k, or passes them on to an older snapshot. Returns how many there were. */
-uint32_t preimages_sweep(struct fsm *f, uint32_t k, uint32_t max);
+/* Removes the next pre-images of the deleted snapshot @k, or passes them on to an older snapshot. Returns how many there were. */
+uint32_t preimages_sweep(struct fsm *f, uint32_t k);
 /* Returns the key in table `h` of the pre-image of @row for snapshot @k. */
 struct key preimage_key(const struct key *row, uint32_t k);
 /* Returns the number of the snapshot under which the key @kept of table `h` is stored. */
