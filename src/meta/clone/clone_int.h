@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
 
 /* ---- fsm_frozen_state.c ---- */
@@ -15,9 +16,10 @@ enum state_use { STATE_COPY, STATE_TREE, STATE_VERSION };
 enum fsm_refusal state_refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use);
 /*
  * Finds or creates the frozen state for that clone. The caller must then call base_set(). Returns NULL if a row is corrupt or a limit
- * forbids the clone, which is reported in @ret_why unless that is NULL.
+ * forbids the clone, which is reported in @ret_why unless that is NULL. The states that it reads are charged to @budget, which may be NULL.
  */
-struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, enum fsm_refusal *ret_why);
+struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, struct work_budget *budget,
+                         enum fsm_refusal *ret_why);
 /* A frozen state that backs a previous version, which is the trash entry (dir, id). That entry may no longer exist. */
 struct state_version {
     uint64_t state, time, dir, id;
@@ -31,4 +33,4 @@ bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *
 
 /* ---- fsm_clone_tree.c ---- */
 /* Creates a nameless clone of @from, an inode in a snapshot. Returns NULL, and changes nothing, if a limit forbids that. */
-struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use);
+struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use, struct work_budget *budget);

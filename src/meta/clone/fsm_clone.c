@@ -33,7 +33,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
     if (r < 0)
         return r;
     if (in->size == 0) {
-        state = state_keep(f, file, from, STATE_COPY, NULL);
+        state = state_keep(f, file, from, STATE_COPY, NULL, NULL);
         if (!state)
             return -TC_E_OPNOTSUPP;
         epoch_next(f, in);

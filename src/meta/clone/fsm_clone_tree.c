@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clones a whole directory tree in the state machine (PROTOCOL 16.8). It copies a snapshot of the source, a few hundred directory entries
- * in each log entry, into a directory that nobody can see. The client repeats CLONE_TREE until the copy is complete.
+ * Clones a whole directory tree in the state machine (PROTOCOL 16.8). It copies a snapshot of the source, one work budget at a time,
+ * into a directory that nobody can see. The client repeats CLONE_TREE until the copy is complete.
  *
  *   started ──step by step──► complete ──restored like any trash entry──► visible
  *      └─────────────────────────┴── dropped, or no step for two minutes ──► orphan ──► reclaimed
@@ -10,25 +10,34 @@
  * one expires by itself. A snapshot that is taken for this purpose has no name, and is deleted when the work ends.
  *
  * The progress is kept in rows under the new directory's number: the snapshot, the directories that remain to be filled, and the
- * hard-linked files that have been cloned so far.
+ * hard-linked files that have been cloned so far. The last two are a queue, because new directories get higher numbers. From LEVEL_BOUNDED,
+ * the snapshot's row records where that queue starts, so that no step passes over the tombstones of the earlier ones.
  *
  * A user other than root must own both the source and the future parent. Files share their blocks with the source, and inode_cloned(),
  * which clones one inode, also serves to restore a file from a snapshot. If an entry cannot be cloned, the reply names it.
  */
 #include "meta/clone/clone_int.h"
 
-#define STEP_NAMES 256u               /* directory entries per log entry, during which other clients wait */
+#define STEP_NAMES 256u               /* the most directory entries per log entry, and the only limit below LEVEL_BOUNDED */
+#define NAME_ROWS 8u                  /* that cloning one entry typically reads and writes */
 #define BEGUN_NS (120 * NS_PER_S)     /* An unfinished clone expires after this long without a step. */
 #define XATTR_BYTES_A_NAME 4096u
 
 enum { ROW_SNAPSHOT, ROW_TO_FILL, ROW_LINKED };
 
-struct work {
+struct cloning {
     struct inode *root;
     const struct snapshot *snapshot;
     uint32_t left; /* the directory entries that this step may still clone */
+    bool bounded;  /* It also ends at the budget. */
+    struct work_budget budget;
     struct clone_tree_res res;
 };
+
+static bool step_continues(const struct cloning *w)
+{
+    return w->left && (!w->bounded || work_left(&w->budget));
+}
 
 static struct key work_key(const struct inode *root, uint64_t kind, uint64_t ino)
 {
@@ -50,6 +59,30 @@ static struct snapshot *snapshot_of(struct fsm *f, const struct inode *root)
     return snapshot_live(f, (uint32_t)row_get_u64(f, work_key(root, ROW_SNAPSHOT, 0)));
 }
 
+static struct key queue_start(struct fsm *f, const struct inode *root)
+{
+    struct kv_value row = {0};
+    uint64_t start = 0;
+
+    if (row_get(f, work_key(root, ROW_SNAPSHOT, 0), &row) == 0) {
+        struct rowget g = rowget_of(value_slice(&row));
+
+        (void)get_u64(&g);
+        start = get_u64(&g);
+    }
+    kv_value_free(&row);
+    return start ? key_trash(TRASH_CLONES, root->ino, start) : work_key(root, ROW_TO_FILL, 0);
+}
+
+/* Records that the queue has no row before @key. */
+static void queue_advance(struct fsm *f, const struct inode *root, struct slice key)
+{
+    struct key row = work_key(root, ROW_SNAPSHOT, 0);
+
+    if (fsm_level(f) >= LEVEL_BOUNDED)
+        work_put(f, row, row_get_u64(f, row), key_get_u64(key, 10));
+}
+
 bool clone_tree_begun(struct fsm *f, const struct inode *root)
 {
     return S_ISDIR(root->mode) && fsm_clones_on(f) && row_get_u64(f, work_key(root, ROW_SNAPSHOT, 0));
@@ -63,9 +96,12 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left)
 
     if (!clone_tree_begun(f, root))
         return;
-    it = row_iter(f, &bounds, work_key(root, ROW_TO_FILL, 0), key_trash(TRASH_CLONES, root->ino + 1, 0));
-    for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left)
+    it = row_iter(f, &bounds, queue_start(f, root), key_trash(TRASH_CLONES, root->ino + 1, 0));
+    for (; *left && kv_iter_valid(it); kv_iter_next(it), --*left) {
         kv_batch_del(f->batch, kv_iter_key(it));
+        if (*left == 1)
+            queue_advance(f, root, kv_iter_key(it));
+    }
     row_iter_end(f, it);
     if (!*left)
         return;
@@ -93,12 +129,12 @@ static struct inode *inode_like(struct fsm *f, const struct inode *from)
     return in;
 }
 
-struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use)
+struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_use use, struct work_budget *budget)
 {
     struct inode *state = NULL, *in;
 
     if (S_ISREG(from->mode) && from->size) {
-        state = state_keep(f, ino_count(from->ino), from, use, NULL);
+        state = state_keep(f, ino_count(from->ino), from, use, budget, NULL);
         if (!state)
             return NULL;
     }
@@ -112,9 +148,9 @@ struct inode *inode_cloned(struct fsm *f, const struct inode *from, enum state_u
 }
 
 /* Returns NULL, and changes nothing, if the data cannot be shared. */
-static struct inode *inode_clone(struct fsm *f, struct work *w, const struct inode *from)
+static struct inode *inode_clone(struct fsm *f, struct cloning *w, const struct inode *from)
 {
-    struct inode *in = inode_cloned(f, from, STATE_TREE);
+    struct inode *in = inode_cloned(f, from, STATE_TREE, &w->budget);
 
     if (!in)
         return NULL;
@@ -126,10 +162,12 @@ static struct inode *inode_clone(struct fsm *f, struct work *w, const struct ino
     w->res.dirs += S_ISDIR(in->mode);
     w->res.files += !S_ISDIR(in->mode);
     w->left -= MIN(w->left, from->xattr_bytes / XATTR_BYTES_A_NAME);
+    work_spend(&w->budget, WORK_ITERATORS, from->xattrs ? 2 : 0);
+    work_spend(&w->budget, WORK_ROWS, 3 * (uint64_t)from->xattrs);
     return in;
 }
 
-static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct wire_str name, uint64_t ino)
+static int name_clone(struct fsm *f, struct cloning *w, struct inode *dir, struct wire_str name, uint64_t ino)
 {
     struct inode room, *in;
     const struct inode *from;
@@ -138,6 +176,8 @@ static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct w
 
     if (ino_share(ino))
         return -TC_E_XDEV; /* Snapshots omit shares. */
+    work_spend(&w->budget, WORK_ITERATORS, 1);
+    work_spend(&w->budget, WORK_ROWS, NAME_ROWS);
     from = inode_peek(f, view_ino(w->snapshot->slot, ino), &room);
     if (!from || dslot_find(f, dir->ino, name, &slot) < 0 || slot.found)
         return -TC_E_DAMAGED;
@@ -151,7 +191,7 @@ static int name_clone(struct fsm *f, struct work *w, struct inode *dir, struct w
 
 /* ---- one log entry ---- */
 
-static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struct wire_str name)
+static void stuck(struct fsm *f, struct cloning *w, int status, uint64_t dir, struct wire_str name)
 {
     char *path = wire_arena_alloc(&f->arena, name.n);
 
@@ -163,16 +203,16 @@ static void stuck(struct fsm *f, struct work *w, int status, uint64_t dir, struc
     w->left = 0;
 }
 
-/* Moves past the slots that are newer than the snapshot, and returns whether there is another. */
-static bool slot_follows(struct kv_iter *it)
+/* Returns whether there is another slot. Below LEVEL_BOUNDED, those that are newer than the snapshot do not count and cannot end a step. */
+static bool slot_follows(const struct cloning *w, struct kv_iter *it)
 {
-    while (kv_iter_valid(it) && kv_iter_value(it).len == 0)
+    while (!w->bounded && kv_iter_valid(it) && kv_iter_value(it).len == 0)
         kv_iter_next(it);
     return kv_iter_valid(it);
 }
 
 /* Clones the entries of @from that follow @cookie into @dir. Returns the last cookie that is done, or 0 if all are. */
-static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint64_t from, uint64_t cookie)
+static uint64_t dir_fill(struct fsm *f, struct cloning *w, struct inode *dir, uint64_t from, uint64_t cookie)
 {
     uint64_t view = view_ino(w->snapshot->slot, from), ino;
     struct row_bounds bounds;
@@ -180,10 +220,11 @@ static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint6
     struct wire_str name;
     uint32_t mode;
 
-    for (; slot_follows(it) && w->left; kv_iter_next(it)) {
+    for (; slot_follows(w, it) && step_continues(w); kv_iter_next(it)) {
         int r;
 
-        w->left--;
+        w->left -= kv_iter_value(it).len > 0;
+        work_spend(&w->budget, WORK_ROWS, 3);
         r = dslot_decode(kv_iter_value(it), &ino, &mode, &name) ? name_clone(f, w, dir, name, ino) : 0;
         if (r < 0) {
             stuck(f, w, r, from, name);
@@ -197,14 +238,17 @@ static uint64_t dir_fill(struct fsm *f, struct work *w, struct inode *dir, uint6
 }
 
 /* Returns false if the tree was already complete. */
-static bool tree_fill(struct fsm *f, struct work *w)
+static bool tree_fill(struct fsm *f, struct cloning *w)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, work_key(w->root, ROW_TO_FILL, 0), work_key(w->root, ROW_LINKED, 0));
+    struct key start = queue_start(f, w->root), end = work_key(w->root, ROW_LINKED, 0);
+    struct kv_iter *it = row_iter(f, &bounds, slice_cmp(key_slice(&start), key_slice(&end)) < 0 ? start : end, end);
     bool any = kv_iter_valid(it);
 
     pending_begin(f); /* until usage_finish() */
-    for (; w->left && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
+    if (any)
+        queue_advance(f, w->root, kv_iter_key(it));
+    for (; step_continues(w) && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
         struct inode *dir = fsm_inode_get(f, ino_count(key_get_u64(kv_iter_key(it), 10)));
         struct rowget g = rowget_of(kv_iter_value(it));
         uint64_t from = get_u64(&g), cookie = get_u64(&g);
@@ -219,6 +263,8 @@ static bool tree_fill(struct fsm *f, struct work *w)
         else
             row_del(f, work_key(w->root, ROW_TO_FILL, dir->ino));
         w->left -= w->left > 0;
+        work_spend(&w->budget, WORK_ITERATORS, 3);
+        work_spend(&w->budget, WORK_ROWS, 4);
     }
     row_iter_end(f, it);
     return any;
@@ -226,7 +272,8 @@ static bool tree_fill(struct fsm *f, struct work *w)
 
 static int step(struct fsm *f, const struct clone_tree_req *req)
 {
-    struct work w = {.left = STEP_NAMES, .res = {.id = req->id}};
+    struct cloning w = {.left = STEP_NAMES, .bounded = fsm_level(f) >= LEVEL_BOUNDED, .budget = work_budget_exact(),
+                        .res = {.id = req->id}};
     struct kv_value row = {0};
     struct fsm_trash t;
     int r = trash_get(f, req->to, req->id, &row, &t);

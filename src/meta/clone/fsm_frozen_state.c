@@ -81,7 +81,7 @@ bool state_is(struct fsm *f, uint64_t state, uint64_t file, const struct inode *
     return state_find(f, file, in) == state;
 }
 
-static bool file_has_room(struct fsm *f, uint64_t file, uint32_t max, uint32_t per_hour)
+static bool file_has_room(struct fsm *f, uint64_t file, uint32_t max, uint32_t per_hour, struct work_budget *budget)
 {
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(f, &bounds, key_u64(TAB_STATES, file), key_u64(TAB_STATES, file + 1));
@@ -96,6 +96,10 @@ static bool file_has_room(struct fsm *f, uint64_t file, uint32_t max, uint32_t p
         lately += made + HOUR_NS > f->now && !time_is_void(f, made);
     }
     row_iter_end(f, it);
+    if (budget) {
+        work_spend(budget, WORK_ITERATORS, 1);
+        work_spend(budget, WORK_ROWS, n);
+    }
     return n < max && lately < per_hour;
 }
 
@@ -187,7 +191,8 @@ struct inode *state_at_restore(struct fsm *f, uint64_t file, uint32_t generation
     return state;
 }
 
-static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, bool state_exists)
+static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, bool state_exists,
+                                struct work_budget *budget)
 {
     bool retention = fsm_level(f) >= LEVEL_RETENTION, truncate = use == STATE_VERSION;
     const struct limits *most = &limits[retention ? use : STATE_COPY];
@@ -201,18 +206,21 @@ static enum fsm_refusal refusal(struct fsm *f, uint64_t file, const struct inode
         return REFUSAL_DEPTH;
     if (!generation_allowed(f, shown_gen(f, in) + 1, truncate))
         return REFUSAL_PACE;
-    return file_has_room(f, file, most->states, truncate && !retention ? CUTS_PER_HOUR : UINT32_MAX) ? REFUSAL_NONE : REFUSAL_STATES;
+    if (!file_has_room(f, file, most->states, truncate && !retention ? CUTS_PER_HOUR : UINT32_MAX, budget))
+        return REFUSAL_STATES;
+    return REFUSAL_NONE;
 }
 
 enum fsm_refusal state_refusal(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use)
 {
-    return refusal(f, file, in, use, state_find(f, file, in));
+    return refusal(f, file, in, use, state_find(f, file, in), NULL);
 }
 
-struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, enum fsm_refusal *ret_why)
+struct inode *state_keep(struct fsm *f, uint64_t file, const struct inode *in, enum state_use use, struct work_budget *budget,
+                         enum fsm_refusal *ret_why)
 {
     uint64_t found = state_find(f, file, in);
-    enum fsm_refusal why = refusal(f, file, in, use, found);
+    enum fsm_refusal why = refusal(f, file, in, use, found, budget);
     struct inode *live = fsm_inode_get(f, file);
 
     if (ret_why)

@@ -110,7 +110,7 @@ static enum fsm_refusal version_keep(struct fsm *f, struct inode *dir, struct in
 {
     bool bounded = fsm_level(f) >= LEVEL_RETENTION && !clone_unmodified(f, in); /* an unwritten clone adds no state */
     enum fsm_refusal why;
-    struct inode *state = state_keep(f, in->ino, in, STATE_VERSION, &why);
+    struct inode *state = state_keep(f, in->ino, in, STATE_VERSION, NULL, &why);
     char room[NAME_LEN_MAX];
     struct wire_str name;
 

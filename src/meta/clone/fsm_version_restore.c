@@ -80,7 +80,7 @@ static int replacement_find(struct fsm *f, const struct trash_req *req, struct r
 
 static int replace(struct fsm *f, const struct trash_req *req, struct replacement *r, struct trash_res *res)
 {
-    struct inode *in = req->version ? inode_cloned(f, r->version, STATE_COPY) : fsm_inode_get(f, r->version->ino);
+    struct inode *in = req->version ? inode_cloned(f, r->version, STATE_COPY, NULL) : fsm_inode_get(f, r->version->ino);
     struct dslot slot;
 
     if (!f->has_pending)
