@@ -9,20 +9,31 @@
  *
  * Other kinds of request find the names of given directories or files, find hard links that have changed since, or list the current quotas,
  * snapshot schedules and trash retentions in the tree. All of this only reads.
+ *
+ * A page ends at the work budget. Two searches can exceed it by themselves, and then *pause* the item in hand, which the next page repeats.
+ * The search through the links of a file continues from the cursor, and the walk up a deep tree from the parents that it has cached.
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
 
-#define PAGE_ROWS 4000u    /* A page ends after reading this many rows, so that other requests are not held up. */
 #define PAGE_BYTES 12000u  /* The reply has to fit into an ioctl. */
 #define ENTRY_BYTES 32u    /* at most, without the name */
 #define SETTINGS_BYTES 100u
-#define SEARCH_ROWS 2048u  /* A larger directory is left to the caller to search. */
-#define INODE_ROWS 100000u /* The search for one file's names gives up after this many rows, */
-#define INODE_LARGE_DIRS 64u /* or this many large directories. */
-#define ENTRIES_MAX (PAGE_BYTES / ENTRY_BYTES + INODE_LARGE_DIRS + 4)
+#define ENTRIES_MAX (PAGE_BYTES / ENTRY_BYTES + 4)
+#define PARENTS_MAX 32768u /* The cache is emptied at this size, which is about 3 MiB. */
+#define PARENTS_MIN 64u    /* A page adds this many to the cache before it pauses, so that it makes progress. */
+#define LINK_KEY_BYTES 17u /* of table `b` */
 
 enum { OLDER, NEWER, SIDES };
+
+/* The result of parent_of(). It stays valid, because nothing can enter or leave a snapshot. */
+struct known_parent {
+    struct parent_key {
+        uint64_t k, dir;
+    } key;
+    uint64_t parent;
+    UT_hash_handle hh;
+};
 
 struct query {
     struct fsm *f;
@@ -30,7 +41,10 @@ struct query {
     const struct snapshot *snapshot[SIDES];
     uint64_t top;
     struct snapshot_diff_res *res;
-    uint32_t rows, bytes;
+    struct work_budget budget;
+    uint32_t bytes, parents_read;
+    bool paused;
+    struct key resume_link, paused_link; /* in table `b`; empty if there is none */
     int error;
     struct verdict {
         uint64_t dir;
@@ -56,13 +70,13 @@ static uint64_t view_of(const struct query *q, int side, uint64_t ino)
 /* The result is valid until the next call. */
 static const struct inode *peek(struct query *q, uint64_t ino)
 {
-    q->rows++;
+    work_count(WORK_ITEMS, 1);
     return inode_peek(q->f, ino, &q->room);
 }
 
 static bool page_full(const struct query *q)
 {
-    return q->error || q->rows >= PAGE_ROWS || q->bytes >= PAGE_BYTES;
+    return q->error || q->paused || !work_left(&q->budget) || q->bytes >= PAGE_BYTES;
 }
 
 static void *arena_copy(struct query *q, const void *data, size_t n)
@@ -102,7 +116,6 @@ static void slot_read(struct query *q, int side, uint64_t dir, uint64_t cookie, 
 {
     struct kv_value value = {0};
 
-    q->rows++;
     *ret = (struct slot){0};
     if (row_get(q->f, key_u64x2(TAB_DENTRY, view_of(q, side, dir), cookie), &value) == 0)
         slot_decode(q, view_of(q, side, dir), cookie, value_slice(&value), ret);
@@ -124,21 +137,25 @@ static bool is_unchanged(struct query *q, uint64_t dir, const struct slot *newer
 
 enum search { ABSENT, FOUND, TOO_LARGE };
 
-/* Looks for an entry of @ino among the slots [from, to) of @dir. With @unchanged, the older snapshot must have it too. */
+/*
+ * Looks for an entry of @ino among the slots [from, to) of @dir. With @unchanged, the older snapshot must have it too. A directory that
+ * takes more than a work budget is left to the caller to search.
+ */
 static enum search search(struct query *q, int side, uint64_t dir, uint64_t from, uint64_t to, uint64_t ino, bool unchanged,
                           struct slot *ret)
 {
     uint64_t view = view_of(q, side, dir);
+    const struct work_budget budget = work_budget();
     enum search result = ABSENT;
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(q->f, &bounds, key_u64x2(TAB_DENTRY, view, from), key_u64x2(TAB_DENTRY, view, to));
 
-    for (uint32_t n = 0; result == ABSENT && kv_iter_valid(it); kv_iter_next(it), q->rows++) {
+    for (; result == ABSENT && kv_iter_valid(it); kv_iter_next(it)) {
         *ret = (struct slot){0};
         slot_decode(q, view, key_get_u64(kv_iter_key(it), 9), kv_iter_value(it), ret);
         if (ret->ino == ino && (!unchanged || is_unchanged(q, dir, ret)))
             result = FOUND;
-        else if (++n > SEARCH_ROWS)
+        else if (!work_left(&budget))
             result = TOO_LARGE;
     }
     row_iter_end(q->f, it);
@@ -167,6 +184,46 @@ static uint64_t parent_of(struct query *q, int side, uint64_t dir, struct slot *
     return result == FOUND ? parent : 0;
 }
 
+void known_parents_forget(struct past *p)
+{
+    struct known_parent *known = p->known_parents;
+
+    HASH_CLEAR(hh, p->known_parents);
+    while (known) {
+        struct known_parent *next = known->hh.next;
+
+        free(known);
+        known = next;
+    }
+}
+
+/* Returns the parent of @dir or 0, and may pause. A walk that has come too many @steps for the cache to hold them has to finish instead. */
+static uint64_t parent_cached(struct query *q, int side, uint64_t dir, uint64_t steps)
+{
+    const struct parent_key key = {q->snapshot[side]->k, dir};
+    struct past *p = q->f->past;
+    struct known_parent *known;
+    struct slot entry;
+    uint64_t parent;
+
+    work_count(WORK_ITEMS, 1);
+    // NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): it does not follow uthash
+    HASH_FIND(hh, p->known_parents, &key, sizeof(key), known);
+    if (known)
+        return known->parent;
+    q->paused = q->paused || (!work_left(&q->budget) && q->parents_read >= PARENTS_MIN && steps < PARENTS_MAX / 4);
+    parent = q->paused ? 0 : parent_of(q, side, dir, &entry);
+    if (q->paused || q->error || q->f->io_error)
+        return 0;
+    if (HASH_COUNT(p->known_parents) == PARENTS_MAX)
+        known_parents_forget(p);
+    known = tc_malloc(sizeof(*known));
+    *known = (struct known_parent){.key = key, .parent = parent};
+    HASH_ADD(hh, p->known_parents, key, sizeof(key), known);
+    q->parents_read++;
+    return parent;
+}
+
 static struct verdict *verdict_of(struct query *q, int side, uint64_t dir)
 {
     return &q->verdicts[side][dir % ARRAY_SIZE(q->verdicts[side])];
@@ -176,13 +233,12 @@ static struct verdict *verdict_of(struct query *q, int side, uint64_t dir)
 static bool contains(struct query *q, int side, uint64_t dir)
 {
     uint64_t at = dir, mark = 0;
-    struct slot entry;
     bool contained;
 
     for (uint64_t steps = 1; at && at != q->top && at != mark && verdict_of(q, side, at)->dir != at; steps++) {
         if ((steps & (steps - 1)) == 0)
             mark = at;
-        at = parent_of(q, side, at, &entry);
+        at = parent_cached(q, side, at, steps);
     }
     contained = at == q->top || (at && verdict_of(q, side, at)->dir == at && verdict_of(q, side, at)->contained);
     *verdict_of(q, side, dir) = (struct verdict){dir, contained};
@@ -196,6 +252,8 @@ static bool both_contain(struct query *q, uint64_t dir)
 
 static void find_directory(struct query *q, uint64_t dir)
 {
+    uint32_t before = q->res->entries.n;
+
     for (int side = 0; side < SIDES && dir != q->top; side++) {
         struct slot entry;
         uint64_t parent = parent_of(q, side, dir, &entry);
@@ -203,6 +261,8 @@ static void find_directory(struct query *q, uint64_t dir)
         if (parent && contains(q, side, parent))
             emit(q, parent, &entry, side == OLDER ? DIFF_IN_OLDER : DIFF_IN_NEWER);
     }
+    if (q->paused)
+        q->res->entries.n = before;
 }
 
 /* ---- files ---- */
@@ -211,10 +271,9 @@ struct file_search {
     uint64_t ino;
     uint32_t hint;
     bool one_link;
-    uint32_t first_row, large_dirs;
 };
 
-/* Returns true if the search is over. */
+/* Returns true if the search is over, or has paused. */
 static bool find_in(struct query *q, struct file_search *s, uint64_t dir)
 {
     enum search result = ABSENT;
@@ -222,7 +281,7 @@ static bool find_in(struct query *q, struct file_search *s, uint64_t dir)
     struct slot entry;
 
     if (!both_contain(q, dir))
-        return q->error;
+        return q->error || q->paused;
     if (s->hint)
         result = search(q, NEWER, dir, (uint64_t)(s->hint - 1) << HINT_SHIFT, (uint64_t)s->hint << HINT_SHIFT, s->ino, several, &entry);
     if (result != FOUND)
@@ -231,9 +290,6 @@ static bool find_in(struct query *q, struct file_search *s, uint64_t dir)
         return true; /* Its only entry is new, and the index lists that. */
     if (result != ABSENT)
         emit(q, dir, result == FOUND ? &entry : &(struct slot){.ino = s->ino}, DIFF_IN_BOTH);
-    s->large_dirs += result == TOO_LARGE;
-    if (result != FOUND && (s->large_dirs == INODE_LARGE_DIRS || q->rows - s->first_row > INODE_ROWS))
-        q->error = -TC_E_OPNOTSUPP;
     return result == FOUND || q->error;
 }
 
@@ -243,21 +299,31 @@ static void find_link(struct query *q, struct file_search *s)
     uint64_t ino = view_true_ino(q->f, view_of(q, NEWER, s->ino));
     const struct key row = key_u64(TAB_INODE, ino);
     const struct inode *live = peek(q, ino);
-    bool found = live && live->home && find_in(q, s, ino_count(live->home));
+    bool resumes = q->resume_link.n && key_get_u64(key_slice(&q->resume_link), 1) == ino;
+    struct key next = resumes ? q->resume_link : key_u64x2(TAB_NAMES, ino, 0);
+    bool over = live && live->home && find_in(q, s, ino_count(live->home));
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(q->f, &bounds, key_u64(TAB_NAMES, ino), key_u64(TAB_NAMES, ino + 1));
+    struct kv_iter *it = row_iter(q->f, &bounds, next, key_u64(TAB_NAMES, ino + 1));
 
-    for (; !found && kv_iter_valid(it); kv_iter_next(it), q->rows++)
-        found = find_in(q, s, ino_count(key_get_u64(kv_iter_key(it), 9)));
+    for (bool first = true; !over && kv_iter_valid(it); kv_iter_next(it), first = false) {
+        uint64_t dir = key_get_u64(kv_iter_key(it), 9);
+
+        next = key_u64x2(TAB_NAMES, ino, dir);
+        q->paused = !first && page_full(q);
+        over = q->paused || find_in(q, s, ino_count(dir));
+    }
     row_iter_end(q->f, it);
-    if (!found && preimage_since(q->f, &row, q->snapshot[NEWER]->k))
+    q->resume_link.n = 0;
+    if (q->paused)
+        q->paused_link = next;
+    else if (!over && preimage_since(q->f, &row, q->snapshot[NEWER]->k))
         q->res->ask_links = true;
 }
 
 /* Emits an entry of a file that is the same in both snapshots, if there is one, or the entry of a directory. */
 static void find_unchanged_entry(struct query *q, uint64_t ino)
 {
-    struct file_search s = {.ino = ino, .first_row = q->rows};
+    struct file_search s = {.ino = ino};
     const struct inode *in = peek(q, view_of(q, OLDER, ino));
     struct slot entry;
     uint64_t parent;
@@ -307,13 +373,33 @@ static void visit(struct query *q, struct slice key, bool links)
     uint8_t table = key.len >= 5 + 9 ? ((const uint8_t *)key.data)[5] : 0;
     uint64_t ino = table ? key_get_u64(key, 6) : 0;
 
-    q->rows++;
     if ((table != TAB_DENTRY && table != TAB_INODE) || view_hides(q->f, view_of(q, NEWER, ino), ino))
         return;
     if (table == TAB_DENTRY && key.len == 5 + 17 + 4)
         visit_slot(q, ino_count(ino), key_get_u64(key, 14), links);
     else if (table == TAB_INODE && !links)
         find_unchanged_entry(q, ino_count(ino));
+}
+
+/* The cursor is @rest, preceded by the link at which the item in hand has paused, if there is one. */
+static void cursor_set(struct query *q, struct slice rest)
+{
+    uint8_t cursor[LINK_KEY_BYTES + sizeof(q->paused_link.b)];
+    size_t n = q->paused_link.n + rest.len;
+
+    memcpy(cursor, q->paused_link.b, q->paused_link.n);
+    memcpy(cursor + q->paused_link.n, rest.data, rest.len);
+    q->res->cursor = (struct wire_bin){arena_copy(q, cursor, n), (uint32_t)n};
+}
+
+/* Takes the link from the beginning of @cursor, and returns the rest. */
+static struct wire_bin cursor_take(struct query *q, struct wire_bin cursor)
+{
+    if (cursor.n < LINK_KEY_BYTES || cursor.p[0] != TAB_NAMES)
+        return cursor;
+    memcpy(q->resume_link.b, cursor.p, LINK_KEY_BYTES);
+    q->resume_link.n = LINK_KEY_BYTES;
+    return (struct wire_bin){cursor.p + LINK_KEY_BYTES, cursor.n - LINK_KEY_BYTES};
 }
 
 /*
@@ -337,15 +423,23 @@ static void scan(struct query *q, uint32_t first, uint32_t end, struct wire_bin 
         resume_k = be32toh(resume_k);
         end = resume_k < end ? resume_k + 1 : end;
     }
-    for (uint32_t i = snapshot_from(p, end); i > 0 && p->list[i - 1]->k >= first && !q->res->cursor.n; i--) {
+    for (uint32_t i = snapshot_from(p, end); i > 0 && p->list[i - 1]->k >= first && !q->res->cursor.n && !q->error; i--) {
         uint32_t k = p->list[i - 1]->k;
+        struct key from = k == resume_k ? resume : preimage_index_start(k);
         struct row_bounds bounds;
-        struct kv_iter *it = row_iter(q->f, &bounds, k == resume_k ? resume : preimage_index_start(k), preimage_index_start(k + 1));
+        struct kv_iter *it;
 
-        for (; kv_iter_valid(it) && !page_full(q); kv_iter_next(it))
+        if (page_full(q)) {
+            cursor_set(q, key_slice(&from));
+            return;
+        }
+        for (it = row_iter(q->f, &bounds, from, preimage_index_start(k + 1)); kv_iter_valid(it) && !page_full(q);) {
             visit(q, kv_iter_key(it), links);
+            if (!q->paused)
+                kv_iter_next(it);
+        }
         if (kv_iter_valid(it))
-            q->res->cursor = (struct wire_bin){arena_copy(q, kv_iter_key(it).data, kv_iter_key(it).len), (uint32_t)kv_iter_key(it).len};
+            cursor_set(q, kv_iter_key(it));
         row_iter_end(q->f, it);
     }
 }
@@ -361,6 +455,7 @@ static uint64_t next_with_settings(struct fsm *f, uint64_t after)
 
     if (fsm_quota_next(f, after, &quota))
         next = MIN(next, quota.dir);
+    work_count(WORK_ITEMS, 1 + keys->keys.n);
     for (uint32_t i = 0; i < keys->keys.n; i++) {
         if (keys->keys.items[i].root > after)
             next = MIN(next, keys->keys.items[i].root);
@@ -417,13 +512,12 @@ static void list_settings(struct query *q, struct wire_bin cursor)
     else
         emit_settings(q, q->top);
     while ((dir = next_with_settings(q->f, dir)) != UINT64_MAX) {
-        uint64_t be = htobe64(dir);
-
-        q->rows += 16; /* for the search through the keys */
         if (dir != q->top && !view_hides(q->f, view_of(q, NEWER, dir), dir) && contains(q, NEWER, ino_count(dir)))
             emit_settings(q, dir);
         if (page_full(q)) {
-            q->res->cursor = (struct wire_bin){arena_copy(q, &be, sizeof(be)), sizeof(be)};
+            uint64_t be = htobe64(q->paused ? dir - 1 : dir);
+
+            cursor_set(q, slice_of(&be, sizeof(be)));
             return;
         }
     }
@@ -431,22 +525,32 @@ static void list_settings(struct query *q, struct wire_bin cursor)
 
 /* ---- the request ---- */
 
+static void find_inodes(struct query *q, const struct snapshot_diff_req *req)
+{
+    while (q->res->answered < req->inos.n && !page_full(q)) {
+        (req->query == DIFF_FILES ? find_unchanged_entry : find_directory)(q, ino_count(req->inos.items[q->res->answered]));
+        q->res->answered += !q->paused;
+    }
+    if (q->paused_link.n)
+        cursor_set(q, slice_of("", 0));
+}
+
 static void answer(struct query *q, const struct snapshot_diff_req *req)
 {
     bool needs_index = req->query != DIFF_DIRECTORIES && req->query != DIFF_SETTINGS;
+    struct wire_bin cursor = cursor_take(q, req->cursor);
 
     if (needs_index &&
         (fsm_counting(q->f) || snapshot_shows_shares(q->f, q->snapshot[OLDER]) != snapshot_shows_shares(q->f, q->snapshot[NEWER]))) {
         q->error = -TC_E_OPNOTSUPP;
     } else if (req->query == DIFF_CHANGES) {
-        scan(q, q->snapshot[OLDER]->k, q->snapshot[NEWER]->k, req->cursor, false);
+        scan(q, q->snapshot[OLDER]->k, q->snapshot[NEWER]->k, cursor, false);
     } else if (req->query == DIFF_LINKS) {
-        scan(q, q->snapshot[NEWER]->k, KEPT_END, req->cursor, true);
+        scan(q, q->snapshot[NEWER]->k, KEPT_END, cursor, true);
     } else if (req->query == DIFF_SETTINGS) {
-        list_settings(q, req->cursor);
+        list_settings(q, cursor);
     } else if (req->query == DIFF_DIRECTORIES || req->query == DIFF_FILES) {
-        for (; q->res->answered < req->inos.n && !page_full(q); q->res->answered++)
-            (req->query == DIFF_FILES ? find_unchanged_entry : find_directory)(q, ino_count(req->inos.items[q->res->answered]));
+        find_inodes(q, req);
     } else {
         q->error = -TC_E_INVAL;
     }
@@ -475,6 +579,7 @@ int fsm_snapshot_diff(struct fsm *f, const struct snapshot_diff_req *req, struct
     q->snapshot[NEWER] = view_snapshot(f, req->newer);
     q->top = ino_count(req->newer);
     q->res = ret;
+    q->budget = work_budget();
     answer(q, req);
     r = q->error;
     free(q);

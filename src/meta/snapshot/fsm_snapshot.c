@@ -91,6 +91,7 @@ void snapshots_unload(struct fsm *f)
         free(f->past->list[i]);
     f->past->n = 0;
     past_dirs(f);
+    known_parents_forget(f->past);
     free(f->past->list);
     free(TAKE(f->past));
 }

@@ -78,6 +78,7 @@ struct past {
     struct key sweep_cursor;                 /* ... and the last key that was removed from table `j` for it */
     bool viewed[SNAPSHOTS_MAX + 1];          /* by slot: the inode cache may have views of that snapshot */
     struct location *locations;              /* the cache of fsm_snapshot_dir.c */
+    struct known_parent *known_parents;      /* the cache of fsm_diff.c */
 };
 
 /* ---- fsm_preimage.c ---- */
@@ -130,6 +131,9 @@ struct dir_settings dir_settings_now(struct fsm *f, uint64_t dir);
 void dir_settings_mark(struct fsm *f, const struct snapshot *s);
 /* Answers a request for the settings of @dir, which may be a view. */
 int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct snapshot_list_res *ret);
+
+/* ---- fsm_diff.c ---- */
+void known_parents_forget(struct past *p);
 
 /* ---- fsm_mirror.c ---- */
 /* Returns whether @s, which may be NULL, includes the shares below its directory. Only the snapshots of mirrors do. */
