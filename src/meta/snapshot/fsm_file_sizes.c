@@ -2,14 +2,14 @@
 /*
  * Implements file_sizes.h. A file's blocks are visible through its inode, through the pre-images of that inode, and through its frozen
  * states. All three tables are ordered by the file's number, and a page has all the rows of each file in it. A file that passes from one
- * table to another between two pages is therefore not missed.
+ * table to another between two pages is therefore not missed. The limits on snapshots and states bound the work for one file.
  */
 #include "meta/snapshot/file_sizes.h"
 
 #include "meta/clone/clone.h"
 #include "meta/snapshot/snapshot_int.h"
 
-#define PAGE_ROWS 512u /* A page ends after the file at which it has read this many. The limits on snapshots and states bound that file. */
+#define PAGE_FILES 512u
 
 enum source { INODES, PREIMAGES, STATES, SOURCES };
 
@@ -55,26 +55,27 @@ static uint64_t size_in_row(struct fsm *f, enum source source, uint64_t file, st
 
 int fsm_file_sizes(struct fsm *f, const struct file_sizes_req *req, struct wire_arena *a, struct file_sizes_res *ret)
 {
-    struct file_sizes_res res = {.files.items = wire_arena_alloc(a, PAGE_ROWS * sizeof(struct file_size))};
+    struct file_sizes_res res = {.files.items = wire_arena_alloc(a, PAGE_FILES * sizeof(struct file_size))};
     uint64_t end = MIN(req->last, INO_VIEW - 1) + 1;
     struct row_bounds bounds[SOURCES];
     struct kv_iter *its[SOURCES];
+    struct work_budget budget;
     int r;
 
     if (!res.files.items)
         return -TC_E_LIMIT;
     for (enum source s = 0; s < SOURCES; s++)
         its[s] = row_iter(f, &bounds[s], first_key(s, MIN(req->first, end)), first_key(s, end));
-    for (uint32_t rows = 0;;) {
+    for (budget = work_budget();;) {
         struct file_size file = {.ino = end};
 
         for (enum source s = 0; s < SOURCES; s++)
             file.ino = MIN(file.ino, file_at(s, its[s]));
         res.next = file.ino < end ? file.ino : 0;
-        if (file.ino == end || rows >= PAGE_ROWS)
+        if (file.ino == end || res.files.n == PAGE_FILES || !work_left(&budget))
             break;
         for (enum source s = 0; s < SOURCES; s++) {
-            for (; file_at(s, its[s]) == file.ino; kv_iter_next(its[s]), rows++) {
+            for (; file_at(s, its[s]) == file.ino; kv_iter_next(its[s])) {
                 uint64_t size = size_in_row(f, s, file.ino, kv_iter_value(its[s]));
 
                 file.size = MAX(file.size, size);

@@ -14,8 +14,6 @@
 #include "meta/snapshot/snapshot_int.h"
 
 #define PAGE_FILES 64u
-#define PAGE_WORK 8192u /* A page ends after the name or snapshot at which it has done this much. */
-#define SEEK_WORK 8u    /* A step of an iterator counts as 1. */
 #define PATH_BYTES 4096
 #define TRASH_ITEMS_MAX 128u /* that are examined to find the name of a deleted directory */
 
@@ -25,7 +23,7 @@ struct search {
     struct wire_arena *arena;
     struct files_of_res *res;
     struct files_cursor *at;
-    uint32_t work;
+    struct work_budget budget;
 };
 
 struct path { /* It is built backwards, and loses its beginning if it is too long. */
@@ -36,7 +34,7 @@ struct path { /* It is built backwards, and loses its beginning if it is too lon
 
 static bool page_is_full(const struct search *s)
 {
-    return s->work >= PAGE_WORK || s->res->files.n == PAGE_FILES || s->f->io_error;
+    return !work_left(&s->budget) || s->res->files.n == PAGE_FILES || s->f->io_error;
 }
 
 /* ---- which files show the blocks ---- */
@@ -59,7 +57,6 @@ static bool shares_wanted(struct search *s, const struct inode *in)
     attr_fill(s->f, 0, in, &scratch, &attr);
     for (uint32_t i = 0; i < attr.bases.n; i++)
         shares = shares || is_wanted(s, attr.bases.items[i].file);
-    s->work += attr.bases.n * SEEK_WORK;
     wire_arena_fini(&scratch);
     return shares;
 }
@@ -75,12 +72,11 @@ static bool is_candidate(struct search *s, uint64_t ino)
 
     if (is_wanted(s, ino) || !s->at->shared)
         return is_wanted(s, ino);
-    s->work += 2 * SEEK_WORK;
     found = shares_wanted(s, inode_peek(s->f, ino, &room));
     if (found || !s->f->snapshots)
         return found;
     it = row_iter(s->f, &bounds, preimage_key(&row, 0), preimage_key(&row, KEPT_END));
-    for (; kv_iter_valid(it) && !found; kv_iter_next(it), s->work++) {
+    for (; kv_iter_valid(it) && !found; kv_iter_next(it)) {
         struct viewers viewers;
         struct slice old;
         bool present;
@@ -111,7 +107,7 @@ static bool path_prepend_deleted(struct search *s, struct path *p, const struct 
                                   key_trash(TRASH_NAMES, dir->parent, UINT64_MAX));
     bool found = false;
 
-    for (uint32_t n = 0; !found && n < TRASH_ITEMS_MAX && kv_iter_valid(it); kv_iter_next(it), n++, s->work += SEEK_WORK) {
+    for (uint32_t n = 0; !found && n < TRASH_ITEMS_MAX && kv_iter_valid(it); kv_iter_next(it), n++) {
         struct kv_value row = {0};
         struct fsm_trash item;
 
@@ -156,7 +152,6 @@ static bool path_prepend_dirs(struct search *s, struct path *p, uint64_t dir, ui
         linked = linked && in->nlink && !in->trash.names;
         path_prepend_dir(s, p, in);
         dir = view_beside(dir, in->parent);
-        s->work += 2 * SEEK_WORK;
     }
     return linked;
 }
@@ -209,7 +204,6 @@ static bool snapshot_sees(struct search *s, const struct snapshot *snap)
     bool sees = kv_iter_valid(it) ? slice_cmp(kv_iter_key(it), key_slice(&mine)) == 0 : !s->at->preimage;
 
     row_iter_end(s->f, it);
-    s->work += 2 * SEEK_WORK;
     return sees;
 }
 
@@ -272,7 +266,6 @@ static bool examine_row(struct search *s, struct slice value)
         named = trash_get(s->f, s->at->dir, s->at->slot, &row, &item) == 0;
     else
         named = named && dslot_decode(value, &item.ino, &item.mode, &item.name);
-    s->work += s->at->pass == FILES_TRASH ? SEEK_WORK : 1;
     done = !named || !S_ISREG(item.mode) || examine(s, item.ino, item.name);
     kv_value_free(&row);
     return done;
@@ -298,7 +291,7 @@ static bool scan_names(struct search *s)
 
 static bool find_shared(struct search *s)
 {
-    for (; s->at->dir < s->inos.n && !s->at->shared && !page_is_full(s); s->at->dir++, s->work += SEEK_WORK) {
+    for (; s->at->dir < s->inos.n && !s->at->shared && !page_is_full(s); s->at->dir++) {
         uint64_t ino = s->inos.items[s->at->dir];
         struct row_bounds bounds;
         struct kv_iter *it = row_iter(s->f, &bounds, key_u64(TAB_STATES, ino), key_u64x2(TAB_STATES, ino, UINT64_MAX));
@@ -313,7 +306,7 @@ int fsm_files_of(struct fsm *f, const struct files_of_req *req, struct wire_aren
 {
     struct files_of_res res = {.files.items = wire_arena_alloc(a, PAGE_FILES * sizeof(struct named_file)), .next = req->at,
                                .has_next = true};
-    struct search s = {.f = f, .inos = req->inos, .arena = a, .res = &res, .at = &res.next};
+    struct search s = {.f = f, .inos = req->inos, .arena = a, .res = &res, .at = &res.next, .budget = work_budget()};
     int r;
 
     if (req->inos.n > FILES_OF_INODES_MAX || !res.files.items)

@@ -97,11 +97,10 @@ static uint64_t next_due(const struct schedule *s)
 
 static struct scheduled *find(const struct fsm *f, uint64_t dir)
 {
-    for (uint32_t i = 0; i < f->schedules->n; i++) {
-        if (f->schedules->list[i].dir == dir)
-            return &f->schedules->list[i];
-    }
-    return NULL;
+    const struct schedules *all = f->schedules;
+    uint32_t at = LOWER_BOUND(i, all->n, all->list[i].dir < dir);
+
+    return at < all->n && all->list[at].dir == dir ? &all->list[at] : NULL;
 }
 
 static void insert(struct fsm *f, uint64_t dir, const struct schedule *s)
@@ -269,6 +268,7 @@ static void judge_all(const struct fsm *f, uint64_t dir, const struct snapshot *
     const struct scheduled *d = find(f, dir);
     uint64_t now = MAX(f->clock, coming ? coming->made : 0);
 
+    work_count(WORK_ITEMS, f->past->n / 4); /* These are simple comparisons. */
     for (uint32_t i = f->past->n; next_older(f->past, dir, &i);)
         fates[i] = (struct fate){.known = true};
     if (!d || next_due(&d->s) == UINT64_MAX)
@@ -425,6 +425,7 @@ uint64_t schedules_of_root_keep(struct fsm *f)
 {
     uint64_t sum = 0;
 
+    work_count(WORK_ITEMS, f->schedules->n);
     for (uint32_t i = 0; i < f->schedules->n; i++) {
         const struct scheduled *d = &f->schedules->list[i];
         const struct inode *dir = fsm_inode_get(f, d->dir);
@@ -463,10 +464,10 @@ bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret
 {
     bool found = false;
 
-    for (uint32_t i = 0; i < f->schedules->n && !found; i++) {
-        const struct scheduled *d = &f->schedules->list[i];
+    for (uint32_t at = LOWER_BOUND(i, f->schedules->n, f->schedules->list[i].dir <= after); at < f->schedules->n && !found; at++) {
+        const struct scheduled *d = &f->schedules->list[at];
 
-        if (d->dir <= after || next_due(&d->s) > now || !has_turn(f, d->dir))
+        if (next_due(&d->s) > now || !has_turn(f, d->dir))
             continue;
         *ret_dir = d->dir;
         *ret_since = next_due(&d->s);
@@ -476,13 +477,23 @@ bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret
     return found;
 }
 
+static bool has_newer_scheduled(const struct past *p, const struct snapshot *s)
+{
+    const struct snap_dir *d = snapshots_of_dir(p, s->dir);
+
+    for (uint32_t i = d->n - 1; d->list[i] != s; i--) {
+        if (d->list[i]->scheduled)
+            return true;
+    }
+    return false;
+}
+
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
 {
     for (uint32_t i = 0; f->past && i < f->past->n; i++) {
         const struct snapshot *s = f->past->list[i];
-        uint32_t newest = f->past->n;
 
-        if (s->state != SNAPSHOT_LIVE || !s->scheduled || next_older(f->past, s->dir, &newest) == s)
+        if (s->state != SNAPSHOT_LIVE || !s->scheduled || !has_newer_scheduled(f->past, s))
             continue;
         *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
         return true;

@@ -141,6 +141,7 @@ static bool is_below(struct fsm *f, uint64_t ino, uint64_t dir)
     bool below = false;
 
     while (in && in->nlink) {
+        work_count(WORK_ITEMS, 1);
         below = in->ino == dir || (!S_ISDIR(in->mode) && (in->nlink > 1 || !in->parent));
         if (below || in->ino == INO_ROOT)
             break;

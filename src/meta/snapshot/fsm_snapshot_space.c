@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Estimates the disk space that each snapshot holds, alone and together with others, from the metadata only (PROTOCOL 13.18). The leader
- * runs this scan a few rows at a time, and fsm_snapshot_facts() describes each live snapshot with its result. To make the estimate
+ * runs this scan one work budget at a time, and fsm_snapshot_facts() describes each live snapshot with its result. To make the estimate
  * possible, space_committed() counts in a file's inode the blocks that each commit has overwritten.
  *
  * The old inode rows that snapshots preserve of a file (its *kept* rows), followed by its live row, are its history. Comparing two
@@ -129,15 +129,15 @@ static bool version_read(const struct fsm *f, struct kv_iter *it, uint32_t *k, s
     return ret->newest;
 }
 
-/* Consumes the rows of the inode under @it, and returns their number. */
-static uint32_t file_scan(struct fsm *f, struct kv_iter *it, struct snapshot_space *sum)
+/* Consumes the rows of the inode under @it. */
+static void file_scan(struct fsm *f, struct kv_iter *it, struct snapshot_space *sum)
 {
     struct version versions[2], *last = NULL, *v = versions;
     uint64_t ino = kept_ino(it);
     const struct inode *live;
-    uint32_t k = 0, rows = 0;
+    uint32_t k = 0;
 
-    for (; kv_iter_valid(it) && kept_ino(it) == ino; kv_iter_next(it), rows++) {
+    for (; kv_iter_valid(it) && kept_ino(it) == ino; kv_iter_next(it)) {
         if (!version_read(f, it, &k, v))
             continue;
         v->born = v->in.blocks - (last ? MIN(v->in.blocks, last->in.blocks - blocks_died(&last->in, &v->in)) : 0);
@@ -150,24 +150,21 @@ static uint32_t file_scan(struct fsm *f, struct kv_iter *it, struct snapshot_spa
         live = inode_peek(f, ino, &v->in);
         version_count(f, last, live && (live->nlink || live->trash.names) ? live : NULL, live && !live->nlink && live->trash.names, sum);
     }
-    return rows;
 }
 
-int fsm_space_scan(struct fsm *f, uint64_t *cursor, uint32_t rows, struct snapshot_space *sum)
+int fsm_space_scan(struct fsm *f, uint64_t *cursor, struct snapshot_space *sum)
 {
     struct key from = key_u64(TAB_INODE, *cursor), to = key_u64(TAB_INODE, INO_VIEW);
     struct row_bounds bounds;
+    struct work_budget budget;
     struct kv_iter *it;
     int r;
 
     if (!f->snapshots)
         return 0;
     it = row_iter(f, &bounds, preimage_key(&from, 0), preimage_key(&to, 0));
-    while (rows && kv_iter_valid(it)) {
-        uint32_t read = file_scan(f, it, sum);
-
-        rows -= MIN(rows, read);
-    }
+    for (budget = work_budget(); kv_iter_valid(it) && work_left(&budget);)
+        file_scan(f, it, sum);
     r = kv_iter_valid(it);
     if (r)
         *cursor = kept_ino(it);

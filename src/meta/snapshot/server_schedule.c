@@ -10,6 +10,7 @@
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
+#include "common/base/work.h"
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_shortage.h"
 #include "meta/snapshot/snapshot_rate.h"
@@ -113,15 +114,22 @@ static void rate_problem(struct meta_server *s, struct meta_status *d, uint64_t 
                                            : "scheduled snapshots are delayed, and users cannot take any", used);
 }
 
+/* At the start of an hour all schedules are due at once. Beyond the work budget, only late ones that can still be reported are checked. */
 void schedule_problems(struct meta_server *s, struct meta_status *d)
 {
+    const struct work_budget budget = work_budget();
     uint64_t now = server_time(s), dir = 0, since;
     unsigned late = 0, refused = 0;
+    bool rate_limited = false;
 
     rate_problem(s, d, now);
     while (late < LATE_CHECKED && fsm_schedule_due(s->fsm, now, dir, &dir, &since)) {
-        int refusal = fsm_policy_check_due(s->fsm, dir, now);
+        int refusal;
 
+        if (!work_left(&budget) && (now - since < LATE_NS || refused >= LATE_CHECKED || rate_limited))
+            continue;
+        refusal = fsm_policy_check_due(s->fsm, dir, now);
+        rate_limited = rate_limited || refusal == -TC_E_LIMIT;
         if (refusal == -TC_E_LIMIT) /* rate_problem() speaks for all of them. */
             continue;
         if (refusal ? refused++ < LATE_CHECKED : now - since >= LATE_NS && late++ < LATE_CHECKED)

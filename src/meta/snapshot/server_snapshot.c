@@ -544,27 +544,41 @@ uint32_t snapshots_of_gc(struct meta_server *s, struct gc_item *items, uint32_t 
     return n;
 }
 
+/*
+ * The request has no cursor, so it may use half of a step. That is enough unless the files have very long histories. The first is chosen at
+ * random, so that even then every file eventually gets an answer.
+ */
 void snapshots_of_inos(struct meta_server *s, const struct ino_check_req *req, uint8_t *states, uint8_t *held, struct ino_check_res *res)
 {
-    uint32_t room = KEPT_NUMBERS_MAX, n = 0;
+    const uint64_t work_end = work_done() + WORK_STEP_MAX / 2;
+    uint32_t room = KEPT_NUMBERS_MAX, n = 0, first;
     struct ino_kept *kept;
 
     res->made = fsm_snapshots_made(s->fsm);
-    if (!res->made)
+    if (!res->made || !req->inos.n)
         return;
-    kept = wire_arena_alloc(&s->arena, (req->inos.n ? req->inos.n : 1) * sizeof(*kept));
-    for (uint32_t i = 0; i < req->inos.n; i++) {
+    kept = wire_arena_alloc(&s->arena, req->inos.n * sizeof(*kept));
+    first = (uint32_t)(env_random(s->env) % req->inos.n);
+    for (uint32_t done = 0; done < req->inos.n; done++) {
+        uint32_t i = (first + done) % req->inos.n;
         struct ino_kept one = {.at = i};
+        bool known = kept && work_done() < work_end && kept_of(s, req->inos.items[i], &room, &one.kept, &one.made);
 
-        if (!kept || !kept_of(s, req->inos.items[i], &room, &one.kept, &one.made))
+        if (kept)
+            kept[i] = known ? one : (struct ino_kept){0};
+        if (!known) {
             states[i] = 0; /* The node asks again during its next scrub. */
-        else if (one.kept.n || one.made)
-            kept[n++] = one;
+            continue;
+        }
         res->made = MIN(res->made, one.made);
         if (states[i] == 2 && one.kept.n) { /* A deleted file counts as alive, and not being written, while a snapshot or clone needs it. */
             states[i] = 1;
             held[i] = false;
         }
+    }
+    for (uint32_t i = 0; kept && i < req->inos.n; i++) {
+        if (kept[i].kept.n || kept[i].made)
+            kept[n++] = kept[i];
     }
     res->kept.items = kept;
     res->kept.n = n;

@@ -5,8 +5,8 @@
  * names the largest snapshots when disks are filling up, and the users who have the most when snapshot numbers run out. It includes the
  * mirrors, and the problems with schedules and failed snapshots.
  *
- * The leader estimates the snapshots' space in the background, a few rows per tick, and answers from the last complete estimate. It repeats
- * that scan, the *survey*, every few minutes, more often while disks are filling up, and when a command asks for it.
+ * The leader estimates the snapshots' space in the background, one work budget per tick, and answers from the last complete estimate. It
+ * repeats that scan, the *survey*, every few minutes, more often while disks are filling up, and when a command asks for it.
  */
 #include "meta/snapshot/server_snapshot_int.h"
 
@@ -14,8 +14,8 @@
 #include <stdio.h>
 
 #include "common/base/text.h"
+#include "common/base/work.h"
 
-#define SCAN_ROWS 1000u /* per tick */
 #define REST_NS (300 * NS_PER_S)
 #define REST_FILLING_NS (2 * NS_PER_S)
 #define REST_FACTOR 4u /* An unrequested scan also waits this many times as long as the last one took. */
@@ -74,7 +74,7 @@ void survey_tick(struct meta_server *s, uint64_t now)
         v->began = now;
         v->wanted = false;
     }
-    r = fsm_space_scan(s->fsm, &v->cursor, SCAN_ROWS, &v->building);
+    r = fsm_space_scan(s->fsm, &v->cursor, &v->building);
     v->running = r > 0;
     if (v->running)
         return;
@@ -94,17 +94,26 @@ static bool next_facts(struct meta_server *s, struct snapshot_facts *facts)
 static void page_fill(struct meta_server *s, const struct snapshot_survey_req *req, char *paths, struct snapshot_survey_res *res)
 {
     struct snapshot_facts facts = {.k = req->after};
-    size_t used = 0;
+    const struct work_budget budget = work_budget();
+    struct wire_str path = {0};
+    uint64_t dir = 0; /* Consecutive snapshots are often of the same one. */
+    bool below = false;
+    size_t bytes = 0;
 
-    for (unsigned seen = 0; seen < PAGE_ITEMS && used + PATH_MAX <= PAGE_PATH_BYTES; seen++) {
+    while (res->items.n < PAGE_ITEMS && bytes + PATH_MAX <= PAGE_PATH_BYTES && work_left(&budget)) {
         res->next = next_facts(s, &facts) ? facts.k : 0;
         if (!res->next)
             return;
-        if (req->dir != INO_ROOT && !fsm_is_below(s->fsm, facts.dir, req->dir))
+        work_count(WORK_ITEMS, 1);
+        if (facts.dir != dir) {
+            dir = facts.dir;
+            below = req->dir == INO_ROOT || fsm_is_below(s->fsm, dir, req->dir);
+            path = below && fsm_path_of(s->fsm, dir, paths + bytes, PATH_MAX) == 0 ? wire_str_of(paths + bytes) : (struct wire_str){0};
+        }
+        if (!below)
             continue;
-        if (fsm_path_of(s->fsm, facts.dir, paths + used, PATH_MAX) == 0)
-            facts.path = wire_str_of(paths + used);
-        used += facts.path.n;
+        facts.path = path;
+        bytes += path.n;
         res->items.items[res->items.n++] = facts;
     }
 }

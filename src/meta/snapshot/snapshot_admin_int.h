@@ -23,10 +23,10 @@ struct snapshot_space {
 };
 
 /*
- * Adds the files from the inode *@cursor on to @sum, until about @rows rows are read, and advances the cursor. Returns 1 if there are
+ * Adds the files from the inode *@cursor on to @sum, until a work budget is used up, and advances the cursor. Returns 1 if there are
  * more, 0 at the end, or an error of the database.
  */
-int fsm_space_scan(struct fsm *f, uint64_t *cursor, uint32_t rows, struct snapshot_space *sum);
+int fsm_space_scan(struct fsm *f, uint64_t *cursor, struct snapshot_space *sum);
 /* The oldest live snapshot above the number @after, without its path. @space may be NULL. The name is borrowed until the next entry. */
 bool fsm_snapshot_facts(struct fsm *f, uint32_t after, const struct snapshot_space *space, struct snapshot_facts *ret);
 uint32_t fsm_snapshots_live(const struct fsm *f);
