@@ -163,6 +163,10 @@ test('test-fsm-clone',
   executable('test-fsm-clone', 'test-fsm-clone.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
+test('test-fsm-snapshot-work',
+  executable('test-fsm-snapshot-work', 'test-fsm-snapshot-work.c', link_with: [fsm_world_lib],
+    include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-fsm-snapshots',
   executable('test-fsm-snapshots', 'test-fsm-snapshots.c', link_with: [fsm_world_lib, op_batch_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),

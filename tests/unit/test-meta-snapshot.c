@@ -6,7 +6,10 @@
  */
 #include "unit/meta-world.h"
 
+#include <stdio.h>
+
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "meta/snapshot/diff.h"
 #include "unit/op-batch.h"
 
@@ -207,6 +210,49 @@ START_TEST(removed)
     ck_assert(!is_gone(NULL));
     ck_assert_int_eq(ack(B, &r, 0), 0);
     ck_assert(sim_run(s, in_ms(20000), is_gone, NULL));
+}
+END_TEST
+
+/* Returns the view of a directory that has one entry there, and @newer more now. */
+static uint64_t outgrown(unsigned newer)
+{
+    struct make_req req = {.parent = dir, .name = wire_str_of("old"), .mode = S_IFIFO | 0644, .excl = true};
+    struct entry_res res;
+    char name[16];
+
+    ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    ck_assert_int_eq(snapshot(A, "now", false, NULL), 0);
+    for (unsigned i = 0; i < newer; i++) {
+        (void)snprintf(name, sizeof name, "%u", i);
+        req = (struct make_req){.ctx.watermark = A->seq, .parent = dir, .name = wire_str_of(name), .mode = S_IFIFO | 0644, .excl = true};
+        ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+    }
+    return INO_VIEW | UINT64_C(1) << INO_VIEW_SLOT | dir;
+}
+
+/* A client takes an empty page for the end, so the leader continues by itself. Other servers leave such a listing to it. */
+START_TEST(listing_takes_several_steps)
+{
+    struct readdir_req req = {.ino = outgrown(3000), .max = 100};
+    struct readdir_res res = {0};
+    unsigned n = 0;
+
+    (void)work_peak_take();
+    while (!res.eof) {
+        req.ctx = (struct req_ctx){.anywhere = _i};
+        only = _i ? (leader() + 1) % MEMBERS : -1;
+        if (ask_for(B, MSG_READDIR, &readdir_req_schema, &req, &readdir_res_schema, &res, 300) != 0) {
+            ck_assert(_i);
+            req.ctx = (struct req_ctx){0};
+            only = -1;
+            ck_assert_int_eq(ASK(B, MSG_READDIR, readdir_req, req, readdir_res, &res), 0);
+        }
+        ck_assert(res.eof || res.entries.n == 1);
+        n += res.entries.n;
+        req.cookie = res.entries.n ? res.entries.items[0].cookie : 0;
+    }
+    ck_assert_uint_eq(n, 1);
+    ck_assert_uint_le(work_units((struct work[]){work_peak_take()}), WORK_BUDGET * 5 / 4);
 }
 END_TEST
 
@@ -493,6 +539,7 @@ int main(void)
     tcase_add_test(c, one_does_not_answer);
     tcase_add_test(c, names_behind);
     tcase_add_test(c, removed);
+    tcase_add_loop_test(c, listing_takes_several_steps, 0, 2);
     tcase_add_test(c, leader_dies);
     tcase_add_test(c, unlisted_delegation);
     tcase_add_test(c, read_only);
