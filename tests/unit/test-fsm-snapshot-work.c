@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests the counted work of snapshots and tree clones in the metadata state machine (PROTOCOL 13.21). Each case runs at two sizes. No step
+ * Tests the counted work of snapshots and tree clones in the metadata state machine (PROTOCOL 13.22). Each case runs at two sizes. No step
  * may exceed a few work budgets, and the total must grow no faster than the size.
  */
 #include <check.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Continues the listings that have used up their work budget without finding an entry (PROTOCOL 13.21). Clients take an empty page for the
+ * Continues the listings that have used up their work budget without finding an entry (PROTOCOL 13.22). Clients take an empty page for the
  * end of a listing, so the leader keeps the request, and runs it again from its cursor until it has something to send. The waiting listings
  * take turns, one in each step.
  */
