@@ -31,6 +31,7 @@
 #define ASKING_NS (20 * NS_PER_S) /* in total; after that the request fails */
 #define ASK_BATCH 4096u
 #define RECALL_ITEMS 4u /* the work of one recall */
+#define SWEEPS_PER_TICK 5u /* work budgets, which leaves more than half of the time to clients */
 #define HURRY_NS (250 * NS_PER_MS) /* between two looks at the unclean files that a snapshot waits for */
 #define STORES_HEARD_NS (5 * NS_PER_S) /* By then, a new leader knows the storage nodes' versions. */
 
@@ -365,16 +366,19 @@ static void sweep_propose(struct meta_server *s)
 {
     struct snapshots_lead *state = s->lead->snapshots;
 
+    state->sweeps++;
     (void)proposal_submit(s, &state->sweep, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema,
                           &(struct cmd_snapshot_sweep){.k = state->views_of}, swept);
 }
 
-/* The steps are short, so the next one does not wait for the tick. One entry is in flight at a time, and clients' entries come between. */
+/* The steps are short, so several follow each other in one tick. One is in flight at a time, and clients' entries come between. */
 static void swept(struct meta_server *s, int status)
 {
+    const struct snapshots_lead *state = s->lead->snapshots;
+    unsigned most = fsm_level(s->fsm) >= LEVEL_BOUNDED ? SWEEPS_PER_TICK : 1;
     struct fsm_snapshot f;
 
-    if (status == 0 && fsm_snapshot_next(s->fsm, s->lead->snapshots->views_of - 1, &f) && f.k == s->lead->snapshots->views_of)
+    if (status == 0 && state->sweeps < most && fsm_snapshot_next(s->fsm, state->views_of - 1, &f) && f.k == state->views_of)
         sweep_propose(s);
 }
 
@@ -383,6 +387,7 @@ static void sweep_tick(struct meta_server *s)
     struct snapshots_lead *state = s->lead->snapshots;
     struct fsm_snapshot f;
 
+    state->sweeps = 0;
     if (state->sweep.in_flight || !s->lead->settled || (state->views && state->views->lease.waits))
         return;
     if (state->views)

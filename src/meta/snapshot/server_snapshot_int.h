@@ -16,6 +16,7 @@ struct snapshots_lead {
     uint32_t views_of;     /* ... that has this number */
     uint32_t views_left;   /* At most this many of its views are still to be recalled. */
     struct proposal sweep; /* the Raft entry in flight that cleans up after a deleted snapshot */
+    unsigned sweeps;       /* such entries since the last tick */
     struct {
         uint64_t next;  /* when to look for a due snapshot again */
         uint64_t tried; /* the directory that was tried last */
