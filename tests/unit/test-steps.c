@@ -132,6 +132,10 @@ START_TEST(keeps_the_latest)
     ck_assert_uint_eq(steps_recent(0)->number, 3 * (uint64_t)STEPS_KEPT);
     ck_assert_uint_eq(steps_recent(STEPS_KEPT - 1)->number, 2 * (uint64_t)STEPS_KEPT + 1);
     ck_assert_ptr_null(steps_recent(STEPS_KEPT));
+    for (unsigned i = 0; i < 3 * STEPS_KEPT; i++)
+        step("descheduled", 0, 60000);
+    ck_assert_uint_eq(steps_recent(0)->number, 6 * (uint64_t)STEPS_KEPT);
+    ck_assert_uint_eq(steps_recent(STEPS_KEPT / 2)->number, 3 * (uint64_t)STEPS_KEPT);
 }
 END_TEST
 

@@ -172,11 +172,28 @@ static void log_step(enum log_level level, const char *msg, const struct slow_st
 
 /* ---- steps and turns ---- */
 
+/* Makes room at the front of the recent slow steps. */
+static struct slow_step *recent_insert(struct step_stats *stats)
+{
+    unsigned victim = STEPS_KEPT - 1, waiting = 0, oldest_waiting = 0;
+
+    for (unsigned i = 0; i < STEPS_KEPT; i++) {
+        if (!step_computed(&stats->recent[i])) {
+            waiting++;
+            oldest_waiting = i;
+        }
+    }
+    if (waiting >= STEPS_KEPT / 2)
+        victim = oldest_waiting;
+    memmove(stats->recent + 1, stats->recent, victim * sizeof *stats->recent);
+    return stats->recent;
+}
+
 static void note_slow(const struct slow_step *measured, const struct step_cause *cause)
 {
     struct step_stats *stats = &meter.stats;
     uint64_t number = stats->computed + stats->waited + 1;
-    struct slow_step *s = &stats->recent[number % STEPS_KEPT];
+    struct slow_step *s = recent_insert(stats);
     const char *msg = measured->steps > 1 ? "slow turn" : "slow step";
 
     *s = *measured;
@@ -282,9 +299,7 @@ const struct step_stats *steps_stats(void)
 
 const struct slow_step *steps_recent(unsigned i)
 {
-    uint64_t n = meter.stats.computed + meter.stats.waited;
-
-    return i < n && i < STEPS_KEPT ? &meter.stats.recent[(n - i) % STEPS_KEPT] : NULL;
+    return i < STEPS_KEPT && meter.stats.recent[i].number ? &meter.stats.recent[i] : NULL;
 }
 
 const struct slow_step *steps_longest_since(uint64_t since)

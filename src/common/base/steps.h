@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Measures the steps of a daemon's event loop, and logs the slow ones with their cause (PROTOCOL 19.1).
+ * Measures the steps of a daemon's event loop, and logs the slow ones with their cause (PROTOCOL 19.2).
  *
  * A *step* is one callback of the loop, and a *turn* is all the steps between two polls. A step consists of *parts*, each with a cause: a
  * request, a log entry or a background task. The loop names the first part after the message that it delivers, or after the source file
@@ -61,7 +61,7 @@ struct step_stats {
     uint64_t longest_step_cpu_ns, longest_turn_cpu_ns;
     char longest_cause[STEP_CAUSE_SIZE];
     uint64_t computed, waited;           /* the numbers of slow steps and turns */
-    struct slow_step recent[STEPS_KEPT]; /* by number, modulo STEPS_KEPT */
+    struct slow_step recent[STEPS_KEPT]; /* latest first; steps that waited can displace only half of those that computed */
 };
 
 /* NULL if this process measures nothing. */
