@@ -34,6 +34,7 @@ admin_lib = static_library('tc_admin', files(
   'storage_query.c',
   'tolerance.c',
   'tolerance_stop.c',
+  'top.c',
   'topology.c',
   'tradeoffs.c',
   'verify.c',

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 client_sources = files(
+  'activity.c',
   'call.c',
   'inodes/clone_read.c',
   'inodes/memory_budget.c',

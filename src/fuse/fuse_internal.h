@@ -87,6 +87,7 @@ struct tc_mount {
     unsigned mount_id;
     struct cached_lineage *lineages; /* snapshot_nodes.c */
     struct confinement *confinement; /* confine.c */
+    struct accounting *accounting;   /* accounting.c; NULL until there is a client */
 
     /* the request being handled, as the kernel sent it: what libfuse hides of it is read here */
     struct buf *request;

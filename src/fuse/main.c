@@ -27,6 +27,7 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "common/env/takeover_memory.h"
+#include "fuse/accounting.h"
 #include "fuse/server_probe.h"
 #include "fuse/host_setup.h"
 #include "fuse/options.h"
@@ -339,6 +340,8 @@ static void open_client(struct daemon *d)
 
     if (r < 0)
         fail(d, "cannot start", r);
+    else
+        accounting_attach(&d->mount);
 }
 
 /* When to look who answers, and when to be there without them. */
@@ -566,6 +569,7 @@ static int run(struct daemon *d)
     mount_stop(&d->mount);
     tc_client_free(d->mount.client);
     d->mount.env = os_env_free(d->mount.env);
+    accounting_close(&d->mount);
     mount_free(&d->mount);
     server_tracker_free(d->tracker);
     own_key_share(NULL);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 fuse_sources = files(
   'access.c',
+  'accounting.c',
   'server_probe.c',
   'caller.c',
   'cluster_info.c',

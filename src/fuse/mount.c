@@ -17,6 +17,7 @@
 
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
+#include "fuse/accounting.h"
 #include "fuse/guarded_ops.h"
 #include "fuse/last_page.h"
 #include "fuse/location.h"
@@ -248,6 +249,7 @@ static void handle(struct tc_mount *m, struct pending_request *t)
 
     if (!m->init_done)
         look_at_init(m, t->b);
+    accounting_begin(m, t);
     b = look_at_setxattr(m, t->b);
     m->handling_restored = t->restored;
     process(m, b, t->id);

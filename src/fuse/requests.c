@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/env/takeover_memory.h"
+#include "fuse/accounting.h"
 #include "fuse/mount_record.h"
 
 #define ANSWER_MAX 256u /* The reply to a CREATE is the longest that is recorded. */
@@ -172,8 +173,10 @@ ssize_t request_answer(struct tc_mount *m, int fd, const struct iovec *iov, int 
     ssize_t n;
     int err;
 
-    if (t)
+    if (t) {
         note_answer(t, iov, count);
+        accounting_end(m, t, iov, count);
+    }
     if (out->unique)
         m->kept->answered_at = env_now(m->env);
     n = writev(fd, iov, count);

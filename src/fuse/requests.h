@@ -22,6 +22,8 @@ struct request {
     uint8_t raw[];
 };
 
+#define PROGRAM_NAME_SIZE 32
+
 /* This process's state for a request. It is freed when the request is answered. */
 struct pending_request {
     struct pending_request *prev, *next; /* m->early */
@@ -33,6 +35,8 @@ struct pending_request {
     int tid;
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
+    uint64_t counted_from; /* accounting.c: when it arrived, or 0 if it is not counted */
+    char program[PROGRAM_NAME_SIZE];
 };
 
 /*

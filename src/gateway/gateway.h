@@ -20,6 +20,8 @@ struct gateway {
     struct status_cache *watch;
     unsigned events_requests; /* in progress (cluster_events.c) */
     struct jobs *jobs;
+    struct activity *activity; /* this gateway's own users */
+    uint64_t watching_until;   /* The cluster's activity is being watched for /api/v1/top; 0 if it is not. */
     unsigned verifying; /* files whose replicas are being verified */
     bool measuring;     /* The benchmark of /api/v1/tradeoffs is running. */
     struct history *history;

@@ -17,6 +17,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "client/activity.h"
 #include "client/server_tracker.h"
 #include "common/base/build.h"
 #include "common/config/cli.h"
@@ -226,7 +227,18 @@ static void open_client(struct daemon *d)
     if (r < 0) {
         LOG_ERR("gateway", "cannot open a session", "error=%s", tc_error_name(r));
         os_env_stop(d->gateway.env, CLI_FAILED);
+        return;
     }
+    tc_client_report_activity(d->client, d->gateway.activity);
+}
+
+static void describe_step(void *arg, const struct step_cause *cause, struct slow_step *out)
+{
+    const struct gateway *g = arg;
+
+    http_describe_step(g->http, cause, out);
+    if (g->s3_http)
+        http_describe_step(g->s3_http, cause, out);
 }
 
 /* ---- shutdown ---- */
@@ -326,7 +338,7 @@ static int serve_s3(const struct cli *cli, struct daemon *d, const struct config
 {
     const struct http_config http = {.fd = listen_open(g->s3_listen), .tls = d->tls != NULL, .access_log = d->access_log,
                                      .signed_requests = true, .refuse = s3_refuse, .connections_max = d->connections_max,
-                                     .is_probe = gateway_is_s3_probe};
+                                     .is_probe = gateway_is_s3_probe, .activity = d->gateway.activity};
     bool local = false;
 
     if (http.fd < 0)
@@ -347,14 +359,16 @@ static int serve_s3(const struct cli *cli, struct daemon *d, const struct config
 static int serve(const struct cli *cli, struct daemon *d, const struct config_gateway *g, int fd)
 {
     struct env *env = d->gateway.env;
+    static const struct step_observer observer = {.describe = describe_step};
     const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL, .access_log = d->access_log,
-                                     .connections_max = d->connections_max, .is_probe = gateway_is_probe};
+                                     .connections_max = d->connections_max, .is_probe = gateway_is_probe, .activity = d->gateway.activity};
 
     d->gateway.watch = status_cache_new(&d->members);
     d->gateway.jobs = jobs_new(env);
     d->gateway.history = history_new(&d->gateway);
     if (http_new(env, &http, gateway_route, &d->gateway, &d->gateway.http) < 0)
         return cli_failed(cli, "cannot start the HTTP server");
+    steps_observe(&observer, &d->gateway);
     if (g->s3_listen && serve_s3(cli, d, g) != 0)
         return CLI_FAILED;
     LOG_INFO("gateway", "listening", "url=http%s://%s/ version=%s commit=%s", d->tls ? "s" : "", g->listen, tc_version, tc_commit);
@@ -380,6 +394,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     d->gateway.env = d->gateway.files.fs.env = env;
     d->gateway.settings = g;
     d->gateway.files.upload_max = g->upload_max;
+    d->gateway.activity = activity_new(env);
     d->again.fn = on_again;
     d->sweep.fn = on_sweep;
     d->leave.fn = on_leave;
@@ -401,6 +416,7 @@ static int run(const struct cli *cli, struct daemon *d, const struct config_gate
     pathfs_fini(&d->gateway.files.fs);
     status_cache_free(d->gateway.watch);
     jobs_free(d->gateway.jobs);
+    activity_free(d->gateway.activity);
     login_free(d->gateway.login);
     tls_close(d->tls);
     user_unref(d->gateway.everybody);

@@ -71,6 +71,7 @@ static int serve(struct fiber *f, void *arg)
 
     rq.f = f;
     exchange_own(exchange_ref(rq.x), &ops, &rq);
+    exchange_set_fiber(rq.x, f);
     r = start->fn(&rq);
     if (r < 0 && !exchange_status(rq.x))
         exchange_failed(rq.x, r);

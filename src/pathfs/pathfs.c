@@ -4,6 +4,8 @@
 
 #include <assert.h>
 
+#include "common/base/steps.h"
+
 int pathfs_start(struct pathfs *fs, fiber_fn *fn, void *arg)
 {
     fs->fibers.env = fs->env;
@@ -24,7 +26,11 @@ static void interrupt(struct fiber *f, void *call)
 
 int pathfs_await(struct fiber *f, struct tc_call *call)
 {
-    return fiber_await_or_interrupt(f, call ? interrupt : NULL, call);
+    int status = fiber_await_or_interrupt(f, call ? interrupt : NULL, call);
+
+    step_part(STEP_TASK, "file operation");
+    step_about((uintptr_t)f, 0);
+    return status;
 }
 
 static_assert(sizeof(void *) >= sizeof(uint64_t), "an inode number is passed as a pointer");

@@ -24,7 +24,7 @@ from webdriver import KEYS, Browser, installed
 ALL_WELL = 'Available, but not redundant'  # the verdict on a cluster that runs on one machine
 PAGES = {'/': ALL_WELL, '/files/': 'readme.txt', '/files/odd/': '<img', '/files/readme.txt': 'Hello', '/trash/': 'deleted.txt',
          '/snapshots/': 'Create snapshot', '/quotas/': 'Set quota', '/servers': 'Metadata servers', '/servers/2': 'Start maintenance',
-         '/mounts': 'Gateway at', '/speed': 'Trade-offs', '/events': 'became the leader'}
+         '/mounts': 'Gateway at', '/mounts/activity': 'Programs', '/speed': 'Trade-offs', '/events': 'became the leader'}
 HASH = '$6$rounds=1000$tercet$ndkEnsIcPAP13pBayyfAvLIzMFac8NX7Enw5ysjlsKqACbWVOJuFQVSKR7pazSpFvA4B0nMwKs3x6QAvgkKZ//'  # of "right"
 SCRIPT = "<img src=x onerror=localStorage.ran=1>"
 REVERSED = 'rtl\u202etxt.exe'

@@ -214,6 +214,10 @@ bool sim_exchange_free(struct exchange *x)
 
 /* ---- what handlers see ---- */
 
+void exchange_set_fiber(struct exchange *x TC_UNUSED, const void *fiber TC_UNUSED)
+{
+}
+
 struct exchange *exchange_ref(struct exchange *x)
 {
     x->refs++;

@@ -30,6 +30,7 @@ unit_tests = {
   'test-stats': [common_dep],
   'test-steps': [common_dep],
   'test-takeover-memory': [common_dep, declare_dependency(link_args: ['-Wl,--wrap=sysconf,--wrap=madvise'])],
+  'test-activity': [client_dep],
   'test-metrics': [admin_dep],
   'test-notify': [notify_dep],
   'test-devices': [status_dep],

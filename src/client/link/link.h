@@ -174,6 +174,7 @@ struct link { // NOLINT(clang-analyzer-optin.performance.Padding): there is one 
     bool trash;                       /* The trash is enabled. */
     bool clones;                      /* Clones are enabled. */
     bool watched;                     /* Someone is watching this mount's statistics, so they are sent more often. */
+    struct activity *activity;        /* borrowed (activity.h); NULL if the client's owner counts none */
     struct map *map;
     struct quorum *quorum; /* NULL: no map has come yet */
     struct waitq session_wq;

@@ -18,6 +18,7 @@
 #include "client/link/link_internal.h"
 #include "client/takeover/session_resume.h"
 
+#include "client/activity.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -620,12 +621,15 @@ void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
     };
     uint64_t mute[MUTE_MAX];
     char *counts = l->owner->counts(l->client);
+    struct buf *activity = l->activity ? activity_take(l->activity) : NULL;
     unsigned others = MAX(meta_members_beside(l), 1u);
     unsigned to = next_member ? meta_member_behind(l, l->leader, 1 + (unsigned)(env_random(l->env) % others)) : l->leader;
 
     l->stats->keepalives++;
     if (counts)
         req.stats = wire_str_of(counts);
+    if (activity)
+        req.activity = (struct wire_bin){activity->data, activity->len};
     if (l->quorum)
         req.mute = (struct wire_u64s){mute, quorum_mute(l->quorum, mute, MUTE_MAX)};
     if (!TC_RULE(ASK_NEXT))
@@ -633,6 +637,7 @@ void meta_send_keepalive(struct link *l, uint64_t id, bool next_member)
     if (l->members[to].port) /* next one follows */
         (void)rpc_send_request(l->members[to].port, l->cluster_tag, id, MSG_KEEPALIVE, &keepalive_req_schema, &req, NULL);
     free(counts);
+    buf_unref(activity);
     greet_followers(l);
 }
 

@@ -17,6 +17,7 @@
 #include "client/link/link_internal.h"
 #include "client/takeover/session_resume.h"
 
+#include "client/activity.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 
@@ -402,6 +403,8 @@ void session_on_keepalive(struct link *l, uint64_t id, int status, const struct 
     l->trash = res->trash;
     l->clones = res->clones;
     l->watched = res->watched;
+    if (l->activity)
+        activity_watch(l->activity, res->watched);
     limits_set(l, res->limits | (l->limits & KEY_NO_WRITE)); /* a session never begins to write */
     l->level = MAX(res->level, (uint32_t)LEVEL_RELEASED);
     if (l->state == SESSION_SUSPENDED) {

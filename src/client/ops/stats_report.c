@@ -7,6 +7,7 @@
  */
 #include "client/inodes/inodes.h"
 
+#include "client/activity.h"
 #include "common/base/log.h"
 #include "common/base/steps.h"
 
@@ -55,6 +56,11 @@ char *stats_report(struct tc_client *c)
     c->link.told_at = now;
     add_loop(&c->counts, &state);
     return stats_encode(&c->counts, &state);
+}
+
+void tc_client_report_activity(struct tc_client *c, struct activity *a)
+{
+    c->link.activity = a;
 }
 
 struct mount_stats *tc_client_counts(struct tc_client *c)

@@ -7,6 +7,7 @@
 
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
+#include "common/wire/activity.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/damage.h"
@@ -215,6 +216,9 @@ WIRE_DEFINE(dir_settings, DIR_SETTINGS)
 WIRE_DEFINE(snapshot_diff_res, SNAPSHOT_DIFF_RES)
 WIRE_DEFINE(cmd_schedule, CMD_SCHEDULE_BODY)
 WIRE_DEFINE(stall, STALL)
+WIRE_DEFINE(activity_row, ACTIVITY_ROW)
+WIRE_DEFINE(activity_step, ACTIVITY_STEP)
+WIRE_DEFINE(activity_report, ACTIVITY_REPORT)
 WIRE_DEFINE(peer_heard, PEER_HEARD)
 WIRE_DEFINE(peer_probe, PEER_PROBE)
 WIRE_DEFINE(salvage_accept_req, SALVAGE_ACCEPT_REQ)
@@ -556,6 +560,9 @@ static const struct wire_schema *const schemas[] = {
     ANY(cmd_usage),
     ANY(cmd_schedule),
     ANY(stall),
+    ANY(activity_row),
+    ANY(activity_step),
+    ANY(activity_report),
     ANY(peer_heard),
     ANY(peer_probe),
     ANY(chunk_id),

@@ -2,11 +2,13 @@
 /*
  * The routes that are served from the cluster's cached statistics (admin/status_cache.h). /metrics, in Prometheus format or as JSON, adds
  * this gateway's HTTP and S3 counters to those of the cluster. /api/v1/tradeoffs is the report of `tercet tradeoffs`; a POST to it first
- * runs a 64 MiB benchmark. /api/v1/history serves the dashboard's charts (metrics_history.h).
+ * runs a 64 MiB benchmark. /api/v1/history serves the dashboard's charts (metrics_history.h), and /api/v1/top says who is causing
+ * load.
  */
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/top.h"
 #include "admin/tradeoffs.h"
 #include "client/ops/benchmark.h"
 #include "gateway/administration/metrics_history.h"
@@ -15,6 +17,7 @@
 #include "gateway/s3/s3.h"
 
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
+#define WATCH_NS (10 * NS_PER_S) /* after a request for /api/v1/top */
 
 /* ---- /metrics ---- */
 
@@ -134,6 +137,44 @@ static void measure_tradeoffs(struct gateway *g, struct exchange *x, const struc
         request_start(&g->files, x, serve_measurement, NULL);
 }
 
+/* ---- /api/v1/top ---- */
+
+/* Asks the leader every second, which keeps the clients counting (PROTOCOL 19.3) even while other servers are slow to respond. */
+static int keep_watching(struct fiber *f, void *arg)
+{
+    struct gateway *g = arg;
+
+    do
+        facts_free(facts_ask(f, status_cache_servers(g->watch), FACTS_LEADER));
+    while (!g->files.fs.stopping && fiber_sleep_until(f, env_now(g->env) + NS_PER_S) == 0 && !g->files.fs.stopping &&
+           env_now(g->env) < g->watching_until);
+    g->watching_until = 0;
+    return 0;
+}
+
+static int serve_top(struct request *rq)
+{
+    const struct facts *facts = status_cache_facts(rq->f, gateway_of(rq->files)->watch);
+    json_t *doc;
+
+    if (!facts)
+        return -TC_E_CANCELLED;
+    doc = top_json(facts, "", exchange_user(rq->x)->role >= ROLE_ADMIN);
+    json_object_set_new(doc, "leader", json_boolean(facts->report.leader->present));
+    exchange_json(rq->x, 200, doc);
+    return 0;
+}
+
+static void get_top(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
+{
+    bool watching = g->watching_until != 0;
+
+    g->watching_until = env_now(g->env) + WATCH_NS;
+    if (!watching && pathfs_start(&g->files.fs, keep_watching, g) < 0)
+        g->watching_until = 0;
+    request_start(&g->files, x, serve_top, NULL);
+}
+
 /* ---- /api/v1/history ---- */
 
 static void get_history(struct gateway *g, struct exchange *x, const struct exchange_request *req TC_UNUSED)
@@ -158,6 +199,7 @@ const struct route metrics_routes[] = {
     {"GET", "/metrics/tradeoffs", ROLE_READ, get_tradeoffs},
     {"GET", "/api/v1/tradeoffs", ROLE_READ, get_tradeoffs},
     {"POST", "/api/v1/tradeoffs", ROLE_WRITE, measure_tradeoffs},
+    {"GET", "/api/v1/top", ROLE_READ, get_top},
     {"GET", "/api/v1/history", ROLE_READ, get_history},
     {0},
 };

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/base/json_any.h"
+#include "client/activity.h"
 #include "common/base/log.h"
 #include "common/env/os_env.h"
 #include "gateway/http/access_log.h"
@@ -81,11 +82,53 @@ struct exchange {
     unsigned status;
     json_t *about;
     struct access access;
+    uint64_t counted_sent, counted_received; /* the part of those in `access` that count_activity() has seen */
+    char program[32];
+    const void *fiber; /* that handles it; only compared */
     char *failure; /* the message of an error response */
     struct http_fields header_lines, query, response_headers;
     char *joined[ARRAY_SIZE(repeatables)]; /* request headers that came in several lines */
     const char *ambiguous;                 /* the name of a header that was repeated with different values but is not a list */
 };
+
+/* ---- who is causing load ---- */
+
+/* Bytes are counted as they move, so that a long transfer shows while it runs. The program is the first word of the User-Agent. */
+static void count_activity(struct exchange *x, bool completed)
+{
+    struct activity_use use = {.operations = completed, .read = x->access.sent - x->counted_sent, .began = completed ? x->began : 0,
+                               .written = x->access.received - x->counted_received, .program = x->program};
+
+    x->counted_sent = x->access.sent;
+    x->counted_received = x->access.received;
+    use.user = x->req.user ? x->req.user->name : "";
+    if (x->http->config.activity)
+        activity_add(x->http->config.activity, &use);
+}
+
+/* Makes the work that follows a part of the step (steps.h). http_describe_step() finds the exchange again, if it still exists. */
+static void charge_step_to(const struct exchange *x)
+{
+    step_part(STEP_REQUEST, x->http->config.signed_requests ? "S3" : "HTTP");
+    step_about((uintptr_t)x, 0);
+}
+
+void exchange_set_fiber(struct exchange *x, const void *fiber)
+{
+    x->fiber = fiber;
+}
+
+void http_describe_step(const struct http *h, const struct step_cause *cause, struct slow_step *out)
+{
+    for (const struct exchange *x = h->exchanges; x; x = x->next) {
+        const char *user = x->req.user ? x->req.user->name : "";
+
+        if (!cause->client || (cause->client != (uintptr_t)x && cause->client != (uintptr_t)x->fiber))
+            continue;
+        (void)snprintf(out->client, sizeof out->client, "%s%s%s", user, *user ? "@" : "", x->access.address);
+        (void)snprintf(out->path, sizeof out->path, "%s", x->req.path);
+    }
+}
 
 /* ---- the loop ---- */
 
@@ -374,12 +417,15 @@ static void reset_connection(const struct exchange *x)
 static ssize_t on_read(void *arg, uint64_t pos TC_UNUSED, char *buf, size_t max)
 {
     struct exchange *x = arg;
-    ssize_t n = x->ops->read(x->op, buf, max);
+    ssize_t n;
 
+    charge_step_to(x);
+    n = x->ops->read(x->op, buf, max);
     if (n == 0)
         hold(x);
     if (n > 0) {
         x->access.sent += (uint64_t)n;
+        count_activity(x, false);
         connection_moved(&x->http->connections, connection_of(x->connection), (size_t)n);
     }
     if (n == EXCHANGE_END)
@@ -578,6 +624,7 @@ static enum MHD_Result take(struct exchange *x, const char *data, size_t *size)
     }
     n = x->ops->body(x->op, data, *size);
     x->access.received += n;
+    count_activity(x, false);
     connection_moved(&x->http->connections, connection_of(x->connection), n);
     *size = x->response ? 0 : *size - n; /* The library would offer the rest again only after more data has arrived. */
     if (*size > 0)
@@ -591,7 +638,13 @@ static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, 
     struct exchange *x = *state;
 
     if (!x) {
+        const char *agent;
+
         x = *state = exchange_new(cls, connection, method, url);
+        charge_step_to(x);
+        agent = exchange_header(x, "User-Agent");
+        if (agent)
+            (void)snprintf(x->program, sizeof x->program, "%.*s", (int)strcspn(agent, " /"), agent);
         x->began = env_now(x->http->env);
         x->http_1_0 = strcmp(version, MHD_HTTP_VERSION_1_0) == 0;
         access_begin(&x->access, x, version, env_realtime(x->http->env));
@@ -605,6 +658,7 @@ static enum MHD_Result on_request(void *cls, struct MHD_Connection *connection, 
             x->phase = exchange_has_body(x) ? PHASE_BODY : PHASE_END;
         return MHD_YES;
     }
+    charge_step_to(x);
     if (*size > 0)
         return take(x, data, size);
     if (x->phase == PHASE_HEADERS && x->response && !(exchange_has_body(x) && is_answered_early(x))) {
@@ -650,6 +704,7 @@ static void on_completed(void *cls TC_UNUSED, struct MHD_Connection *connection,
     *state = NULL;
     if (x->response)
         http_count(&x->http->counts, x->req.method, x->status, env_now(x->http->env) - x->began);
+    count_activity(x, true);
     log_request(x);
     x->connection = NULL;
     if (x->ops)

@@ -19,12 +19,14 @@
 #include <sys/socket.h>
 #include <sys/types.h>
 
+#include "common/base/steps.h"
 #include "common/env/env.h"
 #include "gateway/auth/users.h"
 #include "gateway/http/fields.h"
 #include "gateway/http/http_counts.h"
 
 struct access_log;
+struct activity;
 struct http;
 struct exchange;
 
@@ -58,6 +60,7 @@ struct http_config {
     const char *names; /* the host names that it accepts besides addresses and localhost, separated by commas; borrowed, or NULL */
     bool tls;          /* Use the certificate that tls_open() has read. */
     struct access_log *access_log; /* borrowed; NULL: there is none */
+    struct activity *activity;     /* borrowed; counts the requests by user (client/activity.h) */
     /* Every request is authenticated by a signature and none by a cookie, so other host names and other sites need no guard. */
     bool signed_requests;
     http_refuse_fn *refuse;   /* NULL: errors are JSON documents */
@@ -70,6 +73,8 @@ TC_MUST_CHECK int http_new(struct env *env, const struct http_config *config, ht
 /* The requests that it has answered since it started. */
 const struct http_counts *http_counts(const struct http *h);
 const struct http_load *http_load(const struct http *h);
+/* Names the user and the URL of a slow step, if that was spent on a request of this server which is still in progress. */
+void http_describe_step(const struct http *h, const struct step_cause *cause, struct slow_step *out);
 /* Whether it would refuse a request now because of `connections_max`. */
 bool http_is_full(const struct http *h);
 /* Stops accepting connections, and ends every exchange as if its client had left. */
@@ -97,6 +102,8 @@ void exchange_set_user(struct exchange *x, struct user *user);
 /* ---- Handling it. None of these functions calls back from inside. ---- */
 
 void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op);
+/* Lets http_describe_step() recognize the parts of a step that name this fiber as their client (pathfs_await()). */
+void exchange_set_fiber(struct exchange *x, const void *fiber);
 /* A reference keeps the request readable after the exchange is over. A response is then discarded. */
 struct exchange *exchange_ref(struct exchange *x);
 void exchange_unref(struct exchange *x);

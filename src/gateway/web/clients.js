@@ -1,4 +1,5 @@
 // The Clients page, which lists the mounts and gateways that are connected to the cluster, with their state and current load.
+import {activity} from './activity.js';
 import {poll} from './api.js';
 import {errorPanel} from './errors.js';
 import {duration, latency, number, opsRate, plural, size, throughput} from './format.js';
@@ -22,14 +23,24 @@ function row(m) {
     rate('Operations', m.operations, opsRate, `p99 latency ${latency(m.slowest)}`));
 }
 
-/** @param {Cluster} cluster */
-export function clients({health}) {
+/** @param {string} rest @param {Content} [more] */
+function title(rest, more) {
+  /** @param {string} name @param {string} href @param {boolean} current */
+  const pick = (name, href, current) => h('a', {class: 'button', href, 'aria-current': String(current)}, name);
+  return h('div', {class: 'title'}, h('div', null, h('h1', null, 'Clients'), more && h('p', {class: 'soft'}, more)),
+    h('div', {class: 'row pick'}, pick('Connections', '#/mounts', rest !== 'activity'),
+      pick('Activity', '#/mounts/activity', rest === 'activity')));
+}
+
+/** @param {Cluster} cluster @param {string} rest */
+export function clients({health}, rest) {
   if (health.noMetadata) return [h('h1', null, 'Clients'),
     h('p', {class: 'soft'}, 'The list of clients is unknown until the metadata cluster has a leader.')];
+  if (rest === 'activity') return [title(rest, 'Who is causing load right now'), activity()];
   /** @type {Polled<{count: number, mounts: Client[]}>} */
   const {value, error} = poll('/api/v1/mounts');
   return [
-    h('div', {class: 'title'}, h('h1', null, 'Clients'), value && h('p', {class: 'soft'}, `${number(value.count)} connected`)),
+    title(rest, value && `${number(value.count)} connected`),
     value ? table('Clients', ['Client', 'State', 'Since', 'Version', 'Read', 'Write', 'Operations'], value.mounts.map(row))
       : error ? errorPanel(error) : waiting(),
   ];

@@ -99,6 +99,19 @@ interface Client {
   session: number, client: string, kind: string, opened: number, version?: string, build_commit?: string, silent: boolean,
   silent_ms: number, mute: number, read: number, written: number, operations: number, dirty_bytes: number, slowest: number | null,
 }
+interface Consumer {
+  mount: string, uid?: number, user?: string, program?: string, pid?: number, inode?: number, path?: string, operations: number,
+  read: number, written: number, waiting: number,
+}
+interface SlowStep {
+  daemon: string, age_ms: number, elapsed_ms: number, cpu_ms: number, computing: boolean, steps: number, cause: string, client?: string,
+  path?: string,
+}
+interface Activity {
+  leader: boolean, leader_busy: number | null, leader_tasks: {name: string, share: number}[],
+  clients: {mount: string, leader_share: number | null}[], users: Consumer[] | null, programs: Consumer[] | null,
+  directories: Consumer[] | null, slow_steps: SlowStep[],
+}
 type Series = (number | null)[];
 interface Metrics {end: number, step: number, read: Series, written: Series, operations: Series, quorum: Series, sync: Series,
   latency: Record<string, Series>}

@@ -166,6 +166,7 @@ static void on_tick(struct env_timer *t)
     STEP_TASK_RUN("housekeeping", check_tick(s));
     server_space_tick(s);
     stats_tick(s);
+    activity_tick(s);
     clock_tick(s);
     keys_tick(s);
     STEP_TASK_RUN("events", events_tick(s));

@@ -16,6 +16,7 @@
 #include "meta/server/server_backup.h"
 #include "meta/clients/server_clients.h"
 #include "meta/backup/server_history.h"
+#include "meta/status/server_activity.h"
 
 /* A session that does not know an X gives it back when it learns of it; after so long we take it. */
 #define DISOWNED_NS (2 * NS_PER_S)
@@ -342,6 +343,7 @@ void keepalive(struct meta_server *s, const struct request *q)
     x->locked_files = req->locked_files;
     x->fenced = req->fenced;
     stats_mount(s, x, req->stats);
+    activity_reported(s, x->lease.id, req->activity);
     current = q->ctx->gen_term == s->lead->term && q->ctx->gen_n == x->lease.gen_n;
     res = (struct keepalive_res){
         .gen_term = s->lead->term,
