@@ -6,7 +6,8 @@
 
 #include "common/base/timestamp.h"
 
-static const char *const types[] = {"node", "meta", "election", "rebuild", "disk", "corruption", "backup", "client", "command", "expiry"};
+static const char *const types[] = {"node", "meta", "election", "rebuild", "disk", "corruption", "backup", "client", "command", "expiry",
+                                    "stall"};
 #define OTHER_TYPE (1u << ARRAY_SIZE(types))
 
 /* One bit for each type in the list, and OTHER_TYPE for any that is unknown. */
@@ -36,8 +37,8 @@ char *events_query_check(const struct events_query *q, uint64_t now)
     if (q->since && q->until && since.first > until.last)
         return tc_strdup("the time for since is later than the time for until");
     if (q->types && (type_mask(q->types) & OTHER_TYPE))
-        return tc_strdup("invalid type: expected a list of node, meta, election, rebuild, disk, corruption, backup, expiry, client and "
-                         "command");
+        return tc_strdup("invalid type: expected a list of node, meta, election, rebuild, disk, corruption, backup, expiry, stall, "
+                         "client and command");
     if (q->severity && status_word_value(severity_words, q->severity) == SEVERITY_UNKNOWN)
         return tc_strdup("invalid severity: expected info, warning or error");
     return NULL;

@@ -124,6 +124,7 @@ meta_server_sources = files(
   'events/server_early_expiry.c',
   'events/server_events.c',
   'events/server_observe.c',
+  'events/server_stalls.c',
   'keys/server_key_rotation.c',
   'keys/server_keys.c',
   'keys/server_keys_unapplied.c',

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scripted cases for the event history (PROTOCOL 19), as every metadata server stores it. */
+#include <stdio.h>
 #include <string.h>
 
+#include "common/base/steps.h"
 #include "meta/events/events.h"
 #include "sim/scene.h"
 
@@ -9,6 +11,7 @@ struct tally {
     uint32_t topic, subject; /* A topic of 0 matches every event. */
     unsigned n, omitted;
     uint64_t state; /* of the newest */
+    char text[EVENT_TEXT_MAX + 1];
 };
 
 static void count(void *arg, const struct cluster_event *e)
@@ -20,6 +23,7 @@ static void count(void *arg, const struct cluster_event *e)
     t->n++;
     t->omitted += e->omitted;
     t->state = e->state;
+    (void)snprintf(t->text, sizeof t->text, "%.*s", (int)e->text.n, e->text.p);
 }
 
 static struct fsm *leader_fsm(struct scene *s)
@@ -89,6 +93,16 @@ START_TEST(leaders_continue_the_history)
 }
 END_TEST
 
+static void isolate(struct scene *s, const struct member *m, bool on)
+{
+    for (const struct member *other = s->c->members; other < s->c->members + 3; other++) {
+        if (other == m)
+            continue;
+        sim_net_cut(s->c->s, m->node, other->node, on);
+        sim_net_cut(s->c->s, other->node, m->node, on);
+    }
+}
+
 /* The server that was cut off returns as a follower, and the first answers to its requests are lost. */
 START_TEST(events_without_a_quorum_are_stored_once)
 {
@@ -99,17 +113,87 @@ START_TEST(events_without_a_quorum_are_stored_once)
     alone = cluster_leader(s.c);
     s.holds[0] = (struct hold){.type = MSG_EVENTS, .kind = WIRE_REPLY, .ns = UINT64_MAX, .times = 2};
     for (int on = 1; on >= 0; on--) {
-        for (unsigned i = 0; i < 3; i++) {
-            if (&s.c->members[i] == alone)
-                continue;
-            sim_net_cut(s.c->s, alone->node, s.c->members[i].node, on);
-            sim_net_cut(s.c->s, s.c->members[i].node, alone->node, on);
-        }
+        isolate(&s, alone, on);
         scene_run(&s, 15000);
         ck_assert(cluster_leader(s.c) != alone);
         ck_assert_uint_eq(stored(&s, EVENT_QUORUM, alone->id).n, on ? 0 : 2);
     }
     ck_assert_uint_eq(s.holds[0].times, 0);
+    cluster_free(s.c);
+}
+END_TEST
+
+static void check_election(struct scene *s, const struct member *previous, const char *what)
+{
+    char words[EVENT_TEXT_MAX];
+    struct tally t;
+
+    scene_run(s, 8000);
+    t = stored(s, EVENT_ELECTION, 0);
+    (void)snprintf(words, sizeof words, "after metadata server %u %s", previous->id, what);
+    ck_assert_msg(strstr(t.text, words), "\"%s\" lacks \"%s\"", t.text, words);
+}
+
+static uint64_t step_time;
+
+static uint64_t step_clock(void)
+{
+    return step_time;
+}
+
+START_TEST(elections_have_a_cause)
+{
+    struct scene s = {0};
+    struct member *m;
+
+    start(&s);
+    m = cluster_leader(s.c);
+    ck_assert(meta_server_transfer(m->server));
+    check_election(&s, m, "had transferred the leadership");
+
+    m = cluster_leader(s.c);
+    member_kill(m);
+    check_election(&s, m, "had stopped responding");
+    member_boot(m);
+    scene_run(&s, 5000);
+
+    m = cluster_leader(s.c);
+    member_kill(m);
+    scene_run(&s, 1000);
+    member_boot(m);
+    check_election(&s, m, "had restarted");
+
+    m = cluster_leader(s.c);
+    isolate(&s, m, true);
+    scene_run(&s, 1000);
+    isolate(&s, m, false);
+    check_election(&s, m, "had been silent");
+    cluster_free(s.c);
+}
+END_TEST
+
+/* The simulator measures no steps, so this makes one up. It belongs to the process, and so every server reports it as its own. */
+START_TEST(a_stall_is_an_event_and_explains_its_election)
+{
+    struct scene s = {0};
+    struct member *m;
+
+    start(&s);
+    m = cluster_leader(s.c);
+    steps_start(step_clock, step_clock);
+    step_time = env_now(sim_node_env(m->node));
+    isolate(&s, m, true);
+    scene_run(&s, 1000);
+    steps_begin(step_time, "connection");
+    step_rename(STEP_REQUEST, "READDIR");
+    step_time += 900 * NS_PER_MS;
+    steps_end(&(struct work){0});
+    isolate(&s, m, false);
+    check_election(&s, m, "had been stalled by a step of 900 ms (900 ms of CPU time) for request READDIR");
+    ck_assert_uint_eq(stored(&s, EVENT_SERVER_STALL, m->id).n, 1);
+    ck_assert_ptr_nonnull(strstr(stored(&s, EVENT_SERVER_STALL, m->id).text, "request READDIR"));
+    ck_assert_uint_eq(stored(&s, EVENT_NODE_STALL, s.c->stores[0].id).n, 1);
+    steps_start(NULL, NULL);
     cluster_free(s.c);
 }
 END_TEST
@@ -207,6 +291,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {idle_cluster_writes_nothing, leaders_continue_the_history, events_without_a_quorum_are_stored_once,
+                                  elections_have_a_cause, a_stall_is_an_event_and_explains_its_election,
                                   flapping_is_limited, full_disks_and_failed_backups, unresponsive_client, nothing_is_stored_below_the_level};
 
     return cases_run("events", tests, ARRAY_SIZE(tests));

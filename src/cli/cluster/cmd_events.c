@@ -78,7 +78,7 @@ const struct family events_command = {
     .name = "events",
     .brief = "show the history of failures, elections, rebuilds and commands",
     .summary = "Show what has happened in the cluster, oldest first. This also works without a quorum.\n"
-               "The types are node, meta, election, rebuild, disk, corruption, backup, expiry, client and command.",
+               "The types are node, meta, election, rebuild, disk, corruption, backup, expiry, stall, client and command.",
     .examples = "tercet events --since=12h               # what happened last night\n"
                 "tercet events --severity=warning --node=2\n"
                 "tercet events --type=command --limit=20 --json",

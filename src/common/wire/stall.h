@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets a server tell another about its slow steps, so that they can become events (PROTOCOL 19.1). */
+/* Lets a server tell another about its slow steps, so that they can become events (PROTOCOL 19.2). */
 #pragma once
 
 #include "common/base/steps.h"
 #include "common/wire/schema.h"
 
-#define STALL_REPORT_NS (10 * NS_PER_S) /* for which a slow step is reported */
-
-/* Describes this process's longest recent slow step in @ret, which borrows @text. Returns false if there is none. @now is env_now(). */
-static inline bool stall_report(uint64_t now, char text[STEP_TEXT_SIZE], struct stall *ret)
+/* Describes this process's longest slow step @since a time in @ret, which borrows @text. Returns false if there is none. */
+static inline bool stall_report(uint64_t now, uint64_t since, char text[STEP_TEXT_SIZE], struct stall *ret)
 {
-    const struct slow_step *s = steps_longest_since(now - MIN(now, STALL_REPORT_NS));
+    const struct slow_step *s = steps_longest_since(since);
 
     if (!s)
         return false;

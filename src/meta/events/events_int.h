@@ -16,6 +16,14 @@ struct pending_command {
     char *text; /* NULL: the slot is free */
 };
 
+/* The election that this server has won last. */
+struct election {
+    bool pending;      /* Its event is held back until its cause is known. */
+    bool transferred;  /* The previous leader asked for it. */
+    uint32_t previous; /* that leader; 0 if this process has known none */
+    uint64_t previous_seen_at, won_at;
+};
+
 /* It lasts as long as the process, so that an event outlives the term in which it happened. */
 struct events_server {
     struct source *sources; /* the state of each source of events */
@@ -33,6 +41,12 @@ struct events_server {
     bool followed; /* This process has followed a leader, or started without the cluster's state. */
     uint64_t leaderless_since; /* 0: a leader is known */
 
+    /* server_stalls.c */
+    uint32_t leader; /* the latest that this process has known, and when it last regarded it as the leader */
+    uint64_t leader_seen_at;
+    struct election election;
+    uint64_t stalls_seen_until;
+
     uint64_t expiry_at[EARLY_CAUSES]; /* server_early_expiry.c: no event of that cause is recorded before this time */
 
     /* server_commands.c */
@@ -44,6 +58,13 @@ struct events_server {
 uint64_t event_state(struct meta_server *s, struct event_source from);
 /* The time of that event; 0 if there is none. */
 uint64_t event_time(struct meta_server *s, struct event_source from);
+/*
+ * Replaces the text of the source's newest event, unless @text is NULL, and sets whether it is kept from being stored. It must have just
+ * been added, or have been held ever since.
+ */
+void event_revise(struct meta_server *s, struct event_source from, const char *text, bool held);
+void election_observe(struct meta_server *s);
+void stalls_observe(struct meta_server *s);
 void early_expiry_observe(struct meta_server *s);
 /* Compares the current state of the server and the cluster with the newest events, and records the differences. */
 void events_observe(struct meta_server *s);

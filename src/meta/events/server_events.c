@@ -63,6 +63,7 @@ struct queued {
     char text[EVENT_TEXT_MAX];
     struct source *source;
     uint64_t due;
+    bool held; /* by event_revise() */
     bool sent; /* in the batch that was sent last */
     struct queued *prev, *next;
 };
@@ -237,6 +238,17 @@ void event_change(struct meta_server *s, struct event_source from, uint64_t stat
     va_end(ap);
 }
 
+void event_revise(struct meta_server *s, struct event_source from, const char *text, bool held)
+{
+    struct queued *q = source_get(s->events, from)->last;
+
+    if (!q)
+        return;
+    q->held = held;
+    if (text)
+        q->event.text.n = text_take(q->text, text);
+}
+
 /* ---- storing ---- */
 
 static void batch_answered(struct events_server *ev, int status)
@@ -290,7 +302,7 @@ static void send_due(struct meta_server *s, uint64_t now)
     if (!leader && (!server_ready(s) || s->lead->events.in_flight))
         return;
     for (struct queued *q = ev->queue; q; q = q->next) {
-        q->sent = q->due <= now && batch.items.n < EVENTS_BATCH;
+        q->sent = q->due <= now && !q->held && batch.items.n < EVENTS_BATCH;
         if (q->sent)
             items[batch.items.n++] = q->event;
     }

@@ -5,8 +5,8 @@
  * reporting transitions, makes a change of leader lose or repeat nothing.
  *
  * Each server watches its own disk, its database and whether it has a leader. The leader watches the other servers, the storage nodes with
- * their disks and corrupt blocks, and rebuilds and rebalancing. This file also records elections, a restart of the whole cluster, and the
- * events about clients that other code passes to event_client().
+ * their disks and corrupt blocks, and rebuilds and rebalancing. This file also records a restart of the whole cluster, and the events
+ * about clients that other code passes to event_client().
  */
 #include <inttypes.h>
 
@@ -194,12 +194,10 @@ void events_observe(struct meta_server *s)
     uint64_t now = env_now(s->env);
     struct replica_status r = {0};
 
-    if (server_ready(s) && ev->elected_term != s->lead->term) {
+    if (server_ready(s) && ev->elected_term != s->lead->term)
         observe_cold_start(s);
-        ev->elected_term = s->lead->term;
-        event_add(s, (struct event_source){EVENT_ELECTION, 0}, EVENT_INFO, "metadata server %" PRIu32 " became the leader in term %" PRIu64,
-                  s->cfg.id, s->lead->term);
-    }
+    election_observe(s);
+    stalls_observe(s);
     if (now < ev->observe_at)
         return;
     ev->observe_at = now + OBSERVE_NS;

@@ -240,6 +240,8 @@ bool replica_recv(struct replica *r, const struct wire_header *h, struct slice b
     replica_clock_heard(r, l, &m);
     l->full = r->scratch.full;
     incarnation = r->state.incarnation;
+    if (m.type == RAFT_MSG_TIMEOUT_NOW)
+        r->transferred_term = m.term + 1;
     replica_step(r, &ev);
     if (m.type == RAFT_MSG_APPEND && m.append.rolled_back && r->state.incarnation != incarnation)
         LOG_WARN("raft", "this server was started from an old copy of its data directory; it does not vote until it has caught up",

@@ -28,6 +28,7 @@
 #include "meta/replica/raft_wire.h"
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
+#include "meta/replica/replica_probes.h"
 
 /* The probes that a server has sent since their last interruption. */
 struct replica_probe_series {
@@ -65,6 +66,7 @@ struct replica_peer_link {
     struct replica_probe_report reports[REPLICA_PEERS_MAX];
     unsigned n_reports;
     char machine[MACHINE_NAME_SIZE]; /* according to its last probe */
+    struct replica_self_report self;
 };
 
 struct replica_proposal {
@@ -127,6 +129,8 @@ struct replica {
     struct env_timer probe_timer;
     struct replica_probe_series probes; /* this server's own */
     char machine[MACHINE_NAME_SIZE];
+    uint64_t started_at;
+    uint64_t transferred_term; /* in which a leader last asked this server to take over */
     uint64_t follows_since;             /* roughly since when it has been following a leader */
     bool own_heard; /* a message of the own cluster came */
     struct {

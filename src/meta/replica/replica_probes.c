@@ -11,10 +11,12 @@
 #include <string.h>
 
 #include "common/wire/probes.h"
+#include "common/wire/stall.h"
 #include "meta/replica/replica_int.h"
 
 #define PROBE_NS (250 * NS_PER_MS)
 #define INTERRUPTED_NS NS_PER_S      /* A server whose probes pause for longer was down, stalled or cut off. */
+#define STALL_TOLD_NS (2 * NS_PER_S) /* long enough for a new leader to hear of it, and too short for it to hide a later one */
 #define SILENT_NS (2500 * NS_PER_MS) /* This includes two probe intervals: one for the probe, and one for the report of it. */
 
 static uint64_t silence_limit(const struct replica *r)
@@ -107,6 +109,49 @@ static void take_reports(struct replica *r, struct replica_peer_link *l, const s
     l->n_reports = n;
 }
 
+/* Adds what a probe says about its sender. It borrows @text. */
+static void describe_self(const struct replica *r, struct peer_probe *probe, char text[STEP_TEXT_SIZE])
+{
+    uint64_t now = env_now(r->env);
+
+    probe->uptime_ms = 1 + (now - r->started_at) / NS_PER_MS;
+    probe->has_stall = stall_report(now, now - MIN(now, STALL_TOLD_NS), text, &probe->stall);
+}
+
+static uint64_t ms_before(uint64_t now, uint64_t ms)
+{
+    return ms < now / NS_PER_MS ? now - ms * NS_PER_MS : 0;
+}
+
+static struct replica_self_report self_report_of(const struct peer_probe *probe, uint64_t now)
+{
+    struct replica_self_report told = {.at = now, .started_at = probe->uptime_ms ? ms_before(now, probe->uptime_ms) : 0};
+
+    if (probe->has_stall && probe->stall.text.n > 0) {
+        told.stall_ms = MIN(probe->stall.elapsed_ms, (uint64_t)UINT32_MAX);
+        told.stall_ended_at = ms_before(now, probe->stall.age_ms);
+        memcpy(told.stall, probe->stall.text.p, MIN(probe->stall.text.n, STEP_TEXT_SIZE - 1));
+    }
+    return told;
+}
+
+struct replica_self_report replica_self_report(struct replica *r, uint32_t id)
+{
+    const struct replica_peer_link *l = replica_link(r, id);
+    struct peer_probe probe = {0};
+    char text[STEP_TEXT_SIZE];
+
+    if (id != r->id)
+        return l ? l->self : (struct replica_self_report){0};
+    describe_self(r, &probe, text);
+    return self_report_of(&probe, env_now(r->env));
+}
+
+bool replica_was_transferred(const struct replica *r)
+{
+    return r->transferred_term == replica_term(r);
+}
+
 void replica_probe_recv(struct replica *r, const struct wire_header *h, struct slice body)
 {
     struct wire_arena arena = {0};
@@ -123,6 +168,7 @@ void replica_probe_recv(struct replica *r, const struct wire_header *h, struct s
     }
     if (l) {
         take_reports(r, l, &probe);
+        l->self = self_report_of(&probe, env_now(r->env));
         (void)machine_name_take(l->machine, probe.machine);
     }
     wire_arena_fini(&arena);
@@ -149,7 +195,9 @@ static void send_probes(struct replica *r)
     struct wire_header h = {.kind = WIRE_NOTICE, .type = MSG_PEER_PROBE, .cluster = r->state.cluster};
     struct peer_heard heard[REPLICA_PEERS_MAX] = {0};
     struct peer_probe probe = {.from = r->id, .heard.items = heard, .machine = wire_str_of(r->machine)};
+    char stall[STEP_TEXT_SIZE];
 
+    describe_self(r, &probe, stall);
     (void)series_continue(&r->probes, env_now(r->env));
     for (unsigned i = 0; i < r->n_peers; i++) {
         if (r->peers[i].probes.begun)
@@ -190,6 +238,7 @@ static void on_probe_timer(struct env_timer *t)
 
 void replica_probes_start(struct replica *r)
 {
+    r->started_at = env_now(r->env);
     r->probe_timer.fn = on_probe_timer;
     if (replica_sends_probes(r, r->id))
         on_probe_timer(&r->probe_timer);

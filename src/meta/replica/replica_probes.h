@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "common/base/steps.h"
 #include "meta/replica/replica.h"
 
 enum replica_contact_state {
@@ -20,6 +21,17 @@ struct replica_contact {
     uint64_t silent_ms; /* since a probe is known to have arrived; UINT64_MAX: never */
 };
 
+/* What a server's latest probe said about itself. The times are on this server's clock, and are 0 if they are not known. */
+struct replica_self_report {
+    uint64_t at, started_at;
+    uint64_t stall_ms, stall_ended_at; /* its longest recent slow step */
+    char stall[STEP_TEXT_SIZE];
+};
+
+/* Server @id may be this one. */
+struct replica_self_report replica_self_report(struct replica *r, uint32_t id);
+/* Whether the election of the current term began because the previous leader asked this server to take over. */
+bool replica_was_transferred(const struct replica *r);
 /* Takes a MSG_PEER_PROBE that the owner's port received. */
 void replica_probe_recv(struct replica *r, const struct wire_header *h, struct slice body);
 /* Whether server @id, which may be this one, is known to run a release that sends probes. */

@@ -4,6 +4,7 @@
  * entry. Where their groups go: server_placement.c.
  */
 #include "meta/server/server_internal.h"
+#include "meta/status/server_activity.h"
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
@@ -278,6 +279,8 @@ void store_beat(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, 0, &store_beat_res_schema, &res);
         return;
     }
+    if (req->has_stall)
+        event_node_stall(s, st->node, &req->stall);
     h = health_get(s, req->store);
     if (!h->heard_at || env_now(s->env) - h->heard_at >= s->cfg.store_down_ms * NS_PER_MS) {
         LOG_INFO("meta", "storage node is up", "node=%u endpoint=%s", st->node, st->endpoint);

@@ -13,6 +13,7 @@
 #include "common/base/test_rules.h"
 #include "common/env/vfs_tree.h"
 #include "common/wire/devices.h"
+#include "common/wire/stall.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/backup_files.h"
 #include "storage/server/server_space.h"
@@ -23,6 +24,7 @@
 #define BEAT_MS_MIN 50u
 #define BEAT_MS_MAX 1000u /* well below CUT_OFF_NS */
 #define RETRY_NS (50 * NS_PER_MS)
+#define STALL_TOLD_NS (10 * NS_PER_S) /* for which heartbeats report a slow step */
 #define READY_MAX 1024
 
 /* ---- identity ------------------------------------------------------------------------------------------- */
@@ -602,6 +604,7 @@ static void send_beat(struct storage_server *s)
 {
     struct pg_ready ready[READY_MAX];
     struct disk_report disks[DEVICE_DISKS_MAX];
+    char stall[STEP_TEXT_SIZE];
     struct chunk_store_stats st;
     struct recovery_backlog backlog = recovery_backlog(s);
     struct store_beat_req req = {.store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
@@ -644,6 +647,7 @@ static void send_beat(struct storage_server *s)
     recovery_beat(s, &req);
     scrub_beat(s, &req);
     backups_beat(s, &req);
+    req.has_stall = stall_report(env_now(s->env), env_now(s->env) - MIN(env_now(s->env), STALL_TOLD_NS), stall, &req.stall);
     req.log = log_receiver_report(s);
     req.has_log = req.log.last.index > 0;
     req.aside = server_quarantined(s).n;
