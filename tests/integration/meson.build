@@ -34,6 +34,7 @@ default_tests = [
   'members',
   'elections',
   'events',
+  'top',
   'notify',
   'smart',
   'extremes',
