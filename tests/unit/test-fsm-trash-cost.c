@@ -213,6 +213,31 @@ START_TEST(a_listing_is_complete)
 }
 END_TEST
 
+START_TEST(a_long_path_is_shortened)
+{
+    enum { LEVELS = 30, NAME = 199, FIT = 20 };
+    struct trash_list_res page;
+    char name[NAME + 1] = {0};
+    uint64_t dir = INO_ROOT;
+
+    begin();
+    for (int i = 0; i < LEVELS; i++) {
+        dir = make(dir, memset(name, 'A' + i, NAME), S_IFDIR);
+        add_to_trash(dir, "f");
+    }
+    ck_assert_int_eq(fsm_trash_list(w.f, &(struct trash_list_req){.dir = INO_ROOT}, &w.a, &page), 0);
+    ck_assert_uint_eq(page.items.n, LEVELS);
+    for (int i = 0; i < LEVELS; i++) {
+        const struct wire_str path = page.items.items[i].path;
+
+        ck_assert_int_eq(path.n, i < FIT ? ((i + 1) * (NAME + 1)) - 1 : (FIT * (NAME + 1)) + 3);
+        ck_assert_mem_eq(path.p, i < FIT ? "AAAA" : ".../", 4);
+        ck_assert_int_eq(path.p[path.n - 1], 'A' + i);
+    }
+    world_close(&w);
+}
+END_TEST
+
 /* ---- large directories ---- */
 
 /* Deletes the directory "big" with @n entries, as one item if @whole. Returns its ID in the trash. */
@@ -507,6 +532,7 @@ int main(void)
     tcase_set_timeout(tc, 100);
     tcase_add_test(tc, listing_costs_what_it_lists);
     tcase_add_test(tc, a_listing_is_complete);
+    tcase_add_test(tc, a_long_path_is_shortened);
     tcase_add_loop_test(tc, large_directories_take_linear_time, 0, 2);
     tcase_add_test(tc, a_name_is_searched_in_steps);
     tcase_add_test(tc, an_emptied_trash_fills_again);

@@ -17,6 +17,7 @@
 
 #define ITEMS_MAX 1000u
 #define PATH_MAX_BYTES 4096u
+#define ELLIPSIS "..."
 #define PLACES 16u
 #define SUM_DEPTH 32u
 #define PATH_BYTES_PER_ITEM 32U       /* A path is copied and sent, so a long one counts as work. */
@@ -97,23 +98,35 @@ static bool in_tree(const struct inode *dir)
 
 /* ---- paths ---- */
 
-/* A path that is built from its end. */
+/* A path that is built from its end. If it becomes too long, ELLIPSIS replaces its first directories. */
 struct path_tail {
-    char bytes[PATH_MAX_BYTES];
+    char bytes[PATH_MAX_BYTES + sizeof(ELLIPSIS)];
     uint32_t n;
+    bool shortened;
 };
 
-static bool tail_prepend(struct path_tail *t, struct wire_str s)
+static char *tail_start(struct path_tail *t)
 {
-    if (s.n == 0)
-        return true;
-    if (t->n + s.n + 1 > PATH_MAX_BYTES)
-        return false;
-    if (t->n)
-        t->bytes[PATH_MAX_BYTES - ++t->n] = '/';
-    t->n += s.n;
-    memcpy(t->bytes + PATH_MAX_BYTES - t->n, s.p, s.n);
-    return true;
+    return t->bytes + sizeof(t->bytes) - t->n;
+}
+
+static void tail_prepend(struct path_tail *t, struct wire_str path)
+{
+    while (path.n && !t->shortened) {
+        const char *slash = memrchr(path.p, '/', path.n), *start = slash ? slash + 1 : path.p;
+        struct wire_str name = {start, (uint32_t)(path.p + path.n - start)};
+
+        path.n -= name.n + (slash != NULL);
+        t->shortened = t->n + name.n + 1 > PATH_MAX_BYTES;
+        if (t->shortened)
+            name = wire_str_of(ELLIPSIS);
+        if (t->n) {
+            t->n++;
+            *tail_start(t) = '/';
+        }
+        t->n += name.n;
+        memcpy(tail_start(t), name.p, name.n);
+    }
 }
 
 /* Returns whether the directory entry @row leads to @dir, and then its name. */
@@ -130,20 +143,23 @@ static bool name_prepend(struct fsm *f, const struct inode *dir, struct path_tai
 {
     struct kv_value row = {0};
     struct row_bounds bounds;
-    struct wire_str name;
+    struct wire_str name = {0};
     struct kv_iter *it;
     bool done;
 
     if (dir->home) {
-        done = row_get(f, key_u64x2(TAB_DENTRY, dir->parent, dir->cookie), &row) == 0 && leads_to(value_slice(&row), dir, &name) &&
-               tail_prepend(t, name);
+        done = row_get(f, key_u64x2(TAB_DENTRY, dir->parent, dir->cookie), &row) == 0 && leads_to(value_slice(&row), dir, &name);
+        if (done)
+            tail_prepend(t, name);
         kv_value_free(&row);
         return done;
     }
     it = range_from(f, &bounds, key_u64x2(TAB_DENTRY, dir->parent, 0));
     while (kv_iter_valid(it) && !leads_to(kv_iter_value(it), dir, &name))
         kv_iter_next(it);
-    done = kv_iter_valid(it) && tail_prepend(t, name);
+    done = kv_iter_valid(it);
+    if (done)
+        tail_prepend(t, name);
     row_iter_end(f, it);
     return done;
 }
@@ -167,12 +183,11 @@ static bool place_known(const struct looking *l, uint64_t dir, struct place *ret
 static struct place place_look(struct looking *l, uint64_t ino)
 {
     struct place p = {.dir = ino, .shown = true, .open = true}, above = {0};
-    struct path_tail tail;
+    struct path_tail tail = {0};
     char *copy;
 
     if (place_known(l, ino, &above))
         return above;
-    tail.n = 0;
     for (uint64_t at = ino; p.shown && !place_known(l, at, &above);) {
         const struct inode *dir = fsm_inode_get(l->f, at);
         bool readable = dir && may_read(dir, l->user.uid);
@@ -182,11 +197,13 @@ static struct place place_look(struct looking *l, uint64_t ino)
         p.open = p.open && readable;
         at = p.shown ? dir->parent : 0;
     }
-    copy = p.shown && above.shown && tail_prepend(&tail, above.path) ? wire_arena_alloc(l->a, tail.n + 1) : NULL;
+    tail_prepend(&tail, above.path);
+    work_count(WORK_ITEMS, tail.n / PATH_BYTES_PER_ITEM);
+    copy = p.shown && above.shown ? wire_arena_alloc(l->a, tail.n + 1) : NULL;
     p.shown = copy != NULL;
     p.open = p.open && above.open;
     if (copy)
-        p.path = (struct wire_str){memcpy(copy, tail.bytes + PATH_MAX_BYTES - tail.n, tail.n), tail.n};
+        p.path = (struct wire_str){memcpy(copy, tail_start(&tail), tail.n), tail.n};
     l->places[l->n_places++ % PLACES] = p;
     return p;
 }
