@@ -155,6 +155,13 @@ def users(m):
     os.unlink(d + '/mine')
     assert set(listed(d)) == {'theirs/secret'}
     trash('keep', d, 'inherit')
+    for name, owner in ('a', USER), ('b', 0), ('c', USER):  # One refused directory does not keep the others from being emptied.
+        os.mkdir(f'{d}/{name}', 0o755)
+        os.chown(f'{d}/{name}', owner, owner)
+        os.mkfifo(f'{d}/{name}/f')
+        os.unlink(f'{d}/{name}/f')
+    refused('1 entry was not deleted', 'empty', d, user=USER)
+    assert set(listed(d)) == {'theirs/secret', 'b/f'}
     trash('empty', d)
     assert not listed(d)
     print('ok: users')
