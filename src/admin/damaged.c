@@ -197,6 +197,40 @@ static int compare_files(struct damage_search *s, const char *leader)
 
 /* ---- the corrupt chunks ---- */
 
+/* Counts the first @per_file chunks of each file, and with @out also copies them there, which may be @chunks itself. */
+static uint32_t first_of_each(const struct chunk_id *chunks, uint32_t n, uint32_t per_file, struct chunk_id *out)
+{
+    uint32_t kept = 0, of_file = 0;
+    uint64_t ino = 0;
+
+    for (uint32_t i = 0; i < n; i++) {
+        of_file = chunks[i].ino == ino ? of_file + 1 : 1;
+        ino = chunks[i].ino;
+        if (of_file <= per_file && out)
+            out[kept] = chunks[i];
+        kept += of_file <= per_file;
+    }
+    return kept;
+}
+
+uint32_t damaged_chunks_limit(struct chunk_id *chunks, uint32_t n, uint32_t max)
+{
+    uint32_t low = 1, high = max;
+
+    if (n <= max)
+        return n;
+    while (low < high) {
+        uint32_t middle = high - (high - low) / 2;
+
+        if (first_of_each(chunks, n, middle, NULL) <= max)
+            low = middle;
+        else
+            high = middle - 1;
+    }
+    n = first_of_each(chunks, n, low, chunks);
+    return MIN(n, max);
+}
+
 static void chunks_sort(struct damage_search *s)
 {
     struct chunk_id *chunks = s->d->chunks;
@@ -208,7 +242,7 @@ static void chunks_sort(struct damage_search *s)
             chunks[n++] = chunks[i];
     }
     s->d->report.truncated = s->d->report.truncated || n > DAMAGED_CHUNKS_MAX;
-    s->d->report.corrupt_chunks = s->n_chunks = MIN(n, DAMAGED_CHUNKS_MAX);
+    s->d->report.corrupt_chunks = s->n_chunks = damaged_chunks_limit(chunks, n, DAMAGED_CHUNKS_MAX);
 }
 
 static int list_chunks(struct damage_search *s, const struct map_store *node)

@@ -44,3 +44,5 @@ int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *
 json_t *damaged_json(const struct damaged *d);
 void damaged_fini(struct damaged *d);
 int chunk_id_cmp(const void *a, const void *b);
+/* Shortens a sorted list to @max chunks or fewer, and returns its length. The files with the most give way, so that they hide no others. */
+uint32_t damaged_chunks_limit(struct chunk_id *chunks, uint32_t n, uint32_t max);

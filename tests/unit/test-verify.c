@@ -2,7 +2,7 @@
 /* Tests that `tercet damaged` judges a block from its replicas as a reader does (PROTOCOL 4.9 and 4.13). */
 #include <check.h>
 
-#include "admin/replica_walk.h"
+#include "admin/damaged.h"
 
 /* A replica has version 1 intact (o) or corrupt (c), version 2 corrupt (C) or an unknown block (?), or is silent (-) or replaced (R). */
 static const struct {
@@ -63,6 +63,18 @@ START_TEST(agrees_with_readers)
 }
 END_TEST
 
+START_TEST(a_large_file_hides_no_others)
+{
+    struct chunk_id chunks[] = {{2, 0}, {2, 1}, {2, 2}, {2, 3}, {2, 4}, {2, 5}, {3, 7}, {4, 0}, {4, 9}};
+
+    ck_assert_uint_eq(damaged_chunks_limit(chunks, ARRAY_SIZE(chunks), 9), 9);
+    ck_assert_uint_eq(damaged_chunks_limit(chunks, ARRAY_SIZE(chunks), 6), 6);
+    ck_assert(chunks[2].index == 2 && chunks[3].ino == 3 && chunks[5].index == 9);
+    ck_assert_uint_eq(damaged_chunks_limit(chunks, 6, 2), 2);
+    ck_assert(chunks[0].ino == 2 && chunks[1].ino == 3);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("verify");
@@ -70,6 +82,7 @@ int main(void)
     SRunner *runner = srunner_create(suite);
 
     tcase_add_loop_test(all, agrees_with_readers, 0, (int)ARRAY_SIZE(cases));
+    tcase_add_test(all, a_large_file_hides_no_others);
     suite_add_tcase(suite, all);
     srunner_run_all(runner, CK_ENV);
     srunner_free(runner);
