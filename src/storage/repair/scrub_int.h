@@ -29,6 +29,8 @@ struct scrub {
     struct env_timer timer;
     struct walk walk;
     struct patient *patients; /* hash */
+    struct kv_node *waiting;  /* the patients without a running attempt, in the order in which they are due */
+    uint64_t turns;           /* how often one has been put there */
     uint32_t n_healing, n_failed;
     bool checkpoint_wanted;    /* A repair has failed since the last checkpoint that was requested for that reason. */
     uint64_t checkpoint_after; /* The next one is not requested before this time. */

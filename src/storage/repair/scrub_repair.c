@@ -12,14 +12,19 @@
  * or when the file is overwritten, truncated or deleted (PROTOCOL 4.13).
  * If too few replicas vote for an intact version, the operator can accept it, which holds for one attempt.
  */
+#include <endian.h>
+
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
+#include "common/store/kv_tree.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/scrub_int.h"
 
 #define HEALS_MAX 4
 #define RETRY_NS (500 * NS_PER_MS)
 #define RETRY_NS_MAX (30 * NS_PER_S)
+#define RETRY_SPACING_NS (10 * NS_PER_MS) /* With thousands of lost chunks, the delay grows further, to keep the attempts this far apart. */
 #define CHECKPOINT_PAUSE_NS (10 * NS_PER_MS) /* for each chunk that could not be repaired */
 #define ACCEPT_NS (10 * NS_PER_S) /* An acceptance must not outlive its command for long, which repeats it as needed. */
 
@@ -31,7 +36,8 @@ struct patient {
     bool tried;  /* the first step is done */
     bool failed; /* and was not enough */
     bool disturbed; /* More may have become corrupt since the leader was asked, so its answer proves nothing. */
-    uint64_t retry_at, delay;
+    uint64_t delay;
+    uint64_t place[2]; /* its key in c->waiting: when it is due, and its turn, both big-endian; all zero if it is not there */
     uint64_t accepted_until; /* The operator has accepted the surviving versions for an attempt that starts before this time. */
     struct {            /* What the leader said after the loss. It is void if more may have been lost since. */
         uint64_t epoch; /* No lost version has a higher one. 0: not known */
@@ -44,6 +50,34 @@ struct patient {
     struct chunk_drop_op drop;
 };
 
+static void unschedule(struct patient *p)
+{
+    p->c->waiting = kv_tree_del(p->c->waiting, slice_of(p->place, sizeof p->place));
+    memset(p->place, 0, sizeof p->place);
+}
+
+static void schedule(struct patient *p, uint64_t at)
+{
+    struct scrub *c = p->c;
+
+    ASSERT(!p->busy);
+    unschedule(p);
+    p->place[0] = htobe64(at);
+    p->place[1] = htobe64(++c->turns);
+    c->waiting = kv_tree_put(c->waiting, slice_of(p->place, sizeof p->place), slice_of(&p, sizeof p));
+}
+
+static struct patient *first_waiting(const struct scrub *c)
+{
+    struct patient *p = NULL;
+    struct kv_tree_pos pos;
+
+    kv_tree_seek(&pos, c->waiting, slice_of(NULL, 0));
+    if (pos.depth > 0)
+        memcpy(&p, kv_tree_value(&pos).data, sizeof p);
+    return p;
+}
+
 static void patient_free(struct patient *p)
 {
     struct scrub *c = p->c;
@@ -52,6 +86,7 @@ static void patient_free(struct patient *p)
     ASSERT(c->n_healing >= p->busy && c->n_failed >= p->failed);
     c->n_healing -= p->busy;
     c->n_failed -= p->failed;
+    unschedule(p);
     HASH_DEL(c->patients, p);
     free(p);
 }
@@ -84,8 +119,8 @@ static void later(struct patient *p, bool failed)
                      (unsigned long long)p->key.ino, p->key.index);
     }
     if (failed)
-        p->delay = MIN(MAX(2 * p->delay, RETRY_NS), RETRY_NS_MAX);
-    p->retry_at = now + (failed ? p->delay : 0);
+        p->delay = MIN(MAX(2 * p->delay, RETRY_NS), MAX(RETRY_NS_MAX, c->n_failed * RETRY_SPACING_NS));
+    schedule(p, now + (failed ? p->delay : 0));
     env_timer_set(c->s->env, &c->timer, now);
 }
 
@@ -205,6 +240,7 @@ static int attempt(struct fiber *f, void *patient)
 
     ASSERT(!p->busy && bare <= n);
     p->busy = true;
+    unschedule(p);
     c->n_healing++;
     if (!p->tried && n > bare)
         failed = heal(f, p, false, false, false) < 0; /* Otherwise the second step follows at once. */
@@ -245,21 +281,18 @@ uint64_t patients_run(struct scrub *c)
 {
     struct storage_server *s = c->s;
     uint64_t now = env_now(s->env), next = checkpoint_failures(c, now);
-    struct patient *p, *tmp;
+    const struct work_budget budget = work_budget();
+    struct patient *p;
 
     if (!c->patients)
         return next;
     if (!s->map || !s->map->pgs || !s->registered)
         return now + RETRY_NS;
-    HASH_ITER(hh, c->patients, p, tmp)
-    {
-        if (p->busy)
-            continue;
-        if (c->n_healing >= HEALS_MAX)
-            break;
-        if (now < p->retry_at)
-            next = MIN(next, p->retry_at);
-        else if (!is_ours(s, &p->key))
+    while (c->n_healing < HEALS_MAX && (p = first_waiting(c))) {
+        if (now < be64toh(p->place[0]) || !work_left(&budget))
+            return MIN(next, MAX(now, be64toh(p->place[0])));
+        work_count(WORK_ITEMS, 1);
+        if (!is_ours(s, &p->key))
             patient_free(p); /* it goes, or is filled as a newcomer's */
         else if (fiber_start(&s->fibers, attempt, p) < 0)
             return MIN(next, now + RETRY_NS);
@@ -287,8 +320,9 @@ void scrub_damaged(struct storage_server *s, const struct chunk_key *key)
     p->heal.idle = p->heal.clean = false;
     if (!p->busy && !p->failed) {
         p->tried = false;
-        p->retry_at = env_now(s->env);
-        env_timer_set(s->env, &c->timer, p->retry_at);
+        if (!p->place[1]) /* Otherwise it is due already, and keeps its turn. */
+            schedule(p, env_now(s->env));
+        env_timer_set(s->env, &c->timer, env_now(s->env));
     }
     c->save_wanted = true;
 }
@@ -326,8 +360,9 @@ static void accept_chunk(struct storage_server *s, const struct chunk_id *id)
     if (!p)
         return;
     p->accepted_until = now + ACCEPT_NS;
-    p->retry_at = now;
     p->delay = 0;
+    if (!p->busy)
+        schedule(p, 0); /* An acceptance expires, so it goes ahead of any backlog. */
     env_timer_set(s->env, &p->c->timer, now);
 }
 
