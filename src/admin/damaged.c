@@ -10,11 +10,15 @@ STATUS_DEFINE(damaged_range, DAMAGED_RANGE)
 STATUS_DEFINE(damaged_file, DAMAGED_FILE)
 STATUS_DEFINE(damage_report, DAMAGE_REPORT)
 
+/* If not all chunks can be listed anyway, a file is not examined further after this much loss, because each chunk takes a request. */
+#define LOST_BYTES_ENOUGH (UINT64_C(1) << 30)
+
 struct damage_search {
     struct damaged *d;
     struct storage_query *query;
     struct status_pool *pool;
     uint32_t n_chunks;        /* in d->chunks */
+    bool too_many; /* The nodes have listed more than DAMAGED_CHUNKS_MAX. */
     struct damaged_file file; /* the one that is being compared */
     void (*compare)(struct replica_walk *c, const struct chunk_replicas *k); /* that of verify.c */
 };
@@ -134,8 +138,11 @@ static bool compare_file(struct damage_search *s, const struct named_file *named
         v->clean[i] = named->attr.bases.items[i - 1].clean;
     v->chunk = UINT32_MAX;
     s->file = (struct damaged_file){.in_trash = named->in_trash, .inode = c->file.ino, .size = c->file.size};
-    for (c->at = 0; !fiber_cancelled(c->d.f) && (c->at = next_listed(s, &c->file, c->at)) < c->file.chunks;)
+    for (c->at = 0; !fiber_cancelled(c->d.f) && (c->at = next_listed(s, &c->file, c->at)) < c->file.chunks;) {
         replica_walk_visit(c);
+        if (s->too_many && s->file.lost_bytes >= LOST_BYTES_ENOUGH)
+            break;
+    }
     if (!s->file.ranges.n)
         return true;
     if (report->files.n == DAMAGED_FILES_MAX) {
@@ -241,7 +248,8 @@ static void chunks_sort(struct damage_search *s)
         if (!n || chunk_id_cmp(&chunks[n - 1], &chunks[i]) != 0)
             chunks[n++] = chunks[i];
     }
-    s->d->report.truncated = s->d->report.truncated || n > DAMAGED_CHUNKS_MAX;
+    s->too_many = s->too_many || n > DAMAGED_CHUNKS_MAX;
+    s->d->report.truncated = s->d->report.truncated || s->too_many;
     s->d->report.corrupt_chunks = s->n_chunks = damaged_chunks_limit(chunks, n, DAMAGED_CHUNKS_MAX);
 }
 
