@@ -68,6 +68,7 @@ void asan_start_switch(void **ret_fake_stack, const void *stack, size_t size) __
     __attribute__((weak));
 void asan_finish_switch(void *fake_stack, const void **ret_stack, size_t *ret_size) __asm__("__sanitizer_finish_switch_fiber")
     __attribute__((weak));
+void asan_unpoison(const void *memory, size_t size) __asm__("__asan_unpoison_memory_region") __attribute__((weak));
 
 static void announce_switch(struct context *from, const struct context *to)
 {
@@ -149,6 +150,8 @@ static void coroutine_free(struct coroutine *c)
     }
     if (c->fiber.set->env)
         env_timer_cancel(c->fiber.env, &c->timer);
+    if (asan_unpoison) /* The frames that were never left must not affect the next mapping at this address. */
+        asan_unpoison(c->self.stack, STACK_SIZE);
     (void)munmap(c->mapping, GUARD_SIZE + STACK_SIZE);
     free(c->cleanups);
     free(c);
