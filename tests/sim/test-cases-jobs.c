@@ -44,7 +44,7 @@ static void read_end(struct actor *a)
     struct tc_file *f;
 
     while (!s->ended && actor_ready(a)) { /* A call fails if the session is replaced. */
-        s->ended = a_open(a, s->ino, TC_OPEN_READ, &f) == 0 && a_read(a, f, SIZE - LEN, 2 * LEN) == 0;
+        s->ended = a_open(a, s->ino, TC_OPEN_READ, &f) == 0 && a_read(a, f, SIZE - LEN, (size_t)2 * LEN) == 0;
         ck_assert(!s->ended || (a->len == LEN && a->data[0] == 'a'));
     }
 }

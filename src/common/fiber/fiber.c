@@ -222,11 +222,11 @@ int fiber_start_from(const char *origin, struct fibers *set, fiber_fn *fn, void 
 
 void fibers_fini(struct fibers *set)
 {
-    while (set->active) { /* A member of a group goes before its parent, whose objects it may use. */
-        struct coroutine *c = set->active->prev;
+    struct coroutine *first = TAKE(set->active);
 
+    for (struct coroutine *c = first ? first->prev : NULL, *older; c; c = older) { /* A member of a group may use its parent's objects. */
+        older = c == first ? NULL : c->prev;
         ASSERT(c->state == WAITING);
-        DL_DELETE(set->active, c);
         coroutine_free(c);
     }
     while (set->spare) {
