@@ -209,6 +209,8 @@ static bool reconcile_window(struct fiber *f, const struct recovery *r, uint32_t
 
 static void reconcile(struct fiber *f, struct meta_server *s, struct recovery *r)
 {
+    if (job_pause(f, 0) < 0) /* One step can start many of these jobs, and must not pay for them all. */
+        return;
     for (uint64_t base = 0; base < r->chunks && fsm_has_table(s->fsm); base += WINDOW) {
         if (r->chunks > fsm_genesis(s->fsm)->pg_count && !seek(f, r, &base))
             return;
