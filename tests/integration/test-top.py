@@ -19,8 +19,9 @@ ODD = 'x\x1b[2J\u202e'
 class Top:
     """Follows `tercet top --json`."""
 
-    def __init__(self, c):
-        self.process = subprocess.Popen([program('tercet'), 'top', '--config=' + c.conf, '--json', '--by=user'], stdout=subprocess.PIPE)
+    def __init__(self, c, *options):
+        self.process = subprocess.Popen([program('tercet'), 'top', '--config=' + c.conf, '--json', '--by=user', *options],
+                                        stdout=subprocess.PIPE)
 
     def __enter__(self):
         return self
@@ -52,7 +53,15 @@ def home(top, name, uid):
 
 
 def rows(sample, table, **wanted):
-    return [row for row in sample[table] if all(row.get(key) == value for key, value in wanted.items())]
+    return [row for row in sample[table] or [] if all(row.get(key) == value for key, value in wanted.items())]
+
+
+def screen_with(c, by, *words):
+    """Waits for a screen that has these words. The command fails during an election."""
+    def find():
+        text = c.tercet('top', '--count=1', '--by=' + by, check=False).stdout
+        return all(word in text for word in words) and text
+    return wait_until('the screen by ' + by, find, 60, 0.1)
 
 
 def three_users(c, top):
@@ -70,9 +79,10 @@ def three_users(c, top):
             t.until('the small directories are summed up',
                     lambda s: [d for d in rows(s, 'directories', path='/find/tree') for u in rows(s, 'users', uid=FINDER)
                                if d['operations'] > u['operations'] / 2])
-            t.until("the mount's share of the leader", lambda s: any(0 < (m['leader_share'] or 0) <= s['leader_busy'] for m in s['mounts']))
+            t.until("the mount's share of the leader", lambda s: any(0 < (m['leader_share'] or 0) <= (s['leader_busy'] or 0)
+                                                                     for m in s['mounts']))
             for by, words in ('mount', ['LEADER%']), ('user', [str(FINDER)]), ('program', ['dd ', str(WRITER)]), ('directory', ['/dd ']):
-                wait_until('the screen by ' + by, lambda: all(w in c.tercet('top', '--count=1', '--by=' + by).stdout for w in words), 60, 0)
+                screen_with(c, by, *words)
             needs_admin_key(c)
     finally:
         for job in jobs:
@@ -82,8 +92,9 @@ def three_users(c, top):
 
 def needs_admin_key(c):
     key = '--key=' + add(c, 'viewer')[0]
-    sample = json.loads(c.tercet('top', key, '--json', '--count=1', '--by=user').stdout)
-    assert sample['users'] and sample['programs'] is None and sample['directories'] is None, sample
+    with Top(c, key) as t:
+        sample = t.until('the users', lambda s: s['users'] and s)
+    assert sample['programs'] is None and sample['directories'] is None, sample
     assert not any('path' in row for row in sample['users'] + sample['slow_steps']), sample
     refused = c.tercet('top', key, '--count=1', '--by=directory', check=False)
     assert refused.returncode == 1 and 'admin key' in refused.stdout, refused
@@ -92,10 +103,11 @@ def needs_admin_key(c):
 
 def rates(c, top):
     """The rows of each report describe one interval, so they agree with each other and with the size of dd's blocks at any speed."""
-    job = start_as(WRITER, top + '/dd', 'while dd if=/dev/zero of=image bs=4k count=2000 conv=notrunc status=none; do :; done')
+    job = start_as(WRITER, top + '/dd', 'while dd if=/dev/zero of=image bs=4k count=20000 conv=notrunc status=none; do :; done')
     try:
         with Top(c) as t:
-            s = t.until('dd alone', lambda s: [u['uid'] for u in s['users']] == [WRITER] and s['users'][0]['operations'] > 200 and s)
+            s = t.until('dd alone', lambda s: [u['uid'] for u in rows(s, 'users')] == [WRITER] and s['users'][0]['written'] > 100 * 4096 and
+                        [p.get('program') for p in s['programs']] == ['dd'] and s)
     finally:
         stop(job)
     user, dd, directory = s['users'][0], rows(s, 'programs', program='dd')[0], rows(s, 'directories', path='/dd')[0]
@@ -112,8 +124,8 @@ def names_stay_text(c, top):
         with Top(c) as t:
             t.until('the odd names', lambda s: rows(s, 'programs', program=ODD) and rows(s, 'directories', path='/' + ODD))
             for by in 'program', 'directory':
-                screen = wait_until('the screen', lambda: [s for s in [c.tercet('top', '--count=1', '--by=' + by).stdout] if 'x?[2J?' in s])
-                assert '\x1b' not in screen[0] and '\u202e' not in screen[0], screen
+                screen = screen_with(c, by, 'x?[2J?')
+                assert '\x1b' not in screen and '\u202e' not in screen, screen
     finally:
         stop(job)
     print('ok: names stay text')

@@ -444,7 +444,7 @@ static bool update(struct top *t)
 static bool is_premature(const struct top *t, unsigned updates)
 {
     return !t->screen && t->by != BY_MOUNT && t->n == 0 && updates < PATIENCE && t->facts->report.leader->present &&
-           !top_is_complete(t->facts);
+           (updates == 0 || !top_is_complete(t->facts));
 }
 
 /* Updates once a second until the count is reached or the user quits. Returns an exit status. */

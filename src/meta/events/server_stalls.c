@@ -74,7 +74,7 @@ void election_observe(struct meta_server *s)
     uint32_t leader = replica_leader(s->replica);
     bool won = server_ready(s) && ev->elected_term != s->lead->term;
     uint64_t now = env_now(s->env);
-    char cause[EVENT_TEXT_MAX], text[2 * EVENT_TEXT_MAX];
+    char cause[2 * STEP_TEXT_SIZE], text[3 * STEP_TEXT_SIZE];
 
     if (won) {
         event_revise(s, from, NULL, false);
