@@ -3,6 +3,7 @@
 #include "admin/top.h"
 
 #define STEPS_LISTED 50u
+#define WAITING_STEPS_LISTED 10u /* An overloaded machine produces these all the time. */
 
 const struct status_client_stats *top_client(const struct facts *facts, uint64_t session)
 {
@@ -35,6 +36,7 @@ struct top_step_list top_steps(struct status_pool *pool, const struct facts *fac
 {
     const struct server_loop_list loops = facts_loops(pool, facts);
     struct top_step_list all = {0};
+    size_t kept = 0;
 
     STATUS_FOREACH(s, loops) {
         STATUS_FOREACH(step, s->loop->slow_steps)
@@ -46,7 +48,11 @@ struct top_step_list top_steps(struct status_pool *pool, const struct facts *fac
     }
     if (all.n > 0)
         qsort(all.items, all.n, sizeof *all.items, latest_first);
-    all.n = MIN(all.n, (size_t)STEPS_LISTED);
+    for (size_t i = 0, waiting = 0; i < all.n && kept < STEPS_LISTED; i++) {
+        if (all.items[i].step->computing || waiting++ < WAITING_STEPS_LISTED)
+            all.items[kept++] = all.items[i];
+    }
+    all.n = kept;
     return all;
 }
 

@@ -2,10 +2,11 @@
 import {poll} from './api.js';
 import {errorPanel} from './errors.js';
 import {DASH, duration, number, opsRate, percent, sentence, throughput} from './format.js';
-import {cell, emptyCell, h, notice, state, table, waiting} from './ui.js';
+import {cell, h, notice, state, table, waiting} from './ui.js';
 
 /** @param {string} column @param {number} value @param {Formatter} format */
-const rate = (column, value, format) => (value > 0 ? cell : emptyCell)(column, format(value));
+const rate = (column, value, format) =>
+  h('td', {'data-name': column, class: value > 0 ? 'rate' : 'rate idle'}, h('div', null, format(value)));
 /** @param {Consumer} c */
 const userOf = c => c.user ?? (c.uid === undefined ? 'Anonymous' : c.uid ? `UID ${c.uid}` : 'root');
 /** @param {Consumer} c */
@@ -18,12 +19,16 @@ const consumers = (title, column, rows, name) => h('section', {class: 'load'}, h
       h('th', {scope: 'row'}, name(c)), cell('Client', c.mount), rate('Operations', c.operations, opsRate),
       rate('Read', c.read, throughput), rate('Write', c.written, throughput), rate('Waiting', c.waiting, percent)))));
 
+/** @param {{share: number}} x @param {{share: number}} y */
+const largestFirst = (x, y) => y.share - x.share;
+
 /** @param {Activity} a */
 function leaderTime(a) {
-  const shares = [...a.clients.map(c => ({name: c.mount, kind: 'Client', share: c.leader_share ?? 0})),
-    ...a.leader_tasks.map(t => ({name: sentence(t.name), kind: 'Server', share: t.share}))];
+  const clients = a.clients.map(c => ({name: c.mount, kind: 'Client', share: c.leader_share ?? 0})).sort(largestFirst);
+  const shares = [...clients.slice(0, 5),
+    ...a.leader_tasks.slice(0, 3).map(t => ({name: sentence(t.name), kind: 'Server', share: t.share}))];
   return h('section', {class: 'load'}, h('h2', null, `The metadata leader is ${percent(a.leader_busy)} busy`),
-    table('Time of the leader', ['Cause', 'Origin', 'Time of the leader'], shares.sort((x, y) => y.share - x.share).slice(0, 5).map(s =>
+    table('Time of the leader', ['Cause', 'Origin', 'Time of the leader'], shares.sort(largestFirst).map(s =>
       h('tr', null, h('th', {scope: 'row'}, s.name), cell('Origin', s.kind), cell('Time of the leader', percent(s.share))))));
 }
 
