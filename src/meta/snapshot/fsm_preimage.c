@@ -488,36 +488,50 @@ static void data_swept(struct fsm *f, uint64_t ino, uint32_t k, struct slice old
     free(room);
 }
 
-/* Passes the pre-image on to the next older snapshot that sees it, or deletes it if there is none. */
-static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept, struct work_budget *budget)
+/*
+ * Moves @it to the pre-image @kept of @row. Returns the number of the row's previous pre-image, or 0. One iterator serves a whole step,
+ * because opening one costs more than the rest of the work for a row.
+ */
+static uint32_t sweep_seek(struct kv_iter *it, const struct key *row, const struct key *kept)
+{
+    struct key first = preimage_key(row, 0);
+    uint32_t before = 0;
+
+    kv_iter_seek(it, key_slice(&first));
+    if (!kv_iter_valid(it) || slice_cmp(kv_iter_key(it), key_slice(kept)) >= 0)
+        return 0;
+    kv_iter_seek_before(it, key_slice(kept));
+    if (kv_iter_valid(it)) {
+        before = preimage_number(kv_iter_key(it));
+        kv_iter_seek(it, key_slice(kept));
+    }
+    return before;
+}
+
+/* Passes the pre-image on to the next older snapshot that sees it, or deletes it if there is none. @it is an iterator over table `h`. */
+static void sweep_one(struct fsm *f, struct kv_iter *it, uint32_t k, const struct key *kept, struct work_budget *budget)
 {
     struct key row = {.n = kept->n - 5}, next, j = by_key(kept, k);
-    struct kv_value v = {0};
     const struct snapshot *older;
-    struct row_bounds bounds;
-    struct kv_iter *it;
     struct viewers s;
     struct slice old;
-    uint32_t before = 0;
+    uint32_t before;
     bool present;
-    int r = kv_get(f->kv, key_slice(kept), &v);
 
-    if (r < 0 || !preimage_decode(value_slice(&v), &s, &present, &old)) {
-        io_fail(f, r < 0 && r != -TC_E_NOENT ? r : -TC_E_DAMAGED);
-        kv_value_free(&v);
+    memcpy(row.b, kept->b + 1, row.n);
+    before = sweep_seek(it, &row, kept);
+    if (!kv_iter_valid(it) || slice_cmp(kv_iter_key(it), key_slice(kept)) != 0 || !preimage_decode(kv_iter_value(it), &s, &present, &old)) {
+        int r = kv_iter_error(it);
+
+        io_fail(f, r < 0 ? r : -TC_E_DAMAGED);
         return;
     }
-    memcpy(row.b, kept->b + 1, row.n);
-    it = last_before(f, &bounds, &row, k);
-    if (kv_iter_valid(it))
-        before = preimage_number(kv_iter_key(it));
-    row_iter_end(f, it);
     older = viewers_newest(f->past, &s, before, k);
     work_spend(budget, WORK_ITERATORS, before ? 2 : 1);
     work_spend(budget, WORK_ROWS, older || row.b[0] == TAB_INODE ? 6 : 4);
     if (older) {
         next = preimage_key(&row, older->k);
-        kv_batch_put(f->batch, key_slice(&next), value_slice(&v));
+        kv_batch_put(f->batch, key_slice(&next), kv_iter_value(it));
         next = by_key(&next, older->k);
         kv_batch_put(f->batch, key_slice(&next), slice_of("", 0));
     }
@@ -535,7 +549,6 @@ static void sweep_one(struct fsm *f, uint32_t k, const struct key *kept, struct 
             base_row_kept(f, old, false);
         }
     }
-    kv_value_free(&v);
 }
 
 /*
@@ -549,17 +562,27 @@ uint32_t preimages_sweep(struct fsm *f, uint32_t k)
     bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(f, &bounds, p->sweeping == k ? p->sweep_cursor : preimage_index_start(k), preimage_index_start(k + 1));
+    struct kv_iter *preimages = NULL;
+    struct row_bounds preimage_bounds;
     uint32_t n = 0;
 
-    for (; kv_iter_valid(it) && (bounded ? work_left(&budget) : n < SNAPSHOT_SWEEP_ROWS); kv_iter_next(it), n++) {
+    for (; kv_iter_valid(it) && !f->io_error && (bounded ? work_left(&budget) : n < SNAPSHOT_SWEEP_ROWS); kv_iter_next(it), n++) {
         struct slice j = kv_iter_key(it);
         struct key kept = {.b = {TAB_KEPT}, .n = j.len - 4};
 
         memcpy(kept.b + 1, (const uint8_t *)j.data + 5, j.len - 5);
-        sweep_one(f, k, &kept, &budget);
+        if (!preimages) {
+            struct key first = kept;
+
+            memset(first.b + first.n - 4, 0, 4); /* the snapshot number */
+            preimages = row_iter(f, &preimage_bounds, first, key_table(TAB_KEPT + 1));
+        }
+        sweep_one(f, preimages, k, &kept, &budget);
         p->sweeping = k;
         p->sweep_cursor = by_key(&kept, k);
     }
+    if (preimages)
+        row_iter_end(f, preimages);
     row_iter_end(f, it);
     return n;
 }
