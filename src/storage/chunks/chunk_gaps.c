@@ -362,7 +362,12 @@ int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key)
     cs->n_chunks_kv++;
     digests_forget(cs, key->pg);
     file_table_add(cs, key);
-    return commit(cs);
+    return 0;
+}
+
+int chunk_store_gap_commit(struct chunk_store *cs)
+{
+    return kv_batch_count(cs->batch) ? commit(cs) : 0;
 }
 
 int chunk_store_gap_close(struct chunk_store *cs, uint64_t pg, bool packed)

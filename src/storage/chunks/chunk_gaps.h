@@ -34,6 +34,8 @@ bool chunk_store_gap_hides(const struct chunk_store *cs, uint64_t pg, uint64_t i
 bool chunk_store_gap_delays(struct chunk_store *cs, const struct chunk_key *key, uint32_t first, uint32_t count, uint32_t below);
 /* This chunk may have existed. If it is in a gap and has no row, it stays unknown after the gap has been closed. */
 TC_MUST_CHECK int chunk_store_gap_note(struct chunk_store *cs, const struct chunk_key *key);
+/* Writes the notes in one batch. It must follow them before any other use of the store, and before a chunk is noted a second time. */
+TC_MUST_CHECK int chunk_store_gap_commit(struct chunk_store *cs);
 /* All such chunks have been noted. What is unknown only because of the gap becomes absent, as a chunk without a row will. */
 void chunk_store_gap_listed(struct chunk_store *cs, uint64_t pg);
 /* Every chunk that may have lost its row has been noted, or with @packed, every block that has lost its data has been read. */

@@ -193,7 +193,7 @@ static void on_page(struct rpc_call *call, const struct rpc_reply *reply)
     struct refill *f = container_of(call, struct refill, call);
     struct wire_arena a = {0};
     struct manifest_res res;
-    int r = reply->status;
+    int r = reply->status, committed;
 
     if (f->s->closing)
         return;
@@ -201,6 +201,8 @@ static void on_page(struct rpc_call *call, const struct rpc_reply *reply)
         r = wire_decode(reply->body, &manifest_res_schema, &a, &res);
     if (r == 0)
         r = take_page(f, &res);
+    committed = chunk_store_gap_commit(f->s->cs);
+    r = committed < 0 ? committed : r;
     wire_arena_fini(&a);
     if (r == 0)
         wake(f, 0);

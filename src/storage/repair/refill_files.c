@@ -11,6 +11,7 @@
 #include "common/base/work.h"
 
 #define CALL_NS (2 * NS_PER_S)
+#define NOTE_ROWS 4u /* A placeholder takes one lookup, and three rows that are written only at the end of the step. */
 
 static void finish(struct refill_files *pass, int status)
 {
@@ -48,21 +49,27 @@ static void step(struct env_timer *t)
 {
     struct refill_files *pass = container_of(t, struct refill_files, timer);
     struct storage_server *s = pass->s;
-    const struct work_budget budget = work_budget();
-    int r = 0;
+    struct work_budget budget = work_budget_exact();
+    int r = 0, committed;
 
     while (work_left(&budget) && pass->file < pass->page.files.n && r == 0) {
         const struct file_size *file = &pass->page.files.items[pass->file];
         struct chunk_key key = {map_pg_of(s->map, file->ino, (uint32_t)pass->index), file->ino, (uint32_t)pass->index, 0};
 
         work_count(WORK_ITEMS, 1);
-        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any)
+        work_spend(&budget, WORK_ITEMS, 1);
+        if (chunk_span_common(pass->spans[key.pg], (struct chunk_span){true, key, key}).any) {
             r = chunk_store_gap_note(s->cs, &key);
+            work_spend(&budget, WORK_ROWS, NOTE_ROWS);
+        }
         if (++pass->index > UINT32_MAX || pass->index * CHUNK_SIZE >= file->size) {
             pass->file++;
             pass->index = 0;
+            r = r < 0 ? r : chunk_store_gap_commit(s->cs); /* The next file may have the same inode. */
         }
     }
+    committed = chunk_store_gap_commit(s->cs);
+    r = committed < 0 ? committed : r;
     if (r == 0 && pass->file < pass->page.files.n)
         env_timer_set(s->env, &pass->timer, env_now(s->env));
     else if (r == 0 && pass->page.next)
