@@ -6,6 +6,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/store/kv_impl.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_impl.h"
@@ -259,6 +260,50 @@ START_TEST(deleted_without_the_table)
 }
 END_TEST
 
+static int refuse_write(struct kv *kv TC_UNUSED, struct kv_batch *b TC_UNUSED)
+{
+    return -TC_E_NOSPC;
+}
+
+static bool has_failed(void *arg TC_UNUSED)
+{
+    return s.cs->failed;
+}
+
+/* The index refuses a listing's batch or a merge's, and then accepts that of a listing. Its rows must not lack their entries. */
+START_TEST(refused_batch_loses_no_entry)
+{
+    const struct kv_ops *working;
+    struct chunk_digest page[8];
+    uint32_t n = ARRAY_SIZE(page);
+    struct kv_ops full;
+    bool eof;
+
+    begin(1);
+    write_chunks(0, 5, 1000, 0);
+    working = s.cs->kv->ops;
+    full = *working;
+    full.write = refuse_write;
+    s.cs->kv->ops = &full;
+    if (_i == 0) {
+        ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, page, &n, &eof), -TC_E_NOSPC);
+    } else {
+        chunk_store_checkpoint(s.cs);
+        ck_assert(sim_run(s.sim, sim_now(s.sim) + NS_PER_S, has_failed, NULL));
+    }
+    s.cs->kv->ops = working;
+    (void)find_all(5, 1000);
+    n = ARRAY_SIZE(page);
+    ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, page, &n, &eof), 0);
+    ck_assert_int_eq(kv_flush(s.cs->kv), 0);
+    lone_store_stop(&s);
+    start();
+    checkpoint();
+    (void)find_all(5, 1000);
+    lone_store_fini(&s);
+}
+END_TEST
+
 /* Returns the work of deleting one of so many snapshots, between which every chunk has changed. */
 static uint64_t snapshot_deletion_work(uint32_t snapshots, uint32_t deleted)
 {
@@ -409,6 +454,7 @@ int main(void)
     tcase_add_test(tc, sparse_file);
     tcase_add_test(tc, table_is_rebuilt);
     tcase_add_test(tc, deleted_without_the_table);
+    tcase_add_loop_test(tc, refused_batch_loses_no_entry, 0, 2);
     tcase_add_loop_test(tc, snapshot_deletion, 0, 3);
     tcase_add_test(tc, other_groups_are_dirty);
     tcase_add_test(tc, listing_ends_with_its_budget);

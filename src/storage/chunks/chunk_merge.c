@@ -375,9 +375,12 @@ static int rows_step(struct merge *m)
     last = m->next == m->n;
     cs_meta_put(cs, last && !cs->hold, m->pos);
     r = kv_write(cs->kv, cs->batch);
-    if (r < 0)
-        cs_fail(cs, r, "index write failed");
-    return r < 0 ? r : last;
+    if (r == 0)
+        return last;
+    for (uint32_t i = m->next - rows; i < m->next; i++) /* A listing may still write their rows before the node stops. */
+        file_table_set(cs, m->chunks[i], ENTRY_IN_MEMORY);
+    cs_fail(cs, r, "index write failed");
+    return r;
 }
 
 /* ---- the round ------------------------------------------------------------------------------------------------------- */
