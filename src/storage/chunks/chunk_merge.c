@@ -418,6 +418,7 @@ static void release(struct merge *m)
         env_timer_set(cs->env, &m->timer, env_now(cs->env));
         return;
     }
+    env_defer_cancel(cs->env, &m->task);
     env_timer_cancel(cs->env, &m->timer);
     cs->merge = NULL;
     cs->last_merge = env_now(cs->env);
