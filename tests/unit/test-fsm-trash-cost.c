@@ -213,6 +213,37 @@ START_TEST(a_listing_is_complete)
 }
 END_TEST
 
+static uint64_t moving_top;
+
+/* Gives the two subdirectories with trash entries new names, and with these new positions in their large parent. */
+static void rename_holders(void)
+{
+    static unsigned renames;
+
+    for (unsigned i = 0; i < 2; i++, renames++) {
+        char from[32], to[32];
+
+        (void)snprintf(from, sizeof(from), "moving-%u", renames);
+        (void)snprintf(to, sizeof(to), "moving-%u", renames + 2);
+        ck_assert_int_eq(w_rename(&w, moving_top, from, moving_top, to, 0), 0);
+    }
+}
+
+START_TEST(a_listing_finds_directories_that_move)
+{
+    begin();
+    make_siblings("theirs", 3000);
+    moving_top = make(INO_ROOT, "mine", S_IFDIR);
+    for (unsigned i = 0; i < 1400; i++)
+        make(moving_top, numbered(i), S_IFIFO);
+    add_to_trash(make(moving_top, "moving-0", S_IFDIR), "f");
+    add_to_trash(make_deep(make(moving_top, "moving-1", S_IFDIR), 2), "f");
+    for (unsigned i = 0; i < 30; i++)
+        ck_assert_uint_eq(list_from((struct trash_list_req){.dir = moving_top}, rename_holders), 2);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(a_long_path_is_shortened)
 {
     enum { LEVELS = 30, NAME = 199, FIT = 20 };
@@ -532,6 +563,7 @@ int main(void)
     tcase_set_timeout(tc, 100);
     tcase_add_test(tc, listing_costs_what_it_lists);
     tcase_add_test(tc, a_listing_is_complete);
+    tcase_add_test(tc, a_listing_finds_directories_that_move);
     tcase_add_test(tc, a_long_path_is_shortened);
     tcase_add_loop_test(tc, large_directories_take_linear_time, 0, 2);
     tcase_add_test(tc, a_name_is_searched_in_steps);

@@ -47,6 +47,8 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     } else {
         usage_name_put(f, to->dir, to->cookie, in);
     }
+    if (S_ISDIR(in->mode))
+        trash_dir_named(f, in);
     if (!to->reused || (from && from->reused)) /* otherwise dentry_remove() follows for the inode that is replaced */
         trash_added(to->dir);
 }

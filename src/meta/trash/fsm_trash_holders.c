@@ -144,6 +144,15 @@ void holders_wasted(struct holder_walk *w, uint64_t units)
     w->credit += units;
 }
 
+/* The directory may have moved behind the position of a walk, which therefore starts again. A complete walk has found it already. */
+void trash_dir_named(struct fsm *f, const struct inode *dir)
+{
+    for (size_t i = 0; (dir->nlink > 2 || dir->trash.held) && i < ARRAY_SIZE(f->trash->walks); i++) {
+        if (f->trash->walks[i] && f->trash->walks[i]->depth)
+            walk_free(&f->trash->walks[i]);
+    }
+}
+
 void holders_forget(struct fsm *f, uint64_t top)
 {
     for (size_t i = 0; i < ARRAY_SIZE(f->trash->walks); i++) {

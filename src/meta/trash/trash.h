@@ -49,6 +49,10 @@ bool trash_contains(struct fsm *f, const struct inode *dir);
  */
 bool tree_being_built(struct fsm *f, const struct inode *dir);
 
+/* ---- fsm_trash_holders.c ---- */
+/* Call this when the directory @dir gets a name. It has no effect on the replicated state. */
+void trash_dir_named(struct fsm *f, const struct inode *dir);
+
 /* ---- fsm_trash_search.c ---- */
 /* Returns the ID of the newest trash entry for @name in the deleted directory @dir, or 0 if the next request will not find one. */
 uint64_t fsm_trash_id_of(struct fsm *f, uint64_t dir, struct wire_str name);
