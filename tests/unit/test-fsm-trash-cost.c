@@ -11,6 +11,7 @@
 
 #include "common/base/work.h"
 #include "meta/quota/quota.h"
+#include "meta/trash/trash_expiry.h"
 #include "unit/fsm-world.h"
 
 #define DAY (86400 * NS_PER_S)
@@ -439,6 +440,47 @@ START_TEST(eviction_is_bounded)
 }
 END_TEST
 
+/* Asks until a pass over the trash is complete, and returns how many entries were chosen. */
+static uint32_t evict_pass(struct fsm_shortage *need)
+{
+    uint64_t pairs[2 * TRASH_PAIRS_MAX];
+    uint32_t n = 0;
+
+    do
+        STEP(n += fsm_trash_evict(w.f, need, pairs, TRASH_PAIRS_MAX));
+    while (need->cursor);
+    return n;
+}
+
+START_TEST(deleted_directories_do_not_cost_the_remainder)
+{
+    struct fsm_shortage need = {.names = true, .wanted = 100000, .spare = 2510};
+    uint64_t early, later, top;
+
+    begin();
+    early = make(INO_ROOT, "early", S_IFDIR);
+    later = make(INO_ROOT, "later", S_IFDIR);
+    add_to_trash(early, "f");
+    top = make_siblings("deleted", 2500);
+    for (unsigned i = 0; i < 2500; i++)
+        ck_assert_int_eq(w_unlink(&w, top, numbered(i), true), 0);
+    world_reopen(&w);
+    ck_assert_uint_eq(evict_pass(&need), 0);
+    ck_assert(need.spent);
+    ck_assert(!fsm_trash_exceeds(w.f, (need.spare + 1) * BLOCK_SIZE));
+
+    /* The search has already passed this directory. Deletions in many others push it out of the recent ones. */
+    for (unsigned i = 0; i < 5; i++)
+        add_to_trash(later, "f");
+    make_siblings("recent", 64);
+    need.spare = 1 + 2500 + 5 + 64;
+    ck_assert_uint_eq(evict_pass(&need), 0);
+    need.spare--;
+    ck_assert_uint_eq(evict_pass(&need), 1);
+    world_close(&w);
+}
+END_TEST
+
 /* ---- quotas and depth ---- */
 
 static uint64_t read_quotas_beside_deep_tree(unsigned depth)
@@ -569,7 +611,9 @@ int main(void)
     tcase_add_test(tc, a_name_is_searched_in_steps);
     tcase_add_test(tc, an_emptied_trash_fills_again);
     tcase_add_test(tc, eviction_is_bounded);
+    tcase_add_test(tc, deleted_directories_do_not_cost_the_remainder);
     tcase_add_test(tc, depth_and_links_do_not_multiply);
+    tcase_add_test(tc, many_links_outside_do_not_evade_a_quota);
     tcase_add_test(tc, shortcuts_follow_the_tree);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

@@ -8,7 +8,7 @@
  * next to nothing. They are still dropped before a newer entry of the same name is.
  *
  * The work of one call is bounded. In a trash with many directories it compares those with recent deletions, and a window of the others
- * that moves on with each call.
+ * that moves on with each call. Deleted directories may take several calls to pass, and the live ones among them are then remembered.
  */
 #include <xxhash.h>
 
@@ -42,6 +42,7 @@ struct eviction {
     uint64_t total; /* of all weights */
     struct holder holders[HOLDERS_MAX];
     uint32_t n_holders;
+    bool crowded; /* There are more directories than can be compared. */
     struct passed passed[PASSED_MAX];
     uint32_t n_passed;
     struct inode room;
@@ -93,16 +94,43 @@ static void holder_add(struct eviction *e, uint64_t ino)
     e->total += h.weight;
 }
 
+void known_holders_add(struct known_holders *known, uint64_t dir)
+{
+    if (dir >= known->below)
+        return;
+    for (uint32_t i = 0; i < known->n; i++) {
+        if (known->dirs[i] == dir)
+            return;
+    }
+    if (known->n < ARRAY_SIZE(known->dirs))
+        known->dirs[known->n++] = dir;
+    else
+        *known = (struct known_holders){0};
+}
+
+static void holders_remember(const struct eviction *e, struct known_holders *known)
+{
+    static_assert(ARRAY_SIZE(known->dirs) == HOLDERS_MAX - 1, "a search that starts with them has room for one more, and so progresses");
+    known->below = e->s->cursor;
+    for (known->n = 0; known->n < e->n_holders; known->n++)
+        known->dirs[known->n] = e->holders[known->n].dir;
+}
+
 /* Stops when the total exceeds @enough. True if every directory that has a trash was seen. */
 static bool holders_find(struct eviction *e, uint64_t enough)
 {
     struct work_budget passing = work_budget_exact(); /* for deleted directories, which count only as part of their tree */
+    struct known_holders *known = &e->f->trash->known;
+    bool from_start = e->s->cursor <= known->below, to_end;
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(e->f, &bounds, key_trash(TRASH_NAMES, e->s->cursor, 0), key_trash(TRASH_NAMES, UINT64_MAX, UINT64_MAX));
-    bool from_start = e->s->cursor == 0, to_end;
+    struct kv_iter *it;
 
-    for (size_t i = 0; i < ARRAY_SIZE(e->f->trash->recent) && e->total <= enough; i++)
+    for (uint32_t i = 0; from_start && i < known->n && e->total <= enough; i++)
+        holder_add(e, known->dirs[i]);
+    for (size_t i = 0; i < ARRAY_SIZE(e->f->trash->recent) && e->n_holders < HOLDERS_MAX - 1 && e->total <= enough; i++)
         holder_add(e, e->f->trash->recent[i]);
+    e->s->cursor = MAX(e->s->cursor, known->below);
+    it = row_iter(e->f, &bounds, key_trash(TRASH_NAMES, e->s->cursor, 0), key_trash(TRASH_NAMES, UINT64_MAX, UINT64_MAX));
     while (work_left(&passing) && e->n_holders < HOLDERS_MAX && e->total <= enough && kv_iter_valid(it)) {
         uint64_t dir = key_get_u64(kv_iter_key(it), 2);
         struct key next = key_trash(TRASH_NAMES, dir + 1, 0);
@@ -115,6 +143,9 @@ static bool holders_find(struct eviction *e, uint64_t enough)
     }
     to_end = !kv_iter_valid(it);
     row_iter_end(e->f, it);
+    e->crowded = !from_start || (e->n_holders == HOLDERS_MAX && !to_end);
+    if (from_start && e->n_holders < HOLDERS_MAX && e->total <= enough && !e->f->io_error && (known->below || !to_end))
+        holders_remember(e, known);
     if (to_end)
         e->s->cursor = 0;
     return from_start && to_end;
@@ -225,7 +256,7 @@ uint32_t fsm_trash_evict(struct fsm *f, struct fsm_shortage *s, uint64_t *ret_pa
     s->freed = 0;
     all = holders_find(e, UINT64_MAX);
     budget = work_budget();
-    spare = all ? s->spare : 0;
+    spare = e->crowded ? 0 : s->spare;
     for (uint32_t i = 0; i < 2 * max + HOLDERS_MAX && e->n < max && s->freed < s->wanted && e->total > spare; i++) {
         struct holder *h = heaviest(e);
 

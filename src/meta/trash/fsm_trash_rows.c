@@ -42,6 +42,7 @@ void trash_put(struct fsm *f, const struct fsm_trash *t)
     row_put(f, key_trash(TRASH_NAMES, t->dir, t->id), row, (size_t)(b.p - row));
     row_put(f, key_trash(TRASH_TIMES, t->until, t->id), &dir, sizeof(dir));
     f->trash->earliest_added = MIN(f->trash->earliest_added, t->until);
+    known_holders_add(&f->trash->known, t->dir);
 }
 
 uint64_t fsm_trash_earliest_added(struct fsm *f)
@@ -220,6 +221,7 @@ int trash_load(struct fsm *f)
     int r = 0;
 
     f->trash->n_keeps = 0;
+    f->trash->known = (struct known_holders){0};
     for (; r == 0 && kv_iter_valid(it); kv_iter_next(it)) {
         struct rowget g = rowget_of(kv_iter_value(it));
         uint64_t seconds = get_u64(&g);

@@ -18,10 +18,18 @@ struct trash_keep {
     uint64_t dir, seconds;
 };
 
+/* Every live directory that has trash entries and a number under `below` is in this list. It is a hint for eviction, and not replicated. */
+struct known_holders {
+    uint64_t below;
+    uint32_t n;
+    uint64_t dirs[319];
+};
+
 struct trash_state {
     struct trash_keep *keeps; /* of directories that have their own retention, in ascending order */
     uint32_t n_keeps;
     uint64_t recent[64]; /* some directories with recent deletions: a hint for the leader, and not replicated */
+    struct known_holders known;
     uint64_t earliest_added; /* see fsm_trash_earliest_added() */
     struct holder_walk *walks[16]; /* of the latest recursive listings */
     uint64_t n_walks;              /* that were ever given a slot */
@@ -88,6 +96,10 @@ void trash_quota_save(struct fsm *f, uint64_t dir);
 /* ---- fsm_trash_search.c ---- */
 /* Sets res->id to the newest trash entry called req->entry in req->dir, or to 0. With res->more, the client must repeat its request. */
 TC_MUST_CHECK int trash_search(struct fsm *f, const struct trash_req *req, struct trash_res *res);
+
+/* ---- fsm_trash_evict.c ---- */
+/* Call this when an entry is added to the trash of @dir. */
+void known_holders_add(struct known_holders *known, uint64_t dir);
 
 /* ---- fsm_trash_holders.c ---- */
 /* Call this for each page of a recursive listing of @top. It may use half of the work budget. The result is valid during that page. */
