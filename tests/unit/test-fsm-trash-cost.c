@@ -564,6 +564,26 @@ static uint64_t retention_from(uint64_t dir)
     return page.from;
 }
 
+START_TEST(many_links_outside_do_not_evade_a_quota)
+{
+    uint64_t top, home, ino;
+    struct fsm_quota q;
+
+    begin();
+    top = make(INO_ROOT, "top", S_IFDIR);
+    set_quota(top, 100);
+    home = make(top, "home", S_IFDIR);
+    ino = make(home, "f", S_IFREG);
+    ck_assert_int_eq(w_link(&w, ino, top, "stays"), 0);
+    for (unsigned i = 0; i < 1100; i++)
+        ck_assert_int_eq(w_link(&w, ino, make(INO_ROOT, numbered(i), S_IFDIR), "f"), 0);
+    ck_assert_int_eq(w_unlink(&w, home, "f", false), 0);
+    ck_assert(fsm_quota_of(w.f, top, &q));
+    ck_assert_uint_eq(q.used.files, 1);
+    world_close(&w);
+}
+END_TEST
+
 /* Every question leaves shortcuts, which the next change has to end. */
 START_TEST(shortcuts_follow_the_tree)
 {

@@ -19,7 +19,6 @@
  */
 #include <limits.h>
 
-#include "common/base/work.h"
 #include "meta/quota/quota_int.h"
 
 /* A change of usage that has yet to be added to a directory and its ancestors. */
@@ -289,22 +288,20 @@ void usage_home_move(struct fsm *f, struct inode *in, uint64_t dir)
 
 /*
  * Chooses the home that follows @old, and moves it to the front of the list. It must not be below a quota that did not count the file
- * (quota_link()). For the same reason no link is below more quotas than @old, which ends the search early.
+ * (quota_link()). For the same reason no link is below more quotas than @old, which ends the search early. No budget ends
+ * it, because the file would then leave a quota in which it still has a link. NLINK_MAX is its only bound.
  */
 static uint64_t place_next(struct fsm *f, const struct inode *in, uint64_t first, uint64_t old)
 {
-    const bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
-    const unsigned most = bounded && f->quota->n ? quota_depth(f, old) : UINT_MAX;
-    struct work_budget budget = work_budget_exact();
+    const unsigned most = fsm_level(f) >= LEVEL_BOUNDED && f->quota->n ? quota_depth(f, old) : UINT_MAX;
     uint64_t best = first;
     unsigned depth = 0;
 
-    for (uint64_t dir = f->quota->n ? first : 0; dir && depth < most && work_left(&budget); dir = place_get(f, in, dir).next) {
+    for (uint64_t dir = f->quota->n ? first : 0; dir && depth < most; dir = place_get(f, in, dir).next) {
         unsigned d = quota_depth(f, dir);
 
         best = d > depth ? dir : best;
         depth = MAX(depth, d);
-        work_spend(&budget, WORK_ROWS, bounded ? 2 : 0);
     }
     if (best != first)
         place_lead(f, in, best, first);
