@@ -24,6 +24,7 @@ meta_fsm_sources = files(
   'fsm/fsm_members.c',
   'fsm/fsm_names.c',
   'fsm/fsm_pending_rows.c',
+  'fsm/fsm_pg_rows.c',
   'fsm/fsm_queues.c',
   'fsm/fsm_read.c',
   'fsm/fsm_replay.c',

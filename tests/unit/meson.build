@@ -144,6 +144,10 @@ test('test-fsm-cleanup',
   executable('test-fsm-cleanup', 'test-fsm-cleanup.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-pg-rows',
+  executable('test-fsm-pg-rows', 'test-fsm-pg-rows.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
+    dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-expect',
   executable('test-fsm-expect', 'test-fsm-expect.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),

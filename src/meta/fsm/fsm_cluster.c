@@ -34,6 +34,7 @@ void map_finish(struct fsm *f)
     if (!f->map_dirty)
         return;
     f->map_dirty = false;
+    pg_pages_flush(f);
     f->dead_below = MAX(bounded ? f->dead_below : 0, f->live ? f->live->id : f->next_session);
     for (uint32_t i = 0; i < f->n_dead; i++) {
         if (f->dead[i].session < f->dead_below && (!bounded || work_left(&budget)) && !fsm_session_live(f, f->dead[i].session)) {
@@ -314,17 +315,6 @@ bool fsm_row_store(struct slice key, struct slice value, struct fsm_store *ret)
     return store_decode(ret, value);
 }
 
-static int load_pg(struct fsm *f, uint64_t id, struct slice value)
-{
-    if (id >= f->genesis.pg_count)
-        return -TC_E_DAMAGED;
-    if (!f->pgs) {
-        f->pgs = tc_calloc(f->genesis.pg_count, sizeof(*f->pgs));
-        f->pg_changed = tc_calloc(f->genesis.pg_count, sizeof(*f->pg_changed));
-    }
-    return pg_decode(&f->pgs[id], &f->pg_changed[id], value, fsm_replication(f)) ? 0 : -TC_E_DAMAGED;
-}
-
 static int load_dead(struct fsm *f, uint64_t id, struct slice value)
 {
     struct rowget g = rowget_of(value);
@@ -356,7 +346,7 @@ int cluster_load_rows(struct fsm *f)
     f->n_stores = f->n_dead = 0; /* A server that restarted during a load has read some of them already. */
     r = load_table(f, TAB_STORE, load_store);
     if (r == 0)
-        r = load_table(f, TAB_PG, load_pg);
+        r = load_table(f, TAB_PG, pg_row_load);
     if (r == 0)
         r = load_table(f, TAB_DEAD, load_dead);
     if (r == 0)
@@ -376,5 +366,6 @@ void cluster_unload(struct fsm *f)
     free(f->stores);
     free(f->pgs);
     free(f->pg_changed);
+    free(f->pg_page_dirty);
     free(f->dead);
 }

@@ -286,6 +286,7 @@ struct fsm {
     uint32_t n_stores;
     struct map_pg *pgs;        /* NULL: no table */
     uint64_t *pg_changed;      /* map epoch at which each changed last */
+    bool *pg_page_dirty;       /* NULL unless the table is stored in pages (fsm_pg_rows.c) */
     struct dead_session *dead; /* in ascending order */
     uint32_t n_dead;
 
@@ -591,9 +592,11 @@ struct fsm_store *store_find(const struct fsm *f, uint64_t store);
 struct fsm_store *store_insert(struct fsm *f, uint64_t store);
 void store_save(struct fsm *f, const struct fsm_store *st);
 void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m, which has a table. The caller saves them */
+void pg_table_new(struct fsm *f);
 void pg_save(struct fsm *f, uint32_t i);
+void pg_pages_flush(struct fsm *f); /* at the end of an entry that has changed the map */
 bool store_decode(struct fsm_store *st, struct slice row);
-bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row, struct replication by_default);
+int pg_row_load(struct fsm *f, uint64_t id, struct slice value);
 int op_store_register(struct fsm *f, const struct store_register_req *req);
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd);
 int op_store_state(struct fsm *f, const struct store_info *cmd);

@@ -52,13 +52,6 @@ uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg)
     return f->pg_changed[pg];
 }
 
-bool fsm_row_pg(const struct genesis *g, struct slice key, struct slice value, struct map_pg *ret)
-{
-    uint64_t changed;
-
-    return key.len == 9 && *(const uint8_t *)key.data == TAB_PG && pg_decode(ret, &changed, value, of_genesis(g));
-}
-
 uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
 {
     struct wire_arena arena = {0};

@@ -26,7 +26,7 @@ bool fsm_may_move_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_ne
 bool fsm_may_narrow_to(const struct fsm *f, const struct map_pg *pg, uint32_t n_next);
 /* The map epoch at which a group of the table last changed. */
 uint64_t fsm_pg_changed(const struct fsm *f, uint32_t pg);
-/* Decodes a row of a dump whose header has @g. Returns false unless the row describes a placement group. */
+/* Decodes the group with the fewest replicas in a row of a dump whose header has @g. Returns false if the row has no placement group. */
 bool fsm_row_pg(const struct genesis *g, struct slice key, struct slice value, struct map_pg *ret);
 /* The feature level that a restore needs to adopt the nodes' encoded map. @g is the restored state's, or NULL if it is not known. */
 uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map);

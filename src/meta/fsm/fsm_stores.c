@@ -134,72 +134,6 @@ const struct map_pg *fsm_pg(const struct fsm *f, uint32_t pg)
     return f->pgs && pg < f->genesis.pg_count ? &f->pgs[pg] : NULL;
 }
 
-static void put_quorums(struct rowbuf *b, struct replication q)
-{
-    put_u8(b, (uint8_t)q.n);
-    put_u8(b, (uint8_t)q.w);
-    put_u8(b, (uint8_t)q.r);
-}
-
-static struct replication get_quorums(struct rowget *g, uint32_t members, struct replication by_default)
-{
-    struct replication q;
-
-    if (g->p == g->end)
-        return by_default;
-    q.n = get_u8(g);
-    q.w = get_u8(g);
-    q.r = get_u8(g);
-    g->bad = g->bad || !replication_valid_for(q, members);
-    return q;
-}
-
-void pg_save(struct fsm *f, uint32_t i)
-{
-    const struct map_pg *pg = &f->pgs[i];
-    uint8_t row[3 + 16 + 2 * (PG_VOTERS_MAX * 8 + 3)];
-    struct rowbuf b = {row, row + sizeof(row), false};
-
-    map_touch(f);
-    f->pg_changed[i] = f->map_epoch;
-    put_u8(&b, FSM_FORMAT_VERSION);
-    put_u8(&b, pg->n);
-    put_u8(&b, pg->n_next);
-    put_u64(&b, pg->epoch);
-    put_u64(&b, f->pg_changed[i]);
-    for (uint8_t v = 0; v < pg->n; v++)
-        put_u64(&b, pg->voters[v]);
-    for (uint8_t v = 0; v < pg->n_next; v++)
-        put_u64(&b, pg->next[v]);
-    if (fsm_level(f) >= LEVEL_REPLICATION) {
-        put_quorums(&b, pg->quorums);
-        if (pg->n_next)
-            put_quorums(&b, pg->next_quorums);
-    }
-    row_put(f, key_u64(TAB_PG, i), row, (size_t)(b.p - row));
-}
-
-bool pg_decode(struct map_pg *pg, uint64_t *changed, struct slice row, struct replication by_default)
-{
-    struct rowget g = rowget_of(row);
-    uint8_t version = get_u8(&g);
-
-    pg->n = get_u8(&g);
-    pg->n_next = get_u8(&g);
-    pg->epoch = get_u64(&g);
-    *changed = get_u64(&g);
-    if (g.bad || version != FSM_FORMAT_VERSION || pg->n > PG_VOTERS_MAX ||
-        pg->n_next > PG_VOTERS_MAX)
-        return false;
-    for (uint8_t v = 0; v < pg->n; v++)
-        pg->voters[v] = get_u64(&g);
-    for (uint8_t v = 0; v < pg->n_next; v++)
-        pg->next[v] = get_u64(&g);
-    pg->quorums = get_quorums(&g, pg->n, by_default);
-    pg->next_quorums = get_quorums(&g, pg->n_next, by_default);
-    return !g.bad;
-}
-
 static bool all_in(const uint64_t *a, uint32_t n_a, const uint64_t *b, uint32_t n_b)
 {
     uint32_t same = 0;
@@ -249,10 +183,8 @@ void stores_take(struct fsm *f, const struct map *m)
         snprintf(st->endpoint, sizeof(st->endpoint), "%s", from->endpoint);
         snprintf(st->zone, sizeof(st->zone), "%s", from->zone ? from->zone : "");
     }
-    if (!f->pgs) {
-        f->pgs = tc_calloc(m->pg_count, sizeof(*f->pgs));
-        f->pg_changed = tc_calloc(m->pg_count, sizeof(*f->pg_changed));
-    }
+    if (!f->pgs)
+        pg_table_new(f);
     memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
     if (fsm_level(f) >= LEVEL_REPLICATION && TC_RULE(ADOPT_QUORUMS)) {
         replication_set(f, (struct replication){m->n, m->w, m->r});
@@ -520,8 +452,7 @@ static int table_make(struct fsm *f, const struct cmd_pg_update *cmd)
     free(seen);
     if (n != f->genesis.pg_count)
         return -TC_E_INVAL;
-    f->pgs = tc_calloc(n, sizeof(*f->pgs));
-    f->pg_changed = tc_calloc(n, sizeof(*f->pg_changed));
+    pg_table_new(f);
     effect_add(f, FSM_PG_TABLE, 0, 0);
     return 0;
 }
