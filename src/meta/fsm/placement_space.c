@@ -8,7 +8,7 @@
 
 #include <math.h>
 
-#include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "common/env/vfs.h"
 
 struct disk {
@@ -157,7 +157,7 @@ void space_measure(struct space *s)
     struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
     double available = INFINITY, writable = INFINITY;
 
-    work_count(WORK_GROUPS, s->pg_count);
+    count_table_pass(s->pg_count, s->n);
     count_groups(s);
     add_up_disks(s, disks);
     divide_disks(s, disks);

@@ -244,7 +244,7 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
 void capacity_status(struct meta_server *s, struct meta_status *d)
 {
     struct space space = space_now(s);
-    bool moving = has_leftovers(s);
+    bool moving = has_leftovers(s), quarantined = false;
     struct space_outlook o = space_outlook(&space, moving);
 
     ASSERT(space.n_stores <= d->stores.n);
@@ -252,6 +252,7 @@ void capacity_status(struct meta_server *s, struct meta_status *d)
         if (space.nodes[i].total) {
             STATUS_SET(&d->stores.items[i], usable, whole_bytes((double)space.stores[i].capacity));
             STATUS_SET(&d->stores.items[i], crowded, is_crowded(&space, i));
+            quarantined = quarantined || store_find_health(s, space.stores[i].store)->aside_bytes;
         }
     }
     if (o.usable && !stores_unheard(s)) {
@@ -259,9 +260,11 @@ void capacity_status(struct meta_server *s, struct meta_status *d)
 
         STATUS_SET(&d->capacity, usable, whole_bytes((double)o.usable));
         STATUS_SET(&d->capacity, available, whole_bytes((double)space.available));
-        space_fini(&space);
-        space = space_measured(s, true); /* Quarantined files are no reason to buy disks or to delete users' files. */
-        o = space_outlook(&space, moving);
+        if (quarantined) { /* Those files are no reason to buy disks or to delete users' files. */
+            space_fini(&space);
+            space = space_measured(s, true);
+            o = space_outlook(&space, moving);
+        }
         stranded = o.stranded > o.usable / 100; /* Less than that is rounding. */
         STATUS_SET(&d->capacity, stranded, whole_bytes(stranded ? (double)o.stranded : 0));
         if (stranded)

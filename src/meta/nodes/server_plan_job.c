@@ -7,7 +7,7 @@
  */
 #include "meta/nodes/server_plan_job.h"
 
-#include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "meta/server/server_internal.h"
 
 /* Up to these sizes, planning fits into a step, and a failure is answered without the delay of a thread. */
@@ -95,15 +95,16 @@ void plan_job_start(struct meta_server *s, const struct placement_task *task, vo
     struct plan_job *j;
 
     ASSERT(!s->lead->plan_job);
-    work_count(WORK_GROUPS, task->pg_count);
     if (task->pg_count <= SMALL_GROUPS && task->n_stores <= SMALL_NODES) {
         struct plan_job now = {.task = *task};
 
+        work_count(WORK_GROUPS, task->pg_count);
         plan_run(&now.job);
         done(s, &now);
         result_free(&now);
         return;
     }
+    count_table_pass(task->pg_count, task->n); /* for the copy */
     j = s->lead->plan_job = tc_malloc(sizeof(*j));
     *j = (struct plan_job){.task = task_copy(task), .job = {.run = plan_run, .done = plan_done}, .s = s, .done = done};
     env_queue_init(s->env, &j->queue, false);

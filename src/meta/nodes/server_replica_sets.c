@@ -11,6 +11,7 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "common/wire/map_work.h"
 #include "meta/fsm/fsm_replication.h"
 
 #define NO_STORE UINT16_MAX
@@ -102,6 +103,7 @@ json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts)
     const struct fsm_store *all = fsm_stores(s->fsm, &n_stores);
 
     ASSERT(n_stores < NO_STORE);
+    count_table_pass(fsm_genesis(s->fsm)->pg_count, fsm_genesis(s->fsm)->n);
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
         struct replica_set *set, *spare = &pool[n_sets];
 

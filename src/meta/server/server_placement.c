@@ -10,7 +10,7 @@
 #include "meta/server/server_internal.h"
 
 #include "common/base/test_rules.h"
-#include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "common/wire/map_sets.h"
 #include "meta/fsm/fsm_queues.h"
 #include "meta/fsm/fsm_replication.h"
@@ -210,7 +210,7 @@ static bool transitions_end(struct meta_server *s)
     struct moves m = {.completes = true};
     const struct map_pg *pg;
 
-    work_count(WORK_GROUPS, fsm_genesis(s->fsm)->pg_count);
+    count_table_pass(fsm_genesis(s->fsm)->pg_count, 0); /* Most groups are not moving. */
     for (uint32_t i = 0; m.groups < ENTRY_GROUPS_MAX && (pg = fsm_pg(s->fsm, i)); i++) {
         if (!pg->n_next || !pg_complete(s, i, pg))
             continue;

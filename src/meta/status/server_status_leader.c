@@ -10,7 +10,7 @@
 #include <inttypes.h>
 
 #include "common/base/text.h"
-#include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_capacity.h"
@@ -250,7 +250,7 @@ static void add_pgs(struct meta_server *s, struct meta_status *d, bool each)
     const struct map_pg *p;
 
     d->has.pg_list = each;
-    work_count(WORK_GROUPS, d->pg_count);
+    count_table_pass((uint32_t)d->pg_count, (uint32_t)d->n);
     for (uint32_t i = 0; (p = fsm_pg(s->fsm, i)); i++) {
         unsigned up = 0, full = 0, were_full = 0;
 
