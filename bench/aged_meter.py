@@ -8,7 +8,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from harness import cl, cpu_seconds, pid_of
+from harness import cl, cpu_of
 
 SAVE_PAUSE = 0.1  # between the bystander's saves, in seconds
 QUIET_WINDOW = 0.4
@@ -29,7 +29,6 @@ class Result:
 class Meter:
     def __init__(self, cluster: cl.Cluster, step_ms_max: float) -> None:
         self.cluster, self.step_ms_max = cluster, step_ms_max
-        self.cpu_by_pid: dict[int, float] = {}
         self.log_offsets: dict[str, int] = {}
         self.mount = cluster.mount('bystander')
         self.start_bystander()
@@ -44,11 +43,10 @@ class Meter:
         return [d for d in (*self.cluster.daemons.values(), *self.cluster.mounts) if d.alive()]
 
     def daemon_cpu(self) -> float:
-        """A running total that includes the daemons which have exited."""
-        self.cpu_by_pid.update({pid: cpu_seconds(pid) for pid in map(pid_of, self.daemons())})
-        return sum(self.cpu_by_pid.values())
+        return cpu_of(self.daemons())
 
     def cpu(self) -> float:
+        """A daemon that has exited is counted among the children of this process."""
         own = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
         return self.daemon_cpu() + sum(usage.ru_utime + usage.ru_stime for usage in own)
 
