@@ -28,7 +28,6 @@ struct rpc_query {
 };
 
 struct rpc_answer {
-    int status;          /* 0, the server's error, CANCELLED, or without a reply DEADLINE (it was sent) or UNREACHABLE */
     struct buf *frame;   /* of the reply; NULL if none came */
     struct buf *payload; /* NULL: none */
     struct slice body;   /* in the frame */
@@ -36,6 +35,7 @@ struct rpc_answer {
     struct wire_arena arena; /* for what is decoded from the body */
     uint64_t came_at;        /* the env_now() time of the reply; 0: none came */
     uint64_t took;           /* since the request was last sent */
+    int status;              /* 0, the server's error, CANCELLED, or without a reply DEADLINE (it was sent) or UNREACHABLE */
     bool sent;               /* The request has left this process, so the server may have acted on it even if no reply came. */
 };
 
