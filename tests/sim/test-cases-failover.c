@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
+#include "common/base/work.h"
 #include "sim/scene.h"
 
 enum { CREATE, APPEND, READ, LOOPS };
@@ -137,9 +139,66 @@ START_TEST(hundred_kills)
 }
 END_TEST
 
+/* ---- a client with a large cache ---- */
+
+static void creates(struct actor *a)
+{
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(make_file(a, LEN), 0);
+}
+
+static void reads(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(read_file(a, LEN), 0);
+    s->n = a->data[0];
+    s->ended = true;
+}
+
+static uint64_t first_byte(struct scene *s)
+{
+    s->ended = false;
+    actor_new(&s->c->clients[0], reads, s);
+    ck_assert(scene_wait(s, &s->ended, 5000));
+    return s->n;
+}
+
+static bool is_dropping(struct cluster *c)
+{
+    return c->clients[0].tc->walk.dropping;
+}
+
+/* The simulator fails on a step that visits this many inodes. The file comes last in the table. */
+START_TEST(large_cache)
+{
+    struct scene s = {0};
+    struct tc_client *c;
+
+    ck_assert(scene_start(&s, 2, NULL));
+    actor_new(&s.c->clients[1], creates, &s);
+    scene_run(&s, 3000);
+    c = s.c->clients[0].tc;
+    c->budget.inodes = UINT32_MAX;
+    for (uint64_t n = 0; n < WORK_STEP_MAX / 3; n++)
+        (void)inode_get(c, UINT32_MAX + n);
+    ck_assert_uint_eq(first_byte(&s), 'a');
+
+    member_kill(cluster_leader(s.c));
+    actor_new(&s.c->clients[1], replacer, &s);
+    ck_assert(cluster_run(s.c, sim_now(s.c->s) + 5 * NS_PER_S, is_dropping));
+    ck_assert(inode_find(c, s.ino)->held & LEASE_S);
+    ck_assert(!lease_s_ok(c, inode_find(c, s.ino)));
+    inode_free(c, c->walk.next); /* as an eviction would */
+    ck_assert(scene_wait(&s, &s.replaced, 1000)); /* The leader would wait longer for a list that does not come. */
+    ck_assert_uint_eq(inode_find(c, s.ino)->held, LEASE_O);
+    ck_assert_uint_eq(first_byte(&s), 'b');
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {hundred_kills};
+    const TTest *const tests[] = {hundred_kills, large_cache};
 
     return cases_run("failover", tests, ARRAY_SIZE(tests));
 }

@@ -46,6 +46,8 @@ void inode_free(struct tc_client *c, struct inode *i)
     free(i->dir);
     free(i->attr.horizons.items);
     free(i->attr.bases.items);
+    if (c->walk.next == i)
+        c->walk.next = i->hh.next;
     HASH_DELETE(hh, c->inodes, i);
     DL_DELETE2(c->lru, i, lru_prev, lru_next);
     c->n_inodes--;
@@ -68,6 +70,7 @@ struct inode *inode_get(struct tc_client *c, uint64_t ino)
     i = tc_calloc(1, sizeof(*i));
     i->ino = ino;
     i->c = c;
+    i->drops = c->walk.drops;
     memcpy(i->refused, c->refused, sizeof(i->refused));
     HASH_ADD(hh, c->inodes, ino, sizeof(ino), i);
     DL_APPEND2(c->lru, i, lru_prev, lru_next);

@@ -256,6 +256,7 @@ struct inode {
     /* lease */
     uint64_t gterm, gcount, barrier;
     uint64_t gen_term, gen_n;             /* generation S belongs to */
+    uint64_t drops;                       /* c->walk.drops, unless lease_drop_old_s() is due */
     bool asserted; /* S goes on, with nothing kept under it here, into the generation being entered: names are outside */
     uint64_t recall_term, recall_seen;    /* highest recall counter acknowledged or under way, of that term */
     struct grant_id refused[2]; /* grants up to this id are dead: [0] made by entries, [1] in a leader's memory */
@@ -479,6 +480,17 @@ struct tc_client {
     unsigned purges; /* invalidations that a new generation waits for */
     unsigned purges_before; /* of them, those of what another process had given out: acknowledgements wait, too */
 
+    struct { /* lease_list.c: the walk through all inodes */
+        struct env_task task;
+        struct inode *next;
+        uint64_t drops; /* the number of calls of lease_drop_all_s() */
+        bool dropping;  /* The last one is unfinished, and counts in @purges. */
+        bool keep_names;
+        struct lease_batch asserted; /* inode numbers only */
+        struct lease_batch list;     /* An item without a kind stands for an inode that was still being created. */
+        uint64_t outside_until;
+    } walk;
+
     struct { /* commit.c */
         struct inode *queue;
         struct inode **tail;
@@ -601,8 +613,9 @@ bool outside_attr_or_acl(struct tc_client *c, const struct inode *i);
 bool outside_names(struct tc_client *c, const struct inode *d);
 /* They, and pages if @pages, are dropped. Returns how often @done will be called. */
 unsigned outside_drop(struct tc_client *c, struct inode *i, bool pages, void (*done)(void *arg), void *arg);
-/* Something that no S to be asserted covers may still be cached: true, and the list is sent when it has run out. */
-bool outside_wait_all(struct tc_client *c);
+/* Until when the kernel may cache something of @i that no lease in the list covers, or 0. */
+uint64_t outside_uncovered_until(struct tc_client *c, const struct inode *i);
+void outside_list_after(struct tc_client *c, uint64_t until); /* Calls lease_list() once that has expired. */
 void outside_fini(struct tc_client *c);
 
 /* ---- inodes.c ------------------------------------------------------------------------------------------------------- */
@@ -649,6 +662,9 @@ void lease_on_recall(struct tc_client *c, const struct recall_msg *m); /* recall
 void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item *it);
 /* @keep_names: but for S under which names are outside, to be asserted. */
 void lease_drop_all_s(struct tc_client *c, bool keep_names);
+/* Does for @i what the last lease_drop_all_s() has not done yet. It must precede any new lease on @i. */
+void lease_drop_old_s(struct tc_client *c, struct inode *i);
+void lease_batch_add(struct lease_batch *b, struct lease_item item);
 void leases_session_ended(struct tc_client *c);
 void lease_asserted(struct tc_client *c); /* the generation being entered has what was asserted */
 /* What is cached outside of an inode whose lease is over goes; a new generation waits for it. */

@@ -40,6 +40,9 @@ void lease_fini(struct tc_client *c)
     env_defer_cancel(c->env, &c->ack_task);
     env_timer_cancel(c->env, &c->release_timer);
     env_timer_cancel(c->env, &c->sweep_timer);
+    env_defer_cancel(c->env, &c->walk.task);
+    free(c->walk.asserted.items);
+    free(c->walk.list.items);
     free(c->releases.items);
     free(c->acks.items);
 }
@@ -360,10 +363,11 @@ static bool dir_take_grant(struct tc_client *c, struct inode *d, const struct gr
  */
 bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *g, const struct rpc *r, const struct attr *a)
 {
-    bool same = i->held && i->gterm == g->gterm && i->gcount == g->gcount;
     bool current = g->gen_term == c->link.gen_term && g->gen_n == c->link.gen_n && c->link.gen_term && !c->link.listing;
-    bool counter_ok = lease_counter_ok(i, g);
+    bool counter_ok = lease_counter_ok(i, g), same;
 
+    lease_drop_old_s(c, i);
+    same = i->held && i->gterm == g->gterm && i->gcount == g->gcount;
     if (g->ino != i->ino || !g->kind || (r && r->mutation && r->session != c->link.session))
         return false;
     if (i->own || (g->kind == LEASE_X && S_ISDIR(a ? a->mode : i->attr.mode)))
@@ -426,7 +430,7 @@ static void items_done(struct rpc *r, int status TC_UNUSED, const void *res TC_U
     free(r->arg);
 }
 
-static void batch_add(struct lease_batch *b, struct lease_item item)
+void lease_batch_add(struct lease_batch *b, struct lease_item item)
 {
     if (b->n == b->cap) {
         b->cap = b->cap ? b->cap * 2 : 16;
@@ -453,7 +457,7 @@ static void release_send(struct env_timer *t)
 
 void lease_queue_release(struct tc_client *c, uint64_t ino, uint64_t gterm, uint64_t gcount, uint32_t kind, uint32_t keep)
 {
-    batch_add(&c->releases, (struct lease_item){.ino = ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep});
+    lease_batch_add(&c->releases, (struct lease_item){.ino = ino, .gterm = gterm, .gcount = gcount, .kind = kind, .keep = keep});
     if (!env_timer_armed(&c->release_timer))
         env_timer_set(c->env, &c->release_timer, env_now(c->env) + RELEASE_DELAY_NS);
 }
@@ -584,7 +588,7 @@ static void ack_send(struct env_task *t)
 
 void lease_ack(struct tc_client *c, const struct recall *rc, uint32_t keep)
 {
-    batch_add(&c->acks, (struct lease_item){.ino = rc->ino->ino, .gterm = rc->gterm, .gcount = rc->gcount, .kind = rc->kind,
-                                            .recall = rc->counter, .keep = keep});
+    lease_batch_add(&c->acks, (struct lease_item){.ino = rc->ino->ino, .gterm = rc->gterm, .gcount = rc->gcount, .kind = rc->kind,
+                                                  .recall = rc->counter, .keep = keep});
     env_defer(c->env, &c->ack_task);
 }

@@ -225,25 +225,17 @@ static void all_ran_out(struct env_timer *t)
         lease_list(c);
 }
 
-bool outside_wait_all(struct tc_client *c)
+uint64_t outside_uncovered_until(struct tc_client *c, const struct inode *i)
 {
-    struct inode *i, *tmp;
-    uint64_t until = 0;
+    if (!outside_running(c, c->outside.until) || i->asserted || i->own == OWN_HELD)
+        return 0;
+    return MAX(outside_names(c, i) ? i->names_given : 0, outside_attr(c, i) && !i->x ? i->attr_given : 0);
+}
 
-    if (!outside_running(c, c->outside.until))
-        return false;
-    HASH_ITER(hh, c->inodes, i, tmp)
-    {
-        if (outside_names(c, i) && !i->asserted && i->own != OWN_HELD)
-            until = MAX(until, i->names_given);
-        if (outside_attr(c, i) && !i->x && !i->asserted && i->own != OWN_HELD)
-            until = MAX(until, i->attr_given);
-    }
-    if (!until)
-        return false;
+void outside_list_after(struct tc_client *c, uint64_t until)
+{
     c->outside.timer.fn = all_ran_out;
     env_timer_set(c->env, &c->outside.timer, until + OUTSIDE_MARGIN_NS);
-    return true;
 }
 
 void outside_fini(struct tc_client *c)
