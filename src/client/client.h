@@ -372,6 +372,8 @@ bool tc_lock_held(const struct tc_file *f, uint64_t owner, enum lock_family fami
  */
 struct tc_call *tc_clone(struct tc_client *c, struct tc_file *to, struct tc_file *from, uint64_t off, uint64_t len, tc_write_fn *fn,
                          void *arg);
+/* The next tc_clone() into @to continues to the end of the source, whatever its length says. Its refusal is INVAL, so nobody copies. */
+void tc_clone_whole_next(struct tc_file *to);
 /* One step of a tree's. The answer is an encoded struct clone_tree_res. @req: ctx ignored; uid is whoever asks. */
 struct tc_call *tc_clone_tree(struct tc_client *c, const struct clone_tree_req *req, tc_bytes_fn *fn, void *arg);
 /* There may be clones from now on. VERSION: a program of the cluster is too old. */

@@ -247,6 +247,18 @@ static void clones(fuse_req_t req, fuse_ino_t ino)
     op->call = tc_clones_ask(op->m->client, clones_answered, op);
 }
 
+static void clone_whole(fuse_req_t req, const struct fuse_file_info *fi, unsigned flags)
+{
+    struct tc_file *f = flags & FUSE_IOCTL_DIR ? NULL : tc_file_of(mount_of(req)->client, fi->fh);
+
+    if (!f || mount_of(req)->restrict_containers) {
+        fuse_reply_err(req, EOPNOTSUPP);
+        return;
+    }
+    tc_clone_whole_next(f);
+    fuse_reply_ioctl(req, 0, NULL, 0);
+}
+
 static void layers_answered(void *arg, int status, const struct base *layers, unsigned n)
 {
     struct tercet_layers l = {.n = n};
@@ -345,7 +357,7 @@ static void attribute_flags(fuse_req_t req, unsigned cmd, const void *in, size_t
     fuse_reply_ioctl(req, 0, &none, MIN(n_out, cmd == FS_IOC_GETFLAGS ? sizeof(flags) : sizeof(none)));
 }
 
-static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi TC_UNUSED,
+static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_UNUSED, struct fuse_file_info *fi,
                      unsigned flags, const void *in, size_t n_in, size_t n_out)
 {
     switch (cmd) {
@@ -375,6 +387,9 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
             fuse_reply_err(req, EROFS);
         else
             clones(req, ino);
+        break;
+    case TERCET_IOC_CLONE_WHOLE:
+        clone_whole(req, fi, flags);
         break;
     case TERCET_IOC_LAYERS:
         layers(req, ino, flags, layers_answered);

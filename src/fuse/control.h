@@ -71,6 +71,12 @@ struct tercet_message {
 #define TERCET_IOC_CLONES _IO('t', 0xc4)
 
 /*
+ * On an empty file: the next copy_file_range(2) through this descriptor clones the whole source in one log entry, or fails without copying
+ * anything. It reports only the length that was requested. This stands in for FICLONE, which the kernel does not pass on.
+ */
+#define TERCET_IOC_CLONE_WHOLE _IO('t', 0xd1)
+
+/*
  * On a file: where the storage nodes keep its data. Its own blocks come first, then the layers that it shares as a clone (PROTOCOL 16.2).
  */
 #define TERCET_LAYERS_MAX 9

@@ -67,11 +67,18 @@ def files(c, a, b):
         put(a + '/sparse', data[:MIB], at)
     os.truncate(a + '/sparse', 6 << 30)
     assert os.stat(b + '/sparse').st_size == 6 << 30
-    c.tercet('clone', b + '/sparse', b + '/holes')  # from one piece of data to the next
-    assert shared(c, a + '/holes') == [True, True]
-    with open(a + '/holes', 'rb') as f:
-        assert os.lseek(f.fileno(), 3 * MIB, os.SEEK_DATA) == 5 << 30 and os.fstat(f.fileno()).st_size == 6 << 30
-        assert os.pread(f.fileno(), MIB + 1, 5 << 30) == data[:MIB] + b'\0'
+    with open(b + '/sparse', 'rb') as src, open(b + '/pieces', 'wb') as dst:  # from one piece of data to the next, as cp does
+        for at in (2 * MIB, 5 << 30):
+            assert os.copy_file_range(src.fileno(), dst.fileno(), MIB, at, at) == MIB
+        dst.truncate(6 << 30)
+    assert ask(c, 'clone', b + '/sparse', b + '/holes')['shared'] == 6 << 30  # in one piece, which includes the hole at the end
+    for path in a + '/pieces', b + '/holes', a + '/holes':
+        assert shared(c, path) == [True, True]
+        with open(path, 'rb') as f:
+            assert os.pread(f.fileno(), MIB + 1, 5 << 30) == data[:MIB] + b'\0'
+            assert os.lseek(f.fileno(), 3 * MIB, os.SEEK_DATA) == 5 << 30 and os.fstat(f.fileno()).st_size == 6 << 30
+        assert os.stat(path).st_blocks == os.stat(a + '/sparse').st_blocks
+    os.unlink(a + '/pieces')
 
     with open(a + '/big', 'rb') as src, open(a + '/parts', 'wb') as dst:  # the second is to another place: the kernel copies it
         assert os.copy_file_range(src.fileno(), dst.fileno(), 5000, 0, 0) == 5000

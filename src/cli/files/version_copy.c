@@ -14,6 +14,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "cli/mount/mount_path.h"
+#include "fuse/control.h"
 #include "namespace/trash_rule.h"
 #include "namespace/xattr_cache.h"
 
@@ -65,6 +67,21 @@ static int copy_piece(int from, int to, off_t at, off_t end)
         at += n;
     }
     return 0;
+}
+
+/* Returns false if the data has to be cloned or copied one extent at a time. */
+static bool clone_whole(int from, int to)
+{
+    struct stat source, target;
+
+    if (fstat(from, &source) < 0 || fstat(to, &target) < 0 || source.st_size < PIECE || source.st_dev != target.st_dev || !mount_has_fd(to))
+        return false;
+    /* For copy_file_range(2), the kernel writes back only those mapped pages that are in the requested range. */
+    if (sync_file_range(from, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) < 0)
+        return false;
+    /* A daemon that takes over the mount between these calls clones only one byte. */
+    return ioctl(to, TERCET_IOC_CLONE_WHOLE) == 0 && copy_file_range(from, &(off_t){0}, to, &(off_t){0}, 1, 0) == 1 &&
+           fstat(to, &target) == 0 && target.st_size > 1;
 }
 
 static int copy_data(int from, int to, off_t size)
@@ -183,7 +200,7 @@ static int copy_regular(int from, const struct stat *st, int dir, const char *na
 
     if (r == 0 && geteuid() != 0) /* Fail before the data is copied. Root hands the file over only when its content is final. */
         r = copy_owner(out, st, step);
-    if (r == 0)
+    if (r == 0 && !clone_whole(in, out))
         r = copy_data(in, out, st->st_size);
     if (r == 0)
         r = version_attrs_copy(from, st, out, step);

@@ -412,6 +412,7 @@ struct tc_file {
     bool dirtied;  /* had data under the present X that is not known durable */
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
+    bool clones_whole; /* tc_clone_whole_next() */
     struct read_stream stream;
     struct write_series series;
     struct kept_file *kept; /* takeover.c */

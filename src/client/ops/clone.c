@@ -22,6 +22,8 @@ struct clone_call {
     struct clone_req req;
     uint64_t breaks;  /* of the lease on the source when the seek began */
     bool sought;
+    bool whole;       /* tc_clone_whole_next() */
+    uint64_t len;     /* that the caller asked for */
     uint64_t end;     /* the result */
 };
 
@@ -39,7 +41,7 @@ static void clone_done(struct rpc *r, int status, const void *res)
     call->busy = false;
     if (status == 0 && e->has_attr && e->attr.size > k->req.off) {
         inode_take_attr(call->c, call->ino, &e->attr, false, true);
-        k->end = e->attr.size;
+        k->end = k->req.off + MIN(e->attr.size - k->req.off, k->len);
         kernel_size_extended(call->ino, k->end);
     }
     call_finish(call, k->end ? 0 : -TC_E_OPNOTSUPP);
@@ -113,6 +115,8 @@ static void clone_answer(struct tc_call *call, int status)
 {
     const struct clone_call *k = container_of(call, struct clone_call, call);
 
+    if (k->whole && status == -TC_E_OPNOTSUPP)
+        status = -TC_E_INVAL;
     call->fn.write(call->arg, status, status == 0 ? (size_t)(k->end - k->req.off) : 0, k->req.off);
 }
 
@@ -134,11 +138,19 @@ struct tc_call *tc_clone(struct tc_client *c, struct tc_file *to, struct tc_file
     call->fn.write = fn;
     call_file(call, to);
     k->from = file_ref(from);
-    k->req = (struct clone_req){.ino = to->ino->ino, .from = from->ino->ino, .off = off, .len = len};
+    k->len = len;
+    k->whole = to->clones_whole;
+    to->clones_whole = false;
+    k->req = (struct clone_req){.ino = to->ino->ino, .from = from->ino->ino, .off = off, .len = k->whole ? INT64_MAX : len};
     if (len > 0)
         return call_start(call);
     call_finish(call, -TC_E_OPNOTSUPP);
     return call;
+}
+
+void tc_clone_whole_next(struct tc_file *to)
+{
+    to->clones_whole = true;
 }
 
 /* ---- enabling clones ---- */
