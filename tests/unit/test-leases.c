@@ -26,7 +26,7 @@ static void teardown(void)
 {
     lease_session_end(l, &a);
     lease_session_end(l, &b);
-    leases_free(l);
+    leases_free(l, NULL);
 }
 
 /* @op of @session on one inode. In place: the queues point into it. */
@@ -68,7 +68,7 @@ START_TEST(grant_ids)
     old.gcount = r->gcount;
     old.keep = LEASE_O;
     leases_release(l, &a, &old);
-    ck_assert_uint_eq(lease_find(l, &a, 10)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 10)), LEASE_O);
     old.keep = 0;
     leases_release(l, &a, &old);
     ck_assert_uint_eq(leases_refs(l), 0);
@@ -95,7 +95,7 @@ START_TEST(recall_all)
     leases_ack(l, &a, &ack);
     ck_assert_uint_eq(op.waits, 0);
     ck_assert_ptr_eq(lease_ready_next(l), &op);
-    ck_assert_uint_eq(lease_find(l, &a, 10)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 10)), LEASE_O);
     lease_op_proposed(l, &op);
     ck_assert(lease_changing(l, 10, NULL));
     lease_op_finish(l, &op);
@@ -115,7 +115,7 @@ START_TEST(caching_ran_out)
     ck_assert_uint_eq(op.waits, 0);
     ck_assert_uint_eq(a.gen_n, 2);
     ck_assert(!a.asserted);
-    ck_assert_uint_eq(lease_find(l, &a, 10)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 10)), LEASE_O);
     lease_op_finish(l, &op);
 }
 END_TEST
@@ -190,7 +190,7 @@ START_TEST(asks_are_shared)
     lease_recall_x(l, &p, 10, &a, RECALL_ASK, TERM, 55, 0);
     lease_recall_x(l, &q, 10, &a, RECALL_ASK, TERM, 55, 0);
     ck_assert_ptr_null(a.recalls->next);
-    a.recalls->sent_at = 1;
+    lease_recall_sent(a.recalls, 1);
     lease_recall_x(l, &r, 10, &a, RECALL_ASK, TERM, 55, 0);
     ck_assert_ptr_nonnull(a.recalls->next);
     lease_committed(l, &a, 10, a.recalls->number, 5);
@@ -302,8 +302,8 @@ START_TEST(lists)
     req.last = true;
     ck_assert(lease_session_list(l, &c, &req));
     ck_assert(c.asserted);
-    ck_assert_uint_eq(lease_find(l, &c, 10)->kinds, LEASE_S);
-    ck_assert_uint_eq(lease_find(l, &c, 11)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &c, 10)), LEASE_S);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &c, 11)), LEASE_O);
     ck_assert(!lease_session_list(l, &c, &req));
     lease_session_drop_s(l, &c);
     req = (struct lease_list_req){.gen_term = TERM, .gen_n = 1, .last = true};
@@ -333,12 +333,12 @@ START_TEST(list_with_s_refused)
     ck_assert(!lease_session_list(l, &c, &req));
     ck_assert(!c.asserted);
     ck_assert_uint_eq(c.gen_n, 2);
-    ck_assert_uint_eq(lease_find(l, &c, 10)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &c, 10)), LEASE_O);
     ck_assert_ptr_null(lease_find(l, &c, 11));
     ck_assert(!lease_session_list(l, &c, &req));
     req.gen_n = 2;
     ck_assert(lease_session_list(l, &c, &req));
-    ck_assert_uint_eq(lease_find(l, &c, 11)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &c, 11)), LEASE_O);
     lease_op_finish(l, &op);
     lease_session_end(l, &c);
 }
@@ -360,7 +360,7 @@ START_TEST(orphans_are_asked_for)
     (void)lease_give(l, &a, 10, LEASE_S, 2); /* on its way while the question was: not meant by the answer */
     leases_ack(l, &a, &item);
     ck_assert_ptr_null(a.recalls);
-    ck_assert_uint_eq(r->kinds, LEASE_S);
+    ck_assert_uint_eq(lease_kinds(r), LEASE_S);
 
     lease_ask_orphan(l, r, 100 * NS_PER_S);
     item = ack_of(a.recalls, 0);
@@ -379,7 +379,7 @@ START_TEST(flushing_is_progress)
     ENTER(op);
     lease_recall_x(l, &op, 10, &a, RECALL_ALL, TERM, 5, 500);
     lease_progress(&a, 900);
-    ck_assert_uint_eq(a.recalls->progress_at, 900);
+    ck_assert_uint_eq(lease_progress_at(a.recalls), 900);
     lease_x_ended(l, &a, 10, TERM, 5, 0, 0);
     ck_assert_uint_eq(op.waits, 0);
     lease_op_finish(l, &op);
@@ -437,7 +437,7 @@ START_TEST(reclaim)
         ck_assert_ptr_null(leases_ack(l, &a, &ack));
     }
     ck_assert_ptr_null(a.recalls);
-    ck_assert_uint_eq(lease_find(l, &a, 11)->kinds, LEASE_O);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 11)), LEASE_O);
     ck_assert(!lease_any_ref(l, 12));
     ck_assert_uint_eq(leases_refs(l), 10);
     lease_reclaim(l, &a, 1, 3);
@@ -447,7 +447,7 @@ START_TEST(reclaim)
     lease_give(l, &a, 13, LEASE_S, 0); /* crosses the acknowledgement: the client may be using this grant */
     ck_assert_ptr_null(leases_ack(l, &a, &ack));
     ck_assert_ptr_null(a.recalls);
-    ck_assert_uint_eq(lease_find(l, &a, 13)->kinds, LEASE_S);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 13)), LEASE_S);
 }
 END_TEST
 
@@ -500,7 +500,7 @@ START_TEST(retired_session)
     lease_recall_x(l, NULL, 5, &c, RECALL_ALL, 1, 1, 0);
     before = work_done();
     lease_session_retire(l, &c);
-    ck_assert_uint_eq(work_done(), before);
+    ck_assert_uint_eq(work_done(), before + 2); /* for the recall */
     ck_assert(!c.recalls && !lease_recalls_of(&c, 5));
     ck_assert(!lease_any_ref(l, N - 1) && lease_sole(l, &a, N) && lease_find(l, &a, N));
     do {
@@ -509,6 +509,60 @@ START_TEST(retired_session)
     } while (!lease_session_drain(l, &c, &budget));
     ck_assert_uint_eq(steps, 2 * N / WORK_BUDGET + 1);
     ck_assert_uint_eq(leases_refs(l), 1);
+}
+END_TEST
+
+enum { MANY = 30000, PER_BUDGET = WORK_BUDGET / 2 };
+
+/* What a list omits is dropped one budget at a time, unless it is granted again meanwhile. */
+START_TEST(short_list_after_many_leases)
+{
+    struct lease_item item = {.ino = 1, .kind = LEASE_S};
+    struct lease_list_req req = {.gen_term = TERM, .gen_n = 2, .last = true, .items = {&item, 1}};
+
+    for (uint64_t ino = 1; ino <= MANY; ino++)
+        lease_give(l, &a, ino, LEASE_S | LEASE_O, ino);
+    lease_session_drop_s(l, &a);
+    ck_assert(lease_session_prune(l, &a, NULL) && leases_refs(l) == MANY);
+    ck_assert(lease_session_list(l, &a, &req));
+    ck_assert_uint_ge(leases_refs(l), MANY - PER_BUDGET);
+    ck_assert_uint_eq(lease_kinds(lease_give(l, &a, MANY, LEASE_O, MANY)), LEASE_O); /* a resent request */
+    lease_give(l, &a, MANY - 5, LEASE_S, 0);
+    a.caching_until = 1000;
+    lease_reclaim(l, &a, 10, 1);
+    ck_assert(lease_session_prune(l, &a, NULL));
+    ck_assert_uint_eq(leases_refs(l), 3);
+    ck_assert_uint_eq(lease_kinds(lease_find(l, &a, 1)), LEASE_O);
+    ck_assert(lease_kinds(lease_find(l, &a, MANY - 5)) & LEASE_S);
+}
+END_TEST
+
+START_TEST(many_recalls)
+{
+    struct lease_op op = {.session = b.id};
+    struct lease_recall *c;
+    unsigned in_order = 0;
+
+    for (uint64_t ino = 1; ino <= MANY; ino++) {
+        lease_give(l, &a, ino, LEASE_S, 0);
+        lease_recall_s(l, &op, ino, 0, RECALL_ALL, wire_str_of(""), 1);
+    }
+    while ((c = lease_recall_due(&a, 1, 100))) {
+        in_order += c->ino == in_order + 1 && lease_recall_next(&a) == c;
+        lease_recall_sent(c, 1);
+    }
+    ck_assert_uint_eq(in_order, MANY);
+    ck_assert_ptr_null(lease_recall_due(&a, 100, 100));
+    ck_assert_uint_eq(lease_recall_due(&a, 101, 100)->ino, 1);
+    lease_recall_x(l, NULL, MANY + 1, &a, RECALL_ALL, TERM, 1, 101);
+    ck_assert(lease_recall_due(&a, 101, 100)->of_x); /* Resends do not delay a new recall. */
+    lease_expire_caching(l, &a, 1001);
+    lease_expire_caching(l, &a, 1002);
+    ck_assert_uint_eq(op.waits, MANY - 2 * PER_BUDGET);
+    lease_session_retire(l, &a);
+    ck_assert_uint_eq(op.waits, MANY - 3 * PER_BUDGET);
+    ck_assert(lease_session_drain(l, &a, NULL));
+    ck_assert_ptr_eq(lease_ready_next(l), &op);
 }
 END_TEST
 
@@ -538,6 +592,8 @@ int main(void)
     tcase_add_test(c, recovery_waits);
     tcase_add_test(c, many_holders);
     tcase_add_test(c, retired_session);
+    tcase_add_test(c, short_list_after_many_leases);
+    tcase_add_test(c, many_recalls);
     suite_add_tcase(s, c);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -183,6 +183,57 @@ START_TEST(crashed_clients_leave_the_map)
 }
 END_TEST
 
+/* ---- leases ---- */
+
+enum { LIST_PAGE = 1024 };
+
+static bool leader_is_not(void *arg)
+{
+    return leader() >= 0 && leader() != *(const int *)arg;
+}
+
+static void leader_change(void)
+{
+    int old = leader();
+
+    ck_assert(meta_server_transfer(members[old].server));
+    ck_assert(sim_run(s, in_ms(3000), leader_is_not, &old));
+    sim_run_until(s, in_ms(100));
+}
+
+/* Tells a new leader of read leases that are left from write leases. */
+static void list_pages(uint32_t pages)
+{
+    static struct lease_item items[LIST_PAGE];
+
+    only = leader();
+    for (uint32_t page = 0; page < pages; page++) {
+        struct lease_list_req req = {.gen_term = fsm_applied_term(state()), .gen_n = 1, .page = page, .last = page == pages - 1,
+                                     .items = {items, LIST_PAGE}};
+
+        for (uint32_t i = 0; i < LIST_PAGE; i++)
+            items[i] = (struct lease_item){.ino = 1000 + page * LIST_PAGE + i, .gterm = 1, .gcount = 1, .kind = LEASE_S};
+        ck_assert_int_eq(ASK(A, MSG_LEASE_LIST, lease_list_req, req, empty_msg, NULL), 0);
+    }
+}
+
+START_TEST(former_leader_frees_leases_in_steps)
+{
+    enum { PAGES = 80000 / LIST_PAGE };
+    struct work peak;
+    uint64_t before;
+
+    leader_change();
+    list_pages(PAGES);
+    (void)work_peak_take();
+    before = work_done();
+    leader_change();
+    peak = work_peak_take();
+    ck_assert_uint_ge(work_done() - before, UINT64_C(2) * PAGES * LIST_PAGE);
+    ck_assert_uint_lt(work_units(&peak), UINT64_C(2) * WORK_BUDGET);
+}
+END_TEST
+
 /* ---- orphans and trims ---- */
 
 static void batch_send(void)
@@ -445,7 +496,7 @@ int main(void)
 {
     const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
                                   reaping_outpaces_deletion,     large_tree_takes_turns,          trims_follow_the_node,
-                                  waiting_requests_take_turns,   snapshot_numbers_are_rationed};
+                                  waiting_requests_take_turns,   snapshot_numbers_are_rationed,   former_leader_frees_leases_in_steps};
     Suite *suite = suite_create("meta-cleanup");
     TCase *all = tcase_create("all"), *large = tcase_create("large");
     SRunner *runner = srunner_create(suite);

@@ -69,13 +69,11 @@ void session_revoke_lease(struct meta_server *s, struct meta_session *x, uint64_
 void session_revoke_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
 {
     uint64_t inos[TAKE_BATCH];
-    struct lease_recall *c;
     struct fsm_session f;
     uint32_t n = 0;
 
-    DL_FOREACH(x->lease.recalls, c)
-    {
-        if (c->of_x && c->kind != RECALL_LOCKS && n < TAKE_BATCH)
+    for (const struct lease_recall *c = x->lease.recalls; c && n < TAKE_BATCH; c = c->next) {
+        if (c->of_x && c->kind != RECALL_LOCKS)
             inos[n++] = c->ino;
     }
     if (n == 0 && now - x->heard_at > TAKE_ALL_NS && fsm_session(s->fsm, x->lease.id, &f) && f.n_x > 0)

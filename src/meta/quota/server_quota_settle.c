@@ -129,7 +129,7 @@ static void ask_open(struct meta_server *s, struct meta_op *op, uint64_t ino, ui
     uint64_t writer = fsm_lease(s->fsm, ino, &f) ? f.session : 0;
 
     for (struct lease_ref *r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
-        if ((r->kinds & kinds) && r->session->id != writer && r->session->asserted)
+        if ((lease_kinds(r) & kinds) && r->session->id != writer && r->session->asserted)
             lease_ask_open(s->lead->leases, op ? &op->lease : NULL, r, env_now(s->env));
     }
 }

@@ -50,6 +50,7 @@ struct leases {
     uint64_t recall_counter, grant_counter;
     uint32_t n_refs;
     uint32_t n_retired; /* sessions that have not been drained */
+    bool abandoned;
     struct lease_inode *inodes;
     struct lease_sharer *sharers;
     struct lease_views *views;

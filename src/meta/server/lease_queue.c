@@ -212,6 +212,49 @@ struct lease_recall *lease_recalls_of(const struct lease_session *s, uint64_t in
     return x ? x->recalls : NULL;
 }
 
+static struct lease_recall **send_queue(const struct lease_recall *c)
+{
+    return c->sent_at ? &c->session->sent : &c->session->unsent;
+}
+
+static void send_queue_add(struct lease_recall *c)
+{
+    struct lease_recall **queue = send_queue(c);
+
+    DL_APPEND2(*queue, c, send_prev, send_next);
+}
+
+static void send_queue_remove(struct lease_recall *c)
+{
+    struct lease_recall **queue = send_queue(c);
+
+    DL_DELETE2(*queue, c, send_prev, send_next);
+}
+
+struct lease_recall *lease_recall_due(const struct lease_session *s, uint64_t now, uint64_t resend_ns)
+{
+    if (s->unsent)
+        return s->unsent;
+    return s->sent && now - s->sent->sent_at >= resend_ns ? s->sent : NULL;
+}
+
+void lease_recall_sent(struct lease_recall *c, uint64_t at)
+{
+    send_queue_remove(c);
+    c->sent_at = at;
+    send_queue_add(c);
+}
+
+struct lease_recall *lease_recall_next(struct lease_session *s)
+{
+    struct lease_recall *c = s->recalls;
+
+    work_count(WORK_ITEMS, 1);
+    DL_DELETE(s->recalls, c);
+    DL_APPEND(s->recalls, c);
+    return c;
+}
+
 static void recall_link(struct lease_session *s, struct lease_recall *c)
 {
     struct lease_recalled *x = recalled_find(s, c->ino);
@@ -223,6 +266,10 @@ static void recall_link(struct lease_session *s, struct lease_recall *c)
     }
     DL_APPEND2(x->recalls, c, same_prev, same_next);
     DL_APPEND(s->recalls, c);
+    s->n_recalls++;
+    send_queue_add(c);
+    if (!c->of_x)
+        DL_APPEND2(s->read_recalls, c, read_prev, read_next);
 }
 
 static void recall_unlink(struct lease_session *s, struct lease_recall *c)
@@ -231,6 +278,10 @@ static void recall_unlink(struct lease_session *s, struct lease_recall *c)
 
     ASSERT(x);
     DL_DELETE(s->recalls, c);
+    s->n_recalls--;
+    send_queue_remove(c);
+    if (!c->of_x)
+        DL_DELETE2(s->read_recalls, c, read_prev, read_next);
     DL_DELETE2(x->recalls, c, same_prev, same_next);
     if (x->recalls)
         return;
@@ -238,14 +289,14 @@ static void recall_unlink(struct lease_session *s, struct lease_recall *c)
     free(x);
 }
 
-static struct lease_recall *recall_new(struct leases *l, struct lease_session *s, uint64_t ino, uint32_t kind,
-                                       uint64_t now)
+static struct lease_recall *recall_new(struct leases *l, struct lease_session *s, uint64_t ino, uint32_t kind, bool of_x, uint64_t now)
 {
     struct lease_recall *c = tc_calloc(1, sizeof(*c));
 
     c->ino = ino;
     c->session = s;
     c->kind = kind;
+    c->of_x = of_x;
     c->number = ++l->recall_counter;
     c->progress_at = now;
     if (s)
@@ -276,12 +327,9 @@ void lease_recall_free(struct lease_recall *c)
 
 void lease_recall_complete(struct leases *l, struct lease_recall *c)
 {
-    struct lease_waiter *w;
-
     if (c->session)
         recall_unlink(c->session, c);
-    LL_FOREACH(c->waiters, w)
-    {
+    for (const struct lease_waiter *w = l->abandoned ? NULL : c->waiters; w; w = w->next) {
         ASSERT(w->op->waits > 0);
         if (--w->op->waits == 0)
             op_ready(l, w->op);
@@ -301,13 +349,13 @@ void lease_recall_s(struct leases *l, struct lease_op *op, uint64_t ino, uint64_
     {
         struct lease_recall *c;
 
-        if (!(r->kinds & LEASE_S) || r->session->id == except)
+        if (!(lease_kinds(r) & LEASE_S) || r->session->id == except)
             continue;
         if (now > r->session->caching_until) {
             lease_session_drop_s(l, r->session); /* changes kinds, not the list we walk */
             continue;
         }
-        c = recall_new(l, r->session, ino, kind, now);
+        c = recall_new(l, r->session, ino, kind, false, now);
         c->gterm = r->gterm;
         c->gcount = r->gcount;
         if (kind == RECALL_ENTRY && name.n) {
@@ -331,8 +379,7 @@ void lease_recall_x(struct leases *l, struct lease_op *op, uint64_t ino, struct 
             return;
         }
     }
-    c = recall_new(l, s, ino, kind, now);
-    c->of_x = true;
+    c = recall_new(l, s, ino, kind, true, now);
     c->gterm = gterm;
     c->gcount = gcount;
     recall_wait(c, op);
@@ -394,7 +441,7 @@ uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
 
 static void reclaim(struct leases *l, const struct lease_ref *r, uint64_t now)
 {
-    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, RECALL_ALL, now);
+    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, RECALL_ALL, false, now);
 
     c->gterm = r->gterm;
     c->gcount = r->gcount;
@@ -405,14 +452,14 @@ static void reclaim(struct leases *l, const struct lease_ref *r, uint64_t now)
 
 void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64_t now)
 {
-    if (s->recalls || now > s->caching_until)
+    if (s->recalls || now > s->caching_until || (s->refs && s->refs->gen_n != s->gen_n)) /* Those must stay in front. */
         return;
     for (uint32_t looks = MIN(s->n_refs, n * RECLAIM_LOOKS); looks > 0 && n > 0; looks--) {
         struct lease_ref *r = s->refs;
 
         DL_DELETE2(s->refs, r, sprev, snext);
         DL_APPEND2(s->refs, r, sprev, snext);
-        if (!(r->kinds & LEASE_S) || r->xprev || r->inode->queue)
+        if (!(lease_kinds(r) & LEASE_S) || r->xprev || r->inode->queue)
             continue;
         reclaim(l, r, now);
         n--;
@@ -426,7 +473,7 @@ void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64
 
         while (c && c->kind != RECALL_ALL)
             c = c->same_next;
-        if (!c && (r->kinds & LEASE_S) && r->session->id != except)
+        if (!c && (lease_kinds(r) & LEASE_S) && r->session->id != except)
             reclaim(l, r, now);
     }
 }
@@ -436,8 +483,8 @@ void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64
 
 void lease_ask_open(struct leases *l, struct lease_op *op, struct lease_ref *r, uint64_t now)
 {
-    bool all = op && !(r->kinds & LEASE_S); /* older clients keep an O that they no longer need until it is recalled */
-    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, all ? RECALL_ALL : RECALL_ATTR, now);
+    bool all = op && !(lease_kinds(r) & LEASE_S); /* older clients keep an O that they no longer need until it is recalled */
+    struct lease_recall *c = recall_new(l, r->session, r->inode->ino, all ? RECALL_ALL : RECALL_ATTR, false, now);
 
     c->reclaim = all;
     c->gterm = r->gterm;
@@ -474,7 +521,7 @@ bool lease_wait_recovery(struct leases *l, struct lease_op *op, uint64_t ino)
     bool first = !i->recovery;
 
     if (first)
-        i->recovery = recall_new(l, NULL, ino, LEASE_WAIT_RECOVERY, 0);
+        i->recovery = recall_new(l, NULL, ino, LEASE_WAIT_RECOVERY, false, 0);
     recall_wait(i->recovery, op);
     return first;
 }
@@ -539,26 +586,17 @@ void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, ui
 
 void lease_progress(struct lease_session *s, uint64_t now)
 {
-    struct lease_recall *c;
+    if (TC_RULE(PROGRESS))
+        s->progress_at = now;
+}
 
-    DL_FOREACH(s->recalls, c)
-    {
-        if (c->of_x && TC_RULE(PROGRESS))
-            c->progress_at = now;
-    }
+uint64_t lease_progress_at(const struct lease_recall *c)
+{
+    return c->of_x ? MAX(c->progress_at, c->session->progress_at) : c->progress_at;
 }
 
 void lease_expire_caching(struct leases *l, struct lease_session *s, uint64_t now)
 {
-    struct lease_recall *c;
-
-    if (now <= s->caching_until)
-        return;
-    DL_FOREACH(s->recalls, c)
-    {
-        if (!c->of_x) {
-            lease_session_drop_s(l, s);
-            return;
-        }
-    }
+    if (now > s->caching_until && s->read_recalls)
+        lease_session_drop_s(l, s);
 }

@@ -21,25 +21,27 @@ struct leases *leases_new(uint64_t term)
     return l;
 }
 
-struct leases *leases_free(struct leases *l)
+void leases_abandon(struct leases *l)
+{
+    l->abandoned = true;
+}
+
+static bool may_continue(const struct work_budget *budget)
+{
+    return !budget || work_left(budget);
+}
+
+struct leases *leases_free(struct leases *l, const struct work_budget *budget)
 {
     struct lease_inode *i, *tmp;
-    struct lease_sharer *x, *next;
 
-    if (!l)
-        return NULL;
-    x = l->sharers;
-    HASH_CLEAR(hh, l->sharers);
-    for (; x; x = next) {
-        next = x->hh.next;
-        free(x);
-    }
+    ASSERT(l->n_refs == 0);
     HASH_ITER(hh, l->inodes, i, tmp)
     {
-        struct lease_ref *r, *rtmp;
-
+        if (!may_continue(budget))
+            return l;
+        work_count(WORK_ITEMS, 1);
         HASH_DEL(l->inodes, i);
-        DL_FOREACH_SAFE(i->refs, r, rtmp) free(r);
         if (i->recovery)
             lease_recall_free(i->recovery);
         inode_free(l, i);
@@ -202,6 +204,7 @@ static struct lease_ref *ref_new(struct leases *l, struct lease_inode *i, struct
 
     r->inode = i;
     r->session = s;
+    r->gen_n = s->gen_n;
     if (i->refs)
         sharer_add(l, r);
     DL_APPEND(i->refs, r);
@@ -209,6 +212,17 @@ static struct lease_ref *ref_new(struct leases *l, struct lease_inode *i, struct
     s->n_refs++;
     l->n_refs++;
     return r;
+}
+
+/* Carries @r into the current generation, and adds @kinds to it. */
+static void ref_renew(struct lease_ref *r, uint32_t kinds)
+{
+    r->granted = lease_kinds(r) | kinds;
+    if (r->gen_n == r->session->gen_n)
+        return;
+    r->gen_n = r->session->gen_n;
+    DL_DELETE2(r->session->refs, r, sprev, snext);
+    DL_APPEND2(r->session->refs, r, sprev, snext);
 }
 
 static void ref_may_hold_x(struct lease_ref *r, bool may)
@@ -244,8 +258,8 @@ void lease_ref_end(struct leases *l, struct lease_ref *r)
 /* What remains of @r; 0: nothing. */
 static void ref_keep(struct leases *l, struct lease_ref *r, uint32_t kinds)
 {
-    r->kinds = kinds & (TC_RULE(O_STAYS) ? LEASE_O | LEASE_S : LEASE_S);
-    if (!r->kinds)
+    r->granted = kinds & (TC_RULE(O_STAYS) ? LEASE_O | LEASE_S : LEASE_S);
+    if (!r->granted)
         ref_drop(l, r);
 }
 
@@ -283,8 +297,10 @@ struct lease_ref *lease_give(struct leases *l, struct lease_session *s, uint64_t
 
     ASSERT(kinds && !(kinds & ~(uint32_t)(LEASE_O | LEASE_S)));
     ASSERT(!i->reaping || !TC_RULE(REAP_GRANT));
-    if (r && request_id && r->request_id == request_id && (r->kinds & kinds) == kinds)
+    if (r && request_id && r->request_id == request_id && (lease_kinds(r) & kinds) == kinds) {
+        ref_renew(r, 0);
         return r;
+    }
     if (!r) {
         if (l->n_refs >= LEASE_REFS_MAX) {
             lease_inode_put(l, i);
@@ -292,12 +308,11 @@ struct lease_ref *lease_give(struct leases *l, struct lease_session *s, uint64_t
         }
         r = ref_new(l, i, s);
     }
-    r->kinds |= kinds;
+    ref_renew(r, kinds);
     r->late = false;
     r->request_id = request_id;
     r->gterm = l->term;
     r->gcount = GCOUNT_MEMORY | ++l->grant_counter;
-    r->gen_n = s->gen_n;
     return r;
 }
 
@@ -313,15 +328,15 @@ void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, ui
             continue;
         c->gterm = gterm; /* granted anew under a recall of the one before */
         c->gcount = gcount;
-        c->sent_at = c->disowned_at = 0;
+        c->disowned_at = 0;
+        lease_recall_sent(c, 0);
     }
     if (!r)
         r = ref_new(l, i, s);
-    r->kinds |= LEASE_O; /* also above LEASE_REFS_MAX: the state machine bounds X */
+    ref_renew(r, LEASE_O); /* also above LEASE_REFS_MAX: the state machine bounds X */
     ref_may_hold_x(r, true);
     r->gterm = gterm;
     r->gcount = gcount;
-    r->gen_n = s->gen_n;
     r->request_id = 0;
 }
 
@@ -348,10 +363,10 @@ void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint
     }
     if (!r)
         r = ref_new(l, lease_inode_get(l, ino), s);
-    r->kinds = (keep & LEASE_S) | LEASE_O;
+    ref_renew(r, 0);
+    r->granted = (keep & LEASE_S) | LEASE_O;
     r->gterm = gterm;
     r->gcount = new_gcount;
-    r->gen_n = s->gen_n;
     r->request_id = 0;
 }
 
@@ -367,14 +382,14 @@ void leases_release(struct leases *l, struct lease_session *s, const struct leas
     struct lease_ref *r = lease_find(l, s, item->ino);
 
     if (r && r->gterm == item->gterm && r->gcount == item->gcount)
-        ref_keep(l, r, (r->kinds & item->keep) | (item->keep & LEASE_O)); /* what was S may go on as O */
+        ref_keep(l, r, (lease_kinds(r) & item->keep) | (item->keep & LEASE_O)); /* what was S may go on as O */
 }
 
 /* A recall of S was acknowledged as @item says. @all: S ends, else what the session says it still has. */
 void lease_ref_recalled(struct leases *l, struct lease_ref *r, const struct lease_item *item, bool all)
 {
     bool named = r->gterm == item->gterm && r->gcount == item->gcount;
-    uint32_t keep = r->kinds;
+    uint32_t keep = lease_kinds(r);
 
     if (all)
         keep &= ~(uint32_t)LEASE_S;
@@ -477,19 +492,34 @@ void lease_session_init(struct leases *l, struct lease_session *s, bool fresh)
     s->list_gen = 0;
 }
 
-/* Without a budget, this drops all of them. */
-static void refs_drop(struct leases *l, struct lease_session *s, const struct work_budget *budget)
+/* Drops the references of generations before @gen_n. Returns true if none is left. */
+static bool refs_drop(struct leases *l, struct lease_session *s, uint64_t gen_n, const struct work_budget *budget)
 {
-    while (s->refs && (!budget || work_left(budget))) {
+    while (s->refs && s->refs->gen_n < gen_n) {
+        if (!may_continue(budget))
+            return false;
         ref_drop(l, s->refs);
         work_count(WORK_ITEMS, 2); /* the reference and its inode */
     }
+    return true;
+}
+
+/* Completes the recalls on one of a session's lists. Returns true if none is left. */
+static bool recalls_complete(struct leases *l, struct lease_recall *const *list, const struct work_budget *budget)
+{
+    while (*list && may_continue(budget)) {
+        lease_recall_complete(l, *list);
+        work_count(WORK_ITEMS, 2); /* the recall and its index entry */
+    }
+    return !*list;
 }
 
 void lease_session_retire(struct leases *l, struct lease_session *s)
 {
-    while (s->recalls)
-        lease_recall_complete(l, s->recalls);
+    struct work_budget budget = work_budget();
+
+    if (!l->abandoned)
+        (void)recalls_complete(l, &s->recalls, &budget);
     s->retired = true;
     l->n_retired++;
 }
@@ -497,8 +527,7 @@ void lease_session_retire(struct leases *l, struct lease_session *s)
 bool lease_session_drain(struct leases *l, struct lease_session *s, const struct work_budget *budget)
 {
     ASSERT(s->retired);
-    refs_drop(l, s, budget);
-    if (s->refs)
+    if (!recalls_complete(l, &s->recalls, budget) || !refs_drop(l, s, UINT64_MAX, budget))
         return false;
     ASSERT(s->n_refs == 0);
     s->retired = false;
@@ -515,27 +544,22 @@ void lease_session_end(struct leases *l, struct lease_session *s)
 void lease_session_forget(struct leases *l, struct lease_session *s, const struct work_budget *budget)
 {
     lease_session_drop_s(l, s);
-    refs_drop(l, s, budget);
+    (void)refs_drop(l, s, UINT64_MAX, budget);
 }
 
 void lease_session_drop_s(struct leases *l, struct lease_session *s)
 {
-    struct lease_ref *r;
-    struct lease_recall *c, *tmp;
+    struct work_budget budget = work_budget();
 
-    DL_FOREACH2(s->refs, r, snext)
-    {
-        if (r->kinds & LEASE_S)
-            r->kinds = LEASE_O;
-    }
     s->gen_n += TC_RULE(NEXT_GENERATION);
     s->asserted = false;
     s->caching_until = 0;
-    DL_FOREACH_SAFE(s->recalls, c, tmp)
-    {
-        if (!c->of_x)
-            lease_recall_complete(l, c);
-    }
+    (void)recalls_complete(l, &s->read_recalls, &budget);
+}
+
+bool lease_session_prune(struct leases *l, struct lease_session *s, const struct work_budget *budget)
+{
+    return !s->asserted || !TC_RULE(LIST_ALL) || refs_drop(l, s, s->gen_n, budget);
 }
 
 /* One item of a list. False: it asserts an S that cannot be had. */
@@ -565,27 +589,25 @@ static bool list_item(struct leases *l, struct lease_session *s, const struct le
         r->gterm = it->gterm;
         r->gcount = it->gcount;
     }
-    r->kinds |= kinds;
-    r->listed = true;
+    ref_renew(r, kinds);
     ref_may_hold_x(r, true);
-    r->gen_n = s->gen_n;
     return true;
 }
 
 bool lease_session_list(struct leases *l, struct lease_session *s, const struct lease_list_req *req)
 {
-    struct lease_ref *r, *tmp;
+    struct work_budget budget = work_budget();
 
     if (req->gen_term != l->term || req->gen_n != s->gen_n || s->asserted)
         return false;
     if (req->page == 0) {
         s->list_gen = req->gen_n;
         s->list_page = 0;
-        DL_FOREACH2(s->refs, r, snext) r->listed = false;
     }
     if (s->list_gen != req->gen_n || req->page != s->list_page)
         return false;
     s->list_page++;
+    work_count(WORK_ITEMS, 2 * (uint64_t)req->items.n);
     for (uint32_t n = 0; n < req->items.n; n++) {
         if (!list_item(l, s, &req->items.items[n])) {
             lease_session_drop_s(l, s);
@@ -594,11 +616,7 @@ bool lease_session_list(struct leases *l, struct lease_session *s, const struct 
     }
     if (!req->last)
         return false;
-    DL_FOREACH_SAFE2(s->refs, r, tmp, snext)
-    {
-        if (!r->listed && r->gen_n < s->gen_n && TC_RULE(LIST_ALL))
-            ref_drop(l, r);
-    }
     s->asserted = true;
+    (void)lease_session_prune(l, s, &budget);
     return true;
 }

@@ -41,11 +41,14 @@ struct lease_session {
     uint64_t gen_n;         /* generation (term of the leases, n) */
     uint64_t caching_until; /* now() up to which it may be caching, by the leader's count */
     bool asserted;          /* its complete list of this generation has come */
-    struct lease_ref *refs;
+    struct lease_ref *refs;   /* Those of earlier generations come first. */
     struct lease_ref *x_refs; /* those of them under which it may hold X: granted and not ended, or listed */
-    uint32_t n_refs;
-    struct lease_recall *recalls; /* not acknowledged yet, oldest first */
-    struct lease_recalled *recalled; /* the same by inode */
+    uint32_t n_refs, n_recalls;
+    struct lease_recall *recalls;       /* not acknowledged yet */
+    struct lease_recalled *recalled;    /* the same by inode */
+    struct lease_recall *unsent, *sent; /* the same in the order in which they are due to be sent */
+    struct lease_recall *read_recalls;  /* those that are not of_x */
+    uint64_t progress_at;               /* of lease_progress() */
     bool retired;                 /* It has ended, and its remaining references count for nothing. */
     uint64_t list_gen;            /* generation that a paged list is coming in for */
     uint32_t list_page;
@@ -106,18 +109,19 @@ struct lease_recall {
     struct lease_waiter *waiters;
     struct lease_recall *prev, *next; /* session->recalls */
     struct lease_recall *same_prev, *same_next; /* lease_recalls_of() */
+    struct lease_recall *send_prev, *send_next; /* session->sent if sent_at is set, and otherwise session->unsent */
+    struct lease_recall *read_prev, *read_next; /* session->read_recalls */
 };
 
 struct lease_ref {
     struct lease_inode *inode;
     struct lease_session *session;
-    uint32_t kinds; /* LEASE_O, LEASE_S */
+    uint32_t granted; /* LEASE_O and LEASE_S, as of gen_n; see lease_kinds() */
     uint64_t gterm, gcount;
     uint64_t gen_n;      /* generation it was granted or listed in */
     uint64_t request_id; /* that it answered last: a retry gets the same grant */
     uint64_t given_at;   /* S was, last */
     uint64_t ask_at;     /* of X: a poll does not ask the holder to commit before this time */
-    bool listed;
     bool late;   /* known from a list alone: another may have been told that nobody has the inode (PROTOCOL 11.7) */
     uint64_t orphan_at;   /* next to be asked whether it is needed (lease_ask_orphan); 0: not yet thought of */
     uint64_t orphan_wait; /* between askings */
@@ -126,9 +130,17 @@ struct lease_ref {
     struct lease_ref *xprev, *xnext; /* session->x_refs; xprev NULL: it is not among them */
 };
 
+/* A read lease ends with its generation, and leaves O. */
+static inline uint32_t lease_kinds(const struct lease_ref *r)
+{
+    return r->gen_n == r->session->gen_n ? r->granted : LEASE_O;
+}
+
 struct leases *leases_new(uint64_t term);
-/* Sessions have been ended. Operations in queues are not touched. Accepts NULL. */
-struct leases *leases_free(struct leases *l);
+/* The term is over. No operation is touched from now on, and all that remains is to end the sessions and to free the table. */
+void leases_abandon(struct leases *l);
+/* Sessions have been ended. Returns NULL, or @l if @budget (which may be NULL) was used up first. */
+struct leases *leases_free(struct leases *l, const struct work_budget *budget);
 uint32_t leases_refs(const struct leases *l);
 /* The number of views of the snapshot in @slot that the table has. That many calls of lease_views_next() return all that remain, or 0. */
 uint32_t lease_views_count(const struct leases *l, uint32_t slot);
@@ -140,10 +152,16 @@ uint64_t lease_views_next(struct leases *l, uint32_t slot);
 void lease_session_init(struct leases *l, struct lease_session *s, bool fresh);
 /* Everything it held is gone, every recall of it completed. */
 void lease_session_end(struct leases *l, struct lease_session *s);
-/* Has the same effect, but takes no time for the references. The memory of @s must stay until lease_session_drain() returns true. */
+/*
+ * Has the same effect, but takes no time for the references, and at most one budget for the recalls. The memory of @s must stay until
+ * lease_session_drain() has done the rest and returns true.
+ */
 void lease_session_retire(struct leases *l, struct lease_session *s);
 bool lease_session_drain(struct leases *l, struct lease_session *s, const struct work_budget *budget);
-/* Its S become O, generation n+1 begins: it has to send its list. Recalls of S complete. */
+/*
+ * Its S become O, generation n+1 begins: it has to send its list. Recalls of S complete, up to one budget. The others stay until they
+ * are acknowledged or lease_expire_caching() reaches them.
+ */
 void lease_session_drop_s(struct leases *l, struct lease_session *s);
 /* The same, and nothing of it is remembered: the session is silent for long, and lists when it is heard again.
  * References remain if @budget is used up. */
@@ -154,6 +172,8 @@ void lease_session_forget(struct leases *l, struct lease_session *s, const struc
  * of a term is taken, or the generation ends: the session must not believe that it holds one.
  */
 bool lease_session_list(struct leases *l, struct lease_session *s, const struct lease_list_req *req);
+/* A list drops references for one budget, and the others count as O until this has dropped them. Returns true if none is left. */
+bool lease_session_prune(struct leases *l, struct lease_session *s, const struct work_budget *budget);
 
 /* ---- grants ---- */
 
@@ -255,6 +275,14 @@ void lease_reclaim_inode(struct leases *l, uint64_t ino, uint64_t except, uint64
 void lease_committed(struct leases *l, struct lease_session *s, uint64_t ino, uint64_t number, uint64_t now);
 /* The session has written out data of inodes that are recalled from it. */
 void lease_progress(struct lease_session *s, uint64_t now);
+/* When @c was issued or last saw progress. */
+uint64_t lease_progress_at(const struct lease_recall *c);
+/* A recall that has not been sent, or else one that was last sent at least @resend_ns ago, or NULL. */
+struct lease_recall *lease_recall_due(const struct lease_session *s, uint64_t now, uint64_t resend_ns);
+/* Sets sent_at. With 0, the recall is sent again at once. */
+void lease_recall_sent(struct lease_recall *c, uint64_t at);
+/* Returns each of the session's recalls in turn, and then starts again. There must be one. */
+struct lease_recall *lease_recall_next(struct lease_session *s);
 /* Recalls of S of sessions whose caching right has run out by @now are given up, as in lease_recall_s(). */
 void lease_expire_caching(struct leases *l, struct lease_session *s, uint64_t now);
 /* The oldest recall of @ino that @s has not acknowledged, or NULL. The others follow by same_next. */

@@ -121,6 +121,10 @@ void server_fail(struct meta_server *s, int err, const char *what)
 
 static void turn_run(struct meta_server *s)
 {
+    struct work_budget budget = work_budget();
+
+    if (!past_leads_drain(s, &budget))
+        server_turn(s);
     if (s->fsm && fsm_store_error(s->fsm) < 0)
         server_fail(s, -TC_E_DAMAGED, fsm_store_error(s->fsm) == -TC_E_IO ? "cannot read the database (kv)"
                                                                           : "the database (kv) is corrupt: detected during a read");
@@ -472,6 +476,7 @@ struct meta_server *meta_server_close(struct meta_server *s)
         return NULL;
     if (s->lead)
         lead_end(s);
+    (void)past_leads_drain(s, NULL);
     server_held_release(s, true);
     env_timer_cancel(s->env, &s->tick);
     env_timer_cancel(s->env, &s->stop_timer);

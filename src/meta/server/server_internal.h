@@ -370,6 +370,7 @@ struct meta_server {
     bool leads; /* as told by the replica */
     uint64_t leads_term;
     struct lead *lead;
+    struct past_lead *past_leads; /* terms whose leases are still being freed */
     uint64_t last_time; /* of a command */
     uint64_t time_told, time_told_at; /* what server_time() said last, and when (env_now) */
 
@@ -529,6 +530,8 @@ int refusal_status(uint16_t type, int status); /* the status kept for a request,
 /* ---- server_lead.c ---- */
 void lead_begin(struct meta_server *s);
 void lead_end(struct meta_server *s);
+/* Frees the leases that lead_end() has left. Returns false if @budget (which may be NULL) was used up first. */
+bool past_leads_drain(struct meta_server *s, const struct work_budget *budget);
 void lead_awake(struct meta_server *s); /* before anybody is judged by his silence */
 /* @want without S while the memory for leases is used up. For grants that a client did not ask for alone, and can do without. */
 uint32_t lease_affordable(const struct meta_server *s, uint32_t want);

@@ -110,20 +110,16 @@ static void session_gone(struct meta_server *s, struct meta_session *x)
     session_asserted(s, x);
 }
 
-static void session_free_ended(struct lead *l)
+/* Returns true once all of @ended are freed. */
+static bool sessions_drain(struct leases *leases, struct meta_session **ended, const struct work_budget *budget)
 {
-    struct meta_session *x = l->ended;
+    while (*ended && lease_session_drain(leases, &(*ended)->lease, budget)) {
+        struct meta_session *x = *ended;
 
-    l->ended = x->next_ended;
-    free(x);
-}
-
-static void sessions_drain(struct lead *l)
-{
-    struct work_budget budget = work_budget();
-
-    while (l->ended && lease_session_drain(l->leases, &l->ended->lease, &budget))
-        session_free_ended(l);
+        *ended = x->next_ended;
+        free(x);
+    }
+    return !*ended;
 }
 
 bool session_silent(const struct meta_server *s, const struct meta_session *x)
@@ -204,6 +200,36 @@ void lead_begin(struct meta_server *s)
     server_announce(s);
 }
 
+struct past_lead {
+    struct leases *leases;
+    struct meta_session *ended;
+    struct past_lead *next;
+};
+
+static void past_lead_add(struct meta_server *s, struct lead *l)
+{
+    struct past_lead *p = tc_malloc(sizeof(*p));
+
+    leases_abandon(l->leases);
+    while (l->sessions)
+        session_retire(l, l->sessions);
+    *p = (struct past_lead){.leases = TAKE(l->leases), .ended = TAKE(l->ended)};
+    LL_PREPEND(s->past_leads, p);
+}
+
+bool past_leads_drain(struct meta_server *s, const struct work_budget *budget)
+{
+    while (s->past_leads) {
+        struct past_lead *p = s->past_leads;
+
+        if (!sessions_drain(p->leases, &p->ended, budget) || leases_free(p->leases, budget))
+            return false;
+        s->past_leads = p->next;
+        free(p);
+    }
+    return true;
+}
+
 void lead_end(struct meta_server *s)
 {
     struct lead *l = s->lead;
@@ -212,11 +238,7 @@ void lead_end(struct meta_server *s)
     if (!l)
         return;
     fibers_fini(&s->fibers);
-    while (l->sessions)
-        session_retire(l, l->sessions);
-    l->leases = leases_free(l->leases);
-    while (l->ended)
-        session_free_ended(l);
+    past_lead_add(s, l);
     DL_FOREACH_SAFE(l->ops, op, tmp)
     {
         for (unsigned i = 0; i < op->n_waiters && !op->answered; i++)
@@ -429,17 +451,13 @@ static void recalls_send(struct meta_server *s, struct meta_session *x, uint64_t
     uint64_t resend = s->cfg.recall_resend_ms * NS_PER_MS;
 
     m.items.items = items;
-    DL_FOREACH(x->lease.recalls, c)
-    {
-        if (c->sent_at && now - c->sent_at < resend)
-            continue;
-        if (m.items.n == RECALL_BATCH)
-            break; /* the rest with the next turn */
+    while (m.items.n < RECALL_BATCH && (c = lease_recall_due(&x->lease, now, resend))) { /* The rest follow in the next turn. */
+        work_count(WORK_ITEMS, 1);
         if (c->sent_at)
             s->n.recall_resends++;
         else
             s->n.recalls++;
-        c->sent_at = now;
+        lease_recall_sent(c, now);
         items[m.items.n++] = (struct recall_item){
             .ino = c->kind == RECALL_LOCKS ? c->ino & ~LEASE_LOCKS_OF(0) : c->ino,
             .gterm = c->gterm,
@@ -455,8 +473,9 @@ static void recalls_send(struct meta_server *s, struct meta_session *x, uint64_t
         (void)env_send(s->port, x->peer, wire_encode_frame(&h, &recall_msg_schema, &m), NULL); /* resent if lost */
 }
 
-static void recalls_turn(struct meta_server *s)
+static void sessions_turn(struct meta_server *s)
 {
+    struct work_budget budget = work_budget();
     uint64_t now = env_now(s->env);
     struct meta_session *x, *tmp;
 
@@ -464,16 +483,21 @@ static void recalls_turn(struct meta_server *s)
     {
         if (x->lease.recalls)
             recalls_send(s, x, now);
+        if (!lease_session_prune(s->lead->leases, &x->lease, &budget) || !work_left(&budget)) {
+            server_turn(s);
+            break;
+        }
     }
 }
 
 void lead_turn(struct meta_server *s)
 {
-    struct work_budget budget;
+    struct work_budget budget = work_budget();
     struct lease_op *op;
     unsigned n = 0;
 
-    sessions_drain(s->lead);
+    if (!sessions_drain(s->lead->leases, &s->lead->ended, &budget))
+        server_turn(s);
     if (!server_ready(s))
         return; /* the tick comes back to it */
     lead_awake(s);
@@ -491,7 +515,7 @@ void lead_turn(struct meta_server *s)
     }
     if (n > 0)
         step_part(STEP_TASK, "leases");
-    recalls_turn(s);
+    sessions_turn(s);
     stream_turn(s);
 }
 
@@ -537,7 +561,7 @@ static bool leases_lapsed(struct meta_server *s, const struct meta_session *x, u
 
 static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t now)
 {
-    struct lease_recall *c;
+    uint32_t share = WORK_BUDGET / MAX(HASH_COUNT(s->lead->sessions), 1U) + 1; /* Later ticks check the other recalls. */
 
     if (x->expiring)
         return;
@@ -556,8 +580,11 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
     }
     if (now - x->heard_at > session_right_ns(s) && session_may_suspend(s, x))
         session_revoke_tick(s, x, now);
-    DL_FOREACH(x->lease.recalls, c)
-    {
+    for (uint32_t i = 0; i < MIN(x->lease.n_recalls, share); i++) {
+        struct lease_recall *c = lease_recall_next(&x->lease);
+
+        if (!c->of_x && now > x->lease.caching_until)
+            continue; /* lease_expire_caching() has yet to reach it. */
         if (session_silent(s, x) && (!c->of_x || c->kind == RECALL_LOCKS || !session_may_suspend(s, x)) && TC_RULE(CONFLICT_EXPIRY)) {
             session_expire(s, x, "unresponsive, and a request is waiting for it");
             return;
@@ -566,7 +593,7 @@ static void session_tick(struct meta_server *s, struct meta_session *x, uint64_t
             c->disowned_at = now;
             release_unknown_x(s, x, c->ino);
         }
-        if (now - c->progress_at > s->cfg.recall_timeout_ms * NS_PER_MS && TC_RULE(RECALL_LIMIT))
+        if (now - lease_progress_at(c) > s->cfg.recall_timeout_ms * NS_PER_MS && TC_RULE(RECALL_LIMIT))
             x->overdue = true;
     }
 }

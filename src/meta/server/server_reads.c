@@ -110,14 +110,14 @@ static bool grant_beside(struct meta_server *s, struct meta_session *x, uint64_t
             r->given_at = env_now(s->env);
     } else {
         r = lease_find(ls, &x->lease, ino);
-        if (r && !(r->kinds & LEASE_S))
+        if (r && !(lease_kinds(r) & LEASE_S))
             r = NULL;
     }
     if (!r)
         return false;
     *g = (struct grant){
         .ino = ino,
-        .kind = kinds & LEASE_S || (!kinds && r->kinds & LEASE_S) ? LEASE_S : LEASE_O,
+        .kind = kinds & LEASE_S || (!kinds && lease_kinds(r) & LEASE_S) ? LEASE_S : LEASE_O,
         .gterm = r->gterm,
         .gcount = r->gcount,
         .barrier = fsm_map_epoch(s->fsm),

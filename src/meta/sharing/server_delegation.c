@@ -122,7 +122,7 @@ static bool is_shared(struct meta_server *s, uint64_t session, uint64_t ino)
     if (contention_seen(s, ino))
         return true;
     for (r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
-        if (!(r->kinds & LEASE_S) || r->session->id == session)
+        if (!(lease_kinds(r) & LEASE_S) || r->session->id == session)
             continue;
         if (++n > SHARED_MAX || now - r->given_at < PAUSE_NS)
             return true;

@@ -199,7 +199,7 @@ bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session)
     if (!r || env_now(s->env) < r->paused_until || !is_taker(s, r, session))
         return false;
     for (const struct lease_ref *ref = lease_refs_of(s->lead->leases, dir); ref; ref = ref->next) {
-        if ((ref->kinds & LEASE_S) && !is_taker(s, r, ref->session->id))
+        if ((lease_kinds(ref) & LEASE_S) && !is_taker(s, r, ref->session->id))
             return false;
     }
     for (unsigned k = 0; k < TAKERS_MAX; k++)
