@@ -454,6 +454,20 @@ START_TEST(snapshot_numbers_are_rationed)
 }
 END_TEST
 
+START_TEST(delegation_search_skips_listed_leases)
+{
+    struct work peak;
+
+    leader_change();
+    (void)work_peak_take();
+    list_pages(20);
+    ck_assert_int_eq(list(B, NULL, 0), 0);
+    ck_assert_int_eq(snapshot_as(0, "a"), 0);
+    peak = work_peak_take();
+    ck_assert_uint_lt(work_units(&peak), UINT64_C(2) * WORK_BUDGET);
+}
+END_TEST
+
 /* ---- placement ---- */
 
 static void begin_large(void)
@@ -496,7 +510,8 @@ int main(void)
 {
     const TTest *const tests[] = {closed_sessions_are_forgotten, silent_sessions_expire_together, crashed_clients_leave_the_map,
                                   reaping_outpaces_deletion,     large_tree_takes_turns,          trims_follow_the_node,
-                                  waiting_requests_take_turns,   snapshot_numbers_are_rationed,   former_leader_frees_leases_in_steps};
+                                  waiting_requests_take_turns,   snapshot_numbers_are_rationed,   former_leader_frees_leases_in_steps,
+                                  delegation_search_skips_listed_leases};
     Suite *suite = suite_create("meta-cleanup");
     TCase *all = tcase_create("all"), *large = tcase_create("large");
     SRunner *runner = srunner_create(suite);

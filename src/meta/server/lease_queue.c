@@ -459,7 +459,7 @@ void lease_reclaim(struct leases *l, struct lease_session *s, uint32_t n, uint64
 
         DL_DELETE2(s->refs, r, sprev, snext);
         DL_APPEND2(s->refs, r, sprev, snext);
-        if (!(lease_kinds(r) & LEASE_S) || r->xprev || r->inode->queue)
+        if (!(lease_kinds(r) & LEASE_S) || r->may_hold_x || r->inode->queue)
             continue;
         reclaim(l, r, now);
         n--;

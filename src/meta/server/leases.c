@@ -225,21 +225,25 @@ static void ref_renew(struct lease_ref *r, uint32_t kinds)
     DL_APPEND2(r->session->refs, r, sprev, snext);
 }
 
-static void ref_may_hold_x(struct lease_ref *r, bool may)
+void lease_may_hold_dir(struct lease_ref *r)
 {
-    if (may && !r->xprev) {
-        DL_APPEND2(r->session->x_refs, r, xprev, xnext);
-    } else if (!may && r->xprev) {
-        DL_DELETE2(r->session->x_refs, r, xprev, xnext);
-        r->xprev = NULL;
-    }
+    if (!r->dprev)
+        DL_APPEND2(r->session->dir_refs, r, dprev, dnext);
+}
+
+static void ref_x_ended(struct lease_ref *r)
+{
+    if (r->dprev)
+        DL_DELETE2(r->session->dir_refs, r, dprev, dnext);
+    r->dprev = NULL;
+    r->may_hold_x = false;
 }
 
 static void ref_drop(struct leases *l, struct lease_ref *r)
 {
     struct lease_inode *i = r->inode;
 
-    ref_may_hold_x(r, false);
+    ref_x_ended(r);
     if (i->refs->next)
         sharer_remove(l, r == i->refs ? r->next : r);
     DL_DELETE(i->refs, r);
@@ -334,7 +338,7 @@ void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, ui
     if (!r)
         r = ref_new(l, i, s);
     ref_renew(r, LEASE_O); /* also above LEASE_REFS_MAX: the state machine bounds X */
-    ref_may_hold_x(r, true);
+    r->may_hold_x = true;
     r->gterm = gterm;
     r->gcount = gcount;
     r->request_id = 0;
@@ -355,7 +359,7 @@ void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint
     i = lease_inode_find(l, ino);
     r = i ? ref_of(l, i, s) : NULL;
     if (r)
-        ref_may_hold_x(r, false);
+        ref_x_ended(r);
     if (!keep || (!(keep & LEASE_S) && !TC_RULE(O_STAYS))) {
         if (r && r->gterm == gterm && r->gcount == gcount)
             ref_drop(l, r); /* a newer reference stays */
@@ -590,7 +594,7 @@ static bool list_item(struct leases *l, struct lease_session *s, const struct le
         r->gcount = it->gcount;
     }
     ref_renew(r, kinds);
-    ref_may_hold_x(r, true);
+    r->may_hold_x = true;
     return true;
 }
 

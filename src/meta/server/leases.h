@@ -42,7 +42,7 @@ struct lease_session {
     uint64_t caching_until; /* now() up to which it may be caching, by the leader's count */
     bool asserted;          /* its complete list of this generation has come */
     struct lease_ref *refs;   /* Those of earlier generations come first. */
-    struct lease_ref *x_refs; /* those of them under which it may hold X: granted and not ended, or listed */
+    struct lease_ref *dir_refs; /* those of them under which it may hold a delegation (lease_may_hold_dir) */
     uint32_t n_refs, n_recalls;
     struct lease_recall *recalls;       /* not acknowledged yet */
     struct lease_recalled *recalled;    /* the same by inode */
@@ -122,12 +122,13 @@ struct lease_ref {
     uint64_t request_id; /* that it answered last: a retry gets the same grant */
     uint64_t given_at;   /* S was, last */
     uint64_t ask_at;     /* of X: a poll does not ask the holder to commit before this time */
+    bool may_hold_x; /* X was granted and has not ended, or the reference was listed. */
     bool late;   /* known from a list alone: another may have been told that nobody has the inode (PROTOCOL 11.7) */
     uint64_t orphan_at;   /* next to be asked whether it is needed (lease_ask_orphan); 0: not yet thought of */
     uint64_t orphan_wait; /* between askings */
     struct lease_ref *prev, *next;   /* inode->refs */
     struct lease_ref *sprev, *snext; /* session->refs */
-    struct lease_ref *xprev, *xnext; /* session->x_refs; xprev NULL: it is not among them */
+    struct lease_ref *dprev, *dnext; /* session->dir_refs; dprev NULL: it is not among them */
 };
 
 /* A read lease ends with its generation, and leaves O. */
@@ -183,6 +184,8 @@ struct lease_ref *lease_give(struct leases *l, struct lease_session *s, uint64_t
                               uint64_t request_id);
 /* X of this entry was granted: what the session held goes on as O under that id, until X ends. */
 void lease_x_granted(struct leases *l, struct lease_session *s, uint64_t ino, uint64_t gterm, uint64_t gcount);
+/* Keeps @r among its session's dir_refs until X ends. */
+void lease_may_hold_dir(struct lease_ref *r);
 /* X (gterm, gcount) has ended; @keep (S, O or 0) remains under the id (gterm, new_gcount). Completes recalls of it. */
 void lease_x_ended(struct leases *l, struct lease_session *s, uint64_t ino, uint64_t gterm, uint64_t gcount,
                    uint32_t keep, uint64_t new_gcount);

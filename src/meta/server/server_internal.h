@@ -628,7 +628,8 @@ bool delegation_refuses(struct meta_server *s, const struct request *q);
 /* It asks for D, and others have cached what is there: it waits until they have dropped that, in no queue. */
 bool delegation_waits(struct meta_op *op);
 bool delegation_ready(struct meta_op *op); /* That is over. False: others came meanwhile, and go first */
-void delegation_granted(struct meta_server *s, uint64_t ino); /* X of any inode */
+void delegation_granted(struct meta_server *s, struct meta_session *x, uint64_t ino); /* X of any inode */
+void delegations_listed(struct meta_server *s, struct meta_session *x, const struct lease_list_req *req);
 /* Recalls the delegations of all directories below @dir, as x_downgrade() does. False: there are none. */
 bool delegations_recall(struct meta_server *s, struct meta_op *op, uint64_t dir);
 #define ANY_QUOTA 0 /* as @dir: below any directory that has a quota */

@@ -276,7 +276,7 @@ static void effect(struct meta_server *s, const struct fsm_effect *e, const stru
     case FSM_X_GRANTED:
         if (x)
             lease_x_granted(ls, &x->lease, e->ino, e->gterm, e->gcount);
-        delegation_granted(s, e->ino);
+        delegation_granted(s, x, e->ino);
         break;
     case FSM_X_ENDED:
         if (x)
@@ -400,6 +400,7 @@ void leases_list(struct meta_server *s, const struct request *q)
     if (!x)
         return;
     complete = lease_session_list(s->lead->leases, &x->lease, req);
+    delegations_listed(s, x, req);
     current = req->gen_term == s->lead->term && req->gen_n == x->lease.gen_n;
     if (current && x->lease.asserted && TC_RULE(LIST_RIGHT)) /* before anything goes on: the S that it asserts has to be recalled */
         x->lease.caching_until = env_now(s->env) + caching_ns(s);

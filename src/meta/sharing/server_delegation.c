@@ -60,14 +60,6 @@ static void pause_begin(struct meta_server *s, uint64_t ino)
     p->until = now + p->length;
 }
 
-void delegation_granted(struct meta_server *s, uint64_t ino)
-{
-    struct dir_pause *p = pause_of(s, ino);
-
-    if (p)
-        p->granted_at = env_now(s->env);
-}
-
 void delegations_end(struct lead *l)
 {
     struct dir_pause *p, *tmp;
@@ -194,6 +186,40 @@ bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, 
     return is_unreferred(s, x, ino) && fsm_sole(s->fsm, x->lease.id, dir, ino);
 }
 
+/* ---- finding and recalling delegations ---- */
+
+/* Returns the reference of @x to @ino, unless memory alone shows that it is not that of a delegation. */
+static struct lease_ref *candidate(struct meta_server *s, const struct meta_session *x, uint64_t ino)
+{
+    struct lease_ref *r = fsm_holds_file(s->fsm, x->lease.id, ino) ? NULL : lease_find(s->lead->leases, &x->lease, ino);
+
+    return r && !(r->gcount & GCOUNT_MEMORY) ? r : NULL;
+}
+
+void delegation_granted(struct meta_server *s, struct meta_session *x, uint64_t ino)
+{
+    struct lease_ref *r = x ? candidate(s, x, ino) : NULL;
+    struct dir_pause *p = pause_of(s, ino);
+
+    if (r)
+        lease_may_hold_dir(r);
+    if (p)
+        p->granted_at = env_now(s->env);
+}
+
+/* A client that lists a lesser lease may not have received the grant of its delegation yet. */
+void delegations_listed(struct meta_server *s, struct meta_session *x, const struct lease_list_req *req)
+{
+    for (uint32_t i = 0; i < req->items.n; i++) {
+        const struct lease_item *item = &req->items.items[i];
+        struct lease_ref *r = candidate(s, x, item->ino);
+        struct fsm_lease f;
+
+        if (r && ((item->kind & LEASE_X) || (fsm_lease(s->fsm, item->ino, &f) && f.dir)))
+            lease_may_hold_dir(r);
+    }
+}
+
 /*
  * The state machine does not index delegations by session, so they are found through their holders' references, which carry the index of
  * the granting entry. A new leader has such a reference only if the holder listed it, which earlier releases do not, so the delegation of
@@ -208,11 +234,11 @@ static bool ask_back(struct meta_server *s, struct meta_op *op, uint64_t dir, bo
 
     HASH_ITER(hh, s->lead->sessions, x, tmp)
     {
-        for (const struct lease_ref *r = x->lease.x_refs; r; r = r->xnext) {
+        for (const struct lease_ref *r = x->lease.dir_refs; r; r = r->dnext) {
             uint64_t ino = lease_ref_ino(r);
 
-            if ((r->gcount & GCOUNT_MEMORY) || fsm_holds_file(s->fsm, x->lease.id, ino) || !fsm_is_dir(s->fsm, ino) ||
-                !fsm_lease(s->fsm, ino, &f) || (spare_credits && fsm_has_credit(s->fsm, ino)) ||
+            work_count(WORK_ITEMS, 1);
+            if ((r->gcount & GCOUNT_MEMORY) || !fsm_lease(s->fsm, ino, &f) || !f.dir || (spare_credits && fsm_has_credit(s->fsm, ino)) ||
                 !(dir == ANY_QUOTA ? fsm_quota_of(s->fsm, ino, &q) : fsm_is_below(s->fsm, ino, dir)))
                 continue;
             x_downgrade(s, op, ino, &f);
