@@ -4,8 +4,11 @@
 
 #include "common/base/work.h"
 
-/* Visiting a group takes about an eighth of a unit, and looking up each of its @replicas takes as long again. */
+/* A pass that only tests or sets a few fields of each placement group, chunk or block counts one unit of work for so many of them. */
+#define SCANNED_PER_UNIT 8U
+
+/* Looking up each of a group's @replicas takes as long as visiting the group. */
 static inline void count_table_pass(uint32_t pg_count, uint32_t replicas)
 {
-    work_count(WORK_GROUPS, (uint64_t)pg_count * (1 + replicas) / 8);
+    work_count(WORK_GROUPS, (uint64_t)pg_count * (1 + replicas) / SCANNED_PER_UNIT);
 }

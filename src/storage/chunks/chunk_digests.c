@@ -19,6 +19,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/chunks/chunk_impl.h"
 

@@ -32,6 +32,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_doubt.h"
 
 #define NEVER UINT32_MAX /* as the generation that replaced a version: it is still the newest */

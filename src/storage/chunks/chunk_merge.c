@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/store/space_reserve.h"
+#include "common/wire/map_work.h"
 
 #define ROWS_PER_TURN 64
 #define BYTES_PER_TURN (256u << 10)

@@ -15,6 +15,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_salvage.h"
 
 #define REC_VERSION 1

@@ -16,9 +16,6 @@
 #include "common/store/kv.h"
 #include "common/wire/schema.h"
 
-/* A pass that only tests or sets a few fields of each block, chunk or placement group counts one unit of work for so many of them. */
-#define SCANNED_PER_UNIT 8u
-
 struct chunk_store;
 struct chunk;
 

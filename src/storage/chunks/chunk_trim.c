@@ -5,6 +5,7 @@
  * is sought when it is applied, not before: a write ahead of it in the journal is not missed.
  */
 #include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_impl.h"
 

@@ -7,6 +7,7 @@
  * A group is equal if a read quorum, including this node, has the same digest and no replica that answered has another.
  */
 #include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/compare.h"
 
@@ -65,7 +66,7 @@ static void ask(struct digest_round *round, uint64_t store)
     uint64_t *pgs = tc_calloc(2 * (size_t)round->n, sizeof(*pgs)), *epochs = pgs + round->n;
     struct rpc_link *link;
 
-    work_count(WORK_GROUPS, round->n / SCANNED_PER_UNIT);
+    count_table_pass(round->n, 0);
     for (uint32_t i = 0; i < round->n; i++) {
         if (!map_is_c1(&s->map->pgs[round->groups[i].pg], store))
             continue;

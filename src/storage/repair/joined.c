@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/server/server_int.h"
 
@@ -123,7 +124,7 @@ void joined_plan(struct storage_server *s, const struct map *m)
         changed = changed || next != s->joined_next[i];
         s->joined_next[i] = next;
     }
-    work_count(WORK_GROUPS, s->n_joined / SCANNED_PER_UNIT);
+    count_table_pass(s->n_joined, 0);
     if (changed)
         s->joined_map_bytes = encode(s->joined_next, s->n_joined);
 }
@@ -179,7 +180,7 @@ void joined_kick(struct storage_server *s)
 
     if (s->joined_bytes || s->map_new || !s->joined || s->closing)
         return; /* it comes again when that is done */
-    work_count(WORK_GROUPS, s->n_joined / SCANNED_PER_UNIT);
+    count_table_pass(s->n_joined, 0);
     for (uint32_t i = 0; i < s->n_joined; i++) {
         if (s->shed[i] && s->shed[i] == s->map->pgs[i].epoch && joined_has_leftovers(s, i)) {
             s->joined_next[i] = s->shed[i];

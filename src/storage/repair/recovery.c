@@ -21,6 +21,7 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 #include "common/store/space_reserve.h"
+#include "common/wire/map_work.h"
 #include "common/wire/narrowed_sets.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
@@ -40,11 +41,6 @@
 #define SPACE_BACK_NS (3 * NS_PER_S) /* The other replicas get this long to finish the same trims, or their garbage would be copied back. */
 
 enum comparison { QUICK, FULL, AFTER_ABSENCE };
-
-static void count_scan(uint32_t groups)
-{
-    work_count(WORK_GROUPS, groups / SCANNED_PER_UNIT);
-}
 
 static bool fills(enum group_work kind)
 {
@@ -83,7 +79,7 @@ static void want(struct recovery *r, uint64_t pg, enum group_work kind)
 /* A node is back or the map has changed, so the groups without a quorum need not wait for their turns. */
 static void retry_without_quorum(struct recovery *r)
 {
-    count_scan(r->n_pgs);
+    count_table_pass(r->n_pgs, 0);
     for (uint32_t i = 0; i < r->n_pgs; i++) {
         struct pg_state *p = &r->pgs[i];
 
@@ -179,7 +175,7 @@ static void round_start(struct recovery *r)
         if (r->pgs[i].want == WORK_DIGEST)
             r->round.groups[r->round.n++].pg = i;
     }
-    count_scan(i);
+    count_table_pass(i, 0);
     digest_round_start(&r->round);
 }
 
@@ -253,7 +249,7 @@ static bool start_groups(struct recovery *r, enum priority priority)
         if (r->n_running >= places)
             return false;
         if (looked % SCANNED_PER_UNIT == 0)
-            count_scan(SCANNED_PER_UNIT);
+            count_table_pass(SCANNED_PER_UNIT, 0);
         r->cursor = pg + 1 < r->n_pgs ? pg + 1 : 0;
         if (p->want != WORK_NONE && p->want != WORK_DIGEST && !p->running && now >= p->retry_at && priority_of(p) <= priority &&
             !recovery_spares_space(r, pg, p->want, 0) && (p->want != WORK_DROP || r->n_dropping < DROPS_AT_ONCE))
@@ -283,7 +279,7 @@ static void compare_all(struct recovery *r, enum comparison how)
 
     if (how == AFTER_ABSENCE)
         round_cancel(r); /* Its replies may be older than the writes that were missed. */
-    count_scan(r->n_pgs);
+    count_table_pass(r->n_pgs, 0);
     for (uint32_t i = 0; i < r->n_pgs && TC_RULE(COMPARE); i++) {
         struct pg_state *p = &r->pgs[i];
 
@@ -346,7 +342,7 @@ double recovery_former_share(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     uint64_t held = r->n_drop, going = 0;
 
-    count_scan(r->n_drop ? r->n_pgs : 0);
+    count_table_pass(r->n_drop ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; r->n_drop && i < r->n_pgs; i++) {
         held += map_is_voter(&s->map->pgs[i], s->id.store);
         going += r->pgs[i].want == WORK_DROP && !r->pgs[i].former.failures; /* What had to be kept promises no space. */
@@ -382,7 +378,7 @@ static void survey(struct recovery *r)
     struct storage_server *s = r->s;
 
     r->n_copying = 0;
-    count_scan(r->n_pgs);
+    count_table_pass(r->n_pgs, 0);
     for (uint32_t i = 0; i < r->n_pgs; i++) {
         const struct map_pg *pg = &s->map->pgs[i];
         struct pg_state *p = &r->pgs[i];
@@ -445,7 +441,7 @@ struct recovery_backlog recovery_backlog(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r)};
 
-    count_scan(b.groups ? r->n_pgs : 0);
+    count_table_pass(b.groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)
         b.groups -= r->pgs[i].routine != 0;
     b.groups = MAX(b.groups, (uint64_t)(r->no_space_at != 0));
@@ -457,7 +453,7 @@ uint64_t recovery_behind(const struct storage_server *s)
     const struct recovery *r = s->recovery;
     uint64_t groups = r->n_want - r->n_drop;
 
-    count_scan(groups ? r->n_pgs : 0);
+    count_table_pass(groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && groups; i++)
         groups -= r->pgs[i].quick;
     return groups + r->n_due;
@@ -468,7 +464,7 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
     struct recovery *r = s->recovery;
     uint32_t n = 0;
 
-    count_scan(r->n_copying ? r->n_pgs : 0);
+    count_table_pass(r->n_copying ? r->n_pgs : 0, 0);
     for (uint32_t looked = 0; looked < r->n_pgs && n < MIN(max, r->n_copying); looked++) {
         uint64_t pg = r->ready_cursor++ % r->n_pgs;
         const struct map_pg *p = &s->map->pgs[pg];

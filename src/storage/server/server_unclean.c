@@ -5,6 +5,7 @@
  * A file may be sparse and of any size, so these requests visit only the chunks that exist (chunk_find.h), within one work budget in
  * each step.
  */
+#include "common/wire/map_work.h"
 #include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/server_int.h"
@@ -17,7 +18,7 @@ static bool gap_hides(const struct storage_server *s, uint64_t ino, uint32_t fro
 {
     if (!chunk_store_gaps(s->cs))
         return false;
-    work_count(WORK_GROUPS, s->map->pg_count / SCANNED_PER_UNIT);
+    count_table_pass(s->map->pg_count, 0);
     for (uint32_t pg = 0; pg < s->map->pg_count; pg++) {
         if (chunk_store_gap_hides(s->cs, pg, ino, from, to) && map_is_voter(&s->map->pgs[pg], s->id.store))
             return true;
