@@ -111,7 +111,7 @@ START_TEST(listed)
 }
 END_TEST
 
-/* More names than are kept, all of one directory: room is made for many at once, and it stays within its limit. */
+/* More names than are kept, all of one directory: no step evicts or frees more than a batch, and the limit holds. */
 static void namer(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -126,9 +126,13 @@ static void namer(struct actor *a)
         int len = snprintf(name, sizeof name, "n%" PRIu64, k);
 
         dir_put(c, d, name, (size_t)len, 0, d->attr.change);
-        s->n += c->n_dentries < had;
+        s->n = MAX(s->n, had + 1 - c->n_dentries);
         s->done = MAX(s->done, (unsigned)c->dentry_bytes);
     }
+    dir_drop(c, d);
+    ck_assert(c->n_dentries == 0 && c->dentry_bytes == 0 && c->dropped.dentries);
+    actor_sleep(a, NS_PER_S);
+    ck_assert_ptr_null(c->dropped.dentries);
     s->ended = true;
 }
 
@@ -140,7 +144,7 @@ START_TEST(room)
     actor_new(&s.c->clients[0], namer, &s);
     ck_assert(scene_wait(&s, &s.ended, 3000));
     ck_assert_uint_ge(s.n, 1);
-    ck_assert_uint_le(s.n, 10);
+    ck_assert_uint_le(s.n, 1024);
     ck_assert_uint_le(s.done, s.c->clients[0].tc->budget.dentries);
 }
 END_TEST
@@ -152,14 +156,13 @@ static void other_maker(struct actor *a)
     s->written = actor_ready(a) && a_make(a, s->ino, "other", S_IFIFO | 0644, true) == 0;
 }
 
-/* As if so many names were made in @d that its dentries have to make room. */
+/* As if so many names were made in @d that all its earlier dentries are evicted. */
 static void crowd(struct tc_client *c, struct inode *d, const char *prefix)
 {
-    for (unsigned k = 0, had = 0; c->n_dentries >= had; k++) {
+    for (unsigned k = 0; c->n_dentries >= k; k++) {
         char name[24];
         int len = snprintf(name, sizeof name, "%s%u", prefix, k);
 
-        had = c->n_dentries;
         dir_put(c, d, name, (size_t)len, d->ino, d->attr.change);
     }
 }

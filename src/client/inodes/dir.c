@@ -6,8 +6,8 @@
  * replaces a newer. A page of a listing serves only while the directory's S holds. A name that we remove
  * ourselves is taken out of the pages; one that we add has a place that only the leader knows, so the pages go.
  *
- * No step may take longer in a larger directory: names and places in pages are found by hash and by halving, and what
- * makes room makes enough for many.
+ * No step may take longer in a larger directory: names and places in pages are found by hash and by halving, and dentries are
+ * evicted and freed in batches.
  *
  * Whoever fills a directory has to know that each new name is not there yet. So the names of a complete directory that have to make
  * room go into a sieve. It ends whenever the directory would cease to be complete. One directory at a time has one.
@@ -16,8 +16,11 @@
 #include "client/writeback/bloom_filter.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
+#include "common/base/work.h"
 
 #define ENTRY_COST 24 /* beside the struct and the name: the allocator and the hash table */
+#define DENTRY_BATCH 1024u
+#define DENTRY_ITEMS 4 /* the work of freeing one */
 
 struct dir *dir_of(struct inode *i)
 {
@@ -39,6 +42,9 @@ static void dentry_free(struct tc_client *c, struct dir *d, struct dentry *e)
 {
     c->dentry_bytes -= dentry_cost(e);
     HASH_DEL(d->dentries, e); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
+    if (!d->dentries)
+        DL_DELETE(c->dentry_dirs, d);
+    d->dentry_bytes -= dentry_cost(e);
     c->n_dentries--;
     d->n_names -= e->ino != 0;
     free(e);
@@ -54,34 +60,79 @@ static void incomplete(struct tc_client *c, struct dir *d)
     free(TAKE(c->name_filter.names));
 }
 
-static void dentries_drop(struct tc_client *c, struct dir *d)
+/* Frees up to @n of the dentries that begin with @e and belong to no table. Returns the rest. */
+static struct dentry *chain_free(struct dentry *e, unsigned n)
 {
-    struct dentry *e, *tmp;
-
-    HASH_ITER(hh, d->dentries, e, tmp)
-    {
-        dentry_free(c, d, e);
+    for (struct dentry *next; e && n > 0; e = next, n--) {
+        next = e->hh.next;
+        free(e);
     }
-    incomplete(c, d);
+    return e;
 }
 
-/* The dentries go. What is not there stays known, if it was. */
+static void dropped_free(struct env_task *t)
+{
+    struct tc_client *c = container_of(t, struct tc_client, dropped.task);
+
+    c->dropped.dentries = chain_free(c->dropped.dentries, DENTRY_BATCH);
+    work_count(WORK_ITEMS, (uint64_t)DENTRY_BATCH * DENTRY_ITEMS);
+    if (c->dropped.dentries)
+        env_defer(c->env, t);
+}
+
+void dirs_fini(struct tc_client *c)
+{
+    env_defer_cancel(c->env, &c->dropped.task);
+    c->dropped.dentries = chain_free(c->dropped.dentries, UINT32_MAX);
+}
+
+/* One step may drop thousands of directories, so all but a few of the dentries are freed later. */
+static void dentries_drop(struct tc_client *c, struct dir *d)
+{
+    struct dentry *first = d->dentries, *last;
+
+    incomplete(c, d);
+    if (!first)
+        return;
+    last = ELMT_FROM_HH(first->hh.tbl, first->hh.tbl->tail);
+    c->n_dentries -= HASH_COUNT(first);
+    c->dentry_bytes -= d->dentry_bytes;
+    d->dentry_bytes = d->n_names = 0;
+    HASH_CLEAR(hh, d->dentries);
+    DL_DELETE(c->dentry_dirs, d);
+    first = chain_free(first, DENTRY_BATCH / 32);
+    if (!first)
+        return;
+    last->hh.next = c->dropped.dentries;
+    c->dropped.dentries = first;
+    c->dropped.task.fn = dropped_free;
+    env_defer(c->env, &c->dropped.task);
+}
+
+/* The oldest dentries go. What is not there stays known, if it was. */
 static void dentries_to_filter(struct tc_client *c, struct dir *d)
 {
-    struct dentry *e, *tmp;
-
     if (d->complete && c->name_filter.of != d) {
         free(c->name_filter.names);
         c->name_filter.names = bloom_filter_new(c->budget.bloom_filter);
         c->name_filter.of = d;
     }
-    HASH_ITER(hh, d->dentries, e, tmp)
-    {
+    for (unsigned n = 0; n < DENTRY_BATCH && d->dentries; n++) {
+        struct dentry *e = d->dentries;
+
         if (e->ino && c->name_filter.of == d)
             bloom_filter_add(c->name_filter.names, e->name, strlen(e->name));
         dentry_free(c, d, e);
     }
     d->complete = d->logged = false;
+}
+
+static void dentries_used(struct tc_client *c, struct dir *d)
+{
+    if (!d->dentries || !d->next)
+        return;
+    DL_DELETE(c->dentry_dirs, d);
+    DL_APPEND(c->dentry_dirs, d);
 }
 
 /* For a name that is not among the dentries. */
@@ -100,21 +151,21 @@ bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *
     HASH_FIND(hh, d->dir->dentries, name, strlen(name), e);
     if (!e && !is_absent(c, d, name))
         return false;
+    dentries_used(c, d->dir);
     *ret_ino = e ? e->ino : 0;
     return true;
 }
 
-/* The way through the inodes is long: an eighth becomes free, so that it is not gone again for each name. @d, in use,
- * goes too where it has most of them. */
-static void dentries_trim(struct tc_client *c, struct inode *d)
+/* Evicts from the least recently used directory, or from @d, which is in use, if that has most of the dentries. */
+static void dentries_trim(struct tc_client *c, struct dir *d)
 {
-    struct inode *i;
+    while (c->dentry_bytes > c->budget.dentries) {
+        struct dir *victim = d->dentry_bytes > c->dentry_bytes / 2 ? d : c->dentry_dirs;
 
-    if (HASH_COUNT(d->dir->dentries) > c->n_dentries / 2)
-        dentries_to_filter(c, d->dir);
-    for (i = c->lru; i && c->dentry_bytes > c->budget.dentries - c->budget.dentries / 8; i = i->lru_next) {
-        if (i->dir && i != d)
-            dentries_drop(c, i->dir);
+        if (victim == d || victim == c->name_filter.of)
+            dentries_to_filter(c, victim);
+        else
+            dentries_drop(c, victim);
     }
 }
 
@@ -153,12 +204,15 @@ void dir_put(struct tc_client *c, struct inode *d, const char *name, size_t len,
     memcpy(e->name, name, len);
     e->ino = ino;
     e->change = change;
+    if (!dir->dentries)
+        DL_APPEND(c->dentry_dirs, dir);
     HASH_ADD_KEYPTR(hh, dir->dentries, e->name, len, e);
     dir->n_names += ino != 0;
     c->n_dentries++;
     c->dentry_bytes += dentry_cost(e);
-    if (c->dentry_bytes > c->budget.dentries)
-        dentries_trim(c, d);
+    dir->dentry_bytes += dentry_cost(e);
+    dentries_used(c, dir);
+    dentries_trim(c, dir);
 }
 
 void dir_drop_name(struct tc_client *c, struct inode *d, const char *name)

@@ -127,6 +127,7 @@ void inodes_fini(struct tc_client *c)
         free(i->size_update);
         inode_free(c, i);
     }
+    dirs_fini(c);
     env_defer_cancel(c->env, &c->evict.task);
 }
 

@@ -220,6 +220,8 @@ struct asked_names {
 
 struct dir {
     struct dentry *dentries; /* valid while the directory's S is */
+    struct dir *prev, *next; /* c->dentry_dirs, while it has dentries */
+    uint64_t dentry_bytes;
     uint64_t n_names;   /* dentries that are not negative */
     struct dirpage *pages;
     struct page_entry *listed; /* of all pages, by name */
@@ -552,6 +554,11 @@ struct tc_client {
 
     unsigned n_dentries;    /* dir.c */
     uint64_t dentry_bytes;
+    struct dir *dentry_dirs; /* least recently used first */
+    struct {                 /* dir.c: dentries that are only waiting to be freed, linked by hh.next */
+        struct dentry *dentries;
+        struct env_task task;
+    } dropped;
     struct dirpage *pages;  /* of all directories */
     uint64_t listed_bytes;  /* that they take */
     struct {                /* dir.c: every name in this directory is among its dentries, or in the Bloom filter */
@@ -708,6 +715,7 @@ bool dir_find(struct tc_client *c, struct inode *d, const char *name, uint64_t *
 /* @name is @ino (0: nothing) as of the directory's @change. Kept if the directory's S allows. */
 void dir_put(struct tc_client *c, struct inode *d, const char *name, size_t len, uint64_t ino, uint64_t change);
 void dir_drop_name(struct tc_client *c, struct inode *d, const char *name);
+void dirs_fini(struct tc_client *c);
 void dir_drop(struct tc_client *c, struct inode *d); /* everything cached under its S */
 void dir_drop_pages(struct inode *d);
 void dir_remove_from_pages(struct inode *d, const char *name);
