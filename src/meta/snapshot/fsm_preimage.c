@@ -47,9 +47,17 @@ struct key preimage_key(const struct key *row, uint32_t k)
 bool preimage_since(struct fsm *f, const struct key *row, uint32_t k)
 {
     struct row_bounds bounds;
-    struct kv_iter *it = row_iter(f, &bounds, preimage_key(row, k), preimage_key(row, KEPT_END));
-    bool found = kv_iter_valid(it);
+    struct kv_value value = {0};
+    struct kv_iter *it;
+    bool found;
 
+    if (k == f->past->made) { /* No number is higher, and a lookup can use the Bloom filters, whereas an iterator reads every level. */
+        found = row_get(f, preimage_key(row, k), &value) == 0;
+        kv_value_free(&value);
+        return found;
+    }
+    it = row_iter(f, &bounds, preimage_key(row, k), preimage_key(row, KEPT_END));
+    found = kv_iter_valid(it);
     row_iter_end(f, it);
     return found;
 }
@@ -306,17 +314,9 @@ static void keep(struct fsm *f, const struct key *row, const struct viewers *s, 
 static bool is_kept(struct fsm *f, const struct key *row, uint32_t k)
 {
     const struct kept_row *fresh;
-    struct row_bounds bounds;
-    struct kv_iter *it;
-    bool found;
 
     HASH_FIND(hh, f->past->fresh, row->b, row->n, fresh);
-    if (fresh)
-        return fresh->k >= k;
-    it = row_iter(f, &bounds, preimage_key(row, k), preimage_key(row, KEPT_END));
-    found = kv_iter_valid(it);
-    row_iter_end(f, it);
-    return found;
+    return fresh ? fresh->k >= k : preimage_since(f, row, k);
 }
 
 bool preimage_save_inode(struct fsm *f, struct inode *in)
