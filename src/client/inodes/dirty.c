@@ -140,16 +140,13 @@ static bool flight_stale(const struct flight *f, uint64_t block)
 
 static const struct flight *flight_of(const struct inode *i, uint64_t block)
 {
-    const struct flight *f;
+    const struct flight *newest = NULL;
 
-    if (!i->flights)
-        return NULL;
-    for (f = i->flights->prev;; f = f->prev) { /* the newest is last */
-        if (block >= f->first && block < f->first + f->w.count && !flight_stale(f, block))
-            return f;
-        if (f == i->flights)
-            return NULL;
+    for (const struct flight *f = i->flights ? *flights_near(i, block) : NULL; f; f = f->near_next) {
+        if (f->ino == i && block >= f->first && block < f->first + f->w.count && !flight_stale(f, block))
+            newest = f;
     }
+    return newest;
 }
 
 bool local_block(const struct inode *i, uint64_t block, const uint8_t **ret)
@@ -430,8 +427,8 @@ void clean_keep(struct tc_client *c, struct inode *i, const struct flight *f)
     }
     if (at < i->n_ext && i->ext[at]->first < f->first + f->w.count)
         return;
-    for (const struct flight *o = i->flights; o; o = o->next) {
-        if (o != f && o->first < f->first + f->w.count && f->first < o->first + o->w.count)
+    for (const struct flight *o = *flights_near(i, f->first); o; o = o->near_next) {
+        if (o != f && o->ino == i && o->first < f->first + f->w.count && f->first < o->first + o->w.count)
             return;
     }
     e = tc_calloc(1, sizeof(*e));

@@ -33,6 +33,21 @@ void dirty_fini(struct tc_client *c)
     env_timer_cancel(c->env, &c->age_timer);
 }
 
+struct flight **flights_near(const struct inode *i, uint64_t block)
+{
+    const uint64_t mix = UINT64_C(0x9e3779b97f4a7c15);
+
+    return &i->c->flight_buckets[((i->ino * mix + block / BLOCKS_PER_CHUNK) * mix >> 40) % ARRAY_SIZE(i->c->flight_buckets)];
+}
+
+static void flight_unlink(struct inode *i, struct flight *f)
+{
+    struct flight **near = flights_near(i, f->first);
+
+    DL_DELETE2(*near, f, near_prev, near_next);
+    DL_DELETE(i->flights, f);
+}
+
 /* Flights that the closed engine will not answer. */
 void flights_drop(struct inode *i)
 {
@@ -40,7 +55,7 @@ void flights_drop(struct inode *i)
 
     DL_FOREACH_SAFE(i->flights, f, tmp)
     {
-        DL_DELETE(i->flights, f);
+        flight_unlink(i, f);
         flight_free(f);
     }
     DL_FOREACH_SAFE(i->tails, f, tmp)
@@ -153,10 +168,12 @@ static void flight_outdates(struct inode *i, const struct flight *f)
 {
     struct flight *o;
 
-    DL_FOREACH(i->flights, o)
+    DL_FOREACH2(*flights_near(i, f->first), o, near_next)
     {
         uint64_t from = MAX(o->first, f->first), to = MIN(o->first + o->w.count, f->first + f->w.count);
 
+        if (o->ino != i)
+            continue;
         o->w.outdated = o->w.outdated || (o->w.vseq < f->w.vseq && from < to);
         for (uint64_t b = from; o->w.vseq < f->w.vseq && b < to; b++)
             o->stale[(b - o->first) / 8] |= (uint8_t)(1u << (b - o->first) % 8);
@@ -200,7 +217,7 @@ static void flight_done(struct qwrite *w, int status)
     }
     if (x)
         flight_outdates(i, f);
-    DL_DELETE(i->flights, f);
+    flight_unlink(i, f);
     i->n_flights--;
     i->data_gen++; /* what was fetched while it was here may be older */
     DL_APPEND(i->tails, f);
@@ -294,6 +311,7 @@ static bool opened_synchronously(const struct inode *i)
 static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e)
 {
     struct flight *f = tc_calloc(1, sizeof(*f) + (e->buf ? e->count * sizeof(uint64_t) : 0));
+    struct flight **near = flights_near(i, e->first);
     struct xlease *x = i->x;
     uint64_t bytes = e->buf ? (uint64_t)e->count * BLOCK_SIZE : 0;
 
@@ -328,6 +346,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     free(e);
     f->stamp = takeover_write_stamp(c);
     inode_pin(i);
+    DL_APPEND2(*near, f, near_prev, near_next);
     DL_APPEND(i->flights, f);
     i->n_flights++;
     c->n_flights++;

@@ -70,6 +70,7 @@ struct flight {
     uint32_t fresh; /* its blocks past all earlier data of the file */
     int status;
     struct flight *prev, *next; /* ino->flights, ascending seq; after done: ino->tails */
+    struct flight *near_prev, *near_next; /* flights_near(), until done */
     uint64_t stamp; /* of buffered_writes.c, at launch */
     uint8_t stale[BLOCKS_PER_CHUNK / 8]; /* blocks of which a later version landed first: not to be read from here */
     uint64_t sums[];
@@ -536,6 +537,7 @@ struct tc_client {
     uint64_t dirty_bytes, flight_bytes, clean_bytes, ra_bytes;
     uint64_t tail_bytes;  /* of writes that W replicas have, and that wait for the others */
     unsigned n_flights;   /* with those */
+    struct flight *flight_buckets[1024]; /* flights_near() */
     struct extent *clean_lru;
     struct env_timer age_timer;
     struct waitq room_wq;
@@ -759,6 +761,8 @@ bool flush_pending(struct tc_client *c, struct inode *i); /* what waited for rea
 void flush_pressure(struct tc_client *c); /* write the oldest to get room */
 void dirty_init(struct tc_client *c);
 void dirty_fini(struct tc_client *c);
+/* A list, oldest first, that includes every flight of @i in the chunk of @block. It may also have those of other chunks and inodes. */
+struct flight **flights_near(const struct inode *i, uint64_t block);
 void flights_drop(struct inode *i); /* the engine is closed */
 /* @error is told once, unless another is still to be told. @for_good: every later read and write fails. */
 void file_fails(struct tc_file *f, int error, bool for_good);

@@ -189,9 +189,9 @@ static bool flight_outdated(const struct inode *i, const struct flight *f, uint6
 
     if ((e && e->dirty) || (f->stale[(block - f->first) / 8] & (1u << (block - f->first) % 8)))
         return true;
-    DL_FOREACH(i->flights, o)
+    DL_FOREACH2(*flights_near(i, block), o, near_next)
     {
-        if (o->w.vseq > f->w.vseq && block >= o->first && block < o->first + o->w.count)
+        if (o->ino == i && o->w.vseq > f->w.vseq && block >= o->first && block < o->first + o->w.count)
             return true;
     }
     return false;
