@@ -270,7 +270,7 @@ static bool has_failed(void *arg TC_UNUSED)
     return s.cs->failed;
 }
 
-/* The index refuses a listing's batch or a merge's, and then accepts that of a listing. Its rows must not lack their entries. */
+/* The index refuses a listing's batch or a merge's, and then works again for a listing. The rows must not lack their entries. */
 START_TEST(refused_batch_loses_no_entry)
 {
     const struct kv_ops *working;
@@ -294,12 +294,58 @@ START_TEST(refused_batch_loses_no_entry)
     s.cs->kv->ops = working;
     (void)find_all(5, 1000);
     n = ARRAY_SIZE(page);
-    ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, page, &n, &eof), 0);
+    ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, page, &n, &eof), _i ? -TC_E_NOSPC : 0); /* A failed store writes no rows. */
     ck_assert_int_eq(kv_flush(s.cs->kv), 0);
     lone_store_stop(&s);
     start();
     checkpoint();
     (void)find_all(5, 1000);
+    lone_store_fini(&s);
+}
+END_TEST
+
+static const struct kv_ops *working_index;
+
+static int refuse_rows(struct kv *kv, struct kv_batch *b)
+{
+    return kv_batch_count(b) >= 20 ? -TC_E_NOSPC : working_index->write(kv, b);
+}
+
+/* The index refuses all of a listing's batches, or only the one with the rows. These delete chunks, or contain a snapshot's data. */
+START_TEST(refused_batch_loses_no_change)
+{
+    const struct chunk_trim_op trim = {.ino = INO, .pg_count = 1, .to = 20, .epoch = UINT64_MAX, .done = trimmed};
+    const bool deletes = _i / 2;
+    struct chunk_digest page[32];
+    uint32_t n = ARRAY_SIZE(page);
+    struct lone_read r = {0};
+    struct kv_ops full;
+    bool eof;
+
+    begin(1);
+    write_chunks(0, 20, 1, 0);
+    checkpoint();
+    if (deletes) {
+        in_flight++;
+        ck_assert_int_eq(chunk_store_trim(s.cs, memcpy(tc_malloc(sizeof trim), &trim, sizeof trim)), 0);
+        wait_idle();
+    } else {
+        write_chunks(0, 20, 1, 1);
+    }
+    working_index = s.cs->kv->ops;
+    full = *working_index;
+    full.write = _i % 2 ? refuse_rows : refuse_write;
+    s.cs->kv->ops = &full;
+    chunk_store_checkpoint(s.cs); /* This merge is under way when the listing fails. */
+    ck_assert_int_eq(chunk_store_manifest(s.cs, 0, NULL, page, &n, &eof), -TC_E_NOSPC);
+    s.cs->kv->ops = working_index;
+    sim_run_until(s.sim, sim_now(s.sim) + NS_PER_S);
+    ck_assert(_i % 2 || !s.fatal);
+    lone_store_stop(&s);
+    start();
+    lone_store_read(&s, chunk_key_of(INO, 3, 1), 1, &r);
+    ck_assert_uint_eq(r.item.blocks[0].kind, deletes ? RUN_NONE : RUN_DATA);
+    chunk_read_op_fini(&r.op);
     lone_store_fini(&s);
 }
 END_TEST
@@ -455,6 +501,7 @@ int main(void)
     tcase_add_test(tc, table_is_rebuilt);
     tcase_add_test(tc, deleted_without_the_table);
     tcase_add_loop_test(tc, refused_batch_loses_no_entry, 0, 2);
+    tcase_add_loop_test(tc, refused_batch_loses_no_change, 0, 4);
     tcase_add_loop_test(tc, snapshot_deletion, 0, 3);
     tcase_add_test(tc, other_groups_are_dirty);
     tcase_add_test(tc, listing_ends_with_its_budget);

@@ -333,13 +333,8 @@ int gaps_put_placeholder(struct chunk_store *cs, const struct chunk_key *key)
 
 static int commit(struct chunk_store *cs)
 {
-    int r;
-
     cs_meta_put(cs, false, 0);
-    r = kv_write(cs->kv, cs->batch);
-    if (r < 0)
-        cs_fail(cs, r, "index write failed");
-    return r;
+    return cs_index_commit(cs);
 }
 
 /* A chunk that is in memory was loaded while the gap was open, so it is unknown already or has been repaired. */

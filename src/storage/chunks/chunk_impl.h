@@ -348,6 +348,13 @@ TC_MUST_CHECK int cs_no_space(struct chunk_store *cs, uint64_t bytes, struct chu
 int cs_kv_trouble(struct chunk_store *cs, int r);
 /* Writes the rows of one placement group that are only in memory. */
 TC_MUST_CHECK int chunk_rows_flush(struct chunk_store *cs, uint64_t pg);
+/*
+ * Writes the batch. Memory already treats its rows as written, so a refusal fails the store, and the next start repeats the changes from
+ * the journal. No row may be written after that.
+ */
+int cs_index_commit(struct chunk_store *cs);
+/* Tests whether rows may be put and the index accepts writes. An error here does not fail the store. */
+TC_MUST_CHECK int cs_index_probe(struct chunk_store *cs);
 void chunk_grow(struct chunk_store *cs, struct chunk *c, uint32_t n); /* room for @n blocks */
 struct block *chunk_block_at(struct chunk_store *cs, struct chunk *c, uint32_t b); /* grows */
 struct block chunk_block_get(const struct chunk *c, uint32_t b);

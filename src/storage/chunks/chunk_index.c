@@ -464,10 +464,13 @@ int chunk_rows_flush(struct chunk_store *cs, uint64_t pg)
         return 0;
     if (cs->kv_read_only)
         return -TC_E_NOSPC;
+    r = cs_index_probe(cs);
+    if (r < 0)
+        return r;
     for (struct chunk *c = first; c; c = c->group_next)
         chunk_row_put(cs, c, false);
     cs_meta_put(cs, false, 0);
-    r = kv_write(cs->kv, cs->batch);
+    r = cs_index_commit(cs);
     if (r == 0)
         return 0;
     digests_forget(cs, pg); /* It already counts the rows that were not written. */

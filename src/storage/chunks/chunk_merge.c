@@ -356,13 +356,9 @@ static int rows_step(struct merge *m)
     bool last;
     int r;
 
-    /* What is put and not taken counts as taken: near the end, first see whether the index takes anything. */
-    if (cs_short(cs)) {
-        cs_meta_put(cs, false, 0);
-        r = kv_write(cs->kv, cs->batch);
-        if (r < 0)
-            return r;
-    }
+    r = cs_short(cs) || cs->failed ? cs_index_probe(cs) : 0;
+    if (r < 0)
+        return r;
     while (m->next < m->n && rows < ROWS_PER_TURN && bytes < BYTES_PER_TURN && work_left(&budget)) {
         struct chunk *c = m->chunks[m->next++];
 
@@ -375,13 +371,10 @@ static int rows_step(struct merge *m)
     }
     last = m->next == m->n;
     cs_meta_put(cs, last && !cs->hold, m->pos);
-    r = kv_write(cs->kv, cs->batch);
-    if (r == 0)
-        return last;
-    for (uint32_t i = m->next - rows; i < m->next; i++) /* A listing may still write their rows before the node stops. */
+    r = cs_index_commit(cs);
+    for (uint32_t i = m->next - rows; r < 0 && i < m->next; i++) /* Searches must find them until the node has stopped. */
         file_table_set(cs, m->chunks[i], ENTRY_IN_MEMORY);
-    cs_fail(cs, r, "index write failed");
-    return r;
+    return r < 0 ? r : last;
 }
 
 /* ---- the round ------------------------------------------------------------------------------------------------------- */

@@ -403,6 +403,23 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
     kv_batch_put(cs->batch, slice_of(meta_key, 1), slice_of(v, 32));
 }
 
+int cs_index_probe(struct chunk_store *cs)
+{
+    if (cs->failed)
+        return cs->fail_err;
+    cs_meta_put(cs, false, 0);
+    return kv_write(cs->kv, cs->batch);
+}
+
+int cs_index_commit(struct chunk_store *cs)
+{
+    int r = kv_write(cs->kv, cs->batch);
+
+    if (r < 0)
+        cs_fail(cs, r, "index write failed");
+    return r;
+}
+
 /* 1: found; 0: absent. */
 static int meta_read(struct chunk_store *cs, struct slice key, uint64_t *a, uint64_t *b, uint64_t *c)
 {
@@ -482,11 +499,9 @@ void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc)
 
 void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
 {
-    int r;
-
     kv_snapshot_free(cs->kv, rc->snap);
     rc->snap = NULL;
-    if (cs->kv_read_only)
+    if (cs->kv_read_only || cs->failed)
         return;
     if (!rc->whole || (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older))
         return;
@@ -500,7 +515,5 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
     cs->n_older += rc->found_older - rc->older;
     cs->n_older_kv += rc->found_older - rc->older;
     cs_meta_put(cs, false, 0);
-    r = kv_write(cs->kv, cs->batch);
-    if (r < 0)
-        cs_fail(cs, r, "index write failed");
+    (void)cs_index_commit(cs);
 }
