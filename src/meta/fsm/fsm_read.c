@@ -63,7 +63,7 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
 static void attr_show(struct fsm *f, uint64_t session, const struct inode *in, struct wire_arena *a, struct attr *ret)
 {
     attr_fill(f, session, in, a, ret);
-    if (!in->has_lease && S_ISREG(in->mode))
+    if (!in->has_lease)
         ret->flags |= ATTR_FREE;
 }
 
