@@ -231,7 +231,7 @@ static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *
 {
     const struct past *p = f->past;
 
-    for (; in; in = fsm_inode_get(f, in->parent)) {
+    for (; in; in = dir_skip(f, fsm_inode_get(f, in->parent), in->parent == p->flushed_dir ? in->parent : 0)) {
         const struct snap_dir *d;
 
         if (in->ino == p->flushed_dir) {
@@ -361,8 +361,11 @@ void preimage_before_move(struct fsm *f, struct inode *in)
 {
     if (!f->snapshots)
         return;
-    if (preimage_save_inode(f, in))
+    if (preimage_save_inode(f, in)) {
+        if (dir_is_plain(f, in))
+            dir_skips_end(f, in);
         in->moved = true;
+    }
     f->past->memo_ino = 0; /* The cached viewers change, for this inode and everything below it. */
 }
 

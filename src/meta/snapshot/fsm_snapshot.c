@@ -47,6 +47,7 @@ static void past_dirs(struct fsm *f)
     }
     p->dirs = NULL;
     locations_forget(p);
+    dir_skips_end(f, NULL);
     p->newest = f->snapshots = 0;
     for (uint32_t i = 0; i < p->n; i++) {
         struct snapshot *s = p->list[i];
