@@ -217,6 +217,58 @@ START_TEST(long_history)
 }
 END_TEST
 
+static void check_files_below(uint64_t dir, uint64_t files)
+{
+    struct fsm_below below;
+
+    ck_assert_int_eq(fsm_below(w.f, dir, &below), 0);
+    ck_assert_uint_eq(below.files, files);
+}
+
+/* Creates a file in each of @n directories below @top, after a snapshot and a restart. */
+static void create_in_each(uint64_t top, const uint64_t *dirs, unsigned n)
+{
+    (void)snapshot(top, "s", false);
+    world_reopen(&w);
+    for (unsigned i = 0; i < n; i++)
+        STEP(w_make(&w, dirs[i], "f", REGULAR, 0));
+    printf("# at most %llu units\n", (unsigned long long)cost.peak);
+    ck_assert_uint_le(cost.peak, WORK_STEP_MAX);
+    check_files_below(top, n);
+    world_reopen(&w);
+    check_files_below(top, n);
+}
+
+START_TEST(usage_in_a_deep_tree)
+{
+    uint64_t dirs[100];
+
+    begin(LEVEL_NOW);
+    for (unsigned i = 0; i < ARRAY_SIZE(dirs); i++)
+        dirs[ARRAY_SIZE(dirs) - 1 - i] = chain(i ? dirs[ARRAY_SIZE(dirs) - i] : INO_ROOT, 100);
+    create_in_each(INO_ROOT, dirs, ARRAY_SIZE(dirs));
+    check_files_below(dirs[49], 50);
+    STEP(w_rename(&w, dirs[50], "d", INO_ROOT, "half", 0));
+    check_files_below(dirs[50], 1);
+    check_files_below(INO_ROOT, 100);
+    ck_assert_uint_le(cost.peak, WORK_STEP_MAX);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(usage_in_many_deep_trees)
+{
+    uint64_t dirs[40];
+
+    begin(LEVEL_NOW);
+    for (unsigned i = 0; i < ARRAY_SIZE(dirs); i++)
+        dirs[i] = chain(make(INO_ROOT, numbered("top", i), DIRECTORY), 300);
+    create_in_each(INO_ROOT, dirs, ARRAY_SIZE(dirs));
+    check_files_below(w_find(&w, "top20"), 1);
+    world_close(&w);
+}
+END_TEST
+
 /* With @restart, the server loses its cursor after each step. */
 static void sweep(unsigned size, bool restart)
 {
@@ -399,6 +451,8 @@ int main(void)
     tcase_add_test(c, many_snapshots_of_a_deep_tree);
     tcase_add_test(c, directory_that_left_and_returned);
     tcase_add_test(c, long_history);
+    tcase_add_test(c, usage_in_a_deep_tree);
+    tcase_add_test(c, usage_in_many_deep_trees);
     tcase_add_test(c, deletion);
     tcase_add_loop_test(c, deletion_is_deterministic, 0, 2);
     tcase_add_test(c, clone_with_newer_entries);

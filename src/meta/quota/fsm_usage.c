@@ -19,7 +19,11 @@
  */
 #include <limits.h>
 
+#include "common/base/work.h"
 #include "meta/quota/quota_int.h"
+
+#define ROWS_PER_LEVEL 8U /* the cost of rewriting a directory that a snapshot sees */
+#define LEVELS_MIN 2U     /* Every change is propagated this far even without a budget, so that those of neighboring directories merge. */
 
 /* A change of usage that has yet to be added to a directory and its ancestors. */
 struct usage_sum {
@@ -91,14 +95,22 @@ static struct fsm_below quota_pending(struct fsm *f, const struct quota *q)
     return q->spread == f->quota->spread ? q->pending : (struct fsm_below){0};
 }
 
+/* Returns n_sums() if @dir has no pending change. */
+static uint32_t sum_index(const struct fsm *f, uint64_t dir)
+{
+    uint32_t i = 0;
+
+    while (i < n_sums(f) && f->sums->list[i].dir != dir)
+        i++;
+    return i;
+}
+
 static void sum_add(struct fsm *f, uint64_t dir, const struct fsm_below *n)
 {
-    uint32_t i = 0, count = n_sums(f);
+    const uint32_t i = sum_index(f, dir), count = n_sums(f);
 
     if (is_spread(f))
         spread(f, dir, n);
-    while (i < count && f->sums->list[i].dir != dir)
-        i++;
     if (i == count) {
         if (!f->sums || i == f->sums->cap) {
             uint32_t cap = 2 * MAX(i, USAGE_SUMS_MAX);
@@ -154,19 +166,38 @@ static void home_enter(struct fsm *f, struct inode *in, uint64_t dir)
     inode_dirty(f, in);
 }
 
+/*
+ * Propagates the pending changes. From LEVEL_BOUNDED, one that cannot reach the root within the budget stays pending on the way, and those
+ * that follow it merge with it there. Passing a directory whose row is written anyway is free. The first change gets the budget in each
+ * entry until it has reached the root. The newest then takes its place, because that one can collect those that are already on their way.
+ */
 static void sums_tell(struct fsm *f)
 {
-    for (uint32_t i = 0; i < n_sums(f); i++) {
-        /* If this is NULL, it was deleted, and nothing is left to add above it. */
-        struct inode *dir = fsm_inode_get(f, f->sums->list[i].dir);
+    const bool bounded = fsm_level(f) >= LEVEL_BOUNDED;
+    const uint32_t count = n_sums(f);
+    struct work_budget budget = work_budget_exact();
 
-        for (; dir; dir = dir->home ? fsm_inode_get(f, dir->home) : NULL) {
-            below_add(&dir->below, &f->sums->list[i].n);
+    spread_end(f);
+    f->sums->n = 0; /* The list is refilled in place. */
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t at = bounded && i > 0 && n_sums(f) == 0 ? count - 1 : i;
+        const struct usage_sum sum = f->sums->list[at];
+        struct inode *dir = fsm_inode_get(f, sum.dir); /* If this is NULL, it was deleted, and nothing is left to add above it. */
+
+        f->sums->list[at] = f->sums->list[i];
+        for (uint32_t written = 0; dir; dir = dir->home ? fsm_inode_get(f, dir->home) : NULL) {
+            if (bounded && !dir->dirty) {
+                if (sum_index(f, dir->ino) < n_sums(f) || (written >= LEVELS_MIN && !work_left(&budget) && n_sums(f) < USAGE_SUMS_STORED))
+                    break;
+                work_spend(&budget, WORK_ROWS, ROWS_PER_LEVEL);
+                written++;
+            }
+            below_add(&dir->below, &sum.n);
             inode_dirty(f, dir);
         }
+        if (dir)
+            sum_add(f, dir->ino, &sum.n);
     }
-    f->sums->n = 0;
-    spread_end(f);
 }
 
 /* The row of @dir is being written anyway, so this adds its pending change, and passes that on to its parent. */

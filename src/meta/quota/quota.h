@@ -97,9 +97,10 @@ void usage_finish(struct fsm *f);
 /* Call this before the feature level is raised to @level. */
 void usage_level(struct fsm *f, uint32_t level);
 int op_usage(struct fsm *f, const struct cmd_usage *cmd);
-#define USAGE_SUMS_MAX 32u
+#define USAGE_SUMS_MAX 32u    /* More pending changes than this are propagated. */
+#define USAGE_SUMS_STORED 255u /* The meta row counts them in one byte. */
 #define USAGE_SUM_BYTES 32u
-#define USAGE_ROOM (USAGE_SUMS_MAX * USAGE_SUM_BYTES + 1)
+#define USAGE_ROOM (USAGE_SUMS_STORED * USAGE_SUM_BYTES + 1)
 /* Appends the usage changes that have not been added to their directories yet to the meta row. */
 void usage_encode(const struct fsm *f, struct rowbuf *b);
 /* Reads those changes, and removes them from the end of @row. Returns false if the row is corrupt. */
