@@ -193,7 +193,7 @@ static struct place place_look(struct looking *l, uint64_t ino)
         bool readable = dir && may_read(dir, l->user.uid);
 
         p.shown = in_tree(dir) && at != INO_ROOT && (readable || trash_permits(l->f, dir, &l->user, MAY_READ | MAY_SEARCH)) &&
-                  name_prepend(l->f, dir, &tail);
+                  (tail.shortened || name_prepend(l->f, dir, &tail));
         p.open = p.open && readable;
         at = p.shown ? dir->parent : 0;
     }
