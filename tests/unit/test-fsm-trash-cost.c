@@ -369,6 +369,77 @@ START_TEST(large_directories_take_linear_time)
 }
 END_TEST
 
+/* Deletes the empty directory @name, and returns the request that restores it to the root. */
+static struct trash_req delete_dir(uint64_t parent, const char *name)
+{
+    const struct trash_list_req req = {.dir = parent, .here = true, .name = wire_str_of(name)};
+    struct trash_list_res page;
+
+    ck_assert_int_eq(w_unlink(&w, parent, name, true), 0);
+    ck_assert_int_eq(fsm_trash_list(w.f, &req, &w.a, &page), 0);
+    ck_assert_uint_eq(page.items.n, 1);
+    return (struct trash_req){.op = TRASH_RESTORE, .dir = parent, .id = page.items.items[0].id, .to = INO_ROOT, .name = wire_str_of(name)};
+}
+
+static void check_restored(const char *name, uint64_t files, uint64_t dirs)
+{
+    struct fsm_below below;
+
+    ck_assert_int_eq(fsm_below(w.f, w_find(&w, name), &below), 0);
+    ck_assert_uint_eq(below.files, files);
+    ck_assert_uint_eq(below.dirs, dirs);
+    ck_assert_uint_eq(fsm_usage_mismatch(w.f), 0);
+}
+
+/* The restores of subtrees, either one large or many small ones, were interrupted before their directories were filled. */
+START_TEST(a_restore_takes_over_unfinished_ones)
+{
+    enum { DIRS = 3072 };
+    const unsigned trees = _i ? 12 : 1;
+    uint64_t top;
+
+    begin();
+    top = make(INO_ROOT, "top", S_IFDIR);
+    for (unsigned tree = 0; tree < trees; tree++) {
+        uint64_t dir = make(top, numbered(tree), S_IFDIR);
+        struct trash_req req;
+
+        for (unsigned i = 0; i < DIRS / trees; i++) {
+            add_to_trash(make(dir, numbered(i), S_IFDIR), "f");
+            ck_assert_int_eq(w_unlink(&w, dir, numbered(i), true), 0);
+        }
+        req = delete_dir(top, numbered(tree));
+        for (uint64_t names = 0; names < DIRS / trees; names += res.names)
+            ck_assert_int_eq(trash(req), 0);
+        ck_assert(res.more);
+    }
+    restore(delete_dir(INO_ROOT, "top"));
+    check_restored("top", DIRS, DIRS + trees);
+    world_close(&w);
+}
+END_TEST
+
+START_TEST(a_restore_pays_for_extended_attributes)
+{
+    uint64_t top;
+
+    begin();
+    top = make_siblings("top", 10);
+    for (unsigned i = 0; i < 10; i++) {
+        uint64_t dir;
+        uint32_t mode;
+
+        ck_assert_int_eq(fsm_dentry(w.f, top, wire_str_of(numbered(i)), &dir, &mode), 0);
+        for (unsigned n = 0; n < 500; n++)
+            ck_assert_int_eq(w_setxattr(&w, dir, numbered(n), "a", 1, 0), 0);
+        ck_assert_int_eq(w_unlink(&w, top, numbered(i), true), 0);
+    }
+    restore(delete_dir(INO_ROOT, "top"));
+    check_restored("top", 10, 10);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(a_name_is_searched_in_steps)
 {
     const struct trash_req missing = {.op = TRASH_RESTORE, .to = INO_ROOT, .entry = wire_str_of("none"), .name = wire_str_of("none")};
@@ -628,6 +699,8 @@ int main(void)
     tcase_add_test(tc, a_listing_finds_directories_that_move);
     tcase_add_test(tc, a_long_path_is_shortened);
     tcase_add_loop_test(tc, large_directories_take_linear_time, 0, 2);
+    tcase_add_loop_test(tc, a_restore_takes_over_unfinished_ones, 0, 2);
+    tcase_add_test(tc, a_restore_pays_for_extended_attributes);
     tcase_add_test(tc, a_name_is_searched_in_steps);
     tcase_add_test(tc, an_emptied_trash_fills_again);
     tcase_add_test(tc, eviction_is_bounded);

@@ -16,6 +16,7 @@
 #include "namespace/trash_rule.h"
 
 #define BEGUN_NS (3600 * NS_PER_S) /* A tree that is being restored does not expire for at least this long. */
+#define JOINED_MAX 512U            /* A subtree with more unfilled directories is dismantled in steps, instead of being taken over. */
 
 struct restore {
     const struct trash_req *req;
@@ -24,7 +25,14 @@ struct restore {
     struct inode *obstacle; /* a tree that has to be dismantled first */
     struct dslot slot;
     struct fsm_trash t;
+    struct work_budget extra; /* for the rows that an entry brings along; it ends a step early */
 };
+
+static void spend_rows(const struct fsm *f, struct restore *r, uint64_t rows)
+{
+    if (fsm_level(f) >= LEVEL_BOUNDED)
+        work_spend(&r->extra, WORK_ROWS, rows);
+}
 
 struct inode *inode_new_like(struct fsm *f, const struct inode *old, uint64_t share)
 {
@@ -74,6 +82,22 @@ void name_put(struct fsm *f, struct inode *dir, uint64_t cookie, struct wire_str
         in->ctime = MAX(in->ctime, f->now);
     inode_touch(f, dir);
     inode_touch(f, in);
+}
+
+/* Returns whether parts_join() of @part fits into one step, and charges it to that step. */
+static bool parts_fit(struct fsm *f, struct restore *r, const struct inode *part)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    uint64_t n = 0;
+
+    if (fsm_level(f) < LEVEL_BOUNDED || !S_ISDIR(part->mode) || !part->nlink)
+        return true;
+    for (it = trash_parts_of(f, &bounds, part); n <= JOINED_MAX && kv_iter_valid(it); kv_iter_next(it))
+        n++;
+    row_iter_end(f, it);
+    spend_rows(f, r, 4 * n);
+    return n <= JOINED_MAX;
 }
 
 /* The partly assembled tree @part becomes a subtree of @root, which takes over its remaining work. */
@@ -160,6 +184,8 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     }
     back = !slot.found && belongs(f, r, old, t, in) && !is_spent_journal(f, old, dir, t);
     r->obstacle = back ? obstacle_of(f, in, root) : NULL;
+    if (back && !r->obstacle && !parts_fit(f, r, in))
+        r->obstacle = in;
     if (r->obstacle)
         return;
     trash_unlist(f, old, t);
@@ -170,6 +196,7 @@ static void part_back(struct fsm *f, struct restore *r, struct inode *old, struc
     if (S_ISDIR(in->mode) && in->nlink == 0) {
         struct inode *again = dir_again(f, in, dir->ino, r->res);
 
+        spend_rows(f, r, 2 * (uint64_t)in->xattrs);
         name_put(f, dir, slot.cookie, t->name, again);
         if (in->trash.held) { /* Its contents follow later, and the old inode is needed until then. */
             uint64_t be = htobe64(again->ino);
@@ -198,7 +225,7 @@ static uint32_t part_fill(struct fsm *f, struct restore *r, struct inode *old, s
     void (*step)(struct kv_iter *it) = newest ? kv_iter_prev : kv_iter_next;
     uint32_t n = 0;
 
-    for (; n < max && kv_iter_valid(it) && !f->io_error; step(it), n++) {
+    for (; n < max && work_left(&r->extra) && kv_iter_valid(it) && !f->io_error; step(it), n++) {
         struct fsm_trash t = {.dir = old->ino, .id = key_get_u64(kv_iter_key(it), 10)};
 
         if (!trash_decode(kv_iter_value(it), &t)) {
@@ -222,6 +249,7 @@ static bool tree_fill(struct fsm *f, struct restore *r)
     bool any = kv_iter_valid(it);
     uint32_t n = 0;
 
+    r->extra = work_budget_exact();
     pending_begin(f);
     for (; n < trash_step_names(f) && kv_iter_valid(it) && !f->io_error; kv_iter_next(it)) {
         struct inode *old = fsm_inode_get(f, key_get_u64(kv_iter_key(it), 10)), *dir = NULL;
