@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that the leader recalls the delegation of a directory that is moved below a quota (PROTOCOL 15.5), even while another quota is
- * being set or the leader changes.
+ * being set or the leader changes, and that it recalls the write leases below a full quota in bounded steps (15.3).
  */
 #include "unit/meta-world.h"
 
+#include <stdio.h>
+
 #include "common/base/log.h"
+#include "common/base/work.h"
 #include "meta/quota/quota.h"
 #include "unit/op-batch.h"
 
@@ -51,6 +54,8 @@ static void begin(void)
         while (send_batch(&clients[i]) == -TC_E_BACKPRESSURE) /* the level is being raised */
             batches[i].batch--;
     }
+    while (meta_server_level(members[leader()].server, LEVEL_USAGE) < 0) /* An empty tree needs no usage scan. */
+        sim_run_until(s, in_ms(100));
     sim_run_until(s, in_ms(1000)); /* their keepalives tell the level */
     limited = make_dir(B, INO_ROOT, "limited", 0);
     moved = make_dir(B, INO_ROOT, "moved", 0);
@@ -124,6 +129,88 @@ START_TEST(leader_dies)
 }
 END_TEST
 
+/* ---- a full quota ---- */
+
+enum { LEASES = 5000, WINDOW = 100, BYTES = 1 << 20 };
+
+static struct fsm *state(void)
+{
+    return meta_server_fsm(members[leader()].server);
+}
+
+/* Creates @n files under write leases, and returns the first of their consecutive numbers. */
+static uint64_t make_files(struct client *c, uint64_t dir, const char *prefix, unsigned n)
+{
+    struct entry_res res = {0};
+
+    for (unsigned i = 1; i <= n; i++) {
+        struct make_req req = {.parent = dir, .mode = S_IFREG | 0644, .excl = true, .want = LEASE_X};
+        char name[32];
+
+        (void)snprintf(name, sizeof name, "%s%u", prefix, i);
+        req.ctx.watermark = c->seq - MIN(c->seq, (uint64_t)WINDOW);
+        req.name = wire_str_of(name);
+        expect(c, post(c, MSG_MAKE, &make_req_schema, &req));
+        if (i % WINDOW == 0 || i == n)
+            ck_assert_int_eq(await_answer(c, &entry_res_schema, &res, 3000), 0);
+    }
+    return res.attr.ino + 1 - n;
+}
+
+/* Commits @like for @n files from like.ino on, and returns whether the quota has refused the first for good. */
+static bool commit_files(struct client *c, struct commit_item like, unsigned n)
+{
+    struct commit_item items[WINDOW];
+    struct commit_req req = {.ctx.watermark = c->seq, .items = {items, n}};
+    struct commit_res res;
+    struct fsm_lease f;
+
+    for (unsigned i = 0; i < n; i++, like.ino++) {
+        ck_assert(fsm_lease(state(), like.ino, &f));
+        items[i] = like;
+        items[i].epoch = f.epoch;
+        items[i].gterm = f.gterm;
+        items[i].gcount = f.gcount;
+    }
+    ck_assert_int_eq(ASK(c, MSG_COMMIT, commit_req, req, commit_res, &res), 0);
+    ck_assert_uint_eq(res.items.items[0].status, 0);
+    return res.items.items[0].full;
+}
+
+/* A writer, or a rename, is refused only after the last lease has ended. */
+START_TEST(many_leases)
+{
+    struct rename_req move = {.parent = moved, .name = wire_str_of("large1"), .new_parent = limited, .new_name = wire_str_of("large")};
+    struct quota_req quota = {.dir = limited, .mask = QUOTA_FILES | QUOTA_BYTES, .bytes = BYTES};
+    struct commit_item grow = {.want = BYTES + 1};
+    uint64_t first, large;
+
+    while (meta_server_level(members[leader()].server, LEVEL_NOW) < 0)
+        sim_run_until(s, in_ms(100));
+    ck_assert_int_eq(ASK(B, MSG_QUOTA, quota_req, quota, empty_msg, NULL), 0);
+    only = leader();
+    fsm_limit_cache(state(), 0);
+    first = make_files(A, limited, "f", LEASES);
+    grow.ino = large = make_files(B, _i ? moved : limited, "large", 1);
+    (void)work_peak_take();
+    if (_i) {
+        (void)commit_files(B, (struct commit_item){.ino = large, .has_size = true, .size = BYTES + 1, .action = COMMIT_RELEASE}, 1);
+        expect(B, post(B, MSG_RENAME, &rename_req_schema, &move));
+    }
+    for (unsigned i = 0; i < LEASES; i += WINDOW) {
+        if (i + WINDOW == LEASES)
+            sim_run_until(s, in_ms(300));
+        ck_assert(_i ? !B->answered : !commit_files(B, grow, 1));
+        (void)commit_files(A, (struct commit_item){.ino = first + i, .action = COMMIT_RELEASE}, WINDOW);
+    }
+    sim_run_until(s, in_ms(100));
+    ck_assert(_i ? await_answer(B, NULL, NULL, 100) == -TC_E_DQUOT : commit_files(B, grow, 1));
+    const struct work peak = work_peak_take();
+
+    ck_assert_uint_le(work_units(&peak), UINT64_C(2) * WORK_BUDGET);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("quota");
@@ -137,6 +224,7 @@ int main(void)
     tcase_add_test(c, moved_in);
     tcase_add_test(c, while_another_is_set);
     tcase_add_test(c, leader_dies);
+    tcase_add_loop_test(c, many_leases, 0, 2);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -332,6 +332,14 @@ struct wire_u64s fsm_quota_charged(struct fsm *f, uint64_t dir)
     return charged(f, dir, false);
 }
 
+bool fsm_quota_is_charged_below(struct fsm *f, uint64_t ino, uint64_t dir)
+{
+    const struct quota_charge *c = charge_find(f, ino);
+
+    inode_cache_trim(f);
+    return io_error_take(f, c && quota_is_below(f, dir, fsm_inode_get(f, c->dir))) > 0;
+}
+
 struct wire_u64s fsm_quota_deleted(struct fsm *f, uint64_t dir)
 {
     return charged(f, dir, true);

@@ -64,6 +64,7 @@ uint64_t fsm_quota_short_clone(struct fsm *f, const struct clone_req *req);
  */
 struct wire_u64s fsm_quota_charged(struct fsm *f, uint64_t dir);
 struct wire_u64s fsm_quota_deleted(struct fsm *f, uint64_t dir);
+bool fsm_quota_is_charged_below(struct fsm *f, uint64_t ino, uint64_t dir);
 bool fsm_quota_has_deleted(const struct fsm *f);
 bool fsm_quota_is_deleted(const struct fsm *f, uint64_t ino);
 /* Returns whether @ino is a file that has left a quota as part of a deleted tree, and is not charged to that quota. */

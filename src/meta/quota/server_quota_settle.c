@@ -12,6 +12,7 @@
  * Deleted files are also checked and released in the background, several times a second. quota_closed() tells an unlink or a rename that
  * nobody has its victim open, so that the file never counts as deleted. This file also creates and frees the leader's quota state.
  */
+#include <string.h>
 #include <utlist.h>
 
 #include "common/base/work.h"
@@ -23,6 +24,15 @@
 #define CLOSE_NS (3 * NS_PER_S)      /* for a client to give back the lease of a file that was closed */
 #define ASK_NS NS_PER_S              /* between two questions to the clients that may merely have one cached */
 #define LOOKED_MAX ((uint32_t)WORK_BUDGET / WORK_ROW_UNITS) /* deleted files that one tick examines */
+#define RECALL_ITEMS 3U /* A recall visits the file and its holder, and is an item itself. */
+#define SWEEP_DIRS 3U   /* the quota, and what a rename moves and replaces */
+
+/* The files that were charged anywhere when an operation began to settle a quota. Their leases are recalled one work budget at a time. */
+struct quota_sweep {
+    uint64_t dirs[SWEEP_DIRS], except; /* 0: none */
+    uint32_t next, n;
+    uint64_t files[];
+};
 
 struct quota_round {
     uint64_t dir;
@@ -175,21 +185,49 @@ static void recall_writer(struct meta_server *s, struct meta_op *op, uint64_t in
         x_recall(s, op, ino, &f, kind);
 }
 
-static void recall_below(struct meta_server *s, struct meta_op *op, uint64_t dir, uint64_t except)
+static bool sweep_covers(struct meta_server *s, const struct quota_sweep *sweep, uint64_t ino)
 {
-    struct wire_u64s files = fsm_quota_charged(s->fsm, dir);
+    for (unsigned i = 0; i < SWEEP_DIRS && ino != sweep->except; i++) {
+        if (sweep->dirs[i] && fsm_quota_is_charged_below(s->fsm, ino, sweep->dirs[i]))
+            return true;
+    }
+    return false;
+}
 
-    for (uint32_t i = 0; i < files.n; i++) {
-        uint64_t ino = files.items[i];
+static void sweep_continue(struct meta_op *op, const struct work_budget *budget)
+{
+    struct quota_sweep *sweep = op->sweep;
+    struct meta_server *s = op->s;
+
+    while (sweep->next < sweep->n && work_left(budget)) {
+        uint64_t ino = sweep->files[sweep->next++];
         bool deleted = fsm_quota_is_deleted(s->fsm, ino);
 
-        if (ino == except)
+        work_count(WORK_ITEMS, 1);
+        if (!sweep_covers(s, sweep, ino))
             continue;
+        work_count(WORK_ITEMS, RECALL_ITEMS);
         recall_writer(s, op, ino, deleted ? RECALL_ALL : RECALL_DOWNGRADE);
         if (deleted)
             ask_open(s, op, ino, LEASE_S | LEASE_O);
     }
+    if (sweep->next == sweep->n)
+        free(TAKE(op->sweep));
+}
+
+/* Recalls the leases of the files that are charged below any of @dirs. If that leaves op->sweep set, the ticks continue it. */
+static void recall_below(struct meta_op *op, const uint64_t dirs[SWEEP_DIRS], uint64_t except)
+{
+    const struct work_budget budget = work_budget();
+    struct wire_u64s files = fsm_quota_charged(op->s->fsm, 0);
+
+    ASSERT(!op->sweep);
+    op->sweep = tc_malloc(sizeof(*op->sweep) + (files.n * sizeof(*files.items)));
+    *op->sweep = (struct quota_sweep){.except = except, .n = files.n};
+    memcpy(op->sweep->dirs, dirs, sizeof(op->sweep->dirs));
+    memcpy(op->sweep->files, files.items, files.n * sizeof(*files.items));
     free(files.items);
+    sweep_continue(op, &budget);
 }
 
 /* ---- renames, restores and clones ---- */
@@ -217,14 +255,15 @@ static uint64_t op_short_dir(struct meta_op *op)
 static void op_settle(struct meta_op *op)
 {
     struct meta_server *s = op->s;
+    uint64_t dirs[SWEEP_DIRS] = {op->short_dir};
 
-    recall_below(s, op, op->short_dir, 0);
     for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
         if (op->named[i] && fsm_is_dir(s->fsm, op->named[i]))
-            recall_below(s, op, op->named[i], 0);
+            dirs[1 + i] = op->named[i];
         else /* a replaced file frees its bytes only if no lease is left that could hide an open file */
             recall_writer(s, op, op->named[i], i == 1 ? RECALL_ALL : RECALL_DOWNGRADE);
     }
+    recall_below(op, dirs, 0);
     if (op->named[1] && !fsm_is_dir(s->fsm, op->named[1]))
         lease_recall_s(s->lead->leases, &op->lease, op->named[1], 0, RECALL_ALL, (struct wire_str){0}, env_now(s->env));
 }
@@ -258,11 +297,21 @@ static bool op_undecided(const struct meta_op *op)
 
 static void ops_tick(struct meta_server *s)
 {
+    const struct work_budget budget = work_budget();
     struct meta_op *op = s->lead->ops;
 
     while (op) {
-        if (op->undecided && !op_undecided(op)) {
+        bool ready = false;
+
+        if (op->sweep) {
+            sweep_continue(op, &budget);
+            server_turn(s);
+            ready = !op->sweep;
+        } else if (op->undecided && !op_undecided(op)) {
             op->undecided = op->enters = false; /* it is checked again from the start */
+            ready = true;
+        }
+        if (ready) {
             op_ready(op);
             op = s->lead ? s->lead->ops : NULL;
         } else {
@@ -273,6 +322,8 @@ static void ops_tick(struct meta_server *s)
 
 bool quota_waits(struct meta_op *op)
 {
+    if (op->sweep)
+        return true;
     if ((op->type != MSG_RENAME && op->type != MSG_TRASH && op->type != MSG_CLONE) || !fsm_has_quotas(op->s->fsm))
         return false;
     if (!op->enters) {
@@ -286,7 +337,7 @@ bool quota_waits(struct meta_op *op)
         op->enters = true;
         if (op->short_dir)
             op_settle(op);
-        if (op->lease.waits) {
+        if (op->lease.waits || op->sweep) {
             server_turn(op->s);
             return true;
         }
@@ -326,6 +377,8 @@ void quota_round_ready(struct meta_op *op)
     struct quota_round *r = op->arg;
     struct meta_server *s = op->s;
 
+    if (op->sweep)
+        return;
     round_end(r);
     (void)release(s, r->dir);
 }
@@ -339,8 +392,8 @@ static void round_begin(struct meta_server *s, struct quota_round *r, uint64_t e
     r->op->arg = r;
     r->began = ++s->serial;
     credits_recall(s, r->op, r->dir);
-    recall_below(s, r->op, r->dir, except);
-    if (r->op->lease.waits)
+    recall_below(r->op, (const uint64_t[SWEEP_DIRS]){r->dir}, except);
+    if (r->op->lease.waits || r->op->sweep)
         server_turn(s);
     else
         round_end(r);

@@ -68,6 +68,7 @@ void op_free(struct meta_op *op)
     l->n_ops--;
     buf_unref(op->frame);
     wire_arena_fini(&op->arena);
+    free(op->sweep);
     free(op->msg);
     free(op);
 }
