@@ -197,6 +197,39 @@ START_TEST(directory_that_left_and_returned)
 }
 END_TEST
 
+/* The record of where these directories came from is deleted with the only snapshot that saw them there. */
+START_TEST(directory_that_moved_in)
+{
+    uint64_t top, inner, dirs[2];
+    struct attr attr;
+
+    begin(_i & 1 ? LEVEL_NOW : LEVEL_SAFEGUARDS);
+    top = make(INO_ROOT, "top", DIRECTORY);
+    inner = chain(top, 1);
+    dirs[0] = make(INO_ROOT, "outside", DIRECTORY);
+    dirs[1] = chain(dirs[0], 2);
+    if (_i & 2) /* The name exists in the snapshot, for another directory. */
+        (void)make(inner, "new", DIRECTORY);
+    (void)snapshot(top, "before", false);
+    (void)snapshot(dirs[0], "own", false);
+    ck_assert_int_eq(w_rename(&w, INO_ROOT, "outside", inner, "new", 0), 0);
+    (void)snapshot(dirs[0], "own", true);
+    while (fsm_snapshot_ended(w.f, &(struct fsm_snapshot){0}))
+        STEP(world_apply(&w, CMD_SNAPSHOT_SWEEP, &cmd_snapshot_sweep_schema, &(struct cmd_snapshot_sweep){.k = 2}));
+    for (unsigned n = 0; n < 3; n++) {
+        for (unsigned i = 0; i < ARRAY_SIZE(dirs); i++) {
+            ck_assert_uint_eq(list(view_ino(0, dirs[i]), "after"), n);
+            ck_assert_int_eq(fsm_lookup(w.f, 1, view_ino(0, dirs[i]), wire_str_of("before"), &w.a, &attr, NULL), -TC_E_NOENT);
+        }
+        ck_assert_uint_eq(list(view_ino(0, inner), ""), n + 1);
+        (void)snapshot(top, numbered("after", n), false);
+        if (n == 1)
+            ck_assert_int_eq(w_rename(&w, inner, "new", top, "renamed", 0), 0);
+    }
+    world_close(&w);
+}
+END_TEST
+
 /* ---- log entries ---- */
 
 static void change_moved_directory(unsigned size)
@@ -470,6 +503,7 @@ int main(void)
     tcase_add_test(c, directory_with_newer_entries);
     tcase_add_test(c, many_snapshots_of_a_deep_tree);
     tcase_add_test(c, directory_that_left_and_returned);
+    tcase_add_loop_test(c, directory_that_moved_in, 0, 4);
     tcase_add_test(c, long_history);
     tcase_add_test(c, usage_in_a_deep_tree);
     tcase_add_test(c, usage_in_many_deep_trees);

@@ -60,24 +60,49 @@ void locations_forget(struct past *p)
     }
 }
 
+/*
+ * No pre-image is retained for @s of a directory that was outside it, so its row may name a parent that it got later. Only that parent's
+ * entry proves that it was there. A row from before the usage scan (PROTOCOL 15.1) does not say where its entry is, and is trusted.
+ */
+static bool has_entry(struct fsm *f, const struct snapshot *s, const struct inode *dir, uint32_t *until)
+{
+    struct kv_value row = {0};
+    struct wire_str name;
+    uint32_t mode, same_until;
+    uint64_t ino;
+    bool found;
+
+    if (!dir->home)
+        return true;
+    found = view_get_until(f, key_u64x2(TAB_DENTRY, view_ino(s->slot, dir->parent), dir->cookie), &row, &same_until) == 0 &&
+            dslot_decode(value_slice(&row), &ino, &mode, &name) && ino == dir->ino;
+    *until = MIN(*until, same_until);
+    kv_value_free(&row);
+    return found;
+}
+
 static void location_read(struct fsm *f, const struct snapshot *s, struct location *l)
 {
     struct kv_value row = {0};
-    struct inode in;
+    struct inode room;
+    const struct inode *in = inode_peek(f, l->ino, &room);
 
     l->from = s->k;
+    l->until = KEPT_END;
     l->linked = false;
-    if (view_get_until(f, key_u64(TAB_INODE, view_ino(s->slot, l->ino)), &row, &l->until) < 0) {
-        l->until = f->io_error ? 0 : l->until;
-    } else if (!inode_decode(value_slice(&row), l->ino, &in)) {
-        io_fail(f, -TC_E_DAMAGED);
-        l->until = 0;
-    } else {
-        l->parent = ino_count(in.parent);
-        l->btime = in.btime;
-        l->linked = in.nlink && !in.trash.names; /* A tree that was deleted whole still has a parent. */
+    if (!dir_is_plain(f, in)) { /* A plain one is in the same place in every snapshot that contains it. */
+        in = view_get_until(f, key_u64(TAB_INODE, view_ino(s->slot, l->ino)), &row, &l->until) == 0 ? &room : NULL;
+        if (in && !inode_decode(value_slice(&row), l->ino, &room))
+            io_fail(f, -TC_E_DAMAGED);
+        kv_value_free(&row);
     }
-    kv_value_free(&row);
+    if (in && !f->io_error) {
+        l->parent = ino_count(in->parent);
+        l->btime = in->btime;
+        l->linked = in->nlink && !in->trash.names && has_entry(f, s, in, &l->until); /* A tree that was deleted whole still has a parent. */
+    }
+    if (f->io_error)
+        l->until = 0;
 }
 
 /* The result is valid until the next call. */
