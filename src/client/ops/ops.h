@@ -122,8 +122,8 @@ void delegation_requests_drop(struct tc_client *c); /* Frees the pending request
  * requested, and @before is the cookie after which it begins. Returns whether its entries may be cached.
  */
 bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, uint64_t mutations, uint64_t own_count, uint64_t before);
-/* Caches such a listing as the first page of @d, unless @d already has pages. */
-void listing_keep(struct inode *d, const struct readdir_res *rd);
+/* Caches such a listing as the page of @d after the cookie @start, unless @d already has that page. */
+void listing_keep(struct inode *d, const struct readdir_res *rd, uint64_t start);
 
 /* ---- batch_lookup.c ---- */
 

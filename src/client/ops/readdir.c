@@ -101,13 +101,13 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
     return cacheable;
 }
 
-void listing_keep(struct inode *d, const struct readdir_res *rd)
+void listing_keep(struct inode *d, const struct readdir_res *rd, uint64_t start)
 {
     struct dirpage *p;
 
-    if (dir_of(d)->pages)
+    if (start ? dirpage_find(d->c, d, start, &(unsigned){0}) : dir_of(d)->pages)
         return;
-    p = page_new(d->c, d, rd, 0, true);
+    p = page_new(d->c, d, rd, start, true);
     dirpage_keep(d, p);
     dirpage_unref(p);
 }

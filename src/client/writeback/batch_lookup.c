@@ -24,6 +24,8 @@ struct batch_lookup {
     struct dirpage *page; /* referenced; NULL for the whole directory */
     uint64_t mutations;
     uint64_t own_count;
+    uint64_t cookie; /* of the request in flight */
+    uint32_t left;   /* entries */
 };
 
 static struct asked_names *asked_of(struct inode *d, struct dirpage *p)
@@ -31,14 +33,30 @@ static struct asked_names *asked_of(struct inode *d, struct dirpage *p)
     return p ? &p->asked : &dir_of(d)->asked;
 }
 
+static void batch_lookup_done(struct rpc *r, int status, const void *res);
+
+static void batch_lookup_send(struct tc_client *c, struct batch_lookup *t)
+{
+    struct readdir_req req = {.ino = t->dir->ino, .cookie = t->cookie, .max = t->left, .plus = true, .want = LEASE_S, .want_dir = LEASE_S};
+
+    RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, batch_lookup_done, t);
+}
+
 static void batch_lookup_done(struct rpc *r, int status, const void *res)
 {
     struct batch_lookup *t = r->arg;
     struct inode *d = t->dir;
+    const struct readdir_res *rd = res;
 
-    asked_of(d, t->page)->now = false;
     if (status == 0)
-        (void)listing_take(r, d, res, t->mutations, t->own_count, t->page ? t->page->start : 0);
+        (void)listing_take(r, d, rd, t->mutations, t->own_count, t->cookie);
+    if (status == 0 && !rd->eof && rd->entries.n > 0 && rd->entries.n < t->left) { /* The leader's work budget ended the reply. */
+        t->cookie = rd->entries.items[rd->entries.n - 1].cookie;
+        t->left -= rd->entries.n;
+        batch_lookup_send(r->c, t);
+        return;
+    }
+    asked_of(d, t->page)->now = false;
     waitq_wake(&d->wq);
     if (t->page)
         dirpage_unref(t->page);
@@ -61,7 +79,6 @@ bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
 {
     struct tc_client *c = call->c;
     struct dirpage *p = dirpage_of_name(d, name);
-    struct readdir_req req = {.ino = d->ino, .max = WHOLE_MAX, .plus = true, .want = LEASE_S, .want_dir = LEASE_S};
     struct asked_names *a = asked_of(d, p);
     struct batch_lookup *t;
 
@@ -75,13 +92,10 @@ bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
         a->told = MIN(a->told + 1, 8u);
         inode_pin(d);
         t = tc_malloc(sizeof(*t));
-        *t = (struct batch_lookup){d, p, dir_of(d)->mutations, d->own_count};
-        if (p) {
+        *t = (struct batch_lookup){d, p, dir_of(d)->mutations, d->own_count, p ? p->start : 0, p ? p->n : WHOLE_MAX};
+        if (p)
             p->refs++;
-            req.cookie = p->start;
-            req.max = p->n;
-        }
-        RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, batch_lookup_done, t);
+        batch_lookup_send(c, t);
     }
     call_wait(call, &d->wq);
     return true;

@@ -39,6 +39,7 @@ struct claim {
     struct inode *dir; /* pinned */
     uint64_t own_count;
     uint64_t mutations;
+    uint64_t cookie; /* of the listing in flight */
     bool ahead; /* It was requested ahead, so the listing is cached for the program. */
     bool turn;  /* delegation_turns.c */
     struct env_timer timer;
@@ -66,19 +67,27 @@ void delegation_requests_drop(struct tc_client *c)
     c->claims = NULL;
 }
 
+static void claim_list(struct tc_client *c, struct claim *cl);
+
 static void claim_listed(struct rpc *r, int status, const void *res)
 {
     struct claim *cl = r->arg;
     const struct readdir_res *rd = res;
+    bool cached = status == 0 && listing_take(r, cl->dir, rd, cl->mutations, cl->own_count, cl->cookie);
 
-    if (status == 0 && listing_take(r, cl->dir, rd, cl->mutations, cl->own_count, 0) && cl->ahead)
-        listing_keep(cl->dir, rd);
-    claim_end(r->c, cl);
+    if (cached && cl->ahead)
+        listing_keep(cl->dir, rd, cl->cookie);
+    if (!cached || rd->eof || rd->entries.n == 0 || cl->dir->attr.size > LISTED_AT_ONCE) {
+        claim_end(r->c, cl);
+        return;
+    }
+    cl->cookie = rd->entries.items[rd->entries.n - 1].cookie; /* The leader's work budget ended the reply. */
+    claim_list(r->c, cl);
 }
 
 static void claim_list(struct tc_client *c, struct claim *cl)
 {
-    struct readdir_req req = {.ino = cl->dir->ino, .max = LISTED_AT_ONCE, .plus = true, .want = LEASE_S};
+    struct readdir_req req = {.ino = cl->dir->ino, .cookie = cl->cookie, .max = LISTED_AT_ONCE, .plus = true, .want = LEASE_S};
 
     cl->own_count = cl->dir->own_count;
     cl->mutations = dir_of(cl->dir)->mutations;
