@@ -117,6 +117,37 @@ START_TEST(an_exact_budget_ignores_the_store)
 }
 END_TEST
 
+static uint64_t lookups_in_one_budget(void)
+{
+    const struct work_budget budget = work_budget();
+    uint64_t n = 0;
+
+    for (; work_left(&budget); n++) {
+        const uint64_t key[2] = {htobe64(1), scrambled(n)};
+        struct kv_value value;
+
+        ck_assert_int_eq(kv_get(kv, slice_of(key, sizeof key), &value), 0);
+        kv_value_free(&value);
+    }
+    return n;
+}
+
+START_TEST(cold_rows_cost_more)
+{
+    const uint64_t in_memory = WORK_BUDGET / WORK_ROW_UNITS;
+    uint64_t cold;
+
+    store_open(true);
+    change(1, 0, in_memory, 1, 256);
+    ck_assert_uint_eq(lookups_in_one_budget(), in_memory);
+    (void)checkpoint();
+    cold = lookups_in_one_budget();
+    ck_assert_uint_lt(cold, in_memory / 10);
+    ck_assert_uint_gt(lookups_in_one_budget(), cold);
+    store_close();
+}
+END_TEST
+
 START_TEST(a_strict_step_aborts)
 {
     work_strict(true);
@@ -211,6 +242,7 @@ int main(void)
 
     tcase_add_loop_test(tc, stores_count, 0, 2);
     tcase_add_test(tc, an_exact_budget_ignores_the_store);
+    tcase_add_test(tc, cold_rows_cost_more);
     tcase_add_test_raise_signal(tc, a_strict_step_aborts, SIGABRT);
     tcase_add_test(tc, a_busy_task_lets_the_turn_end);
     tcase_add_test(tc, an_emptied_range_is_compacted);

@@ -5,11 +5,17 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+enum {
+    BLOCK_CACHED_UNITS = 6,
+    BLOCK_READ_UNITS = 128,
+    WORK_GUARANTEED = WORK_BUDGET / 32, /* whatever the surcharges are, so that a page makes progress even if nothing stays cached */
+};
+
 static const uint8_t weights[WORK_KINDS] = {
     [WORK_ROWS] = WORK_ROW_UNITS, [WORK_TOMBSTONES] = 1, [WORK_ITERATORS] = WORK_ITERATOR_UNITS, [WORK_GROUPS] = 1, [WORK_ITEMS] = 1};
 
 static _Thread_local struct {
-    uint64_t done;
+    uint64_t done, surcharges;
     struct work step, peak;
 } counted;
 static bool strict;
@@ -36,7 +42,7 @@ uint64_t work_done(void)
 
 struct work_budget work_budget(void)
 {
-    return (struct work_budget){.start = counted.done};
+    return (struct work_budget){.start = counted.done, .surcharges = counted.surcharges};
 }
 
 struct work_budget work_budget_exact(void)
@@ -51,7 +57,16 @@ void work_spend(struct work_budget *b, enum work_kind kind, uint64_t n)
 
 bool work_left(const struct work_budget *b)
 {
-    return (b->exact ? b->spent : counted.done - b->start) < WORK_BUDGET;
+    uint64_t done = counted.done - b->start;
+
+    if (b->exact)
+        return b->spent < WORK_BUDGET;
+    return done < WORK_GUARANTEED || done + counted.surcharges - b->surcharges < WORK_BUDGET;
+}
+
+void work_surcharge(uint64_t blocks_cached, uint64_t blocks_read)
+{
+    counted.surcharges += blocks_cached * BLOCK_CACHED_UNITS + blocks_read * BLOCK_READ_UNITS;
 }
 
 void work_step_begin(void)

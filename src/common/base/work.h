@@ -44,6 +44,7 @@ uint64_t work_done(void);
 struct work_budget {
     bool exact;
     uint64_t start; /* work_done() at the beginning */
+    uint64_t surcharges; /* their sum at the beginning */
     uint64_t spent; /* by work_spend() */
 };
 
@@ -54,6 +55,12 @@ struct work_budget work_budget_exact(void);
 /* Charges @n of @kind to the exact budget @b. A measuring budget ignores this, because the work is counted where it is done. */
 void work_spend(struct work_budget *b, enum work_kind kind, uint64_t n);
 bool work_left(const struct work_budget *b);
+
+/*
+ * Charges the measuring budgets for blocks of table files. These make a row of a large or cold database up to fifty times as expensive as
+ * one in memory. They do not count towards WORK_STEP_MAX, because a log entry must not take them into account.
+ */
+void work_surcharge(uint64_t blocks_cached, uint64_t blocks_read);
 
 /* ---- Steps, for the implementations of env and for tests ---- */
 

@@ -120,6 +120,20 @@ static int error_take(const char *what, char *err)
     return r;
 }
 
+/* Charges the blocks that this thread has used since its previous call. */
+static void charge_blocks(void)
+{
+    static _Thread_local uint64_t cached_before, read_before;
+    rocksdb_perfcontext_t *perf = rocksdb_perfcontext_create();
+    uint64_t cached = rocksdb_perfcontext_metric(perf, rocksdb_block_cache_hit_count);
+    uint64_t read = rocksdb_perfcontext_metric(perf, rocksdb_block_read_count);
+
+    rocksdb_perfcontext_destroy(perf);
+    work_surcharge(cached - MIN(cached, cached_before), read - MIN(read, read_before));
+    cached_before = cached;
+    read_before = read;
+}
+
 static int rocks_get(struct kv *kv, struct slice key, struct kv_value *ret_value)
 {
     struct kv_rocks *k = rocks_of(kv);
@@ -131,6 +145,7 @@ static int rocks_get(struct kv *kv, struct slice key, struct kv_value *ret_value
         (void)error_take("get", TAKE(err));
         data = rocksdb_get(k->db, k->read, key.data, key.len, &len, &err);
     }
+    charge_blocks();
     if (err)
         return error_take("get", err);
     if (!data)
@@ -205,12 +220,13 @@ static char *bound_dup(struct slice s)
     return p;
 }
 
-/* Counts the tombstones of one move of an iterator, which began when tombstones_skipped() was @before. */
-static void count_tombstones(uint64_t before)
+/* Counts the tombstones and blocks of one move of an iterator, which began when tombstones_skipped() was @before. */
+static void count_move(uint64_t before)
 {
     uint64_t now = tombstones_skipped();
 
     work_count(WORK_TOMBSTONES, now - MIN(before, now));
+    charge_blocks();
 }
 
 static struct kv_iter *rocks_iter_new(struct kv *kv, struct kv_snapshot *snap, struct slice from,
@@ -234,7 +250,7 @@ static struct kv_iter *rocks_iter_new(struct kv *kv, struct kv_snapshot *snap, s
     }
     it->it = rocksdb_create_iterator(rocks_of(kv)->db, it->read);
     rocksdb_iter_seek_to_first(it->it);
-    count_tombstones(before);
+    count_move(before);
     return &it->iter;
 }
 
@@ -259,7 +275,7 @@ static void rocks_iter_next(struct kv_iter *it)
     uint64_t before = tombstones_skipped();
 
     rocksdb_iter_next(iter_of(it)->it);
-    count_tombstones(before + 1); /* RocksDB also counts the row that it leaves. */
+    count_move(before + 1); /* RocksDB also counts the row that it leaves. */
 }
 
 static void rocks_iter_seek(struct kv_iter *it, struct slice key)
@@ -267,7 +283,7 @@ static void rocks_iter_seek(struct kv_iter *it, struct slice key)
     uint64_t before = tombstones_skipped();
 
     rocksdb_iter_seek(iter_of(it)->it, key.data, key.len);
-    count_tombstones(before);
+    count_move(before);
 }
 
 static struct slice rocks_iter_key(struct kv_iter *it)
@@ -283,7 +299,7 @@ static void rocks_iter_prev(struct kv_iter *it)
     uint64_t before = tombstones_skipped();
 
     rocksdb_iter_prev(iter_of(it)->it);
-    count_tombstones(before);
+    count_move(before);
 }
 
 static void rocks_iter_seek_before(struct kv_iter *it, struct slice key)
@@ -291,7 +307,7 @@ static void rocks_iter_seek_before(struct kv_iter *it, struct slice key)
     uint64_t before = tombstones_skipped();
 
     rocksdb_iter_seek_for_prev(iter_of(it)->it, key.data, key.len);
-    count_tombstones(before);
+    count_move(before);
     if (rocks_iter_valid(it) && slice_cmp(rocks_iter_key(it), key) == 0)
         rocks_iter_prev(it);
 }
