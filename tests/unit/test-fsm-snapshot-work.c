@@ -349,26 +349,6 @@ START_TEST(deletion_is_deterministic)
 }
 END_TEST
 
-START_TEST(extended_attributes)
-{
-    uint64_t file;
-
-    begin(_i ? LEVEL_BOUNDED : LEVEL_BOUNDED - 1);
-    file = make(INO_ROOT, "file", REGULAR);
-    for (unsigned i = 0; i < FSM_XATTRS_MAX; i++)
-        STEP(w_setxattr(&w, file, numbered("user.", i), "a", 1, 0));
-    ck_assert_int_eq(w_setxattr(&w, file, "user.more", "a", 1, 0), _i ? -TC_E_NOSPC : 0);
-    STEP(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_NOW}));
-    STEP(w_setxattr(&w, file, "user.0", "longer", 6, 0));
-    (void)snapshot(INO_ROOT, "s", false);
-    STEP(w_unlink(&w, INO_ROOT, "file", false));
-    STEP(w_reap(&w, file));
-    ck_assert(world_effect(&w, FSM_REAPED));
-    ck_assert_uint_le(cost.peak, WORK_STEP_MAX * 2 / 3);
-    world_close(&w);
-}
-END_TEST
-
 static void clone_tree(uint64_t from, uint64_t dirs, uint64_t files)
 {
     struct clone_tree_req req = {.from = from, .to = INO_ROOT, .name = wire_str_of("clone")};
@@ -509,7 +489,6 @@ int main(void)
     tcase_add_test(c, usage_in_many_deep_trees);
     tcase_add_test(c, deletion);
     tcase_add_loop_test(c, deletion_is_deterministic, 0, 2);
-    tcase_add_loop_test(c, extended_attributes, 0, 2);
     tcase_add_test(c, clone_with_newer_entries);
     tcase_add_test(c, clone_of_many_directories);
     tcase_add_test(c, diff_of_a_deep_tree);

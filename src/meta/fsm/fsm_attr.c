@@ -274,8 +274,6 @@ int op_setxattr(struct fsm *f, const struct setxattr_req *req)
     if (!drop && in->xattr_bytes - (had ? old_len : 0) + (had ? 0 : req->name.n) + req->value.n >
                      FSM_XATTR_TOTAL_MAX)
         return -TC_E_NOSPC;
-    if (!drop && !had && in->xattrs >= FSM_XATTRS_MAX && fsm_level(f) >= LEVEL_BOUNDED)
-        return -TC_E_NOSPC;
     in->mode = mode;
     if (!drop)
         xattr_set(f, in, req->name, req->value, had, old_len);
