@@ -9,8 +9,9 @@
  */
 #include "meta/quota/server_quota_int.h"
 
-#define SEARCH_BATCH 4096u /* inodes that are looked up at once */
-#define FOUND_MAX 512U     /* files that one log entry charges, which takes about one work budget */
+#include "common/base/work.h"
+
+#define FOUND_MAX 512U /* files that one log entry charges, which takes about one work budget */
 
 static void search_begin(struct meta_server *s)
 {
@@ -29,21 +30,17 @@ static void search_begin(struct meta_server *s)
 static void search_step(struct meta_server *s)
 {
     struct wire_u64s *held = &s->lead->quota->held;
-    uint32_t first = held->n - MIN(held->n, SEARCH_BATCH), end = first;
+    const struct work_budget budget = work_budget();
+    uint64_t found[FOUND_MAX];
+    struct cmd_reap cmd = {.held = {found, 0}};
+    uint32_t left = held->n;
 
-    for (uint32_t i = first; i < held->n; i++) {
-        if (fsm_quota_is_uncharged(s->fsm, held->items[i]))
-            held->items[end++] = held->items[i];
+    while (left > 0 && cmd.held.n < FOUND_MAX && work_left(&budget)) {
+        if (fsm_quota_is_uncharged(s->fsm, held->items[--left]))
+            found[cmd.held.n++] = held->items[left];
     }
-    while (end > first) {
-        struct cmd_reap cmd = {.held.n = MIN(end - first, FOUND_MAX)};
-
-        cmd.held.items = held->items + end - cmd.held.n;
-        if (internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, NULL, NULL) < 0)
-            break;
-        end -= cmd.held.n;
-    }
-    held->n = end;
+    if (cmd.held.n == 0 || internal_propose(s, CMD_QUOTA_RELEASE, &cmd_reap_schema, &cmd, NULL, NULL) >= 0)
+        held->n = left;
 }
 
 void quota_trees_tick(struct meta_server *s)
