@@ -9,7 +9,8 @@ trash, 1,000 quotas, a tree 1,000 levels deep and a sparse image of 1 TiB. --sca
 servers and three storage nodes, with the default settings. While everyday tools and `tercet` subcommands run (see aged_cases.py), a
 bystander on another mount creates, writes and syncs a small file ten times a second.
 
-The cost of an operation is the CPU time of all processes until the cluster is quiet again, less that of an idle cluster. The exit status
+The cost of an operation is the CPU time of all processes until the cluster is quiet again, less that of an idle cluster. RocksDB's
+compactions count only for the bulk operations, because any that coincide with a small one are owed to earlier writes. The exit status
 is 1 if any of these happens:
 
   - A step of a daemon takes more than 50 ms of CPU time, or exceeds the work budget.
@@ -80,6 +81,8 @@ def run(size: Size, trickle_seconds: int, faults: list[str]) -> dict[str, Result
                 if isinstance(operation, str):
                     operation = partial(cases.shell, operation)
                 r = results[name] = meter.measure(items, operation)
+                if items < size.trash:
+                    r.cpu = max(r.cpu - r.compaction, 0)
                 print(f'{name:44}{items:9}{r.seconds:9.2f}{r.cpu:9.2f}{r.wait:8.2f}{len(r.slow_steps):12}', flush=True)
                 for fault in faults_of(name, r):
                     faults.append(fault)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The operations of aged.py, in the order in which they run: first those that age the cluster, and last those that delete it."""
 import dataclasses
+import json
 import multiprocessing
 import os
 import re
@@ -17,7 +18,7 @@ Case = tuple[str, int, Callable[[], object] | str]
 
 # These need a host of their own or a cluster that has been lost, or they only edit local files.
 NOT_RUN = ('init, join, leave, rebuild, set-address, format, mount, meta load, meta move, meta recover, node fast, node replace, '
-           'key new, mirror serve, mirror finish, mirror settings, notify test, gateway')
+           'key new, key rotate, mirror serve, mirror finish, mirror settings, notify test, gateway')
 
 
 @dataclasses.dataclass
@@ -69,12 +70,6 @@ class Cases:
     def shell(self, command: str) -> None:
         cl.sh(f'set -eo pipefail; {{ {command}; }} >/dev/null', PATIENCE, env=self.env, executable='bash')
 
-    def make_deep(self) -> None:
-        path = self.a
-        for name in self.deep.split('/'):
-            os.mkdir(path := f'{path}/{name}')
-        cl.write(path + '/file', 'deep')
-
     def make_image(self) -> None:
         with open(self.a + '/image', 'wb') as image:
             image.truncate(self.n.image_mib << 20)
@@ -85,7 +80,7 @@ class Cases:
     def make_quotas(self) -> None:
         for i in range(self.n.quotas):
             fill(f'{self.a}/home/{i}', 2)
-            self.c.tercet('quota', 'set', f'{self.a}/home/{i}', '--bytes=10G')
+        self.shell('find $A/home -mindepth 1 -maxdepth 1 | xargs -P 4 -n 1 tercet quota set --bytes=10G')
 
     def make_snapshots(self) -> None:
         for i in range(self.n.snapshots):
@@ -101,7 +96,7 @@ class Cases:
         yield 'create in one directory', n.wide, f'cd $A/wide; seq {n.wide} | xargs touch; sync .'
         yield 'create the files to delete', n.trash, lambda: fill_tree(self.a + '/deleted', n.trash, 100)
         yield 'delete into the trash', n.trash, 'find $A/deleted -type f -delete; sync $A/deleted'
-        yield 'mkdir, deep', n.depth, self.make_deep
+        yield 'mkdir, deep', n.depth, 'cd $A; mkdir -p $DEEP; echo deep >$DEEP/file'
         yield 'write the sparse image', n.image_blocks, self.make_image
         yield 'quota set', n.quotas, self.make_quotas
         yield 'change and take snapshots', n.snapshots, self.make_snapshots
@@ -136,7 +131,7 @@ class Cases:
                         'client list', 'clock show', 'clock confirm --yes', 'clock reset --yes', 'names', 'replicas',
                         'replicas 2 --dry-run', 'ready meta 1', 'ok-to-stop storage.1 --timeout=60', 'recover', 'salvage', 'clean',
                         'damaged list', 'meta upgrade', 'snapshot policy', 'usage $B $B/tree $B/wide', 'trash keep $A/new 2d',
-                        'key add bench', 'key list', 'key renew bench', 'key revoke bench', 'key plaintext never',
+                        'key list', 'damaged accept --all --yes', 'mount --upgrade $LOCAL/b',
                         'node maintenance 1 on', 'node maintenance 1 off', 'snapshot schedule $A/new daily=1',
                         'snapshot schedule $A/new off', 'trash list $B/new', 'explain $B/changing'):
             yield command.removesuffix(' || :'), 1, 'tercet ' + command
@@ -153,6 +148,9 @@ class Cases:
                 ('mirror add bench $A/home $LOCAL/mirror --every=manual --no-systemd', 1), ('mirror run bench', n.quotas),
                 ('mirror verify bench', n.quotas), ('mirror status', 1), ('mirror remove bench --no-systemd', 1)):
             yield command.partition(' --every')[0], items, 'tercet ' + command
+        # A change of the keys causes a metadata backup.
+        yield 'key add, renew, revoke, plaintext', self.files, ('for verb in add renew revoke; do tercet key $verb bench; done; '
+                                                                'tercet key plaintext never; tercet meta backup')
 
     def follower(self) -> str:
         return next(name for name in ('meta-1', 'meta-2', 'meta-3') if name != self.c.leader())
@@ -171,10 +169,28 @@ class Cases:
         shutil.rmtree(self.c.data(old))
         cl.write(self.c.conf, re.sub(rf'\[meta\.{old[5:]}\][^[]*', '', cl.read(self.c.conf)))
 
+    def add_node(self) -> None:
+        os.mkdir(data := self.c.data('storage-4'))
+        cl.write(self.c.conf, f'{cl.read(self.c.conf)}\n[storage.4]\nendpoint=tcp://127.0.0.1:{cl.free_ports(1)[0]}\ndata={data}\n')
+        node = cl.Daemon('storage-4', [cl.program('tercet-storage'), '--config=' + self.c.conf, '--id=4'], self.c.dir + '/log/storage-4')
+        self.c.daemons[node.name] = node
+        node.start()
+        self.shell('until tercet node add 4; do sleep 1; done')
+
+    def remove_node(self) -> None:
+        self.shell('tercet node drain 4; tercet node remove 4')
+        self.c.daemons['storage-4'].kill()
+
+    def evict(self) -> None:
+        clients = json.loads(self.c.tercet('--json', 'client', 'list').stdout)['clients']
+        self.c.tercet('client', 'evict', str(max(client['id'] for client in clients if client['mount'] == os.path.dirname(self.b))))
+
     def servers(self) -> Iterator[Case]:
         yield 'restart a metadata server', self.files, self.restart
         yield 'replace a metadata server', self.files, self.replace
         yield 'meta transfer', 1, 'tercet meta transfer 4'
+        yield 'node add', self.files, self.add_node
+        yield 'node drain, remove', self.files, self.remove_node
 
     def deleting(self) -> Iterator[Case]:
         n = self.n
@@ -187,3 +203,5 @@ class Cases:
         yield 'ls of the emptied directory', n.wide, 'rm $A/wide/1; [ -z "$(ls $B/wide)" ]'
         yield 'rm -rf', n.tree, 'rm -rf $A/tree; sync $A'
         yield 'rm -rf, deep', n.depth, 'rm -rf $A/deep; sync $A'
+        yield 'client evict', 1, self.evict
+        yield 'umount', self.files, 'tercet umount $LOCAL/a'

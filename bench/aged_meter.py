@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Measures what an operation costs a cluster, and how it disturbs a bystander, for aged.py."""
+import contextlib
 import dataclasses
+import glob
 import os
 import re
 import resource
@@ -8,7 +10,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from harness import cl, cpu_of
+from harness import cl, cpu_of, pid_of
 
 SAVE_PAUSE = 0.1  # between the bystander's saves, in seconds
 QUIET_WINDOW = 0.4
@@ -21,6 +23,7 @@ class Result:
     items: int
     seconds: float
     cpu: float  # seconds of all daemons and of the operation's own processes, including the background work that it caused
+    compaction: float  # the part of that in RocksDB's background threads
     wait: float  # the bystander's longest save, in seconds
     elections: int
     slow_steps: list[str]  # the log lines of steps that exceeded the limit on CPU time or the work budget
@@ -50,6 +53,15 @@ class Meter:
         own = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
         return self.daemon_cpu() + sum(usage.ru_utime + usage.ru_stime for usage in own)
 
+    def compaction_cpu(self) -> dict[str, float]:
+        threads = [thread for d in self.daemons() for thread in glob.glob(f'/proc/{pid_of(d)}/task/*')]
+        seconds = {}
+        for thread in threads:
+            with contextlib.suppress(OSError):  # Other threads come and go.
+                if cl.read(thread + '/comm').startswith('rocksdb:'):
+                    seconds[thread] = sum(map(int, cl.read(thread + '/stat').split()[13:15])) / os.sysconf('SC_CLK_TCK')
+        return seconds
+
     def cores(self, seconds: float) -> float:
         began, before = time.monotonic(), self.daemon_cpu()
         time.sleep(seconds)
@@ -77,14 +89,15 @@ class Meter:
     def measure(self, items: int, operation: Callable[[], object]) -> Result:
         self.new_log_lines()
         self.bystander.reset()
-        began, before = time.monotonic(), self.cpu()
+        compacted, began, before = self.compaction_cpu(), time.monotonic(), self.cpu()
         operation()
         seconds = time.monotonic() - began
         self.settle()
         self.bystander.goes_on(0)
         cpu = self.cpu() - before - self.idle_cores * (time.monotonic() - began)
         lines = self.new_log_lines()
-        return Result(items, seconds, max(cpu, 0), self.bystander.reset(), sum('msg="became leader"' in line for line in lines),
+        compaction = sum(now - compacted.get(thread, 0) for thread, now in self.compaction_cpu().items())
+        return Result(items, seconds, max(cpu, 0), compaction, self.bystander.reset(), sum('msg="became leader"' in line for line in lines),
                       list(filter(self.is_too_slow, lines)))
 
     def bytes_written(self) -> int:
