@@ -260,6 +260,40 @@ START_TEST(deleted_without_the_table)
 }
 END_TEST
 
+static void was_read(struct chunk_read_op *op TC_UNUSED)
+{
+    in_flight--;
+}
+
+/* This is how the scrub reads a chunk. */
+START_TEST(each_generation_is_read_once)
+{
+    enum { GENERATIONS = 200 };
+    struct chunk_read item = {0};
+    uint64_t before;
+
+    begin(1);
+    for (uint32_t gen = 0; gen < GENERATIONS; gen++)
+        write_chunks(0, 1, 0, gen);
+    restart();
+    before = work_done();
+    for (uint32_t left = GENERATIONS; left > 0; left--) {
+        struct chunk_read_op op = {.items = &item, .n = 1, .from_disk = true, .done = was_read};
+
+        item = (struct chunk_read){
+            .key = chunk_key_of(INO, 0, groups), .count = BLOCKS_PER_CHUNK, .data = true, .shallow = true, .below = item.older};
+        in_flight++;
+        chunk_store_read(s.cs, &op);
+        wait_idle();
+        ck_assert_uint_eq(get32(op.payload->data), left);
+        chunk_read_op_fini(&op);
+    }
+    ck_assert_uint_eq(item.older, 0);
+    ck_assert_uint_lt((work_done() - before) / GENERATIONS, 500);
+    lone_store_fini(&s);
+}
+END_TEST
+
 static int refuse_write(struct kv *kv TC_UNUSED, struct kv_batch *b TC_UNUSED)
 {
     return -TC_E_NOSPC;
@@ -499,6 +533,7 @@ int main(void)
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, sparse_file);
     tcase_add_test(tc, table_is_rebuilt);
+    tcase_add_test(tc, each_generation_is_read_once);
     tcase_add_test(tc, deleted_without_the_table);
     tcase_add_loop_test(tc, refused_batch_loses_no_entry, 0, 2);
     tcase_add_loop_test(tc, refused_batch_loses_no_change, 0, 4);

@@ -277,7 +277,7 @@ static bool all_newer(const struct chunk_read *rd, uint32_t key)
 static void look_at(struct chunk_read *rd, const struct chunk *c)
 {
     work_count(WORK_ITEMS, rd->count / SCANNED_PER_UNIT);
-    for (uint32_t i = 0; i < rd->count; i++) {
+    for (uint32_t i = 0; i < rd->count && rd->first + i < c->n; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
         struct chunk_block *to = &rd->blocks[i];
         struct block have = {.vepoch = to->vepoch, .vseq = to->vseq};
@@ -313,7 +313,7 @@ void history_read_as_of(struct chunk_store *cs, struct chunk_read *rd, const str
 
         if (o->keys[k] > rd->below)
             continue;
-        if (all_newer(rd, o->keys[k]))
+        if (all_newer(rd, o->keys[k]) || (rd->shallow && !o->doubt && o->keys[k] < rd->below))
             break;
         p = older_get(cs, c, o->keys[k], false);
         if (!p)

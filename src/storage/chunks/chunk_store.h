@@ -120,6 +120,7 @@ struct chunk_read {
     struct chunk_key key;
     uint32_t first, count;
     bool data;
+    bool shallow;   /* Versions that a read below @older would return may be left out, for a caller that reads all generations. */
     uint32_t below; /* of each block the newest version of a generation below this; 0: the newest */
     /* result, valid until chunk_read_op_fini() */
     int status;

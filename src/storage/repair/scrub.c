@@ -252,7 +252,7 @@ static bool reader_next(struct reader *r)
     if (r->op.n && (r->item.status < 0 || !r->item.older))
         return false;
     chunk_read_op_fini(&r->op);
-    r->item = (struct chunk_read){.key = r->item.key, .count = BLOCKS_PER_CHUNK, .data = true, .below = r->item.older};
+    r->item = (struct chunk_read){.key = r->item.key, .count = BLOCKS_PER_CHUNK, .data = true, .shallow = true, .below = r->item.older};
     r->op = (struct chunk_read_op){.items = &r->item, .n = 1, .from_disk = true, .done = on_read};
     chunk_store_read(r->s->cs, &r->op);
     (void)fiber_await(r->f);
