@@ -143,7 +143,7 @@ class Cases:
                 ('snapshot restore $A/new s0', n.snapshots), ('versions $B/changing', n.snapshots),
                 ('versions --restore=s0 $A/changing', n.snapshots), ('trash list $B', n.trash), ('trash restore $A/deleted/0', 100),
                 ('clone $A/image $A/image-clone', 1), ('clone $A/wide $A/wide-clone', n.wide), ('locate $B/changing', 1),
-                ('verify $B/changing', 1), ('scrub', self.files), ('scrub $B/wide', n.wide),
+                ('verify $B/changing', 1), ('scrub', self.files), ('scrub $B/home', n.quotas),
                 ('meta checkpoint', self.files), ('meta backup', self.files), ('meta dump /dev/null', self.files),
                 ('mirror add bench $A/home $LOCAL/mirror --every=manual --no-systemd', 1), ('mirror run bench', n.quotas),
                 ('mirror verify bench', n.quotas), ('mirror status', 1), ('mirror remove bench --no-systemd', 1)):
