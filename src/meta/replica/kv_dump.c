@@ -34,6 +34,7 @@ static int writer_flush(struct dump_writer *w)
 
     XXH3_64bits_update(w->sum, w->buf, w->len);
     err = vfs_pwrite(w->f, w->buf, w->len, w->off);
+    vfs_write_out(w->f); /* The kernel would write the whole file at once, and delay the syncs of the log. */
     w->off += w->len;
     w->len = 0;
     return err;

@@ -357,6 +357,15 @@ static int import_kv(struct store_job *s, struct vfs_file *f)
     return err;
 }
 
+/* Frees most of the file in steps. Deleting hundreds of megabytes at once would block the event loop, and on some filesystems the disk. */
+static void shrink(struct vfs_file *f, uint64_t size)
+{
+    const uint64_t step = UINT64_C(8) << 20;
+
+    while (size > step && vfs_truncate(f, size - step) == 0)
+        size -= step;
+}
+
 static void store_run(struct env_job *j)
 {
     struct store_job *s = container_of(j, struct store_job, job);
@@ -368,8 +377,11 @@ static void store_run(struct env_job *j)
         return;
     if (s->len > 0)
         s->err = vfs_pwrite(f, s->data, s->len, s->offset);
-    if (s->err == 0 && s->last)
+    vfs_write_out(f); /* as in kv_dump.c */
+    if (s->err == 0 && s->last) {
         s->err = import_kv(s, f);
+        shrink(f, s->offset + s->len);
+    }
     vfs_close(f);
     if (s->err == 0)
         return;
