@@ -188,7 +188,7 @@ class Cases:
     def servers(self) -> Iterator[Case]:
         yield 'restart a metadata server', self.files, self.restart
         yield 'replace a metadata server', self.files, self.replace
-        yield 'meta transfer', 1, 'tercet meta transfer 4'
+        yield 'meta transfer', self.files, 'tercet meta transfer 4; tercet meta backup'  # A new server would take that backup anyway.
         yield 'node add', self.files, self.add_node
         yield 'node drain, remove', self.files, self.remove_node
 
