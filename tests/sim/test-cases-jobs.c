@@ -134,9 +134,44 @@ START_TEST(deposed_at_every_step)
 }
 END_TEST
 
+static void write_to_all_groups(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(make_file(a, LEN), 0);
+    for (uint64_t chunk = 1; chunk < 300; chunk++)
+        ck_assert_int_eq(a_write(a, s->f, "b", 1, chunk * CHUNK_SIZE, false), 0);
+    ck_assert_int_eq(a_fsync(a, s->f), 0);
+    s->written = true;
+}
+
+/* A node that copies many groups must not queue so many questions at the leader that its requests for the map wait behind them. */
+START_TEST(a_new_node_asks_few_questions_at_once)
+{
+    enum { COUNTED = 1000 };
+    struct scene s = {.pgs = 64};
+    struct store *added;
+
+    ck_assert(scene_start(&s, 1, NULL));
+    actor_new(&s.c->clients[0], write_to_all_groups, &s);
+    ck_assert(scene_wait(&s, &s.written, 10000));
+    added = store_new(s.c);
+    s.holds[0] = (struct hold){MSG_INO_CHECK, WIRE_REPLY, added->node, 500 * NS_PER_MS, COUNTED};
+    store_boot(added);
+    for (unsigned n = 0; n < 3000 && s.holds[0].times == COUNTED; n++)
+        scene_run(&s, 10);
+    scene_run(&s, 400);
+    ck_assert_uint_eq(COUNTED - s.holds[0].times, 4);
+    scene_run(&s, 15000);
+    ck_assert_uint_gt(COUNTED - s.holds[0].times, 40);
+    ck_assert(cluster_placed(s.c));
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {crash_at_every_step, deposed_at_every_step};
+    const TTest *const tests[] = {crash_at_every_step, deposed_at_every_step, a_new_node_asks_few_questions_at_once};
 
     return cases_run("jobs", tests, ARRAY_SIZE(tests));
 }

@@ -30,7 +30,8 @@
 
 #define PAGE_MAX 1024
 #define CALL_NS (5 * NS_PER_S)
-#define INOS_MAX 512
+#define INOS_MAX 128     /* in one request, which the leader answers in one step */
+#define CHECKS_AT_ONCE 4 /* Heartbeats and requests for the map wait behind them, and the writes of clients wait for the map. */
 #define DROP_CHUNKS_MAX 4 /* of one group at once */
 #define QUICK_CHANGES_MAX 64u /* of each replica, that a quick comparison looks at */
 
@@ -85,6 +86,7 @@ struct pg_work {
     uint32_t n_due, healing;
     int status;
     bool undecided; /* A corrupt block waits for another replica. That fails the work, but only after all other chunks are copied. */
+    enum { CHECK_NONE, CHECK_WAITING, CHECK_SENT } checking;
     struct rpc_call check;
     struct due *checked[INOS_MAX];
     uint32_t n_checked;
@@ -357,6 +359,8 @@ static int listing_end(struct pg_work *w)
 
 /* ---- deleted inodes ---- */
 
+static void checks_send(struct recovery *r);
+
 static void check_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
 {
     struct pg_work *w = container_of(c, struct pg_work, check);
@@ -370,27 +374,46 @@ static void check_on_reply(struct rpc_call *c, const struct rpc_reply *reply)
             w->checked[i]->dead = res.states.p[i] == INO_DEAD ? TC_RULE(GONE) : res.states.p[i] == INO_UNKNOWN && !TC_RULE(GONE_UNKNOWN);
     } /* Without an answer, the chunks are treated as live and are copied. */
     wire_arena_fini(&a);
+    w->checking = CHECK_NONE;
+    w->r->leader_silent = reply->status == -TC_E_DEADLINE;
     env_defer(w->r->s->env, &w->task);
+    checks_send(w->r);
+}
+
+/* Without a leader there is no limit, because the groups would wait for their timeouts one after another. */
+static void checks_send(struct recovery *r)
+{
+    uint64_t inos[INOS_MAX];
+    unsigned sent = 0;
+
+    for (const struct pg_work *w = r->works; w; w = w->next)
+        sent += w->checking == CHECK_SENT;
+    for (struct pg_work *w = r->works; w && (sent < CHECKS_AT_ONCE || r->leader_silent); w = w->next) {
+        if (w->checking != CHECK_WAITING)
+            continue;
+        for (uint32_t i = 0; i < w->n_checked; i++)
+            inos[i] = w->checked[i]->key.ino;
+        w->checking = CHECK_SENT;
+        w->check.done = check_on_reply;
+        ino_check_send(r->s, &w->check, inos, w->n_checked);
+        sent++;
+    }
 }
 
 /* Asks the leader about the next inodes. Returns false if none are left. */
 static bool check_more(struct pg_work *w)
 {
-    struct storage_server *s = w->r->s;
-    uint64_t inos[INOS_MAX];
-
     w->n_checked = 0;
     while (w->check_from && w->n_checked < INOS_MAX) {
         struct due *d = w->check_from;
 
         w->check_from = d->hh.next;
-        inos[w->n_checked] = d->key.ino;
         w->checked[w->n_checked++] = d;
     }
     if (!w->n_checked)
         return false;
-    w->check.done = check_on_reply;
-    ino_check_send(s, &w->check, inos, w->n_checked);
+    w->checking = CHECK_WAITING;
+    checks_send(w->r);
     return true;
 }
 
@@ -779,6 +802,7 @@ void groups_resume(struct recovery *r)
 {
     struct pg_work *w;
 
+    checks_send(r);
     DL_FOREACH(r->works, w) {
         if (w->state == HEALING && w->next_due && (heal_turn(w) || r->s->map->pgs[w->pg].epoch != w->epoch))
             env_defer(r->s->env, &w->task);

@@ -72,6 +72,7 @@ struct recovery {
     uint32_t n_held;        /* groups with REMAINS_UNKNOWN or REMAINS_SOME */
     uint64_t n_kept;        /* the sum of former.kept */
     bool draining;          /* as the leader said last */
+    bool leader_silent;     /* The last question about inodes timed out. */
     bool began_empty;       /* The data directory was new when this process started. */
     uint32_t healing;       /* chunks and batches under way, except in drops */
     uint32_t page;          /* chunks in a page of a manifest */
