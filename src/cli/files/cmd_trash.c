@@ -141,7 +141,7 @@ static int do_list(struct trash *t, int n, char **dirs)
 
 /* ---- empty, keep ---- */
 
-#define DROP_PAIRS 500u /* in one request, which has to fit into struct tercet_message */
+#define DROP_PAIRS 100u /* in one request, which is one log entry. Below a snapshot, so many take most of a work budget. */
 #define DROP_DIRS 64U   /* in one request; the servers check the permissions of each */
 
 static int by_directory(const void *a, const void *b)

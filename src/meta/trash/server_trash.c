@@ -17,8 +17,8 @@
 #include "meta/nodes/server_shortage.h"
 #include "meta/trash/trash_expiry.h"
 
-/* Entries that one log entry drops, at about eight rows each. It takes two budgets, so that slow commits do not limit the rate. */
-#define DROPS_MAX (2U * WORK_BUDGET / (8 * WORK_ROW_UNITS))
+/* Entries that one log entry drops, at about eight rows each. */
+#define DROPS_MAX ((uint32_t)WORK_BUDGET / (8 * WORK_ROW_UNITS))
 static_assert(DROPS_MAX <= TRASH_PAIRS_MAX, "the state machine ignores the rest");
 #define DUE_MS 1000u
 #define TIGHT_MS 200u
