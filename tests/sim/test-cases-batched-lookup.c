@@ -363,10 +363,50 @@ START_TEST(changed_behind_the_asking)
 }
 END_TEST
 
+/* It has no listing, as in a directory that is larger than its cache, so each name needs a lookup. */
+static void blind_remover(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_client *c = a->cl->tc;
+    uint64_t settled = 0;
+
+    ck_assert(actor_ready(a) && a_lookup(a, tc_client_root(c), "d") == 0);
+    for (unsigned n = 0; n < 60; n++) {
+        if (n == 40) { /* It has the delegation by now. */
+            actor_sleep(a, 100 * NS_PER_MS);
+            s->holds[0] = (struct hold){MSG_STREAM, WIRE_REQUEST, NULL, 500 * NS_PER_MS, COUNTED};
+            settled = c->link.settled;
+        }
+        ck_assert_int_eq(a_lookup(a, s->ino, name_of(n)), 0);
+        ck_assert_int_eq(a_unlink(a, s->ino, name_of(n), false), 0);
+    }
+    ck_assert(settled > 0 && c->link.settled == settled);
+    dir_drop(c, inode_get(c, s->ino));
+    ck_assert_int_eq(a_lookup(a, s->ino, name_of(50)), -TC_E_NOENT);
+    ck_assert_uint_eq(c->link.settled, settled + 20);
+    s->ended = true;
+}
+
+START_TEST(lookups_overtake_other_deletes)
+{
+    struct scene s = {.n = MANY, .behind = true};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    actor_new(&s.c->clients[0], maker, &s);
+    ck_assert(scene_wait(&s, &s.written, 30000));
+    scene_run(&s, 8000);
+    client_kill(&s.c->clients[0]); /* Its leases would keep the files from being exclusive. */
+    member_kill(cluster_leader(s.c));
+    scene_run(&s, 8000);
+    actor_new(&s.c->clients[1], blind_remover, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {looked_up, looked_up_unlisted, moved, removed, tree_removed,
-                                  asked_ahead, neighbours_left_alone, changed_behind_the_asking};
+                                  asked_ahead, neighbours_left_alone, changed_behind_the_asking, lookups_overtake_other_deletes};
 
     return cases_run("together", tests, ARRAY_SIZE(tests));
 }

@@ -106,6 +106,14 @@ static void lookup_none(struct entry_call *l)
         call_finish(&l->call, -TC_E_NOENT);
 }
 
+/* The reply may then be older than the directory, and is still right about its name. */
+static bool overtook_only_deletes(const struct entry_call *l)
+{
+    const struct inode *d = l->call.ino;
+
+    return l->overtakes && d->own == OWN_HELD && d->own_count == l->own_count && !d->asked && d->dir->mutations == l->mutations;
+}
+
 static void lookup_done(struct rpc *r, int status, const void *res)
 {
     struct entry_call *l = r->arg;
@@ -122,9 +130,9 @@ static void lookup_done(struct rpc *r, int status, const void *res)
     }
     cacheable = take_dir(c, r, d, e, false);
     change = e->has_dir ? e->dir.change : e->change;
-    cacheable = cacheable && change >= d->min_change;
+    cacheable = cacheable && (change >= d->min_change || overtook_only_deletes(l));
     i = take_entry(c, r, e, false);
-    if (i && e->sole && d->own == OWN_HELD && d->own_count == l->own_count) {
+    if (i && e->sole && d->own == OWN_HELD && d->own_count == l->own_count && !(l->overtakes && writeback_pending(c, i))) {
         exclusive_set(i, d, e->attr.nlink);
         i->attr_cached = i->attr_cached || i->attr.change == e->attr.change;
     }
@@ -165,8 +173,11 @@ static void lookup_tick(struct tc_call *call)
     if (evict_wait(call) || turn_wait(call, d) || batch_lookup_wait(call, d, l->name))
         return;
     l->own_count = d->own_count;
+    l->overtakes = writeback_lookup_overtakes(c, &req);
+    l->mutations = l->overtakes ? dir_of(d)->mutations : 0;
     call->busy = true;
-    RPC(c, MSG_LOOKUP, RPC_READ, lookup_req, &req, entry_res, lookup_done, l);
+    /* Only the leader says whether an inode in a delegated directory is exclusive. */
+    RPC(c, MSG_LOOKUP, d->own == OWN_HELD ? RPC_READ | RPC_TO_LEADER : RPC_READ, lookup_req, &req, entry_res, lookup_done, l);
 }
 
 static const struct call_kind lookup_kind = {

@@ -26,6 +26,8 @@ struct entry_call {
     bool refers;           /* The answer gives the caller a reference, to be dropped with tc_forget(). */
     struct tc_entry entry; /* the result */
     uint64_t own_count;    /* the directory's own_count when the request was sent */
+    bool overtakes;        /* It is a lookup that did not wait for the write-back log, and ... */
+    uint64_t mutations;    /* ... this was dir.mutations then. */
 };
 
 /* With a @name, which is copied, @i is the directory and the caller gets a reference to the result. Without one, the call is about @i. */

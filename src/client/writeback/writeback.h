@@ -53,6 +53,8 @@ static inline bool writeback_pending(const struct tc_client *c, const struct ino
 bool writeback_wait(struct tc_call *call, uint64_t op);
 bool writeback_idle(const struct tc_client *c); /* whether the log is empty and no batch is in flight */
 uint64_t writeback_losses(const struct tc_client *c); /* counts the operations that were acknowledged but never applied */
+/* Whether the lookup may overtake the pending operations on its directory, because they only delete other names (PROTOCOL 11.4). */
+bool writeback_lookup_overtakes(struct tc_client *c, const struct lookup_req *req);
 /* Implements link_owner.after. If @req must follow a pending operation, this normally also ends the batching delay. */
 uint64_t writeback_after(struct tc_client *c, uint16_t type, const void *req);
 /* Returns a cached change number for comparison with one from the leader: 0 if it is local and its operation is settled, else @change. */

@@ -552,10 +552,27 @@ static uint64_t follow(struct tc_client *c, enum ns_follows follows, uint64_t in
     return last;
 }
 
+bool writeback_lookup_overtakes(struct tc_client *c, const struct lookup_req *req)
+{
+    const struct writeback *s = c->writeback;
+    const struct inode *d = inode_find(c, req->parent);
+    const struct writeback_record *r;
+
+    if (!s || !d || !delegation_held(c, d) || d->asked || !writeback_pending(c, d) || d->attr.nlink == 0)
+        return false;
+    for (uint64_t at = s->log->from; (r = writeback_record_next(s, &at, s->log->to)); at += r->size) {
+        if (r->type != MSG_UNLINK || memmem(r->body, r->len, req->name.p, req->name.n)) /* A false match only costs the wait. */
+            return false;
+    }
+    return true;
+}
+
 static uint64_t after(struct tc_client *c, uint16_t type, const void *req)
 {
     const struct ns_op *op = ns_op_find(type);
 
+    if (type == MSG_LOOKUP && writeback_lookup_overtakes(c, req))
+        return 0;
 #define FOLLOW_READ(message, request, field, follows) \
     if (type == MSG_##message) \
         return follow(c, follows, ((const struct request *)req)->field, req);
