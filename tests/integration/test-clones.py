@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests clones on real mounts. cp and `tercet clone` share data, source and clone change independently, and the space is freed in the end.
 """
-import errno, json, os, random, shutil, subprocess, sys
+import errno, json, os, random, resource, shutil, subprocess, sys
 from cluster import Cluster, have_root, make_tree, need_fuse, program, read, repeats, sh, skip, wait_until, write
 from released import describe, released_build
 
@@ -79,6 +79,8 @@ def files(c, a, b):
             assert os.lseek(f.fileno(), 3 * MIB, os.SEEK_DATA) == 5 << 30 and os.fstat(f.fileno()).st_size == 6 << 30
         assert os.stat(path).st_blocks == os.stat(a + '/sparse').st_blocks
     os.unlink(a + '/pieces')
+    refused(c, 'File too large', a + '/big', a + '/limited', restore_signals=False,
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (MIB, MIB)))
 
     with open(a + '/big', 'rb') as src, open(a + '/parts', 'wb') as dst:  # the second is to another place: the kernel copies it
         assert os.copy_file_range(src.fileno(), dst.fileno(), 5000, 0, 0) == 5000

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -73,8 +74,11 @@ static int copy_piece(int from, int to, off_t at, off_t end)
 static bool clone_whole(int from, int to)
 {
     struct stat source, target;
+    struct rlimit limit;
 
     if (fstat(from, &source) < 0 || fstat(to, &target) < 0 || source.st_size < PIECE || source.st_dev != target.st_dev || !mount_has_fd(to))
+        return false;
+    if (getrlimit(RLIMIT_FSIZE, &limit) < 0 || (rlim_t)source.st_size > limit.rlim_cur)
         return false;
     /* For copy_file_range(2), the kernel writes back only those mapped pages that are in the requested range. */
     if (sync_file_range(from, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) < 0)
