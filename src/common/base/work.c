@@ -55,13 +55,16 @@ void work_spend(struct work_budget *b, enum work_kind kind, uint64_t n)
     b->spent += n * weights[kind];
 }
 
+bool work_left_nominal(const struct work_budget *b)
+{
+    return (b->exact ? b->spent : counted.done - b->start) < WORK_BUDGET;
+}
+
 bool work_left(const struct work_budget *b)
 {
     uint64_t done = counted.done - b->start;
 
-    if (b->exact)
-        return b->spent < WORK_BUDGET;
-    return done < WORK_GUARANTEED || done + counted.surcharges - b->surcharges < WORK_BUDGET;
+    return b->exact || done < WORK_GUARANTEED ? work_left_nominal(b) : done + counted.surcharges - b->surcharges < WORK_BUDGET;
 }
 
 void work_surcharge(uint64_t blocks_cached, uint64_t blocks_read)

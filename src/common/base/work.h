@@ -55,6 +55,8 @@ struct work_budget work_budget_exact(void);
 /* Charges @n of @kind to the exact budget @b. A measuring budget ignores this, because the work is counted where it is done. */
 void work_spend(struct work_budget *b, enum work_kind kind, uint64_t n);
 bool work_left(const struct work_budget *b);
+/* The same without surcharges, for a search that gives up instead of continuing, and whose result should not depend on the cache. */
+bool work_left_nominal(const struct work_budget *b);
 
 /*
  * Charges the measuring budgets for blocks of table files. These make a row of a large or cold database up to fifty times as expensive as

@@ -103,14 +103,22 @@ static void logs_check(struct meta_server *s)
 static void log_start(struct meta_server *s, struct rotation *r, uint64_t session)
 {
     struct readdir_res res = {0};
+    uint64_t cookie = 0;
 
     r->listed = true;
     logs_check(s);
-    if (fsm_readdir(s->fsm, session, r->dir, 0, LISTED_MAX, READDIR_BYTES_MAX, false, &s->arena, &res) < 0 || !res.eof)
-        return;
     r->log_id = s->lead->term << 32 | ++s->lead->rotations->logs;
-    for (uint32_t k = 0; k < res.entries.n; k++)
-        log_add(r, res.entries.items[k].name);
+    for (uint32_t left = LISTED_MAX; !res.eof; left -= res.entries.n) { /* With a cold cache, this takes several pages. */
+        if (fsm_readdir(s->fsm, session, r->dir, cookie, left, READDIR_BYTES_MAX, false, &s->arena, &res) < 0 ||
+            (!res.eof && !res.entries.n)) {
+            r->log_id = 0;
+            return;
+        }
+        for (uint32_t k = 0; k < res.entries.n; k++) {
+            log_add(r, res.entries.items[k].name);
+            cookie = res.entries.items[k].cookie;
+        }
+    }
 }
 
 void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, struct entry_res *res)

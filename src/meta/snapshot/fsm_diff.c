@@ -145,7 +145,7 @@ static enum search search(struct query *q, int side, uint64_t dir, uint64_t from
                           struct slot *ret)
 {
     uint64_t view = view_of(q, side, dir);
-    const uint64_t work_end = work_done() + WORK_BUDGET; /* without surcharges, so that a cold cache does not change the result */
+    const struct work_budget budget = work_budget();
     enum search result = ABSENT;
     struct row_bounds bounds;
     struct kv_iter *it = row_iter(q->f, &bounds, key_u64x2(TAB_DENTRY, view, from), key_u64x2(TAB_DENTRY, view, to));
@@ -155,7 +155,7 @@ static enum search search(struct query *q, int side, uint64_t dir, uint64_t from
         slot_decode(q, view, key_get_u64(kv_iter_key(it), 9), kv_iter_value(it), ret);
         if (ret->ino == ino && (!unchanged || is_unchanged(q, dir, ret)))
             result = FOUND;
-        else if (work_done() >= work_end)
+        else if (!work_left_nominal(&budget))
             result = TOO_LARGE;
     }
     row_iter_end(q->f, it);

@@ -58,7 +58,7 @@ static int explain(struct recent_check *check, const struct recent_chunks_res *r
         struct chunk_key before = key;
         int r;
 
-        if (!work_left(&budget))
+        if (!work_left_nominal(&budget))
             return -TC_E_LIMIT;
         key = key_of(check, &res->chunks.items[i]);
         r = i && chunk_key_cmp(&before, &key) >= 0 ? -TC_E_BAD_MESSAGE : chunk_store_share(check->s->cs, &key, &shares[i]);

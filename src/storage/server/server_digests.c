@@ -58,7 +58,7 @@ static int recent_shares(struct storage_server *s, const struct recent_chunks_re
     for (uint32_t i = 0; i < req->chunks.n; i++)
         keys[n_keys++] = (struct chunk_key){req->pg, req->chunks.items[i].ino, req->chunks.items[i].index, 0};
     qsort(keys, n_keys, sizeof(*keys), by_key);
-    for (uint32_t i = 0; i < n_keys && r == 0 && work_left(&budget); i++) {
+    for (uint32_t i = 0; i < n_keys && r == 0 && work_left_nominal(&budget); i++) {
         if (i && chunk_key_cmp(&keys[i - 1], &keys[i]) == 0)
             continue;
         shares[n] = (struct chunk_share){.ino = keys[i].ino, .index = keys[i].index};
