@@ -187,44 +187,51 @@ static struct kv_iter *last_before(struct fsm *f, struct row_bounds *bounds, con
     return it;
 }
 
-/* Finds the newest pre-image of an inode's row. Returns false if there is none. */
-static bool newest_kept(struct fsm *f, uint64_t ino, uint32_t *ret_k, struct viewers *ret)
+static struct newest_preimage newest_stored(struct fsm *f, uint64_t ino)
 {
+    struct newest_preimage newest = {.ino = ino, .index = f->index};
     struct key row = key_u64(TAB_INODE, ino);
-    const struct kept_row *fresh;
     struct row_bounds bounds;
-    struct kv_iter *it;
-    bool present, found = false;
+    struct kv_iter *it = last_before(f, &bounds, &row, KEPT_END);
     struct slice old;
+    bool present;
 
-    HASH_FIND(hh, f->past->fresh, row.b, row.n, fresh);
-    if (fresh) {
-        *ret_k = fresh->k;
-        *ret = fresh->viewers;
-        return true;
-    }
-    it = last_before(f, &bounds, &row, KEPT_END);
     if (kv_iter_valid(it)) {
-        *ret_k = preimage_number(kv_iter_key(it));
-        if (!preimage_decode(kv_iter_value(it), ret, &present, &old))
+        newest.k = preimage_number(kv_iter_key(it));
+        if (!preimage_decode(kv_iter_value(it), &newest.viewers, &present, &old))
             io_fail(f, -TC_E_DAMAGED);
-        found = true;
     }
     row_iter_end(f, it);
-    return found;
+    return newest;
+}
+
+/* Finds the newest pre-image of an inode's row. Every operation of a batch asks for those of the same ancestors. */
+static struct newest_preimage newest_kept(struct fsm *f, const struct inode *in)
+{
+    struct newest_preimage *cached = &f->past->newest_of[in->ino % ARRAY_SIZE(f->past->newest_of)];
+    struct key row = key_u64(TAB_INODE, in->ino);
+    const struct kept_row *fresh;
+
+    HASH_FIND(hh, f->past->fresh, row.b, row.n, fresh);
+    if (fresh)
+        return (struct newest_preimage){.k = fresh->k, .viewers = fresh->viewers};
+    if (!f->res || !S_ISDIR(in->mode))
+        return newest_stored(f, in->ino);
+    if (cached->ino != in->ino || cached->index != f->index)
+        *cached = newest_stored(f, in->ino);
+    return *cached;
 }
 
 /* Adds the snapshots that saw @in at its previous location. */
 static void viewers_former(struct fsm *f, const struct inode *in, struct viewers *s)
 {
+    const struct newest_preimage was = newest_kept(f, in);
     const struct snapshot *snap;
-    struct viewers was;
-    uint32_t k;
 
-    if (!newest_kept(f, in->ino, &k, &was))
+    if (!was.k)
         return;
-    snap = viewers_newest(f->past, &was, 0, k + 1);
-    viewers_merge(s, &was, snap ? snap->k : 0);
+    snap = viewers_newest(f->past, &was.viewers, 0, was.k + 1);
+    viewers_merge(s, &was.viewers, snap ? snap->k : 0);
 }
 
 static void viewers_walk(struct fsm *f, const struct inode *in, struct viewers *s)

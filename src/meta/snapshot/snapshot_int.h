@@ -70,6 +70,11 @@ struct past {
     struct kept_row *fresh; /* pre-images of the entry being applied, which the database does not show yet */
     uint64_t memo_ino, memo_index;
     struct viewers memo; /* the cached viewers of memo_ino, valid during the entry memo_index */
+    struct newest_preimage { /* of directories, as the database has them, which does not change during the entry @index */
+        uint64_t ino, index;
+        uint32_t k; /* 0: there is none */
+        struct viewers viewers;
+    } newest_of[16];
     bool flushing;       /* These three serve preimage_save_flushed(). */
     uint64_t flushed_dir; /* 0 outside inode_flush() */
     struct viewers flushed;
