@@ -170,7 +170,7 @@ uint64_t fsm_orphan_count(const struct fsm *f)
 
 uint64_t fsm_reap_rows(struct fsm *f, uint64_t ino)
 {
-    const uint64_t per_inode = f->snapshots ? 16 : 6; /* With snapshots, pre-images are looked up and saved too. */
+    const uint64_t per_inode = f->snapshots ? 24 : 6; /* With snapshots, pre-images are looked up and saved too. */
     const struct inode *in = fsm_inode_get(f, ino);
     uint64_t names = trash_step_names(f), rows = per_inode * (in ? 1 + (uint64_t)in->xattrs : 1);
 

@@ -207,7 +207,9 @@ void trash_drop_entry(struct fsm *f, const struct fsm_trash *t)
 
 uint32_t trash_step_names(const struct fsm *f)
 {
-    return fsm_level(f) >= LEVEL_BOUNDED ? WORK_BUDGET / (ROWS_PER_NAME * WORK_ROW_UNITS) : TRASH_PAIRS_MAX;
+    const uint32_t rows = f->snapshots ? 20 : ROWS_PER_NAME; /* The search for pre-images adds three iterators. */
+
+    return fsm_level(f) >= LEVEL_BOUNDED ? WORK_BUDGET / (rows * WORK_ROW_UNITS) : TRASH_PAIRS_MAX;
 }
 
 /* Unlinks an inode from a directory that is being reclaimed. */
