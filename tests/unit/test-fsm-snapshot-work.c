@@ -163,6 +163,23 @@ static void list_deep(unsigned size)
     ck_assert_uint_eq(n, size);
 }
 
+START_TEST(the_walk_of_a_listing_pauses)
+{
+    uint64_t top, middle, dir;
+
+    begin(LEVEL_NOW);
+    top = make(INO_ROOT, "top", DIRECTORY);
+    middle = chain(top, 1000);
+    dir = chain(middle, 1000);
+    (void)snapshot(top, "s1", false);
+    (void)snapshot(top, "s2", false);
+    (void)snapshot(middle, "s1", false); /* It hides the other one. */
+    ck_assert_uint_eq(list(view_ino(0, dir), "s"), 2);
+    ck_assert_uint_le(cost.peak, (uint64_t)3 * WORK_BUDGET);
+    world_close(&w);
+}
+END_TEST
+
 START_TEST(many_snapshots_of_a_deep_tree)
 {
     scales(list_deep, 60, (uint64_t)2 * WORK_BUDGET);
@@ -482,6 +499,7 @@ int main(void)
     tcase_set_timeout(c, 100);
     tcase_add_test(c, directory_with_newer_entries);
     tcase_add_test(c, many_snapshots_of_a_deep_tree);
+    tcase_add_test(c, the_walk_of_a_listing_pauses);
     tcase_add_test(c, directory_that_left_and_returned);
     tcase_add_loop_test(c, directory_that_moved_in, 0, 4);
     tcase_add_test(c, long_history);

@@ -43,6 +43,8 @@ struct visible {
     uint32_t n_sources, n;
     struct candidate *by_number;
     struct candidate *by_name; /* and then by distance; NULL if there is only one source, so that no name can be hidden */
+    const struct work_budget *budget; /* NULL: walks do not pause */
+    bool paused;                      /* The answer in hand is void, and the next page repeats its walk from the cache. */
 };
 
 /* ---- which snapshots contain a directory ---- */
@@ -105,9 +107,13 @@ static void location_read(struct fsm *f, const struct snapshot *s, struct locati
         l->until = 0;
 }
 
-/* The result is valid until the next call. */
-static const struct location *location_in(struct fsm *f, const struct snapshot *s, uint64_t dir)
+/*
+ * The result is valid until the next call, and NULL for a pause. Paused walks only ever add to the cache, and none pauses when that is
+ * nearly full, so they cannot keep evicting each other's progress.
+ */
+static const struct location *location_in(struct visible *v, const struct snapshot *s, uint64_t dir)
 {
+    struct fsm *f = v->f;
     uint64_t ino = view_true_ino(f, view_ino(s->slot, dir));
     struct past *p = f->past;
     struct location *l;
@@ -120,10 +126,11 @@ static const struct location *location_in(struct fsm *f, const struct snapshot *
         l = tc_calloc(1, sizeof(*l));
         l->ino = ino;
         HASH_ADD(hh, p->locations, ino, sizeof(l->ino), l);
+        v->paused = v->budget && !work_left(v->budget) && HASH_COUNT(p->locations) < LOCATIONS_MAX / 8 * 7;
     }
     if (s->k < l->from || s->k > l->until)
         location_read(f, s, l);
-    return l;
+    return v->paused ? NULL : l;
 }
 
 /*
@@ -131,18 +138,20 @@ static const struct location *location_in(struct fsm *f, const struct snapshot *
  * snapshots of the same directory up to *@out_until. Outside the snapshot, rows of different ages could form a cycle, which Brent's
  * algorithm detects.
  */
-static bool leads_to_root(struct fsm *f, const struct snapshot *s, uint64_t dir, uint32_t *out_until)
+static bool leads_to_root(struct visible *v, const struct snapshot *s, uint32_t *out_until)
 {
-    uint64_t at = ino_count(dir), mark = 0;
+    uint64_t at = ino_count(v->dir), mark = 0;
 
     *out_until = KEPT_END;
     for (uint64_t steps = 1; at != s->dir; steps++) {
-        const struct location *l = location_in(f, s, at);
+        const struct location *l = location_in(v, s, at);
 
+        if (!l)
+            return false;
         *out_until = MIN(*out_until, l->until);
         if (!l->linked || at == INO_ROOT || at == mark)
             return false;
-        if (!snapshot_follows_birth(f->past, s, at, l->btime)) {
+        if (!snapshot_follows_birth(v->f->past, s, at, l->btime)) {
             *out_until = s->k;
             return false;
         }
@@ -153,7 +162,7 @@ static bool leads_to_root(struct fsm *f, const struct snapshot *s, uint64_t dir,
     return true;
 }
 
-static bool has_dir(const struct visible *v, const struct candidate *c)
+static bool has_dir(struct visible *v, const struct candidate *c)
 {
     const struct snapshot *s = c->snapshot;
     bool shows_shares = snapshot_shows_shares(v->f, s);
@@ -163,7 +172,7 @@ static bool has_dir(const struct visible *v, const struct candidate *c)
     if (s->k < source->last.from || s->k > source->last.until || shows_shares != source->last.shows_shares) {
         source->last.from = s->k;
         source->last.shows_shares = shows_shares;
-        source->last.contains = leads_to_root(v->f, s, v->dir, &source->last.until);
+        source->last.contains = leads_to_root(v, s, &source->last.until);
     }
     return source->last.contains;
 }
@@ -236,14 +245,14 @@ void visible_free(struct visible *v)
     free(v);
 }
 
-static bool is_shown(const struct visible *v, const struct candidate *c)
+static bool is_shown(struct visible *v, const struct candidate *c)
 {
     if (!c->snapshot->name_len || !has_dir(v, c))
         return false;
     if (!v->by_name)
         return true;
     for (uint32_t at = LOWER_BOUND(i, v->n, name_order(&v->by_name[i], c) < 0); v->by_name[at].source != c->source; at++) {
-        if (has_dir(v, &v->by_name[at]))
+        if (has_dir(v, &v->by_name[at]) || v->paused)
             return false;
     }
     return true;
@@ -251,9 +260,14 @@ static bool is_shown(const struct visible *v, const struct candidate *c)
 
 const struct snapshot *visible_next(struct visible *v, const struct work_budget *budget, uint32_t *cursor)
 {
+    v->budget = budget;
     for (uint32_t at = LOWER_BOUND(i, v->n, v->by_number[i].snapshot->k <= *cursor); at < v->n && work_left(budget); at++) {
+        bool shown = is_shown(v, &v->by_number[at]);
+
+        if (v->paused)
+            break;
         *cursor = v->by_number[at].snapshot->k;
-        if (is_shown(v, &v->by_number[at]))
+        if (shown)
             return v->by_number[at].snapshot;
     }
     return NULL;
