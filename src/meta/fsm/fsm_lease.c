@@ -10,6 +10,7 @@
  * Every end of an X that was not clean or settled changes the epoch before RECONCILED can clear the
  * mark; so an unchanged epoch there means that nothing was added since the comparison began.
  */
+#include "common/base/work.h"
 #include "meta/fsm/fsm_int.h"
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_locks.h"
@@ -405,6 +406,7 @@ int op_commit(struct fsm *f, const struct commit_req *req)
         int r;
 
         *one = (struct commit_result){.ino = it->ino};
+        work_count(WORK_ITEMS, 24); /* Decoding the item and encoding its attributes and grant cost more than its rows. */
         r = commit_one(f, s, it, one);
         one->status = tc_error_to_wire(r);
         if (r == 0 && it->action != COMMIT_KEEP && it->data_state >= DATA_UNCLEAN)

@@ -12,6 +12,7 @@
 
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 #include "common/status/loop_status.h"
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
@@ -176,6 +177,7 @@ static void handle_write(struct request *q)
         request_reply(q, -TC_E_LIMIT, NULL, NULL, NULL);
         return;
     }
+    work_count(WORK_ITEMS, UINT64_C(48) * req->items.n); /* Checking, copying and journaling a block cost far more than its row. */
     if (!relay_shape(req)) {
         request_reply(q, -TC_E_BAD_MESSAGE, NULL, NULL, NULL);
         return;
