@@ -176,7 +176,7 @@ static int name_clone(struct fsm *f, struct cloning *w, struct inode *dir, struc
 
     if (ino_share(ino))
         return -TC_E_XDEV; /* Snapshots omit shares. */
-    work_spend(&w->budget, WORK_ITERATORS, 1);
+    work_spend(&w->budget, WORK_ITERATORS, 4); /* The inodes come in the order of their names' hashes, so most reads miss the cache. */
     work_spend(&w->budget, WORK_ROWS, NAME_ROWS);
     from = inode_peek(f, view_ino(w->snapshot->slot, ino), &room);
     if (!from || dslot_find(f, dir->ino, name, &slot) < 0 || slot.found)
