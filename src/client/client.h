@@ -181,6 +181,7 @@ struct tc_call *tc_lookup_below(struct tc_client *c, uint64_t top, uint64_t pare
 /* The caller no longer refers to the inode: n references of those counted by successful lookup, make, link,
  * readdir-plus entries. */
 void tc_forget(struct tc_client *c, uint64_t ino, uint64_t n);
+void tc_forget_later(struct tc_client *c, uint64_t ino, uint64_t n); /* The same in a later step, for a caller that has very many. */
 /*
  * The kernel is being given @ino, with a reference that has been counted, as @name in @dir. With @certain it has no other dentry for
  * that inode. Returns false if it may have one elsewhere.

@@ -94,12 +94,14 @@ static void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t n)
     fuse_reply_none(req);
 }
 
+#define FORGETS_AT_ONCE 4096U /* When the kernel shrinks its caches, one request can have 65,000. */
+
 static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
 {
     struct tc_mount *m = mount_of(req);
 
     for (size_t i = 0; i < count; i++)
-        tc_forget(m->client, ino_of(m, forgets[i].ino), forgets[i].nlookup);
+        (i < FORGETS_AT_ONCE ? tc_forget : tc_forget_later)(m->client, ino_of(m, forgets[i].ino), forgets[i].nlookup);
     fuse_reply_none(req);
 }
 

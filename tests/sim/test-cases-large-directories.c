@@ -222,9 +222,28 @@ START_TEST(sieved_behind)
 }
 END_TEST
 
+/* The simulator fails on a step that handles this many. */
+START_TEST(forgotten_in_steps)
+{
+    enum { REFERENCES = 65000 };
+    struct scene s = {0};
+    struct tc_client *c;
+    struct inode *root;
+
+    ck_assert(scene_start(&s, 1, NULL));
+    c = s.c->clients[0].tc;
+    root = inode_get(c, INO_ROOT);
+    root->lookups = 2 * REFERENCES + 1;
+    for (unsigned n = 0; n < REFERENCES; n++)
+        tc_forget_later(c, INO_ROOT, 2);
+    scene_run(&s, 100);
+    ck_assert_uint_eq(root->lookups, 1);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {listed, room, sieved, sieved_behind};
+    const TTest *const tests[] = {listed, room, sieved, sieved_behind, forgotten_in_steps};
 
     return cases_run("names", tests, ARRAY_SIZE(tests));
 }

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/base/test_rules.h"
+#include "common/base/work.h"
 
 static void inode_check_dead(struct tc_client *c, struct inode *i);
 
@@ -128,6 +129,8 @@ void inodes_fini(struct tc_client *c)
         inode_free(c, i);
     }
     dirs_fini(c);
+    env_defer_cancel(c->env, &c->forgets.task);
+    free(c->forgets.items);
     env_defer_cancel(c->env, &c->evict.task);
 }
 
@@ -287,6 +290,35 @@ void tc_forget(struct tc_client *c, uint64_t ino, uint64_t n)
     } else if (i->lookups == 0) {
         inode_check_dead(c, i);
     }
+}
+
+static void forgets_run(struct env_task *t)
+{
+    struct tc_client *c = container_of(t, struct tc_client, forgets.task);
+
+    for (const struct work_budget budget = work_budget(); c->forgets.n > 0 && work_left(&budget);) {
+        const struct forgotten f = c->forgets.items[--c->forgets.n];
+
+        work_count(WORK_ITEMS, 4);
+        tc_forget(c, f.ino, f.n);
+    }
+    if (c->forgets.n > 0) {
+        env_defer(c->env, t);
+        return;
+    }
+    free(TAKE(c->forgets.items));
+    c->forgets.cap = 0;
+}
+
+void tc_forget_later(struct tc_client *c, uint64_t ino, uint64_t n)
+{
+    if (c->forgets.n == c->forgets.cap) {
+        c->forgets.cap = 2 * c->forgets.cap + 1024;
+        c->forgets.items = tc_realloc(c->forgets.items, c->forgets.cap * sizeof(*c->forgets.items));
+    }
+    c->forgets.items[c->forgets.n++] = (struct forgotten){ino, n};
+    c->forgets.task.fn = forgets_run;
+    env_defer(c->env, &c->forgets.task);
 }
 
 bool tc_referenced(struct tc_client *c, uint64_t ino)

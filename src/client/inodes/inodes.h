@@ -465,6 +465,14 @@ struct tc_client {
     unsigned n_inodes, n_dirs, n_x;
     struct grant_id refused[2]; /* of inodes that were forgotten, as theirs */
 
+    struct { /* inodes.c: tc_forget_later() */
+        struct forgotten {
+            uint64_t ino, n;
+        } *items;
+        size_t n, cap;
+        struct env_task task;
+    } forgets;
+
     struct { /* evict.c */
         struct env_task task;
         uint64_t looks;    /* at inodes, that new ones have paid for */
