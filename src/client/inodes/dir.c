@@ -162,6 +162,7 @@ static void dentries_trim(struct tc_client *c, struct dir *d)
     while (c->dentry_bytes > c->budget.dentries) {
         struct dir *victim = d->dentry_bytes > c->dentry_bytes / 2 ? d : c->dentry_dirs;
 
+        ASSERT(victim);
         if (victim == d || victim == c->name_filter.of)
             dentries_to_filter(c, victim);
         else
