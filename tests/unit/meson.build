@@ -22,6 +22,7 @@ unit_tests = {
   'test-pace': [storage_dep],
   'test-rights': [common_dep],
   'test-direct-io': [storage_dep],
+  'test-gradual-unlink': [common_dep],
   'test-gcm': [common_dep, gnutls_dep],
   'test-handshake-limit': [common_dep],
   'test-lineage': [namespace_dep],

@@ -5,8 +5,10 @@
  */
 #include <dirent.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <linux/btrfs.h>
 #include <linux/magic.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -25,6 +27,9 @@
 
 #define PWRITEV_BATCH 64 /* iovecs per system call */
 #define CACHED_PAGES_MAX 512
+#define SHRINK_ABOVE (32 << 20) /* bytes of a deleted file */
+#define SHRINK_STEP_MIN (4 << 20)
+#define SHRINK_STEPS_MAX 128
 
 struct posix_file {
     struct vfs_file base;
@@ -227,11 +232,6 @@ static int posix_rename(struct vfs *v TC_UNUSED, const char *from, const char *t
     return rename(from, to) < 0 ? last_error() : 0;
 }
 
-static int posix_unlink(struct vfs *v TC_UNUSED, const char *path)
-{
-    return unlink(path) < 0 ? last_error() : 0;
-}
-
 static int posix_mkdir(struct vfs *v TC_UNUSED, const char *path)
 {
     struct stat st;
@@ -258,6 +258,47 @@ static int posix_sync_dir(struct vfs *v TC_UNUSED, const char *path)
     if (fsync(fd) < 0)
         r = last_error();
     (void)close(fd);
+    return r;
+}
+
+/* The kernel grants a write lease only to a file's sole opener. A broken lease would send SIGIO, which is fatal, whereas SIGURG is not. */
+static bool is_last_reference(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && st.st_nlink == 0 && fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&
+           fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
+}
+
+/*
+ * Frees a deleted file in steps, unless somebody can still read it. The directory is synced first, or a power failure could bring the name
+ * back with part of its content. Each step is synced, because a journaling filesystem discards when it commits. After any error, closing
+ * the file frees the rest.
+ */
+static void shrink_deleted(struct vfs *v, const char *path, int fd, off_t size)
+{
+    const off_t step = MAX(size / SHRINK_STEPS_MAX, (off_t)SHRINK_STEP_MIN);
+    char *copy = tc_strdup(path);
+
+    if (is_last_reference(fd) && posix_sync_dir(v, dirname(copy)) == 0) {
+        while (size > step && ftruncate(fd, size - step) == 0 && fdatasync(fd) == 0)
+            size -= step;
+    }
+    free(copy);
+}
+
+/* A filesystem that discards freed blocks would do so for a whole file at once, and every sync on its disk would wait behind that. */
+static int posix_unlink(struct vfs *v, const char *path)
+{
+    struct stat st;
+    bool large = lstat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_blocks > SHRINK_ABOVE / S_BLKSIZE;
+    int fd = large ? open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
+    int r = unlink(path) < 0 ? last_error() : 0;
+
+    if (fd >= 0) {
+        shrink_deleted(v, path, fd, st.st_size);
+        (void)close(fd);
+    }
     return r;
 }
 
