@@ -282,9 +282,39 @@ START_TEST(gathered)
 }
 END_TEST
 
+/* It fills a directory before the mkdir has settled, as tar does, and then loses that directory's cached entries. */
+static void filler(struct actor *a)
+{
+    struct scene *s = a->arg;
+    struct tc_client *c = a->cl->tc;
+
+    ck_assert(actor_ready(a) && a_make(a, tc_client_root(c), "d", S_IFDIR | 0755, true) == 0);
+    actor_sleep(a, 100 * NS_PER_MS); /* It has inode numbers by then. */
+    ck_assert_int_eq(a_make(a, a->ino, "sub", S_IFDIR | 0755, true), 0);
+    s->ino = a->ino;
+    ck_assert_int_eq(a_make(a, s->ino, "f", S_IFREG | 0644, true), 0);
+    ck_assert(c->stats.behind_ops == 2 && c->link.settled == 0);
+    ck_assert_int_eq(a_fsync_dir(a, s->ino), 0);
+    dir_drop(c, inode_get(c, s->ino));
+    ck_assert_int_eq(a_lookup(a, s->ino, "missing"), -TC_E_NOENT);
+    ck_assert_int_eq(a_lookup(a, s->ino, "f"), 0);
+    s->ended = true;
+}
+
+START_TEST(filled_directory_is_not_taken_for_empty)
+{
+    struct scene s = {.behind = true};
+
+    ck_assert(scene_start(&s, 1, NULL));
+    actor_new(&s.c->clients[0], filler, &s);
+    ck_assert(scene_wait(&s, &s.ended, 30000));
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks, gathered};
+    const TTest *const tests[] = {level_comes_late, synced, seen, made_first, replaced, ends_while_it_asks, gathered,
+                                  filled_directory_is_not_taken_for_empty};
 
     return cases_run("behind", tests, ARRAY_SIZE(tests));
 }

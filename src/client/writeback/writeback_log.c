@@ -324,8 +324,13 @@ void writeback_append(struct tc_client *c, uint32_t type, uint64_t time, uint64_
         if (s->n_behind++ == 0)
             s->first_at = env_now(c->env);
     }
-    for (unsigned k = 0; k < WRITEBACK_TOUCHED && touched[k]; k++)
-        inode_get(c, touched[k])->op = head.number;
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && touched[k]; k++) {
+        struct inode *i = inode_get(c, touched[k]);
+
+        i->op = head.number;
+        /* These describe the state before this operation, but record_settle() would give them the number of the state after it. */
+        i->made_change = i->killed_change = i->caps_change = 0;
+    }
     c->stats.behind_ops++;
     writeback_kick(c);
 }
