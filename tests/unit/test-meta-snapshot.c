@@ -15,15 +15,20 @@
 
 static uint64_t dir;
 
-static void begin(void)
+static void make_top(void)
 {
     struct make_req req = {.parent = INO_ROOT, .name = wire_str_of("d"), .mode = S_IFDIR | 0755, .excl = true};
     struct entry_res res;
 
-    snapshots = true;
-    setup();
     ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
     dir = res.attr.ino;
+}
+
+static void begin(void)
+{
+    snapshots = true;
+    setup();
+    make_top();
 }
 
 static struct grant written(struct client *c, const char *name)
@@ -524,6 +529,33 @@ START_TEST(mirror_faults_persist)
 }
 END_TEST
 
+/* Each level of a deep tree is delegated, or has a file under a write lease. A snapshot elsewhere has to rule all of them out. */
+START_TEST(deep_tree_is_walked_once)
+{
+    struct op_batch p = {.first = 1, .time = 1};
+    uint64_t parent = INO_ROOT;
+    struct entry_res res;
+
+    raise_level(LEVEL_BOUNDED); /* This happens while the tree is empty, as in a new cluster. */
+    make_top();
+    ck_assert_int_eq(send_batch(&p), 0); /* Only a client that has a write-back log gets delegations. */
+    for (unsigned depth = 0; depth < 400; depth++) {
+        struct make_req req = {.ctx.watermark = A->seq, .parent = parent, .name = wire_str_of("deep"), .mode = S_IFDIR | 0755,
+                               .excl = true, .want = _i ? 0 : LEASE_X};
+
+        ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+        parent = res.attr.ino;
+        req = (struct make_req){.parent = parent, .name = wire_str_of("f"), .mode = S_IFREG | 0644, .excl = true, .want = LEASE_X};
+        if (_i)
+            ck_assert_int_eq(ASK(A, MSG_MAKE, make_req, req, entry_res, &res), 0);
+        ck_assert(res.has_grant && res.grant.kind == LEASE_X);
+    }
+    (void)work_peak_take();
+    ck_assert_int_eq(snapshot(B, "now", false, NULL), 0);
+    ck_assert_uint_le(work_units((struct work[]){work_peak_take()}), WORK_BUDGET);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("snapshot");
@@ -549,6 +581,11 @@ int main(void)
     tcase_add_test(c, policy_binds_schedules);
     tcase_add_test(c, mirror_holds_its_snapshots);
     tcase_add_test(c, mirror_faults_persist);
+    suite_add_tcase(suite, c);
+    c = tcase_create("empty");
+    tcase_add_checked_fixture(c, setup, teardown);
+    tcase_set_timeout(c, 60);
+    tcase_add_loop_test(c, deep_tree_is_walked_once, 0, 2);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -145,7 +145,7 @@ static bool is_below(struct fsm *f, uint64_t ino, uint64_t dir)
         below = in->ino == dir || (!S_ISDIR(in->mode) && (in->nlink > 1 || !in->parent));
         if (below || in->ino == INO_ROOT)
             break;
-        in = fsm_inode_get(f, in->parent);
+        in = dir_skip(f, fsm_inode_get(f, in->parent), dir);
     }
     free(room);
     return below;
