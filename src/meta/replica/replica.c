@@ -369,8 +369,7 @@ static void work_installed(struct replica *r)
         replica_database_replaced(r);
         r->members_changed = true;
     }
-    replica_dir_remove(env_vfs(r->env), old);
-    free(old);
+    replica_snap_delete_database(r, old);
 }
 
 static void work_mended(struct replica *r)

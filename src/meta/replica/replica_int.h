@@ -290,4 +290,6 @@ void replica_snap_work(struct replica *r); /* begin what is wanted; from the wor
 void replica_snap_store(struct replica *r, const struct raft_msg *piece);
 /* The owner's kv is about to be closed: nobody reads it after this returns. */
 void replica_snap_drop_out(struct replica *r);
+/* Deletes the database that a snapshot has replaced, in a job, and frees @path. After a crash, the next start deletes it. */
+void replica_snap_delete_database(struct replica *r, char *path);
 void replica_snap_clean(struct replica *r); /* files of transfers that a crash left */

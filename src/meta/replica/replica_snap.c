@@ -35,6 +35,38 @@ void replica_snap_clean(struct replica *r)
     }
 }
 
+struct delete_job {
+    struct env_job job;
+    struct replica *r;
+    char *path;
+};
+
+static void delete_run(struct env_job *j)
+{
+    struct delete_job *d = container_of(j, struct delete_job, job);
+
+    replica_dir_remove(env_vfs(d->r->env), d->path);
+}
+
+static void delete_done(struct env_job *j)
+{
+    struct delete_job *d = container_of(j, struct delete_job, job);
+
+    (void)replica_job_over(d->r);
+    free(d->path);
+    free(d);
+}
+
+void replica_snap_delete_database(struct replica *r, char *path)
+{
+    struct delete_job *d = tc_malloc(sizeof *d);
+
+    *d = (struct delete_job){.job = {.run = delete_run, .done = delete_done}, .r = r};
+    d->path = path;
+    r->jobs++;
+    env_job_submit(r->env, &r->queue, &d->job);
+}
+
 /* -- out: making ------------------------------------------------------------------------------ */
 
 /* Lives until its done(); the replica's pointer to it is cleared when it is called off. */
@@ -55,6 +87,8 @@ static void export_run(struct env_job *j)
     struct replica_snap_job *s = container_of(j, struct replica_snap_job, job);
     struct vfs_file *f;
 
+    if (!atomic_load(&s->cancel)) /* Truncating the previous snapshot would free all of it at once. */
+        (void)!vfs_unlink(env_vfs(s->r->env), s->path);
     if (atomic_load(&s->cancel)) {
         s->err = -TC_E_CANCELLED;
         return;
@@ -357,15 +391,6 @@ static int import_kv(struct store_job *s, struct vfs_file *f)
     return err;
 }
 
-/* Frees most of the file in steps. Deleting hundreds of megabytes at once would block the event loop, and on some filesystems the disk. */
-static void shrink(struct vfs_file *f, uint64_t size)
-{
-    const uint64_t step = UINT64_C(8) << 20;
-
-    while (size > step && vfs_truncate(f, size - step) == 0)
-        size -= step;
-}
-
 static void store_run(struct env_job *j)
 {
     struct store_job *s = container_of(j, struct store_job, job);
@@ -378,11 +403,11 @@ static void store_run(struct env_job *j)
     if (s->len > 0)
         s->err = vfs_pwrite(f, s->data, s->len, s->offset);
     vfs_write_out(f); /* as in kv_dump.c */
-    if (s->err == 0 && s->last) {
+    if (s->err == 0 && s->last)
         s->err = import_kv(s, f);
-        shrink(f, s->offset + s->len);
-    }
     vfs_close(f);
+    if (s->err == 0 && s->last) /* replica_snap_clean() would delete it too, but on the event loop. */
+        (void)!vfs_unlink(env_vfs(s->r->env), s->path);
     if (s->err == 0)
         return;
     /* What is there of it would be in the way of the next, on a disk that is full. */
