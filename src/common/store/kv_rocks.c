@@ -29,6 +29,7 @@
 enum { BUFFERS = 4, CACHE_SHARD_BITS = 4, OPEN_FILES_MAX = 256, ERROR_TEXT_MAX = 200 };
 #define CACHE_BYTES (UINT64_C(64) << 20)
 #define BUFFER_BYTES (UINT64_C(32) << 20)
+#define BUFFER_PER_FILTER 64 /* A Bloom filter of about ten bits per row spares most reads the search of a write buffer. */
 #define FLUSH_MORE (UINT64_C(2) << 20)     /* what a flush writes beside the table: names, versions */
 #define COMPACT_NEEDS (UINT64_C(192) << 20) /* what a compaction writes, most of the time: within what a store keeps free */
 #define COMPACT_ALL_MAX (UINT64_C(4) << 30) /* larger stores are not compacted in one go: a minute, perhaps */
@@ -57,6 +58,7 @@ struct kv_rocks {
     enum compaction compacts;
     _Atomic uint64_t removed; /* rows, since it was told to last */
     struct tombstones *tombstones; /* NULL unless kv_options.metadata is set */
+    uint64_t filter_bytes;         /* of each write buffer */
     rocksdb_t *db;
     rocksdb_cache_t *cache;
     rocksdb_options_t *options;
@@ -351,6 +353,14 @@ static uint64_t property(struct kv_rocks *k, const char *name)
     return rocksdb_property_int(k->db, name, &v) == 0 ? v : 0;
 }
 
+/* RocksDB counts the Bloom filter of a write buffer too, although it is never written. */
+static uint64_t unflushed_bytes(struct kv_rocks *k)
+{
+    uint64_t bytes = property(k, "rocksdb.cur-size-all-mem-tables");
+
+    return bytes - MIN(bytes, k->filter_bytes);
+}
+
 /* Files that gathered meanwhile must not stop writers when compactions begin again: the loop writes. */
 static void compacts_set(struct kv_rocks *k, enum compaction how)
 {
@@ -486,7 +496,7 @@ static void rocks_reclaim(struct kv *kv)
         compact_by_room(k);
     }
     if (k->tombstones && !k->read_only && k->compacts != HELD &&
-        !must_hold(k, property(k, TABLES), property(k, "rocksdb.cur-size-all-mem-tables")))
+        !must_hold(k, property(k, TABLES), unflushed_bytes(k)))
         tombstones_compact(k->tombstones, k->db);
 }
 
@@ -494,7 +504,7 @@ static void rocks_reclaim(struct kv *kv)
 static int rocks_flush(struct kv *kv)
 {
     struct kv_rocks *k = rocks_of(kv);
-    uint64_t tables = property(k, TABLES), growth = property(k, "rocksdb.cur-size-all-mem-tables");
+    uint64_t tables = property(k, TABLES), growth = unflushed_bytes(k);
     int r, made = vfs_make_room(k->vfs, k->path, growth + FLUSH_MORE);
     char *err = NULL;
 
@@ -545,7 +555,7 @@ static void rocks_stats(struct kv *kv, struct kv_stats *ret)
 
     ret->disk = property(k, TABLES);
     ret->memory = property(k, "rocksdb.size-all-mem-tables") + rocksdb_cache_get_usage(k->cache);
-    ret->unflushed = property(k, "rocksdb.cur-size-all-mem-tables");
+    ret->unflushed = unflushed_bytes(k);
     ret->compacting = property(k, "rocksdb.compaction-pending") || property(k, "rocksdb.num-running-compactions");
 }
 
@@ -745,8 +755,12 @@ static int open_db(struct kv_rocks *k, const char *path, const struct kv_options
 
     k->options = rocksdb_options_create();
     set_options(k->options, buffer_bytes);
-    if (opt && opt->metadata)
+    if (opt && opt->metadata) {
         set_small_levels(k->options);
+        rocksdb_options_set_memtable_prefix_bloom_size_ratio(k->options, 1.0 / BUFFER_PER_FILTER);
+        rocksdb_options_set_memtable_whole_key_filtering(k->options, 1);
+        k->filter_bytes = buffer_bytes / BUFFER_PER_FILTER;
+    }
     if (must_hold(k, vfs_tree_bytes(vfs_posix(), path), 0)) {
         k->compacts = HELD;
         rocksdb_options_set_disable_auto_compactions(k->options, 1);
