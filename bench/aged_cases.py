@@ -145,7 +145,7 @@ class Cases:
                 ('clone $A/image $A/image-clone', 1), ('clone $A/wide $A/wide-clone', n.wide), ('locate $B/changing', 1),
                 ('verify $B/changing', 1), ('scrub', self.files), ('scrub $B/home', n.quotas),
                 ('meta checkpoint', self.files), ('meta backup', self.files), ('meta dump /dev/null', self.files),
-                ('mirror add bench $A/home $LOCAL/mirror --every=manual --no-systemd', 1), ('mirror run bench', n.quotas),
+                ('mirror add bench $A/home $LOCAL/mirror --every=manual --no-systemd', n.quotas), ('mirror run bench', n.quotas),
                 ('mirror verify bench', n.quotas), ('mirror status', 1), ('mirror remove bench --no-systemd', 1)):
             yield command.partition(' --every')[0], items, 'tercet ' + command
         # A change of the keys causes a metadata backup.
