@@ -60,7 +60,12 @@ static void delete_done(struct env_job *j)
 void replica_snap_delete_database(struct replica *r, char *path)
 {
     struct delete_job *d = tc_malloc(sizeof *d);
+    char *exported = snap_path(r, "snap-out"), *inside = tc_asprintf("%s/snap-out", path);
 
+    /* Its export goes with it. Under the usual name, the job could delete a later one instead. */
+    (void)!vfs_rename(env_vfs(r->env), exported, inside);
+    free(exported);
+    free(inside);
     *d = (struct delete_job){.job = {.run = delete_run, .done = delete_done}, .r = r};
     d->path = path;
     r->jobs++;
@@ -397,6 +402,8 @@ static void store_run(struct env_job *j)
     int flags = VFS_RDWR | VFS_CREATE | (s->offset == 0 ? VFS_TRUNC : 0);
     struct vfs_file *f;
 
+    if (s->offset == 0) /* as in export_run() */
+        (void)!vfs_unlink(env_vfs(s->r->env), s->path);
     s->err = vfs_open(env_vfs(s->r->env), s->path, flags, &f);
     if (s->err < 0)
         return;
@@ -406,7 +413,7 @@ static void store_run(struct env_job *j)
     if (s->err == 0 && s->last)
         s->err = import_kv(s, f);
     vfs_close(f);
-    if (s->err == 0 && s->last) /* replica_snap_clean() would delete it too, but on the event loop. */
+    if (s->err == 0 && s->last) /* If this fails, the next transfer or start deletes it. */
         (void)!vfs_unlink(env_vfs(s->r->env), s->path);
     if (s->err == 0)
         return;
@@ -522,7 +529,6 @@ static void install_end(struct replica *r, const struct replica_base *base)
     r->in.id = 0;
     r->in.refused = 0;
     r->in.installed = true;
-    replica_snap_clean(r);
     replica_step(r, &ev);
     replica_work(r);
 }
