@@ -77,6 +77,7 @@ static int partial_open(struct backups *b)
     int r = vfs_make_dir(b->s->vfs, b->dir);
 
     vfs_close(TAKE(t->file));
+    (void)!vfs_unlink(b->s->vfs, path); /* Truncating an abandoned transfer would free all of it at once. */
     dump_check_fini(&b->read_back);
     if (r == 0)
         backup_files_drop_leftovers(b->s->vfs, b->dir);
