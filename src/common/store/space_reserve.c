@@ -295,6 +295,7 @@ static bool can_allocate(struct reserve *b, uint64_t bytes)
 
     if (r == 0) {
         r = vfs_allocate(f, bytes);
+        (void)!vfs_truncate(f, 0); /* The unlink would free a large file in steps, while writers wait for the lock. */
         vfs_close(f);
         if (unlink_synced(b, path) < 0)
             r = -TC_E_IO; /* The next attempt reuses the file. */
