@@ -95,7 +95,7 @@ static void make_done(struct rpc *r, int status, const void *res)
     name_changed(c, d, m->e.name, i->ino, e->has_dir ? e->dir.change : 0, m->stamp);
     if (S_ISDIR(i->attr.mode) && !e->existed) {
         i->made_change = e->attr.change;
-        if (i->own)
+        if (i->own && i->attr.change == e->attr.change) /* Another call may have filled it before this reply arrived. */
             dir_of(i)->complete = true; /* nobody else can have made anything in it */
     }
     entry_finish(&m->e, i);
