@@ -194,8 +194,9 @@ class Cases:
 
     def deleting(self) -> Iterator[Case]:
         n = self.n
-        yield 'snapshot remove, oldest', self.files, 'tercet snapshot remove $A empty; tercet snapshot remove $A before-wide'
-        yield 'rmdir of every snapshot', n.snapshots, 'rmdir $A/.snapshots/*'
+        # Without the pauses, the cluster could be taken for quiet before the background work has begun.
+        yield 'snapshot remove, oldest', self.files, 'tercet snapshot remove $A empty; tercet snapshot remove $A before-wide; sleep 3'
+        yield 'rmdir of every snapshot', n.snapshots, 'rmdir $A/.snapshots/*; sleep 3'
         yield 'trash empty', n.trash, 'tercet trash empty $A; tercet trash keep $A off'
         yield 'truncate the sparse image', n.image_blocks, f'rm $A/image-clone; truncate -s {n.image_mib // 2}M $A/image'
         yield 'rm of the sparse image', n.image_blocks, 'rm $A/image; sleep 3'
