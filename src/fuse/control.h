@@ -73,7 +73,7 @@ struct tercet_message {
 /*
  * On an empty file: the next copy_file_range(2) through this descriptor clones the whole source in one log entry, or fails without copying
  * anything. It reports only the length that was requested, and the kernel checks only that against RLIMIT_FSIZE. This stands in for
- * FICLONE, which the kernel does not pass on.
+ * FICLONE, which the kernel does not pass on. Call fstat(2) afterwards, so that the kernel learns the size.
  */
 #define TERCET_IOC_CLONE_WHOLE _IO('t', 0xd1)
 
