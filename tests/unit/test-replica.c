@@ -390,6 +390,32 @@ START_TEST(failover)
 }
 END_TEST
 
+/* A full leader hands over, and its successor hears from it before it hears from the third server. */
+START_TEST(new_leader_expects_free_space)
+{
+    struct member *full, *next, *slow;
+    uint32_t other;
+
+    world_new(2, true);
+    (void)propose(10);
+    full = leader();
+    next = &members[full->id % MEMBERS];
+    slow = &members[next->id % MEMBERS];
+    replica_set_full(full->r, true);
+    run_ms(3000);
+    sim_net_cut(sim, slow->node, next->node, true);
+    ck_assert_int_eq(replica_transfer(full->r, next->id), 0);
+    run_ms(100);
+    ck_assert_ptr_eq(leader(), next);
+    ck_assert(replica_has_room(next->r, &other) && other == 0);
+    run_ms(3000);
+    ck_assert(!replica_has_room(next->r, &other));
+    sim_net_cut(sim, slow->node, next->node, false);
+    settle();
+    world_end();
+}
+END_TEST
+
 /* A planned hand-over takes milliseconds. */
 START_TEST(transfer)
 {
@@ -1376,6 +1402,7 @@ int main(void)
     tcase_add_test(tc, all_databases_lost);
     tcase_add_loop_test(tc, corrupt_databases_keep_serving, 0, MEMBERS);
     tcase_add_test(tc, full_disk);
+    tcase_add_test(tc, new_leader_expects_free_space);
     tcase_add_test(tc, full_disk_and_snapshot);
     tcase_add_loop_test(tc, full_disk_and_repair, 0, 2);
     tcase_add_test(tc, failed_disk);

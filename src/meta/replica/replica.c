@@ -344,6 +344,7 @@ static void work_role(struct replica *r)
     r->told_term = s.term;
     r->told_leader = s.leader;
     r->told_self = self;
+    r->told_at = env_now(r->env);
     if (s.leader != 0)
         LOG_INFO("raft", "leader", "term=%" PRIu64 " leader=%" PRIu64 " self=%d", s.term, s.leader,
                  self);

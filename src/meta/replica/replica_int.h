@@ -180,7 +180,7 @@ struct replica {
     size_t n_lost, cap_lost;
     uint64_t leading; /* term in which this member leads, 0: it does not */
     bool members_changed;
-    uint64_t told_term, told_leader;
+    uint64_t told_term, told_leader, told_at;
     bool told_self, told_any, role_changed;
 
     /* snapshots */

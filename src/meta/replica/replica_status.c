@@ -160,6 +160,7 @@ bool replica_has_room(const struct replica *r, uint32_t *ret_other)
 {
     struct replica_status s;
     unsigned voters = 0, room = 0, full = 0;
+    bool just_elected = r->told_self && env_now(r->env) - r->told_at < HEARD_MS * NS_PER_MS; /* Nobody has been silent for long yet. */
 
     *ret_other = 0;
     replica_get_status(r, &s);
@@ -169,7 +170,7 @@ bool replica_has_room(const struct replica *r, uint32_t *ret_other)
 
         voters += p->voter;
         full += p->voter && p->full;
-        room += p->voter && heard && !p->full;
+        room += p->voter && (heard || just_elected) && !p->full;
         if (p->voter && heard && !p->full && !p->self && !p->blank)
             *ret_other = p->id;
     }
