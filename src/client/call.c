@@ -10,6 +10,7 @@
  * early and lives on without its caller until they have ended; otherwise it ends at once.
  */
 #include "client/call.h"
+#include "client/quorum/request_trace.h"
 
 #define GAVE_UP_NS NS_PER_S /* servers that are back answer within this, and so does a clean file's one voter */
 
@@ -234,6 +235,8 @@ static void call_count(const struct tc_call *call, int status)
     if (!call->counted)
         return;
     took = env_now(call->calls->env) - call->began;
+    if (took > 0)
+        trace_wait(call->calls->env, mount_op_names[op], call->began);
     counts->ops[op]++;
     if (stats_is_failure(status))
         counts->errors[op]++;

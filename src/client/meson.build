@@ -65,6 +65,7 @@ client_sources = files(
   'quorum/quorum_relay.c',
   'quorum/quorum_seek.c',
   'quorum/quorum_write.c',
+  'quorum/request_trace.c',
   'takeover/takeover.c',
   'takeover/buffered_writes.c',
   'takeover/session_resume.c',

@@ -19,6 +19,7 @@
 #include "client/takeover/session_resume.h"
 
 #include "client/activity.h"
+#include "client/quorum/request_trace.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -529,6 +530,7 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
         l->leader = (unsigned)(m - l->members);
         l->leader_known = true;
     }
+    trace_reply(l->env, r->type, r->req, 0, r->mutation || r->type == MSG_STREAM, r->sent_at);
     resume_save_reply(l, r, status, body);
     rpc_finish(r, status, status == 0 && !r->res_schema ? &body : res);
     free(res);

@@ -7,6 +7,7 @@
  * to the engine. Everything runs on the loop.
  */
 #include "client/quorum/quorum_internal.h"
+#include "client/quorum/request_trace.h"
 
 #include "common/base/log.h"
 #include "common/wire/rpc.h"
@@ -380,6 +381,8 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
         s->mute_since = 0;
     HASH_FIND(hh, q->by_id, &h.id, sizeof(h.id), req);
     req = req && req->store == s ? req : NULL;
+    if (req)
+        trace_reply(q->env, h.type, NULL, s->id, false, req->sent_at);
     relay_on_heard(s, req);
     if (!req)
         return; /* answered before, or given up */
