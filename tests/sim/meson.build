@@ -25,7 +25,7 @@ sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_di
   'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
-scene_lib = static_library('scene', 'scene.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
+scene_lib = static_library('scene', 'scene.c', 'everyday.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
