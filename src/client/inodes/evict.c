@@ -21,7 +21,7 @@
 /* What is allocated beside struct inode, roughly. */
 #define INODE_COST (sizeof(struct inode) + 32)
 #define X_COST (sizeof(struct xlease) + sizeof(struct lease_record) + 32)
-#define DIR_COST 1280 /* struct dir and two hash tables */
+#define DIR_COST 1320 /* struct dir and two hash tables */
 
 /* Each new inode allows this many to be examined, so the table exceeds the inodes that must stay by at most an eighth. */
 #define LOOKS_PER_INODE 8
@@ -60,6 +60,11 @@ static bool lease_must_end_first(struct tc_client *c, const struct inode *i)
     return c->cfg.invalidate_inode && (i->kernel_pages || i->told || i->acls_told || outside_attr(c, i) || outside_names(c, i));
 }
 
+bool evict_is_immediate(struct tc_client *c, const struct inode *i)
+{
+    return !is_busy(c, i) && !is_irreplaceable(c, i) && !i->own && !lease_must_end_first(c, i);
+}
+
 static void evict_begin(struct tc_client *c, struct inode *i)
 {
     i->evicting = i->unasked = true;
@@ -85,7 +90,7 @@ static void evict_run(struct env_task *t)
         struct inode *i = c->lru;
         bool stays = is_busy(c, i) || is_irreplaceable(c, i);
 
-        if (!stays && !i->own && !lease_must_end_first(c, i)) {
+        if (evict_is_immediate(c, i)) {
             evict_now(c, i);
             continue;
         }

@@ -41,6 +41,7 @@ void fetch_unref(struct tc_client *c, struct fetch *f)
     quorum_read_free(&f->q);
     clone_read_free(f->layers);
     free(f->expect);
+    free(f->copy);
     free(f);
 }
 
@@ -133,6 +134,22 @@ static void checks_send(struct tc_client *c, const struct fetch *checked)
     }
 }
 
+static void result_copy(struct fetch *f)
+{
+    uint8_t *data;
+
+    f->copy = tc_malloc(f->q.count * (sizeof(*f->copy) + BLOCK_SIZE));
+    data = (uint8_t *)(f->copy + f->q.count);
+    for (uint32_t b = 0; b < f->q.count; b++, data += BLOCK_SIZE) {
+        f->copy[b] = f->q.blocks[b];
+        if (f->copy[b].data)
+            f->copy[b].data = memcpy(data, f->copy[b].data, BLOCK_SIZE);
+    }
+    quorum_read_free(&f->q);
+    clone_read_free(TAKE(f->layers));
+    f->q.blocks = f->copy;
+}
+
 static void fetch_done(struct qread *q, int status)
 {
     struct fetch *f = container_of(q, struct fetch, q);
@@ -144,6 +161,8 @@ static void fetch_done(struct qread *q, int status)
     f->status = status;
     for (uint32_t b = 0; status == 0 && b < q->count; b++)
         f->has_lost = f->has_lost || block_unreadable(i, &q->blocks[b], f->first + b);
+    if (f->copies && status == 0)
+        result_copy(f);
     if (f->awaited)
         checks_send(c, f);
     if (f->checked && status == 0)

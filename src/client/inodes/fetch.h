@@ -30,6 +30,8 @@ struct fetch {
     struct clone_read *layers; /* of a clone: they are read in the place of @q, and fill it in */
     struct fetch *checked; /* of a check: the stale fetch that has the data; referenced */
     bool awaited;          /* A check of this fetch is sent when it ends. */
+    bool copies;           /* It may be kept for long, so it must not hold on to a reply that has the data of other fetches too. */
+    struct qblock *copy;   /* q.blocks of such a fetch, followed by their data */
 
     /* while readahead.c keeps it */
     struct read_stream *stream;
@@ -65,6 +67,8 @@ static inline const struct qblock *fetched(const struct fetch *f, uint64_t block
 void readahead_plan(struct tc_client *c, struct tc_file *file, uint64_t off, size_t len);
 /* A kept fetch that is not stale and has block @first, or NULL. It may end before @last. Returns: no reference. */
 struct fetch *readahead_find(struct tc_client *c, struct tc_file *file, uint64_t first, uint64_t last);
+/* Takes over a reference to @f, which began before @file was opened. Returns false if it is stale or has failed, and was dropped. */
+bool readahead_adopt(struct tc_client *c, struct tc_file *file, struct fetch *f);
 /* The stream has passed all before @off. */
 void readahead_passed(struct tc_client *c, struct tc_file *file, uint64_t off);
 /* The blocks of @f from @block on were fetched in vain. */

@@ -27,6 +27,7 @@
 #include "client/inodes/memory_budget.h"
 #include "client/inodes/write_series.h"
 #include "client/link/link.h"
+#include "client/prefetch/prefetch_state.h"
 #include "client/quorum/quorum.h"
 #include "common/wire/map.h"
 
@@ -230,6 +231,7 @@ struct dir {
     bool logged;        /* every name is among the dentries or in the filter of delegation_turns.c */
     uint64_t mutations; /* own ones ended: an answer that spans one says nothing of the whole */
     struct asked_names asked; /* where no page has them */
+    struct dir_prefetch prefetch;
 };
 
 struct inode {
@@ -384,6 +386,7 @@ struct inode {
 
     struct inode *commit_next_q; /* c->commits.queue */
     struct dir *dir;
+    struct inode_prefetch prefetch;
     struct fetch *ra; /* kept by readahead.c */
     struct known *known; /* by chunk */
     struct lock_state *locks; /* locks.c */
@@ -416,6 +419,7 @@ struct tc_file {
     bool failed;   /* its data or lock was lost to expiry: every later read and write fails (2.3) */
     bool mapped;   /* what is read through it is cached outside, whatever its flags say */
     bool clones_whole; /* tc_clone_whole_next() */
+    uint32_t prefetched_blocks; /* that it has taken over and not read yet */
     struct read_stream stream;
     struct write_series series;
     struct kept_file *kept; /* takeover.c */
@@ -557,6 +561,8 @@ struct tc_client {
         uint64_t sweep_at;
     } ra;
 
+    struct prefetcher prefetch;
+
     struct { /* known.c */
         struct known *lru;
         uint64_t bytes;
@@ -663,6 +669,7 @@ void evict_for_new(struct tc_client *c); /* an inode is added; others may be fre
 void evict_lease_ended(struct tc_client *c, struct inode *i); /* the recall machine of @i is idle again */
 /* True: the call, which would add inodes, waits until eviction has caught up. */
 bool evict_wait(struct tc_call *call);
+bool evict_is_immediate(struct tc_client *c, const struct inode *i); /* Nothing depends on its lease, which can simply be released. */
 
 /* ---- lease.c -------------------------------------------------------------------------------------------------------- */
 

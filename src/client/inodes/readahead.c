@@ -12,6 +12,7 @@
  *  - Blocks that have to be discarded become the stream's debt. It gets no read-ahead until it has read twice as much.
  */
 #include "client/inodes/fetch.h"
+#include "client/prefetch/prefetch_pool.h"
 
 #define RA_DEPTH 2                    /* chunks ahead of the one that is being read */
 #define KERNEL_AHEAD (2ull << 20)     /* The kernel has up to two windows of 1 MiB ahead of the application. */
@@ -64,6 +65,17 @@ static bool is_useless(const struct fetch *f)
     return is_stale(f) && (f->reusable_end <= f->first || f->ino->attr.data_state >= DATA_UNCLEAN);
 }
 
+bool readahead_adopt(struct tc_client *c, struct tc_file *file, struct fetch *f)
+{
+    bool useful = !is_useless(f);
+
+    if (useful)
+        keep(c, &file->stream, f);
+    else
+        fetch_unref(c, f);
+    return useful;
+}
+
 /* The kept fetch that has @block, preferably one that is not stale. */
 static struct fetch *covering(struct tc_client *c, struct inode *i, uint64_t block)
 {
@@ -101,6 +113,7 @@ void readahead_drop(struct tc_client *c, struct inode *i)
     struct fetch *f, *tmp;
 
     known_drop(c, i);
+    prefetch_pool_forget(c, i);
     DL_FOREACH_SAFE2(i->ra, f, tmp, ra_next)
     {
         release(c, f);

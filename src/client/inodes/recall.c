@@ -17,6 +17,7 @@
 #include "client/inodes/early_release.h"
 #include "client/inodes/dentry_revocation.h"
 #include "client/inodes/fetch.h"
+#include "client/prefetch/prefetch_pool.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/test_rules.h"
@@ -458,6 +459,7 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
             return; /* said again */
     }
     c->stats.recalls++;
+    prefetch_pool_recalled(c, i);
     i->recall_count++;
     if (term > i->recall_term) {
         i->recall_term = term;

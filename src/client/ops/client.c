@@ -7,6 +7,7 @@
  */
 #include "client/clock.h"
 #include "client/ops/ops.h"
+#include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
 
 #include "common/base/log.h"
@@ -107,6 +108,7 @@ void tc_client_free(struct tc_client *c)
     meta_conn_close(&c->link);
     delegation_requests_drop(c);
     inodes_fini(c);
+    prefetch_fini(c);
     outside_fini(c);
     lease_fini(c);
     dirty_fini(c);

@@ -13,6 +13,7 @@
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
+#include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
 
@@ -144,6 +145,7 @@ static void lookup_done(struct rpc *r, int status, const void *res)
         lookup_none(l);
         return;
     }
+    i->prefetch.parent = d->ino;
     entry_finish(l, i);
 }
 
@@ -164,13 +166,14 @@ static void lookup_tick(struct tc_call *call)
         }
         i = inode_get(c, ino);
         if (i->attr_cached && lease_s_ok(c, i)) {
+            prefetch_lookup_hit(c, d, i);
             entry_finish(l, i);
             return;
         }
         if (turn_wait(call, i))
             return;
     }
-    if (evict_wait(call) || turn_wait(call, d) || batch_lookup_wait(call, d, l->name))
+    if (evict_wait(call) || turn_wait(call, d) || prefetch_lookup_wait(call, d) || batch_lookup_wait(call, d, l->name))
         return;
     l->own_count = d->own_count;
     l->overtakes = writeback_lookup_overtakes(c, &req);

@@ -6,6 +6,7 @@
 #include "client/inodes/fetch.h"
 #include "client/inodes/kernel_size.h"
 #include "client/ops/ops.h"
+#include "client/prefetch/prefetch.h"
 
 #define READ_CHUNKS_MAX 8
 #define CHUNK_PARTS_MAX 4 /* If the kept fetches of a chunk are more fragmented, the last part is fetched again. */
@@ -426,6 +427,8 @@ static void read_tick(struct tc_call *call)
         if (r->stage == READ_START) {
             if (map_wait(&call->c->link, call, i->barrier))
                 return;
+            if (r->end == 0)
+                prefetch_read(c, call->file, n);
             if (r->end == 0 && !r->attr) /* A second attempt is not another read of the stream. */
                 readahead_plan(c, call->file, r->off, n);
             r->stage = READ_FETCHING;

@@ -12,6 +12,7 @@
 #include "client/inodes/kernel_size.h"
 #include "client/inodes/dentry_revocation.h"
 #include "client/ops/ops.h"
+#include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
 
 #include <sys/stat.h>
@@ -84,9 +85,13 @@ bool listing_take(struct rpc *r, struct inode *d, const struct readdir_res *rd, 
 
         if (cacheable)
             dir_put(c, d, it->name.p, it->name.n, it->ino, rd->change);
+        i = it->has_attr ? inode_get(c, it->ino) : inode_find(c, it->ino);
+        if (i) {
+            i->prefetch.parent = d->ino;
+            i->prefetch.cookie = it->cookie;
+        }
         if (!it->has_attr)
             continue;
-        i = inode_get(c, it->ino);
         if (it->has_grant)
             ok = lease_take_grant(c, i, &it->grant, r, &it->attr);
         if (it->sole && own && !writeback_pending(c, i)) { /* Otherwise it may have been moved meanwhile. */
@@ -128,8 +133,10 @@ static void readdir_done(struct rpc *r, int status, const void *res)
     }
     cacheable = listing_take(r, d, rd, l->mutations, l->own_count, l->asked);
     p = page_new(call->c, d, rd, l->asked, l->plus);
-    if (cacheable)
+    if (cacheable) {
         dirpage_keep(d, p);
+        prefetch_listed(call->c, rd->entries.n);
+    }
     l->page = p;
     if (!dirpage_position(p, l->cookie, &l->from))
         l->from = p->n; /* No entries follow the cookie any more. */
@@ -153,13 +160,14 @@ static void readdir_tick(struct tc_call *call)
         l->cookie = p->entries[p->n - 1].cookie; /* The rest of this page has been deleted. */
     }
     if (p) {
+        prefetch_listing_hit(c, d, p);
         p->refs++;
         l->page = p;
         l->from = at;
         call_finish(call, 0);
         return;
     }
-    if (evict_wait(call))
+    if (evict_wait(call) || prefetch_listing_wait(call, d))
         return;
     l->asked = l->cookie <= 2 ? 0 : l->cookie; /* The client adds "." and ".." itself. */
     req.cookie = l->asked;

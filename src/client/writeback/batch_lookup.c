@@ -12,6 +12,7 @@
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
+#include "client/prefetch/prefetch.h"
 #include "client/writeback/writeback.h"
 
 #define SINGLE_MAX 2u   /* single requests that are allowed before a batch */
@@ -48,8 +49,11 @@ static void batch_lookup_done(struct rpc *r, int status, const void *res)
     struct inode *d = t->dir;
     const struct readdir_res *rd = res;
 
-    if (status == 0)
-        (void)listing_take(r, d, rd, t->mutations, t->own_count, t->cookie);
+    if (status == 0 && listing_take(r, d, rd, t->mutations, t->own_count, t->cookie)) {
+        if (!t->page)
+            listing_keep(d, rd, t->cookie);
+        prefetch_listed(r->c, 0);
+    }
     if (status == 0 && !rd->eof && rd->entries.n > 0 && rd->entries.n < t->left) { /* The leader's work budget ended the reply. */
         t->cookie = rd->entries.items[rd->entries.n - 1].cookie;
         t->left -= rd->entries.n;
