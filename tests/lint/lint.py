@@ -52,7 +52,7 @@ CLIENT_FEATURES = {'takeover/session_resume': 'link', 'takeover/session_resume_i
                    'writeback/delegation_request': 'ops', 'writeback/local_ops': 'ops', 'writeback/batch_lookup': 'ops'}
 # What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
 CLIENT_MEMBERS = {
-    'src/client/writeback': re.compile(r'->(own_(prev|next|used|doubt|incarnation)|lasting_own|claims|claim_at|changes_since)\b|->sole\['
+    'src/client/writeback': re.compile(r'->(delegation|claims)\b|->sole\['
                                        r'|->making *(=[^=]|\+\+)'),
     'src/client/takeover': re.compile(r'->lasting(_chunks|_locks)?\b|\b(c->kept|f->kept|file->kept)\b'
                                       r'|(\bl->|link\.|link->)(kept|resume|replies|n_behalf)\b'),

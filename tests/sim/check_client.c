@@ -74,11 +74,11 @@ static const char *inode_invariant(const struct inode *i)
     }
 
     /* A machine that is not idle waits for something that will wake it. */
-    REQUIRE(!i->stepping);
-    REQUIRE(IMPLIES(i->phase == RECALL_PURGE, i->purge_pending || i->own));
+    REQUIRE(!i->recall.stepping);
+    REQUIRE(IMPLIES(i->phase == RECALL_PURGE, i->recall.purge_pending || i->own));
     REQUIRE(IMPLIES(i->phase == RECALL_BLOCK, i->readers || i->writers || i->own));
     REQUIRE(IMPLIES(i->phase == RECALL_COMMIT, x && (i->commit_queued || i->commit_inflight || i->commit_late)));
-    REQUIRE(IMPLIES(i->evicting, i->unasked));
+    REQUIRE(IMPLIES(i->recall.evicting, i->recall.unasked));
     REQUIRE(IMPLIES(i->ask, x));
     REQUIRE(!(i->commit_queued && i->commit_inflight));
 
@@ -92,8 +92,8 @@ static const char *inode_invariant(const struct inode *i)
 
     /* Everything that points to the inode protects it from eviction. */
     REQUIRE(IMPLIES(i->files, i->opens));
-    REQUIRE(i->pins >= i->opens + i->n_flights + i->n_tails + i->asked + i->purge_pending + i->commit_queued + i->commit_inflight +
-                           !!i->claiming + !!i->recalls + !!i->getting);
+    REQUIRE(i->pins >= i->opens + i->n_flights + i->n_tails + i->asked + i->recall.purge_pending + i->commit_queued + i->commit_inflight +
+                           !!i->claiming + !!i->recall.list + !!i->getting);
     return i->n_ext || i->dirty_blocks || i->dirty_prev || i->n_flights || i->n_tails ? data_invariant(i) : NULL;
 }
 
@@ -187,7 +187,7 @@ static const char *inode_takeover_mismatch(const struct inode *i)
     const char *why = NULL;
 
     REQUIRE(!i->lasting == !(i->x || i->saved));
-    REQUIRE(!i->lasting_own == !i->own);
+    REQUIRE(!i->delegation.lasting == !i->own);
     REQUIRE(IMPLIES(i->lasting_chunks, i->lasting));
     for (const struct tc_file *f = i->files; f; f = f->next) {
         REQUIRE(IMPLIES(f->kept, f->kept->file == f && f->kept->ino == i->ino && f->kept->flags == f->flags));
@@ -231,7 +231,7 @@ static const char *client_violation(const struct tc_client *c, bool sweep, uint6
         inodes++;
         leases += i->x != NULL;
         held_back += i->x && i->x->held_back;
-        evicting += i->evicting;
+        evicting += i->recall.evicting;
     }
     REQUIRE(IMPLIES(all, inodes == c->n_inodes && leases == c->n_x && held_back == c->link.n_doubts && evicting == c->evict.running));
     return session_mismatch(&c->link);

@@ -400,7 +400,7 @@ START_TEST(recalled)
     ck_assert_uint_eq(w.l.types[3], STREAM_OP_END);
     ck_assert_int_eq(d->own, OWN_NONE);
     ck_assert_uint_eq(d->held, LEASE_S);
-    ck_assert(!d->recalls);
+    ck_assert(!d->recall.list);
     teardown(&w);
 }
 END_TEST

@@ -49,8 +49,8 @@ static void commit_item(struct inode *i, struct commit_item *it)
         it->mtime = x->rec->mtime;
     } else if (i->ask == ASK_COMMIT) {
         it->has_size = true;
-        it->size = i->ask_size;
-        it->mtime = i->ask_mtime;
+        it->size = i->recall.ask_size;
+        it->mtime = i->recall.ask_mtime;
     }
     if (x->rec->cut) { /* nothing that is new has left yet */
         it->cut = x->rec->cut;
@@ -66,14 +66,14 @@ static void commit_item(struct inode *i, struct commit_item *it)
         it->mtime = x->rec->mtime;
     }
     if (i->ask == ASK_COMMIT)
-        it->recall = i->ask_recall;
+        it->recall = i->recall.ask_recall;
     if (it->has_size && it->size > MAX(x->rec->reach, it->reach))
         it->reach = MAX(UINT64_C(64) << 20, it->size * 2); /* grown without a block: nothing has asked for reach */
     if (i->phase == RECALL_COMMIT) {
         ASSERT(quiet);
-        it->action = i->end_action;
+        it->action = i->recall.end_action;
         it->data_state = end_state(i);
-        for (struct recall *rc = i->recalls; rc; rc = rc->next) {
+        for (struct recall *rc = i->recall.list; rc; rc = rc->next) {
             if (rc->kind == RECALL_ALL || rc->kind == RECALL_DOWNGRADE)
                 it->recall = MAX(it->recall, rc->counter);
         }
@@ -265,7 +265,7 @@ void lease_ask(struct tc_client *c, struct inode *i, uint64_t recall)
     if (!i->x)
         return;
     lease_set_ask(i, ASK_WANTED);
-    i->ask_recall = recall;
+    i->recall.ask_recall = recall;
     recall_progress(c, i);
 }
 

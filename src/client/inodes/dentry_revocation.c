@@ -22,7 +22,7 @@
 #define QUIET_NS (5 * NS_PER_S)
 
 struct given_name {
-    UT_hash_handle hh;              /* dir->given */
+    UT_hash_handle hh;              /* dir->dentries.given */
     struct given_name *prev, *next; /* c->outside.given, oldest first */
     struct inode *dir;
     struct outside_dentry dentry;
@@ -41,7 +41,7 @@ struct revocation {
     void *arg;
     struct recall *rc;
     struct revocation *prev, *next;         /* c->outside.revocations */
-    struct revocation *dir_prev, *dir_next; /* dir->revocations */
+    struct revocation *dir_prev, *dir_next; /* dir->dentries.revocations */
 };
 
 /* ---- the names that were given ---- */
@@ -50,7 +50,8 @@ static void given_free(struct given_name *g)
 {
     struct tc_client *c = g->dir->c;
 
-    HASH_DEL(g->dir->given, g); // NOLINT(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): it does not follow uthash
+    // NOLINTNEXTLINE(clang-analyzer-unix.Malloc,clang-analyzer-core.NullDereference): it does not follow uthash
+    HASH_DEL(g->dir->dentries.given, g);
     DL_DELETE(c->outside.given, g);
     c->outside.n_given--;
     free(g);
@@ -60,7 +61,7 @@ static struct given_name *given_find(const struct inode *d, struct wire_str name
 {
     struct given_name *g;
 
-    HASH_FIND(hh, d->given, name.p, name.n, g);
+    HASH_FIND(hh, d->dentries.given, name.p, name.n, g);
     return g;
 }
 
@@ -73,18 +74,18 @@ static void given_note(struct inode *d, struct wire_str name, uint64_t ino, uint
         next = old->next;
         given_free(old);
     }
-    d->names_given = MAX(d->names_given, until);
+    d->dentries.given_until = MAX(d->dentries.given_until, until);
     g = given_find(d, name);
     if (g) {
         DL_DELETE(c->outside.given, g);
     } else if (c->outside.n_given >= GIVEN_MAX || ino_is_view(d->ino)) { /* A view can have several nodes in the kernel. */
-        d->names_unrecorded = MAX(d->names_unrecorded, until);
+        d->dentries.unrecorded_until = MAX(d->dentries.unrecorded_until, until);
         return;
     } else {
         g = tc_calloc(1, sizeof(*g) + name.n + 1);
         memcpy(g->name, name.p, name.n);
         g->dir = d;
-        HASH_ADD_KEYPTR(hh, d->given, g->name, name.n, g);
+        HASH_ADD_KEYPTR(hh, d->dentries.given, g->name, name.n, g);
         c->outside.n_given++;
     }
     g->dentry = (struct outside_dentry){MAX(g->dentry.until, until), ino, ++c->outside.serial};
@@ -94,7 +95,8 @@ static void given_note(struct inode *d, struct wire_str name, uint64_t ino, uint
 static struct outside_dentry given_dentry(const struct inode *d, const char *name)
 {
     const struct given_name *g = given_find(d, wire_str_of(name));
-    struct outside_dentry e = g && g->dentry.until >= d->names_unrecorded ? g->dentry : (struct outside_dentry){d->names_unrecorded, 0, 0};
+    struct outside_dentry e =
+        g && g->dentry.until >= d->dentries.unrecorded_until ? g->dentry : (struct outside_dentry){d->dentries.unrecorded_until, 0, 0};
 
     return outside_running(d->c, e.until) ? e : (struct outside_dentry){0};
 }
@@ -103,11 +105,11 @@ uint64_t outside_give_name(struct tc_client *c, struct inode *d, struct wire_str
 {
     uint64_t known, until;
 
-    if (d->recalls || d->phase != RECALL_IDLE || env_now(c->env) < d->names_quiet)
+    if (d->recall.list || d->phase != RECALL_IDLE || env_now(c->env) < d->dentries.quiet_until)
         return 0;
     if (listed ? !lease_s_ok(c, d) : !dir_find(c, d, name.p, &known) || known != ino)
         return 0;
-    until = outside_give(c, &d->names_given);
+    until = outside_give(c, &d->dentries.given_until);
     if (until)
         given_note(d, name, ino, until);
     return until;
@@ -124,7 +126,7 @@ struct outside_dentry outside_renamed(struct inode *from, const char *name, stru
 
 bool outside_names(struct tc_client *c, const struct inode *d)
 {
-    return outside_running(c, d->names_given);
+    return outside_running(c, d->dentries.given_until);
 }
 
 /* Drops the records of the names that @v has removed from the kernel, unless they have been given again. */
@@ -138,14 +140,14 @@ static void given_revoked(const struct revocation *v)
         if (g && g->dentry.serial <= v->serial)
             given_free(g);
     } else {
-        HASH_ITER(hh, d->given, g, tmp)
+        HASH_ITER(hh, d->dentries.given, g, tmp)
         {
             if (g->dentry.serial <= v->serial)
                 given_free(g);
         }
     }
-    if (!d->given)
-        d->names_given = d->names_unrecorded;
+    if (!d->dentries.given)
+        d->dentries.given_until = d->dentries.unrecorded_until;
 }
 
 /* ---- a revocation ---- */
@@ -180,7 +182,7 @@ static void revocation_end(struct revocation *v)
     struct inode *d = TAKE(v->dir);
 
     env_timer_cancel(v->c->env, &v->timer);
-    DL_DELETE2(d->revocations, v, dir_prev, dir_next);
+    DL_DELETE2(d->dentries.revocations, v, dir_prev, dir_next);
     if (v->state == CLOSED)
         waitq_wake(&v->c->outside.gate_wq);
     revocation_report(v);
@@ -218,7 +220,7 @@ static void attributes_invalidated(void *arg)
     struct revocation *v = arg;
 
     if (v->dir) {
-        v->state = v->dir->kernel_locks ? CLOSED : NOTIFYING;
+        v->state = v->dir->dentries.kernel_locks ? CLOSED : NOTIFYING;
         if (v->state == CLOSED)
             revocation_report(v);
     }
@@ -228,7 +230,7 @@ static void attributes_invalidated(void *arg)
 
 static void gate_close(struct revocation *v)
 {
-    if (v->state != NOTIFYING || !v->dir->kernel_locks || ino_is_view(v->dir->ino))
+    if (v->state != NOTIFYING || !v->dir->dentries.kernel_locks || ino_is_view(v->dir->ino))
         return;
     v->state = CLOSING;
     v->notifications += outside_drop(v->c, v->dir, false, attributes_invalidated, v);
@@ -237,7 +239,7 @@ static void gate_close(struct revocation *v)
 static struct revocation *revocation_new(struct inode *d, const char *name, void (*done)(void *arg), void *arg)
 {
     struct tc_client *c = d->c;
-    uint64_t until = name ? given_dentry(d, name).until : d->names_given;
+    uint64_t until = name ? given_dentry(d, name).until : d->dentries.given_until;
     struct revocation *v;
 
     if (!outside_running(c, until))
@@ -247,7 +249,7 @@ static struct revocation *revocation_new(struct inode *d, const char *name, void
                              .timer.fn = timed_out, .done = done, .arg = arg};
     inode_pin(d);
     DL_APPEND(c->outside.revocations, v);
-    DL_APPEND2(d->revocations, v, dir_prev, dir_next);
+    DL_APPEND2(d->dentries.revocations, v, dir_prev, dir_next);
     env_timer_set(c->env, &v->timer, until + OUTSIDE_MARGIN_NS);
     return v;
 }
@@ -262,7 +264,7 @@ static void revocation_notifies(struct revocation *v)
 /* A contended directory pays for a revocation only once in a while. */
 static void names_pause(struct inode *d)
 {
-    d->names_quiet = env_now(d->c->env) + QUIET_NS;
+    d->dentries.quiet_until = env_now(d->c->env) + QUIET_NS;
 }
 
 bool outside_recall_name(struct recall *rc, void (*done)(void *rc))
@@ -310,10 +312,10 @@ bool outside_expire_names(struct inode *d, void (*done)(void *arg), void *arg)
     if (!v)
         return false;
     names_pause(d);
-    if (outside_running(d->c, d->names_unrecorded))
+    if (outside_running(d->c, d->dentries.unrecorded_until))
         return true;
-    names = tc_calloc(HASH_COUNT(d->given) + 1, sizeof(*names));
-    for (const struct given_name *g = d->given; g; g = g->hh.next)
+    names = tc_calloc(HASH_COUNT(d->dentries.given) + 1, sizeof(*names));
+    for (const struct given_name *g = d->dentries.given; g; g = g->hh.next)
         names[n++] = g->name;
     expire(v, 0, names, n);
     free(names);
@@ -348,19 +350,19 @@ bool outside_wait_moved(struct inode *to, const char *new_name, struct inode *fr
 
 void outside_dir_locked(struct inode *d)
 {
-    d->kernel_locks++;
-    for (struct revocation *v = d->revocations; v; v = v->dir_next)
+    d->dentries.kernel_locks++;
+    for (struct revocation *v = d->dentries.revocations; v; v = v->dir_next)
         gate_close(v);
 }
 
 void outside_dir_unlocked(struct inode *d)
 {
-    d->kernel_locks--;
+    d->dentries.kernel_locks--;
 }
 
 bool outside_gate_wait(struct tc_call *call)
 {
-    for (const struct revocation *v = call->ino->revocations; v; v = v->dir_next) {
+    for (const struct revocation *v = call->ino->dentries.revocations; v; v = v->dir_next) {
         if (v->state == CLOSED) {
             call_wait(call, &call->c->outside.gate_wq);
             return true;
@@ -373,8 +375,8 @@ bool outside_gate_wait(struct tc_call *call)
 
 void outside_names_forget(struct inode *d)
 {
-    while (d->given)
-        given_free(d->given); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
+    while (d->dentries.given)
+        given_free(d->dentries.given); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
 }
 
 void outside_names_fini(struct tc_client *c)

@@ -52,7 +52,7 @@ void outside_dir_unlocked(struct inode *d);
 /* The kernel may still have a dentry in @d that has been revoked. It must not cache the attributes of @d meanwhile. */
 static inline bool outside_revoking(const struct inode *d)
 {
-    return d->revocations != NULL;
+    return d->dentries.revocations != NULL;
 }
 /* True: the call, which is the kernel's GETATTR, waits until no such dentry is left in its directory. */
 bool outside_gate_wait(struct tc_call *call);

@@ -40,7 +40,7 @@ static bool table_is_crowded(const struct tc_client *c)
 
 static bool is_busy(const struct tc_client *c, const struct inode *i)
 {
-    return i->pins > 0 || i->opens > 0 || i->saved || i->wq.head || i->io_wq.head || i->fetch_wq.head || i->getting || i->recalls ||
+    return i->pins > 0 || i->opens > 0 || i->saved || i->wq.head || i->io_wq.head || i->fetch_wq.head || i->getting || i->recall.list ||
            i->phase != RECALL_IDLE || i->commit_inflight || i->commit_queued || i->dirty_blocks > 0 || i->n_tails > 0 || i->asked ||
            writeback_pending(c, i) || (i->x && (i->x->doubt || i->ask));
 }
@@ -57,7 +57,7 @@ static bool lease_must_end_first(struct tc_client *c, const struct inode *i)
 {
     if (i->x)
         return true;
-    return c->cfg.invalidate_inode && (i->kernel_pages || i->told || i->acls_told || outside_attr(c, i) || outside_names(c, i));
+    return c->cfg.invalidate_inode && (i->kernel_pages || i->outside.told || i->acls_told || outside_attr(c, i) || outside_names(c, i));
 }
 
 bool evict_is_immediate(struct tc_client *c, const struct inode *i)
@@ -67,7 +67,7 @@ bool evict_is_immediate(struct tc_client *c, const struct inode *i)
 
 static void evict_begin(struct tc_client *c, struct inode *i)
 {
-    i->evicting = i->unasked = true;
+    i->recall.evicting = i->recall.unasked = true;
     c->evict.running++;
     recall_progress(c, i);
 }
@@ -120,9 +120,9 @@ void evict_for_new(struct tc_client *c)
 
 void evict_lease_ended(struct tc_client *c, struct inode *i)
 {
-    if (!i->evicting)
+    if (!i->recall.evicting)
         return;
-    i->evicting = false;
+    i->recall.evicting = false;
     c->evict.running--;
     DL_DELETE2(c->lru, i, lru_prev, lru_next);
     DL_PREPEND2(c->lru, i, lru_prev, lru_next);

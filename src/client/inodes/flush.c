@@ -92,7 +92,7 @@ void x_new(struct tc_client *c, struct inode *i, const struct grant *g, const st
     i->x->was_clean = g->was_clean;
     i->x->below_quota = g->quota;
     i->x->all_acked = true;
-    i->attr_cached = i->recall_count == i->get_stamp; /* the attributes of this answer follow */
+    i->attr_cached = i->recall.count == i->get_stamp; /* the attributes of this answer follow */
 }
 
 void x_truncated(struct xlease *x, const struct attr *a)
@@ -203,7 +203,7 @@ static void flight_done(struct qwrite *w, int status)
     f->status = status;
     if (status != 0)
         i->write_error = status;
-    else if (i->recalls || i->ask)
+    else if (i->recall.list || i->ask)
         c->link.recall_landed++;
     c->flight_bytes -= bytes;
     c->dirty_bytes -= bytes;

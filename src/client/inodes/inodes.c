@@ -41,7 +41,7 @@ void inode_free(struct tc_client *c, struct inode *i)
     ASSERT(i->n_ext == 0 && !i->flights);
     refused_keep(c, i);
     env_timer_cancel(c->env, &i->get_timer);
-    env_timer_cancel(c->env, &i->drain_timer);
+    env_timer_cancel(c->env, &i->recall.drain_timer);
     free(i->ext);
     c->n_dirs -= i->dir != NULL;
     free(i->dir);
@@ -125,7 +125,7 @@ void inodes_fini(struct tc_client *c)
         if (i->x)
             x_end(c, i);
         recalls_fini(c, i);
-        free(i->size_update);
+        free(i->kernel.size_update);
         inode_free(c, i);
     }
     dirs_fini(c);

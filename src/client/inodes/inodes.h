@@ -23,6 +23,7 @@
 #include "client/call.h"
 #include "client/client.h"
 #include "client/inodes/hold_time.h"
+#include "client/inodes/inode_parts.h"
 #include "client/inodes/lease_state.h"
 #include "client/inodes/memory_budget.h"
 #include "client/inodes/write_series.h"
@@ -185,7 +186,7 @@ enum rollback { ROLLBACK_NONE, ROLLBACK_UNREPORTED, ROLLBACK_SUSPECTED, ROLLBACK
 
 /* One recall item that has not been acknowledged. */
 struct recall {
-    struct recall *prev, *next; /* ino->recalls */
+    struct recall *prev, *next; /* ino->recall.list */
     struct inode *ino;          /* pinned */
     uint64_t gterm, gcount, counter;
     uint32_t kind;
@@ -242,6 +243,9 @@ struct inode {
     unsigned pins;                     /* calls and ops */
     unsigned opens;
     struct tc_file *files;
+    struct tc_client *c;
+    bool alone; /* it has no name, and nobody else has it */
+    bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
 
     /* attributes: the newest seen; attr.horizons.items and attr.bases.items are owned */
     struct attr attr;
@@ -263,22 +267,18 @@ struct inode {
     uint64_t gen_term, gen_n;             /* generation S belongs to */
     uint64_t drops;                       /* c->walk.drops, unless lease_drop_old_s() is due */
     bool asserted; /* S goes on, with nothing kept under it here, into the generation being entered: names are outside */
-    uint64_t recall_term, recall_seen;    /* highest recall counter acknowledged or under way, of that term */
     struct grant_id refused[2]; /* grants up to this id are dead: [0] made by entries, [1] in a leader's memory */
     uint64_t breaks;      /* times the lease ended: what began under it is begun again */
     uint64_t kept;        /* of them, those that were no end: S was asserted to the next leader */
     uint64_t write_end, write_append; /* of the write that is about to ask for X: as in lease_get_req */
     bool write_bulk;
+    uint64_t get_stamp;    /* recall.count when X was asked for: none may be crossed */
+    unsigned ungranted; /* answers in a row that brought no lease */
     struct waitq wq;      /* calls that wait for the lease */
     struct waitq io_wq;   /* calls that wait until a flight has landed, or a commit, a truncate or a fetch has ended; or X is lost */
     struct env_timer get_timer; /* to ask again */
-    struct env_timer drain_timer;
-    bool told;            /* the size was given out since the last purge */
-    uint64_t told_size;
-    uint64_t told_at;     /* env_now() when a size other than the one before was given out */
     uint64_t killed_change; /* suid and the like are known to be cleared as of this change */
     uint64_t caps_change;   /* security.capability is known not to be there as of this change */
-    struct tc_client *c;
     unsigned readers, writers;            /* running under the lease */
     unsigned mapped;                      /* pages of mappings taken over that wait for X: fsync and reads wait for them */
     uint64_t read_gen;                    /* reads finished: a purge that overlaps one is repeated */
@@ -293,75 +293,33 @@ struct inode {
     uint64_t own_count; /* times that D of this directory was had */
     uint64_t credit;       /* of that D: the directory of the nearest quota (PROTOCOL 15.5); 0: there is none */
     uint32_t credit_reach; /* below a quota: of the files that are made under that D, or of this file while it is being made; else 0 */
-    bool own_doubt;     /* it may have been taken: its end leaves nothing that is sure. So if this was not the incarnation: */
-    uint32_t own_incarnation;
-    unsigned changes;   /* that the leader made for us since ... */
-    uint64_t changes_since, claim_at; /* ... and not asked for before */
-    uint64_t own_used;
-    struct inode *own_prev, *own_next;
-    struct kept_own *lasting_own; /* writeback_takeover.c */
+    struct inode_delegation delegation;
     struct { /* nobody else refers to it while these D go on */
         uint64_t dir, count;
         unsigned names; /* that it has there; 0: several, perhaps */
     } sole[2];
 
     /* recalls */
+    struct inode_recall recall;
     struct lease_hold hold;
     struct deferred_recall *deferred; /* hold_time.c */
-    bool downgrade;      /* what runs leaves S */
-    unsigned purge_pass, purge_pending;
-    uint64_t purge_read_gen;
-    struct recall *recalls;
-    uint64_t recall_count; /* that have come */
-    bool alone; /* it has no name, and nobody else has it */
     bool removed_elsewhere; /* its last name: we were told when we did not know */
-    uint64_t get_stamp;    /* of them when X was asked for: none may be crossed */
-    bool unasked; /* the machine runs for a release of our own */
-    bool evicting; /* that release is for evict.c, and ends all of the lease */
-    bool yields;   /* that release is for a client that is about to write, and ends all of the lease */
     bool released_early; /* early_release.c has had its one turn with this file */
-    bool acls_told; /* the kernel may have cached its ACLs, or that it has none */
-    bool stepping; /* inside recall_progress() */
-    unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
-    uint64_t shown_size;
-    unsigned ungranted; /* answers in a row that brought no lease */
-    unsigned unlocks;   /* of its locks, that no caller waits for (locks.c) */
-    struct last_write last_write;
-    enum rollback rollback;
-    int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
+
+    /* commit.c */
+    bool commit_inflight, commit_queued;
+
+    /* what the kernel has cached */
+    struct inode_outside outside;
+    struct inode_kernel kernel;
+    struct inode_follow follow;
+    struct inode_dentries dentries;
     bool kernel_pages; /* data was given out that may be cached outside */
-    bool range_locked;   /* A part of the file is locked exclusively here, while other clients may lock other parts. */
-    uint64_t range_start; /* of the first such part */
-    bool followed;       /* size_poll.c: a poll or a background call is updating the kernel's size */
-    bool truncated_here; /* under this lease: the kernel has that size, or is about to */
-    bool size_lags;      /* the kernel's size is too small, and cannot be raised until the READs in flight are answered */
-    unsigned discarding; /* invalidations of pages whose write failed: fsync waits for them */
-    unsigned voiding;    /* invalidations of pages that may have been changed under a lost lock */
-    unsigned page_era;   /* It changes at the start and end of each of those. */
-    uint64_t kernel_size_min, kernel_size_max; /* bounds of the size that the kernel has cached */
-    uint64_t writer_size_min, writer_size_max; /* the same over the time since the last write (kernel_size_for_writer()) */
-    uint64_t written_size;                     /* The kernel's size reaches this before its next write begins. */
-    uint32_t kernel_mode, kernel_uid, kernel_gid; /* as the kernel has cached them; the mode is 0 if that is not certain */
-    struct size_update *size_update;
-    uint64_t polled_breaks;                /* size_poll.c: `breaks` when the last poll was sent */
-    struct inode *grown_prev, *grown_next; /* c->follow.grown */
-    bool view_reused;       /* it is open, but its snapshot was deleted and a newer one has taken over the inode number */
-    bool counts_as_locked;  /* lock_state.c: it is counted in link.locked_files */
+    bool acls_told; /* the kernel may have cached its ACLs, or that it has none */
     bool kernel_holds;      /* it has been deleted, and counts as open until the kernel forgets it */
     uint64_t kernel_dentry; /* kernel_dentry.c: the location of the kernel's only dentry; 0 if that is not known */
-    /* Until when attributes of this inode, names of this directory, may be cached outside (outside.c). */
-    uint64_t attr_given, names_given;
-    uint64_t attr_gives; /* how often */
-    uint64_t names_quiet; /* a recall met names given out: none are until then */
-    uint64_t names_unrecorded; /* as names_given, for the names that are not in @given */
-    struct given_name *given;  /* dentry_revocation.c */
-    struct revocation *revocations;
-    unsigned kernel_locks; /* changes of its names in progress, for which the kernel has locked it */
-    uint32_t end_action; /* enum commit_action under way */
-
-    /* asks: commit size and times, keep X */
-    uint64_t ask_seq, ask_size, ask_mtime, ask_recall;
-    bool commit_inflight, commit_queued;
+    unsigned hidden;     /* appends whose place is being dropped outside: attributes show shown_size */
+    uint64_t shown_size;
 
     /* data */
     struct xlease *x;
@@ -377,6 +335,9 @@ struct inode {
     struct flight *flights, *tails; /* not yet at W; at W, not yet at N */
     unsigned n_flights, n_tails;
     int write_error;   /* why the last write of blocks failed, 0: it did not */
+    int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
+    struct last_write last_write;
+    enum rollback rollback;
     uint64_t data_gen; /* changes of local data, and its leaving: a fetched block older than one is not kept */
     bool fetching;
     struct waitq fetch_wq;
@@ -389,6 +350,12 @@ struct inode {
     struct inode_prefetch prefetch;
     struct fetch *ra; /* kept by readahead.c */
     struct known *known; /* by chunk */
+
+    /* file locks */
+    unsigned unlocks;   /* of its locks, that no caller waits for (locks.c) */
+    bool range_locked;   /* A part of the file is locked exclusively here, while other clients may lock other parts. */
+    uint64_t range_start; /* of the first such part */
+    bool counts_as_locked;  /* lock_state.c: it is counted in link.locked_files */
     struct lock_state *locks; /* locks.c */
     struct kept_locks *lasting_locks; /* takeover.c */
 };

@@ -59,46 +59,46 @@ static uint64_t size_now(const struct inode *i)
 
 static bool update_pending(const struct inode *i)
 {
-    return i->size_update && !i->size_update->succeeded;
+    return i->kernel.size_update && !i->kernel.size_update->succeeded;
 }
 
 /* ---- bounds ----------------------------------------------------------------------------------------------------------------- */
 
 static bool permissions_current(const struct inode *i)
 {
-    return i->kernel_mode == i->attr.mode && i->kernel_uid == i->attr.uid && i->kernel_gid == i->attr.gid;
+    return i->kernel.mode == i->attr.mode && i->kernel.uid == i->attr.uid && i->kernel.gid == i->attr.gid;
 }
 
 static void permissions_taken(struct inode *i)
 {
-    i->kernel_mode = i->attr.mode;
-    i->kernel_uid = i->attr.uid;
-    i->kernel_gid = i->attr.gid;
+    i->kernel.mode = i->attr.mode;
+    i->kernel.uid = i->attr.uid;
+    i->kernel.gid = i->attr.gid;
 }
 
 void kernel_size_may_fall(struct inode *i, uint64_t size)
 {
-    i->kernel_size_min = MIN(i->kernel_size_min, size);
-    i->written_size = MIN(i->written_size, size);
+    i->kernel.size_min = MIN(i->kernel.size_min, size);
+    i->kernel.written_size = MIN(i->kernel.written_size, size);
 }
 
 void kernel_size_given(struct inode *i, uint64_t size)
 {
     kernel_size_may_fall(i, size);
-    i->kernel_size_max = MAX(i->kernel_size_max, size);
+    i->kernel.size_max = MAX(i->kernel.size_max, size);
     if (!i->opens) { /* There is no I/O that could make the kernel ignore the answer. */
-        i->kernel_size_min = size;
+        i->kernel.size_min = size;
         kernel_size_write_ended(i);
         permissions_taken(i);
     } else if (!permissions_current(i)) {
-        i->kernel_mode = 0;
+        i->kernel.mode = 0;
     }
 }
 
 void kernel_size_extended(struct inode *i, uint64_t end)
 {
-    i->kernel_size_min = MAX(i->kernel_size_min, end);
-    i->kernel_size_max = MAX(i->kernel_size_max, end);
+    i->kernel.size_min = MAX(i->kernel.size_min, end);
+    i->kernel.size_max = MAX(i->kernel.size_max, end);
 }
 
 /* The writer's thread raises the size when it next runs. Attributes that got there first would zero the end of a reader's page. */
@@ -106,8 +106,8 @@ void kernel_size_extending(struct inode *i, uint64_t end)
 {
     const struct tc_file *f;
 
-    i->kernel_size_max = MAX(i->kernel_size_max, end);
-    i->written_size = MAX(i->written_size, end);
+    i->kernel.size_max = MAX(i->kernel.size_max, end);
+    i->kernel.written_size = MAX(i->kernel.written_size, end);
     DL_FOREACH(i->files, f)
     {
         if ((f->flags & TC_OPEN_READ) && outside_caches(f))
@@ -121,14 +121,14 @@ void tc_size_written(struct tc_client *c, uint64_t ino, uint64_t end)
     struct inode *i = inode_find(c, ino);
 
     if (i)
-        i->kernel_size_min = MAX(i->kernel_size_min, MIN(end, i->written_size));
+        i->kernel.size_min = MAX(i->kernel.size_min, MIN(end, i->kernel.written_size));
 }
 
 struct size_bounds kernel_size_for_writer(const struct inode *i)
 {
-    uint64_t min = MIN(i->writer_size_min, i->kernel_size_min);
+    uint64_t min = MIN(i->kernel.writer_size_min, i->kernel.size_min);
 
-    return (struct size_bounds){MAX(min, i->written_size), MAX(i->writer_size_max, i->kernel_size_max)};
+    return (struct size_bounds){MAX(min, i->kernel.written_size), MAX(i->kernel.writer_size_max, i->kernel.size_max)};
 }
 
 uint64_t tc_size_before_write(const struct tc_file *f, uint64_t off)
@@ -140,20 +140,20 @@ void kernel_size_write_ended(struct inode *i)
 {
     if (update_pending(i))
         return;
-    i->writer_size_min = UINT64_MAX;
-    i->writer_size_max = 0;
+    i->kernel.writer_size_min = UINT64_MAX;
+    i->kernel.writer_size_max = 0;
 }
 
 void kernel_size_unknown(struct tc_client *c, struct inode *i)
 {
     kernel_size_may_fall(i, 0);
-    i->kernel_size_max = UINT64_MAX;
+    i->kernel.size_max = UINT64_MAX;
     kernel_size_expired(c, i);
 }
 
 void kernel_size_expired(struct tc_client *c, struct inode *i)
 {
-    i->truncated_here = i->size_lags = false;
+    i->kernel.truncated_here = i->kernel.size_lags = false;
     kernel_size_follow(c, i);
 }
 
@@ -163,10 +163,10 @@ void tc_size_truncated(struct tc_client *c, uint64_t ino, uint64_t size)
 
     if (!i)
         return;
-    i->kernel_size_min = i->written_size = size;
-    i->truncated_here = !i->size_update; /* An update that is under way may yet raise the kernel's size to the old one. */
+    i->kernel.size_min = i->kernel.written_size = size;
+    i->kernel.truncated_here = !i->kernel.size_update; /* An update that is under way may yet raise the kernel's size to the old one. */
     /* With a reader, a READ may be answered before the kernel has processed the answer to the truncate. */
-    i->kernel_size_max = open_with(i, TC_OPEN_READ) || i->size_update ? MAX(i->kernel_size_max, size) : size;
+    i->kernel.size_max = open_with(i, TC_OPEN_READ) || i->kernel.size_update ? MAX(i->kernel.size_max, size) : size;
 }
 
 bool tc_attr_known(struct tc_client *c, uint64_t ino, struct attr *ret_attr)
@@ -187,9 +187,9 @@ static void update_progressed(void *arg, bool lags)
     struct size_update *u = arg;
 
     u->lags = lags;
-    if (lags && u->ino->size_lags)
+    if (lags && u->ino->kernel.size_lags)
         return;
-    u->ino->size_lags = lags;
+    u->ino->kernel.size_lags = lags;
     u->succeeded = !lags;
     if (u->calls.head) /* The application has been waiting for this, not pausing. */
         u->ino->hold.used = MAX(u->ino->hold.used, env_now(u->ino->c->env));
@@ -203,18 +203,18 @@ static void update_ended(void *arg, bool timed_out)
     bool leased = u->leased;
 
     if (!u->succeeded)
-        i->kernel_mode = 0;
-    i->size_lags = i->size_lags && u->lags;
-    if (timed_out && i->size_lags) {
+        i->kernel.mode = 0;
+    i->kernel.size_lags = i->kernel.size_lags && u->lags;
+    if (timed_out && i->kernel.size_lags) {
         kernel_size_may_fall(i, 0);
         kernel_size_follow(i->c, i);
     } else if (timed_out && !u->succeeded) {
         kernel_size_unknown(i->c, i);
     } else if (!u->succeeded) { /* The file could not be reached. A later caller may provide a way. */
-        i->kernel_size_max = MAX(i->kernel_size_max, u->max_before);
+        i->kernel.size_max = MAX(i->kernel.size_max, u->max_before);
     }
-    i->size_lags = i->size_lags && leased; /* The end of a lease resets it, so it must not be carried into the next one. */
-    i->size_update = NULL;
+    i->kernel.size_lags = i->kernel.size_lags && leased; /* The end of a lease resets it, so it must not be carried into the next one. */
+    i->kernel.size_update = NULL;
     waitq_wake(&u->calls);
     free(u);
     i->readers--;
@@ -241,7 +241,7 @@ bool tc_size_frozen(struct tc_client *c, uint64_t ino)
 
 static bool only_grows(const struct inode *i)
 {
-    return i->kernel_size_max <= size_now(i) && permissions_current(i);
+    return i->kernel.size_max <= size_now(i) && permissions_current(i);
 }
 
 bool tc_size_only_grows(const struct tc_file *f)
@@ -253,21 +253,21 @@ bool tc_size_only_grows(const struct tc_file *f)
 static void update_start(struct tc_client *c, struct inode *i, bool leased)
 {
     struct size_bounds writer = kernel_size_for_writer(i);
-    enum tc_size_change change = only_grows(i) ? TC_SIZE_GROWS : i->kernel_size_min >= size_now(i) ? TC_SIZE_SHRINKS : TC_SIZE_ANY;
+    enum tc_size_change change = only_grows(i) ? TC_SIZE_GROWS : i->kernel.size_min >= size_now(i) ? TC_SIZE_SHRINKS : TC_SIZE_ANY;
 
     permissions_taken(i);
-    i->writer_size_min = writer.min;
-    i->writer_size_max = writer.max;
-    i->size_update = tc_calloc(1, sizeof(*i->size_update));
-    *i->size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel_size_max, .leased = leased,
+    i->kernel.writer_size_min = writer.min;
+    i->kernel.writer_size_max = writer.max;
+    i->kernel.size_update = tc_calloc(1, sizeof(*i->kernel.size_update));
+    *i->kernel.size_update = (struct size_update){.ino = i, .breaks = i->breaks, .max_before = i->kernel.size_max, .leased = leased,
                                            .grows = change == TC_SIZE_GROWS};
-    i->size_lags = i->size_lags && i->kernel_size_max <= size_now(i);
+    i->kernel.size_lags = i->kernel.size_lags && i->kernel.size_max <= size_now(i);
     kernel_size_may_fall(i, size_now(i));
-    i->kernel_size_min = i->kernel_size_max = size_now(i);
+    i->kernel.size_min = i->kernel.size_max = size_now(i);
     i->readers++;
     inode_pin(i);
     waitq_wake(&i->wq); /* reads that a recall holds back are admitted now */
-    c->cfg.update_size(c->cfg.arg, i->ino, change, update_progressed, update_ended, i->size_update);
+    c->cfg.update_size(c->cfg.arg, i->ino, change, update_progressed, update_ended, i->kernel.size_update);
 }
 
 /* The lease is held. */
@@ -277,20 +277,20 @@ static bool update_await(struct tc_call *call, unsigned *tries)
 
     if (*tries >= UPDATE_TRIES_MAX)
         return false;
-    *tries += i->size_lags ? 1 : FAILED_TRY_WEIGHT;
-    if (!i->size_update)
+    *tries += i->kernel.size_lags ? 1 : FAILED_TRY_WEIGHT;
+    if (!i->kernel.size_update)
         update_start(call->c, i, true);
     call_leave(call);
-    call_wait(call, &i->size_update->calls);
+    call_wait(call, &i->kernel.size_update->calls);
     return true;
 }
 
 /* A buffered write waits only so that a GETATTR is not overtaken again and again. It would keep a probe from succeeding. */
 bool kernel_size_wait_write(struct tc_call *call, bool direct)
 {
-    struct size_update *u = call->ino->size_update;
+    struct size_update *u = call->ino->kernel.size_update;
 
-    if (!u || !(direct || (u->grows && !u->succeeded && !call->ino->size_lags)))
+    if (!u || !(direct || (u->grows && !u->succeeded && !call->ino->kernel.size_lags)))
         return false;
     call_wait(call, &u->calls);
     return true;
@@ -298,7 +298,7 @@ bool kernel_size_wait_write(struct tc_call *call, bool direct)
 
 bool kernel_size_raise(struct tc_client *c, struct inode *i)
 {
-    if (i->size_update || i->kernel_size_min >= size_now(i))
+    if (i->kernel.size_update || i->kernel.size_min >= size_now(i))
         return false;
     update_start(c, i, false);
     return true;
@@ -306,22 +306,23 @@ bool kernel_size_raise(struct tc_client *c, struct inode *i)
 
 void kernel_size_catch_up(struct tc_client *c, struct inode *i, bool direct)
 {
-    if (c->cfg.update_size && !i->size_update && i->kernel_size_min < size_now(i) && (direct || only_grows(i)))
+    if (c->cfg.update_size && !i->kernel.size_update && i->kernel.size_min < size_now(i) && (direct || only_grows(i)))
         update_start(c, i, true);
 }
 
 bool kernel_size_admits(struct tc_client *c, const struct inode *i)
 {
-    return i->size_update && lease_unbroken(c, i, i->size_update->breaks);
+    return i->kernel.size_update && lease_unbroken(c, i, i->kernel.size_update->breaks);
 }
 
 bool kernel_size_wait(struct tc_call *call, uint64_t size, uint64_t off, uint64_t len, unsigned *tries)
 {
     const struct inode *i = call->ino;
-    bool too_large = outside_caches(call->file) && off + len > size && i->kernel_size_max > MAX(size, off);
-    bool too_small = i->kernel_size_min < MIN(size_now(i), off + len);
+    bool too_large = outside_caches(call->file) && off + len > size && i->kernel.size_max > MAX(size, off);
+    bool too_small = i->kernel.size_min < MIN(size_now(i), off + len);
 
-    return call->c->cfg.update_size && (too_large || ((too_small || update_pending(i)) && !i->size_lags)) && update_await(call, tries);
+    return call->c->cfg.update_size && (too_large || ((too_small || update_pending(i)) && !i->kernel.size_lags)) &&
+           update_await(call, tries);
 }
 
 /* ---- updates under the lease ------------------------------------------------------------------------------------------------- */
@@ -347,7 +348,7 @@ static bool is_doubtful(struct tc_client *c, struct inode *i, uint32_t users)
     size = size_now(i);
     if (!lease_s_ok(c, i) && !kernel_size_admits(c, i))
         return true;
-    return update_pending(i) || i->kernel_size_min < size || (i->kernel_size_max > size && !i->truncated_here);
+    return update_pending(i) || i->kernel.size_min < size || (i->kernel.size_max > size && !i->kernel.truncated_here);
 }
 
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i)
@@ -381,7 +382,7 @@ static void follow_tick(struct tc_call *call)
 static void follow_fini(struct tc_call *call)
 {
     if (!call->fn.status)
-        call->ino->followed = false;
+        call->ino->follow.updating = false;
     inode_unpin(call->c, TAKE(call->ino));
 }
 
@@ -416,7 +417,7 @@ void kernel_size_refresh(struct tc_client *c, struct inode *i)
 {
     struct tc_call *call = follow_new(c, i, TC_OPEN_READ, NULL, NULL);
 
-    i->followed = true;
+    i->follow.updating = true;
     call->deadline = UINT64_MAX;
     call_wake(call);
 }

@@ -36,7 +36,7 @@ void kernel_size_unknown(struct tc_client *c, struct inode *i);
 void kernel_size_expired(struct tc_client *c, struct inode *i); /* the lease has ended */
 /* True if the file is open for reading, and the kernel's size may differ from the true one. */
 bool kernel_size_doubtful(struct tc_client *c, struct inode *i);
-/* Takes the lease in the background, and updates the size if it is doubtful. i->followed is set until then. */
+/* Takes the lease in the background, and updates the size if it is doubtful. i->follow.updating is set until then. */
 void kernel_size_refresh(struct tc_client *c, struct inode *i);
 /* Raises the kernel's size to that in i->attr, which a poll has just returned. No lease is held. Returns whether an update began. */
 bool kernel_size_raise(struct tc_client *c, struct inode *i);

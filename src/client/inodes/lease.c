@@ -58,7 +58,7 @@ bool lease_s_ok(struct tc_client *c, struct inode *i)
 {
     if (i->saved || (i->x && i->x->doubt))
         return false;
-    if (i->phase >= RECALL_BLOCK && !(i->downgrade && i->phase == RECALL_COMMIT))
+    if (i->phase >= RECALL_BLOCK && !(i->recall.downgrade && i->phase == RECALL_COMMIT))
         return false;
     if (i->x) /* whose end is sent: it may be S already */
         return i->phase == RECALL_COMMIT && TC_RULE(END_OF_X) ? session_caching(&c->link) : session_valid(&c->link);
@@ -255,7 +255,7 @@ void lease_get(struct tc_client *c, struct inode *i, uint32_t kind)
         req.lock_session = i->saved && i->saved->x.rec->lock_lost ? i->saved->x.lock_session : 0;
     }
     lease_set_getting(i, kind);
-    i->get_stamp = i->recall_count;
+    i->get_stamp = i->recall.count;
     inode_pin(i);
     if (kind == LEASE_X)
         RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, &req, entry_res, lease_get_done, i);
@@ -318,9 +318,9 @@ static bool lease_counter_ok(const struct inode *i, const struct grant *g)
     if (!TC_RULE(RECALL_COUNTER))
         return g->ino == i->ino;
     /* No counter: a change is under way (PROTOCOL 3.2). */
-    if (g->ino != i->ino || !g->recall || g->gen_term < i->recall_term)
+    if (g->ino != i->ino || !g->recall || g->gen_term < i->recall.term)
         return false; /* of before what a newer leader has recalled */
-    return g->gen_term > i->recall_term || g->recall >= i->recall_seen;
+    return g->gen_term > i->recall.term || g->recall >= i->recall.seen;
 }
 
 /* X of a directory, or what a grant says of one that is our own: D (delegation.c) is all that there is. */
@@ -528,16 +528,16 @@ void lease_end_unasked(struct tc_client *c, struct inode *i)
 {
     if (!i->x || i->phase != RECALL_IDLE || i->commit_inflight || i->commit_queued)
         return;
-    i->unasked = true;
+    i->recall.unasked = true;
     recall_progress(c, i);
 }
 
 void lease_yield(struct tc_client *c, struct inode *i, bool to_writer)
 {
     lease_hold_end(c, i);
-    i->yields = i->yields || (to_writer && i->x && i->phase == RECALL_IDLE);
+    i->recall.yields = i->recall.yields || (to_writer && i->x && i->phase == RECALL_IDLE);
     lease_end_unasked(c, i);
-    i->yields = i->yields && i->unasked;
+    i->recall.yields = i->recall.yields && i->recall.unasked;
 }
 
 #define CUT_HELD_NS (30 * NS_PER_S) /* by whoever writes nothing */

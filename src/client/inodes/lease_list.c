@@ -55,7 +55,7 @@ void leases_session_ended(struct tc_client *c)
         lease_hold_drop(c, i);
         recalls_drop(c, i);
         c->acks.n = 0; /* The leader no longer waits for these acknowledgements. */
-        i->recall_term = i->recall_seen = 0;
+        i->recall.term = i->recall.seen = 0;
         c->lock_hooks->lost(c, i);
         lease_purge_outside(c, i);
         waitq_wake(&i->wq);
@@ -111,8 +111,8 @@ void lease_drop_old_s(struct tc_client *c, struct inode *i)
     if (i->drops == c->walk.drops)
         return;
     i->drops = c->walk.drops;
-    if (i->phase == RECALL_COMMIT && i->downgrade) {
-        i->downgrade = false; /* Its read lease would belong to the old generation, so reads wait until it has ended. */
+    if (i->phase == RECALL_COMMIT && i->recall.downgrade) {
+        i->recall.downgrade = false; /* Its read lease would belong to the old generation, so reads wait until it has ended. */
         i->breaks++;
         lease_purge_outside(c, i);
     }

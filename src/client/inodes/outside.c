@@ -44,7 +44,7 @@ bool outside_running(struct tc_client *c, uint64_t given)
 void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e)
 {
     kernel_size_given(i, e->attr.size);
-    if (!i->attr_cached || !lease_s_ok(c, i) || i->recalls || i->phase != RECALL_IDLE || i->hidden || outside_revoking(i))
+    if (!i->attr_cached || !lease_s_ok(c, i) || i->recall.list || i->phase != RECALL_IDLE || i->hidden || outside_revoking(i))
         return;
     e->fresh = i->making;
     if (!S_ISDIR(i->attr.mode) && !i->making && (i->x || i->opens > 0 || i->getting == LEASE_X))
@@ -53,8 +53,8 @@ void outside_give_entry(struct tc_client *c, struct inode *i, struct tc_entry *e
         return;
     inode_attr(i, &e->attr); /* as they are now, not as they were when the answer was found */
     kernel_size_given(i, e->attr.size);
-    e->attr_until = outside_give(c, &i->attr_given);
-    i->attr_gives += e->attr_until != 0;
+    e->attr_until = outside_give(c, &i->outside.attr_given);
+    i->outside.attr_gives += e->attr_until != 0;
 }
 
 /*
@@ -71,18 +71,18 @@ bool outside_told(const struct tc_client *c, const struct inode *i)
 
 void outside_tell(struct tc_client *c, struct inode *i, uint64_t size)
 {
-    if (!outside_told(c, i) || (i->told && i->told_size == size))
+    if (!outside_told(c, i) || (i->outside.told && i->outside.told_size == size))
         return;
-    i->told = true;
-    i->told_size = size;
-    i->told_at = env_now(c->env);
+    i->outside.told = true;
+    i->outside.told_size = size;
+    i->outside.told_at = env_now(c->env);
 }
 
 /* An answer made void costs whoever asked the news that it bore: so that is given a moment to arrive. */
 bool outside_settling(struct tc_client *c, const struct inode *i, uint64_t *ret_until)
 {
-    *ret_until = i->told_at + TOLD_NS;
-    return i->told && i->opens > 0 && env_now(c->env) < *ret_until;
+    *ret_until = i->outside.told_at + TOLD_NS;
+    return i->outside.told && i->opens > 0 && env_now(c->env) < *ret_until;
 }
 
 bool outside_caches(const struct tc_file *f)
@@ -132,7 +132,7 @@ static void discarded(void *arg)
 {
     struct inode *i = arg;
 
-    if (--i->discarding == 0)
+    if (--i->outside.discarding == 0)
         waitq_wake(&i->io_wq);
     inode_unpin(i->c, i);
 }
@@ -141,7 +141,7 @@ void outside_discard(struct tc_client *c, struct inode *i, uint64_t off, uint64_
 {
     if (!c->cfg.invalidate_inode)
         return;
-    i->discarding++;
+    i->outside.discarding++;
     inode_pin(i);
     c->cfg.invalidate_inode(c->cfg.arg, i->ino, off, len, discarded, i);
 }
@@ -150,18 +150,18 @@ static void stores_voided(void *arg)
 {
     struct inode *i = arg;
 
-    i->voiding--;
-    i->page_era++;
+    i->outside.voiding--;
+    i->outside.page_era++;
     discarded(i);
 }
 
 void outside_void_stores(struct tc_client *c, struct inode *i)
 {
-    i->page_era++;
+    i->outside.page_era++;
     if (!c->cfg.invalidate_inode || !outside_mappable(i))
         return;
-    i->voiding++;
-    i->discarding++;
+    i->outside.voiding++;
+    i->outside.discarding++;
     inode_pin(i);
     c->cfg.invalidate_inode(c->cfg.arg, i->ino, 0, UINT64_MAX, stores_voided, i);
 }
@@ -169,7 +169,7 @@ void outside_void_stores(struct tc_client *c, struct inode *i)
 /* The lookup count is not consulted: after a takeover it lacks the references that the previous daemon handed out. */
 bool outside_attr(struct tc_client *c, const struct inode *i)
 {
-    return outside_running(c, i->attr_given);
+    return outside_running(c, i->outside.attr_given);
 }
 
 /* The kernel keeps an ACL until the attributes are invalidated or refreshed, and fgetxattr() refreshes nothing. */
@@ -193,8 +193,8 @@ static void attr_dropped(void *arg)
     struct inode *i = d->ino;
 
     DL_DELETE(i->c->outside.attr_drops, d);
-    if (i->attr_gives == d->gives)
-        i->attr_given = 0;
+    if (i->outside.attr_gives == d->gives)
+        i->outside.attr_given = 0;
     d->done(d->arg);
     inode_unpin(i->c, i);
     free(d);
@@ -207,7 +207,7 @@ unsigned outside_drop(struct tc_client *c, struct inode *i, bool pages, void (*d
     if (attr) { /* on their own: pieces of a range may be superseded by requests before they have run */
         struct attr_drop *d = tc_malloc(sizeof(*d));
 
-        *d = (struct attr_drop){.ino = i, .gives = i->attr_gives, .done = done, .arg = arg};
+        *d = (struct attr_drop){.ino = i, .gives = i->outside.attr_gives, .done = done, .arg = arg};
         DL_APPEND(c->outside.attr_drops, d);
         inode_pin(i);
         c->cfg.invalidate_inode(c->cfg.arg, i->ino, 0, 0, attr_dropped, d);
@@ -229,7 +229,7 @@ uint64_t outside_uncovered_until(struct tc_client *c, const struct inode *i)
 {
     if (!outside_running(c, c->outside.until) || i->asserted || i->own == OWN_HELD)
         return 0;
-    return MAX(outside_names(c, i) ? i->names_given : 0, outside_attr(c, i) && !i->x ? i->attr_given : 0);
+    return MAX(outside_names(c, i) ? i->dentries.given_until : 0, outside_attr(c, i) && !i->x ? i->outside.attr_given : 0);
 }
 
 void outside_list_after(struct tc_client *c, uint64_t until)

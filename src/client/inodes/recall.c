@@ -28,7 +28,7 @@ static void recall_free(struct tc_client *c, struct recall *rc)
 {
     struct inode *i = rc->ino;
 
-    DL_DELETE(i->recalls, rc);
+    DL_DELETE(i->recall.list, rc);
     outside_recall_forget(rc);
     free(rc->name);
     free(rc);
@@ -39,8 +39,8 @@ void recalls_fini(struct tc_client *c, struct inode *i)
 {
     inode_pin(i); /* The caller frees it. */
     lease_hold_drop(c, i);
-    while (i->recalls)
-        recall_free(c, i->recalls);
+    while (i->recall.list)
+        recall_free(c, i->recall.list);
 }
 
 static void recall_ack(struct tc_client *c, struct recall *rc)
@@ -57,7 +57,7 @@ static bool ends_lease(const struct recall *rc)
 static void machine_idle(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_IDLE);
-    i->unasked = i->yields = false;
+    i->recall.unasked = i->recall.yields = false;
     evict_lease_ended(c, i);
 }
 
@@ -66,7 +66,7 @@ void recalls_drop(struct tc_client *c, struct inode *i)
     struct recall *rc, *tmp;
 
     machine_idle(c, i);
-    DL_FOREACH_SAFE(i->recalls, rc, tmp)
+    DL_FOREACH_SAFE(i->recall.list, rc, tmp)
     {
         if (ends_lease(rc) || rc->kind == RECALL_ASK)
             recall_ack(c, rc);
@@ -128,9 +128,9 @@ static void purge_done(void *arg)
     struct inode *i = arg;
     struct tc_client *c = i->c;
 
-    ASSERT(i->purge_pending > 0);
-    i->purge_pending--;
-    if (i->purge_pending == 0)
+    ASSERT(i->recall.purge_pending > 0);
+    i->recall.purge_pending--;
+    if (i->recall.purge_pending == 0)
         recall_progress(c, i);
     inode_unpin(c, i);
 }
@@ -139,25 +139,25 @@ static void purge_done(void *arg)
  * only it knows which those are (an append's place is not, where the page cache is passed by). */
 static bool purge_start(struct tc_client *c, struct inode *i)
 {
-    bool pages = i->kernel_pages || i->told, attr = outside_attr_or_acl(c, i) || (i->acls_told && i->evicting);
+    bool pages = i->kernel_pages || i->outside.told, attr = outside_attr_or_acl(c, i) || (i->acls_told && i->recall.evicting);
     /* The lookup count may be too low: a late FORGET also subtracts the references from before an eviction or a takeover. */
     bool known = i->lookups > 0 || i->opens > 0 || i->attr.nlink > 0;
 
-    i->purge_read_gen = i->read_gen;
-    i->told = false;
-    i->acls_told = i->acls_told && !i->evicting;
+    i->recall.purge_read_gen = i->read_gen;
+    i->outside.told = false;
+    i->acls_told = i->acls_told && !i->recall.evicting;
     if (outside_expire_names(i, purge_done, i)) {
-        i->purge_pending++;
+        i->recall.purge_pending++;
         inode_pin(i);
     }
     if (c->cfg.invalidate_inode && (attr || (known && pages))) {
         unsigned n = outside_drop(c, i, pages, purge_done, i);
 
-        i->purge_pending += n;
+        i->recall.purge_pending += n;
         for (unsigned k = 0; k < n; k++)
             inode_pin(i);
     }
-    return i->purge_pending > 0;
+    return i->recall.purge_pending > 0;
 }
 
 static bool has_dirty(const struct inode *i)
@@ -169,7 +169,7 @@ static bool held_is_named(const struct inode *i)
 {
     const struct recall *rc;
 
-    DL_FOREACH(i->recalls, rc)
+    DL_FOREACH(i->recall.list, rc)
     {
         if (rc->gterm == i->gterm && rc->gcount == i->gcount)
             return true;
@@ -182,11 +182,11 @@ static void machine_finish(struct tc_client *c, struct inode *i)
     struct recall *rc, *tmp;
 
     machine_idle(c, i);
-    DL_FOREACH_SAFE(i->recalls, rc, tmp)
+    DL_FOREACH_SAFE(i->recall.list, rc, tmp)
     {
         /* One for all of it that came while a downgrade was committed has not been done by that; nor is it when a new generation
          * had us expect no S of it, and the answer brought one after all. */
-        if (ends_lease(rc) && !(rc->kind == RECALL_ALL && (i->downgrade || (i->held & LEASE_S))))
+        if (ends_lease(rc) && !(rc->kind == RECALL_ALL && (i->recall.downgrade || (i->held & LEASE_S))))
             recall_ack(c, rc);
     }
     waitq_wake(&i->wq);
@@ -199,28 +199,28 @@ static bool machine_wanted(const struct inode *i, bool *ret_downgrade)
     const struct recall *rc;
     bool any = false, all = false;
 
-    DL_FOREACH(i->recalls, rc)
+    DL_FOREACH(i->recall.list, rc)
     {
         if (!ends_lease(rc))
             continue;
         any = true;
         all = all || rc->kind == RECALL_ALL;
     }
-    if (!any && i->unasked)
-        all = i->evicting || i->yields || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
+    if (!any && i->recall.unasked)
+        all = i->recall.evicting || i->recall.yields || !(i->attr.nlink > 0 && (i->lookups > 0 || i->opens > 0));
     all = all || outside_needs_write_lease(i);
-    *ret_downgrade = (any || i->unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->rec->gave_up;
-    return any || i->unasked;
+    *ret_downgrade = (any || i->recall.unasked) && !all && i->x && i->attr.data_state < DATA_UNCLEAN && !i->x->rec->gave_up;
+    return any || i->recall.unasked;
 }
 
 static void machine_commit(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_COMMIT);
     lease_hold_drained(c, i);
-    if (i->downgrade)
-        i->end_action = COMMIT_DOWNGRADE;
+    if (i->recall.downgrade)
+        i->recall.end_action = COMMIT_DOWNGRADE;
     else
-        i->end_action = i->opens > 0 ? COMMIT_RELEASE_KEEP_O : COMMIT_RELEASE;
+        i->recall.end_action = i->opens > 0 ? COMMIT_RELEASE_KEEP_O : COMMIT_RELEASE;
     lease_commit(c, i);
 }
 
@@ -228,8 +228,8 @@ static void machine_commit(struct tc_client *c, struct inode *i)
 void recall_purge_now(struct tc_client *c, struct inode *i)
 {
     lease_set_phase(i, RECALL_BLOCK);
-    i->downgrade = false;
-    i->purge_read_gen = i->read_gen - 1;
+    i->recall.downgrade = false;
+    i->recall.purge_read_gen = i->read_gen - 1;
     recall_progress(c, i);
 }
 
@@ -242,7 +242,7 @@ void recall_commit_done(struct tc_client *c, struct inode *i)
 
 static void drain_timeout(struct env_timer *t)
 {
-    struct inode *i = container_of(t, struct inode, drain_timer);
+    struct inode *i = container_of(t, struct inode, recall.drain_timer);
 
     recall_progress(i->c, i);
 }
@@ -250,14 +250,14 @@ static void drain_timeout(struct env_timer *t)
 /* What DRAIN waits for is over at @until at the latest. */
 static void drain_again(struct tc_client *c, struct inode *i, uint64_t until)
 {
-    i->drain_timer.fn = drain_timeout;
-    env_timer_set(c->env, &i->drain_timer, until);
+    i->recall.drain_timer.fn = drain_timeout;
+    env_timer_set(c->env, &i->recall.drain_timer, until);
 }
 
 /* A read may wait for a storage node indefinitely, but the leader does not wait that long for the lease (PROTOCOL 3.4). */
 static void readers_timeout(struct env_timer *t)
 {
-    struct inode *i = container_of(t, struct inode, drain_timer);
+    struct inode *i = container_of(t, struct inode, recall.drain_timer);
     struct fetch *f;
 
     DL_FOREACH(i->c->fetches, f)
@@ -274,12 +274,12 @@ static void readers_timeout(struct env_timer *t)
 static bool users_have_left(struct tc_client *c, struct inode *i)
 {
     if (i->readers == 0 && i->writers == 0) {
-        env_timer_cancel(c->env, &i->drain_timer);
+        env_timer_cancel(c->env, &i->recall.drain_timer);
         return true;
     }
-    if (!env_timer_armed(&i->drain_timer)) {
-        i->drain_timer.fn = readers_timeout;
-        env_timer_set(c->env, &i->drain_timer, env_now(c->env) + READERS_WAIT_NS);
+    if (!env_timer_armed(&i->recall.drain_timer)) {
+        i->recall.drain_timer.fn = readers_timeout;
+        env_timer_set(c->env, &i->recall.drain_timer, env_now(c->env) + READERS_WAIT_NS);
     }
     return false;
 }
@@ -305,13 +305,13 @@ static bool machine_step(struct tc_client *c, struct inode *i)
 
     switch (i->phase) {
     case RECALL_IDLE:
-        if (!machine_wanted(i, &i->downgrade))
+        if (!machine_wanted(i, &i->recall.downgrade))
             return false;
         lease_set_phase(i, RECALL_DRAIN);
-        i->purge_pass = 0;
+        i->recall.purge_pass = 0;
         return true;
     case RECALL_DRAIN:
-        if (!machine_wanted(i, &i->downgrade)) {
+        if (!machine_wanted(i, &i->recall.downgrade)) {
             machine_finish(c, i);
             return false;
         }
@@ -323,7 +323,7 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             (void)flush_all(c, i);
             return false;
         }
-        if (i->downgrade) {
+        if (i->recall.downgrade) {
             machine_commit(c, i);
             return false;
         }
@@ -332,17 +332,17 @@ static bool machine_step(struct tc_client *c, struct inode *i)
             return false;
         }
         lease_set_phase(i, RECALL_PURGE);
-        i->purge_pass++;
+        i->recall.purge_pass++;
         return !purge_start(c, i);
     case RECALL_PURGE:
-        if (i->purge_pending > 0)
+        if (i->recall.purge_pending > 0)
             return false;
         if (i->x && (has_dirty(i) || i->writers > 0)) {
             lease_set_phase(i, RECALL_DRAIN);
             return true;
         }
-        if (i->purge_read_gen != i->read_gen && i->purge_pass < RECALL_PASSES && i->kernel_pages) {
-            i->purge_pass++;
+        if (i->recall.purge_read_gen != i->read_gen && i->recall.purge_pass < RECALL_PASSES && i->kernel_pages) {
+            i->recall.purge_pass++;
             return !purge_start(c, i);
         }
         lease_set_phase(i, RECALL_BLOCK);
@@ -351,11 +351,11 @@ static bool machine_step(struct tc_client *c, struct inode *i)
         if (!users_have_left(c, i))
             return false;
         lease_set_phase(i, RECALL_PURGE2);
-        if (i->purge_read_gen != i->read_gen)
+        if (i->recall.purge_read_gen != i->read_gen)
             return !purge_start(c, i);
         return true;
     case RECALL_PURGE2:
-        if (i->purge_pending > 0)
+        if (i->recall.purge_pending > 0)
             return false;
         if (i->x && has_dirty(i)) { /* written back from a mapping */
             (void)flush_all(c, i);
@@ -389,11 +389,11 @@ static void ask_progress(struct tc_client *c, struct inode *i)
 
     if (i->ask == ASK_WANTED && !x->truncating && flush_all(c, i)) {
         lease_set_ask(i, ASK_FLUSHING);
-        i->ask_seq = x->rec->seq;
-        i->ask_size = x->rec->size;
-        i->ask_mtime = x->rec->mtime;
+        i->recall.ask_seq = x->rec->seq;
+        i->recall.ask_size = x->rec->size;
+        i->recall.ask_mtime = x->rec->mtime;
     }
-    if (i->ask == ASK_FLUSHING && (!i->flights || i->flights->w.vseq > i->ask_seq))
+    if (i->ask == ASK_FLUSHING && (!i->flights || i->flights->w.vseq > i->recall.ask_seq))
         lease_set_ask(i, ASK_COMMIT);
     if (i->ask == ASK_COMMIT && i->phase != RECALL_COMMIT)
         lease_commit(c, i);
@@ -401,9 +401,9 @@ static void ask_progress(struct tc_client *c, struct inode *i)
 
 void recall_progress(struct tc_client *c, struct inode *i)
 {
-    if (i->stepping)
+    if (i->recall.stepping)
         return;
-    i->stepping = true;
+    i->recall.stepping = true;
     inode_pin(i);
     if (i->x && i->ask && i->phase == RECALL_IDLE)
         ask_progress(c, i);
@@ -414,7 +414,7 @@ void recall_progress(struct tc_client *c, struct inode *i)
         while (machine_step(c, i))
             ;
     }
-    i->stepping = false;
+    i->recall.stepping = false;
     inode_unpin(c, i);
 }
 
@@ -422,7 +422,7 @@ void recalls_of_own(struct tc_client *c, struct inode *d)
 {
     struct recall *rc, *tmp;
 
-    DL_FOREACH_SAFE(d->recalls, rc, tmp)
+    DL_FOREACH_SAFE(d->recall.list, rc, tmp)
     {
         if (rc->kind == RECALL_DOWNGRADE)
             recall_ack(c, rc);
@@ -453,19 +453,19 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
         delegation_end(c, i);
     if (kind == RECALL_ASK && (i->held || i->getting || i->phase != RECALL_IDLE))
         return; /* X has ended, or is coming: said again if neither */
-    DL_FOREACH(i->recalls, rc)
+    DL_FOREACH(i->recall.list, rc)
     {
         if (rc->term == term && rc->counter == it->recall && rc->gterm == it->gterm && rc->gcount == it->gcount && rc->kind == kind)
             return; /* said again */
     }
     c->stats.recalls++;
     prefetch_pool_recalled(c, i);
-    i->recall_count++;
-    if (term > i->recall_term) {
-        i->recall_term = term;
-        i->recall_seen = 0;
+    i->recall.count++;
+    if (term > i->recall.term) {
+        i->recall.term = term;
+        i->recall.seen = 0;
     }
-    i->recall_seen = MAX(i->recall_seen, it->recall);
+    i->recall.seen = MAX(i->recall.seen, it->recall);
     if (!held) {
         lease_refuse(i, it->gterm, it->gcount);
         kind = kind == RECALL_DOWNGRADE && (i->x || i->own) ? kind : RECALL_ALL;
@@ -484,7 +484,7 @@ void recall_deliver(struct tc_client *c, uint64_t term, const struct recall_item
     if (it->name.n)
         memcpy(rc->name, it->name.p, it->name.n);
     rc->name[it->name.n] = 0;
-    DL_APPEND(i->recalls, rc);
+    DL_APPEND(i->recall.list, rc);
     if (!held && !TC_RULE(RECALL_ANY_ID))
         recall_ack(c, rc);
     else if (ends_lease(rc))

@@ -55,7 +55,7 @@ static bool can_poll(struct tc_client *c, const struct inode *i)
  */
 static bool poll_applies(struct tc_client *c, struct inode *i)
 {
-    return i->breaks == i->polled_breaks && has_no_lease(i) && !lease_is_moving(i) && !c->purges && kernel_size_doubtful(c, i);
+    return i->breaks == i->follow.polled_breaks && has_no_lease(i) && !lease_is_moving(i) && !c->purges && kernel_size_doubtful(c, i);
 }
 
 static void raise_next(struct tc_client *c)
@@ -63,8 +63,8 @@ static void raise_next(struct tc_client *c)
     while (c->follow.grown && c->follow.raising < RAISING_MAX) {
         struct inode *i = c->follow.grown;
 
-        DL_DELETE2(c->follow.grown, i, grown_prev, grown_next);
-        i->followed = false;
+        DL_DELETE2(c->follow.grown, i, follow.prev, follow.next);
+        i->follow.updating = false;
         if (poll_applies(c, i) && kernel_size_raise(c, i))
             c->follow.raising++;
         kernel_size_follow(c, i);
@@ -88,10 +88,10 @@ static void take_result(struct rpc *r, struct inode *i, const struct polled_size
         inode_take_attr(c, i, &p->attr, false, false);
     if (lease_s_ok(c, i)) {
         kernel_size_refresh(c, i);
-    } else if (!p->has_grant && poll_applies(c, i) && i->kernel_size_min < i->attr.size) {
-        i->followed = true;
+    } else if (!p->has_grant && poll_applies(c, i) && i->kernel.size_min < i->attr.size) {
+        i->follow.updating = true;
         inode_pin(i);
-        DL_APPEND2(c->follow.grown, i, grown_prev, grown_next);
+        DL_APPEND2(c->follow.grown, i, follow.prev, follow.next);
     } else {
         kernel_size_follow(c, i);
     }
@@ -106,7 +106,7 @@ static void poll_done(struct rpc *r, int status, const void *body)
     for (unsigned k = 0; k < poll->n; k++) {
         struct inode *i = poll->inodes[k];
 
-        i->followed = false;
+        i->follow.updating = false;
         if (status == 0 && next < res->files.n && res->files.items[next].attr.ino == i->ino)
             take_result(r, i, &res->files.items[next++]);
         else
@@ -119,8 +119,8 @@ static void poll_done(struct rpc *r, int status, const void *body)
 
 static void poll_add(struct size_poll *poll, struct inode *i)
 {
-    i->followed = true;
-    i->polled_breaks = i->breaks;
+    i->follow.updating = true;
+    i->follow.polled_breaks = i->breaks;
     inode_pin(i);
     poll->files[poll->n].ino = i->ino;
     poll->inodes[poll->n++] = i;
@@ -147,7 +147,7 @@ static void follow_listed(struct env_timer *t)
 
     DL_FOREACH_SAFE2(c->follow.files, f, tmp, follow_next)
     {
-        if (f->ino->followed || lease_is_moving(f->ino)) /* What is under way may end with a size from before the lease was lost. */
+        if (f->ino->follow.updating || lease_is_moving(f->ino)) /* What is under way may end with a size from before the lease was lost. */
             continue;
         if (started++ == POLL_FILES_MAX)
             break;

@@ -9,7 +9,7 @@ bool series_request(struct tc_file *f, uint64_t off, size_t len, bool append)
     struct size_bounds kernel = kernel_size_for_writer(i);
     bool failed = f->flags & FILE_WRITE_FAILED;
     /* A call that appends begins at the kernel's size, which another client may have moved to the end of a failed call. */
-    bool continues = s->next && off == s->next && !(failed && append && (off == i->kernel_size_min || off == i->kernel_size_max));
+    bool continues = s->next && off == s->next && !(failed && append && (off == i->kernel.size_min || off == i->kernel.size_max));
 
     if (!continues && (s->next || !failed)) { /* After a takeover, this may be any part of the call that failed. */
         s->size_min = append ? off : kernel.min;

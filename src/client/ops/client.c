@@ -211,7 +211,7 @@ static void mappings_collect(struct tc_client *c)
 static bool mappings_pending(const struct tc_client *c)
 {
     for (const struct inode *i = c->inodes; i; i = i->hh.next) {
-        if (i->discarding)
+        if (i->outside.discarding)
             return true;
     }
     return c->mapped > 0;

@@ -15,7 +15,7 @@
 /* Grows with every recall of @d and every end of its lease. */
 static uint64_t name_stamp(const struct inode *d)
 {
-    return d->recall_count + d->breaks;
+    return d->recall.count + d->breaks;
 }
 
 /* A name of @d has changed by our own hand, in a request sent at @stamp. If a recall has come since, or the lease is

@@ -303,7 +303,7 @@ static enum step read_gathered(struct read_call *r)
         if (!r->part[k]->running)
             continue;
         /* During an update of the kernel's size, the read would be admitted again at once. */
-        gives_way = r->part[k]->overdue && call->ino->phase == RECALL_BLOCK && !call->ino->size_update;
+        gives_way = r->part[k]->overdue && call->ino->phase == RECALL_BLOCK && !call->ino->kernel.size_update;
         if (!gives_way) {
             call_wait(call, &r->part[k]->wq);
             return STEP_OUT;

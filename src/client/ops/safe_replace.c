@@ -137,7 +137,7 @@ bool truncate_flush_version(struct setattr_call *s)
         if (!is_uncommitted(i) || is_scratch(c, x) || is_told_with_cut(s))
             return false;
         s->saved = x->rec->epoch;
-        lease_ask(c, i, i->ask ? i->ask_recall : 0);
+        lease_ask(c, i, i->ask ? i->recall.ask_recall : 0);
     }
     if (!i->x || i->ask == ASK_NONE)
         return false;

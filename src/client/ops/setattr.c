@@ -147,7 +147,7 @@ static bool truncate_ready(struct setattr_call *s)
         return true;
     if (!i->x) {
         lease_set_getting(i, LEASE_X); /* nobody else asks meanwhile */
-        i->get_stamp = i->recall_count;
+        i->get_stamp = i->recall.count;
         s->epoch = 0;
         return false;
     }

@@ -37,7 +37,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     s->losses = i->losses;
     if (lost_lease_wait(call, i) || (i->making && writeback_wait(call, i->op)))
         return true;
-    if (s->stage == SYNC_START && (i->mapped > 0 || i->discarding)) { /* An invalidation writes back mapped pages. */
+    if (s->stage == SYNC_START && (i->mapped > 0 || i->outside.discarding)) { /* An invalidation writes back mapped pages. */
         call_wait(call, &i->io_wq);
         return true;
     }
@@ -70,7 +70,7 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
         }
     }
     s->stage = SYNC_SESSION;
-    if (i->discarding) { /* a caller that gets the error must not read the lost data afterwards */
+    if (i->outside.discarding) { /* a caller that gets the error must not read the lost data afterwards */
         call_wait(call, &i->io_wq);
         return true;
     }

@@ -23,7 +23,7 @@ static const char *inode_wait(const struct tc_call *call, const struct inode *i)
         return "a lease, which another client may have to return first";
     if (i->n_flights)
         return "the storage nodes to acknowledge writes";
-    if (i->purge_pending || i->discarding || i->size_update)
+    if (i->recall.purge_pending || i->outside.discarding || i->kernel.size_update)
         return "the kernel to update its cache";
     if (i->commit_inflight || i->commit_queued)
         return "the metadata leader to commit the file's size and times";

@@ -319,7 +319,7 @@ static bool stores_are_void(const struct write_call *w)
 {
     const struct inode *i = w->w.call.ino;
 
-    return i->voiding || w->page_era != i->page_era || (w->mapper && outside_mappable(i)->failed);
+    return i->outside.voiding || w->page_era != i->outside.page_era || (w->mapper && outside_mappable(i)->failed);
 }
 
 static void write_tick(struct tc_call *call)
@@ -495,7 +495,7 @@ static void mapped_take(struct tc_client *c, struct inode *i, struct buf *data, 
     inode_pin(i);
     call_pin(call, i);
     w->w.mapped = true;
-    w->page_era = i->page_era;
+    w->page_era = i->outside.page_era;
     w->mapper = outside_mappable(i);
     if (w->mapper)
         (void)file_ref(w->mapper);
@@ -524,7 +524,7 @@ struct tc_call *tc_write_mapped(struct tc_client *c, uint64_t ino, struct buf *d
 
 static void lock_pages_tick(struct tc_call *call)
 {
-    if (call->ino->voiding)
+    if (call->ino->outside.voiding)
         call_wait(call, &call->ino->io_wq);
     else if (!outside_holds_locked_pages(call->ino) || !lease_need_x(call, call->ino))
         call_finish(call, 0);
@@ -536,7 +536,7 @@ struct tc_call *tc_lock_pages(struct tc_client *c, struct tc_file *f, tc_status_
         .size = sizeof(struct tc_call), .tick = lock_pages_tick, .answer = status_answer, .fini = call_unpin};
     struct tc_call *call;
 
-    if (!f->ino->voiding && !outside_holds_locked_pages(f->ino))
+    if (!f->ino->outside.voiding && !outside_holds_locked_pages(f->ino))
         return NULL;
     call = call_new(&c->calls, &kind, arg);
     call->fn.status = fn;

@@ -36,9 +36,9 @@ void delegation_sweep(struct env_timer *t)
     uint64_t now = env_now(c->env);
     struct inode *d, *tmp;
 
-    DL_FOREACH_SAFE2(s->own, d, tmp, own_next)
+    DL_FOREACH_SAFE2(s->own, d, tmp, delegation.next)
     {
-        if (now < d->own_used + OWN_IDLE_NS)
+        if (now < d->delegation.used + OWN_IDLE_NS)
             break;
         delegation_end(c, d);
     }
@@ -53,10 +53,10 @@ bool delegation_held(struct tc_client *c, const struct inode *d)
 
 void delegation_used(struct tc_client *c, struct inode *d)
 {
-    DL_DELETE2(c->writeback->own, d, own_prev, own_next);
-    DL_APPEND2(c->writeback->own, d, own_prev, own_next);
-    d->own_used = env_now(c->env);
-    lease_hold_used(c, d, d->own_used);
+    DL_DELETE2(c->writeback->own, d, delegation.prev, delegation.next);
+    DL_APPEND2(c->writeback->own, d, delegation.prev, delegation.next);
+    d->delegation.used = env_now(c->env);
+    lease_hold_used(c, d, d->delegation.used);
 }
 
 void delegation_begin(struct tc_client *c, struct inode *d)
@@ -66,10 +66,10 @@ void delegation_begin(struct tc_client *c, struct inode *d)
     ASSERT(d->own == OWN_NONE && !d->x);
     lease_set_own(d, OWN_HELD);
     d->own_count++;
-    d->own_doubt = false;
-    d->own_used = env_now(c->env);
+    d->delegation.doubt = false;
+    d->delegation.used = env_now(c->env);
     delegation_record_add(c, d);
-    DL_APPEND2(s->own, d, own_prev, own_next);
+    DL_APPEND2(s->own, d, delegation.prev, delegation.next);
     if (++s->n_own > OWN_MAX)
         delegation_end(c, s->own);
     if (!env_timer_armed(&s->own_timer))
@@ -82,8 +82,8 @@ void delegation_end(struct tc_client *c, struct inode *d)
         return;
     lease_set_own(d, OWN_ENDING);
     c->writeback->n_own--;
-    DL_DELETE2(c->writeback->own, d, own_prev, own_next);
-    DL_APPEND2(c->writeback->ending, d, own_prev, own_next);
+    DL_DELETE2(c->writeback->own, d, delegation.prev, delegation.next);
+    DL_APPEND2(c->writeback->ending, d, delegation.prev, delegation.next);
     writeback_kick(c);
 }
 
@@ -93,13 +93,13 @@ void delegation_end_all(struct tc_client *c)
 
     if (!c->writeback)
         return;
-    DL_FOREACH2(c->writeback->ending, d, own_next)
-    d->own_doubt = true;
-    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, own_next)
+    DL_FOREACH2(c->writeback->ending, d, delegation.next)
+    d->delegation.doubt = true;
+    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, delegation.next)
     {
         dir_drop(c, d);
         inode_drop_attr(d);
-        d->own_doubt = true;
+        d->delegation.doubt = true;
         delegation_end(c, d);
     }
 }
@@ -109,7 +109,7 @@ void delegation_end_credited(struct tc_client *c, uint64_t index)
     struct inode *d, *tmp;
 
     c->writeback->spent_index = index;
-    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, own_next)
+    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, delegation.next)
     {
         if (d->credit)
             delegation_end(c, d);
@@ -125,9 +125,9 @@ void delegation_end_logged(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_ENDING)
         return;
-    DL_DELETE2(c->writeback->ending, d, own_prev, own_next);
+    DL_DELETE2(c->writeback->ending, d, delegation.prev, delegation.next);
     lease_set_own(d, OWN_ENDED);
-    d->own_incarnation = c->link.incarnation;
+    d->delegation.incarnation = c->link.incarnation;
 }
 
 void delegation_log_ends(struct tc_client *c)
@@ -135,7 +135,7 @@ void delegation_log_ends(struct tc_client *c)
     struct writeback *s = c->writeback;
     struct inode *d, *tmp;
 
-    DL_FOREACH_SAFE2(s->ending, d, tmp, own_next)
+    DL_FOREACH_SAFE2(s->ending, d, tmp, delegation.next)
     {
         uint64_t touched[WRITEBACK_TOUCHED] = {d->ino};
 
@@ -159,7 +159,7 @@ void delegation_ended(struct tc_client *c, struct inode *d, const struct stream_
     delegation_record_drop(c, d);
     lease_set_held(d, LEASE_ENDED, 0);
     /* It may have been revoked, which leaves no read lease. */
-    if (d->own_doubt || d->own_incarnation != c->link.incarnation || !session_valid(&c->link))
+    if (d->delegation.doubt || d->delegation.incarnation != c->link.incarnation || !session_valid(&c->link))
         lease_queue_release(c, d->ino, res->gterm, res->gcount, LEASE_S, d->opens > 0 ? LEASE_O : 0);
     else if (res->recall)
         cacheable = lease_take_grant(c, d, &g, NULL, NULL);
@@ -182,9 +182,9 @@ void delegation_forget(struct tc_client *c, struct inode *d)
 {
     if (d->own == OWN_HELD) {
         c->writeback->n_own--;
-        DL_DELETE2(c->writeback->own, d, own_prev, own_next);
+        DL_DELETE2(c->writeback->own, d, delegation.prev, delegation.next);
     } else if (d->own == OWN_ENDING) {
-        DL_DELETE2(c->writeback->ending, d, own_prev, own_next);
+        DL_DELETE2(c->writeback->ending, d, delegation.prev, delegation.next);
     }
     delegation_record_drop(c, d);
     lease_set_own(d, OWN_NONE);

@@ -109,7 +109,7 @@ static void claim_done(struct rpc *r, int status, const void *res)
         return;
     }
     if (status != 0 || d->own != OWN_HELD) {
-        d->claim_at = env_now(c->env) + REFUSED_NS;
+        d->delegation.claim_at = env_now(c->env) + REFUSED_NS;
         claim_end(c, cl);
         return;
     }
@@ -130,7 +130,8 @@ static void claim_slow(struct env_timer *t)
 
 static bool may_claim(struct tc_client *c, const struct inode *d)
 {
-    return writeback_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->claim_at && d->attr.nlink > 0 && !turns_taken(c, d);
+    return writeback_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->delegation.claim_at && d->attr.nlink > 0 &&
+           !turns_taken(c, d);
 }
 
 static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool ahead)
@@ -181,11 +182,11 @@ void delegation_consider(struct tc_client *c, struct inode *d)
 
     if (!may_claim(c, d))
         return;
-    if (now > d->changes_since + NS_PER_S) {
-        d->changes_since = now;
-        d->changes = 0;
+    if (now > d->delegation.changes_since + NS_PER_S) {
+        d->delegation.changes_since = now;
+        d->delegation.changes = 0;
     }
-    if (++d->changes >= CHANGES_MANY)
+    if (++d->delegation.changes >= CHANGES_MANY)
         claim_begin(c, d, false);
 }
 

@@ -152,7 +152,8 @@ bool turn_asks(struct tc_client *c, struct inode *d, struct name_log *ret_known)
 
     if (!turn_was_worthwhile(c, t))
         return false;
-    d->names_quiet = MAX(d->names_quiet, env_now(c->env) + NAMES_QUIET_NS); /* Each turn would end with their revocation. */
+    /* Each turn would end with the revocation of the cached entries. */
+    d->dentries.quiet_until = MAX(d->dentries.quiet_until, env_now(c->env) + NAMES_QUIET_NS);
     *ret_known = (struct name_log){.id = t->log_id, .position = t->log_position};
     return true;
 }

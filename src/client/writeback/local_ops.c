@@ -63,7 +63,7 @@ static bool attr_ours(struct local_op *h, struct inode *i)
 {
     struct tc_client *c = h->c;
 
-    if (!i || !i->attr_cached || i->asked || i->attr.nlink == 0 || i->saved || i->recalls)
+    if (!i || !i->attr_cached || i->asked || i->attr.nlink == 0 || i->saved || i->recall.list)
         return false;
     return i->x ? has_x(c, i) : delegation_held(c, i) || (inode_is_exclusive(c, i) && i->attr.nlink == 1);
 }

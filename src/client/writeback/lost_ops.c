@@ -83,7 +83,7 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
             if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */
                 lease_set_own(i, OWN_HELD);
                 s->n_own++;
-                DL_APPEND2(s->own, i, own_prev, own_next);
+                DL_APPEND2(s->own, i, delegation.prev, delegation.next);
             }
             inode_unpin(c, i);
         }

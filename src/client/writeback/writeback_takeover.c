@@ -159,13 +159,13 @@ void delegation_record_add(struct tc_client *c, struct inode *d)
 {
     const struct kept_own k = {d->ino, d->credit};
 
-    if (!d->lasting_own)
-        d->lasting_own = kept_new(c, sizeof(k), RECORD_DELEGATION, &k);
+    if (!d->delegation.lasting)
+        d->delegation.lasting = kept_new(c, sizeof(k), RECORD_DELEGATION, &k);
 }
 
 void delegation_record_drop(struct tc_client *c, struct inode *d)
 {
-    struct kept_own *k = TAKE(d->lasting_own);
+    struct kept_own *k = TAKE(d->delegation.lasting);
 
     if (k && c->link.keep)
         takeover_mem_drop(c->link.keep, k);
@@ -237,7 +237,7 @@ static void record_restore(struct tc_client *c, const struct writeback_record *r
 
         delegation_end(c, d);
         delegation_end_logged(c, d);
-        d->own_doubt = true;
+        d->delegation.doubt = true;
     }
 }
 
@@ -273,11 +273,11 @@ static void owns_restore(struct tc_client *c)
         struct kept_own *k = *r;
         struct inode *d = inode_get(c, k->ino);
 
-        if (d->lasting_own) {
+        if (d->delegation.lasting) {
             takeover_mem_drop(c->link.keep, k);
             continue;
         }
-        d->lasting_own = k;
+        d->delegation.lasting = k;
         own_again(c, d);
         if (takeover_mem_size(k) >= sizeof(*k) && k->credit)
             delegation_end(c, d);
