@@ -249,5 +249,7 @@ struct tc_call *tc_readdir(struct tc_client *c, uint64_t ino, uint64_t cookie, u
     l->max = MAX(max, 1u);
     l->plus = plus;
     call_pin(call, inode_get(c, ino));
+    if (cookie == 0)
+        prefetch_listing_begins(c, call->ino);
     return call_start(call);
 }

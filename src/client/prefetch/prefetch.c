@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides what to prefetch (prefetch.h). Each directory records what programs have done in it during the current burst (prefetch_pool.h).
+ * Decides what to prefetch (prefetch.h). Each directory records what programs have recently done in it.
  * A *plan* then continues their walk through the cached listings: first the rest of the current directory and what is below it, and then
  * the rest of each ancestor that is being walked. It requests whatever is missing on that way, up to a fixed distance.
  */
@@ -29,10 +29,10 @@ static struct inode *parent_of(struct tc_client *c, const struct inode *i)
     return i->prefetch.parent && i->ino != c->link.root ? inode_find(c, i->prefetch.parent) : NULL;
 }
 
-/* Returns NULL if no program has been in @d during this burst. */
+/* Returns NULL if no program is working in or below @d. */
 static struct dir_visit *visit_of(const struct tc_client *c, const struct inode *d)
 {
-    return d && d->dir && d->dir->prefetch.visit.burst == c->prefetch.burst ? &d->dir->prefetch.visit : NULL;
+    return d && d->dir && env_now(c->env) < d->dir->prefetch.visit.until ? &d->dir->prefetch.visit : NULL;
 }
 
 /* Returns how many directories, from @d upwards, belong to a tree that is being walked. Resolving a path or two is not a walk. */
@@ -43,6 +43,8 @@ static unsigned walk_height(struct tc_client *c, const struct inode *d)
     for (unsigned up = 1; up <= DEPTH_MAX && visit_of(c, d); up++, d = parent_of(c, d)) {
         const struct dir_visit *v = visit_of(c, d);
 
+        if (env_now(c->env) >= v->descended_at + PREFETCH_PAUSE_NS)
+            continue;
         if (v->seen[ENTRY_DIR] >= (v->misses >= WALK_NAMES ? 1 : WALK_NAMES) || (v->listed && v->child_listed))
             height = up;
     }
@@ -88,7 +90,7 @@ static void listing_request(struct tc_client *c, struct inode *d)
     struct readdir_req req = {.ino = d->ino, .max = (uint32_t)d->attr.size + 1, .plus = true, .want = LEASE_S, .want_dir = LEASE_S};
     struct listing_ahead *l;
 
-    if (d->dir && (d->dir->pages || d->dir->asked.now || d->dir->prefetch.in_flight || d->dir->prefetch.requested_in == c->prefetch.burst))
+    if (d->dir && (d->dir->pages || d->dir->asked.now || d->dir->prefetch.in_flight || env_now(c->env) < d->dir->prefetch.not_before))
         return;
     if (!(d->held & LEASE_S) || !lease_s_ok(c, d) || !d->attr_cached || d->claiming || d->phase != RECALL_IDLE)
         return;
@@ -97,7 +99,7 @@ static void listing_request(struct tc_client *c, struct inode *d)
     l = tc_malloc(sizeof(*l));
     *l = (struct listing_ahead){d, dir_of(d)->mutations, d->own_count};
     d->dir->prefetch.in_flight = true;
-    d->dir->prefetch.requested_in = c->prefetch.burst;
+    d->dir->prefetch.not_before = env_now(c->env) + PREFETCH_PAUSE_NS;
     c->prefetch.listings++;
     inode_pin(d);
     RPC(c, MSG_READDIR, RPC_READ | RPC_TO_LEADER | RPC_HEAP_ARG, readdir_req, &req, readdir_res, listing_done, l);
@@ -107,6 +109,7 @@ static void listing_request(struct tc_client *c, struct inode *d)
 
 struct plan {
     struct tc_client *c;
+    uint64_t since;   /* What programs have visited since this time lies behind them. */
     uint64_t entries; /* that it has passed */
     unsigned files;   /* that it has passed, and that are prefetched now */
     bool dirs;        /* It includes subdirectories. */
@@ -130,7 +133,7 @@ static void plan_file(struct plan *p, uint64_t ino)
     struct tc_client *c = p->c;
     struct inode *i = p->spent || p->files >= PLAN_FILES ? NULL : inode_find(c, ino);
 
-    if (!i || i->prefetch.read_in == c->prefetch.burst || (i->kernel_pages && !c->prefetch.rereads))
+    if (!i || i->prefetch.read_at >= p->since || (i->kernel_pages && !c->prefetch.rereads))
         return;
     if (!i->prefetch.data && may_fetch(c, i))
         p->spent = !prefetch_pool_fetch(c, i);
@@ -143,7 +146,7 @@ static void plan_subdir(struct plan *p, uint64_t ino, unsigned depth)
 {
     struct inode *d = p->dirs && depth < DEPTH_MAX ? inode_find(p->c, ino) : NULL;
 
-    if (d && !visit_of(p->c, d))
+    if (d && !(d->dir && d->dir->prefetch.visit.until >= p->since + PREFETCH_PAUSE_NS))
         plan_dir(p, d, p->c->prefetch.reads_tree, depth + 1);
 }
 
@@ -200,8 +203,12 @@ static void plan_run(struct env_timer *t)
 
     if (!visit_of(c, d) || c->leave.asked || !(p.dirs || c->prefetch.reads_origin))
         return;
-    for (unsigned up = 0; up < MAX(height, 1u) && p.entries < PLAN_ENTRIES; up++, d = parent_of(c, d))
-        plan_dir(&p, d, (up == 0 && c->prefetch.reads_origin) || (c->prefetch.reads_tree && d->dir->prefetch.visit.listed), 0);
+    for (unsigned up = 0; up < MAX(height, 1u) && p.entries < PLAN_ENTRIES; up++, d = parent_of(c, d)) {
+        const struct dir_visit *v = &d->dir->prefetch.visit;
+
+        p.since = v->began;
+        plan_dir(&p, d, (up == 0 && c->prefetch.reads_origin) || (c->prefetch.reads_tree && v->listed), 0);
+    }
     c->prefetch.files_ahead = p.files;
     c->prefetch.hits = 0;
 }
@@ -219,20 +226,36 @@ static void entry_visited(struct tc_client *c, struct inode *d, enum entry_kind 
 {
     struct dir_visit *v = &d->dir->prefetch.visit;
 
-    if (v->seen[kind]++ > 0 && d->attr.size > SMALL_DIR)
+    v->seen[kind]++;
+    if (v->last[kind] && d->attr.size > SMALL_DIR)
         visit_order_note(c, d, kind, v->last[kind], i);
     v->last[kind] = i->prefetch.cookie;
 }
 
-static void visit_begin(struct tc_client *c, struct inode *d, unsigned depth)
+/* Begins or extends the visits of @d and its ancestors. */
+static void visit_extend(struct tc_client *c, struct inode *d, unsigned depth)
 {
     struct inode *parent = depth < DEPTH_MAX ? parent_of(c, d) : NULL;
+    struct dir_visit *v = &dir_of(d)->prefetch.visit, *above;
+    uint64_t now = env_now(c->env);
+    bool begins = now >= v->until;
 
-    dir_of(d)->prefetch.visit = (struct dir_visit){.burst = c->prefetch.burst};
-    if (parent && !visit_of(c, parent))
-        visit_begin(c, parent, depth + 1);
+    if (begins) {
+        *v = (struct dir_visit){.began = now};
+        plan_soon(c);
+    }
+    v->until = now + PREFETCH_PAUSE_NS;
     if (parent)
-        entry_visited(c, parent, ENTRY_DIR, d);
+        visit_extend(c, parent, depth + 1);
+    if (!parent || !begins)
+        return;
+    above = &parent->dir->prefetch.visit;
+    if (above->descended_at && now >= above->descended_at + PREFETCH_PAUSE_NS) { /* The root of a busy client never has a pause. */
+        above->seen[ENTRY_DIR] = above->misses = 0;
+        above->child_listed = false;
+    }
+    above->descended_at = now;
+    entry_visited(c, parent, ENTRY_DIR, d);
 }
 
 static struct dir_visit *dir_enter(struct tc_client *c, struct inode *d)
@@ -246,10 +269,7 @@ static struct dir_visit *dir_enter(struct tc_client *c, struct inode *d)
     }
     p->reads_origin = p->reads_origin && p->origin == d->ino;
     p->origin = d->ino;
-    if (!visit_of(c, d)) {
-        visit_begin(c, d, 0);
-        plan_soon(c);
-    }
+    visit_extend(c, d, 0);
     return &d->dir->prefetch.visit;
 }
 
@@ -278,20 +298,20 @@ bool prefetch_lookup_wait(struct tc_call *call, struct inode *d)
     return listing_wait(call, d);
 }
 
-static void dir_listed(struct tc_client *c, struct inode *d)
+void prefetch_listing_begins(struct tc_client *c, struct inode *d)
 {
     struct dir_visit *v = dir_enter(c, d), *above = visit_of(c, parent_of(c, d));
 
     if (above)
         above->child_listed = true;
-    if (!v->listed)
-        plan_soon(c);
+    v->began = env_now(c->env);
     v->listed = true;
+    plan_soon(c);
 }
 
 void prefetch_listing_hit(struct tc_client *c, struct inode *d, const struct dirpage *p)
 {
-    dir_listed(c, d);
+    (void)dir_enter(c, d);
     if (!d->dir->prefetch.unread)
         return;
     d->dir->prefetch.unread = false;
@@ -304,7 +324,7 @@ void prefetch_listing_hit(struct tc_client *c, struct inode *d, const struct dir
 
 bool prefetch_listing_wait(struct tc_call *call, struct inode *d)
 {
-    dir_listed(call->c, d);
+    (void)dir_enter(call->c, d);
     return listing_wait(call, d);
 }
 
@@ -319,9 +339,9 @@ static void file_visited(struct tc_client *c, struct inode *d, struct inode *i, 
     struct dir_visit *v = dir_enter(c, d);
     struct prefetcher *p = &c->prefetch;
 
-    if (i->prefetch.read_in == p->burst)
+    if (i->prefetch.read_at >= v->began)
         return;
-    i->prefetch.read_in = p->burst;
+    i->prefetch.read_at = env_now(c->env);
     entry_visited(c, d, ENTRY_FILE, i);
     p->reads_origin = hit || p->confidence > 0 || v->seen[ENTRY_FILE] >= 2 || (v->listed && walk_height(c, d) > 0 && p->files_read > 0);
     p->reads_tree = p->reads_origin && v->listed;

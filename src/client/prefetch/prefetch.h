@@ -16,6 +16,7 @@ void prefetch_lookup_hit(struct tc_client *c, struct inode *d, struct inode *i);
 /* A lookup needs the leader. Returns true if the call waits for a listing of @d instead. */
 bool prefetch_lookup_wait(struct tc_call *call, struct inode *d);
 
+void prefetch_listing_begins(struct tc_client *c, struct inode *d);
 /* A program lists the cached page @p of @d. */
 void prefetch_listing_hit(struct tc_client *c, struct inode *d, const struct dirpage *p);
 /* A listing needs the leader. Returns true if the call waits for one that is in flight. */

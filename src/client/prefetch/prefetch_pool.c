@@ -4,12 +4,11 @@
 
 #include "client/inodes/fetch.h"
 
-#define PAUSE_NS (2 * NS_PER_S)   /* ends a burst, and empties the pool */
-#define UNUSED_NS (5 * NS_PER_S)  /* the longest time in the pool during a burst */
+#define UNUSED_NS (5 * NS_PER_S)  /* the longest time in the pool, which a pause empties sooner */
 #define REFILL_NS (60 * NS_PER_S) /* After such a pause, earlier waste is forgiven. */
 #define EXPIRY_NS (NS_PER_S / 2)
 
-/* The credit at the start of a burst is at most this, which is less than 1 MiB on the wire in all. */
+/* The credit after a pause is at most this, which is less than 1 MiB on the wire in all. */
 #define FIRST_BYTES (UINT64_C(768) << 10)
 #define FIRST_ENTRIES UINT64_C(640)
 #define BYTES_MAX (UINT64_C(8) << 20)
@@ -29,12 +28,11 @@ static bool has_room(const struct tc_client *c, uint64_t inodes)
 bool prefetch_pool_activity(struct tc_client *c)
 {
     struct prefetcher *p = &c->prefetch;
-    uint64_t idle = p->burst ? env_now(c->env) - p->active_at : REFILL_NS;
+    uint64_t idle = p->active_at ? env_now(c->env) - p->active_at : REFILL_NS;
 
     p->active_at = env_now(c->env);
-    if (idle < PAUSE_NS)
+    if (idle < PREFETCH_PAUSE_NS)
         return false;
-    p->burst++;
     p->byte_credit = idle >= REFILL_NS ? FIRST_BYTES : MIN(p->byte_credit, FIRST_BYTES);
     p->entry_credit = idle >= REFILL_NS ? FIRST_ENTRIES : MIN(p->entry_credit, FIRST_ENTRIES);
     return true;
@@ -64,7 +62,7 @@ static void expire(struct env_timer *t)
 
     for (struct inode *i = p->unused, *next; i; i = next) {
         next = i->prefetch.next;
-        if ((yields && i->prefetch.leased) || now >= p->active_at + PAUSE_NS || now >= i->prefetch.since + UNUSED_NS)
+        if ((yields && i->prefetch.leased) || now >= p->active_at + PREFETCH_PAUSE_NS || now >= i->prefetch.since + UNUSED_NS)
             drop(c, i);
     }
     if (yields)
@@ -119,7 +117,7 @@ void prefetch_pool_recalled(struct tc_client *c, const struct inode *i)
 {
     if (!i->prefetch.leased)
         return;
-    c->prefetch.yields_until = env_now(c->env) + PAUSE_NS;
+    c->prefetch.yields_until = env_now(c->env) + PREFETCH_PAUSE_NS;
     env_timer_set(c->env, &c->prefetch.expiry, env_now(c->env));
 }
 

@@ -9,7 +9,7 @@
 
 #include "client/inodes/inodes.h"
 
-/* Notes that a program needed something from the servers. Returns true if that begins a *burst*, which lasts until a pause. */
+/* Notes that a program needed something from the servers. Returns true if that ends a pause. */
 bool prefetch_pool_activity(struct tc_client *c);
 
 /* Starts to fetch all of @i, which is under a read lease. Returns false if there is not enough credit or memory. */

@@ -4,6 +4,8 @@
 
 #include "common/env/env.h"
 
+#define PREFETCH_PAUSE_NS (2 * NS_PER_S) /* What a program did before such a pause predicts nothing. */
+
 /* Programs often visit the files and the subdirectories of a directory in separate passes, so they are tracked separately. */
 enum entry_kind { ENTRY_FILE, ENTRY_DIR, ENTRY_KINDS };
 
@@ -12,22 +14,23 @@ struct inode_prefetch {
     struct inode *prev, *next; /* prefetcher.unused, while it has @data or @leased is set */
     uint64_t since;            /* when it joined that list */
     struct fetch *data;        /* the whole content, which no program has asked for yet */
-    uint32_t read_in;          /* the burst in which it was last read */
+    uint64_t read_at;
     bool leased;               /* Its read lease came with a prefetched listing, and no program has used it. */
 };
 
-/* What programs have done in a directory during one burst. */
+/* What programs have done in and below a directory since the last pause there. */
 struct dir_visit {
+    uint64_t began, until;
+    uint64_t descended_at;
     uint64_t last[ENTRY_KINDS]; /* the cookie of the entry that was visited last */
     unsigned seen[ENTRY_KINDS];
     unsigned misses; /* lookups that needed the leader */
-    uint32_t burst;
     bool listed, child_listed;
 };
 
 struct dir_prefetch {
     struct dir_visit visit;
-    uint32_t requested_in; /* the burst in which its listing was last prefetched */
+    uint64_t not_before; /* Its listing is not prefetched again before this time. */
     bool in_flight;
     bool unread; /* Its first page was prefetched, and no program has listed it. */
 };
@@ -48,13 +51,12 @@ struct prefetcher {
     uint64_t byte_credit, entry_credit;
     uint64_t active_at;
     uint64_t yields_until; /* Another client needed a prefetched lease, so none is kept before this time. */
-    uint32_t burst;
     struct env_timer expiry;
 
     /* prefetch.c */
     struct env_timer plan;
     uint64_t origin; /* the directory in which a program is working */
-    unsigned files_read; /* in this burst */
+    unsigned files_read; /* since the last pause */
     unsigned listings;   /* in flight */
     unsigned confidence; /* recent reads that found their file prefetched, less those that did not */
     unsigned files_ahead, hits; /* the files that the last plan covered, and how many have been read since */
