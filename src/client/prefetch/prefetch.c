@@ -136,7 +136,7 @@ static void plan_file(struct plan *p, uint64_t ino)
     if (!i || i->prefetch.read_at >= p->since || (i->kernel_pages && !c->prefetch.rereads))
         return;
     if (!i->prefetch.data && may_fetch(c, i))
-        p->spent = !prefetch_pool_fetch(c, i);
+        p->spent = !prefetch_pool_fetch(c, i, i->prefetch.parent != c->prefetch.origin);
     p->files += i->prefetch.data != NULL;
 }
 

@@ -123,13 +123,13 @@ void prefetch_pool_recalled(struct tc_client *c, const struct inode *i)
 
 /* ---- data ---- */
 
-bool prefetch_pool_fetch(struct tc_client *c, struct inode *i)
+bool prefetch_pool_fetch(struct tc_client *c, struct inode *i, bool distant)
 {
     struct prefetcher *p = &c->prefetch;
-    uint64_t blocks = blocks_of(i->attr.size), bytes = blocks * BLOCK_SIZE;
+    uint64_t blocks = blocks_of(i->attr.size), bytes = blocks * BLOCK_SIZE, need = bytes + (distant ? FIRST_BYTES / 2 : 0);
 
     ASSERT(!i->prefetch.data && !i->x && lease_s_ok(c, i) && blocks > 0 && blocks <= BLOCKS_PER_CHUNK);
-    if (bytes > p->byte_credit || p->unused_bytes + bytes > BYTES_MAX || c->ra_bytes + bytes > c->budget.readahead / 2 || !has_room(c, 1))
+    if (need > p->byte_credit || p->unused_bytes + need > BYTES_MAX || c->ra_bytes + need > c->budget.readahead / 2 || !has_room(c, 1))
         return false;
     p->byte_credit -= bytes;
     p->unused_bytes += bytes;

@@ -12,8 +12,11 @@
 /* Notes that a program needed something from the servers. Returns true if that ends a pause. */
 bool prefetch_pool_activity(struct tc_client *c);
 
-/* Starts to fetch all of @i, which is under a read lease. Returns false if there is not enough credit or memory. */
-bool prefetch_pool_fetch(struct tc_client *c, struct inode *i);
+/*
+ * Starts to fetch all of @i, which is under a read lease. Returns false if there is not enough credit or memory. A @distant file, which
+ * is not in the directory that is being read, leaves some of both for those that are.
+ */
+bool prefetch_pool_fetch(struct tc_client *c, struct inode *i, bool distant);
 /* Hands the prefetched data of the inode to @file. Returns false if there is none. */
 bool prefetch_pool_take_data(struct tc_client *c, struct tc_file *file);
 void prefetch_pool_bytes_used(struct tc_client *c, struct tc_file *file, size_t len);
