@@ -46,7 +46,7 @@ static const struct name fault_names[] = {
     {"cut", FAULT_CUT},             {"full", FAULT_FULL},             {"sync", FAULT_SYNC},
     {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
     {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT}};
-static const struct name work_names[] = {{"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES},
+static const struct name work_names[] = {{"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS},
                                          {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0}};
 
 /* ---- lists of names ------------------------------------------------------------------------------- */

@@ -13,6 +13,7 @@ struct workload {
     struct shots *shots; /* or NULL */
     struct fight *fight;
     struct lockers *lockers;
+    struct scans *scans; /* or NULL */
     bool set_up;
     unsigned verifying;
 };
@@ -125,6 +126,7 @@ void workload_free(struct workload *w)
     models_free(&w->m);
     fight_free(w->fight);
     lockers_free(w->lockers);
+    free(w->scans);
     free(w);
 }
 
@@ -149,6 +151,8 @@ static void setup_main(struct actor *a)
         fight_setup(a, w->fight, root);
     if ((w->c->opt.work & WORK_LOCKS) && !w->c->failed)
         lockers_setup(a, w->lockers, root);
+    if ((w->c->opt.work & WORK_SCANS) && !w->c->failed)
+        w->scans = scans_setup(a, root);
     if (w->m.trees && !w->c->failed)
         trees_setup(a, w->m.trees, root);
     if (a_sync(a) && !w->c->failed)
@@ -235,9 +239,19 @@ static void past_main(struct actor *a)
     }
 }
 
+static void scans_main(struct actor *a)
+{
+    struct workload *w = a->arg;
+
+    while (!w->c->failed && !w->c->stopping && actor_ready(a))
+        scans_turn(a, w->scans, a->index % 2);
+}
+
 void workload_start(struct workload *w)
 {
-    for (unsigned i = 0; i < w->c->opt.n_client; i++)
+    for (unsigned i = 0; w->scans && i < 2 * w->c->opt.n_client; i++)
+        actor_new(&w->c->clients[i / 2], scans_main, w);
+    for (unsigned i = 0; w->c->opt.work != WORK_SCANS && i < w->c->opt.n_client; i++)
         for (unsigned k = 0; k < w->c->opt.n_actor; k++)
             actor_new(&w->c->clients[i], work_main, w);
     for (unsigned i = 0; w->m.trees && i < w->c->opt.n_client; i++) /* last: the others draw what they do without */
@@ -256,6 +270,8 @@ static void verify_main(struct actor *a)
         fight_verify(a, w->fight);
     if ((work & WORK_LOCKS) && !w->c->failed)
         lockers_verify(a, w->lockers);
+    if (w->scans && !w->c->failed)
+        scans_verify(a, w->scans);
     if (w->shots && !w->c->failed)
         shots_verify(a, w->shots);
 }

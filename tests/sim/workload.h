@@ -18,7 +18,8 @@
 
 #include "sim/actor.h"
 
-enum work { WORK_SHARED = 1, WORK_TURNS = 2, WORK_NAMES = 4, WORK_FIGHT = 8, WORK_USUAL = 15, WORK_LOCKS = 16, WORK_ALL = 31 };
+enum work { WORK_SHARED = 1, WORK_TURNS = 2, WORK_NAMES = 4, WORK_FIGHT = 8, WORK_USUAL = 15, WORK_LOCKS = 16, WORK_ALL = 31,
+            WORK_SCANS = 32 /* It has actors of its own. */ };
 
 enum { SHARED_FILES = 3, TURN_FILES = 4, NAME_TREES = 3, FIGHT_NAMES = 4, CELL = 1024 };
 
@@ -151,3 +152,9 @@ void shots_free(struct shots *s);
 void shots_setup(struct shots *s, uint64_t root);
 void shots_turn(struct actor *a, struct shots *s);
 void shots_verify(struct actor *a, struct shots *s);
+
+/* ---- workload_scans.c ---- */
+
+struct scans *scans_setup(struct actor *a, uint64_t root); /* The caller frees the result. */
+void scans_turn(struct actor *a, struct scans *s, bool reads);
+void scans_verify(struct actor *a, struct scans *s);
