@@ -12,8 +12,6 @@
 
 #include <sys/stat.h>
 
-#define STREAK_MAX 4u                  /* A busy process that is preempted a few times still counts as busy. */
-#define TURN_MAX_US (100 * 1000u)      /* whatever the leader allows */
 #define SMALL_FLUSH_BLOCKS 128u        /* The time for fewer is latency, which a shorter turn would not reduce. */
 #define EARLY_FLUSH_BLOCKS 64u         /* The storage nodes work during the turn, and little is left to flush at its end. */
 #define FIRST_NS_PER_BLOCK 40000u      /* about 1 Gbit/s, until a flush has been measured */
@@ -28,7 +26,7 @@ struct deferred_recall {
 void hold_used(struct lease_hold *h, uint64_t began, uint64_t now)
 {
     if (h->used && began < h->used + HOLD_IDLE_NS)
-        h->streak = MIN(h->streak + 1, STREAK_MAX);
+        h->streak = MIN(h->streak + 1, HOLD_STREAK_MAX);
     else if (h->streak > 0)
         h->streak--;
     h->used = now;
@@ -36,7 +34,7 @@ void hold_used(struct lease_hold *h, uint64_t began, uint64_t now)
 
 static uint64_t turn_end(const struct lease_hold *h, uint32_t turn_us)
 {
-    return h->since + MIN(turn_us, TURN_MAX_US) * NS_PER_US;
+    return h->since + MIN(turn_us, HOLD_MAX_US) * NS_PER_US;
 }
 
 uint64_t hold_until(const struct lease_hold *h, uint32_t turn_us)

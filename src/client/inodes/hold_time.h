@@ -11,12 +11,10 @@
 #pragma once
 
 #include "common/wire/schema.h"
+#include "namespace/sharing.h"
 
 struct inode;
 struct tc_client;
-
-/* A longer pause between two operations is idleness. It is about the cost of a transfer, so waiting in vain at most doubles that. */
-#define HOLD_IDLE_NS (2 * NS_PER_MS)
 
 /* How something that is leased has been used. The times are those of env_now(). */
 struct lease_hold {

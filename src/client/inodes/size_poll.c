@@ -18,7 +18,6 @@
 #include "client/inodes/kernel_size.h"
 #include "common/wire/poll_sizes.h"
 
-#define POLL_NS (100 * NS_PER_MS)
 #define REFRESH_NS (250 * NS_PER_MS) /* for older servers, where each attempt takes the lease from the writer */
 #define RAISING_MAX 4u               /* More updates would time out while they wait for threads, and delay invalidations. */
 
@@ -165,7 +164,7 @@ static void follow_later(struct tc_client *c)
 {
     c->follow.timer.fn = follow_listed;
     if (c->follow.files && !env_timer_armed(&c->follow.timer))
-        env_timer_set(c->env, &c->follow.timer, env_now(c->env) + (servers_answer_polls(c) ? POLL_NS : REFRESH_NS));
+        env_timer_set(c->env, &c->follow.timer, env_now(c->env) + (servers_answer_polls(c) ? SIZE_POLL_NS : REFRESH_NS));
 }
 
 void kernel_size_follow(struct tc_client *c, struct inode *i)

@@ -12,10 +12,6 @@
  */
 #include "client/ops/locks_int.h"
 
-#define CONTENDED_NS NS_PER_S
-#define TURN_US 8000u              /* a busy client keeps L for this long after it is wanted */
-#define WANTED_NS (24 * NS_PER_MS) /* after this, it is returned even with locks, which are then registered with the leader */
-
 static uint64_t now_of(const struct lock_state *st)
 {
     return env_now(st->ino->c->env);
@@ -23,7 +19,7 @@ static uint64_t now_of(const struct lock_state *st)
 
 void handoff_contended(struct lock_state *st)
 {
-    st->handoff.contended_until = now_of(st) + CONTENDED_NS;
+    st->handoff.contended_until = now_of(st) + LOCK_CONTENDED_NS;
 }
 
 bool handoff_is_contended(const struct lock_state *st)
@@ -71,7 +67,7 @@ bool handoff_is_due(struct lock_state *st)
     if (!h->wanted_at)
         return false;
     h->hold.since = MAX(h->wanted_at, st->ino->hold.since); /* Waiting for the file's lease does not use up the turn. */
-    until = MIN(h->wanted_at + WANTED_NS, st->own.n > 0 ? UINT64_MAX : hold_until(&h->hold, TURN_US));
+    until = MIN(h->wanted_at + LOCK_WANTED_NS, st->own.n > 0 ? UINT64_MAX : hold_until(&h->hold, LOCK_HOLD_US));
     if (now_of(st) >= until)
         return true;
     h->timer.fn = turn_ran_out;

@@ -19,9 +19,6 @@
 #include "common/base/test_rules.h"
 #include "common/wire/lock_notice.h"
 
-#define POLL_NS (4 * NS_PER_MS)         /* if the leader will send no notice */
-#define POLL_QUEUED_NS (64 * NS_PER_MS) /* if it will */
-
 static const struct call_kind lock_kind;
 
 static void lock_tick(struct tc_call *call);
@@ -130,7 +127,7 @@ static void poll_due(struct env_timer *t)
 static void poll_later(struct lock_state *st, bool queued)
 {
     struct env *env = st->ino->c->env;
-    uint64_t at = env_now(env) + (queued ? POLL_QUEUED_NS : POLL_NS);
+    uint64_t at = env_now(env) + (queued ? LOCK_POLL_QUEUED_NS : LOCK_POLL_NS);
 
     st->poll.fn = poll_due;
     if (!env_timer_armed(&st->poll) || at < st->poll.at)

@@ -25,7 +25,6 @@
  * An idle delegation costs another client a few milliseconds. Getting it back costs three changes through the leader, and `git add` returns
  * to each of 256 directories at intervals.
  */
-#define OWN_IDLE_NS (5 * NS_PER_S)
 #define OWN_MAX 4096u
 #define OWN_LOOK_NS (250 * NS_PER_MS)
 
@@ -38,7 +37,7 @@ void delegation_sweep(struct env_timer *t)
 
     DL_FOREACH_SAFE2(s->own, d, tmp, delegation.next)
     {
-        if (now < d->delegation.used + OWN_IDLE_NS)
+        if (now < d->delegation.used + DELEGATION_IDLE_NS)
             break;
         delegation_end(c, d);
     }

@@ -27,9 +27,7 @@
 #include <sys/stat.h>
 
 #define CHANGES_MANY 3u
-#define REFUSED_NS (10 * NS_PER_S)
 #define AWAITED_NS (10 * NS_PER_MS)
-#define TURN_AWAITED_NS (250 * NS_PER_MS) /* longer than the turns of all others, unless one of them has failed */
 #define REMOVING_NS (200 * NS_PER_MS)     /* the longest time between an rmdir and the listing of the next directory */
 #define LISTED_AT_ONCE 1000u              /* In a larger directory, each name is looked up when it is needed. */
 #define AHEAD_MAX 8u                      /* subdirectories that are requested ahead; more follow when half are used up */
@@ -109,7 +107,7 @@ static void claim_done(struct rpc *r, int status, const void *res)
         return;
     }
     if (status != 0 || d->own != OWN_HELD) {
-        d->delegation.claim_at = env_now(c->env) + REFUSED_NS;
+        d->delegation.claim_at = env_now(c->env) + DELEGATION_RETRY_NS;
         claim_end(c, cl);
         return;
     }
@@ -146,7 +144,7 @@ static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_re
     cl->timer.fn = claim_slow;
     inode_pin(d);
     DL_APPEND(c->claims, cl);
-    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? TURN_AWAITED_NS : AWAITED_NS));
+    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? ROTATION_AWAITED_NS : AWAITED_NS));
     RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, req, entry_res, claim_done, cl);
 }
 

@@ -17,15 +17,6 @@
 #include "client/writeback/writeback_internal.h"
 
 #define DIRECTORIES 4u
-#define STREAK_MIN 4u
-#define STREAK_GAP_NS (25 * NS_PER_MS)
-#define IDLE_NS (200 * NS_PER_MS)
-#define RETRY_MIN_NS (20 * NS_PER_MS)
-#define RETRY_MAX_NS (160 * NS_PER_MS) /* The leader must still count this client as a taker. */
-#define CHANGES_MIN 4u                 /* changes that make a turn worthwhile */
-#define POOR_MAX 3u                    /* consecutive turns with fewer changes, after which the client pauses */
-#define POOR_PAUSE_NS (5 * NS_PER_S)
-#define WAKE_UP_NS (8 * NS_PER_MS) /* for the application that has waited, on a busy machine */
 #define NAMES_QUIET_NS NS_PER_S
 #define FILTER_BYTES (256u << 10) /* With 100,000 names, one lookup in 1000 still goes to the leader. */
 
@@ -81,7 +72,7 @@ void turns_fini(struct tc_client *c)
 
 static bool is_taking(const struct tc_client *c, const struct turn *t)
 {
-    return t && t->taking && env_now(c->env) < t->used_at + IDLE_NS;
+    return t && t->taking && env_now(c->env) < t->used_at + ROTATION_IDLE_NS;
 }
 
 bool turns_taken(struct tc_client *c, const struct inode *d)
@@ -99,12 +90,12 @@ void turn_changed(struct tc_client *c, struct inode *d, uint16_t type, bool here
     if (!t)
         t = turn_new(c, d->ino);
     t->changes += here;
-    if (!here && (type != MSG_MAKE || now >= t->used_at + STREAK_GAP_NS))
+    if (!here && (type != MSG_MAKE || now >= t->used_at + ROTATION_STREAK_GAP_NS))
         t->streak = 0;
     if (type != MSG_MAKE)
         return;
     t->streak += !here;
-    t->taking = is_taking(c, t) || t->streak >= STREAK_MIN;
+    t->taking = is_taking(c, t) || t->streak >= ROTATION_STREAK_MIN;
     t->used_at = now;
 }
 
@@ -131,13 +122,13 @@ bool turn_ends_soon(struct tc_client *c)
 static bool turn_was_worthwhile(struct tc_client *c, struct turn *t)
 {
     if (t->granted)
-        t->poor = t->changes < CHANGES_MIN ? t->poor + 1 : 0;
+        t->poor = t->changes < ROTATION_CHANGES_MIN ? t->poor + 1 : 0;
     t->granted = false;
-    if (t->poor < POOR_MAX)
+    if (t->poor < ROTATION_POOR_MAX)
         return true;
     t->poor = t->streak = 0;
     t->taking = false;
-    t->ask_at = env_now(c->env) + POOR_PAUSE_NS;
+    t->ask_at = env_now(c->env) + ROTATION_POOR_PAUSE_NS;
     return false;
 }
 
@@ -184,7 +175,7 @@ void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res 
     if (!t)
         return;
     if (!res) {
-        t->retry = MIN(MAX(2 * t->retry, RETRY_MIN_NS), RETRY_MAX_NS);
+        t->retry = MIN(MAX(2 * t->retry, ROTATION_RETRY_MIN_NS), ROTATION_RETRY_MAX_NS);
         t->ask_at = now + t->retry;
         return;
     }
@@ -194,7 +185,7 @@ void turn_answered(struct tc_client *c, struct inode *d, const struct entry_res 
     t->used_at = now;
     /* The reply to a later change of our own may have overtaken this one, and its name has then been forgotten. */
     dir_of(d)->logged = res->has_names && log_take(t, &res->names) && d->min_change == res->attr.change;
-    d->hold.used = now + WAKE_UP_NS; /* The recall for the next turn follows at once, before anything has been done in this one. */
+    d->hold.used = now + ROTATION_WAKE_UP_NS; /* The recall for the next turn follows at once, before anything has been done in this one. */
     d->hold.streak = MAX(d->hold.streak, 2u);
 }
 

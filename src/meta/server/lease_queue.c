@@ -5,6 +5,7 @@
 #include "meta/server/lease_internal.h"
 
 #include "common/base/test_rules.h"
+#include "namespace/sharing.h"
 
 #include <utlist.h>
 
@@ -418,11 +419,6 @@ bool lease_passed_on(struct leases *l, uint64_t ino, uint64_t session)
     return false;
 }
 
-#define ROUND_US 60000u  /* the turns of all who wait together, as long as they are at most TURNS_MAX */
-#define TURNS_MIN 3u     /* Those who have just had their turn are about to ask again. */
-#define TURNS_MAX 12u    /* A shorter turn would be shorter than its transfer. */
-#define BULK_FACTOR 3u   /* Large writes need some time to fill the pipeline to the storage nodes. */
-
 uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
 {
     const struct lease_inode *i = lease_inode_find(l, c->ino);
@@ -432,11 +428,11 @@ uint32_t lease_turn_us(struct leases *l, const struct lease_recall *c)
     if (!c->waiters || c->reclaim || (c->kind != RECALL_ALL && c->kind != RECALL_DOWNGRADE))
         return 0;
     bulk = c->waiters->op->bulk;
-    for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < TURNS_MAX; q = q->next) {
+    for (const struct lease_slot *q = i ? i->queue : NULL; q && turns < HOLD_TURNS_MAX; q = q->next) {
         bulk = bulk && q->op->bulk;
         turns++;
     }
-    return ROUND_US * (bulk ? BULK_FACTOR : 1) / MAX(turns, TURNS_MIN);
+    return HOLD_ROUND_US * (bulk ? HOLD_BULK_FACTOR : 1) / MAX(turns, HOLD_TURNS_MIN);
 }
 
 static void reclaim(struct leases *l, const struct lease_ref *r, uint64_t now)

@@ -10,13 +10,9 @@
  * direct-mapped cache, and a directory that finds its slot taken simply keeps its leases.
  */
 #include "meta/sharing/server_contention.h"
+#include "namespace/sharing.h"
 
 #define SLOTS 509u
-#define WINDOW_NS NS_PER_S
-#define TURNS_MIN 16u       /* changes in one window that follow a change by another session */
-#define READS_PER_CHANGE 8u /* A create through the kernel needs up to four reads. Well above that, the leases are worth their recalls. */
-#define READS_FREE 256u     /* in each window, so that the first reads of many clients decide nothing */
-#define CACHED_NS (10 * NS_PER_S)
 
 struct contention {
     uint64_t dir;
@@ -51,15 +47,15 @@ bool contention_change(struct meta_server *s, uint64_t dir, uint64_t session)
         return false;
     if (c->dir != dir)
         *c = (struct contention){.dir = dir, .session = session, .began = now};
-    if (now >= c->began + WINDOW_NS) {
+    if (now >= c->began + CONTENTION_WINDOW_NS) {
         c->began = now;
         c->turns = c->changes = c->reads = 0;
     }
     c->changes++;
     c->turns += session != c->session;
     c->session = session;
-    if (c->turns >= TURNS_MIN)
-        c->contended_until = now + WINDOW_NS;
+    if (c->turns >= CONTENTION_SWITCHES)
+        c->contended_until = now + CONTENTION_WINDOW_NS;
     return now < c->contended_until && now >= c->cached_until;
 }
 
@@ -70,8 +66,8 @@ uint32_t contention_read(struct meta_server *s, uint64_t ino, uint32_t want)
 
     if (!c || now < c->cached_until)
         return want;
-    if (++c->reads <= READS_FREE + READS_PER_CHANGE * c->changes)
+    if (++c->reads <= CONTENTION_READS_FREE + CONTENTION_READS_PER_CHANGE * c->changes)
         return want & ~(uint32_t)LEASE_S;
-    c->cached_until = now + CACHED_NS;
+    c->cached_until = now + CONTENTION_CACHED_NS;
     return want;
 }

@@ -13,7 +13,6 @@
 
 #include <utlist.h>
 
-#define OVERLAP_NS (250 * NS_PER_MS) /* also gives an unlock that nobody waits for, as after a close, the time to arrive */
 #define SEARCH_MAX 1024u             /* the edges that one poll may examine */
 
 struct waiting_owner {
@@ -46,7 +45,7 @@ bool wait_edge_update(struct lock_waiter *w, const struct lock_table *table, uin
         return false;
     }
     /* Under a delegation, the blocker may have unlocked, waited and locked again. A shorter gap cannot contain a whole overlap. */
-    if (e->hidden_at && now >= e->hidden_at + OVERLAP_NS)
+    if (e->hidden_at && now >= e->hidden_at + LOCK_OVERLAP_NS)
         e->from = now;
     e->hidden_at = 0;
     for (uint32_t i = 0; i < table->n; i++) {
@@ -68,7 +67,7 @@ bool wait_edge_confirm(struct lock_waiter *w, uint64_t waited_us, uint64_t now)
 {
     struct wait_edge *e = &w->edge;
 
-    if (!e->polled_at || now > e->polled_at + WAIT_OVER_NS)
+    if (!e->polled_at || now > e->polled_at + LOCK_WAIT_OVER_NS)
         e->from = now;
     else if (waited_us > e->waited_us)
         e->from = MAX(e->from, now - MIN(waited_us, now / NS_PER_US) * NS_PER_US);
@@ -130,7 +129,7 @@ bool wait_graph_has_cycle(struct wait_graph *g, const struct lock_waiter *w)
     for (const struct chain *c = chains; c < chains + n; c++) {
         struct waiting_owner *o;
 
-        if (c->until < c->from + OVERLAP_NS)
+        if (c->until < c->from + LOCK_OVERLAP_NS)
             continue;
         if (owns(c->blocker, &w->lock))
             return true;

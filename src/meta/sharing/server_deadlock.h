@@ -7,8 +7,7 @@
 
 #include "meta/server/server_internal.h"
 #include "namespace/locks.h"
-
-#define WAIT_OVER_NS NS_PER_S /* A waiter that has not polled for this long is gone. */
+#include "namespace/sharing.h"
 
 struct lock_owner {
     uint64_t session, owner;

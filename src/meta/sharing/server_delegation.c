@@ -16,10 +16,8 @@
 #include "meta/sharing/server_contention.h"
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
+#include "namespace/sharing.h"
 
-#define SHARED_MAX 4u /* With more read leases of other sessions than this, a directory is not delegated. */
-#define PAUSE_NS (10 * NS_PER_S)
-#define PAUSE_MAX_NS (160 * NS_PER_S)
 #define PAUSES_MAX 4096u
 
 struct dir_pause {
@@ -56,7 +54,7 @@ static void pause_begin(struct meta_server *s, uint64_t ino)
         *p = (struct dir_pause){.ino = ino};
         HASH_ADD(hh, s->lead->pauses, ino, sizeof(p->ino), p);
     }
-    p->length = p->length && now - p->granted_at <= p->length ? MIN(2 * p->length, PAUSE_MAX_NS) : PAUSE_NS;
+    p->length = p->length && now - p->granted_at <= p->length ? MIN(2 * p->length, DELEGATION_PAUSE_MAX_NS) : DELEGATION_PAUSE_NS;
     p->until = now + p->length;
 }
 
@@ -116,7 +114,7 @@ static bool is_shared(struct meta_server *s, uint64_t session, uint64_t ino)
     for (r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
         if (!(lease_kinds(r) & LEASE_S) || r->session->id == session)
             continue;
-        if (++n > SHARED_MAX || now - r->given_at < PAUSE_NS)
+        if (++n > DELEGATION_READERS_MAX || now - r->given_at < DELEGATION_PAUSE_NS)
             return true;
     }
     return false;

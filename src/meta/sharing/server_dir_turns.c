@@ -9,16 +9,11 @@
  * its hash is not in the log, so the log begins with all names of the directory and then receives every name that is added.
  */
 #include "meta/sharing/server_dir_turns.h"
+#include "namespace/sharing.h"
 
 #include <xxhash.h>
 
 #define ROTATIONS_MAX 32u
-#define TAKERS_MAX 5u               /* More would wait longer than 100 ms, and they share syncs well without delegations. */
-#define TAKER_NS (250 * NS_PER_MS)  /* for which a session counts as a taker after it has asked */
-#define UNUSED_NS (15 * NS_PER_S)   /* then another directory may have the slot */
-#define PAUSE_MIN_NS (40 * NS_PER_MS)
-#define PAUSE_MAX_NS (10 * NS_PER_S)
-#define CALM_NS NS_PER_S            /* A pause is doubled unless the turns have lasted this long. */
 #define LISTED_MAX 2000u            /* A larger directory gets no log, and its takers look up each name. */
 #define LOG_NAMES 16384u            /* A taker that has missed more does the same. */
 
@@ -27,7 +22,7 @@ struct rotation {
     uint64_t asked_at;
     struct {
         uint64_t session, asked_at;
-    } takers[TAKERS_MAX];
+    } takers[ROTATION_TAKERS_MAX];
     uint64_t granted_at;
     uint64_t pause, paused_until;
     bool listed;     /* There has been an attempt to start the log. */
@@ -57,7 +52,7 @@ static struct rotation *rotation_new(struct meta_server *s, uint64_t dir)
     if (!s->lead->rotations)
         s->lead->rotations = tc_calloc(1, sizeof(*s->lead->rotations));
     for (struct rotation **r = s->lead->rotations->all; r < s->lead->rotations->all + ROTATIONS_MAX; r++) {
-        if (*r && env_now(s->env) < (*r)->asked_at + UNUSED_NS)
+        if (*r && env_now(s->env) < (*r)->asked_at + ROTATION_UNUSED_NS)
             continue;
         free(*r);
         *r = tc_calloc(1, sizeof(**r));
@@ -144,12 +139,12 @@ void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, st
 
 static bool is_recent(const struct meta_server *s, uint64_t at)
 {
-    return at && env_now(s->env) < at + TAKER_NS;
+    return at && env_now(s->env) < at + ROTATION_TAKER_NS;
 }
 
 static bool is_taker(const struct meta_server *s, const struct rotation *r, uint64_t session)
 {
-    for (unsigned k = 0; k < TAKERS_MAX; k++) {
+    for (unsigned k = 0; k < ROTATION_TAKERS_MAX; k++) {
         if (r->takers[k].session == session && is_recent(s, r->takers[k].asked_at))
             return true;
     }
@@ -162,7 +157,7 @@ static void pause_turns(struct meta_server *s, struct rotation *r)
 
     if (now < r->paused_until)
         return;
-    r->pause = r->pause && now < r->paused_until + CALM_NS ? MIN(2 * r->pause, PAUSE_MAX_NS) : PAUSE_MIN_NS;
+    r->pause = r->pause && now < r->paused_until + ROTATION_CALM_NS ? MIN(2 * r->pause, ROTATION_PAUSE_MAX_NS) : ROTATION_PAUSE_MIN_NS;
     r->paused_until = now + r->pause;
 }
 
@@ -184,7 +179,7 @@ void dir_turn_asked(struct meta_server *s, uint64_t dir, uint64_t session)
     if (!r)
         return;
     r->asked_at = env_now(s->env);
-    for (unsigned k = 1; k < TAKERS_MAX && r->takers[slot].session != session; k++) {
+    for (unsigned k = 1; k < ROTATION_TAKERS_MAX && r->takers[slot].session != session; k++) {
         if (r->takers[k].session == session || r->takers[k].asked_at < r->takers[slot].asked_at)
             slot = k;
     }
@@ -210,7 +205,7 @@ bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session)
         if ((lease_kinds(ref) & LEASE_S) && !is_taker(s, r, ref->session->id))
             return false;
     }
-    for (unsigned k = 0; k < TAKERS_MAX; k++)
+    for (unsigned k = 0; k < ROTATION_TAKERS_MAX; k++)
         takers += is_recent(s, r->takers[k].asked_at);
     /* Below a quota, each turn would also take and return a credit (PROTOCOL 15.5). */
     return takers > 1 && !fsm_has_snapshots(s->fsm, dir) && !(fsm_has_quotas(s->fsm) && fsm_quota_of(s->fsm, dir, &quota));

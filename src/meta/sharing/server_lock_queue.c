@@ -23,9 +23,6 @@
 
 #define QUEUE_MAX 1024u               /* bounds the work per log entry; further waiters only poll */
 #define WAITERS_MAX 16384u            /* of all inodes; bounds the memory */
-#define TURN_NS (100 * NS_PER_MS)     /* longer than a polling interval, so that a waiter that missed its notice keeps its turn */
-#define PATIENCE_NS (100 * NS_PER_MS) /* a delegation that has been wanted for this long is recalled */
-#define REMIND_NS (30 * NS_PER_MS)    /* between two notices to the same holder */
 
 struct lock_queue {
     uint64_t ino;
@@ -81,7 +78,7 @@ static void sweep(struct lock_queues *all, uint64_t time)
     {
         DL_FOREACH_SAFE(q->waiters, w, next)
         {
-            if (w->seen + WAIT_OVER_NS < time)
+            if (w->seen + LOCK_WAIT_OVER_NS < time)
                 waiter_free(all, q, w);
         }
         queue_free_if_empty(all, q);
@@ -149,7 +146,7 @@ static void drop_gone(struct meta_server *s, struct lock_queue *q)
         if ((w->turn_until && now >= w->turn_until) || !lead_session(s, w->lock.session)) {
             drop_session(s->lead->lock_queues, q, w->lock.session);
             next = q->waiters;
-        } else if (w->seen + WAIT_OVER_NS < now) {
+        } else if (w->seen + LOCK_WAIT_OVER_NS < now) {
             waiter_free(s->lead->lock_queues, q, w);
         }
     }
@@ -171,7 +168,7 @@ static void tell_blocker(struct meta_server *s, struct lock_queue *q, uint64_t s
 {
     uint64_t now = env_now(s->env);
 
-    if (q->told == session && now < q->told_at + REMIND_NS)
+    if (q->told == session && now < q->told_at + LOCK_REMIND_NS)
         return;
     q->told = session;
     q->told_at = now;
@@ -189,7 +186,7 @@ static bool await_delegation(struct meta_server *s, struct lock_queue *q, uint64
         q->wanted_at = now;
         q->told = 0;
     }
-    if (!x || x->level < LEVEL_SAFEGUARDS || now >= q->wanted_at + PATIENCE_NS)
+    if (!x || x->level < LEVEL_SAFEGUARDS || now >= q->wanted_at + LOCK_PATIENCE_NS)
         return false;
     tell_blocker(s, q, holder, q->waiters);
     return true;
@@ -228,7 +225,7 @@ static void review(struct meta_server *s, struct lock_queue *q, const struct loc
     for (w = awaited ? NULL : q->waiters; w; w = w->next) {
         if (w->turn_until || (!holder && w->edge.blocker.session) || behind_turn(q, w))
             continue;
-        w->turn_until = env_now(s->env) + TURN_NS;
+        w->turn_until = env_now(s->env) + LOCK_TURN_NS;
         if (w->listens && w != polling)
             notify(s, w->lock.session, q->ino, LOCK_NOTICE_TURN, &w->lock);
     }
@@ -260,7 +257,7 @@ static struct lock_queue *queue_get(struct meta_server *s, uint64_t ino)
     if (!s->lead->lock_queues)
         s->lead->lock_queues = tc_calloc(1, sizeof(*all));
     all = s->lead->lock_queues;
-    if (now >= all->swept_at + WAIT_OVER_NS) {
+    if (now >= all->swept_at + LOCK_WAIT_OVER_NS) {
         all->swept_at = now;
         sweep(all, now);
     }

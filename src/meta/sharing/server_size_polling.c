@@ -11,8 +11,7 @@
 #include <utlist.h>
 
 #include "common/wire/poll_sizes.h"
-
-#define ASK_EVERY_NS (190 * NS_PER_MS) /* at every second poll of one client */
+#include "namespace/sharing.h"
 
 static bool is_recalled(const struct lease_session *holder, uint64_t ino)
 {
@@ -36,7 +35,7 @@ static bool ask_holder(struct meta_server *s, uint64_t ino, const struct fsm_lea
     if (!r)
         return false;
     if (now >= r->ask_at && !is_recalled(&holder->lease, ino)) {
-        r->ask_at = now + ASK_EVERY_NS;
+        r->ask_at = now + SIZE_ASK_NS;
         lease_recall_x(s->lead->leases, NULL, ino, &holder->lease, RECALL_ASK, f->gterm, f->gcount, now);
         server_turn(s);
     }
