@@ -58,7 +58,7 @@ enum ns_barrier {
     X(LINK, link_req, link, (INODE(ino), NAME(parent, name)), \
       NS_AFTER_ALL, NS_WAIT, operands_concern, link_waits, NS_GROWS | NS_GRANTS | NS_KEEPS_REPLY) \
     X(UNLINK, unlink_req, unlink, (NAME(parent, name)), \
-      NS_AFTER_ALL, NS_PASS, operands_concern, expect_waits, NS_TAKES_NAME | NS_DELETES | NS_GRANTS | NS_KEEPS_REPLY) \
+      NS_AFTER_ALL, NS_PASS, operands_concern, preconditions_recall, NS_TAKES_NAME | NS_DELETES | NS_GRANTS | NS_KEEPS_REPLY) \
     X(RENAME, rename_req, rename, (NAMES(parent, name, new_parent, new_name)), \
       NS_AFTER_ALL, NS_WAIT, operands_concern, rename_waits, NS_TAKES_NAME | NS_DELETES | NS_GRANTS | NS_KEEPS_REPLY) \
     X(SETATTR, setattr_req, setattr, (INODE(ino), TAKES_X(m->mask & SET_SIZE)), \

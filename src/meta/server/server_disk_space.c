@@ -12,7 +12,7 @@
  * affect the service.
  *
  * A full server also checkpoints its database earlier. refusal_propose() records a refusal as a log entry, so that every retransmission
- * gets the same answer. It also serves the operations that are refused for a failed condition or guard (server_expect.h, server_guard.h).
+ * gets the same answer. It also serves the operations that are refused for a failed condition or guard (server_preconditions.h).
  */
 #include "meta/server/server_internal.h"
 
@@ -163,6 +163,6 @@ int refusal_propose(struct meta_server *s, struct meta_op *op)
 int refusal_status(uint16_t type, int status)
 {
     if (status == -TC_E_BAD_MESSAGE && (ns_op_has(type, NS_DELETES) || type == MSG_SETATTR || type == MSG_REMOVEXATTR))
-        return -TC_E_CHANGED; /* these need no space, so the refusal came from expect_refuses() or guard_refuses() */
+        return -TC_E_CHANGED; /* these need no space, so the refusal came from preconditions_fail() */
     return status == -TC_E_BAD_MESSAGE && ns_op_has(type, NS_GROWS) ? -TC_E_NOSPC : status;
 }

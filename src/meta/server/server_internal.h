@@ -106,7 +106,7 @@ struct meta_op {
     uint64_t started;
     uint64_t proposed_at; /* 0: not yet */
     bool proposed;    /* an entry is in the log */
-    bool refused;     /* for want of room, or by expect_refuses(): the entry will say so */
+    bool refused;     /* for want of room, or by preconditions_fail(): the entry will say so */
     bool answered;    /* by another copy's entry: ends as soon as its waits are over */
     bool claims;      /* waits in no queue until others have given back S of a directory (server_delegation.c) */
     bool told;        /* S of others was recalled, holders of X told */

@@ -12,9 +12,8 @@
  */
 #include "meta/server/server_internal.h"
 #include "meta/jobs/job.h"
-#include "meta/sharing/server_expect.h"
-#include "meta/sharing/server_guard.h"
 #include "meta/sharing/server_handoff.h"
+#include "meta/sharing/server_preconditions.h"
 
 #include <sys/stat.h>
 
@@ -198,7 +197,7 @@ static void mutation_ready(struct meta_op *op)
         op_free(op);
         return;
     }
-    op->refused = expect_refuses(op) || guard_refuses(op);
+    op->refused = preconditions_fail(op);
     lease_op_proposed(ls, &op->lease);
     op_propose(op);
 }
@@ -235,7 +234,7 @@ void mutation_start(struct meta_op *op)
     if (snapshot_takes(op))
         return;
     if (op->refused || op_bypasses(op)) {
-        op->refused = op->refused || guard_refuses(op);
+        op->refused = op->refused || preconditions_fail(op);
         for (unsigned i = 0; i < op->n_inos; i++)
             lease_op_add(&op->lease, op->inos[i], op->mode);
         lease_op_bypass(op->s->lead->leases, &op->lease);

@@ -18,8 +18,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/sharing/server_contention.h"
-#include "meta/sharing/server_expect.h"
-#include "meta/sharing/server_guard.h"
+#include "meta/sharing/server_preconditions.h"
 #include "namespace/rules.h"
 
 static struct ns_operands op_operands(const struct meta_op *op)
@@ -137,7 +136,7 @@ static bool may_keep_file(struct meta_op *op)
 {
     if (op->type != MSG_UNLINK && op->type != MSG_RENAME)
         return op->type == MSG_TRASH;
-    if (guard_refuses(op) || expect_refuses(op))
+    if (preconditions_fail(op))
         return true;
     return op->type == MSG_UNLINK ? !fsm_would_unlink(op->s->fsm, op->msg) : !fsm_would_rename(op->s->fsm, op->msg);
 }
@@ -306,7 +305,7 @@ static void wait_saved(struct meta_op *op)
 static void rename_waits(struct meta_op *op)
 {
     wait_saved(op);
-    expect_waits(op);
+    preconditions_recall(op);
 }
 
 /* ---- dispatch through the operation table ---- */
@@ -357,7 +356,7 @@ static bool names_clash(const struct lease_op *ahead, const struct lease_op *op)
 
 bool op_admissible(const struct meta_op *op)
 {
-    if (!lease_op_admissible(&op->lease) || guard_waits(op))
+    if (!lease_op_admissible(&op->lease) || preconditions_wait(op))
         return false;
     return !ns_op_has(op->type, NS_TAKES_NAME) || !lease_op_clashes(&op->lease, names_clash);
 }
