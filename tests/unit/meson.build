@@ -16,6 +16,7 @@ unit_tests = {
   'test-inline-jobs': [common_dep],
   'test-resolver': [common_dep],
   'test-leases': [meta_dep],
+  'test-dir-policy': [meta_dep],
   'test-map': [common_dep],
   'test-placement': [meta_dep],
   'test-layouts': [meta_dep],

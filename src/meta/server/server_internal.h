@@ -171,8 +171,7 @@ struct lead {
     unsigned unasserted; /* old sessions whose list is still to come */
     bool grace;          /* until they have asserted, or their caching right has run out */
     bool settled;        /* every old session asserted or expired: reaping may begin */
-    struct dir_pause *pauses; /* server_delegation.c */
-    struct contention *contention; /* server_contention.c */
+    struct dir_usage_set *dir_usage; /* server_dir_usage.c */
     struct rotations *rotations;   /* server_dir_turns.c */
     struct behind *behind; /* server_writeback.c: requests that came before the batch that they follow */
     unsigned n_behind;
@@ -640,7 +639,6 @@ bool delegations_recall_uncredited(struct meta_server *s, struct meta_op *op, ui
 void credits_recall(struct meta_server *s, struct meta_op *op, uint64_t dir);
 /* Recalls the delegations below @dir whose credits are closed. */
 void credits_recall_closed(struct meta_server *s, struct meta_op *op, uint64_t dir);
-void delegations_end(struct lead *l);
 /* @x holds @dir, where @ino has a name, and nobody else refers to it. Who does from now on waits for the end of that (op_wait_dir). */
 bool is_sole(struct meta_server *s, const struct meta_session *x, uint64_t dir, uint64_t ino);
 bool is_unreferred(struct meta_server *s, const struct meta_session *x, uint64_t ino); /* the latter */

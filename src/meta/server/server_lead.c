@@ -8,6 +8,7 @@
 #include "meta/fsm/fsm_queues.h"
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
+#include "meta/sharing/server_dir_turns.h"
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/nodes/server_salvage.h"
 
@@ -250,8 +251,8 @@ void lead_end(struct meta_server *s)
     free(l->backups);
     stream_end(l);
     free(l->salvage);
-    delegations_end(l);
-    free(l->contention);
+    dir_turns_end(l);
+    free(l->dir_usage);
     free(l->reaper);
     lock_queues_end(l);
     quota_lead_end(l);

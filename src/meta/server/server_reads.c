@@ -13,7 +13,7 @@
 #include "common/base/test_rules.h"
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_capacity.h"
-#include "meta/sharing/server_contention.h"
+#include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_narrow.h"
@@ -139,7 +139,7 @@ bool grant_fill(struct meta_server *s, struct meta_session *x, uint64_t ino, uin
 /* The part of @want that is granted with a reply to a client that does not depend on the lease. */
 static uint32_t lease_worthwhile(struct meta_server *s, uint64_t ino, uint32_t want)
 {
-    return lease_affordable(s, contention_read(s, ino, want));
+    return lease_affordable(s, dir_usage_read(s, ino, want));
 }
 
 static void lookup(struct meta_server *s, struct request *q, struct meta_session *x)
@@ -161,7 +161,7 @@ static void lookup(struct meta_server *s, struct request *q, struct meta_session
     res.replica_time = server_time(s);
     if (res.has_attr)
         res.has_grant = grant_fill(s, x, res.attr.ino, lease_worthwhile(s, res.attr.ino, req->want), q->id, NULL, &res.grant);
-    res.has_dir_grant = grant_fill(s, x, req->parent, contention_read(s, req->parent, req->want_dir), q->id, NULL, &res.dir_grant);
+    res.has_dir_grant = grant_fill(s, x, req->parent, dir_usage_read(s, req->parent, req->want_dir), q->id, NULL, &res.dir_grant);
     res.sole = res.has_attr && is_sole(s, x, req->parent, res.attr.ino);
     read_done(s, q, 0, &entry_res_schema, &res);
 }

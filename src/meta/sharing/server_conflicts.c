@@ -17,7 +17,7 @@
 #include <sys/stat.h>
 
 #include "common/base/test_rules.h"
-#include "meta/sharing/server_contention.h"
+#include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_preconditions.h"
 #include "namespace/rules.h"
 
@@ -167,7 +167,7 @@ static void tell_names(struct meta_op *op)
         uint32_t kind = must_expire(op, &o.names[i]) ? RECALL_ALL : RECALL_ENTRY;
 
         lease_recall_s(op->s->lead->leases, &op->lease, o.names[i].dir, op->session, kind, o.names[i].name, env_now(op->s->env));
-        if (contention_change(op->s, o.names[i].dir, op->session) && kind == RECALL_ENTRY)
+        if (dir_usage_event(op->s, o.names[i].dir, DIR_CHANGED, op->session) == DIR_UNCACHED && kind == RECALL_ENTRY)
             lease_reclaim_inode(op->s->lead->leases, o.names[i].dir, op->session, env_now(op->s->env));
     }
     tell_attr(op, o.ino);

@@ -1,74 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The leader's policy for directory delegations (PROTOCOL 11.1, 11.6 and 11.7). A delegation is a write lease on a directory, which lets
+ * The leader's side of directory delegations (PROTOCOL 11.1, 11.6 and 11.7). A delegation is a write lease on a directory, which lets
  * one client create, rename and delete there locally. This file makes the requests of other clients wait until a delegation has been
  * recalled, decides whether a client gets the delegation of an existing directory, and determines which inodes no other client refers to.
- * The delegations themselves are stored by the state machine (fsm_delegation.c).
- *
- * A delegation makes every other client wait, so it is granted only where a single session works. After a recall, the directory is not
- * delegated for a while, and that pause doubles if it happens again. server_dir_turns.c makes an exception for clients that take turns.
+ * The delegations themselves are stored by the state machine (fsm_delegation.c), and dir_policy.c judges whether one is worthwhile.
  *
  * For snapshots and quotas, this file also recalls all delegations below a directory, or only those with or without a quota reservation (a
  * *credit*, see quota/quota.h).
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_queues.h"
-#include "meta/sharing/server_contention.h"
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
-#include "namespace/sharing.h"
-
-#define PAUSES_MAX 4096u
-
-struct dir_pause {
-    uint64_t ino;
-    uint64_t until, length;
-    uint64_t granted_at; /* when it was next delegated */
-    UT_hash_handle hh;
-};
-
-/* ---- pauses ---- */
-
-static struct dir_pause *pause_of(struct meta_server *s, uint64_t ino)
-{
-    struct dir_pause *p;
-
-    HASH_FIND(hh, s->lead->pauses, &ino, sizeof(ino), p);
-    return p;
-}
-
-/* Starts a pause, because the delegation of @ino is being recalled. */
-static void pause_begin(struct meta_server *s, uint64_t ino)
-{
-    uint64_t now = env_now(s->env);
-    struct dir_pause *p = pause_of(s, ino);
-
-    if (p && now < p->until)
-        return; /* The same recall has already started it. */
-    if (!p) {
-        p = HASH_COUNT(s->lead->pauses) >= PAUSES_MAX ? s->lead->pauses : NULL;
-        if (p)
-            HASH_DEL(s->lead->pauses, p); /* Reuse the oldest. */
-        else
-            p = tc_malloc(sizeof(*p));
-        *p = (struct dir_pause){.ino = ino};
-        HASH_ADD(hh, s->lead->pauses, ino, sizeof(p->ino), p);
-    }
-    p->length = p->length && now - p->granted_at <= p->length ? MIN(2 * p->length, DELEGATION_PAUSE_MAX_NS) : DELEGATION_PAUSE_NS;
-    p->until = now + p->length;
-}
-
-void delegations_end(struct lead *l)
-{
-    struct dir_pause *p, *tmp;
-
-    HASH_ITER(hh, l->pauses, p, tmp)
-    {
-        HASH_DEL(l->pauses, p); // NOLINT(clang-analyzer-unix.Malloc): it does not follow uthash
-        free(p);
-    }
-    dir_turns_end(l);
-}
+#include "meta/sharing/server_dir_usage.h"
 
 /* ---- waiting for another client's delegation ---- */
 
@@ -88,8 +32,7 @@ bool op_wait_dir(struct meta_op *op, uint64_t ino)
 
     if (!dir || !TC_RULE(D_RECALL) || !op_wait_x(op, dir, RECALL_DOWNGRADE))
         return false;
-    pause_begin(s, dir);
-    dir_turn_waited(s, dir, op->session);
+    dir_usage_event(s, dir, DIR_AWAITED, op->session);
     return true;
 }
 
@@ -101,24 +44,6 @@ bool op_wait_dirs(struct meta_op *op)
 }
 
 /* ---- delegating an existing directory ---- */
-
-/* Returns whether too many other sessions use the directory, or one has used it recently. */
-static bool is_shared(struct meta_server *s, uint64_t session, uint64_t ino)
-{
-    uint64_t now = env_now(s->env);
-    const struct lease_ref *r;
-    unsigned n = 0;
-
-    if (contention_seen(s, ino))
-        return true;
-    for (r = lease_refs_of(s->lead->leases, ino); r; r = r->next) {
-        if (!(lease_kinds(r) & LEASE_S) || r->session->id == session)
-            continue;
-        if (++n > DELEGATION_READERS_MAX || now - r->given_at < DELEGATION_PAUSE_NS)
-            return true;
-    }
-    return false;
-}
 
 static bool is_claim(struct meta_server *s, uint16_t type, const void *msg)
 {
@@ -133,7 +58,6 @@ static bool is_turn(struct meta_server *s, const struct lease_get_req *req)
 bool delegation_refuses(struct meta_server *s, const struct request *q)
 {
     const struct lease_get_req *req = q->msg;
-    const struct dir_pause *p;
 
     if (!is_claim(s, q->type, q->msg))
         return false;
@@ -141,10 +65,9 @@ bool delegation_refuses(struct meta_server *s, const struct request *q)
         dir_turn_asked(s, req->ino, q->ctx->session);
     if (is_turn(s, req))
         return false;
-    p = pause_of(s, req->ino);
     if (level_ask(s, LEVEL_STREAM) == 0 && /* Only a mount with asynchronous metadata asks, which somebody has to choose. */
         !fsm_has_snapshots(s->fsm, req->ino) && !fsm_dir_held(s->fsm, q->ctx->session, req->ino, true) &&
-        !(p && env_now(s->env) < p->until && TC_RULE(D_PAUSE)) && !is_shared(s, q->ctx->session, req->ino))
+        dir_usage_event(s, req->ino, DIR_MAY_DELEGATE, q->ctx->session) == DIR_DELEGATED)
         return false;
     server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
     return true;
@@ -169,7 +92,8 @@ bool delegation_ready(struct meta_op *op)
     uint64_t ino = ((const struct lease_get_req *)op->msg)->ino;
 
     op->claims = false;
-    return !is_shared(op->s, op->session, ino) && !fsm_dir_held(op->s->fsm, op->session, ino, true);
+    return dir_usage_event(op->s, ino, DIR_MAY_STILL_DELEGATE, op->session) == DIR_DELEGATED &&
+           !fsm_dir_held(op->s->fsm, op->session, ino, true);
 }
 
 /* ---- inodes that no other client refers to ---- */
@@ -197,12 +121,10 @@ static struct lease_ref *candidate(struct meta_server *s, const struct meta_sess
 void delegation_granted(struct meta_server *s, struct meta_session *x, uint64_t ino)
 {
     struct lease_ref *r = x ? candidate(s, x, ino) : NULL;
-    struct dir_pause *p = pause_of(s, ino);
 
     if (r)
         lease_may_hold_dir(r);
-    if (p)
-        p->granted_at = env_now(s->env);
+    dir_usage_event(s, ino, DIR_GRANTED, 0);
 }
 
 /* A client that lists a lesser lease may not have received the grant of its delegation yet. */
@@ -271,7 +193,7 @@ static void credited_ask_back(struct meta_server *s, struct meta_op *op, uint64_
             continue;
         x_downgrade(s, op, dirs.items[i], &f);
         if (!only_closed)
-            pause_begin(s, dirs.items[i]);
+            dir_usage_event(s, dirs.items[i], DIR_RECALLED, 0);
     }
     if (dirs.n)
         server_turn(s);

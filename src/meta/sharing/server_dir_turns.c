@@ -2,29 +2,23 @@
 /*
  * Rotates the delegation of a directory among a few clients, the *takers*, which create files in it as fast as they can (PROTOCOL 11.15).
  *
- * A synchronous create costs a log entry and three reads. A turn costs two entries and completes dozens of creates, but everyone else who
- * needs the directory waits for its end. Turns are therefore granted only while nobody but their takers uses the directory.
- *
- * That is only a policy, because each turn is an ordinary delegation. The name log is not: a client concludes that a name does not exist if
- * its hash is not in the log, so the log begins with all names of the directory and then receives every name that is added.
+ * dir_policy.c decides who gets a turn, which is an ordinary delegation. This file keeps the name logs, on which correctness does depend:
+ * a client concludes that a name does not exist if its hash is not in the log, so the log begins with all names of the directory and then
+ * receives every name that is added. Only a directory that has a slot for its log can rotate.
  */
 #include "meta/sharing/server_dir_turns.h"
-#include "namespace/sharing.h"
 
 #include <xxhash.h>
 
+#include "meta/sharing/server_dir_usage.h"
+
 #define ROTATIONS_MAX 32u
-#define LISTED_MAX 2000u            /* A larger directory gets no log, and its takers look up each name. */
-#define LOG_NAMES 16384u            /* A taker that has missed more does the same. */
+#define LISTED_MAX 2000u /* A larger directory gets no log, and its takers look up each name. */
+#define LOG_NAMES 16384u /* A taker that has missed more does the same. */
 
 struct rotation {
     uint64_t dir;
     uint64_t asked_at;
-    struct {
-        uint64_t session, asked_at;
-    } takers[ROTATION_TAKERS_MAX];
-    uint64_t granted_at;
-    uint64_t pause, paused_until;
     bool listed;     /* There has been an attempt to start the log. */
     uint64_t log_id; /* 0: there is none */
     uint64_t logged; /* the number of names, of which the ring has the last ones */
@@ -123,7 +117,7 @@ void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, st
 
     if (!r)
         return;
-    r->granted_at = env_now(s->env);
+    dir_usage_event(s, req->ino, DIR_TURN_GRANTED, req->ctx.session);
     logs_check(s);
     from = req->turn.id == r->log_id ? req->turn.position : 0;
     if (!r->log_id || from > r->logged || r->logged - from > LOG_NAMES)
@@ -137,76 +131,26 @@ void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, st
 
 /* ---- who gets a turn ---- */
 
-static bool is_recent(const struct meta_server *s, uint64_t at)
-{
-    return at && env_now(s->env) < at + ROTATION_TAKER_NS;
-}
-
-static bool is_taker(const struct meta_server *s, const struct rotation *r, uint64_t session)
-{
-    for (unsigned k = 0; k < ROTATION_TAKERS_MAX; k++) {
-        if (r->takers[k].session == session && is_recent(s, r->takers[k].asked_at))
-            return true;
-    }
-    return false;
-}
-
-static void pause_turns(struct meta_server *s, struct rotation *r)
-{
-    uint64_t now = env_now(s->env);
-
-    if (now < r->paused_until)
-        return;
-    r->pause = r->pause && now < r->paused_until + ROTATION_CALM_NS ? MIN(2 * r->pause, ROTATION_PAUSE_MAX_NS) : ROTATION_PAUSE_MIN_NS;
-    r->paused_until = now + r->pause;
-}
-
-void dir_turn_waited(struct meta_server *s, uint64_t dir, uint64_t session)
-{
-    struct rotation *r = rotation_find(s, dir);
-
-    if (r && is_recent(s, r->granted_at) && !is_taker(s, r, session))
-        pause_turns(s, r);
-}
-
 void dir_turn_asked(struct meta_server *s, uint64_t dir, uint64_t session)
 {
     struct rotation *r = rotation_find(s, dir);
-    unsigned slot = 0;
 
     if (!r)
         r = rotation_new(s, dir);
     if (!r)
         return;
     r->asked_at = env_now(s->env);
-    for (unsigned k = 1; k < ROTATION_TAKERS_MAX && r->takers[slot].session != session; k++) {
-        if (r->takers[k].session == session || r->takers[k].asked_at < r->takers[slot].asked_at)
-            slot = k;
-    }
-    if (r->takers[slot].session != session && is_recent(s, r->takers[slot].asked_at)) {
-        pause_turns(s, r);
-        return;
-    }
-    r->takers[slot].session = session;
-    r->takers[slot].asked_at = r->asked_at;
+    dir_usage_event(s, dir, DIR_TURN_ASKED, session);
     if (!r->listed && dir_turn_admits(s, dir, session))
         log_start(s, r, session);
 }
 
 bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session)
 {
-    const struct rotation *r = rotation_find(s, dir);
     struct fsm_quota quota;
-    unsigned takers = 0;
 
-    if (!r || env_now(s->env) < r->paused_until || !is_taker(s, r, session))
+    if (dir_usage_event(s, dir, DIR_MAY_ROTATE, session) != DIR_ROTATING)
         return false;
-    for (const struct lease_ref *ref = lease_refs_of(s->lead->leases, dir); ref; ref = ref->next) {
-        if ((lease_kinds(ref) & LEASE_S) && !is_taker(s, r, ref->session->id))
-            return false;
-    }
-    for (unsigned k = 0; k < ROTATION_TAKERS_MAX; k++)
-        takers += is_recent(s, r->takers[k].asked_at);
     /* Below a quota, each turn would also take and return a credit (PROTOCOL 15.5). */
-    return takers > 1 && !fsm_has_snapshots(s->fsm, dir) && !(fsm_has_quotas(s->fsm) && fsm_quota_of(s->fsm, dir, &quota));
+    return !fsm_has_snapshots(s->fsm, dir) && !(fsm_has_quotas(s->fsm) && fsm_quota_of(s->fsm, dir, &quota));
 }

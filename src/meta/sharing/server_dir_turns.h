@@ -17,6 +17,4 @@ void dir_turn_asked(struct meta_server *s, uint64_t dir, uint64_t session);
 bool dir_turn_admits(struct meta_server *s, uint64_t dir, uint64_t session);
 /* Adds the names that the client has missed to the reply that grants a turn. */
 void dir_turn_granted(struct meta_server *s, const struct lease_get_req *req, struct entry_res *res);
-/* Records that a request of @session has to wait for the delegation of @dir. Turns pause if that session does not take part in them. */
-void dir_turn_waited(struct meta_server *s, uint64_t dir, uint64_t session);
 void dir_turns_end(struct lead *l);
