@@ -11,5 +11,6 @@ executable('bench-batch', 'bench-batch.c', link_with: [op_batch_lib], include_di
   dependencies: [meta_fsm_dep])
 executable('bench-fsm', 'bench-fsm.c', link_with: [fsm_world_lib], include_directories: include_directories('../tests'),
   dependencies: [check_dep, meta_fsm_dep])
+executable('delay', 'delay.c')
 executable('slow-disk', 'slow-disk.c', dependencies: [fuse_dep])
 executable('fill-index', 'fill-index.c', dependencies: [storage_dep])

@@ -5,6 +5,7 @@
   peers.py --scale=0.5                                       loopback and the machine's own disk
   peers.py --link=1gbit --phases=seq --scale=0.25            the client behind a rate-limited link
   peers.py --link=1gbit --server-links --phases=seq          each server behind a link of its own, too
+  peers.py --link=1gbit --rtt=20 --phases=seq                a round trip of 20 ms between any two processes
   peers.py --spinning --phases=seq --scale=0.25              each replica on a modelled spinning disk
   peers.py --spinning --fast --phases=append,sqlite tercet   the same with a fast device in front of each disk
   peers.py --runs=3 before=tercet:OLD-BUILD after=tercet     two builds of Tercet
@@ -76,7 +77,7 @@ def load_runs(results: str, label: str) -> list[Run]:
 
 
 def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) -> None:
-    with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast) as bed:
+    with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast, rtt_ms=a.rtt) as bed:
         fs = FILESYSTEMS[kind](bed)
         for _ in range(a.runs):
             before, figures = bed.counters(), {}
@@ -130,6 +131,7 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     p = parser(__doc__)
     p.add_argument('--link', metavar='RATE', help="limit the client's link in each direction, for example to 1gbit")
     p.add_argument('--server-links', action='store_true', help='put every server behind such a link, too')
+    p.add_argument('--rtt', type=float, default=0, metavar='MS', help='add this round-trip time between any two processes')
     p.add_argument('--spinning', action='store_true', help='keep each replica on a modelled spinning disk of 4 GiB')
     p.add_argument('--fast', action='store_true', help="keep Tercet's journals and indexes on the machine's own disk")
     p.add_argument('--prefill', action='store_true', help='allocate the 12 GiB of memory for those disks before measuring')
@@ -141,6 +143,8 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     a.columns = a.columns or [column(kind) for kind in ('tercet', 'moosefs', 'cephfs', 'glusterfs')]
     if a.server_links and not a.link:
         p.error('--server-links requires --link=RATE')
+    if a.rtt < 0:
+        p.error('--rtt must not be negative')
     if os.geteuid() != 0:
         p.error('network namespaces and mounts require root')
     return a, options

@@ -52,13 +52,14 @@ class Testbed(contextlib.ExitStack):
     """@link limits the link of each of the @clients in each direction, with a rate as tc spells it.
 
     With @server_links, every server has such a link too. Tercet uses keys behind a link, where it requires them, and with @keys.
+    @rtt_ms is added to every TCP round trip between any two processes, on the same host or not.
     .disks are the servers' data directories. With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
     With @fast, .fast is a directory on the machine's own disk that Tercet uses as its fast device.
     Leaving the `with` block stops every process that start() has started, and deletes .dir.
     """
 
     def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False,
-                 fast: bool = False, clients: int = 1, keys: bool = False) -> None:
+                 fast: bool = False, clients: int = 1, keys: bool = False, rtt_ms: float = 0) -> None:
         super().__init__()
         self.link, self.spinning, self.keys = link, spinning, keys or bool(link)
         self.devices: list[str] = []
@@ -70,6 +71,8 @@ class Testbed(contextlib.ExitStack):
             self.servers = [self.make_host(i) if server_links else self.switch for i in (1, 2, 3)]
             self.disks = [self.directory(f'disk{i}') for i in (1, 2, 3)]
             self.fast = self.directory('fast') if fast else None
+            if rtt_ms:
+                self.add_latency(rtt_ms)
             if spinning:
                 self.make_spinning_disks(prefill)
             on_failure.pop_all()
@@ -117,10 +120,33 @@ class Testbed(contextlib.ExitStack):
              f'ip link set lo up; ip addr add {host.address}/24 dev eth0; ip link set eth0 up; tc qdisc add dev eth0 {limit}'])
         return host
 
+    def compile_model(self, name: str, flags: str) -> str:
+        """The models are compiled here, so that every build under test gets the same ones."""
+        model, source = os.path.join(self.dir, name), os.path.join(os.path.dirname(os.path.realpath(__file__)), name + '.c')
+        run(f'cc -O2 -o {shlex.quote(model)} {shlex.quote(source)} {flags}')
+        return model
+
+    def add_latency(self, rtt_ms: float) -> None:
+        """Each host routes the TCP packets for its own addresses through delay.c, and delivers only those that come back from there."""
+        model = self.compile_model('delay', '-D_GNU_SOURCE')
+        for host in {host.pid: host for host in [self.switch, *self.clients, *self.servers]}.values():
+            run([*host.enter, 'bash', '-ec', f"""
+                ip tuntap add dev delay mode tun vnet_hdr
+                ip link set delay mtu 65000 txqueuelen 10000 up
+                sysctl -qw net.ipv4.{{ip_forward=1,ip_early_demux=0}}
+                sysctl -qw net.ipv4.conf.{{all,delay}}.{{accept_local=1,route_localnet=1,rp_filter=0}}
+                ip route add 127.0.0.0/8 dev delay src 127.0.0.1 table 7
+                ip route add {host.address} dev delay src {host.address} table 7
+                ip rule add pref 10 iif delay lookup local
+                ip rule add pref 20 ipproto tcp lookup 7
+                ip rule add pref 30 lookup local
+                ip rule del pref 0"""])
+            self.start(host, 'nice', '-n', '-15', model, 'delay', str(round(rtt_ms * 500)))
+            run([*host.enter, 'timeout', '30', 'sh', '-c', 'until ip link show delay | grep -q "state UP"; do sleep 0.02; done'])
+
     def make_spinning_disks(self, prefill: bool) -> None:
-        """The model is compiled here, so that every build under test gets the same one. Its images are kept in memory."""
-        model, source = os.path.join(self.dir, 'slow-disk'), os.path.join(os.path.dirname(os.path.realpath(__file__)), 'slow-disk.c')
-        run(f'cc -O2 -o {shlex.quote(model)} {shlex.quote(source)} $(pkg-config --cflags --libs fuse3)')
+        """The images of the disks are kept in memory."""
+        model = self.compile_model('slow-disk', '$(pkg-config --cflags --libs fuse3)')
         for disk in self.disks:
             image = self.enter_context(tempfile.NamedTemporaryFile(prefix='tercet-bench-', dir='/dev/shm'))
             image.truncate(DISK_BYTES)
