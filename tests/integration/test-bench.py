@@ -3,6 +3,7 @@
 """bench/peers.py runs on limited links and modelled disks, the data really passes through them, and nothing is left behind.
 
 bench/sharing.py runs every case with each client behind its own link, and its checks notice a lost operation.
+bench/everyday.py counts round trips from a trace, in which a real mount needs far fewer than one for each file.
 """
 import contextlib
 import glob
@@ -17,6 +18,7 @@ from cluster import need_fuse, need_root, read, skip, wait_until
 
 BENCH = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'bench')
 sys.path.append(BENCH)
+from round_trips import awaited_requests, critical_path  # noqa: E402
 from sharing_cases import CASES, CLIENTS, Case, WrongResult  # noqa: E402
 
 MIB = 8
@@ -60,6 +62,13 @@ for name, kind in CASES.items():
     with tempfile.TemporaryDirectory() as top:
         assert kind.check is Case.check or notices_a_lost_operation(kind, top), name
 
+# Two parallel reads count once, with their handshakes. Nothing waits for the last request.
+TRACE = ''.join('mod=trace msg="%s" type=%s from=%d to=%d%s\n' % line for line in [
+    ('reply', 'MAKE', 10, 20, ' server=0 logged=1'), ('wait', 'create', 10, 20, ''),
+    ('reply', 'READ', 21, 30, ' server=a logged=0'), ('reply', 'READ', 21, 31, ' server=b logged=0'),
+    ('reply', 'READ', 31, 36, ' server=a logged=0'), ('wait', 'read', 21, 36, ''), ('reply', 'COMMIT', 40, 50, ' server=0 logged=1')])
+assert [r.round_trips for r in critical_path(awaited_requests(TRACE, 0, 60))] == [2, 5, 1]
+
 need_fuse()
 need_root('creating namespaces and loop devices')
 if not all(map(shutil.which, ('tc', 'mkfs.ext4'))):
@@ -86,3 +95,9 @@ with tempfile.TemporaryDirectory(dir='/dev/shm') as top:  # The script syncs thi
     assert figures['shared_log: rate'] <= CLIENTS * 100, 'the writers did not pause'
     for client in range(1, CLIENTS + 1):
         assert figures['own_files: client %d, MB sent' % client] > 1, figures
+
+if not os.path.exists('/dev/net/tun'):
+    skip('there is no TUN device for adding latency', machine=True)
+with tempfile.TemporaryDirectory(dir='/dev/shm') as top:
+    table, figures = run_script('everyday.py', top, '--cases=cp', '--trace=%s/results' % top)
+    assert 3 <= figures['`cp -a` to a local disk, round trips'] <= 150, read(top + '/results/cp.txt')
