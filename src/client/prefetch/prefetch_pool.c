@@ -45,6 +45,8 @@ static void drop(struct tc_client *c, struct inode *i)
     struct inode *d = inode_find(c, i->prefetch.parent);
     bool leased = i->prefetch.leased;
 
+    if (leased && i->pins > 0 && i->opens == 0) /* Its request is still in flight, so the next expiry tries again. */
+        return;
     prefetch_pool_forget(c, i);
     if (!leased || i->lookups > 0 || !evict_is_immediate(c, i))
         return;
