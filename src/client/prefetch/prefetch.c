@@ -18,6 +18,7 @@
 #define LISTINGS_MAX 32u   /* in flight */
 #define PLAN_ENTRIES 1024u /* how far a plan looks ahead */
 #define PLAN_FILES 256u
+#define REFUSED_MAX 16u
 #define DEPTH_MAX 16u /* in either direction; outdated parents can form a cycle */
 #define WALK_NAMES 3u /* A program that uses this many names of a directory, and descends, is taken to walk it. */
 #define CONFIDENCE_MAX 8u
@@ -112,8 +113,8 @@ struct plan {
     uint64_t since;   /* What programs have visited since this time lies behind them. */
     uint64_t entries; /* that it has passed */
     unsigned files;   /* that it has passed, and that are prefetched now */
+    unsigned refused; /* files for which the credit or the memory was not enough */
     bool dirs;        /* It includes subdirectories. */
-    bool spent;       /* The credit or the memory for data has run out. */
 };
 
 static bool is_small_file(const struct inode *i)
@@ -131,12 +132,12 @@ static bool may_fetch(struct tc_client *c, struct inode *i)
 static void plan_file(struct plan *p, uint64_t ino)
 {
     struct tc_client *c = p->c;
-    struct inode *i = p->spent || p->files >= PLAN_FILES ? NULL : inode_find(c, ino);
+    struct inode *i = p->refused >= REFUSED_MAX || p->files >= PLAN_FILES ? NULL : inode_find(c, ino);
 
     if (!i || i->prefetch.read_at >= p->since || (i->kernel_pages && !c->prefetch.rereads))
         return;
     if (!i->prefetch.data && may_fetch(c, i))
-        p->spent = !prefetch_pool_fetch(c, i, i->prefetch.parent != c->prefetch.origin);
+        p->refused += !prefetch_pool_fetch(c, i, i->prefetch.parent != c->prefetch.origin);
     p->files += i->prefetch.data != NULL;
 }
 
