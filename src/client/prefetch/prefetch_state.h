@@ -24,6 +24,7 @@ struct dir_visit {
     uint64_t descended_at;
     uint64_t last[ENTRY_KINDS]; /* the cookie of the entry that was visited last */
     unsigned seen[ENTRY_KINDS];
+    unsigned searches, skips; /* for an order since a prediction last held, and the visits until the next one */
     unsigned misses; /* lookups that needed the leader */
     bool listed, child_listed;
 };

@@ -9,6 +9,7 @@
 
 #define GAP_MAX 4u         /* entries that a program may skip without leaving its order */
 #define PREDICTED 1024u
+#define BACKOFF_MAX 10u /* A search may pass the whole directory, so those that do not help become exponentially rarer. */
 #define SEARCHED_MAX 32768u /* One step searches this many entries, so larger directories are predicted only in the order of the listing. */
 
 typedef int order_fn(const void *a, const void *b); /* compares pointers to entries, for qsort() */
@@ -130,13 +131,22 @@ static bool order_advance(struct visit_order *o, uint64_t ino)
 void visit_order_note(struct tc_client *c, struct inode *d, enum entry_kind kind, uint64_t previous, const struct inode *i)
 {
     struct visit_order *o = visit_order_of(c, d, kind);
+    struct dir_visit *v = &d->dir->prefetch.visit;
     const struct dirpage *page = NULL;
     struct search s;
 
     if (o && order_advance(o, i->ino))
         return;
+    if (o && o->at > 8 * GAP_MAX)
+        v->searches = v->skips = 0;
     if (o)
         order_drop(o);
+    if (v->skips > 0) {
+        v->skips--;
+        return;
+    }
+    v->skips = (1u << MIN(v->searches, BACKOFF_MAX)) / 8;
+    v->searches++;
     s.kind = kind;
     s.current = entry_find(d, i->prefetch.cookie, &page);
     s.previous = entry_find(d, previous, &page);
