@@ -27,7 +27,9 @@
 #include <sys/stat.h>
 
 #define CHANGES_MANY 3u
-#define AWAITED_NS (10 * NS_PER_MS)
+#define AWAITED_MIN_NS (10 * NS_PER_MS)
+#define AWAITED_MAX_NS NS_PER_S
+#define AWAITED_ROUNDS 4u                 /* of the log; the request takes one, and may have to follow two batches */
 #define REMOVING_NS (200 * NS_PER_MS)     /* the longest time between an rmdir and the listing of the next directory */
 #define LISTED_AT_ONCE 1000u              /* In a larger directory, each name is looked up when it is needed. */
 #define AHEAD_MAX 8u                      /* subdirectories that are requested ahead; more follow when half are used up */
@@ -111,6 +113,7 @@ static void claim_done(struct rpc *r, int status, const void *res)
         claim_end(c, cl);
         return;
     }
+    env_timer_cancel(c->env, &cl->timer); /* The listing waits for no other client. */
     c->writeback->claimed_at = env_now(c->env);
     if (d->attr.size <= LISTED_AT_ONCE)
         claim_list(c, cl);
@@ -134,6 +137,7 @@ static bool may_claim(struct tc_client *c, const struct inode *d)
 
 static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool ahead)
 {
+    uint64_t awaited_ns = MIN(MAX(AWAITED_ROUNDS * c->writeback->round_ns, AWAITED_MIN_NS), AWAITED_MAX_NS);
     struct claim *cl = tc_calloc(1, sizeof(*cl));
 
     lease_set_claiming(d, CLAIM_AWAITED);
@@ -144,7 +148,7 @@ static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_re
     cl->timer.fn = claim_slow;
     inode_pin(d);
     DL_APPEND(c->claims, cl);
-    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? ROTATION_AWAITED_NS : AWAITED_NS));
+    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? ROTATION_AWAITED_NS : awaited_ns));
     RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, req, entry_res, claim_done, cl);
 }
 

@@ -443,6 +443,7 @@ static void writeback_done(struct rpc *r, int status, const void *res)
     } else {
         const struct stream_res *reply = res;
 
+        s->round_ns = env_now(c->env) - s->sent_at;
         if (reply->spent)
             delegation_end_credited(c, reply->gcount);
         inos_take(s, res);
