@@ -4,6 +4,7 @@ import errno
 import os
 import shutil
 import stat
+import subprocess
 
 import allowances
 import system
@@ -113,6 +114,23 @@ def chown(run, mount, user, path, owner):
     with run.call(user, run.model.may_reach(user, path) and (user == ROOT or keeps_own)):
         os.chown(run.at(mount, path), new.uid, new.gid)
     node.uid, node.gid = new
+
+
+@step('users', 1, path='directory', how=['chmod g+w', 'chmod g-w', 'chown', 'touch'], owner=list(USERS))
+def change_tree(run, mount, path, how, owner, seed):
+    """Runs a recursive program as root. The client batches its changes if the other mount has not cached the tree."""
+    nodes, top, new, mtime = run.existing(path, DIRECTORY).links(), run.at(mount, path), USERS[owner], 10 ** 9 + seed
+    commands = {'chown': ['chown', '-R', '+%d:+%d' % new, top],
+                'touch': ['find', top, '-type', 'f', '-exec', 'touch', '-c', '-d', '@%d' % mtime, '{}', '+']}
+    result = subprocess.run(commands.get(how, [*how.split(), '-R', top]), capture_output=True, text=True, check=False)
+    expect(result.returncode == 0, 'a recursive change failed', result.stderr)
+    for node in nodes:
+        if how == 'chown':
+            node.uid, node.gid = new
+        elif how == 'touch' and node.kind == FILE:
+            node.mtime = mtime
+        elif how.startswith('chmod') and node.kind != SYMLINK:
+            node.mode = node.mode & ~stat.S_IWGRP | (stat.S_IWGRP if '+' in how else 0)
 
 
 @step('names', 1, path='file')
