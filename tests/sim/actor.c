@@ -287,6 +287,14 @@ int a_utimes(struct actor *a, uint64_t ino, uint64_t mtime)
     return call_wait(a);
 }
 
+int a_chmod(struct actor *a, uint64_t ino, uint32_t mode)
+{
+    struct setattr_req set = {.ino = ino, .mask = SET_MODE, .mode = mode};
+
+    CALL(a, "chmod", tc_setattr(a->cl->tc, &set, on_entry, a));
+    return call_wait(a);
+}
+
 static const struct tc_cred cred = {.uid = 0, .gid = 0, .umask = 022};
 
 int a_make(struct actor *a, uint64_t parent, const char *name, uint32_t mode, bool excl)

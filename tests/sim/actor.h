@@ -63,6 +63,7 @@ int a_lookup(struct actor *a, uint64_t parent, const char *name); /* ino, mode, 
 int a_getattr(struct actor *a, uint64_t ino);
 int a_truncate(struct actor *a, uint64_t ino, uint64_t size);
 int a_utimes(struct actor *a, uint64_t ino, uint64_t mtime);
+int a_chmod(struct actor *a, uint64_t ino, uint32_t mode);
 int a_make(struct actor *a, uint64_t parent, const char *name, uint32_t mode, bool excl); /* ino, ... */
 int a_symlink(struct actor *a, uint64_t parent, const char *name, const char *target);
 int a_link(struct actor *a, uint64_t ino, uint64_t parent, const char *name);

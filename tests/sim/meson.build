@@ -10,7 +10,7 @@ cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
   'nemesis_evict.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
-  'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'turns.c', 'workload.c')
+  'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
   dependencies: [sim_dep])
 
@@ -113,6 +113,8 @@ test('sim behind outlive', sim_exe, args: ['--behind', '--outlive', '--runs=3', 
 test('sim evict', sim_exe, args: ['--evict', '--kernel', '--behind', '--outlive', '--runs=3', '--time=6', '--faults=kill-client,kill-meta,net,pause'] + fewer, suite: 'sim', timeout: 300)
 test('sim behind', sim_exe, args: ['--swarm', '--behind', '--runs=8', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim scans', sim_exe, args: ['--work=scans', '--behind', '--faults=all', '--runs=4', '--time=12'] + fewer, suite: 'sim', timeout: 300)
+test('sim walks', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--behind', '--outlive', '--work=walks', '--runs=3', '--time=14', '--faults=kill-client,kill-meta,net,pause'] + fewer)
 test('sim quota', sim_exe, args: ['--swarm', '--behind', '--quota', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim clones', sim_exe, args: ['--swarm', '--clones', '--snapshots', '--runs=4', '--time=4'] + fewer, suite: 'sim', timeout: 300)
 test('sim evictions', sim_exe, suite: 'sim', timeout: 300,

@@ -47,6 +47,7 @@ static const struct name fault_names[] = {
     {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
     {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT}};
 static const struct name work_names[] = {{"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS},
+                                         {"walks", WORK_WALKS},
                                          {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0}};
 
 /* ---- lists of names ------------------------------------------------------------------------------- */

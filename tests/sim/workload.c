@@ -14,6 +14,7 @@ struct workload {
     struct fight *fight;
     struct lockers *lockers;
     struct scans *scans; /* or NULL */
+    struct walks *walks; /* or NULL */
     bool set_up;
     unsigned verifying;
 };
@@ -127,6 +128,7 @@ void workload_free(struct workload *w)
     fight_free(w->fight);
     lockers_free(w->lockers);
     free(w->scans);
+    free(w->walks);
     free(w);
 }
 
@@ -251,11 +253,13 @@ void workload_start(struct workload *w)
 {
     for (unsigned i = 0; w->scans && i < 2 * w->c->opt.n_client; i++)
         actor_new(&w->c->clients[i / 2], scans_main, w);
-    for (unsigned i = 0; w->c->opt.work != WORK_SCANS && i < w->c->opt.n_client; i++)
+    for (unsigned i = 0; (w->c->opt.work & WORK_ALL) && i < w->c->opt.n_client; i++)
         for (unsigned k = 0; k < w->c->opt.n_actor; k++)
             actor_new(&w->c->clients[i], work_main, w);
     for (unsigned i = 0; w->m.trees && i < w->c->opt.n_client; i++) /* last: the others draw what they do without */
         actor_new(&w->c->clients[i], past_main, w);
+    if (w->c->opt.work & WORK_WALKS)
+        w->walks = walks_start(w->c);
 }
 
 static void verify_main(struct actor *a)

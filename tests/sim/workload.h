@@ -19,7 +19,7 @@
 #include "sim/actor.h"
 
 enum work { WORK_SHARED = 1, WORK_TURNS = 2, WORK_NAMES = 4, WORK_FIGHT = 8, WORK_USUAL = 15, WORK_LOCKS = 16, WORK_ALL = 31,
-            WORK_SCANS = 32 /* It has actors of its own. */ };
+            WORK_SCANS = 32, WORK_WALKS = 64 /* These have actors of their own. */ };
 
 enum { SHARED_FILES = 3, TURN_FILES = 4, NAME_TREES = 3, FIGHT_NAMES = 4, CELL = 1024 };
 
@@ -144,6 +144,9 @@ struct models {
 void models_free(struct models *m);
 /* Read all of it, until a failure or the client's end. */
 void models_verify(struct actor *a, struct models *m);
+
+/* workload_walks.c: starts its own actors. The caller frees the result. */
+struct walks *walks_start(struct cluster *c);
 
 /* workload_snapshots.c */
 struct shots;
