@@ -77,6 +77,7 @@ client_sources = files(
   'writeback/lost_ops.c',
   'writeback/unsaved.c',
   'writeback/delegation.c',
+  'writeback/bulk_change.c',
   'writeback/bloom_filter.c',
   'writeback/writeback_log.c',
   'writeback/writeback_takeover.c',

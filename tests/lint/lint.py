@@ -48,7 +48,7 @@ for subject in 'backup', 'clients', 'jobs', 'nodes', 'sharing', 'status':
 CLIENT = ('src/client/quorum', 'src/client', 'src/client/link', 'src/client/inodes', 'src/client/ops')
 # The files of a feature belong to the part 'inodes', except for these.
 CLIENT_FEATURES = {'takeover/session_resume': 'link', 'takeover/session_resume_internal': 'link', 'takeover/takeover': 'ops',
-                   'prefetch/prefetch': 'ops',
+                   'prefetch/prefetch': 'ops', 'writeback/bulk_change': 'ops',
                    'writeback/delegation_request': 'ops', 'writeback/local_ops': 'ops', 'writeback/batch_lookup': 'ops'}
 # What a feature of the client keeps in shared structures: members that only its own folder may use, and those that others may only read.
 CLIENT_MEMBERS = {

@@ -38,7 +38,7 @@ foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 
   'test-cases-caching', 'test-cases-clocks', 'test-cases-expiry',
   'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-session-end',
   'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
-  'test-cases-retire',
+  'test-cases-retire', 'test-cases-bulk-changes',
   'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
   'test-cases-retention',
   'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-fencing', 'test-cases-direct-writes', 'test-cases-trash']

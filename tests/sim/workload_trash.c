@@ -214,7 +214,7 @@ static bool is_old(struct actor *a, struct trees *t, struct tree *x)
 
 /*
  * Deletes the tree while its parent is open and listed, as under `rm -r` of the parent. The client may then request the delegations of the
- * other trees in advance (client/writeback/delegation_request.c).
+ * other trees in advance (client/writeback/bulk_change.c).
  */
 static int tree_remove_listed(struct actor *a, struct trees *t, struct tree *x)
 {

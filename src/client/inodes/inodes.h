@@ -30,6 +30,7 @@
 #include "client/link/link.h"
 #include "client/prefetch/prefetch_state.h"
 #include "client/quorum/quorum.h"
+#include "client/writeback/bulk_state.h"
 #include "common/wire/map.h"
 
 /* ---- limits --------------------------------------------------------------------------------------------- */
@@ -233,6 +234,7 @@ struct dir {
     uint64_t mutations; /* own ones ended: an answer that spans one says nothing of the whole */
     struct asked_names asked; /* where no page has them */
     struct dir_prefetch prefetch;
+    struct dir_bulk bulk;
 };
 
 struct inode {

@@ -289,8 +289,6 @@ static void unlink_done(struct rpc *r, int status, const void *res)
         (void)take_dir(c, r, call->ino, e, true);
         name_changed(c, call->ino, u->name, 0, e->has_dir ? e->dir.change : 0, u->stamp);
         take_replaced(c, e, call->ino, u->name);
-        if (u->dir)
-            delegation_hint_rmdir(c, call->ino);
     } else if (status == -TC_E_NOENT && !r->local) {
         dir_drop_name(c, call->ino, u->name);
     }
@@ -328,6 +326,7 @@ static void unlink_tick(struct tc_call *call)
                              .has_deleter = u->by.given, .deleter = author_wire(&u->by), .has_guard = u->by.guarded, .guard = u->by.guard};
     struct going g;
 
+    bulk_unlink(call->c, call->ino, u->name);
     if (change_waits(call, call->ino, NULL) || batch_lookup_wait_exclusive(call, call->ino, u->name) ||
         truncate_commit_name(call, call->ino, u->name))
         return;

@@ -112,10 +112,21 @@ bool change_waits(struct tc_call *call, struct inode *d, struct inode *d2);
 void delegation_consider(struct tc_client *c, struct inode *d);
 /* Call this before changing entries of @d. Returns true if the call waits for a delegation that has been requested. */
 bool delegation_wait(struct tc_call *call, struct inode *d);
-/* These report that a subdirectory of @d was deleted, and that a program starts to list @d. Both are signs of a recursive deletion. */
-void delegation_hint_rmdir(struct tc_client *c, struct inode *d);
-void delegation_hint_readdir(struct tc_client *c, struct inode *d);
 void delegation_requests_drop(struct tc_client *c); /* Frees the pending requests after the link has been closed. */
+
+/* ---- bulk_change.c ---- */
+
+/*
+ * These precede a change of the mode, owner or times of @i, and a deletion. The first returns true if the call waits, whereas a deletion
+ * waits in change_waits().
+ */
+bool bulk_setattr_waits(struct tc_call *call, struct inode *i);
+void bulk_unlink(struct tc_client *c, struct inode *d, const char *name);
+/* A directory has been listed, which may show more of the tree that is being changed. */
+void bulk_listed(struct tc_client *c);
+/* These record an attribute change in the directories above @i, and return the last one below @d, or 0. */
+void bulk_setattr_logged(struct tc_client *c, const struct inode *i);
+uint64_t bulk_last_op(const struct tc_client *c, const struct inode *d);
 
 /* ---- readdir.c ---- */
 
@@ -133,6 +144,7 @@ void listing_keep(struct inode *d, const struct readdir_res *rd, uint64_t start)
 bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name);
 /* The same before a change of @name, which can be made locally only if its inode is known to be exclusive. */
 bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name);
+bool batch_lookup_wait_inode(struct tc_call *call, struct inode *d, const struct inode *i); /* The same before a change of @i. */
 
 /* ---- safe_replace.c ---- */
 

@@ -5,8 +5,7 @@
  * client overlapped the request. The client adds "." and ".." itself, and skips entries that it has deleted since. With `plus`, an entry
  * whose attributes are cached under a lease is returned with them and with a reference.
  *
- * listing_take() and listing_keep() cache the listings that batched lookups and delegation requests fetch. The start of a listing is
- * reported to delegation_request.c, as a possible sign of a recursive deletion.
+ * listing_take() and listing_keep() cache the listings that batched lookups and delegation requests fetch.
  */
 #include "client/inodes/dir.h"
 #include "client/inodes/kernel_size.h"
@@ -220,8 +219,6 @@ static void readdir_answer(struct tc_call *call, int status)
         call->fn.readdir(call->arg, status, NULL, 0, false);
         return;
     }
-    if (l->cookie == 0)
-        delegation_hint_readdir(call->c, call->ino);
     page_deliver(l);
 }
 

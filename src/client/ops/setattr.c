@@ -250,6 +250,8 @@ static void setattr_tick(struct tc_call *call)
 
     if (s->sent || file_refuses(call) || reservation_reply_waits(call, &s->reach, s->set.size) || change_waits(call, NULL, NULL))
         return;
+    if (!(s->set.mask & SET_SIZE) && bulk_setattr_waits(call, i))
+        return;
     if (s->undoes && undo_waits(s))
         return;
     if ((s->set.mask & (SET_SIZE | SET_KILL_PRIV)) == SET_SIZE && caps_drop(call, &s->caps))

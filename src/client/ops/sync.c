@@ -188,7 +188,7 @@ struct tc_call *tc_fsync_dir(struct tc_client *c, uint64_t ino, tc_status_fn *fn
     call->fn.status = fn;
     call_pin(call, inode_get(c, ino));
     turns_synced(c);
-    n->op = call->ino->op;
+    n->op = MAX(call->ino->op, bulk_last_op(c, call->ino));
     n->losses = call->ino->times_lost;
     return call_start(call);
 }

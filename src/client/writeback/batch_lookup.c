@@ -79,10 +79,10 @@ static bool is_many(const struct inode *d, struct asked_names *a, const struct d
     return p || (uint64_t)a->singles * WHOLE_PART >= d->attr.size;
 }
 
-bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
+/* @p is the cached page that has the entry, or NULL. */
+static bool page_wait(struct tc_call *call, struct inode *d, struct dirpage *p)
 {
     struct tc_client *c = call->c;
-    struct dirpage *p = dirpage_of_name(d, name);
     struct asked_names *a = asked_of(d, p);
     struct batch_lookup *t;
 
@@ -105,16 +105,31 @@ bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
     return true;
 }
 
+bool batch_lookup_wait(struct tc_call *call, struct inode *d, const char *name)
+{
+    return page_wait(call, d, dirpage_of_name(d, name));
+}
+
+/* Whether a listing of @d could show that @i, which may be NULL, is exclusive. */
+static bool may_become_exclusive(struct tc_client *c, const struct inode *d, const struct inode *i)
+{
+    return writeback_ready(c) && delegation_held(c, d) && !d->claiming &&
+           !(i && (inode_is_exclusive(c, i) || i->asked || writeback_pending(c, i)));
+}
+
 bool batch_lookup_wait_exclusive(struct tc_call *call, struct inode *d, const char *name)
 {
     struct tc_client *c = call->c;
-    const struct inode *i;
     uint64_t ino;
 
-    if (!writeback_ready(c) || !delegation_held(c, d) || d->claiming || !dir_find(c, d, name, &ino) || !ino)
-        return false;
-    i = inode_find(c, ino);
-    if (i && (inode_is_exclusive(c, i) || i->asked || writeback_pending(c, i)))
-        return false;
-    return batch_lookup_wait(call, d, name);
+    return dir_find(c, d, name, &ino) && ino && may_become_exclusive(c, d, inode_find(c, ino)) && batch_lookup_wait(call, d, name);
+}
+
+bool batch_lookup_wait_inode(struct tc_call *call, struct inode *d, const struct inode *i)
+{
+    struct dirpage *p = may_become_exclusive(call->c, d, i) ? dir_of(d)->pages : NULL;
+
+    while (p && !(p->start < i->prefetch.cookie && i->prefetch.cookie <= p->last))
+        p = p->next;
+    return p && page_wait(call, d, p);
 }

@@ -9,6 +9,9 @@
  * changes that the leader has yet to apply. That happens on a recall or an eviction, after 5 s without use, when more than 4096 are held,
  * when its allowance under a quota (`credit`) is spent, or when it may have been revoked.
  *
+ * A *brief* delegation is one of many that were granted for a bulk change (bulk_change.c). It is returned soon after the program has left
+ * its directory. A recall of one returns them all, because the other client would otherwise wait once for each directory of the tree.
+ *
  * From ENDING on, changes go to the leader, ordered after that log. The client normally keeps a read lease when the delegation has ended,
  * so its cached entries stay valid.
  *
@@ -27,6 +30,40 @@
  */
 #define OWN_MAX 4096u
 #define OWN_LOOK_NS (250 * NS_PER_MS)
+#define BRIEF_IDLE_NS NS_PER_S
+#define BRIEF_PAUSE_NS (2 * NS_PER_S)
+
+static bool is_brief(const struct inode *d)
+{
+    return d->dir && d->dir->bulk.brief_count == d->own_count;
+}
+
+/* Whether the program has been in @d and has moved on. */
+static bool was_left(const struct inode *d, uint64_t now)
+{
+    const struct dir_bulk *b = &d->dir->bulk;
+
+    return b->run.last_at >= b->requested_at && now >= b->run.last_at + BRIEF_IDLE_NS;
+}
+
+void delegation_make_brief(struct tc_client *c, struct inode *d)
+{
+    dir_of(d)->bulk.brief_count = d->own_count;
+    if (env_now(c->env) < c->writeback->bulk.paused_until)
+        delegation_end(c, d);
+}
+
+static void brief_end_all(struct tc_client *c)
+{
+    struct inode *d, *tmp;
+
+    DL_FOREACH_SAFE2(c->writeback->own, d, tmp, delegation.next)
+    {
+        if (is_brief(d))
+            delegation_end(c, d);
+    }
+    c->writeback->bulk.recalled = false;
+}
 
 void delegation_sweep(struct env_timer *t)
 {
@@ -37,9 +74,10 @@ void delegation_sweep(struct env_timer *t)
 
     DL_FOREACH_SAFE2(s->own, d, tmp, delegation.next)
     {
-        if (now < d->delegation.used + DELEGATION_IDLE_NS)
+        if (now < d->delegation.used + BRIEF_IDLE_NS)
             break;
-        delegation_end(c, d);
+        if (now >= d->delegation.used + DELEGATION_IDLE_NS || (is_brief(d) && was_left(d, now)))
+            delegation_end(c, d);
     }
     if (s->own)
         env_timer_set(c->env, t, now + OWN_LOOK_NS);
@@ -79,6 +117,10 @@ void delegation_end(struct tc_client *c, struct inode *d)
 {
     if (d->own != OWN_HELD)
         return;
+    if (d->recall.list && is_brief(d) && d->attr.nlink > 0) {
+        c->writeback->bulk.recalled = true;
+        c->writeback->bulk.paused_until = env_now(c->env) + BRIEF_PAUSE_NS;
+    }
     lease_set_own(d, OWN_ENDING);
     c->writeback->n_own--;
     DL_DELETE2(c->writeback->own, d, delegation.prev, delegation.next);
@@ -134,6 +176,8 @@ void delegation_log_ends(struct tc_client *c)
     struct writeback *s = c->writeback;
     struct inode *d, *tmp;
 
+    if (s->bulk.recalled)
+        brief_end_all(c);
     DL_FOREACH_SAFE2(s->ending, d, tmp, delegation.next)
     {
         uint64_t touched[WRITEBACK_TOUCHED] = {d->ino};

@@ -13,26 +13,18 @@
  * After the grant, a small directory is listed once. The listing tells which inodes no other client references, and brings read leases for
  * the lookups that precede their changes.
  *
- * A program that deletes a tree keeps each directory open and deletes its entries in listing order. The delegations of the next few
- * subdirectories are then requested ahead. Their Raft entries share one sync, and the program deletes other names meanwhile.
+ * bulk_change.c decides about the requests for attribute changes, and about those that run ahead of a recursive program.
  *
  * turn_wait() sends the requests for a directory at which several clients take turns (delegation_turns.h), and makes calls wait for the
  * turn.
  */
-#include "client/inodes/dir.h"
 #include "client/ops/ops.h"
 #include "client/writeback/writeback_internal.h"
 #include "client/writeback/delegation_turns.h"
 
-#include <sys/stat.h>
-
-#define CHANGES_MANY 3u
 #define AWAITED_MIN_NS (10 * NS_PER_MS)
 #define AWAITED_MAX_NS NS_PER_S
-#define AWAITED_ROUNDS 4u                 /* of the log; the request takes one, and may have to follow two batches */
-#define REMOVING_NS (200 * NS_PER_MS)     /* the longest time between an rmdir and the listing of the next directory */
-#define LISTED_AT_ONCE 1000u              /* In a larger directory, each name is looked up when it is needed. */
-#define AHEAD_MAX 8u                      /* subdirectories that are requested ahead; more follow when half are used up */
+#define AWAITED_ROUNDS 4u /* of the log; the request takes one, and may have to follow two batches */
 
 struct claim {
     struct claim *prev, *next; /* c->claims */
@@ -40,7 +32,7 @@ struct claim {
     uint64_t own_count;
     uint64_t mutations;
     uint64_t cookie; /* of the listing in flight */
-    bool ahead; /* It was requested ahead, so the listing is cached for the program. */
+    bool brief; /* bulk_change.c */
     bool turn;  /* delegation_turns.c */
     struct env_timer timer;
 };
@@ -69,15 +61,27 @@ void delegation_requests_drop(struct tc_client *c)
 
 static void claim_list(struct tc_client *c, struct claim *cl);
 
+static bool has_exclusive(const struct readdir_res *rd)
+{
+    for (uint32_t k = 0; k < rd->entries.n; k++) {
+        if (rd->entries.items[k].sole)
+            return true;
+    }
+    return false;
+}
+
 static void claim_listed(struct rpc *r, int status, const void *res)
 {
     struct claim *cl = r->arg;
     const struct readdir_res *rd = res;
     bool cached = status == 0 && listing_take(r, cl->dir, rd, cl->mutations, cl->own_count, cl->cookie);
 
-    if (cached && cl->ahead)
+    if (status == 0 && cl->brief)
+        r->c->writeback->bulk.futile = rd->entries.n > 0 && !has_exclusive(rd);
+    if (cached && cl->brief)
         listing_keep(cl->dir, rd, cl->cookie);
-    if (!cached || rd->eof || rd->entries.n == 0 || cl->dir->attr.size > LISTED_AT_ONCE) {
+    if (!cached || rd->eof || rd->entries.n == 0 || cl->dir->attr.size > DELEGATION_LISTED_MAX) {
+        bulk_listed(r->c);
         claim_end(r->c, cl);
         return;
     }
@@ -87,7 +91,7 @@ static void claim_listed(struct rpc *r, int status, const void *res)
 
 static void claim_list(struct tc_client *c, struct claim *cl)
 {
-    struct readdir_req req = {.ino = cl->dir->ino, .cookie = cl->cookie, .max = LISTED_AT_ONCE, .plus = true, .want = LEASE_S};
+    struct readdir_req req = {.ino = cl->dir->ino, .cookie = cl->cookie, .max = DELEGATION_LISTED_MAX, .plus = true, .want = LEASE_S};
 
     cl->own_count = cl->dir->own_count;
     cl->mutations = dir_of(cl->dir)->mutations;
@@ -110,12 +114,16 @@ static void claim_done(struct rpc *r, int status, const void *res)
     }
     if (status != 0 || d->own != OWN_HELD) {
         d->delegation.claim_at = env_now(c->env) + DELEGATION_RETRY_NS;
+        c->writeback->bulk.futile |= cl->brief;
         claim_end(c, cl);
         return;
     }
     env_timer_cancel(c->env, &cl->timer); /* The listing waits for no other client. */
-    c->writeback->claimed_at = env_now(c->env);
-    if (d->attr.size <= LISTED_AT_ONCE)
+    if (cl->brief)
+        delegation_make_brief(c, d);
+    else
+        c->writeback->claimed_at = env_now(c->env);
+    if (d->own == OWN_HELD && d->attr.size <= DELEGATION_LISTED_MAX)
         claim_list(c, cl);
     else
         claim_end(c, cl);
@@ -129,13 +137,13 @@ static void claim_slow(struct env_timer *t)
     waitq_wake(&d->wq);
 }
 
-static bool may_claim(struct tc_client *c, const struct inode *d)
+bool delegation_may_request(struct tc_client *c, const struct inode *d)
 {
     return writeback_ready(c) && !d->own && !d->claiming && env_now(c->env) >= d->delegation.claim_at && d->attr.nlink > 0 &&
            !turns_taken(c, d);
 }
 
-static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool ahead)
+static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_req *req, bool brief)
 {
     uint64_t awaited_ns = MIN(MAX(AWAITED_ROUNDS * c->writeback->round_ns, AWAITED_MIN_NS), AWAITED_MAX_NS);
     struct claim *cl = tc_calloc(1, sizeof(*cl));
@@ -143,18 +151,26 @@ static void claim_send(struct tc_client *c, struct inode *d, struct lease_get_re
     lease_set_claiming(d, CLAIM_AWAITED);
     cl->dir = d;
     cl->own_count = d->own_count;
-    cl->ahead = ahead;
+    cl->brief = brief;
     cl->turn = req->has_turn;
     cl->timer.fn = claim_slow;
     inode_pin(d);
     DL_APPEND(c->claims, cl);
-    env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? ROTATION_AWAITED_NS : awaited_ns));
+    if (brief && c->writeback->bulk.futile)
+        lease_set_claiming(d, CLAIM_SLOW);
+    else
+        env_timer_set(c->env, &cl->timer, env_now(c->env) + (cl->turn ? ROTATION_AWAITED_NS : awaited_ns));
     RPC(c, MSG_LEASE_GET_X, RPC_MUTATION, lease_get_req, req, entry_res, claim_done, cl);
 }
 
-static void claim_begin(struct tc_client *c, struct inode *d, bool ahead)
+static void claim_begin(struct tc_client *c, struct inode *d, bool brief)
 {
-    claim_send(c, d, &(struct lease_get_req){.ino = d->ino, .want = LEASE_X, .takes_credit = true}, ahead);
+    claim_send(c, d, &(struct lease_get_req){.ino = d->ino, .want = LEASE_X, .takes_credit = true}, brief);
+}
+
+void delegation_request_brief(struct tc_client *c, struct inode *d)
+{
+    claim_begin(c, d, true);
 }
 
 bool turn_wait(struct tc_call *call, struct inode *d)
@@ -182,13 +198,13 @@ void delegation_consider(struct tc_client *c, struct inode *d)
 {
     uint64_t now = env_now(c->env);
 
-    if (!may_claim(c, d))
+    if (!delegation_may_request(c, d))
         return;
     if (now > d->delegation.changes_since + NS_PER_S) {
         d->delegation.changes_since = now;
         d->delegation.changes = 0;
     }
-    if (++d->delegation.changes >= CHANGES_MANY)
+    if (++d->delegation.changes >= DELEGATION_CHANGES_MANY)
         claim_begin(c, d, false);
 }
 
@@ -200,61 +216,10 @@ bool delegation_wait(struct tc_call *call, struct inode *d)
         return false;
     if (turn_wait(call, d))
         return true;
-    if (c->writeback->claimed_at && env_now(c->env) < c->writeback->claimed_at + NS_PER_S && may_claim(c, d))
+    if (c->writeback->claimed_at && env_now(c->env) < c->writeback->claimed_at + NS_PER_S && delegation_may_request(c, d))
         claim_begin(c, d, false);
     if (d->claiming != CLAIM_AWAITED)
         return false;
     call_wait(call, &d->wq);
     return true;
-}
-
-/* ---- requesting ahead of a recursive deletion ---- */
-
-/* Returns the first cached page of @d if a program has that small, delegated directory open, and otherwise NULL. */
-static const struct dirpage *page_in_use(struct tc_client *c, struct inode *d)
-{
-    unsigned at;
-
-    if (!c->writeback || !d->opens || !delegation_held(c, d) || d->attr.size > LISTED_AT_ONCE)
-        return NULL;
-    return dirpage_find(c, d, 0, &at);
-}
-
-static void claim_ahead(struct tc_client *c, const struct dirpage *p)
-{
-    struct inode *next[AHEAD_MAX];
-    unsigned n = 0;
-    bool due = false;
-
-    for (unsigned k = 0; k < p->n && n < AHEAD_MAX; k++) {
-        const struct page_entry *e = &p->entries[k];
-        struct inode *d = e->cookie > 2 && !e->removed && S_ISDIR(e->mode) ? inode_find(c, e->ino) : NULL;
-
-        if (!d)
-            continue;
-        due = due || (n < AHEAD_MAX / 2 && may_claim(c, d));
-        next[n++] = d;
-    }
-    for (unsigned k = 0; due && k < n; k++) {
-        if (may_claim(c, next[k]))
-            claim_begin(c, next[k], true);
-    }
-}
-
-void delegation_hint_rmdir(struct tc_client *c, struct inode *d)
-{
-    const struct dirpage *p = page_in_use(c, d);
-
-    if (!p)
-        return;
-    c->writeback->removed_at = env_now(c->env);
-    claim_ahead(c, p);
-}
-
-void delegation_hint_readdir(struct tc_client *c, struct inode *d)
-{
-    const struct dirpage *p = page_in_use(c, d);
-
-    if (p && c->writeback->removed_at && env_now(c->env) < c->writeback->removed_at + REMOVING_NS)
-        claim_ahead(c, p);
 }

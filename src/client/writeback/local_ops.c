@@ -276,6 +276,8 @@ static int local_setattr(struct local_op *h, const struct setattr_req *req)
         return -TC_E_CHANGED;
     if (i->own)
         delegation_used(h->c, i);
+    else if (!i->x)
+        delegation_used(h->c, inode_find(h->c, i->sole[0].dir));
     return 0;
 }
 
@@ -407,6 +409,8 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         writeback_append(c, type, h.plan.now, h.ino, h.touched, schema, req);
         if (type != MSG_SETATTR)
             turn_changed(c, h.inodes[NS_DIR], type, true);
+        else
+            bulk_setattr_logged(c, h.inodes[NS_INODE]);
         if (h.ino) {
             struct inode *made = inode_get(c, h.ino);
 

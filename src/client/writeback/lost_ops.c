@@ -35,6 +35,15 @@ static void tell(struct inode *i)
         files_error(i, -TC_E_IO, false);
 }
 
+/* A file whose attributes were changed under its directory's delegation is seldom open, so that directory reports the loss too. */
+static void tell_directory(struct tc_client *c, const struct inode *i)
+{
+    struct inode *d = i->x || S_ISDIR(i->attr.mode) ? NULL : inode_find(c, i->sole[0].dir);
+
+    if (d)
+        tell(d);
+}
+
 /* The create of @i was lost, so the inode will never exist. */
 static void unmake(struct tc_client *c, struct inode *i)
 {
@@ -78,6 +87,8 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
             forget(c, i);
             if (changes)
                 tell(i);
+            if (r->type == MSG_SETATTR)
+                tell_directory(c, i);
             if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
                 unmake(c, i);
             if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */

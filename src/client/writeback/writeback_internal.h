@@ -9,6 +9,8 @@
 #include "client/writeback/writeback.h"
 
 #define WRITEBACK_LOG_BYTES (1u << 20)
+#define DELEGATION_CHANGES_MANY 3u  /* changes in one directory that make its delegation worthwhile */
+#define DELEGATION_LISTED_MAX 1000u /* A larger directory is not listed when it is delegated. */
 
 /* One operation in the log. */
 struct writeback_record {
@@ -72,7 +74,7 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     struct turn *turns; /* the state of directories at which clients take turns (delegation_turns.c) */
     uint64_t spent_index; /* Raft index of this session's last batch that used a closed quota credit */
     uint64_t claimed_at; /* when the delegation of an existing directory was last granted */
-    uint64_t removed_at; /* when a program that is reading a directory last removed a subdirectory of it */
+    struct bulk_change bulk;
 };
 
 /* Schedules the next batch, unless one is in flight. The batching delay still applies. */
@@ -89,8 +91,13 @@ void writeback_expire_results(struct tc_client *c); /* At the end of a session, 
 void delegation_record_add(struct tc_client *c, struct inode *d);
 void delegation_record_drop(struct tc_client *c, struct inode *d);
 
+bool delegation_may_request(struct tc_client *c, const struct inode *d);
+/* Requests a delegation for a bulk change (bulk_change.c). Its listing is cached for the program. */
+void delegation_request_brief(struct tc_client *c, struct inode *d);
+
 /* The timer callback that releases idle delegations. */
 void delegation_sweep(struct env_timer *t);
+void delegation_make_brief(struct tc_client *c, struct inode *d); /* This may end the delegation at once. */
 void delegation_end_logged(struct tc_client *c, struct inode *d); /* The END operation for @d is in the log. */
 /* Releases all delegations with a quota credit, because the batch at the Raft index @index has used a closed one. */
 void delegation_end_credited(struct tc_client *c, uint64_t index);

@@ -57,6 +57,7 @@ void writeback_fini(struct tc_client *c)
         return;
     env_timer_cancel(c->env, &c->writeback->own_timer);
     env_defer_cancel(c->env, &c->writeback->task);
+    env_defer_cancel(c->env, &c->writeback->bulk.plan);
     env_timer_cancel(c->env, &c->writeback->timer);
     if (!c->writeback->kept)
         free(c->writeback->log);
