@@ -180,7 +180,7 @@ static int compare_files(struct damage_search *s, const char *leader)
     uint64_t inos[FILES_OF_INODES_MAX];
     struct files_of_req body = {.at.pass = FILES_END};
     const struct rpc_request req = {.type = MSG_FILES_OF, .cluster = s->query->tag, .body = &body, .timeout_ms = DATA_TIMEOUT_MS,
-                                    .pool = s->query->connections};
+                                    .pool = &s->query->connections};
     const size_t mark = fiber_mark(s->query->f);
     bool room = true;
     int r = 0;
@@ -302,7 +302,6 @@ int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *
 {
     struct damage_search s = {.d = d, .query = &d->verify.c.d, .pool = &d->verify.c.pool};
     struct damage_report *report = &d->report;
-    struct rpc_pool connections = {0}; /* There is a request for every damaged chunk. */
     int r;
 
     verify_init(&d->verify, &(struct data_file){0});
@@ -313,14 +312,12 @@ int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *
     d->verify.unreadable = on_unreadable;
     d->chunks = tc_calloc(2 * (size_t)DAMAGED_CHUNKS_MAX, sizeof(*d->chunks));
     if (storage_query_open(f, m, s.query)) {
-        s.query->connections = &connections;
         r = search(&s);
     } else {
         d->why = s.query->why;
         r = -TC_E_UNREACHABLE;
     }
-    s.query->connections = d->verify.c.arg = NULL;
-    rpc_pool_fini(&connections);
+    d->verify.c.arg = NULL;
     if (report->files.n)
         qsort(report->files.items, report->files.n, sizeof(*report->files.items), by_path);
     report->complete = !report->truncated && !report->unanswered_nodes.n && !report->nodes_with_gaps.n;

@@ -52,7 +52,6 @@ static bool follow_map(struct storage_query *d, uint64_t pg)
         storage_query_fini(&fresh);
         return false;
     }
-    fresh.connections = d->connections;
     storage_query_fini(d);
     *d = fresh;
     storage_query_probe(d, true);

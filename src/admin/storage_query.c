@@ -107,6 +107,7 @@ void storage_query_fini(struct storage_query *d)
 {
     tool_status_fini(&d->status);
     tool_members_fini(&d->members);
+    rpc_pool_fini(&d->connections);
     map_free(d->map);
     free(d->mute);
     free(d->why);
@@ -145,7 +146,7 @@ void storage_query_send(struct storage_query *d, const char *const *endpoints, u
         if (!storage_query_is_down(d, req->stores[i]) && !storage_query_is_unreachable(d, req->stores[i]))
             up[i] = endpoints[i];
     }
-    pooled.pool = d->connections;
+    pooled.pool = &d->connections;
     rpc_ask(d->f, up, n, &pooled, answers);
     free(up);
     for (unsigned i = 0; i < n; i++) {

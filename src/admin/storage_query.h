@@ -30,7 +30,7 @@ struct storage_query {
     bool any_mute;   /* `mute` is set for some node */
     bool mute_later; /* a node that stops responding is still added to `mute` */
     char *why;       /* why storage_query_open() failed, or NULL */
-    struct rpc_pool *connections; /* The owner may set this once the query is open. */
+    struct rpc_pool connections; /* A walk sends requests for every chunk, and a new connection takes several round trips. */
 };
 
 /* A file as the storage nodes know it. */

@@ -6,6 +6,7 @@
 #include "admin/node_admin.h"
 #include "admin/status_cache.h"
 #include "sim/scene.h"
+#include "sim/sim_internal.h"
 
 static struct scene scene;
 static struct sim_node *observer;
@@ -77,12 +78,14 @@ static bool verify(struct fiber *f)
 {
     const struct data_file file = data_file_of(scene.ino, LEN);
     struct verify v;
+    uint64_t ports;
 
     verify_init(&v, &file);
     if (storage_query_open(f, &servers, &v.c.d)) {
         storage_query_probe(&v.c.d, true);
+        ports = scene.c->s->next_port;
         while (replica_walk_next(&v.c))
-            ;
+            ck_assert_uint_eq(scene.c->s->next_port, ports); /* It uses the connections of the probe. */
     }
     replica_walk_fini(&v.c);
     return verify_ok(&v) && v.read == 3 * LEN / BLOCK_SIZE;
