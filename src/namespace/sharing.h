@@ -83,6 +83,7 @@ static_assert(ROTATION_PAUSE_MAX_NS + ROTATION_CALM_NS < ROTATION_UNUSED_NS, "a 
 
 /* The leader: */
 #define LOCK_TURN_NS (100 * NS_PER_MS)     /* for which a free lock is reserved for the oldest waiter */
+#define LOCK_TURN_DOUBLINGS 2u             /* at most, for a client that is too far away to take its turns in that time */
 #define LOCK_PATIENCE_NS (100 * NS_PER_MS) /* A lock delegation that has been wanted for this long is recalled. */
 #define LOCK_REMIND_NS (30 * NS_PER_MS)    /* between two notices to the same holder */
 #define LOCK_WAIT_OVER_NS NS_PER_S         /* A waiter that has not polled for this long is gone. */
@@ -95,6 +96,7 @@ static_assert(ROTATION_PAUSE_MAX_NS + ROTATION_CALM_NS < ROTATION_UNUSED_NS, "a 
 #define LOCK_CONTENDED_NS NS_PER_S           /* for which a lock counts as contended */
 
 static_assert(LOCK_POLL_QUEUED_NS < LOCK_TURN_NS, "a waiter that has missed its notice must keep its turn");
+static_assert((LOCK_TURN_NS << LOCK_TURN_DOUBLINGS) < LOCK_WAIT_OVER_NS, "a waiter does not poll while it takes its turn");
 static_assert(3 * LOCK_POLL_QUEUED_NS < LOCK_OVERLAP_NS, "several polls must confirm a deadlock");
 static_assert(LOCK_OVERLAP_NS < LOCK_WAIT_OVER_NS, "a wait must be remembered for long enough to prove a deadlock");
 static_assert(LOCK_HOLD_US * NS_PER_US < LOCK_WANTED_NS, "a holder needs time to find a moment without locks");

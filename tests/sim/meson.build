@@ -60,12 +60,14 @@ foreach cases, layer : {'test-cases-lifecycle': gateway_dep, 'test-cases-pathfs'
     env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 endforeach
 
-# The operations of src/admin, and the gateway's status cache.
-test('test-cases-admin',
-  executable('test-cases-admin', 'test-cases-admin.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
-    override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),
-  protocol: 'tap', suite: 'sim', timeout: 300,
-  env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+# Scripted cases that use src/admin.
+foreach cases : ['test-cases-admin', 'test-cases-sites']
+  test(cases,
+    executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
+      override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),
+    protocol: 'tap', suite: 'sim', timeout: 300,
+    env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent', 'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+endforeach
 
 # Sanitizer builds repeat only the first seeds of each random run.
 fewer = sanitized ? ['--runs=1'] : []

@@ -143,6 +143,7 @@ struct meta_session {
     char version[BUILD_TEXT_SIZE], commit[BUILD_TEXT_SIZE]; /* of its program; empty until a keepalive has told */
     uint64_t mute[MUTE_MAX]; /* stores that do not answer it, as that said, too */
     unsigned n_mute;
+    unsigned lock_turn_doublings; /* server_lock_queue.c */
     char *stats; /* as the mount told last (stats.h); NULL: nothing yet */
     uint32_t locked_files; /* according to its last keepalive, like the next */
     bool fenced;

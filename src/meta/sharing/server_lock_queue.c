@@ -136,14 +136,21 @@ static void drop_session(struct lock_queues *all, struct lock_queue *q, uint64_t
     }
 }
 
-/* A client that lets a turn lapse loses all its places, because it may be dead. If it is not, its next polls restore them. */
+/*
+ * A client that lets a turn lapse loses all its places, because it may be dead. If it is only far away, its next polls restore them, and
+ * its next turn is longer.
+ */
 static void drop_gone(struct meta_server *s, struct lock_queue *q)
 {
     uint64_t now = env_now(s->env);
 
     for (struct lock_waiter *w = q->waiters, *next; w; w = next) {
+        struct meta_session *x = lead_session(s, w->lock.session);
+
         next = w->next;
-        if ((w->turn_until && now >= w->turn_until) || !lead_session(s, w->lock.session)) {
+        if (!x || (w->turn_until && now >= w->turn_until)) {
+            if (x && x->lock_turn_doublings < LOCK_TURN_DOUBLINGS)
+                x->lock_turn_doublings++;
             drop_session(s->lead->lock_queues, q, w->lock.session);
             next = q->waiters;
         } else if (w->seen + LOCK_WAIT_OVER_NS < now) {
@@ -153,6 +160,22 @@ static void drop_gone(struct meta_server *s, struct lock_queue *q)
 }
 
 /* ---- turns ---- */
+
+static uint64_t turn_ns(struct meta_server *s, const struct lock_waiter *w)
+{
+    const struct meta_session *x = lead_session(s, w->lock.session);
+
+    return LOCK_TURN_NS << (x ? x->lock_turn_doublings : 0);
+}
+
+/* A client that has needed less than half of its turn gets a shorter one next time. */
+static void turn_taken(struct meta_server *s, const struct lock_waiter *w)
+{
+    struct meta_session *x = lead_session(s, w->lock.session);
+
+    if (x && x->lock_turn_doublings && env_now(s->env) + turn_ns(s, w) / 2 < w->turn_until)
+        x->lock_turn_doublings--;
+}
 
 static void notify(struct meta_server *s, uint64_t session, uint64_t ino, enum lock_notice_kind kind, const struct file_lock *l)
 {
@@ -225,7 +248,7 @@ static void review(struct meta_server *s, struct lock_queue *q, const struct loc
     for (w = awaited ? NULL : q->waiters; w; w = w->next) {
         if (w->turn_until || (!holder && w->edge.blocker.session) || behind_turn(q, w))
             continue;
-        w->turn_until = env_now(s->env) + LOCK_TURN_NS;
+        w->turn_until = env_now(s->env) + turn_ns(s, w);
         if (w->listens && w != polling)
             notify(s, w->lock.session, q->ino, LOCK_NOTICE_TURN, &w->lock);
     }
@@ -241,8 +264,10 @@ static void queue_changed(struct meta_server *s, uint64_t ino, const struct file
 
     if (!q)
         return;
-    if (w)
+    if (w) {
+        turn_taken(s, w);
         waiter_free(all, q, w);
+    }
     drop_gone(s, q);
     review(s, q, NULL);
     queue_free_if_empty(all, q);
