@@ -11,7 +11,6 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <time.h>
@@ -26,7 +25,8 @@ static struct packet {
     size_t length;
     char *bytes;
 } queue[SLOTS];
-static unsigned head, tail;
+static char *spare[SLOTS]; /* Buffers are reused, because new ones cost page faults. */
+static unsigned head, tail, n_spare;
 
 static int64_t now_ns(void)
 {
@@ -44,16 +44,17 @@ static _Noreturn void fail(const char *what)
 
 static void receive_all(int tun, int64_t delay_ns)
 {
-    static char buffer[PACKET_MAX];
-    ssize_t length;
+    while (tail - head < SLOTS) {
+        ssize_t length;
 
-    while (tail - head < SLOTS && (length = read(tun, buffer, sizeof(buffer))) > 0) {
-        char *bytes = malloc((size_t)length);
-
-        if (!bytes)
+        if (n_spare == 0)
+            spare[n_spare++] = malloc(PACKET_MAX);
+        if (!spare[n_spare - 1])
             fail("delay: cannot queue a packet");
-        memcpy(bytes, buffer, (size_t)length);
-        queue[tail++ % SLOTS] = (struct packet){now_ns() + delay_ns, (size_t)length, bytes};
+        length = read(tun, spare[n_spare - 1], PACKET_MAX);
+        if (length <= 0)
+            return;
+        queue[tail++ % SLOTS] = (struct packet){now_ns() + delay_ns, (size_t)length, spare[--n_spare]};
     }
 }
 
@@ -68,7 +69,7 @@ static int64_t send_due(int tun)
             return wait_ns;
         if (write(tun, p->bytes, p->length) < 0)
             perror("delay: dropped a packet");
-        free(p->bytes);
+        spare[n_spare++] = p->bytes;
     }
     return NS_PER_S;
 }
