@@ -460,6 +460,22 @@ START_TEST(dead_peer)
 }
 END_TEST
 
+/* The port sees its connection only after it has stopped holding new messages. On a busy machine, an attempt may be later still. */
+START_TEST(held_for_a_slow_handshake)
+{
+    want_replies = 0;
+    for (unsigned attempt = 0; attempt < 8 && n_requests == 0; attempt++) {
+        open_both();
+        ck_assert_int_eq(env_send(client, 0, buf_of("hello"), NULL), 0);
+        usleep((OS_ENV_HOLD_MS + 10) * 1000);
+        run_for(200);
+        env_port_close(client);
+        env_port_close(server);
+    }
+    ck_assert_int_eq(n_requests, 1);
+}
+END_TEST
+
 /* Nobody listens: held at first, then refused. */
 START_TEST(nobody_there)
 {
@@ -562,6 +578,7 @@ static TCase *all_cases(const char *name, void (*before)(void))
     tcase_add_test(tc, window_pushes_back);
     tcase_add_test(tc, peer_restarts);
     tcase_add_test(tc, dead_peer);
+    tcase_add_test(tc, held_for_a_slow_handshake);
     tcase_add_test(tc, nobody_there);
     return tc;
 }

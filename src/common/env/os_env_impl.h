@@ -17,6 +17,10 @@
 #include "common/env/resolver.h"
 #include "common/env/os_env.h"
 
+/* A port that has stopped holding new messages keeps those that it has accepted for this long. The handshakes of TCP, ZeroMQ and TLS take
+ * four round trips, which is longer than OS_ENV_HOLD_MS for a distant peer. */
+#define HELD_GRACE_NS (300 * NS_PER_MS)
+
 struct os_port;
 struct os_keys;
 

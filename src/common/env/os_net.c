@@ -243,7 +243,7 @@ static void held_drop(struct os_port *p)
 /* The first connection stands: send what waited for it. */
 static void held_flush(struct os_port *p)
 {
-    bool expired = env_now(p->base.env) >= p->hold_until;
+    bool expired = env_now(p->base.env) >= p->hold_until + HELD_GRACE_NS;
 
     if (!expired && !can_send(p))
         return;
@@ -470,7 +470,7 @@ static bool held_look(struct os_port *p)
         return false;
     if (events & ZMQ_POLLOUT)
         held_flush(p);
-    else if (env_now(p->base.env) >= p->hold_until)
+    else if (env_now(p->base.env) >= p->hold_until + HELD_GRACE_NS)
         held_drop(p);
     return events != 0;
 }

@@ -126,7 +126,7 @@ static int send_now(struct secure_port *p, struct buf *head, struct buf *payload
 /* Sends the messages that were held back, or drops them if they have waited too long. */
 static void held_flush(struct secure_port *p)
 {
-    uint32_t n = now_of(p) < p->hold_until ? p->n_held : 0;
+    uint32_t n = now_of(p) < p->hold_until + HELD_GRACE_NS ? p->n_held : 0;
 
     for (uint32_t i = 0; i < n; i++)
         (void)send_now(p, buf_ref(p->held[i].head), p->held[i].payload ? buf_ref(p->held[i].payload) : NULL);
