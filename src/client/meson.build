@@ -69,6 +69,7 @@ client_sources = files(
   'quorum/quorum_seek.c',
   'quorum/quorum_write.c',
   'quorum/request_trace.c',
+  'quorum/round_trip.c',
   'takeover/takeover.c',
   'takeover/buffered_writes.c',
   'takeover/session_resume.c',

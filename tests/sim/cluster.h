@@ -35,6 +35,7 @@ struct cluster_options {
     const struct kernel_ops *kernel; /* a page cache above each client (kernel.h); NULL: none */
     bool evict;           /* clients cache only a few inodes */
     bool relay;           /* clients have writes of any size relayed (PROTOCOL 4.11) */
+    bool distant;         /* clients are 20 to 100 ms from the servers (PROTOCOL 4.16) */
     bool outlive;         /* every other client goes on where it was killed (docs/internals/FUSE.md 7) */
     bool behind;          /* clients write names behind */
     bool quota;           /* the root directory has a quota that is never reached, and is set again now and then */

@@ -38,7 +38,7 @@ foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 
   'test-cases-caching', 'test-cases-clocks', 'test-cases-expiry',
   'test-cases-data', 'test-cases-detection', 'test-cases-disks', 'test-cases-session-end',
   'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
-  'test-cases-retire', 'test-cases-bulk-changes',
+  'test-cases-retire', 'test-cases-streams', 'test-cases-bulk-changes',
   'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
   'test-cases-retention',
   'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-fencing', 'test-cases-direct-writes', 'test-cases-trash']
@@ -126,6 +126,8 @@ test('sim snapshots without a host', sim_exe, suite: 'sim', timeout: 300,
 test('sim backups', sim_exe, args: ['--swarm', '--backups', '--runs=8', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300)
 test('sim relay', sim_exe, suite: 'sim', timeout: 300,
   args: ['--relay', '--runs=3', '--time=6', '--stores=5', '--faults=move,net,partition,pause,kill-store,kill-client'] + fewer)
+test('sim distant', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--distant', '--relay', '--runs=3', '--time=10', '--faults=net,partition,pause,kill-store,kill-client'] + fewer)
 test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)

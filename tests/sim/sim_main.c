@@ -217,6 +217,15 @@ static bool start(struct cluster *c)
     return !c->failed;
 }
 
+/* Only messages to the clients are delayed, because the nemesis sets the lag of the other direction. */
+static void move_clients_away(struct cluster *c)
+{
+    for (unsigned i = 0; i < opt.n_client; i++) {
+        for (unsigned n = 0; cluster_node(c, n); n++)
+            sim_net_lag(c->s, cluster_node(c, n), c->clients[i].node, (1 + (opt.seed + i) % 5) * 20 * NS_PER_MS);
+    }
+}
+
 /* One run; true if everything held. */
 static bool run_one(void)
 {
@@ -228,6 +237,8 @@ static bool run_one(void)
     bool ok;
 
     check_clients(c);
+    if (opt.distant)
+        move_clients_away(c);
     if (opt.restores) {
         if (cluster_start(c))
             restore_work_run(c, n);

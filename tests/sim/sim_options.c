@@ -211,6 +211,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
     fprintf(stderr, "%s", o->quota ? " --quota" : "");
     fprintf(stderr, "%s", o->evict ? " --evict" : "");
     fprintf(stderr, "%s", o->relay ? " --relay" : "");
+    fprintf(stderr, "%s", o->distant ? " --distant" : "");
     fprintf(stderr, "%s", o->outlive ? " --outlive" : "");
     fprintf(stderr, "%s", o->kernel ? " --kernel" : "");
     fprintf(stderr, "%s%s --verbose\n", rules[0] ? " --rules-off=" : "", rules);
@@ -221,7 +222,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
 enum { O_SEED = 256, O_RUNS, O_MINUTES, O_TIME, O_METAS, O_STORES, O_CLIENTS, O_ACTORS, O_FAULTS, O_WORK, O_STRIKE,
        O_RULES, O_LIST, O_SWARM, O_COVERAGE, O_REQUIRE, O_VERBOSE, O_MESSAGES, O_KEEP, O_EXPECT, O_TTL, O_HURT,
        O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_KERNEL, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_CLONES,
-       O_EVICT, O_RELAY, O_RESTORES, O_BACKUPS, O_QUOTA, O_HELP };
+       O_EVICT, O_RELAY, O_DISTANT, O_RESTORES, O_BACKUPS, O_QUOTA, O_HELP };
 
 static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"runs", 1, NULL, O_RUNS},
@@ -248,6 +249,7 @@ static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"kernel", 0, NULL, O_KERNEL},
                                         {"evict", 0, NULL, O_EVICT},
                                         {"relay", 0, NULL, O_RELAY},
+                                        {"distant", 0, NULL, O_DISTANT},
                                         {"behind", 0, NULL, O_BEHIND},
                                         {"keys", 0, NULL, O_KEYS},
                                         {"snapshots", 0, NULL, O_SNAPSHOTS},
@@ -270,7 +272,7 @@ static const char usage[] =
     "           [--swarm [--lockers] | [--metas=M] [--stores=S] [--clients=C] [--actors=A] [--faults=LIST] [--work=LIST]\n"
     "           [--strike=N] [--hurt=N] [--change=N] [--move=N] [--cut=N] [--keep-entries=N]\n"
     "           [--ttl-ms=N]] [--outlive] [--kernel] [--evict] [--relay] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
-    "           [--restores] [--backups] [--quota] [--coverage [--require-coverage]]\n"
+    "           [--restores] [--backups] [--quota] [--distant] [--coverage [--require-coverage]]\n"
     "           [--rules-off=LIST [--expect-failure]]\n"
     "       sim --list-rules\n"
     "Simulate a cluster under faults, from seed N on, K seeds or as many as fit into M minutes. --time is simulated\n"
@@ -281,6 +283,7 @@ static const char usage[] =
     "--quota: everything is below a quota, which is set again every second.\n"
     "--evict: clients cache only a few inodes.\n"
     "--relay: writes of any size are relayed, not only large ones.\n"
+    "--distant: the round trip from each client to the servers takes 20 to 100 ms.\n"
     "--behind: clients write names behind. --keys: all have keys, which are added, renewed and revoked.\n"
     "--snapshots: made, read and removed all the time. --trash: what was removed is kept, and comes back.\n"
     "--clones: files are cloned, and become clones of their clones.\n"
@@ -317,6 +320,7 @@ static bool set(struct run_options *o, int option, const char *text)
     case O_LOCKERS: b->lockers = true; return true;
     case O_KERNEL: b->kernel = &sim_kernel; return true;
     case O_RELAY: b->relay = true; return true;
+    case O_DISTANT: b->distant = true; return true;
     case O_QUOTA: b->quota = true; return true;
     case O_EVICT: b->evict = true; return true;
     case O_OUTLIVE: b->outlive = true; return true;

@@ -30,6 +30,7 @@
 #include "client/link/link.h"
 #include "client/prefetch/prefetch_state.h"
 #include "client/quorum/quorum.h"
+#include "client/quorum/round_trip.h"
 #include "client/writeback/bulk_state.h"
 #include "common/wire/map.h"
 
@@ -376,6 +377,8 @@ struct read_stream {
     uint64_t breaks;      /* of the lease under which it last read */
     uint64_t under_lease; /* bytes that it has read under that lease */
     uint64_t debt;        /* bytes that were fetched for it in vain, less half of what it has read since */
+    struct pace pace;
+    uint64_t deepest; /* the largest window that it has had, in chunks */
 };
 
 struct tc_file {

@@ -2,7 +2,8 @@
 /*
  * Read-ahead: fetches that are kept for a sequential reader until it has passed them or closes the file.
  *
- * A deeper window gains nothing where memory and not the disk is the limit, because the data has then left the CPU cache when it is read.
+ * On a local network the window is short, because the data of a deeper one has left the CPU cache when it is read. Over a distance, it
+ * grows by what the stream has read in the last few round trips (PROTOCOL 4.16).
  *
  * Three rules bound what is fetched of a file that changes while it is read, however often the lease moves (PROTOCOL 4.4):
  *
@@ -15,6 +16,7 @@
 #include "client/prefetch/prefetch_pool.h"
 
 #define RA_DEPTH 2                    /* chunks ahead of the one that is being read */
+#define RA_DEPTH_MAX 64               /* enough for 10 Gbit/s at 50 ms */
 #define KERNEL_AHEAD (2ull << 20)     /* The kernel has up to two windows of 1 MiB ahead of the application. */
 #define CHECK_AHEAD 4                 /* A check covers this multiple of what the stream has read under the lease. */
 #define UNUSED_NS NS_PER_S            /* After this time, a fetch that may never be needed gives way to other streams. */
@@ -150,6 +152,8 @@ static bool has_memory(struct tc_client *c, uint64_t limit)
     {
         if (now >= f->used_at + UNUSED_NS && (is_stale(f) || f->reusable_end * BLOCK_SIZE <= f->stream->next))
             discard(c, f);
+        else if (now >= f->stream->pace.at + UNUSED_NS && !f->running && f->q.index > f->stream->next / CHUNK_SIZE + RA_DEPTH)
+            release(c, f);
     }
     return c->ra_bytes <= limit;
 }
@@ -186,6 +190,16 @@ static void stream_advance(struct tc_client *c, struct tc_file *file, uint64_t o
     s->next = MAX(s->next, s->last_end);
     s->under_lease += len;
     s->debt -= MIN(s->debt, (len + 1) / 2);
+    pace_add(&s->pace, c->link.quorum, len);
+}
+
+/* The window in chunks. It grows only while all that is fetched ahead, here and by the kernel, is less than the application has read. */
+static uint64_t stream_depth(const struct read_stream *s)
+{
+    uint64_t earned = s->under_lease - MIN(s->under_lease, 2 * KERNEL_AHEAD + (uint64_t)RA_DEPTH * CHUNK_SIZE);
+    uint64_t extra = MIN(s->pace.bytes, earned) / CHUNK_SIZE;
+
+    return MIN(RA_DEPTH + extra, (uint64_t)RA_DEPTH_MAX);
 }
 
 /* Has the rest of the chunk from @block fetched and kept, unless that block is kept already. Returns where to look next. */
@@ -208,18 +222,22 @@ static uint64_t fetch_rest(struct tc_client *c, struct tc_file *file, uint64_t b
 
 void readahead_plan(struct tc_client *c, struct tc_file *file, uint64_t off, size_t len)
 {
-    const struct read_stream *s = &file->stream;
-    uint64_t chunk = off / CHUNK_SIZE, block = off / BLOCK_SIZE, memory = c->budget.readahead;
+    struct read_stream *s = &file->stream;
+    uint64_t chunk = off / CHUNK_SIZE, block = off / BLOCK_SIZE, memory = c->budget.readahead, depth;
 
     stream_advance(c, file, off, len);
     if (s->reads == 0 || (s->reads == 1 && off > 0))
         return;
-    release_outside(c, file, 0, (s->next / CHUNK_SIZE + RA_DEPTH + 1) * BLOCKS_PER_CHUNK); /* from before a seek */
+    depth = stream_depth(s);
+    s->deepest = MAX(s->deepest, depth);
+    release_outside(c, file, 0, (s->next / CHUNK_SIZE + s->deepest + 1) * BLOCKS_PER_CHUNK); /* from before a seek */
     while (block <= (off + len - 1) / BLOCK_SIZE && block / BLOCKS_PER_CHUNK <= chunk + RA_DEPTH)
         block = fetch_rest(c, file, block, memory);
     /* What the kernel will ask for again saves traffic, so it takes precedence over what only saves time. */
-    for (unsigned d = 1; s->reads > 1 && d <= RA_DEPTH; d++)
-        (void)fetch_rest(c, file, (chunk + d) * BLOCKS_PER_CHUNK, s->repeats ? memory / 2 : memory);
+    if (s->repeats)
+        memory /= 2;
+    for (unsigned d = 1; s->reads > 1 && d <= depth; d++) /* A deep window leaves enough memory for another stream to start. */
+        (void)fetch_rest(c, file, (chunk + d) * BLOCKS_PER_CHUNK, d <= RA_DEPTH ? memory : memory - memory / 6);
 }
 
 void readahead_passed(struct tc_client *c, struct tc_file *file, uint64_t off)

@@ -20,6 +20,7 @@
 
 #include "client/activity.h"
 #include "client/quorum/request_trace.h"
+#include "client/quorum/round_trip.h"
 #include "common/base/build.h"
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
@@ -176,6 +177,7 @@ static void rpc_transmit(struct rpc *r, unsigned member)
     r->tries++;
     r->sent_at = now;
     r->next_at = now + (r->tries <= 1 ? RPC_RESEND_NS : backoff(l, r->tries));
+    r->next_at += 2 * quorum_round_trip(l->quorum); /* to the leader, and from there to its followers */
     l->stats->rpcs++;
     if (r->tries > 1)
         l->stats->rpc_resends++;
@@ -531,6 +533,8 @@ static void on_reply(struct meta_member_port *m, const struct wire_header *h, st
         l->leader_known = true;
     }
     trace_reply(l->env, r->type, r->req, 0, r->mutation || r->type == MSG_STREAM, r->sent_at);
+    if (r->tries == 1 && !r->mutation)
+        quorum_time_metadata(l->quorum, env_now(l->env) - r->sent_at);
     resume_save_reply(l, r, status, body);
     rpc_finish(r, status, status == 0 && !r->res_schema ? &body : res);
     free(res);

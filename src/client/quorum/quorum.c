@@ -176,9 +176,9 @@ struct qstore *quorum_store(struct quorum *q, uint64_t id)
 
 bool qstore_suspect(const struct qstore *s, uint64_t now)
 {
-    if (!s || !(s->other || (s->silent_since && now > s->silent_since + QUORUM_SUSPECT_AFTER)))
+    if (!s || !(s->other || (s->silent_since && now > s->silent_since + QUORUM_SUSPECT_AFTER + quorum_allowance(s->q))))
         return false;
-    return now <= s->last_sent + QUORUM_SILENT_AFTER; /* else it is due to be tried again */
+    return now <= s->last_sent + QUORUM_SILENT_AFTER + quorum_allowance(s->q); /* else it is due to be tried again */
 }
 
 /* Are you there? A store answers that from memory, and nobody waits for it. */
@@ -307,6 +307,7 @@ static void on_read_res(struct qrequest *req, const struct read_res *res, struct
         }
         off += len;
     }
+    qstore_time_round_trip(req->store, req->sent_at, off);
     if (payload)
         qstore_time_read(req->store, req->sent_at, payload->len);
 }
@@ -316,7 +317,7 @@ static void learn_latency(struct qstore *s, uint64_t latency)
     uint64_t step = s->hedge_estimate / 16 + 1;
 
     /* Stochastic quantile: rests where 19 of 20 answers are quicker. */
-    if (latency > s->hedge_estimate)
+    if (latency > s->hedge_estimate + quorum_round_trip(s->q))
         s->hedge_estimate += step;
     else
         s->hedge_estimate -= MIN(step / 19, s->hedge_estimate);
@@ -706,7 +707,7 @@ static void send_reads(struct qstore *s, struct read_req *msg)
 
 bool qstore_silent(const struct qstore *s)
 {
-    return s->other || (s->silent_since && env_now(s->q->env) > s->silent_since + QUORUM_SILENT_AFTER);
+    return s->other || (s->silent_since && env_now(s->q->env) > s->silent_since + QUORUM_SILENT_AFTER + quorum_allowance(s->q));
 }
 
 bool qstore_window_open(const struct qstore *s)
@@ -791,7 +792,7 @@ static void sweep(struct env_timer *t)
 
     HASH_ITER(hh, q->stores, s, tmp)
     {
-        while (s->requests && now > s->requests->sent_at + QUORUM_FORGET_AFTER) {
+        while (s->requests && now > s->requests->sent_at + QUORUM_FORGET_AFTER + quorum_allowance(q)) {
             struct qrequest *req = s->requests;
 
             fail_request(req, -TC_E_UNREACHABLE);

@@ -19,6 +19,7 @@
 #include <utlist.h>
 
 #include "client/quorum/quorum.h"
+#include "client/quorum/round_trip.h"
 #include "common/base/test_rules.h"
 
 #define QUORUM_ITEMS_MAX (2 * PG_VOTERS_MAX)
@@ -28,6 +29,7 @@
 /* In flight to one store; beyond it items wait in the queue (their memory is the caller's budget). */
 #define QUORUM_WINDOW_BYTES (32u << 20)
 #define QUORUM_WINDOW_REQUESTS 128u
+/* The times below are those of a local network. Timeouts for replies are extended by quorum_allowance(). */
 /* A request unanswered this long is sent again (lost message, restarted store), doubling up to the maximum. */
 #define QUORUM_RESEND_MIN (1 * NS_PER_S)
 #define QUORUM_RESEND_MAX (8 * NS_PER_S)
@@ -139,6 +141,13 @@ struct qseek_op {
     int status;
 };
 
+struct node_trip {
+    bool measured;
+    uint32_t ms;
+    uint32_t quickest_ms, samples; /* of the current measurement */
+    uint64_t sampled_at;
+};
+
 struct qstore {
     uint64_t id;
     char *endpoint;
@@ -148,7 +157,8 @@ struct qstore {
     struct qrequest *requests; /* in flight, oldest first */
     uint32_t n_requests;
     uint64_t bytes_in_flight;
-    uint64_t hedge_estimate; /* running p95 of answers, ns */
+    uint64_t hedge_estimate; /* running p95 of answers, less the round trip, ns */
+    struct node_trip trip;
     uint64_t last_sent;
     uint64_t silent_since; /* something is unanswered since then; 0: nothing is */
     uint64_t mute_since;   /* nothing came from it since then, though it was asked; 0: it answers */
@@ -195,14 +205,13 @@ struct nearness {
     bool warned; /* that no node is in the zone */
 };
 
-#define RELAY_SAMPLES 7u
-
 struct qrelay {
     struct qwrite_op *waiting, *moving; /* RELAY_WAITING, and the two stages after it */
     uint64_t window_bytes;              /* of the writes in RELAY_TO_RELAY */
     uint64_t unfinished_bytes;          /* of the writes that have no quorum yet, repairs aside */
     uint64_t turns;
-    uint64_t transits[RELAY_SAMPLES], n_transits, transit; /* the latest times from sending to a relay's receipt, and their median */
+    struct transits transits; /* from sending to a relay's receipt */
+    struct pace pace;         /* of the data that has reached relays */
     struct env_timer timer;
     uint64_t tick_at;
     bool tick_skipped;
@@ -232,6 +241,11 @@ struct quorum {
     unsigned n_repairs;
     bool reads_only;
     struct nearness near;
+    struct { /* round_trip.c */
+        uint32_t ms, metadata_ms;
+        bool metadata_measured;
+        struct transits reads;
+    } trip;
     uint64_t blocks_reading; /* by unfinished reads that want data */
     struct mount_stats *counts; /* NULL: nobody wants to know */
 };
@@ -265,6 +279,9 @@ enum distance quorum_distance(struct quorum *q, uint64_t store);
 void qstore_time_read(struct qstore *s, uint64_t sent_at, uint64_t bytes);
 /* Whether the node is silent, slow or busy. Accepts NULL. */
 bool qstore_overloaded(const struct qstore *s, uint64_t now);
+
+/* The node has answered a read, with or without data (round_trip.c). */
+void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes);
 
 /* seeks (quorum_seek.c) */
 void qseek_on_result(struct qseek_op *o, uint64_t store, const struct chunk_seek_res *res);

@@ -98,7 +98,8 @@ enum distance quorum_distance(struct quorum *q, uint64_t store)
 void qstore_time_read(struct qstore *s, uint64_t sent_at, uint64_t bytes)
 {
     uint64_t now = env_now(s->q->env), took = now - MAX(sent_at, s->last_read_reply);
-    uint32_t percent = (uint32_t)MIN(100 * took / (ALLOWED_NS + bytes * ALLOWED_NS_PER_BYTE), (uint64_t)SAMPLE_MAX);
+    uint64_t allowed = ALLOWED_NS + bytes * ALLOWED_NS_PER_BYTE + quorum_allowance(s->q);
+    uint32_t percent = (uint32_t)MIN(100 * took / allowed, (uint64_t)SAMPLE_MAX);
 
     s->last_read_reply = now;
     s->read_percent = (s->read_percent * (SAMPLE_WEIGHT - 1) + percent) / SAMPLE_WEIGHT;
@@ -110,7 +111,7 @@ bool qstore_overloaded(const struct qstore *s, uint64_t now)
 {
     if (!s)
         return false;
-    for (const struct qrequest *req = s->requests; req && now > req->sent_at + QUORUM_BUSY_AFTER; req = req->next) {
+    for (const struct qrequest *req = s->requests; req && now > req->sent_at + QUORUM_BUSY_AFTER + quorum_allowance(s->q); req = req->next) {
         if (req->kind == QOP_READ)
             return true;
     }

@@ -19,6 +19,7 @@
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */
 #define ALL_NS (3 * NS_PER_S)      /* with ask_all, a read waits this long for the last replica */
 #define LINK_NS_PER_BLOCK (60 * NS_PER_US) /* a link of 1 Gbit/s needs 35 */
+#define FIRST_WINDOW_BLOCKS 3              /* TCP sends this much without waiting for an acknowledgement. */
 
 static void read_timer(struct env_timer *t);
 static void read_done_task(struct env_task *t);
@@ -172,6 +173,7 @@ static bool awaits_data(struct qread_op *o)
     bool in_transit;
 
     o->blocks_shared = MAX(o->blocks_shared, q->blocks_reading);
+    age -= MIN(age, o->blocks_shared > FIRST_WINDOW_BLOCKS ? quorum_allowance(q) : quorum_round_trip(q));
     in_transit = age < MIN(o->blocks_shared * LINK_NS_PER_BLOCK, QUORUM_SUSPECT_AFTER);
     for (unsigned i = 0; age < QUORUM_BUSY_AFTER && i < o->op.n_items; i++) {
         const struct qitem *it = &o->op.items[i];
@@ -215,6 +217,7 @@ static void set_hedge(struct qread_op *o)
     }
     /* A read of many blocks takes longer to send than the p95 of small ones tells. */
     wait += (uint64_t)o->r->count * 20 * NS_PER_US;
+    wait += quorum_round_trip(q);
     env_timer_set(q->env, &o->op.timer, MIN(env_now(q->env) + wait, o->r->deadline));
 }
 
@@ -515,7 +518,9 @@ static bool as_expected(struct qread_op *o)
  * one of them that can answer will do. */
 static unsigned votes_needed(const struct qread_op *o)
 {
-    if (o->r->clean && (env_now(o->op.q->env) >= o->op.started + ALONE_NS || all_answered(o)))
+    uint64_t wait = ALONE_NS + (have_data(o) ? 0 : quorum_allowance(o->op.q)); /* The data may still be on its way. */
+
+    if (o->r->clean && (env_now(o->op.q->env) >= o->op.started + wait || all_answered(o)))
         return 1;
     return quorum_votes(o->op.q->owner.map(o->op.q->owner.arg), o->op.pg);
 }
@@ -745,7 +750,7 @@ static void read_timer(struct env_timer *t)
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
 
-        if (it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN)
+        if (it->state == QITEM_SENT && now >= it->sent_at + QUORUM_RESEND_MIN + quorum_allowance(o->op.q))
             qitem_leave(it); /* lost, or the store was restarted */
         if (it->state == QITEM_FAILED)
             it->state = QITEM_IDLE;
@@ -756,7 +761,7 @@ static void read_timer(struct env_timer *t)
         for (unsigned i = 0; i < o->op.n_items; i++) {
             struct qitem *it = &o->op.items[i];
 
-            if ((it->set & QSET_C1) && it->state == QITEM_ACKED && now > o->op.started + NS_PER_S)
+            if ((it->set & QSET_C1) && it->state == QITEM_ACKED && now > o->op.started + NS_PER_S + quorum_allowance(o->op.q))
                 it->state = QITEM_IDLE;
             if ((it->set & QSET_C1) && it->state == QITEM_IDLE) {
                 it->want_data = !o->r->versions_only;

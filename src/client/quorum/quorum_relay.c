@@ -20,11 +20,12 @@
 
 /* A smaller write gains less than it loses by travelling in a message of its own. */
 #define RELAY_BYTES_MIN (128u << 10)
-/* On the way to relays at a time: 54 ms at 1 Gbit/s. With less, the link idles while receipts are under way. */
+/* On the way to relays at a time, unless the pace is higher: 54 ms at 1 Gbit/s. With less, the link idles until receipts arrive. */
 #define RELAY_WINDOW_BYTES (6u << 20)
 #define RELAY_TICK (10 * NS_PER_MS)
 /* A receipt is overdue after this time without progress, or later on a slow network. */
 #define RELAY_PATIENCE_MIN (80 * NS_PER_MS)
+#define RELAY_PATIENCE_ROUNDS 16 /* for the handshakes of a new connection, and its slow start */
 /* A path that has failed is avoided briefly, as a busy node is the usual cause, and four times as long after each further failure. */
 #define RELAY_AVOID_MIN (250 * NS_PER_MS)
 #define RELAY_AVOID_MAX (64 * NS_PER_S)
@@ -89,27 +90,11 @@ static void path_worked(struct quorum *q, uint64_t from, uint64_t to)
     }
 }
 
-/* Patience follows the median of the latest times to a relay's receipt, which one stalled node does not move. */
-static void learn_transit(struct qrelay *r, uint64_t ns)
-{
-    uint64_t sorted[RELAY_SAMPLES] = {0};
-    unsigned n;
-
-    r->transits[r->n_transits++ % RELAY_SAMPLES] = ns;
-    n = (unsigned)MIN(r->n_transits, (uint64_t)RELAY_SAMPLES);
-    for (unsigned i = 0; i < n; i++) {
-        unsigned at = i;
-
-        for (; at > 0 && sorted[at - 1] > r->transits[i]; at--)
-            sorted[at] = sorted[at - 1];
-        sorted[at] = r->transits[i];
-    }
-    r->transit = sorted[(n - 1) / 2];
-}
-
 static uint64_t patience(const struct quorum *q)
 {
-    return MIN(MAX(RELAY_PATIENCE_MIN, 2 * q->relay.transit), QUORUM_RESEND_MIN);
+    uint64_t usual = MIN(2 * q->relay.transits.median, QUORUM_RESEND_MIN + quorum_allowance(q));
+
+    return MAX(RELAY_PATIENCE_MIN + RELAY_PATIENCE_ROUNDS * quorum_round_trip(q), usual);
 }
 
 /* ---- stages ---- */
@@ -173,6 +158,7 @@ static void relay_has_data(struct qwrite_op *o, struct qitem *relay, const struc
 {
     relay->role = QROLE_DIRECT;
     path_worked(o->op.q, FROM_CLIENT, relay->store);
+    pace_add(&o->op.q->relay.pace, o->op.q, bytes_of(o));
     set_stage(o, RELAY_TO_RECIPIENTS);
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
@@ -398,7 +384,7 @@ void relay_route(struct quorum *q)
 
     DL_FOREACH_SAFE2(q->relay.waiting, o, tmp, relay.next)
     {
-        if (q->relay.window_bytes >= RELAY_WINDOW_BYTES)
+        if (q->relay.window_bytes >= MAX((uint64_t)RELAY_WINDOW_BYTES, q->relay.pace.bytes))
             break;
         route(o);
     }
@@ -416,7 +402,7 @@ void relay_on_heard(struct qstore *s, const struct qrequest *req)
     s->heard_at = env_now(s->q->env);
     /* A late receipt is how a slow link is recognized. The rest of a stalled node's backlog would only distort the median. */
     if (s->overdue_at && req && req->to_relay && !(req->items[0].it && req->items[0].it->role == QROLE_RELAY))
-        learn_transit(&s->q->relay, s->heard_at - req->sent_at);
+        transits_add(&s->q->relay.transits, s->heard_at - req->sent_at);
     s->overdue_at = 0;
     /* The node is still working through what was sent before these. */
     for (req = req && s->q->relay.moving ? req->next : NULL; req; req = req->next) {
@@ -438,7 +424,7 @@ void relay_on_receipt(struct qrequest *req, struct slice body)
         return;
     o = container_of(it->op, struct qwrite_op, op);
     if (it->role == QROLE_RELAY) {
-        learn_transit(&q->relay, env_now(q->env) - req->sent_at);
+        transits_add(&q->relay.transits, env_now(q->env) - req->sent_at);
         relay_has_data(o, it, &receipt.skipped);
     } else {
         it->role = QROLE_DIRECT;

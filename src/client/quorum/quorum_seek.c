@@ -230,7 +230,7 @@ void quorum_seek(struct quorum *q, struct qseek *s)
     o->timer.fn = wait_over;
     o->done_task.fn = done_task;
     DL_APPEND(q->seeks, o);
-    env_timer_set(q->env, &o->timer, env_now(q->env) + (SEEK_WAIT_NS << s->patience));
+    env_timer_set(q->env, &o->timer, env_now(q->env) + (SEEK_WAIT_NS << s->patience) + quorum_allowance(q));
     ask(o);
 }
 

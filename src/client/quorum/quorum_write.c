@@ -77,6 +77,11 @@ static void write_end(struct qwrite_op *o)
     w->all_done(w, all);
 }
 
+static uint64_t laggard_wait(const struct qwrite_op *o)
+{
+    return QUORUM_LAGGARD_WAIT + quorum_allowance(o->op.q);
+}
+
 /* Is a voter that lacks the write likely to acknowledge it soon? */
 static bool laggard_may_answer(const struct qwrite_op *o)
 {
@@ -86,7 +91,7 @@ static bool laggard_may_answer(const struct qwrite_op *o)
         const struct qitem *it = &o->op.items[i];
         const struct qstore *s = it->state == QITEM_QUEUED || it->state == QITEM_SENT ? quorum_store(o->op.q, it->store) : NULL;
 
-        if (s && !s->other && !s->overdue_at && !(s->silent_since && now > s->silent_since + QUORUM_LAGGARD_WAIT))
+        if (s && !s->other && !s->overdue_at && !(s->silent_since && now > s->silent_since + laggard_wait(o)))
             return true;
     }
     return false;
@@ -104,7 +109,7 @@ static void write_done_task(struct env_task *t)
         relay_reported(o);
         o->reported_at = env_now(o->op.q->env);
         if (!end)
-            env_timer_set(o->op.q->env, &o->op.timer, o->reported_at + QUORUM_LAGGARD_WAIT);
+            env_timer_set(o->op.q->env, &o->op.timer, o->reported_at + laggard_wait(o));
         w->done(w, o->done_status); /* may not free: all_done() is still owed */
         end = end || (w->impatient && !o->all && !laggard_may_answer(o));
     }
@@ -325,6 +330,7 @@ static void write_tick(struct env_timer *t)
 {
     struct qwrite_op *o = op_of(container_of(t, struct qop, timer));
     uint64_t now = env_now(o->op.q->env);
+    uint64_t timeout = o->op.resend_delay + quorum_allowance(o->op.q);
     bool waiting = o->relay.stage == RELAY_WAITING, timed_out = false;
 
     if (o->reported) {
@@ -339,7 +345,7 @@ static void write_tick(struct env_timer *t)
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
 
-        if (it->state == QITEM_SENT && now >= it->sent_at + o->op.resend_delay) {
+        if (it->state == QITEM_SENT && now >= it->sent_at + timeout) {
             qitem_leave(it);
             timed_out = true;
         } else if (it->state == QITEM_SENT || it->state == QITEM_QUEUED) {
@@ -347,7 +353,7 @@ static void write_tick(struct env_timer *t)
         }
         /* The timer was set before the item went out. Only a node that answers other requests gets a whole further period. */
         if (it->state == QITEM_SENT && quorum_store(o->op.q, it->store)->silent_since <= it->sent_at)
-            write_retry_at(o, it->sent_at + o->op.resend_delay);
+            write_retry_at(o, it->sent_at + timeout);
     }
     if (timed_out && !waiting) /* A prompt refusal is no sign that the timeout is too short. */
         o->op.resend_delay = MIN(o->op.resend_delay * 2, QUORUM_RESEND_MAX);

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Estimates the round-trip time to the cluster from the replies that the client gets anyway (round_trip.h).
+ *
+ * A node's round trip is its quickest reply to a read, which excludes queues and disks. The cluster's is the median over the nodes, so
+ * that one slow or distant node is still treated as late. The first replies of a node include the handshake, and a client that only
+ * writes has none, so until a node has been measured, the quickest reply of a metadata server stands in.
+ *
+ * The estimate only sets timeouts and windows, so a wrong one costs time or traffic, but not consistency.
+ */
+#include "client/quorum/quorum_internal.h"
+
+#define ROUND_TRIP_MAX_MS 250u
+#define SAMPLES_MIN 8u
+#define IDLE_NS (10 * NS_PER_S) /* After such a pause the queues are empty and the route may have changed, so a node is measured again. */
+#define SLOW_START_ROUNDS 8u    /* TCP needs up to this many round trips for a chunk on a new or idle connection. */
+#define ALLOWANCE_ROUNDS_MAX 64u
+#define ALLOWANCE_MAX (4 * NS_PER_S)
+#define PACE_ROUNDS 4u
+
+static uint32_t whole_ms(uint64_t ns)
+{
+    return (uint32_t)MIN(ns / NS_PER_MS, (uint64_t)ROUND_TRIP_MAX_MS);
+}
+
+static void update_median(struct quorum *q)
+{
+    uint32_t nodes_at[ROUND_TRIP_MAX_MS + 1] = {0}, n = 0, ms = 0;
+
+    for (const struct qstore *s = q->stores; s; s = s->hh.next, n++)
+        nodes_at[s->trip.measured ? s->trip.ms : q->trip.metadata_ms]++;
+    for (uint32_t nearer = nodes_at[0]; 2 * nearer < n; nearer += nodes_at[ms])
+        ms++;
+    q->trip.ms = n ? ms : q->trip.metadata_ms;
+}
+
+void quorum_time_metadata(struct quorum *q, uint64_t ns)
+{
+    if (!q || (q->trip.metadata_measured && whole_ms(ns) >= q->trip.metadata_ms))
+        return;
+    q->trip.metadata_measured = true;
+    q->trip.metadata_ms = whole_ms(ns);
+    update_median(q);
+}
+
+void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes)
+{
+    struct node_trip *t = &s->trip;
+    uint64_t now = env_now(s->q->env);
+    uint32_t ms = whole_ms(now - sent_at);
+
+    if (bytes >= CHUNK_SIZE / 4)
+        transits_add(&s->q->trip.reads, now - sent_at);
+    if (t->samples == SAMPLES_MIN && now > t->sampled_at + IDLE_NS)
+        t->samples = 0;
+    t->sampled_at = now;
+    t->quickest_ms = t->samples ? MIN(t->quickest_ms, ms) : ms;
+    t->samples = MIN(t->samples + 1, SAMPLES_MIN);
+    if (t->samples < SAMPLES_MIN || (t->measured && t->ms == t->quickest_ms))
+        return;
+    t->measured = true;
+    t->ms = t->quickest_ms;
+    update_median(s->q);
+}
+
+uint64_t quorum_round_trip(const struct quorum *q)
+{
+    return q ? q->trip.ms * NS_PER_MS : 0;
+}
+
+uint64_t quorum_allowance(const struct quorum *q)
+{
+    uint64_t trip = quorum_round_trip(q), usual = MAX(q->trip.reads.median, q->relay.transits.median);
+    uint64_t limit = MIN(ALLOWANCE_ROUNDS_MAX * trip, ALLOWANCE_MAX);
+
+    return MIN(SLOW_START_ROUNDS * trip + 2 * usual, limit);
+}
+
+void transits_add(struct transits *t, uint64_t ns)
+{
+    uint64_t sorted[TRANSIT_SAMPLES] = {0};
+    unsigned n;
+
+    t->latest[t->n++ % TRANSIT_SAMPLES] = ns;
+    n = (unsigned)MIN(t->n, (uint64_t)TRANSIT_SAMPLES);
+    for (unsigned i = 0; i < n; i++) {
+        unsigned at = i;
+
+        for (; at > 0 && sorted[at - 1] > t->latest[i]; at--)
+            sorted[at] = sorted[at - 1];
+        sorted[at] = t->latest[i];
+    }
+    t->median = sorted[(n - 1) / 2];
+}
+
+/* At a steady rate, this decay leaves exactly what is moved in one period. */
+void pace_add(struct pace *p, const struct quorum *q, uint64_t bytes)
+{
+    uint64_t now = env_now(q->env), period = PACE_ROUNDS * quorum_round_trip(q);
+
+    p->bytes = MIN(p->bytes + bytes, (uint64_t)UINT32_MAX) * period / (period + now - p->at + 1);
+    p->at = now;
+}
