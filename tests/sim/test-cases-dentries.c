@@ -276,6 +276,36 @@ START_TEST(rename_without_a_lease)
 }
 END_TEST
 
+static void renamed(void *arg TC_UNUSED, int status)
+{
+    ck_assert_int_eq(status, 0);
+}
+
+static int deliver_for_request(struct tc_client *c, uint64_t request)
+{
+    tc_on_behalf(c, request);
+    (void)tc_rename(c, t.tmp, "file", t.dest, "file", 0, renamed, NULL);
+    tc_on_behalf(c, 0);
+    return 0;
+}
+
+ACTOR(deliver_for_the_kernel, deliver_for_request(a->cl->tc, 42))
+
+/* Otherwise a daemon that takes over would not find its outcome, and would repeat it. */
+START_TEST(gated_rename_keeps_its_request)
+{
+    const struct rpc *r;
+
+    begin();
+    delay_near_replies(MSG_RENAME, 100 * NS_PER_MS);
+    (void)perform(NEAR, deliver_for_the_kernel);
+    scene_run(&t.s, 20);
+    DL_SEARCH_SCALAR(t.s.c->clients[NEAR].tc->link.inflight, r, type, MSG_RENAME);
+    ck_assert(r && t.names > 0);
+    ck_assert_uint_eq(r->behalf, 42);
+}
+END_TEST
+
 START_TEST(rename_beside_another_change)
 {
     t.old_kernel = true;
@@ -317,7 +347,8 @@ int main(void)
 {
     const TTest *const tests[] = {name_that_was_not_given, whole_lease, whole_lease_on_an_old_kernel, contended_directory_on_an_old_kernel,
                                   name_in_a_locked_directory, whole_lease_on_a_locked_directory, rename_without_a_lease,
-                                  rename_beside_another_change, notification_that_may_miss, no_gate_if_the_notification_may_miss};
+                                  rename_beside_another_change, notification_that_may_miss, no_gate_if_the_notification_may_miss,
+                                  gated_rename_keeps_its_request};
 
     return cases_run("dentries", tests, ARRAY_SIZE(tests));
 }

@@ -533,10 +533,14 @@ static void rename_send(struct rename_call *mv)
     CHANGE(mv->call.c, MSG_RENAME, rename_req, &req, rename_done, mv);
 }
 
+/* This runs outside any call. A daemon that takes over finds the outcome of the rename only by its kernel request. */
 static void rename_gate_closed(void *arg)
 {
     struct rename_call *mv = arg;
+    struct calls *calls = mv->call.calls;
+    uint64_t was = calls->behalf;
 
+    calls->behalf = mv->call.behalf;
     mv->call.busy = false;
     if (mv->call.answered)
         call_finish(&mv->call, 0);
@@ -544,6 +548,7 @@ static void rename_gate_closed(void *arg)
         call_wake(&mv->call);
     else
         rename_send(mv);
+    calls->behalf = was;
 }
 
 static void rename_guard(struct rename_call *mv)
