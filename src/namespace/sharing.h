@@ -28,7 +28,7 @@ static_assert(CONTENTION_CACHED_NS > CONTENTION_WINDOW_NS, "the reads that resto
 #define HOLD_TURNS_MAX 12u   /* A shorter turn would be shorter than its transfer. */
 #define HOLD_BULK_FACTOR 3u  /* Large writes need some time to fill the pipeline to the storage nodes. */
 /* The client: */
-#define HOLD_MAX_US (100 * 1000u)    /* whatever the leader allows */
+#define HOLD_MAX_US 100000u          /* whatever the leader allows */
 #define HOLD_IDLE_NS (2 * NS_PER_MS) /* A longer pause ends a turn. A transfer costs as much, so waiting in vain at most doubles that. */
 #define HOLD_STREAK_MAX 4u           /* A busy process that is preempted a few times still counts as busy. */
 
@@ -37,7 +37,7 @@ static_assert(CONTENTION_CACHED_NS > CONTENTION_WINDOW_NS, "the reads that resto
 static_assert(HOLD_BULK_FACTOR * HOLD_TURN_NS <= HOLD_MAX_US * NS_PER_US, "a client must accept the longest turn");
 static_assert(HOLD_IDLE_NS < HOLD_ROUND_US / HOLD_TURNS_MAX * NS_PER_US, "an idle holder must not use up even the shortest turn");
 
-/* ---- delegations of existing directories (PROTOCOL 11.7) ---- */
+/* ---- delegations of existing directories (PROTOCOL 11.1) ---- */
 
 /* The leader: */
 #define DELEGATION_READERS_MAX 4u           /* With more read leases of other sessions than this, a directory is not delegated. */
