@@ -140,6 +140,7 @@ def main():
         home = top + '/home'
         os.makedirs(home + '/sub')
         os.makedirs(home + '/a/b')
+        wait_until('the storage nodes', lambda: damaged(c)['complete'])
         assert damaged(c) == dict(files=[], corrupt_chunks=0, unanswered_nodes=[], nodes_with_gaps=[], truncated=False, complete=True)
         sizes = {'sub/big': 2 * CHUNK, 'deleted': CHUNK // 4, 'renamed': CHUNK // 4, ODD: CHUNK // 4 + 100, 'repairable': CHUNK // 4}
         sizes['a/b/c'] = CHUNK // 4
