@@ -109,9 +109,12 @@ void qstore_time_read(struct qstore *s, uint64_t sent_at, uint64_t bytes)
 
 bool qstore_overloaded(const struct qstore *s, uint64_t now)
 {
+    uint64_t busy_after;
+
     if (!s)
         return false;
-    for (const struct qrequest *req = s->requests; req && now > req->sent_at + QUORUM_BUSY_AFTER + quorum_allowance(s->q); req = req->next) {
+    busy_after = QUORUM_BUSY_AFTER + quorum_allowance(s->q);
+    for (const struct qrequest *req = s->requests; req && now > req->sent_at + busy_after; req = req->next) {
         if (req->kind == QOP_READ)
             return true;
     }
