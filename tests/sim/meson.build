@@ -31,7 +31,7 @@ scene_lib = static_library('scene', 'scene.c', 'everyday.c', include_directories
 foreach cases : ['test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
   'test-cases-gaps', 'test-cases-jobs',
-  'test-cases-lost',
+  'test-cases-lost', 'test-cases-prefetch',
   'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
   'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',
   'test-cases-truncate', 'test-cases-writeback', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones', 'test-cases',
