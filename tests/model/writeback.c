@@ -60,12 +60,11 @@ enum {
     OFF_LATE = 1 << 22,
     OFF_OWN = 1 << 23,
     OFF_DATA = 1 << 24,
-    OFF_MAKE = 1 << 25,
-    OFF_BOTH = 1 << 26,
-    OFF_TAKEN = 1 << 27,
-    OFF_TOLD = 1 << 28,
-    OFF_REST = 1 << 29,
-    OFF_LIST = 1 << 30,
+    OFF_BOTH = 1 << 25,
+    OFF_TAKEN = 1 << 26,
+    OFF_TOLD = 1 << 27,
+    OFF_REST = 1 << 28,
+    OFF_LIST = 1 << 29,
 };
 
 static const struct model_rule rules[] = {
@@ -94,7 +93,6 @@ static const struct model_rule rules[] = {
     {"late", "what was answered under a D is void with it, also if it comes later"},
     {"own", "the leader is asked about an inode behind what the stream does to it"},
     {"data", "a name is replaced when the data of what replaces it is durable"},
-    {"make", "no data is sent of an inode whose making is not applied"},
     {"both", "what concerns two directories, as a rename or an rmdir does, needs D of both"},
     {"taken", "what others need of a sleeper is taken from it before they are answered"},
     {"told", "who wakes answers nothing before it knows what was taken and lost"},
@@ -346,8 +344,6 @@ static void lost(struct state *n, unsigned c, unsigned from, struct explorer *x)
     for (unsigned i = from; i < t->n; i++) {
         if (t->applied >> i & 1)
             continue;
-        if (t->op[i].kind == MAKE_FILE && cl->data == 2)
-            BROKEN(x, "the stores have data of a file that never was");
         if (t->op[i].kind == MAKE_DIR)
             cl->hold &= ~D1;
         for (unsigned d = 0; d < 2; d++) /* the end of a D, too: it is still to come */
@@ -797,13 +793,12 @@ static bool read_begun(struct state *n, unsigned c, unsigned k)
     return true;
 }
 
-static bool data_written(struct state *n, unsigned c, unsigned to, unsigned off)
+/* The create may still be pending. early-write.c checks what becomes of the data if it is lost. */
+static bool data_written(struct state *n, unsigned c, unsigned to)
 {
     struct client *cl = &n->client[c];
 
     if (!(cl->once & once(MAKE_FILE)) || cl->data + 1u != to)
-        return false;
-    if (to == 2 && pending(&cl->t, MAKE_FILE) && !(off & OFF_MAKE))
         return false;
     cl->data = to;
     return true;
@@ -913,8 +908,8 @@ static void client_steps(const struct state *s, unsigned c, unsigned off, struct
         STEP(synced(&n, c, k, off), c, "fsync returns, of", k);
         STEP(read_begun(&n, c, k), c, "begins to read", k);
     }
-    STEP(data_written(&n, c, 1, off), c, "writes the file", NOTHING);
-    STEP(data_written(&n, c, 2, off), c, "the file's data is on W", NOTHING);
+    STEP(data_written(&n, c, 1), c, "writes the file", NOTHING);
+    STEP(data_written(&n, c, 2), c, "the file's data is on W", NOTHING);
     if ((s->client[c].s & F) && !s->client[c].open) {
         STEP((n.client[c].s &= ~F, n.client[c].ref = 0, true), c, "gives back", 2);
         if (runs[s->run].with & LEADER)
