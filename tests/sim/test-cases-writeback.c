@@ -140,10 +140,11 @@ static void writer(struct actor *a)
     if (a_make(a, s->ino, "f", S_IFREG | 0644, true) || a_open(a, a->ino, TC_OPEN_WRITE, &s->f) || a_write(a, s->f, data, LEN, 0, false))
         return;
     s->written = true;
-    s->replaced = a_fsync(a, s->f) == 0;
+    actor_sleep(a, 1500 * NS_PER_MS);
+    s->replaced = a_write(a, s->f, data, 1, 256 << 10, false) == 0 && a_fsync(a, s->f) == 0;
 }
 
-/* No block of a file leaves before its making is applied, however old it gets. */
+/* No block leaves before the create is applied, however old it gets, unless the file is both small and synced. */
 START_TEST(made_first)
 {
     struct scene s = {.behind = true};
@@ -151,7 +152,7 @@ START_TEST(made_first)
     ck_assert(scene_start(&s, 1, NULL));
     actor_new(&s.c->clients[0], writer, &s);
     ck_assert(scene_wait(&s, &s.written, 1000));
-    scene_run(&s, 1500);
+    scene_run(&s, 1700);
     ck_assert(!s.replaced);
     ck_assert_uint_eq(s.holds[1].times, COUNTED);
     s.holds[0].times = 0;

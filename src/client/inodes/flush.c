@@ -227,7 +227,9 @@ static void flight_done(struct qwrite *w, int status)
     if (status == -TC_E_FENCED || status == -TC_E_SESSION_EXPIRED) {
         if (x || (i->saved && i->saved->x.rec->epoch == w->vepoch))
             lost_lease_redirty(c, i, f);
-        if (x)
+        if (x && i->making) /* The reply to the create shows what has become of the lease, and the blocks wait for it. */
+            x->rec->reach = 0;
+        else if (x)
             lease_lost(c, i, 0);
         lost_lease_reacquire(c, i);
     } else if (status != 0) {
@@ -362,8 +364,10 @@ static bool may_launch(struct tc_client *c, struct inode *i)
 {
     struct xlease *x = i->x;
 
-    if (x->doubt || (i->making && TC_RULE(MADE_FIRST))) /* looked at again when a commit is answered, or the stream (PROTOCOL 11.10) */
+    if (x->doubt) /* looked at again when a commit is answered */
         return false;
+    if (i->making && TC_RULE(MADE_FIRST)) /* Only writeback_flush_early() gives it a reservation (PROTOCOL 11.10). */
+        return x->rec->reach && x->rec->size <= x->rec->reach && !x->rec->cut && map_ready(&c->link, i->barrier);
     if (x->rec->cut && TC_RULE(CUT_FIRST)) {
         lease_commit(c, i);
         return false;

@@ -288,7 +288,7 @@ struct inode {
 
     /* names written behind (writeback.h) */
     uint64_t op;      /* the last operation of the stream that concerns it */
-    bool making;      /* it is made by one that is not settled: its leases have no ids yet, and nothing of it leaves */
+    bool making;      /* it is made by one that is not settled: its leases have no ids yet (PROTOCOL 11.10) */
     bool commit_late; /* a commit waits for that */
     bool lost;        /* operations on this directory were lost, and nobody has heard of it */
     uint32_t times_lost; /* how often that was set: each fsync that waits meanwhile is told */

@@ -35,6 +35,8 @@ bool sync_step(struct tc_call *call, struct syncing *s, int *ret_status)
     if (s->stage == SYNC_NONE || s->losses != i->losses) /* Writes that were in flight when the lease was lost are sent again. */
         s->stage = SYNC_START;
     s->losses = i->losses;
+    if (i->making)
+        writeback_flush_early(c, i);
     if (lost_lease_wait(call, i) || (i->making && writeback_wait(call, i->op)))
         return true;
     if (s->stage == SYNC_START && (i->mapped > 0 || i->outside.discarding)) { /* An invalidation writes back mapped pages. */

@@ -66,6 +66,8 @@ void writeback_hurry(struct tc_client *c); /* Sends all pending operations witho
  */
 void writeback_file_written(struct tc_client *c, const struct inode *i);
 void writeback_file_synced(struct tc_client *c, const struct inode *i);
+/* Sends the data of @i, whose create is pending, if the file is small (PROTOCOL 11.10). */
+void writeback_flush_early(struct tc_client *c, struct inode *i);
 void writeback_session_ended(struct tc_client *c); /* Reports all pending operations as lost, and resets the log. */
 
 /* ---- writeback_takeover.c: these have no effect in a client without takeover state ---- */

@@ -60,6 +60,7 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     struct env_timer timer; /* ends the batching delay */
     uint64_t sent_at; /* when the last batch was sent */
     uint64_t round_ns; /* how long the last batch took */
+    uint64_t first_epoch; /* of every file that this session creates; 0 until a reply has stated it */
     uint64_t first_at; /* when the first operation of the next batch was acknowledged */
     uint64_t set_at;   /* position of the last record; if that is a SETATTR, @set is its request */
     struct setattr_req set;

@@ -3,6 +3,7 @@
  * The metadata write-back log (PROTOCOL 11.2). It queues the operations that the client has completed locally, sends them to the leader in
  * batches, and, when the reply arrives, *settles* them in order: each is recorded as either applied or lost. Consecutive unsent SETATTRs of
  * one inode are merged, and callers wait while the queue is full. When a create has been applied, the file's buffered data may be sent.
+ * A small file that is being synced does not wait for that (11.10).
  *
  * This file also decides whether asynchronous metadata can be used at all, hands out inode numbers from ranges that the leader grants, and
  * determines which logged operation any other request to the leader must wait for (11.4). writeback.h has the interface. In the diagram, an
@@ -31,6 +32,7 @@
 #define PACE_NS (4 * NS_PER_MS)
 #define GATHER_NS (2 * NS_PER_MS) /* long enough for a program to delete a journal, create the next and set its owner */
 #define TURN_GATHER_NS (15 * NS_PER_MS) /* The batch that ends a turn should not have to wait for an earlier one. */
+#define EARLY_BYTES (256u << 10) /* If a create is lost, this much of its file may remain on the storage nodes until their next scrub. */
 #define REFUSED_NS (10 * NS_PER_S) /* the pause before servers that have rejected a batch are tried again */
 #define LOG_RESERVE (64u << 10) /* bytes that are reserved for END operations */
 
@@ -154,16 +156,38 @@ void writeback_file_synced(struct tc_client *c, const struct inode *i)
         c->writeback->synced = true;
 }
 
+void writeback_flush_early(struct tc_client *c, struct inode *i)
+{
+    ASSERT(i->making);
+    if (!i->x || !c->writeback->first_epoch)
+        return;
+    if (!i->x->rec->epoch) {
+        takeover_mem_store(&i->x->rec->epoch, c->writeback->first_epoch);
+        takeover_mem_store(&i->x->rec->reach, i->credit_reach ? MIN(i->credit_reach, EARLY_BYTES) : EARLY_BYTES);
+    }
+    (void)flush_all(c, i);
+}
+
 static void writeback_due(struct env_timer *t)
 {
     writeback_kick(container_of(t, struct writeback, timer)->c);
+}
+
+/* The rename or unlink after an fsync waits for the next create, whose fsync would otherwise wait for two batches in sequence. */
+static uint64_t gather_ns(struct tc_client *c)
+{
+    const struct writeback *s = c->writeback;
+
+    if (turn_ends_soon(c))
+        return TURN_GATHER_NS;
+    return s->synced && s->awaited == c->link.settled ? PACE_NS : GATHER_NS;
 }
 
 /* Returns true, and sets the timer, if the batch should wait for more operations. */
 static bool batch_is_delayed(struct tc_client *c)
 {
     struct writeback *s = c->writeback;
-    uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + (turn_ends_soon(c) ? TURN_GATHER_NS : GATHER_NS));
+    uint64_t due = MAX(s->sent_at + PACE_NS, s->first_at + gather_ns(c));
 
     if (s->awaited > c->link.settled || s->ending || s->want_inos || s->tell || s->n_behind >= STREAM_OPS_MAX / 2 ||
         env_now(c->env) >= due)
@@ -359,6 +383,8 @@ static void made(struct tc_client *c, struct inode *i, const struct stream_res *
     i->barrier = res->barrier;
     if (!i->x)
         return;
+    if (i->x->rec->epoch && i->x->rec->epoch != res->epoch) /* No correct server changes it within a session. */
+        files_error(i, -TC_E_IO, true);
     i->attr.epoch = i->x->rec->epoch = res->epoch;
     i->attr.reach = i->x->rec->reach = i->credit_reach ? i->credit_reach : res->reach;
     lease_record_update(i); /* This must precede the removal of the operation from the log. */
@@ -447,6 +473,7 @@ static void writeback_done(struct rpc *r, int status, const void *res)
         s->round_ns = env_now(c->env) - s->sent_at;
         if (reply->spent)
             delegation_end_credited(c, reply->gcount);
+        s->first_epoch = reply->epoch;
         inos_take(s, res);
         batch_settle(c, res);
     }
@@ -508,7 +535,7 @@ void writeback_session_ended(struct tc_client *c)
     s->log->next = 1;
     s->n_behind = 0;
     s->tell = s->want_inos = s->again = false;
-    c->link.settled = s->awaited = s->spent_index = 0;
+    c->link.settled = s->awaited = s->spent_index = s->first_epoch = 0;
     waitq_wake(&s->settled_wq);
     waitq_wake(&s->room_wq);
 }
