@@ -76,6 +76,28 @@ START_TEST(saves)
 }
 END_TEST
 
+/* The target gets a second link and loses it again, after which the client no longer knows it to be exclusive. */
+static void link_elsewhere(struct actor *a)
+{
+    uint64_t root = tc_client_root(a->cl->tc);
+
+    actor_sleep(a, 1100 * NS_PER_MS); /* It no longer requests each directory that it changes. */
+    read_saved(a);
+    ck_assert(a_link(a, a->ino, root, "link") == 0 && a_unlink(a, root, "link", false) == 0);
+}
+
+/* Only the first rename has to go to the leader. */
+START_TEST(saves_over_a_shared_file)
+{
+    struct scene s = {0};
+
+    everyday_start(&s, 1, make_directory);
+    (void)everyday_round_trips(&s, 0, save_often);
+    (void)everyday_round_trips(&s, 0, link_elsewhere);
+    ck_assert_uint_le(everyday_round_trips(&s, 0, save_often), 48);
+}
+END_TEST
+
 /* These are the writes and syncs of SQLite with a rollback journal. */
 static void transact_often(struct actor *a)
 {
@@ -236,7 +258,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {saves,           transactions,      create_is_lost, size_is_recovered, lease_is_revoked,
-                                  write_is_fenced, daemon_is_replaced};
+                                  write_is_fenced, daemon_is_replaced, saves_over_a_shared_file};
 
     return cases_run("saves", tests, ARRAY_SIZE(tests));
 }

@@ -17,7 +17,7 @@
  */
 #include "client/ops/ops.h"
 #include "client/takeover/session_resume.h"
-#include "client/writeback/writeback.h"
+#include "client/writeback/writeback_internal.h"
 #include "client/writeback/delegation_turns.h"
 #include "common/base/test_rules.h"
 #include "namespace/guard.h"
@@ -289,6 +289,8 @@ struct asked {
     struct inode *inos[3]; /* pinned */
     bool names;            /* The operation changes directory entries. */
     bool relinks;          /* Those entries belong to inodes that already exist. */
+    uint64_t moved;        /* an exclusive inode that is renamed between delegated directories, or 0 */
+    uint64_t stamp;        /* move_stamp() when that was sent */
 };
 
 static void asked_of(struct tc_client *c, struct asked *a, uint64_t ino)
@@ -319,6 +321,41 @@ static void name_asked(struct tc_client *c, uint64_t dir, const char *name)
         names_asked(c, ino);
 }
 
+/* Grows with each request for a change and each new delegation of a rename's directories. It is 0 unless both are held. */
+static uint64_t move_stamp(struct tc_client *c, const struct asked *a)
+{
+    ASSERT(a->inos[0] && a->inos[1]);
+    if (!delegation_held(c, a->inos[0]) || !delegation_held(c, a->inos[1]))
+        return 0;
+    return c->writeback->asks + a->inos[0]->own_count + a->inos[1]->own_count;
+}
+
+/*
+ * An inode that never leaves this client's delegations stays exclusive (PROTOCOL 11.7). Otherwise, once the leader had replaced a file, it
+ * would have to replace each of its successors too.
+ */
+static void move_begin(struct tc_client *c, struct asked *a, const char *name)
+{
+    unsigned alone = a->inos[0] == a->inos[1] ? 2 : 1;
+    const struct inode *i;
+    uint64_t ino;
+
+    a->stamp = move_stamp(c, a);
+    if (!a->stamp || a->inos[0]->asked != alone || a->inos[1]->asked != alone || !dir_find(c, a->inos[0], name, &ino))
+        return;
+    i = inode_find(c, ino);
+    if (i && S_ISREG(i->attr.mode) && i->attr.nlink == 1 && !i->asked && inode_is_exclusive(c, i))
+        a->moved = ino;
+}
+
+static void move_end(struct tc_client *c, const struct asked *a, const struct entry_res *e)
+{
+    struct inode *i = a->moved ? inode_find(c, a->moved) : NULL;
+
+    if (i && e->has_attr && e->attr.ino == i->ino && e->attr.nlink == 1 && move_stamp(c, a) == a->stamp)
+        exclusive_set(i, a->inos[1], 1);
+}
+
 static void asked_done(struct rpc *r, int status, const void *res)
 {
     struct asked *a = r->arg;
@@ -330,6 +367,7 @@ static void asked_done(struct rpc *r, int status, const void *res)
     if (status == 0 && a->relinks) {
         names_asked(r->c, e->has_attr ? e->attr.ino : 0);
         names_asked(r->c, e->has_replaced ? e->replaced.ino : 0);
+        move_end(r->c, a, e);
     }
     a->done(r, status, res);
     for (unsigned n = 0; n < ARRAY_SIZE(a->inos) && a->inos[n]; n++) {
@@ -355,6 +393,9 @@ void change_ask(struct tc_client *c, uint16_t type, const struct wire_schema *sc
             asked_of(c, a, o.names[n].dir);
         if (o.has_ino)
             asked_of(c, a, o.ino);
+        c->writeback->asks++;
+        if (type == MSG_RENAME)
+            move_begin(c, a, o.names[0].name.p);
         if (a->relinks)
             names_asked(c, o.ino);
         for (unsigned n = 0; takes && n < o.n_names; n++)

@@ -55,6 +55,7 @@ struct writeback { // NOLINT(clang-analyzer-optin.performance.Padding): there is
     bool want_inos; /* The next batch asks for another range of inode numbers. */
     uint64_t refused_at; /* when the servers last rejected a whole batch, as older ones do; 0 if they never have */
     uint64_t losses; /* operations that were acknowledged but not applied */
+    uint64_t asks; /* changes that were sent to the leader instead */
     bool tell; /* The leader must be told of a loss, with an empty batch if necessary. */
     struct env_task task; /* sends the next batch */
     struct env_timer timer; /* ends the batching delay */
