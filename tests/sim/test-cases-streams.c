@@ -8,7 +8,7 @@
 
 #include "client/inodes/inodes.h"
 #include "common/wire/schema.h"
-#include "sim/scene.h"
+#include "sim/everyday.h"
 
 #define GIGABIT UINT64_C(8) /* ns per byte */
 #define MIB (UINT64_C(1) << 20)
@@ -157,6 +157,31 @@ START_TEST(slow_link)
 }
 END_TEST
 
+static void small_files_writer(struct actor *a)
+{
+    everyday_make_files(a, tc_client_root(a->cl->tc), 64, MIB / 16);
+    ck_assert_int_eq(a_sync(a), 0);
+    t.s.ended = true;
+}
+
+/* At 10 Mbit/s, the first window takes longer than any timeout. Data that was sent again would delay the replies further. */
+START_TEST(very_slow_link)
+{
+    begin(20, 100 * GIGABIT, 12 * MIB);
+    expect(4, 0);
+    run(READER, reader);
+    ck_assert_uint_le(t.link_bytes, t.size * 3 / 2);
+}
+END_TEST
+
+START_TEST(small_files_on_a_very_slow_link)
+{
+    begin(20, 100 * GIGABIT, 0);
+    run(WRITER, small_files_writer);
+    ck_assert_uint_le(t.link_bytes, 4 * MIB * STORES);
+}
+END_TEST
+
 START_TEST(a_node_is_frozen)
 {
     begin(50, GIGABIT, 32 * MIB);
@@ -225,7 +250,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {at_20_ms, at_100_ms, slow_link, a_node_is_frozen, short_ranges_fetch_little,
-                                  an_idle_stream_gives_up_its_window, a_metadata_operation_is_sent_once};
+                                  an_idle_stream_gives_up_its_window, a_metadata_operation_is_sent_once, very_slow_link,
+                                  small_files_on_a_very_slow_link};
 
     return cases_run("streams", tests, ARRAY_SIZE(tests));
 }

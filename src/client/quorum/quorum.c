@@ -392,6 +392,8 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
         return;
     }
     s->other = misdirected;
+    s->answered_id = MAX(s->answered_id, req->id);
+    s->answered_at = env_now(q->env);
     if (!s->other)
         learn_latency(s, env_now(q->env) - req->sent_at);
     s->silent_since = s->n_requests > 1 ? env_now(q->env) : 0;
@@ -792,7 +794,7 @@ static void sweep(struct env_timer *t)
 
     HASH_ITER(hh, q->stores, s, tmp)
     {
-        while (s->requests && now > s->requests->sent_at + QUORUM_FORGET_AFTER + quorum_allowance(q)) {
+        while (s->requests && now > qrequest_waits_since(s->requests) + QUORUM_FORGET_AFTER + quorum_allowance(q)) {
             struct qrequest *req = s->requests;
 
             fail_request(req, -TC_E_UNREACHABLE);

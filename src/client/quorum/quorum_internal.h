@@ -159,6 +159,7 @@ struct qstore {
     uint64_t bytes_in_flight;
     uint64_t hedge_estimate; /* running p95 of answers, less the round trip, ns */
     struct node_trip trip;
+    uint64_t answered_id, answered_at; /* of the newest request that it has answered */
     uint64_t last_sent;
     uint64_t silent_since; /* something is unanswered since then; 0: nothing is */
     uint64_t mute_since;   /* nothing came from it since then, though it was asked; 0: it answers */
@@ -282,6 +283,10 @@ bool qstore_overloaded(const struct qstore *s, uint64_t now);
 
 /* The node has answered a read, with or without data (round_trip.c). */
 void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes);
+/* How long a large write usually takes to reach a node. A distant link counts as slow until that has been measured. */
+uint64_t quorum_write_transit(const struct quorum *q);
+/* When the timeout of @req began. On a distant link, it does not run while the node is still answering earlier requests. */
+uint64_t qrequest_waits_since(const struct qrequest *req);
 
 /* seeks (quorum_seek.c) */
 void qseek_on_result(struct qseek_op *o, uint64_t store, const struct chunk_seek_res *res);

@@ -92,7 +92,7 @@ static void path_worked(struct quorum *q, uint64_t from, uint64_t to)
 
 static uint64_t patience(const struct quorum *q)
 {
-    uint64_t usual = MIN(2 * q->relay.transits.median, QUORUM_RESEND_MIN + quorum_allowance(q));
+    uint64_t usual = MIN(2 * quorum_write_transit(q), QUORUM_RESEND_MIN + quorum_allowance(q));
 
     return MAX(RELAY_PATIENCE_MIN + RELAY_PATIENCE_ROUNDS * quorum_round_trip(q), usual);
 }

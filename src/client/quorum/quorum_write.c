@@ -344,8 +344,9 @@ static void write_tick(struct env_timer *t)
     }
     for (unsigned i = 0; i < o->op.n_items; i++) {
         struct qitem *it = &o->op.items[i];
+        uint64_t since = it->state == QITEM_SENT && it->req ? qrequest_waits_since(it->req) : it->sent_at;
 
-        if (it->state == QITEM_SENT && now >= it->sent_at + timeout) {
+        if (it->state == QITEM_SENT && now >= since + timeout) {
             qitem_leave(it);
             timed_out = true;
         } else if (it->state == QITEM_SENT || it->state == QITEM_QUEUED) {
@@ -353,7 +354,7 @@ static void write_tick(struct env_timer *t)
         }
         /* The timer was set before the item went out. Only a node that answers other requests gets a whole further period. */
         if (it->state == QITEM_SENT && quorum_store(o->op.q, it->store)->silent_since <= it->sent_at)
-            write_retry_at(o, it->sent_at + timeout);
+            write_retry_at(o, since + timeout);
     }
     if (timed_out && !waiting) /* A prompt refusal is no sign that the timeout is too short. */
         o->op.resend_delay = MIN(o->op.resend_delay * 2, QUORUM_RESEND_MAX);

@@ -15,8 +15,12 @@
 #define IDLE_NS (10 * NS_PER_S) /* After such a pause the queues are empty and the route may have changed, so a node is measured again. */
 #define SLOW_START_ROUNDS 8u    /* TCP needs up to this many round trips for a chunk on a new or idle connection. */
 #define ALLOWANCE_ROUNDS_MAX 64u
-#define ALLOWANCE_MAX (4 * NS_PER_S)
 #define PACE_ROUNDS 4u
+
+/* From this distance, the link may be as slow as 10 Mbit/s. */
+#define WIDE_AREA_MS 10u
+#define WIDE_AREA_ALLOWANCE_MAX (16 * NS_PER_S)
+#define SLOW_NS_PER_BYTE 800u
 
 static uint32_t whole_ms(uint64_t ns)
 {
@@ -68,12 +72,27 @@ uint64_t quorum_round_trip(const struct quorum *q)
     return q ? q->trip.ms * NS_PER_MS : 0;
 }
 
+/* The connections to three replicas share the link, and each must deliver a whole message before there is any reply. */
+uint64_t quorum_write_transit(const struct quorum *q)
+{
+    if (q->relay.transits.n > 0 || q->trip.ms < WIDE_AREA_MS)
+        return q->relay.transits.median;
+    return 3 * MIN(q->relay.unfinished_bytes, (uint64_t)CHUNK_SIZE) * SLOW_NS_PER_BYTE;
+}
+
 uint64_t quorum_allowance(const struct quorum *q)
 {
-    uint64_t trip = quorum_round_trip(q), usual = MAX(q->trip.reads.median, q->relay.transits.median);
-    uint64_t limit = MIN(ALLOWANCE_ROUNDS_MAX * trip, ALLOWANCE_MAX);
+    uint64_t trip = quorum_round_trip(q), usual = MAX(q->trip.reads.median, quorum_write_transit(q));
+    uint64_t limit = q->trip.ms < WIDE_AREA_MS ? ALLOWANCE_ROUNDS_MAX * trip : WIDE_AREA_ALLOWANCE_MAX;
 
     return MIN(SLOW_START_ROUNDS * trip + 2 * usual, limit);
+}
+
+uint64_t qrequest_waits_since(const struct qrequest *req)
+{
+    const struct qstore *s = req->store;
+
+    return s->q->trip.ms >= WIDE_AREA_MS && req->id > s->answered_id ? MAX(req->sent_at, s->answered_at) : req->sent_at;
 }
 
 void transits_add(struct transits *t, uint64_t ns)
