@@ -243,6 +243,31 @@ START_TEST(a_tree_that_another_client_has_cached)
 }
 END_TEST
 
+static void make_wide(struct actor *a)
+{
+    ck_assert_int_eq(a_make(a, tc_client_root(a->cl->tc), "tree", S_IFDIR | 0755, true), 0);
+    for (unsigned n = 0; n < 40; n++) {
+        ck_assert_int_eq(a_make(a, find_tree(a), everyday_name(n), S_IFDIR | 0755, true), 0);
+        everyday_make_files(a, a->ino, 2, 1);
+    }
+}
+
+static void list_top(struct actor *a)
+{
+    free(everyday_list(a, find_tree(a), &(unsigned){0}));
+}
+
+START_TEST(deleting_directories_that_another_client_has_seen)
+{
+    struct scene s = {0};
+
+    everyday_start(&s, 2, make_wide);
+    (void)everyday_round_trips(&s, 1, list_top);
+    scene_run(&s, 11000);
+    assert_round_trips(&s, 0, delete_tree, 55);
+}
+END_TEST
+
 static void change_while_cut_off(struct actor *a)
 {
     struct scene *s = a->arg;
@@ -262,6 +287,8 @@ static void hear_of_loss(struct actor *a)
     const struct scene *s = a->arg;
 
     ck_assert_int_eq(a_fsync_dir(a, s->n), -TC_E_IO);
+    ck_assert_int_eq(a_fsync_dir(a, s->ino), -TC_E_IO);
+    ck_assert_int_eq(a_fsync_dir(a, s->ino), 0);
     ck_assert(find(a, s->n, everyday_name(4)) && a->mtime != MTIME);
 }
 
@@ -281,7 +308,7 @@ int main(void)
 {
     const TTest *const tests[] = {recursive_chmod, recursive_chown, recursive_delete, large_directory, a_reader_waits_once,
                                   delegations_stay_within_the_walk, a_wrong_guess_recalls_nothing, a_tree_that_another_client_has_cached,
-                                  the_directory_reports_a_lost_change};
+                                  the_directory_reports_a_lost_change, deleting_directories_that_another_client_has_seen};
 
     return cases_run("bulk changes", tests, ARRAY_SIZE(tests));
 }

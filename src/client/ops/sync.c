@@ -176,6 +176,10 @@ static void names_tick(struct tc_call *call)
     lost = d ? d->lost || d->times_lost != n->losses : writeback_losses(call->c) != n->losses;
     if (d)
         d->lost = false;
+    if (d && d->dir && d->dir->bulk.lost_below) {
+        d->dir->bulk.lost_below = false;
+        lost = true;
+    }
     call_finish(call, lost ? -TC_E_IO : 0);
 }
 

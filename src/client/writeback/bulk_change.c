@@ -8,8 +8,8 @@
  * therefore not a walk, and `rm -r a/b` is not a walk of a.
  *
  * A *plan* continues the walk depth first through the cached listings, and requests the delegations that are missing on its way. It enters
- * only subdirectories that are exclusive, so those requests recall nothing. Each grant is followed by a listing, which shows the next level
- * and starts another plan. Each request spends credit that only changes earn, which limits the cost of a wrong guess.
+ * only subdirectories that are exclusive or about to be deleted. Each grant is followed by a listing, which shows the next level and starts
+ * another plan. Each request spends credit that only changes earn, which limits the cost of a wrong guess.
  */
 #include "client/inodes/dir.h"
 #include "client/ops/ops.h"
@@ -18,19 +18,9 @@
 #include <sys/stat.h>
 
 #define RUN_GAP_NS NS_PER_S /* longer than the wait for a delegation, at a round-trip time of 100 ms */
-#define DEPTH_MAX 16u       /* in either direction; outdated parents can form a cycle */
 #define AHEAD_DIRS 64u      /* how far a plan looks ahead, which takes a quarter of the session's request window */
 #define AHEAD_ENTRIES UINT64_C(4096)
 #define CREDIT_PER_CHANGE 2u /* More than one lets the plans gain on a walk through empty directories. */
-
-/* The result may be outdated. It is NULL for a file with several links. */
-static struct inode *parent_of(struct tc_client *c, const struct inode *i)
-{
-    uint64_t parent = inode_is_exclusive(c, i) ? i->sole[0].dir : i->attr.parent;
-    struct inode *d = i->ino != c->link.root && (S_ISDIR(i->attr.mode) || i->attr.nlink == 1) ? inode_find(c, parent) : NULL;
-
-    return d && S_ISDIR(d->attr.mode) ? d : NULL;
-}
 
 static struct change_run *run_of(struct inode *d)
 {
@@ -52,7 +42,7 @@ static struct inode *walk_top(struct tc_client *c, struct inode *d)
 {
     struct inode *top = NULL;
 
-    for (unsigned up = 0; d && up < DEPTH_MAX && (up == 0 || d->opens > 0); up++, d = parent_of(c, d)) {
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX && (up == 0 || d->opens > 0); up++, d = delegation_parent(c, d)) {
         const struct change_run *run = run_of(d);
 
         if (d->opens > 0 && d->dir->pages && is_recent(c, run->last_at) && run->subdirs > 0 && run->subdirs + run->changes > 1)
@@ -94,9 +84,10 @@ static void plan_request(struct plan *p, struct inode *d)
 
 static void plan_below(struct plan *p, struct inode *d, unsigned depth);
 
-static void plan_subdir(struct plan *p, struct inode *d, unsigned depth)
+/* A @doomed directory is expected to be deleted like its sibling, which ends the leases of other clients anyway. */
+static void plan_subdir(struct plan *p, struct inode *d, bool doomed, unsigned depth)
 {
-    if ((d->dir && d->dir->bulk.run.last_at >= p->began) || !(d->own || inode_is_exclusive(p->c, d)))
+    if ((d->dir && d->dir->bulk.run.last_at >= p->began) || !(doomed || d->own || inode_is_exclusive(p->c, d)))
         return;
     if (dir_of(d)->bulk.requested_at < p->began)
         plan_request(p, d);
@@ -104,7 +95,7 @@ static void plan_subdir(struct plan *p, struct inode *d, unsigned depth)
         return;
     p->dirs++;
     p->entries += MIN(d->attr.size, DELEGATION_LISTED_MAX);
-    if (depth < DEPTH_MAX)
+    if (depth < BULK_DEPTH_MAX)
         plan_below(p, d, depth + 1);
 }
 
@@ -117,7 +108,7 @@ static void plan_below(struct plan *p, struct inode *d, unsigned depth)
             struct inode *below = e->cookie > 2 && !e->removed && S_ISDIR(e->mode) ? inode_find(p->c, e->ino) : NULL;
 
             if (below)
-                plan_subdir(p, below, depth);
+                plan_subdir(p, below, d->dir->bulk.run.removed_subdir && d->dir->bulk.run.last_at >= p->began, depth);
         }
     }
 }
@@ -133,7 +124,7 @@ static void plan_run(struct env_task *t)
     if (!top)
         return;
     p.began = run_of(top)->began;
-    for (unsigned up = 0; d && up < DEPTH_MAX && !plan_is_full(&p); up++, d = d == top ? NULL : parent_of(c, d)) {
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX && !plan_is_full(&p); up++, d = d == top ? NULL : delegation_parent(c, d)) {
         plan_request(&p, d);
         plan_below(&p, d, 0);
     }
@@ -158,7 +149,7 @@ static void runs_extend(struct tc_client *c, struct inode *d)
     uint64_t now = env_now(c->env);
     bool began_below = false;
 
-    for (unsigned up = 0; d && up < DEPTH_MAX; up++, d = parent_of(c, d)) {
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d)) {
         struct change_run *run = run_of(d);
         bool begins = !is_recent(c, run->last_at);
 
@@ -202,6 +193,7 @@ void bulk_unlink(struct tc_client *c, struct inode *d, const char *name)
         return;
     i = inode_find(c, ino);
     change_note(c, i && S_ISDIR(i->attr.mode) ? i : d, ino);
+    run_of(d)->removed_subdir |= i && S_ISDIR(i->attr.mode);
     if (delegation_may_request(c, d) && !is_paused(c) && walk_top(c, d))
         delegation_request_brief(c, d);
 }
@@ -209,7 +201,7 @@ void bulk_unlink(struct tc_client *c, struct inode *d, const char *name)
 bool bulk_setattr_waits(struct tc_call *call, struct inode *i)
 {
     struct tc_client *c = call->c;
-    struct inode *d = S_ISDIR(i->attr.mode) ? i : parent_of(c, i);
+    struct inode *d = S_ISDIR(i->attr.mode) ? i : delegation_parent(c, i);
 
     if (!writeback_wanted(c) || !d || i->x || i->making) /* The write lease is enough (PROTOCOL 11.7). */
         return false;
@@ -227,9 +219,9 @@ bool bulk_setattr_waits(struct tc_call *call, struct inode *i)
 
 void bulk_setattr_logged(struct tc_client *c, const struct inode *i)
 {
-    struct inode *d = i->x ? NULL : parent_of(c, i);
+    struct inode *d = i->x ? NULL : delegation_parent(c, i);
 
-    for (unsigned up = 0; d && up < DEPTH_MAX; up++, d = parent_of(c, d))
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d))
         dir_of(d)->bulk.op = i->op;
 }
 

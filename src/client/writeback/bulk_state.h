@@ -4,11 +4,14 @@
 
 #include "common/env/env.h"
 
+#define BULK_DEPTH_MAX 16u /* in either direction; outdated parents can form a cycle */
+
 /* A *run* is a series of deletions and attribute changes in and below one directory, without a pause. */
 struct change_run {
     uint64_t began, last_at;
     uint64_t changes; /* of the directory itself, and of its entries that are not directories */
     uint64_t subdirs; /* in which a run has begun during this one */
+    bool removed_subdir;
 };
 
 struct dir_bulk {
@@ -16,6 +19,7 @@ struct dir_bulk {
     uint64_t op;           /* the last logged attribute change below it, perhaps of an earlier session */
     uint64_t requested_at; /* when its delegation was last requested ahead */
     uint64_t brief_count;  /* inode.own_count of its last brief delegation (delegation.c) */
+    bool lost_below;       /* An attribute change below it was lost, and no fsync of it has reported that. */
 };
 
 struct bulk_change {

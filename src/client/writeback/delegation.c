@@ -297,3 +297,11 @@ bool inode_is_exclusive(struct tc_client *c, const struct inode *i)
     }
     return i->sole[0].dir != 0;
 }
+
+struct inode *delegation_parent(struct tc_client *c, const struct inode *i)
+{
+    uint64_t parent = inode_is_exclusive(c, i) ? i->sole[0].dir : i->attr.parent;
+    struct inode *d = i->ino != c->link.root && (S_ISDIR(i->attr.mode) || i->attr.nlink == 1) ? inode_find(c, parent) : NULL;
+
+    return d && S_ISDIR(d->attr.mode) ? d : NULL;
+}

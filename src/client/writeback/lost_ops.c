@@ -42,6 +42,11 @@ static void tell_directory(struct tc_client *c, const struct inode *i)
 
     if (d)
         tell(d);
+    d = i->x ? NULL : delegation_parent(c, d ? d : i);
+    for (unsigned up = 0; d && up < BULK_DEPTH_MAX; up++, d = delegation_parent(c, d)) { /* Their fsync covers it (PROTOCOL 11.14). */
+        dir_of(d)->bulk.lost_below = true;
+        d->times_lost++;
+    }
 }
 
 /* The create of @i was lost, so the inode will never exist. */

@@ -99,6 +99,8 @@ void delegation_request_brief(struct tc_client *c, struct inode *d);
 
 /* The timer callback that releases idle delegations. */
 void delegation_sweep(struct env_timer *t);
+/* The cached directory that contains @i, which may be outdated. It is NULL for a file with several links. */
+struct inode *delegation_parent(struct tc_client *c, const struct inode *i);
 void delegation_make_brief(struct tc_client *c, struct inode *d); /* This may end the delegation at once. */
 void delegation_end_logged(struct tc_client *c, struct inode *d); /* The END operation for @d is in the log. */
 /* Releases all delegations with a quota credit, because the batch at the Raft index @index has used a closed one. */
