@@ -6,7 +6,7 @@ explore_lib = static_library('explore', 'explore.c', include_directories: tests_
 foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay', 'guard', 'device-pair', 'replication', 'narrow', 'undo',
                 'notify', 'database', 'overtake',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
-                'early-write', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
+                'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
                 'index-gap', 'unclean-repair']
   test('model-' + name,
