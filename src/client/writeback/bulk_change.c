@@ -227,5 +227,7 @@ void bulk_setattr_logged(struct tc_client *c, const struct inode *i)
 
 uint64_t bulk_last_op(const struct tc_client *c, const struct inode *d)
 {
-    return d->dir && d->dir->bulk.op && d->dir->bulk.op < writeback_next_op(c) ? d->dir->bulk.op : 0;
+    uint64_t op = d->dir && d->dir->bulk.op && d->dir->bulk.op < writeback_next_op(c) ? d->dir->bulk.op : 0;
+
+    return c->writeback ? MAX(op, c->writeback->bulk.inherited_op) : op;
 }

@@ -25,6 +25,7 @@ struct dir_bulk {
 struct bulk_change {
     uint64_t last_at, last_ino, last_dir; /* of the latest change */
     uint64_t paused_until;                /* Another client has needed a brief delegation, so none is requested before this time. */
+    uint64_t inherited_op;                /* the last operation of the previous daemon, which may be below any directory */
     unsigned credit;                      /* the number of delegations that may be requested ahead */
     bool starved;                         /* The last plan ran out of credit. */
     bool dense;                           /* The directory before @last_dir was delegated, and had many changes. */

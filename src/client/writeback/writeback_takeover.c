@@ -313,6 +313,7 @@ void writeback_restore(struct tc_client *c)
         s->log->sent = s->log->from;
     owns_restore(c);
     records_restore(c);
+    s->bulk.inherited_op = s->log->next - 1;
     changes_restore(c);
     if (s->log->next > c->link.settled + 1)
         LOG_INFO("client", "resuming the pending metadata operations of the previous daemon", "operations=%lu",
