@@ -406,7 +406,7 @@ void takeover_apply_truncate(struct tc_client *c, const struct attr *a, bool tru
     struct inode *i = inode_find(c, a->ino);
     struct xlease *x = i ? i->x : NULL;
 
-    if (!x || i->making || a->epoch <= x->rec->epoch) /* A file whose create is pending has no epoch and no truncation. */
+    if (!x || i->making || a->epoch <= x->rec->epoch) /* A file whose create is pending has no committed truncation. */
         return;
     x->rec->size_acked = 0;
     x->rec->new_blocks = 0;
