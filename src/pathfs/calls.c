@@ -10,7 +10,9 @@ struct node node_of(const struct attr *a)
 {
     return (struct node){.ino = a->ino, .size = a->size, .blocks = a->blocks, .rdev = a->rdev, .atime = a->atime, .mtime = a->mtime,
                          .ctime = a->ctime, .btime = a->btime, .file = a->file ? a->file : a->ino, .epoch = a->epoch, .change = a->change,
-                         .mode = a->mode, .nlink = a->nlink, .uid = a->uid, .gid = a->gid, .xattrs = a->xattrs};
+                         .mode = a->mode, .nlink = a->nlink, .uid = a->uid, .gid = a->gid, .xattrs = a->xattrs, .named = a->named,
+                         .version = a->version, .versioned_since = a->versioned_since, .versioning = a->versioning, .lock = a->lock,
+                         .retain_until = a->retain_until};
 }
 
 struct expected node_expected(const struct node *node)

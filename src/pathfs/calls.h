@@ -18,7 +18,8 @@ struct node {
     uint64_t ino, size, blocks, rdev, atime, mtime, ctime, btime;
     uint64_t file; /* the inode number, which for a file in a snapshot is that of the original */
     uint64_t epoch, change;
-    uint32_t mode, nlink, uid, gid, xattrs;
+    uint64_t named, version, versioned_since, retain_until;
+    uint32_t mode, nlink, uid, gid, xattrs, versioning, lock;
 };
 
 struct node node_of(const struct attr *attr);

@@ -260,8 +260,24 @@ enum data_state { DATA_CLEAN = 0, DATA_SETTLED = 1, DATA_UNCLEAN = 2, DATA_UNSIZ
     F(u32, below, 22, false)  /* of a view: as of this snapshot (PROTOCOL 13); 0: the file as it is */ \
     F(u64, file, 23, false)   /* of a view: the file's own number, by which stores know it */  \
     L(base, bases, 24, false) /* of a clone, the nearest first */                              \
-    F(boolean, unwritten, 25, false) /* of a clone: nobody was granted X since it was made */
+    F(boolean, unwritten, 25, false) /* of a clone: nobody was granted X since it was made */ \
+    F(u64, named, 26, false)   /* when it last got a name by a rename, link or restore; LEVEL_BOUNDED, like the following */ \
+    F(u64, version, 27, false) /* of a file: the ID of its row in a versioned directory (versioning.h) */ \
+    F(u64, versioned_since, 28, false)                                                         \
+    F(u32, versioning, 29, false) /* of a directory: enum versioning_state */                  \
+    F(u32, lock, 30, false)       /* enum lock_flags */                                        \
+    F(u64, retain_until, 31, false)
 WIRE_DECLARE(attr, ATTR)
+
+/* Of a file, these describe its lock. Of a directory, the first two give the mode of its default retention (PROTOCOL 21). */
+enum lock_flags {
+    RETAIN_GOVERNANCE = 1 << 0,
+    RETAIN_COMPLIANCE = 1 << 1,
+    RETAIN_LEGAL_HOLD = 1 << 2,
+    RETAIN_OBJECT_LOCK = 1 << 3, /* a versioned directory in which S3 may lock versions */
+    RETAIN_WRITE_ONCE = 1 << 4,  /* a directory whose files the leader locks */
+    RETAIN_IN_YEARS = 1 << 5,    /* The default retention was given in years, which S3 reports back. */
+};
 
 /* attr.flags. HELD: another session holds X (or a dead one's size is not recovered): what the X holder may change
  * (size, times, mode, owner) is older than what it has; not to be shown or cached, ask with GETATTR.
@@ -912,7 +928,7 @@ WIRE_DECLARE(dead_session, DEAD_SESSION)
 /* Who may speak to servers without a key (PROTOCOL 12.3). */
 enum plaintext { PLAINTEXT_EVERYWHERE = 0, PLAINTEXT_LOOPBACK = 1, PLAINTEXT_NEVER = 2 };
 
-enum key_flags { KEY_WRITE = 1 << 0, KEY_ADMIN = 1 << 1 };
+enum key_flags { KEY_WRITE = 1 << 0, KEY_ADMIN = 1 << 1, KEY_GOVERNANCE = 1 << 2 };
 /* What a session is told of its key. Without a key, and with that of the servers, there are none. */
 enum key_limits { KEY_NO_WRITE = 1 << 0, KEY_NO_ADMIN = 1 << 1, KEY_ONE_DIR = 1 << 2 };
 

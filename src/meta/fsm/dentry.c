@@ -33,6 +33,8 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
 {
     if (from)
         preimage_before_move(f, in);
+    if (in->btime != f->now && fsm_level(f) >= LEVEL_BOUNDED)
+        in->named = f->now;
     dslot_put(f, to->dir->ino, to->cookie, to->name, in->ino, in->mode);
     if (f->name_watcher)
         f->name_watcher(f->name_watcher_arg, to->dir->ino, to->name);

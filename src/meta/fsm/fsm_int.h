@@ -72,6 +72,8 @@ enum fsm_table {
     TAB_SCHEDULE = '|', /* directory: snapshots from time to time */
     TAB_STATES = '}',  /* file, generation: its states that clones have (fsm_frozen_state.c) */
     TAB_CREDIT = '~',  /* session, directory of a quota; 0, delegated directory (fsm_quota_credit.c) */
+    TAB_VERSIONS = 0x7f, /* protected trees and their versions (versions/version_rows.h) */
+    TAB_RETENTION = 0x80, /* locked files */
     TAB_END,           /* behind the last */
 };
 
@@ -139,6 +141,21 @@ struct dir_shortcut {
     uint64_t tree_version, stop, to;
 };
 
+/*
+ * The numbers in the extension area of an inode's row, as X(tag, member), in ascending order of their tags. Only those that are not 0 are
+ * stored. A tag is never reused, and a new one needs a feature level, because a server refuses a row with a tag that it does not know.
+ */
+#define INODE_EXTENSIONS(X) \
+    X(1, named)           /* when it last got a name, other than by being created */ \
+    X(2, version)         /* a file: the ID of its row in TAB_VERSIONS */ \
+    X(3, versioning)      /* a directory: enum versioning_state */ \
+    X(4, versioned_since) \
+    X(5, version_rows)    /* a versioned directory: the number of its versions and delete markers */ \
+    X(6, lock)            /* enum lock_flags */ \
+    X(7, retain_until)    /* a file */ \
+    X(8, retain_for)      /* a directory: its default retention, in seconds */
+#define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
+
 struct inode {
     union { /* the attributes that the namespace rules decide, as a whole and by name */
         struct ns_inode ns;
@@ -163,6 +180,7 @@ struct inode {
     struct fsm_below below; /* a directory's; what f->sums has comes on top */
     uint64_t written; /* the last epoch under which a caller wrote or cut (PROTOCOL 3.8); 0: perhaps that of now */
     uint64_t replaced; /* 1 + the blocks of older generations that were ever overwritten (PROTOCOL 13.18); 0: not counted */
+    INODE_EXTENSIONS(INODE_EXTENSION_MEMBER)
     uint32_t xattrs, xattr_bytes;
     bool clean; /* durable on all voters; false while X is held */
     bool tells; /* a directory: what has its only name here knows that */
@@ -536,6 +554,7 @@ struct deletion {
     uint64_t size;
     uint64_t min_keep; /* seconds */
     bool version;      /* the inode was made for the trash and has no other name, so it must be kept */
+    bool recorded;     /* the caller maintains the rows of the key in a versioned directory */
     bool purge;        /* the directory is deleted for good: nothing enters the trash, and the caller deletes the slot */
     bool tree;         /* the inode is a directory that enters the trash with all its entries ... */
     uint64_t until;    /* ... and expires at this time */

@@ -41,6 +41,12 @@ void attr_fill(struct fsm *f, uint64_t session, const struct inode *in, struct w
         .reach = inode_reach(in),
         .parent = S_ISDIR(in->mode) || in->nlink == 1 ? in->parent : 0,
         .xattrs = in->xattrs,
+        .named = in->named,
+        .version = in->version,
+        .versioned_since = in->versioned_since,
+        .versioning = (uint32_t)in->versioning,
+        .lock = (uint32_t)in->lock,
+        .retain_until = in->retain_until,
         .data_state = dead               ? DATA_UNSIZED
                       : in->unclean_from ? DATA_UNCLEAN
                       : in->clean        ? DATA_CLEAN

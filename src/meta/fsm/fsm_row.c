@@ -161,7 +161,58 @@ enum { ROW_CLOSED = 128, ROW2_HINT = 32, ROW2_BASE = 64 }; /* LEVEL_CLONES */
         &(in)->trash.first, &(in)->trash.began, &(in)->trash.last, &(in)->trash.mtime, &(in)->trash.files,          \
             &(in)->trash.bytes, &(in)->trash.until                                                                  \
     }
-#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8 + 2 + 32 + 28 + 8)
+#define INODE_ROW_MAX (4 + 16 + 15 * 8 + 8 + 44 + FSM_HORIZON_ROOM * 16 + 8 + 16 + 24 + 8 + 7 * 8 + 2 + 32 + 28 + 8 + EXTENSIONS_MAX)
+
+/* A row of this version has an extension area: the number of fields, and a tag, a length and a little-endian number for each. */
+#define INODE_VERSION_EXTENDED (FSM_FORMAT_VERSION + 1)
+#define EXTENSION_ROW(tag, member) {tag, offsetof(struct inode, member)},
+static const struct extension {
+    uint8_t tag;
+    size_t offset;
+} extensions[] = {INODE_EXTENSIONS(EXTENSION_ROW)};
+#define EXTENSIONS_MAX (1 + ARRAY_SIZE(extensions) * (2 + sizeof(uint64_t)))
+
+/* Returns false, and writes nothing, if @in needs no extension area. */
+static bool extensions_encode(const struct inode *in, struct rowbuf *b)
+{
+    uint8_t *count = b->p;
+
+    for (const struct extension *e = extensions; e < extensions + ARRAY_SIZE(extensions); e++) {
+        uint64_t value;
+
+        memcpy(&value, (const char *)in + e->offset, sizeof(value));
+        if (!value)
+            continue;
+        if (b->p == count)
+            put_u8(b, 0);
+        ++*count;
+        put_u8(b, e->tag);
+        put_u8(b, (uint8_t)(8 - __builtin_clzll(value) / 8));
+        for (; value; value >>= 8)
+            put_u8(b, (uint8_t)value);
+    }
+    return b->p != count;
+}
+
+static void extensions_decode(struct inode *in, unsigned count, struct rowget *g)
+{
+    for (const struct extension *e = extensions; e < extensions + ARRAY_SIZE(extensions); e++) {
+        uint64_t value = 0;
+
+        if (count && g->p < g->end && *g->p == e->tag) {
+            unsigned len;
+
+            count--;
+            g->p++;
+            len = get_u8(g);
+            g->bad = g->bad || len > sizeof(value);
+            for (unsigned i = 0; i < len && !g->bad; i++)
+                value |= (uint64_t)get_u8(g) << 8 * i;
+        }
+        memcpy((char *)in + e->offset, &value, sizeof(value));
+    }
+    g->bad = g->bad || count > 0;
+}
 
 static bool has_trash(const struct inode *in)
 {
@@ -284,6 +335,8 @@ static size_t inode_encode(const struct inode *in, uint8_t *row)
     if (has_trash(in))
         trash_encode(in, &b);
     clones_encode(in, &b);
+    if (extensions_encode(in, &b))
+        row[0] = INODE_VERSION_EXTENDED;
     if (in->replaced) /* LEVEL_RETENTION; no flag is left for it, so it has to stay last */
         put_u64(&b, in->replaced);
     return (size_t)(b.p - row);
@@ -353,13 +406,14 @@ bool inode_decode(struct slice row, uint64_t ino, struct inode *in)
         trash_words_decode(in, &g);
     in->closed = bits & ROW_CLOSED;
     clones_decode(in, bits2, &g);
+    extensions_decode(in, version == INODE_VERSION_EXTENDED ? get_u8(&g) : 0, &g);
     in->replaced = S_ISREG(in->mode) && g.p < g.end ? get_u64(&g) : 0;
     in->dirty = in->gone = false;
     in->lives = 0;
     in->kept = 0;
     in->made_by = 0;
     memset(in->shortcuts, 0, sizeof(in->shortcuts));
-    return version == FSM_FORMAT_VERSION && !g.bad && g.p == g.end;
+    return (version == FSM_FORMAT_VERSION || version == INODE_VERSION_EXTENDED) && !g.bad && g.p == g.end;
 }
 
 void fsm_row_restore(struct slice key, void *value, size_t len)

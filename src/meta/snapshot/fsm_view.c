@@ -100,6 +100,7 @@ bool view_inode(const struct fsm *f, struct inode *in)
 
     in->has_lease = false; /* A directory may still record the delegation of a session that has ended. */
     in->lease = (struct inode_lease){0};
+    in->version = in->versioning = in->versioned_since = in->lock = in->retain_until = 0; /* A snapshot has no history and no locks. */
     if (snap)
         f->past->viewed[snap->slot] = true;
     return snap && snapshot_follows(f->past, snap, in);
