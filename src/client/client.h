@@ -278,6 +278,8 @@ struct tc_call *tc_change_xattr(struct tc_client *c, uint64_t ino, const char *n
  */
 struct tc_call *tc_trash(struct tc_client *c, const struct trash_req *req, tc_bytes_fn *fn, void *arg);
 struct tc_call *tc_trash_list(struct tc_client *c, const struct trash_list_req *req, tc_bytes_fn *fn, void *arg);
+/* The same for any request of @type whose effects the leader recalls from this client, too. Its context is filled in. */
+struct tc_call *tc_leader_request(struct tc_client *c, uint16_t type, const void *req, tc_bytes_fn *fn, void *arg);
 
 /* ---- open files ---- */
 enum tc_open_flags { TC_OPEN_READ = 1, TC_OPEN_WRITE = 2, TC_OPEN_APPEND = 4, TC_OPEN_TRUNC = 8, TC_OPEN_SYNC = 16,

@@ -178,7 +178,7 @@ static const struct expected *condition_of(const struct pathfs_name *at)
 }
 
 /* Returns @room, or NULL if the trash is to record no user. */
-static const struct deleter *deleter_of(struct pathfs_user user, struct deleter *room)
+const struct deleter *pathfs_deleter(struct pathfs_user user, struct deleter *room)
 {
     if (!user.name || !user.name[0])
         return NULL;
@@ -190,7 +190,7 @@ int pathfs_unlink(struct fiber *f, struct pathfs_name at, bool is_dir, struct pa
 {
     struct deleter by;
 
-    return PATHFS_CHANGE(f, tc_unlink_if, at.dir, at.name, is_dir, condition_of(&at), deleter_of(user, &by), pathfs_on_status);
+    return PATHFS_CHANGE(f, tc_unlink_if, at.dir, at.name, is_dir, condition_of(&at), pathfs_deleter(user, &by), pathfs_on_status);
 }
 
 int pathfs_rename(struct fiber *f, struct pathfs_name from, struct pathfs_name to, uint32_t flags, struct pathfs_user user)
@@ -198,7 +198,7 @@ int pathfs_rename(struct fiber *f, struct pathfs_name from, struct pathfs_name t
     struct deleter by;
 
     return PATHFS_CHANGE(f, tc_rename_if, from.dir, from.name, to.dir, to.name, flags, condition_of(&from), condition_of(&to),
-                         deleter_of(user, &by), pathfs_on_status);
+                         pathfs_deleter(user, &by), pathfs_on_status);
 }
 
 /* ---- Open files ---- */
@@ -269,7 +269,7 @@ int pathfs_trash(struct fiber *f, struct trash_req req, struct pathfs_user user,
 {
     int r;
 
-    req.has_deleter = deleter_of(user, &req.deleter) != NULL;
+    req.has_deleter = pathfs_deleter(user, &req.deleter) != NULL;
     r = PATHFS_CHANGE(f, tc_trash, &req, pathfs_on_bytes);
     return ret_res ? pathfs_decode_reply(f, r, &trash_res_schema, ret_res) : r;
 }

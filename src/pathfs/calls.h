@@ -36,6 +36,8 @@ struct pathfs_user {
     uint32_t uid, gid;
 };
 
+/* Returns @room, or NULL if @user is the process itself. */
+const struct deleter *pathfs_deleter(struct pathfs_user user, struct deleter *room);
 struct tc_cred pathfs_new_owner(struct pathfs_user user, const struct node *dir);
 /* The permissions of a directory that is created in @dir. Those of a file are the same without the execute bits. */
 uint32_t pathfs_new_mode(const struct node *dir);

@@ -16,6 +16,7 @@
 #include "namespace/acl.h"
 #include "namespace/xattr_cache.h"
 #include "pathfs/resolve.h"
+#include "pathfs/versions.h"
 
 #define SPACE_CHECKED_MIN (UINT64_C(64) << 20) /* From this size on, a refusal at the end would waste too much. */
 #define RACES_MAX 8                            /* attempts to take a name that other clients keep creating and deleting */
@@ -134,7 +135,9 @@ static int inherit_default_acl(struct fiber *f, struct pathfs_temp *t, const str
     return r;
 }
 
-static int inherit(struct fiber *f, struct pathfs_temp *t, const struct pathfs_publication *p, const struct node *target)
+/* Sets the extended attributes, and returns the others in @out. */
+static int inherit(struct fiber *f, struct pathfs_temp *t, const struct pathfs_publication *p, const struct node *target,
+                   struct setattr_req *out)
 {
     const struct node *model = p->like ? p->like : target->ino ? target : NULL;
     struct tc_cred owner = model ? (struct tc_cred){.uid = model->uid, .gid = model->gid} : pathfs_new_owner(p->user, p->dir);
@@ -150,7 +153,40 @@ static int inherit(struct fiber *f, struct pathfs_temp *t, const struct pathfs_p
         r = inherit_xattrs(f, t, p, target->ino);
     else if (!model && p->dir->xattrs)
         r = inherit_default_acl(f, t, p->dir, &set.mode);
-    return r < 0 ? r : pathfs_setattr(f, &set);
+    *out = set;
+    return r;
+}
+
+static int put_file(struct fiber *f, const struct pathfs_temp *t, const struct pathfs_publication *p, struct pathfs_name to,
+                    const struct setattr_req *set)
+{
+    const struct pathfs_name from = {.dir = t->dir, .name = t->name};
+    int r = pathfs_setattr(f, set);
+
+    return r < 0 ? r : pathfs_rename(f, from, to, p->replaced ? 0 : RENAME_NOREPLACE, p->user);
+}
+
+/* The request includes the attributes, which makes up for the log entry that ends the write lease. */
+static int put_version(struct fiber *f, const struct pathfs_temp *t, struct pathfs_publication *p, struct pathfs_name to,
+                       const struct setattr_req *set)
+{
+    struct versioning_req req = *p->version;
+    struct versioning_res res = {0};
+    int r;
+
+    req.op = VERSIONING_PUT;
+    req.dir = to.dir;
+    req.name = wire_str_of(to.name);
+    req.expect = to.expect;
+    req.has_expect = expected_is_set(&to.expect);
+    req.no_replace = !p->replaced;
+    req.from_dir = t->dir;
+    req.from_name = wire_str_of(t->name);
+    req.attrs = *set;
+    req.has_attrs = req.attrs.has_ctx = true;
+    r = pathfs_versioning(f, req, p->user, &res);
+    p->version_id = res.id;
+    return r;
 }
 
 int pathfs_publish(struct fiber *f, struct pathfs_temp *temp, struct pathfs_publication *p)
@@ -159,15 +195,16 @@ int pathfs_publish(struct fiber *f, struct pathfs_temp *temp, struct pathfs_publ
 
     for (unsigned races = 0; r == 0; races++) {
         struct pathfs_name to = {.dir = p->dir->ino, .name = p->name};
+        struct setattr_req set;
         struct node target;
 
         r = pathfs_probe(f, 0, to.dir, to.name, &target);
         r = r != 0 ? r : p->check(p->arg, &target, &to.expect);
-        r = r != 0 ? r : inherit(f, temp, p, &target);
+        r = r != 0 ? r : inherit(f, temp, p, &target, &set);
         if (r != 0)
             break;
         p->replaced = target.ino != 0;
-        r = pathfs_rename(f, (struct pathfs_name){.dir = temp->dir, .name = temp->name}, to, p->replaced ? 0 : RENAME_NOREPLACE, p->user);
+        r = p->version ? put_version(f, temp, p, to, &set) : put_file(f, temp, p, to, &set);
         temp->keep = temp->keep || r == 0;
         if (r != -TC_E_EXIST || races == RACES_MAX)
             break;

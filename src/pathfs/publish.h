@@ -37,6 +37,8 @@ int pathfs_temp_create(struct fiber *f, uint64_t expected, struct pathfs_temp **
  */
 int pathfs_temp_open(struct fiber *f, uint64_t dir, const char *name, uint64_t size, struct pathfs_temp **ret_temp);
 
+struct versioning_req;
+
 struct pathfs_publication {
     const struct node *dir;
     const char *name;
@@ -50,8 +52,11 @@ struct pathfs_publication {
     const char *mime_type;   /* NULL: that of a replaced file is kept; "": the file has none */
     const uint64_t *mtime;   /* NULL: the time of the last write */
     const struct node *like; /* Optional: the file gets the owner and permission bits of this one, and inherits nothing. */
+    /* Optional: the file becomes a version, and so does the one that it replaces. Set the bucket, the key and any lock. */
+    const struct versioning_req *version;
 
-    bool replaced; /* the result: a file had the name before */
+    bool replaced;       /* the result: a file had the name before */
+    uint64_t version_id; /* likewise */
 };
 
 /*

@@ -14,6 +14,12 @@
 #include "common/wire/schedule.h"
 #include "namespace/ops.h"
 
+/* Any request. All but USAGE begin with a context. */
+union request {
+    struct session_close_req head;
+    uint8_t bytes[1024];
+};
+
 struct trash_call {
     struct tc_call call;
     uint16_t type;
@@ -41,15 +47,7 @@ static void trash_tick(struct tc_call *call)
 {
     struct trash_call *t = container_of(call, struct trash_call, call);
     const struct wire_schema *schema = schema_of(t->type, WIRE_REQUEST);
-    union {
-        struct trash_req trash;
-        struct trash_list_req trash_list;
-        struct snapshot_req snapshot;
-        struct snapshot_list_req snapshot_list;
-        struct snapshot_diff_req snapshot_diff;
-        struct clone_tree_req clone_tree;
-        struct usage_req usage;
-    } req;
+    union request req;
     unsigned flags = t->type == MSG_USAGE ? RPC_NO_CTX | RPC_TO_LEADER : ns_op_find(t->type) ? RPC_MUTATION : RPC_READ;
     int r;
 
@@ -97,22 +95,26 @@ static struct tc_call *start(struct tc_client *c, const struct call_kind *kind, 
     return call_start(call);
 }
 
+struct tc_call *tc_leader_request(struct tc_client *c, uint16_t type, const void *req, tc_bytes_fn *fn, void *arg)
+{
+    const struct wire_schema *schema = schema_of(type, WIRE_REQUEST);
+    union request with;
+
+    ASSERT(schema->size <= sizeof(with) && schema->fields[0].sub == &req_ctx_schema);
+    memcpy(&with, req, schema->size);
+    with.head.ctx = (struct req_ctx){0};
+    req_has_ctx(&with.head);
+    return start(c, ns_op_find(type) ? &change_kind : &list_kind, type, wire_encode(schema, &with), fn, arg);
+}
+
 struct tc_call *tc_trash(struct tc_client *c, const struct trash_req *req, tc_bytes_fn *fn, void *arg)
 {
-    struct trash_req with = *req;
-
-    with.ctx = (struct req_ctx){0};
-    req_has_ctx(&with);
-    return start(c, &change_kind, MSG_TRASH, wire_encode(&trash_req_schema, &with), fn, arg);
+    return tc_leader_request(c, MSG_TRASH, req, fn, arg);
 }
 
 struct tc_call *tc_trash_list(struct tc_client *c, const struct trash_list_req *req, tc_bytes_fn *fn, void *arg)
 {
-    struct trash_list_req with = *req;
-
-    with.ctx = (struct req_ctx){0};
-    req_has_ctx(&with);
-    return start(c, &list_kind, MSG_TRASH_LIST, wire_encode(&trash_list_req_schema, &with), fn, arg);
+    return tc_leader_request(c, MSG_TRASH_LIST, req, fn, arg);
 }
 
 struct tc_call *tc_schedule(struct tc_client *c, uint64_t dir, uint32_t uid, const struct schedule *schedule, tc_bytes_fn *fn, void *arg)
@@ -141,11 +143,7 @@ struct tc_call *tc_snapshot_list(struct tc_client *c, uint64_t dir, uint32_t aft
 
 struct tc_call *tc_snapshot_diff(struct tc_client *c, const struct snapshot_diff_req *req, tc_bytes_fn *fn, void *arg)
 {
-    struct snapshot_diff_req with = *req;
-
-    with.ctx = (struct req_ctx){0};
-    req_has_ctx(&with);
-    return start(c, &list_kind, MSG_SNAPSHOT_DIFF, wire_encode(&snapshot_diff_req_schema, &with), fn, arg);
+    return tc_leader_request(c, MSG_SNAPSHOT_DIFF, req, fn, arg);
 }
 
 struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes_fn *fn, void *arg)
@@ -155,9 +153,5 @@ struct tc_call *tc_usage(struct tc_client *c, uint64_t dir, bool above, tc_bytes
 
 struct tc_call *tc_clone_tree(struct tc_client *c, const struct clone_tree_req *req, tc_bytes_fn *fn, void *arg)
 {
-    struct clone_tree_req with = *req;
-
-    with.ctx = (struct req_ctx){0};
-    req_has_ctx(&with);
-    return start(c, &change_kind, MSG_CLONE_TREE, wire_encode(&clone_tree_req_schema, &with), fn, arg);
+    return tc_leader_request(c, MSG_CLONE_TREE, req, fn, arg);
 }

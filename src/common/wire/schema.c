@@ -23,6 +23,7 @@
 #include "common/wire/secrets.h"
 #include "common/wire/poll_sizes.h"
 #include "common/wire/verify.h"
+#include "common/wire/versioning.h"
 
 WIRE_DEFINE(req_ctx, REQ_CTX)
 WIRE_DEFINE(horizon, HORIZON)
@@ -125,6 +126,11 @@ WIRE_DEFINE(trash_res, TRASH_RES)
 WIRE_DEFINE(trash_list_req, TRASH_LIST_REQ)
 WIRE_DEFINE(trash_item, TRASH_ITEM)
 WIRE_DEFINE(trash_list_res, TRASH_LIST_RES)
+WIRE_DEFINE(versioning_req, VERSIONING_REQ)
+WIRE_DEFINE(versioning_res, VERSIONING_RES)
+WIRE_DEFINE(version_list_req, VERSION_LIST_REQ)
+WIRE_DEFINE(version_item, VERSION_ITEM)
+WIRE_DEFINE(version_list_res, VERSION_LIST_RES)
 WIRE_DEFINE(genesis, GENESIS)
 WIRE_DEFINE(meta_change_req, META_CHANGE_REQ)
 WIRE_DEFINE(meta_change_res, META_CHANGE_RES)
@@ -297,8 +303,10 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_SNAPSHOT, "SNAPSHOT", ANY(snapshot_req), ANY(entry_res), NULL, RIGHT_WRITE},
     {MSG_CLONE, "CLONE", ANY(clone_req), ANY(entry_res), NULL, RIGHT_WRITE},
     {MSG_CLONE_TREE, "CLONE_TREE", ANY(clone_tree_req), ANY(clone_tree_res), NULL, RIGHT_WRITE},
+    {MSG_VERSIONING, "VERSIONING", ANY(versioning_req), ANY(versioning_res), NULL, RIGHT_WRITE},
     {MSG_RECALL, "RECALL", NULL, NULL, ANY(recall_msg), RIGHT_SERVERS},
     {MSG_LEADER, "LEADER", NULL, NULL, ANY(leader_msg), RIGHT_SERVERS},
+    {MSG_VERSION_LIST, "VERSION_LIST", ANY(version_list_req), ANY(version_list_res), NULL, RIGHT_READ},
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_SNAPSHOT_SURVEY, "SNAPSHOT_SURVEY", ANY(snapshot_survey_req), ANY(snapshot_survey_res), NULL, RIGHT_READ},
     {MSG_SNAPSHOT_DIFF, "SNAPSHOT_DIFF", ANY(snapshot_diff_req), ANY(snapshot_diff_res), NULL, RIGHT_READ},
@@ -479,6 +487,11 @@ static const struct wire_schema *const schemas[] = {
     ANY(trash_list_req),
     ANY(trash_item),
     ANY(trash_list_res),
+    ANY(versioning_req),
+    ANY(versioning_res),
+    ANY(version_list_req),
+    ANY(version_item),
+    ANY(version_list_res),
     ANY(genesis),
     ANY(meta_change_req),
     ANY(meta_change_res),
