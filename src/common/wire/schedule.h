@@ -32,7 +32,9 @@ WIRE_DECLARE(snapshot_list_req, SNAPSHOT_LIST_REQ)
     F(u64, dir, 7, false) /* the snapshot's root: this directory or an ancestor */             \
     F(u64, owner, 8, false) /* 1 + the uid that owns it; 0 from an earlier release */            \
     F(boolean, by_user, 9, false) /* it records that a user other than root took it */         \
-    F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */
+    F(u32, faults, 10, false)     /* of its mirror: enum mirror_fault */                    \
+    F(u32, lock, 11, false)       /* the mode of its lock, unless that has expired */          \
+    F(u64, locked_until, 12, false)
 WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
 #define SNAPSHOT_LIST_MAX 48u
 /* As `after`: return only the settings of @dir, which may then be in a snapshot (13.20). UINT32_MAX itself asks for the schedule alone. */
@@ -45,7 +47,8 @@ WIRE_DECLARE(snapshot_item, SNAPSHOT_ITEM)
     F(u64, dir, 5, false)                                                                      \
     S(dir_settings, settings, 10, false)                                                       \
     F(boolean, approximate, 11, false) /* the snapshot is older than LEVEL_SAFEGUARDS, and these are the last known settings */ \
-    F(u64, expiry_horizon, 25, false) /* PROTOCOL 9.9; older servers leave it out */
+    F(u64, expiry_horizon, 25, false) /* PROTOCOL 9.9; older servers leave it out */ \
+    F(boolean, knows_locks, 26, false) /* Older servers and mounts, which would ignore a schedule's lock, leave it out. */
 WIRE_DECLARE(snapshot_list_res, SNAPSHOT_LIST_RES)
 
 /* The snapshots of @dir and of all directories below it, oldest first, and the policy. It needs no session. */
@@ -65,7 +68,9 @@ WIRE_DECLARE(snapshot_survey_req, SNAPSHOT_SURVEY_REQ)
     F(u64, bytes, 8, false)  /* that deleting only this snapshot would free */                 \
     F(u64, shared, 9, false) /* that no newer snapshot holds, but older ones or the trash do */ \
     F(u64, dir, 10, false)                                                                     \
-    F(boolean, by_user, 11, false) /* as in snapshot_item */
+    F(boolean, by_user, 11, false) /* as in snapshot_item, like the following */ \
+    F(u32, lock, 12, false)                                                                    \
+    F(u64, locked_until, 13, false)
 WIRE_DECLARE(snapshot_facts, SNAPSHOT_FACTS)
 #define SNAPSHOT_SURVEY_RES(F, S, L)                                                           \
     L(snapshot_facts, items, 1, false)                                                         \

@@ -90,6 +90,7 @@ WIRE_DEFINE(stream_req, STREAM_REQ)
 WIRE_DEFINE(stream_res, STREAM_RES)
 WIRE_DEFINE(schedule, SCHEDULE)
 WIRE_DEFINE(mirror_report, MIRROR_REPORT)
+WIRE_DEFINE(snapshot_lock, SNAPSHOT_LOCK)
 WIRE_DEFINE(snapshot_req, SNAPSHOT_REQ)
 WIRE_DEFINE(clone_req, CLONE_REQ)
 WIRE_DEFINE(clone_tree_req, CLONE_TREE_REQ)
@@ -455,6 +456,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(stream_res),
     ANY(schedule),
     ANY(mirror_report),
+    ANY(snapshot_lock),
     ANY(snapshot_req),
     ANY(clone_req),
     ANY(clone_tree_req),

@@ -767,8 +767,20 @@ WIRE_DECLARE(stream_res, STREAM_RES)
     F(u32, weekly, 3, false)                                                                   \
     F(u32, monthly, 4, false)                                                                  \
     F(u64, done, 5, false) /* in a row: what was due until then was made */ \
-    F(u64, owner, 6, false) /* in a row: 1 + the user who set it; 0: unknown; LEVEL_RETENTION */
+    F(u64, owner, 6, false) /* in a row: 1 + the user who set it; 0: unknown; LEVEL_RETENTION */ \
+    F(u32, lock, 7, false)  /* in a row: the mode in which its snapshots are locked ...; LEVEL_BOUNDED */ \
+    F(u64, lock_s, 8, false) /* ... and for how long */
 WIRE_DECLARE(schedule, SCHEDULE)
+
+/* Locks a snapshot or, together with a schedule, those that it will take (PROTOCOL 13.23). Without a mode, it removes the lock. */
+#define SNAPSHOT_LOCK(F, S, L)                                                                 \
+    F(str, name, 1, false)                                                                     \
+    F(u32, mode, 2, false)   /* RETAIN_GOVERNANCE or RETAIN_COMPLIANCE */                      \
+    F(u64, keep_s, 3, false) /* from now on, or else ... */                                    \
+    F(u64, until, 4, false)                                                                    \
+    F(boolean, bypass_governance, 5, false)                                                    \
+    F(boolean, check_only, 6, false) /* It names no snapshot, and fails if such a lock would be refused. */
+WIRE_DECLARE(snapshot_lock, SNAPSHOT_LOCK)
 
 /* The outcome of a mirror's last run and verification (PROTOCOL 18.4). The masks consist of enum mirror_fault. */
 #define MIRROR_REPORT(F, S, L)                                                                 \
@@ -786,7 +798,8 @@ WIRE_DECLARE(mirror_report, MIRROR_REPORT)
     S(schedule, schedule, 5, false) /* none is made now, but from time to time; LEVEL_SCHEDULE */ \
     F(u32, uid, 6, false)           /* who says so */ \
     F(boolean, with_uid, 7, false)  /* Older clients give uid only with a schedule. */ \
-    S(mirror_report, report, 8, false) /* LEVEL_SAFEGUARDS. The name is empty, so older servers refuse the request. */
+    S(mirror_report, report, 8, false) /* LEVEL_SAFEGUARDS. The name is empty, so older servers refuse the request. */ \
+    S(snapshot_lock, lock, 9, false)   /* LEVEL_BOUNDED. The name is empty here too. */
 WIRE_DECLARE(snapshot_req, SNAPSHOT_REQ)
 
 /*

@@ -46,7 +46,8 @@ WIRE_DECLARE(diff_entry, DIFF_ENTRY)
     S(schedule, schedule, 6, false)                                                            \
     F(boolean, has_retention, 7, false)                                                        \
     F(u64, retention, 8, false) /* of the trash, in seconds */                                 \
-    F(boolean, own_keys, 9, false)
+    F(boolean, own_keys, 9, false)                                                             \
+    F(boolean, versioned, 10, false) /* DIFF_SETTINGS: it is a versioned directory, or it is the top and lies in one */
 WIRE_DECLARE(dir_settings, DIR_SETTINGS)
 
 #define SNAPSHOT_DIFF_RES(F, S, L)                                                             \

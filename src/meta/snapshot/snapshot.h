@@ -36,6 +36,8 @@ struct snapshot {
     uint64_t made;  /* leader time, ns */
     bool scheduled; /* A schedule took it and will delete it. Otherwise both are done by hand. */
     uint64_t owner; /* 1 + the user who took it or set its schedule; 0: unknown, and the owner of the directory stands in */
+    uint64_t locked_until;
+    uint8_t lock;   /* RETAIN_GOVERNANCE, RETAIN_COMPLIANCE or 0 (snapshot_lock.h) */
     uint8_t faults; /* enum mirror_fault; all live snapshots of a mirror have the same */
     uint8_t name_len;
     char name[NAME_LEN_MAX];
