@@ -23,6 +23,7 @@
 #include "common/wire/schedule.h"
 #include "common/wire/notify.h"
 #include "common/wire/poll_sizes.h"
+#include "common/wire/retention.h"
 #include "common/wire/versioning.h"
 
 enum { READER = 1, WRITER, OPERATOR, REVOKED, OFFICE, RENEWED, SHARER };
@@ -70,8 +71,8 @@ static const struct {
     {MSG_UNLINK, 'w'},         {MSG_RENAME, 'w'},         {MSG_SETATTR, 'w'},       {MSG_SETXATTR, 'w'},
     {MSG_REMOVEXATTR, 'w'},    {MSG_LEASE_GET_X, 'w'},    {MSG_COMMIT, 'w'},        {MSG_LOCK, 'r'},
     {MSG_LOCK_END, 'r'},       {MSG_STREAM, 'w'},         {MSG_TRASH, 'w'},          {MSG_SNAPSHOT, 'w'},
-    {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},     {MSG_VERSIONING, 'w'},
-    {MSG_VERSION_LIST, 'r'},
+    {MSG_CLONE, 'w'},          {MSG_CLONE_TREE, 'w'},     {MSG_VERSIONING, 'w'},    {MSG_RETENTION, 'w'},
+    {MSG_VERSION_LIST, 'r'},   {MSG_RETENTION_GET, 'r'},  {MSG_RETENTION_POLICY, 'o'},
     {MSG_QUOTA, 'o'},          {MSG_SNAPSHOT_SURVEY, 'r'}, {MSG_SNAPSHOT_DIFF, 'r'},
     {MSG_REPLICATION, 'o'},
     {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
@@ -199,7 +200,10 @@ static const struct {
     {MSG_CLONE, "ino from"},
     {MSG_CLONE_TREE, "from to"},
     {MSG_VERSIONING, "bucket dir from_dir attrs.ino"},
+    {MSG_RETENTION, "ino"},
     {MSG_VERSION_LIST, "dir"},
+    {MSG_RETENTION_GET, "ino"},
+    {MSG_RETENTION_POLICY, "-"},
     {MSG_QUOTA, "-"},
     {MSG_SNAPSHOT_SURVEY, "dir"},
     {MSG_SNAPSHOT_DIFF, "older newer"}, /* views, which are in no share */

@@ -132,6 +132,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_PGS_MOVING, "pgs_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
     P(PROBLEM_REBUILD_PAUSED, "rebuild_paused", STORAGE, WARNING, NULL) \
     P(PROBLEM_EXPIRED_EARLY, "expired_early", CLUSTER, WARNING, NULL) \
+    P(PROBLEM_LOCK_BLOCKED, "lock_blocked", CLUSTER, WARNING, \
+      "replace them with copies; `tercet lock show --recursive DIR` lists them as unlocked") \
     P(PROBLEM_REPLICATION_LOW, "replication_low", CLUSTER, INFO, "keep three replicas with `tercet replicas 3`") \
     P(PROBLEM_REPLICATION_CHANGING, "replication_changing", CLUSTER, INFO, "follow the progress with `tercet replicas --wait`") \
     P(PROBLEM_REPLICATION_BLOCKED, "replication_blocked", STORAGE, WARNING, \

@@ -161,6 +161,13 @@ STATUS_DECLARE(status_capacity, STATUS_CAPACITY)
 #define STATUS_TRASH(F) F(ALWAYS, u64, names) F(ALWAYS, u64, bytes)
 STATUS_DECLARE(status_trash, STATUS_TRASH)
 
+/* Files with a retention lock or a legal hold. The times are in nanoseconds. */
+#define STATUS_LOCKS(F) \
+    F(ALWAYS, u64, files) F(ALWAYS, u64, bytes) F(ALWAYS, u64, compliance_bytes) F(ALWAYS, u64, held_bytes) \
+    F(OPTIONAL, u64, next_expiry) F(OPTIONAL, u64, last_expiry) F(ALWAYS, u64, delay_s) F(ALWAYS, u64, pending) \
+    F(ALWAYS, u64, max_compliance_s) F(ALWAYS, list, problems, status_problem)
+STATUS_DECLARE(status_locks, STATUS_LOCKS)
+
 #define STATUS_MIRROR(F) \
     F(ALWAYS, text, name) F(ALWAYS, text, directory) F(ALWAYS, u64, interval_s) F(ALWAYS, u64, lag_s) F(ALWAYS, flag, copied) \
     F(ALWAYS, flag, late) F(ALWAYS, flag, run_failed) F(ALWAYS, flag, verify_failed)
@@ -304,7 +311,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \
     F(SERVING, list, silent_sessions, status_silent_session) F(SERVING, texts, fenced_clients) \
     F(SERVING, object, snapshots, status_snapshots) F(SERVING, object, backup, status_backup) F(OPTIONAL, object, salvage, status_salvage) \
-    F(OPTIONAL, object, protection, status_protection) \
+    F(OPTIONAL, object, protection, status_protection) F(OPTIONAL, object, locks, status_locks) \
     F(SERVING, u64, unclean) F(SERVING, u64, orphans) F(SERVING, u64, sessions) F(SERVING, list, client_versions, status_client_build) \
     F(SERVING, u64, leases) F(LEADER, object, counters, status_counters) \
     /* Only on request (enum status_what). */ \

@@ -5,6 +5,7 @@
  */
 #include "common/wire/schema.h"
 
+#include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
 #include "common/wire/activity.h"
@@ -132,6 +133,11 @@ WIRE_DEFINE(versioning_res, VERSIONING_RES)
 WIRE_DEFINE(version_list_req, VERSION_LIST_REQ)
 WIRE_DEFINE(version_item, VERSION_ITEM)
 WIRE_DEFINE(version_list_res, VERSION_LIST_RES)
+WIRE_DEFINE(retention_req, RETENTION_REQ)
+WIRE_DEFINE(retention_get_req, RETENTION_GET_REQ)
+WIRE_DEFINE(retention_res, RETENTION_RES)
+WIRE_DEFINE(retention_policy, RETENTION_POLICY)
+WIRE_DEFINE(cmd_write_once, CMD_WRITE_ONCE_FIELDS)
 WIRE_DEFINE(genesis, GENESIS)
 WIRE_DEFINE(meta_change_req, META_CHANGE_REQ)
 WIRE_DEFINE(meta_change_res, META_CHANGE_RES)
@@ -305,9 +311,12 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_CLONE, "CLONE", ANY(clone_req), ANY(entry_res), NULL, RIGHT_WRITE},
     {MSG_CLONE_TREE, "CLONE_TREE", ANY(clone_tree_req), ANY(clone_tree_res), NULL, RIGHT_WRITE},
     {MSG_VERSIONING, "VERSIONING", ANY(versioning_req), ANY(versioning_res), NULL, RIGHT_WRITE},
+    {MSG_RETENTION, "RETENTION", ANY(retention_req), ANY(retention_res), NULL, RIGHT_WRITE},
     {MSG_RECALL, "RECALL", NULL, NULL, ANY(recall_msg), RIGHT_SERVERS},
     {MSG_LEADER, "LEADER", NULL, NULL, ANY(leader_msg), RIGHT_SERVERS},
     {MSG_VERSION_LIST, "VERSION_LIST", ANY(version_list_req), ANY(version_list_res), NULL, RIGHT_READ},
+    {MSG_RETENTION_GET, "RETENTION_GET", ANY(retention_get_req), ANY(retention_res), NULL, RIGHT_READ},
+    {MSG_RETENTION_POLICY, "RETENTION_POLICY", ANY(retention_policy), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_QUOTA, "QUOTA", ANY(quota_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_SNAPSHOT_SURVEY, "SNAPSHOT_SURVEY", ANY(snapshot_survey_req), ANY(snapshot_survey_res), NULL, RIGHT_READ},
     {MSG_SNAPSHOT_DIFF, "SNAPSHOT_DIFF", ANY(snapshot_diff_req), ANY(snapshot_diff_res), NULL, RIGHT_READ},
@@ -494,6 +503,11 @@ static const struct wire_schema *const schemas[] = {
     ANY(version_list_req),
     ANY(version_item),
     ANY(version_list_res),
+    ANY(retention_req),
+    ANY(retention_get_req),
+    ANY(retention_res),
+    ANY(retention_policy),
+    ANY(cmd_write_once),
     ANY(genesis),
     ANY(meta_change_req),
     ANY(meta_change_res),

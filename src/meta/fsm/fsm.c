@@ -12,6 +12,7 @@
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/retention/policy.h"
 #include "namespace/ops.h"
 
 #include <sodium.h>
@@ -30,6 +31,7 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
     f->batch = kv_batch_new(kv);
     keys_open(f);
     quota_open(f);
+    retention_open(f);
     snapshots_open(f);
     trash_open(f);
     r = meta_load(f);
@@ -37,6 +39,8 @@ int fsm_open(struct kv *kv, struct fsm **ret_fsm)
         r = queues_load(f);
     if (r == 0)
         r = expiry_load(f);
+    if (r == 0)
+        r = retention_load(f);
     if (r == 0)
         r = cluster_load(f);
     if (r == 0)
@@ -71,6 +75,7 @@ struct fsm *fsm_close(struct fsm *f)
     cluster_unload(f);
     keys_close(f);
     quota_close(f);
+    retention_close(f);
     snapshots_close(f);
     trash_close(f);
     wire_arena_fini(&f->arena);
@@ -308,6 +313,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_QUOTA,          quota_req,          op_quota) \
     X(CMD_QUOTA_RELEASE,  cmd_reap,           op_quota_release) \
     X(CMD_CLOCK,          clock_req,          op_clock) \
+    X(CMD_RETENTION_POLICY, retention_policy, op_retention_policy) \
     X(CMD_CLONES,         empty_msg,          op_clones) \
     X(CMD_RECOVER,        cmd_recover,        op_recover)
 /* clang-format on */

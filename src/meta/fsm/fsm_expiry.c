@@ -3,6 +3,7 @@
 #include "meta/fsm/fsm_expiry.h"
 
 #include "meta/fsm/fsm_int.h"
+#include "meta/retention/policy.h"
 
 static struct key expiry_key(void)
 {
@@ -74,6 +75,7 @@ void expiry_account(struct fsm *f, uint64_t from, uint64_t elapsed_ns)
     if (fsm_level(f) < LEVEL_EVIDENCE)
         return;
     expiry_advance(&f->expiry, (struct expiry_step){from, f->clock, f->trash_id}, elapsed_ns);
+    retention_account(f, from, elapsed_ns);
     if (memcmp(&before, &f->expiry, sizeof before) != 0)
         expiry_save(f);
 }
@@ -84,6 +86,7 @@ static void clock_reset(struct fsm *f, uint64_t to)
 
     expiry_reset(&f->expiry, (struct expiry_step){from, to, f->trash_id});
     f->clock = f->now = to;
+    retention_account(f, from, 0);
     snapshots_clock_reset(f, from - to);
     schedules_clock_reset(f, from - to);
     events_clock_reset(f);

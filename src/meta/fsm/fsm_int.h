@@ -153,7 +153,13 @@ struct dir_shortcut {
     X(5, version_rows)    /* a versioned directory: the number of its versions and delete markers */ \
     X(6, lock)            /* enum lock_flags */ \
     X(7, retain_until)    /* a file */ \
-    X(8, retain_for)      /* a directory: its default retention, in seconds */
+    X(8, retain_for)      /* a directory: its default retention, in seconds */ \
+    X(9, lock_tally)      /* a locked file: the tally in which it is counted (retention/fsm_tally.c) */ \
+    X(10, lock_queued)    /* why it is in the write-once queue (retention/fsm_write_once.c) */ \
+    X(11, lock_idle)      /* a write-once directory, like the rest: after how many seconds without a change a file is locked */ \
+    X(12, held_files)     /* with a legal hold */ \
+    X(13, retained_files) /* an upper bound on those whose retention is running */ \
+    X(14, retained_until) /* the latest of their dates */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -312,6 +318,7 @@ struct fsm {
     struct keylist *keys;
     struct quota_state *quota;
     struct trash_state *trash;
+    struct retention_state *retention;
     struct schedules *schedules;
     uint32_t snapshots; /* that there are: only then anything of the past is kept */
     struct past *past;  /* snapshot_int.h; NULL: none was ever made */

@@ -10,10 +10,11 @@
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/retention/policy.h"
 
 static bool table_is_loaded(uint8_t table)
 {
-    return table && strchr("bdefiknopqrstuvwx{|}", table);
+    return (table && strchr("bdefiknopqrstuvwx{|}", table)) || table == TAB_VERSIONS || table == TAB_RETENTION;
 }
 
 static bool table_is_of_snapshots(uint8_t table)
@@ -119,6 +120,8 @@ static int load_end(struct fsm *f, const struct load_req *req)
     busy_unload(f);
     if (r == 0)
         r = expiry_load(f);
+    if (r == 0)
+        r = retention_load(f);
     if (r == 0) /* Nobody has measured the time since the dump. */
         expiry_account(f, old.clock, 0);
     if (r == 0)

@@ -230,6 +230,7 @@ struct lead {
     struct snapshots_lead *snapshots;
     struct quota_lead *quota;
     struct trash_lead *trash;
+    struct fiber *write_once;
     struct proposal clones_on, key_change, events;
 };
 
