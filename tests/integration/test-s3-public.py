@@ -243,6 +243,9 @@ def ownership(r):
     r.a.request('PUT', '/enforced', **enforced, **public).expect(400, 'InvalidRequest')
     r.a.request('PUT', '/enforced', **enforced).expect()
     r.b.request('PUT', '/enforced/f', **public).expect(403, 'AccessDenied')
+    r.a.request('DELETE', '/enforced', query={'publicAccessBlock': ''}).expect(204)
+    r.b.request('PUT', '/enforced/f', **public).expect(403, 'AccessDenied')
+    r.b.request('PUT', '/enforced', query={'acl': ''}, **public).expect(403, 'AccessDenied')
     r.a.request('PUT', '/with-acls', x_amz_object_ownership='ObjectWriter', **public).expect()
     assert is_public(r, '/with-acls')
 

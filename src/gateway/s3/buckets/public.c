@@ -59,7 +59,7 @@ static bool is_public_read(const char *acl)
 int s3_public_load(struct fiber *f, struct s3 *s3, const struct node *bucket, const char *name, const struct s3_public **ret)
 {
     struct s3_public *p = fiber_alloc(f, sizeof *p, public_fini);
-    const char *policy = NULL, *acl = NULL, *object_acls = NULL;
+    const char *policy = NULL, *acl = NULL, *object_acls = NULL, *ownership = NULL;
     char why[S3_POLICY_WHY_SIZE];
     const struct s3_xml *block;
     int status = s3_setting_get_xml(f, s3, bucket, S3_SETTING_PUBLIC_BLOCK, &block);
@@ -69,7 +69,9 @@ int s3_public_load(struct fiber *f, struct s3 *s3, const struct node *bucket, co
         p->block = (1U << BLOCK_BITS) - 1;
     if (status == 0 && !(p->block & S3_IGNORE_POLICY))
         status = s3_setting_get(f, s3, bucket, S3_SETTING_POLICY, &policy);
-    if (status == 0 && !(p->block & S3_IGNORE_ACLS)) {
+    status = status ? status : s3_setting_get(f, s3, bucket, S3_SETTING_OWNERSHIP, &ownership);
+    p->without_acls = ownership != NULL;
+    if (status == 0 && !(p->block & S3_IGNORE_ACLS) && !p->without_acls) {
         status = s3_setting_get(f, s3, bucket, S3_SETTING_ACL, &acl);
         status = status ? status : s3_setting_get(f, s3, bucket, S3_SETTING_OBJECT_ACLS, &object_acls);
     }
@@ -164,6 +166,8 @@ int s3_public_admit(struct s3_request *r, unsigned block)
     if (!s3_resolved_has_bucket(r->resolved))
         return 0;
     status = s3_public_load(r->f, r->s3, &r->resolved->steps[1], r->bucket, &p);
+    if (status == 0 && block == S3_BLOCK_ACLS && p->without_acls)
+        return S3_WITHOUT_ACLS;
     return status == 0 && (p->block & block) ? S3_PUBLIC_BLOCKED : status;
 }
 

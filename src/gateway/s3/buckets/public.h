@@ -18,8 +18,9 @@ enum { S3_BLOCK_ACLS = 1, S3_BLOCK_POLICY = 2, S3_IGNORE_ACLS = 4, S3_IGNORE_POL
 /* The grants that are in force, provided that the bucket is in the public directory. */
 struct s3_public {
     struct s3_policy policy;
-    bool bucket_acl;  /* The ACL of the bucket is public-read. */
-    bool object_acls; /* Those of its objects may be. */
+    bool bucket_acl;   /* The ACL of the bucket is public-read. */
+    bool object_acls;  /* Those of its objects may be. */
+    bool without_acls; /* It was created with the ownership BucketOwnerEnforced. */
     unsigned block;
 };
 

@@ -14,6 +14,7 @@ static const char *const attributes[S3_SETTINGS] = {
     [S3_SETTING_CORS] = S3_SETTING_PREFIX "cors",
     [S3_SETTING_LIFECYCLE] = S3_SETTING_PREFIX "lifecycle",
     [S3_SETTING_TAGS] = S3_SETTING_PREFIX "tags",
+    [S3_SETTING_OWNERSHIP] = S3_SETTING_PREFIX "ownership",
 };
 
 struct s3_cached_setting {

@@ -23,6 +23,7 @@ enum s3_setting {
     S3_SETTING_CORS,
     S3_SETTING_LIFECYCLE,
     S3_SETTING_TAGS,
+    S3_SETTING_OWNERSHIP,
     S3_SETTINGS,
 };
 

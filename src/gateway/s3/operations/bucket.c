@@ -92,6 +92,8 @@ int s3_create_bucket(struct s3_request *r)
             return S3_BAD_BUCKET_NAME;
         status = ino_is_view(home->ino) ? S3_DENIED : pathfs_mkdir(r->f, home, r->bucket, user_identity(r->user), &made);
         if (status == 0 && without_acls)
+            status = s3_setting_set(r->f, made.ino, S3_SETTING_OWNERSHIP, "BucketOwnerEnforced");
+        if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */
             status = s3_block_store(r->f, made.ino, S3_BLOCK_ACLS | S3_IGNORE_ACLS);
         if (status == 0 && r->acl == S3_ACL_PUBLIC)
             status = s3_setting_set(r->f, made.ino, S3_SETTING_ACL, S3_PUBLIC_READ);

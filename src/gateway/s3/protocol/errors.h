@@ -12,6 +12,7 @@
     E(ANONYMOUS, 403, "AccessDenied", "Requests must be signed; create a key with tercet gateway s3key.")                                \
     E(OTHER_BUCKET, 403, "AccessDenied", "This access key is limited to other buckets.")                                                 \
     E(NOT_PUBLIC, 403, "AccessDenied", "This is not public, so the request must be signed.")                                             \
+    E(WITHOUT_ACLS, 403, "AccessDenied", "This bucket has the ownership BucketOwnerEnforced, so only a policy can make it public.")        \
     E(PUBLIC_OFF, 403, "AccessDenied", "Only the buckets in the directory that the gateway has as s3_public_dir can be made public.")    \
     E(PUBLIC_BLOCKED, 403, "AccessDenied", "The bucket's public access block forbids making anything public.")                           \
     E(OTHER_OWNER, 403, "AccessDenied", "The expected bucket owner must be the access key ID, which stands for the account.")            \
