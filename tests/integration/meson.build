@@ -77,6 +77,7 @@ default_tests = [
   's3-dirs',
   's3-reads',
   's3-public',
+  's3-access',
   's3-lifecycle',
   'gateway',
   'gateway-files',
@@ -267,7 +268,7 @@ ram_tests = [
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
   's3-dirs', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot', 'tdb',
-  's3-forms', 's3-lifecycle', 's3-public', 'mount-stop', 'missed-dentries',
+  's3-forms', 's3-lifecycle', 's3-public', 's3-access', 'mount-stop', 'missed-dentries',
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])

@@ -55,7 +55,7 @@ static int expire(struct fiber *f, void *arg TC_UNUSED)
     struct node bucket = scene_node(f, "b");
     struct s3_expiry e = {.s3 = fiber_alloc(f, sizeof *e.s3, gateway_fini), .user = &user, .name = "b", .bucket = bucket.ino,
                           .day_ms = DAY_MS, .now_ms = now_ms};
-    int status = s3_lifecycle_get(f, e.s3, &bucket, &e.configuration);
+    int status = s3_lifecycle_get(f, e.s3, &(struct s3_bucket){&user, "b", &bucket}, &e.configuration);
 
     status = status ? status : e.configuration ? s3_expire_bucket(f, &e) : CHANGED;
     return status ? status : e.failed ? -TC_E_IO : 0;

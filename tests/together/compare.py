@@ -17,7 +17,7 @@ def read_file(path):
 def read_xattrs(path):
     """The S3 gateway's own attributes are left out. The S3 steps check their effects."""
     return {name: os.getxattr(path, name) for name in os.listxattr(path)
-            if name not in ('user.tercet.s3', 'user.tercet.s3.verified', S3_OBJECT_ACLS)}
+            if name not in ('user.tercet.s3', 'user.tercet.s3.verified', S3_OBJECT_ACLS, S3_OBJECT_ACLS + '.origin')}
 
 
 def same_bytes(got, wanted, symptom, where):

@@ -63,7 +63,7 @@ static int describe(struct request *rq, struct s3 *s3, const struct s3_item *buc
     json_t *href;
     int r = pathfs_refer(rq->f, bucket->object.node.ino, &dir);
 
-    r = r ? r : s3_public_load(rq->f, s3, &dir, name, &p);
+    r = r ? r : s3_public_load(rq->f, s3, &(struct s3_bucket){s3->anonymous, name, &dir}, &p);
     if (r != 0 || !(p->policy.n > 0 || p->bucket_acl || p->object_acls))
         return r == S3_NO_BUCKET || pathfs_is_gone(r) ? 0 : r;
     path = path_copy(&s3->anonymous->root);

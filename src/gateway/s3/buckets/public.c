@@ -56,26 +56,26 @@ static bool is_public_read(const char *acl)
     return acl && strcmp(acl, S3_PUBLIC_READ) == 0;
 }
 
-int s3_public_load(struct fiber *f, struct s3 *s3, const struct node *bucket, const char *name, const struct s3_public **ret)
+int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_public **ret)
 {
     struct s3_public *p = fiber_alloc(f, sizeof *p, public_fini);
     const char *policy = NULL, *acl = NULL, *object_acls = NULL, *ownership = NULL;
     char why[S3_POLICY_WHY_SIZE];
     const struct s3_xml *block;
-    int status = s3_setting_get_xml(f, s3, bucket, S3_SETTING_PUBLIC_BLOCK, &block);
+    int status = s3_setting_get_xml(f, s3, bucket->dir, S3_SETTING_PUBLIC_BLOCK, &block);
 
     *ret = p;
     if (block && !s3_block_parse(block, &p->block))
         p->block = (1U << BLOCK_BITS) - 1;
     if (status == 0 && !(p->block & S3_IGNORE_POLICY))
-        status = s3_setting_get(f, s3, bucket, S3_SETTING_POLICY, &policy);
-    status = status ? status : s3_setting_get(f, s3, bucket, S3_SETTING_OWNERSHIP, &ownership);
+        status = s3_setting_get(f, s3, bucket->dir, S3_SETTING_POLICY, &policy);
+    status = status ? status : s3_setting_get(f, s3, bucket->dir, S3_SETTING_OWNERSHIP, &ownership);
     p->without_acls = ownership != NULL;
     if (status == 0 && !(p->block & S3_IGNORE_ACLS) && !p->without_acls) {
-        status = s3_setting_get(f, s3, bucket, S3_SETTING_ACL, &acl);
-        status = status ? status : s3_setting_get(f, s3, bucket, S3_SETTING_OBJECT_ACLS, &object_acls);
+        status = s3_own_setting_get(f, s3, bucket, S3_SETTING_ACL, &acl);
+        status = status ? status : s3_own_setting_get(f, s3, bucket, S3_SETTING_OBJECT_ACLS, &object_acls);
     }
-    if (policy && !s3_policy_parse(policy, strlen(policy), name, &p->policy, why))
+    if (policy && !s3_policy_parse(policy, strlen(policy), bucket->name, &p->policy, why))
         ASSERT(p->policy.n == 0); /* It names another bucket, for example after a rename on a mount. */
     p->bucket_acl = is_public_read(acl);
     p->object_acls = is_public_read(object_acls);
@@ -137,7 +137,7 @@ int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
         return S3_ANONYMOUS;
     if (!s3_resolved_has_bucket(r->resolved))
         return 0; /* The caller reports that. */
-    status = s3_public_load(r->f, r->s3, &r->resolved->steps[1], r->bucket, &p);
+    status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
     if (status != 0 || s3_policy_allows(&p->policy, action, subject))
         return status;
     status = s3_public_by_acl(r->f, p, o, &allowed);
@@ -165,7 +165,7 @@ int s3_public_admit(struct s3_request *r, unsigned block)
         return status ? status : S3_PUBLIC_OFF;
     if (!s3_resolved_has_bucket(r->resolved))
         return 0;
-    status = s3_public_load(r->f, r->s3, &r->resolved->steps[1], r->bucket, &p);
+    status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
     if (status == 0 && block == S3_BLOCK_ACLS && p->without_acls)
         return S3_WITHOUT_ACLS;
     return status == 0 && (p->block & block) ? S3_PUBLIC_BLOCKED : status;
@@ -178,8 +178,8 @@ int s3_public_admit_acl(struct s3_request *r)
 
     if (status != 0 || !*r->key)
         return status;
-    status = s3_setting_get(r->f, r->s3, &r->resolved->steps[1], S3_SETTING_OBJECT_ACLS, &present);
+    status = s3_own_setting_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_OBJECT_ACLS, &present);
     if (status != 0 || is_public_read(present))
         return status;
-    return s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_OBJECT_ACLS, S3_PUBLIC_READ);
+    return s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_OBJECT_ACLS, S3_PUBLIC_READ);
 }

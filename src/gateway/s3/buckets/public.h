@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "gateway/s3/buckets/origin.h"
 #include "gateway/s3/buckets/policy.h"
 #include "gateway/s3/request.h"
 
@@ -24,8 +25,8 @@ struct s3_public {
     unsigned block;
 };
 
-/* Reads the settings of the bucket @name, whose directory is @bucket. The result belongs to the fiber. */
-int s3_public_load(struct fiber *f, struct s3 *s3, const struct node *bucket, const char *name, const struct s3_public **ret);
+/* Reads the settings of @bucket. The result belongs to the fiber. */
+int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_public **ret);
 /* Sets @ret to whether the ACLs let everybody read the object @o or, if that is NULL, the bucket. */
 int s3_public_by_acl(struct fiber *f, const struct s3_public *p, const struct s3_object *o, bool *ret);
 /* Sets @ret to whether the request's bucket is in the public directory. */

@@ -15,6 +15,9 @@ static const char *const attributes[S3_SETTINGS] = {
     [S3_SETTING_LIFECYCLE] = S3_SETTING_PREFIX "lifecycle",
     [S3_SETTING_TAGS] = S3_SETTING_PREFIX "tags",
     [S3_SETTING_OWNERSHIP] = S3_SETTING_PREFIX "ownership",
+    [S3_SETTING_ACL_ORIGIN] = S3_SETTING_PREFIX "acl.origin",
+    [S3_SETTING_OBJECT_ACLS_ORIGIN] = S3_SETTING_PREFIX "object-acls.origin",
+    [S3_SETTING_LIFECYCLE_ORIGIN] = S3_SETTING_PREFIX "lifecycle.origin",
 };
 
 struct s3_cached_setting {

@@ -3,6 +3,7 @@
  * Stores the settings of an S3 bucket as text, each in one extended attribute of its directory. They therefore change atomically, are the
  * same for all gateways, and go wherever the directory goes. The attributes are in the namespace "trusted.", because a setting can publish
  * or delete files that an ordinary user of a mount has no access to. Root can still set anything, so a stored setting is untrusted input.
+ * The ACLs and the lifecycle rules are used through origin.h, which keeps them from taking effect in a copy.
  *
  * Reads are cached, and an entry is used only while the directory's ctime and change counter are the same, so none is ever stale.
  */
@@ -24,6 +25,9 @@ enum s3_setting {
     S3_SETTING_LIFECYCLE,
     S3_SETTING_TAGS,
     S3_SETTING_OWNERSHIP,
+    S3_SETTING_ACL_ORIGIN, /* origin.h */
+    S3_SETTING_OBJECT_ACLS_ORIGIN,
+    S3_SETTING_LIFECYCLE_ORIGIN,
     S3_SETTINGS,
 };
 

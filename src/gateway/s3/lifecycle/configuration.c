@@ -29,11 +29,11 @@ static struct s3_configuration *parse(const char *text)
     return c;
 }
 
-int s3_lifecycle_get(struct fiber *f, struct s3 *s3, const struct node *bucket, const struct s3_configuration **ret)
+int s3_lifecycle_get(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_configuration **ret)
 {
-    struct s3_configuration **slot = &s3->lifecycle.parsed[bucket->ino % ARRAY_SIZE(s3->lifecycle.parsed)];
+    struct s3_configuration **slot = &s3->lifecycle.parsed[bucket->dir->ino % ARRAY_SIZE(s3->lifecycle.parsed)];
     const char *text;
-    int status = s3_setting_get(f, s3, bucket, S3_SETTING_LIFECYCLE, &text);
+    int status = s3_own_setting_get(f, s3, bucket, S3_SETTING_LIFECYCLE, &text);
 
     *ret = NULL;
     if (status != 0 || !text)
@@ -74,7 +74,7 @@ int s3_put_lifecycle(struct s3_request *r)
     s3_rules_fini(&rules);
     if (tc_client_level(pathfs_of(r->f)->client) < LEVEL_EXPECT)
         return s3_fail_because(r, S3_OLD_LEVEL, "Lifecycle rules need a higher feature level; finish the upgrade of the cluster.");
-    status = s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_LIFECYCLE, text);
+    status = s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_LIFECYCLE, text);
     if (status != 0)
         return status;
     add_transition_minimum(r);
@@ -84,9 +84,14 @@ int s3_put_lifecycle(struct s3_request *r)
 int s3_get_lifecycle(struct s3_request *r)
 {
     const struct s3_configuration *c;
-    int status = s3_lifecycle_get(r->f, r->s3, &r->resolved->steps[1], &c);
+    int status = s3_lifecycle_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), &c);
+    const char *copied = NULL;
     struct s3_xml *document;
 
+    if (status == 0 && !c)
+        status = s3_setting_get(r->f, r->s3, &r->resolved->steps[1], S3_SETTING_LIFECYCLE, &copied);
+    if (copied)
+        return s3_fail_because(r, S3_NO_LIFECYCLE, "The stored lifecycle configuration was copied from another bucket and has no effect.");
     if (!c)
         return status ? status : S3_NO_LIFECYCLE;
     if (c->problem)
@@ -101,7 +106,7 @@ int s3_get_lifecycle(struct s3_request *r)
 
 int s3_delete_lifecycle(struct s3_request *r)
 {
-    int status = s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_LIFECYCLE, NULL);
+    int status = s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_LIFECYCLE, NULL);
 
     return status ? status : s3_respond(r, 204);
 }
@@ -114,7 +119,7 @@ static const struct s3_rules *rules_of(struct s3_request *r)
     const struct s3_configuration *c = NULL;
 
     if (s3_resolved_has_bucket(r->resolved))
-        (void)s3_lifecycle_get(r->f, r->s3, &r->resolved->steps[1], &c);
+        (void)s3_lifecycle_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), &c);
     return c && !r->keeping_alive ? &c->rules : &none;
 }
 

@@ -41,7 +41,7 @@ static int check_rules(struct fiber *f, const struct s3_expiry *e)
 
     status = status ? status : pathfs_probe(f, home.ino, home.ino, e->name, &bucket);
     if (status == 0 && bucket.ino == e->bucket)
-        status = s3_lifecycle_get(f, e->s3, &bucket, &now);
+        status = s3_lifecycle_get(f, e->s3, &(struct s3_bucket){e->user, e->name, &bucket}, &now);
     if (status == 0 ? !now || strcmp(now->text, e->configuration->text) != 0 : status == S3_NO_BUCKET || status == -TC_E_NXIO)
         status = -TC_E_CHANGED;
     fiber_release(f, mark);

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "gateway/s3/buckets/origin.h"
 #include "gateway/s3/lifecycle/rules.h"
 #include "gateway/s3/request.h"
 
@@ -22,8 +23,8 @@ struct s3_configuration {
     const char *problem; /* why the text is invalid, in which case there are no rules; otherwise NULL */
 };
 
-/* Sets @ret to the configuration of @bucket, which the fiber holds on to, or to NULL if it has none. */
-int s3_lifecycle_get(struct fiber *f, struct s3 *s3, const struct node *bucket, const struct s3_configuration **ret);
+/* Sets @ret to the configuration of @bucket, which the fiber holds on to, or to NULL if it has none of its own. */
+int s3_lifecycle_get(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_configuration **ret);
 void s3_lifecycle_free(struct s3 *s3);
 
 /* Adds x-amz-expiration for the object @node, which has the request's key and tags. */

@@ -124,7 +124,7 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
     uint64_t claimed = 0, began = env_now(f->env);
     int status = 0;
 
-    if (is_mirrored(f, path) || !claim(f, e->bucket, sweep, &claimed))
+    if (!claim(f, e->bucket, sweep, &claimed))
         return;
     if (e->configuration->problem) {
         LOG_WARN("gateway", "the lifecycle configuration of a bucket is invalid and has no effect; set it again", "bucket=%s reason=\"%s\"",
@@ -139,35 +139,32 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
         (void)pathfs_setxattr(f, claimed, SWEPT, wire_str_of(sweep), 0);
 }
 
-/* Returns the path of a bucket from the root of the filesystem, with a final slash. */
-static const char *path_of(struct fiber *f, const struct s3_expiry *e)
+static void visit_bucket(struct fiber *f, struct s3 *s3, const struct s3_bucket *b)
 {
-    const char *root = e->s3->lifecycle.root, *home = e->user->root.n ? fiber_own(f, path_text(&e->user->root)) : "";
-    size_t len = strlen(root);
+    struct s3_expiry e = {.s3 = s3, .user = b->user, .name = b->name, .bucket = b->dir->ino, .day_ms = s3->lifecycle.day_ms,
+                          .now_ms = cleanup_time(f) / NS_PER_MS};
+    const char *path = s3_bucket_path(f, s3, b);
 
-    while (len > 0 && root[len - 1] == '/')
-        len--;
-    return fiber_own(f, tc_asprintf("%.*s%s/%s/", (int)len, root, home, e->name));
+    if (is_mirrored(f, path))
+        return;
+    (void)s3_origins_update(f, s3, b); /* The next round tries again. */
+    if (s3_lifecycle_get(f, s3, b, &e.configuration) == 0 && e.configuration)
+        sweep_bucket(f, &e, path);
 }
 
 static void sweep_home(struct fiber *f, struct s3 *s3, const struct user *user)
 {
     const struct pathfs_entry *entry;
     struct pathfs_dir *d;
-    struct node home, bucket;
+    struct node home, dir;
 
     if (home_find(f, user, &home) < 0 || ino_is_view(home.ino))
         return;
     d = pathfs_dir_open(f, home.ino, PAGE);
     for (size_t mark = fiber_mark(f); !pathfs_of(f)->stopping && pathfs_dir_next(f, d, &entry) > 0; fiber_release(f, mark)) {
-        struct s3_expiry e = {.s3 = s3, .user = user, .name = entry->name, .day_ms = s3->lifecycle.day_ms};
-
-        if (!S_ISDIR(entry->mode) || !s3_bucket_name_visible(entry->name) || pathfs_lookup(f, home.ino, home.ino, e.name, &bucket) < 0 ||
-            !S_ISDIR(bucket.mode) || s3_lifecycle_get(f, s3, &bucket, &e.configuration) != 0 || !e.configuration)
-            continue;
-        e.bucket = bucket.ino;
-        e.now_ms = cleanup_time(f) / NS_PER_MS;
-        sweep_bucket(f, &e, path_of(f, &e));
+        if (S_ISDIR(entry->mode) && s3_bucket_name_visible(entry->name) && pathfs_lookup(f, home.ino, home.ino, entry->name, &dir) == 0 &&
+            S_ISDIR(dir.mode) && dir.xattrs > 0)
+            visit_bucket(f, s3, &(struct s3_bucket){user, entry->name, &dir});
     }
 }
 

@@ -15,7 +15,7 @@ int s3_get_acl(struct s3_request *r)
     const struct s3_object *o = s3_resolved_object(r->resolved);
     const struct s3_public *p;
     bool is_public = false;
-    int status = *r->key && !o ? S3_NO_KEY : s3_public_load(r->f, r->s3, &r->resolved->steps[1], r->bucket, &p);
+    int status = *r->key && !o ? S3_NO_KEY : s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
 
     status = status ? status : s3_public_by_acl(r->f, p, o, &is_public);
     if (status == 0 && is_public)
@@ -77,6 +77,6 @@ int s3_put_acl(struct s3_request *r)
     if (status == 0 && o)
         status = s3_acl_change(r->f, o->node.ino, acl);
     else if (status == 0)
-        status = s3_setting_set(r->f, r->resolved->steps[1].ino, S3_SETTING_ACL, acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
+        status = s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_ACL, acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
     return pathfs_is_gone(status) ? S3_CONTENDED : status ? status : s3_respond(r, 200);
 }

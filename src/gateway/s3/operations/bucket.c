@@ -60,7 +60,7 @@ static int check_existing(struct s3_request *r)
 
     if (status != 0 || r->acl != S3_ACL_PUBLIC)
         return status;
-    status = s3_setting_get(r->f, r->s3, &r->resolved->steps[1], S3_SETTING_ACL, &acl);
+    status = s3_own_setting_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_ACL, &acl);
     return status ? status : acl ? 0 : S3_BUCKET_EXISTS;
 }
 
@@ -96,7 +96,7 @@ int s3_create_bucket(struct s3_request *r)
         if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */
             status = s3_block_store(r->f, made.ino, S3_BLOCK_ACLS | S3_IGNORE_ACLS);
         if (status == 0 && r->acl == S3_ACL_PUBLIC)
-            status = s3_setting_set(r->f, made.ino, S3_SETTING_ACL, S3_PUBLIC_READ);
+            status = s3_own_setting_set(r->f, r->s3, &(struct s3_bucket){r->user, r->bucket, &made}, S3_SETTING_ACL, S3_PUBLIC_READ);
         if (status != -TC_E_EXIST)
             return status ? status : respond_created(r);
         status = s3_resolve(r->resolved);

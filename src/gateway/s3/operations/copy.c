@@ -66,7 +66,7 @@ static bool needs_new_file(struct s3_request *r)
 {
     const struct s3_configuration *lifecycle;
 
-    return replaces_tags(r) || s3_lifecycle_get(r->f, r->s3, &r->resolved->steps[1], &lifecycle) != 0 || lifecycle;
+    return replaces_tags(r) || s3_lifecycle_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), &lifecycle) != 0 || lifecycle;
 }
 
 /* A file from a mount has no ETag, without which the headers that it gets here could not outlive a rollback or a clone. */

@@ -61,7 +61,7 @@ int s3_get_policy_status(struct s3_request *r)
 {
     const struct s3_public *p;
     bool possible = false;
-    int status = s3_public_load(r->f, r->s3, bucket_of(r), r->bucket, &p);
+    int status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
 
     status = status ? status : s3_public_possible(r, &possible);
     if (status != 0)
@@ -79,7 +79,7 @@ int s3_get_public_block(struct s3_request *r)
     const char *text;
     int status = s3_setting_get(r->f, r->s3, bucket_of(r), S3_SETTING_PUBLIC_BLOCK, &text);
 
-    status = status ? status : text ? s3_public_load(r->f, r->s3, bucket_of(r), r->bucket, &p) : S3_NO_PUBLIC_BLOCK;
+    status = status ? status : text ? s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p) : S3_NO_PUBLIC_BLOCK;
     if (status != 0)
         return status;
     s3_block_write(&r->out, p->block);
