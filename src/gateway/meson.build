@@ -67,6 +67,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'route.c',
   's3/body.c',
   's3/buckets/cors.c',
+  's3/buckets/modes.c',
   's3/buckets/origin.c',
   's3/buckets/policy.c',
   's3/buckets/public.c',

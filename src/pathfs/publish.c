@@ -153,6 +153,7 @@ static int inherit(struct fiber *f, struct pathfs_temp *t, const struct pathfs_p
         r = inherit_xattrs(f, t, p, target->ino);
     else if (!model && p->dir->xattrs)
         r = inherit_default_acl(f, t, p->dir, &set.mode);
+    set.mode &= ~p->withheld;
     *out = set;
     return r;
 }

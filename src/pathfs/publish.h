@@ -9,11 +9,12 @@
  */
 #pragma once
 
+#include "namespace/s3_access.h"
 #include "pathfs/calls.h"
 
 #define PATHFS_TEMP_DIR "upload" /* in the private directory */
 #define PATHFS_MIME_TYPE "user.mime_type"
-#define PATHFS_S3_RECORD "user.tercet.s3" /* gateway/s3/objects/record.h */
+#define PATHFS_S3_RECORD XATTR_S3_RECORD /* gateway/s3/objects/record.h */
 #define PATHFS_S3_TAGS "user.tercet.s3.tags" /* gateway/s3/objects/tags.h */
 
 struct pathfs_temp {
@@ -54,6 +55,7 @@ struct pathfs_publication {
     const struct node *like; /* Optional: the file gets the owner and permission bits of this one, and inherits nothing. */
     /* Optional: the file becomes a version, and so does the one that it replaces. Set the bucket, the key and any lock. */
     const struct versioning_req *version;
+    uint32_t withheld; /* permission bits that the file does not get in any case */
 
     bool replaced;       /* the result: a file had the name before */
     uint64_t version_id; /* likewise */

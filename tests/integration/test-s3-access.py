@@ -54,16 +54,57 @@ def copied_buckets(r: Rig) -> None:
         assert has_rules(r.b, bucket) and public(r, bucket) == ['open', 'plain']
 
 
+def lost_attributes(r: Rig) -> None:
+    top, a = r.bucket('site'), r.a
+    for key in 'earlier', 'inherited':
+        a.put('/site/' + key, x_amz_acl='private')
+    assert os.stat(top + '/earlier').st_mode & 0o777 == 0o644
+    set_acl(r, '/site/inherited', 'public-read')
+    set_acl(r, '/site', 'public-read')
+    for key in 'plain', 'later', 'itself', 'chmod', 'inherited':
+        a.put('/site/' + key)
+    a.put('/site/put', b'a', x_amz_acl='private')
+    set_acl(r, '/site/later', 'private')
+    a.put('/site/itself', x_amz_copy_source='/site/itself', x_amz_metadata_directive='REPLACE', x_amz_acl='private')
+    upload = a.create_upload('/site/parts', x_amz_acl='private')
+    a.complete('/site/parts', upload, {1: a.put_part('/site/parts', upload, 1, b'a')}).expect()
+    shell(top, 'chmod 600 chmod; mkdir -m 700 ../closed; touch ../closed/f written')
+    assert public(r, 'site') == ['plain', 'written']
+
+    shell(top, 'sed -i s/a/b/ *; gzip -k put; cp put by-cp; rsync -a put by-rsync; mv ../closed .')
+    a.put('/site/copy', x_amz_copy_source='/site/put')
+    a.put('/site/copy2', x_amz_copy_source='/site/closed/f')
+    a.put('/site/later', b'overwritten')
+    assert r.gateways[0].request('COPY', '/files/s3/site/put', Destination='/files/s3/site/by-http')[0] == 201
+    assert public(r, 'site') == ['plain', 'written']
+    assert b'AllUsers' not in r.b.request('GET', '/site/put', query={'acl': ''}).expect().body
+    set_acl(r, '/site/put', 'public-read')
+    assert public(r, 'site') == ['plain', 'put', 'written']
+
+
+def closed_bucket_directory(r: Rig) -> None:
+    """Ordinary uploads are public even if they inherit a mode that excludes others."""
+    top = r.bucket('closed')
+    os.chmod(top, 0o700)
+    set_acl(r, '/closed', 'public-read')
+    r.a.put('/closed/d/plain')
+    r.a.put('/closed/d/private', x_amz_acl='private')
+    shell(top, 'sed -i s/a/b/ d/private')
+    assert public(r, 'closed') == ['d/plain']
+
+
 def released_settings(r: Rig) -> None:
     """What release 0.3.0 has stored works at once, and is protected when a gateway starts."""
     top = r.bucket('released')
     r.a.put('/released/plain')
+    r.a.put('/released/d/private', x_amz_acl='private')
     os.setxattr(top, SETTING + 'acl', b'public-read')
     os.setxattr(top, SETTING + 'lifecycle', RULES.encode())
     assert has_rules(r.b, 'released') and public(r, 'released') == ['plain']
     S3Gateway(r.cluster).start_serving(r.key)
     wait_until('the origins are recorded', lambda: SETTING + 'lifecycle.origin' in os.listxattr(top))
-    shell(top, 'cp -a . ../released-copy')
+    wait_until('the private object is closed', lambda: not os.stat(top + '/d/private').st_mode & 0o007)
+    shell(top, 'cp -a . ../released-copy; sed -i s/a/b/ d/private')
     assert has_rules(r.b, 'released') and public(r, 'released') == ['plain']
     assert not has_rules(r.b, 'released-copy') and not public(r, 'released-copy')
 
@@ -73,7 +114,7 @@ def main() -> None:
     need_root('trusted extended attributes')
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = Rig(c.start(), PUBLIC_DIR)
-        for case in (copied_buckets, released_settings):
+        for case in (copied_buckets, lost_attributes, closed_bucket_directory, released_settings):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

@@ -3,6 +3,7 @@
 #include "gateway/s3/buckets/public.h"
 
 #include "gateway/home.h"
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/buckets/settings.h"
 
 #define BLOCK_BITS 4
@@ -82,12 +83,12 @@ int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucke
     return status;
 }
 
-int s3_public_by_acl(struct fiber *f, const struct s3_public *p, const struct s3_object *o, bool *ret)
+int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, bool *ret)
 {
     enum s3_acl acl = S3_ACL_NONE;
-    int status = o && (p->bucket_acl || p->object_acls) ? s3_acl_load(f, o, &acl) : 0;
+    int status = o && (p->bucket_acl || p->object_acls) ? s3_acl_load(t->f, o, &acl) : 0;
 
-    *ret = acl == S3_ACL_NONE ? p->bucket_acl : acl == S3_ACL_PUBLIC;
+    *ret = acl == S3_ACL_NONE ? p->bucket_acl && (!o || s3_modes_allow(t, o)) : acl == S3_ACL_PUBLIC;
     return status;
 }
 
@@ -140,7 +141,7 @@ int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
     status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
     if (status != 0 || s3_policy_allows(&p->policy, action, subject))
         return status;
-    status = s3_public_by_acl(r->f, p, o, &allowed);
+    status = s3_public_by_acl(r->resolved, p, o, &allowed);
     return status ? status : allowed ? 0 : S3_NOT_PUBLIC;
 }
 

@@ -3,7 +3,9 @@
  * Public access to a bucket: what its policy and ACLs allow without a signature, and whether a request may make something public. Only the
  * buckets in the directory s3_public_dir can be public, and only for reading. Snapshots never are, because they hold deleted objects.
  *
- * An object is readable if the policy says so, if its own ACL is public-read, or if it has no ACL and that of its bucket is public-read.
+ * An object is readable if the policy says so, if its own ACL is public-read, or if it has no ACL, that of its bucket is public-read, and
+ * its mode allows it (modes.h).
+ *
  * Anyone who can write a file on a mount can set its ACL, so that counts only in a bucket in which an access key has used public-read.
  */
 #pragma once
@@ -27,8 +29,8 @@ struct s3_public {
 
 /* Reads the settings of @bucket. The result belongs to the fiber. */
 int s3_public_load(struct fiber *f, struct s3 *s3, const struct s3_bucket *bucket, const struct s3_public **ret);
-/* Sets @ret to whether the ACLs let everybody read the object @o or, if that is NULL, the bucket. */
-int s3_public_by_acl(struct fiber *f, const struct s3_public *p, const struct s3_object *o, bool *ret);
+/* Sets @ret to whether the ACLs let everybody read the object @o, which has the key @t, or, if that is NULL, the bucket. */
+int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, const struct s3_object *o, bool *ret);
 /* Sets @ret to whether the request's bucket is in the public directory. */
 int s3_public_possible(struct s3_request *r, bool *ret);
 

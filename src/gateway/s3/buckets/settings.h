@@ -11,9 +11,9 @@
 
 #include "gateway/s3/protocol/xml.h"
 #include "gateway/s3/service.h"
+#include "namespace/s3_access.h"
 #include "pathfs/calls.h"
 
-#define S3_SETTING_PREFIX "trusted.tercet.s3."
 #define S3_SETTING_MAX 65536 /* bytes */
 
 enum s3_setting {

@@ -6,12 +6,15 @@
  * The gateways share that work through the file /.tercet/lifecycle/INODE of each bucket. The one that sweeps holds a lock on it, and at
  * the end records the day and a checksum of the rules there. This only saves work: if the file cannot be created, for example because the
  * disks are full, the bucket is swept anyway.
+ *
+ * The same rounds record the origins of settings (buckets/origin.h), and close the private objects of public buckets (buckets/modes.h).
  */
 #include <inttypes.h>
 
 #include "common/base/log.h"
 #include "gateway/files/cleanup.h"
 #include "gateway/home.h"
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/protocol/crc.h"
 #include "pathfs/walk.h"
@@ -44,9 +47,9 @@ static bool was_swept(struct fiber *f, uint64_t claim, const char *sweep)
 }
 
 /* Returns false if another gateway is sweeping the bucket, or if @sweep has been done. Otherwise @ret_claim is the locked file, or 0. */
-static bool claim(struct fiber *f, uint64_t bucket, const char *sweep, uint64_t *ret_claim)
+static bool claim(struct fiber *f, uint64_t bucket, const char *suffix, const char *sweep, uint64_t *ret_claim)
 {
-    const char *name = fiber_own(f, tc_asprintf("%" PRIu64, bucket));
+    const char *name = fiber_own(f, tc_asprintf("%" PRIu64 "%s", bucket, suffix));
     struct tc_file *file = NULL;
     struct node dir, node = {0};
     int r = pathfs_private_dir(f, CLAIMS_DIR, true, &dir);
@@ -124,7 +127,7 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
     uint64_t claimed = 0, began = env_now(f->env);
     int status = 0;
 
-    if (!claim(f, e->bucket, sweep, &claimed))
+    if (!claim(f, e->bucket, "", sweep, &claimed))
         return;
     if (e->configuration->problem) {
         LOG_WARN("gateway", "the lifecycle configuration of a bucket is invalid and has no effect; set it again", "bucket=%s reason=\"%s\"",
@@ -139,6 +142,23 @@ static void sweep_bucket(struct fiber *f, struct s3_expiry *e, const char *path)
         (void)pathfs_setxattr(f, claimed, SWEPT, wire_str_of(sweep), 0);
 }
 
+/* They may be older than the bucket's ACL, have been moved there on a mount, or come from a gateway of release 0.3.0. */
+static void close_private_objects(struct fiber *f, const struct s3_expiry *e, const struct s3_bucket *b)
+{
+    const char *acl, *day = fiber_own(f, tc_asprintf("%" PRIu64, e->now_ms / e->day_ms * e->day_ms));
+    uint64_t claimed = 0;
+    int status;
+
+    if (s3_own_setting_get(f, e->s3, b, S3_SETTING_ACL, &acl) != 0 || !acl || !claim(f, e->bucket, ".modes", day, &claimed))
+        return;
+    status = s3_modes_close_all(f, e->s3, b->dir, UINT64_MAX);
+    if (status == 0 && claimed)
+        (void)pathfs_setxattr(f, claimed, SWEPT, wire_str_of(day), 0);
+    if (status != 0 && !pathfs_of(f)->stopping)
+        LOG_WARN("gateway", "cannot restrict the modes of the private objects in a public bucket; trying again in an hour",
+                 "bucket=%s error=\"%s\"", (char *)fiber_own(f, s3_url_encode(b->name, false)), s3_expiry_error(status));
+}
+
 static void visit_bucket(struct fiber *f, struct s3 *s3, const struct s3_bucket *b)
 {
     struct s3_expiry e = {.s3 = s3, .user = b->user, .name = b->name, .bucket = b->dir->ino, .day_ms = s3->lifecycle.day_ms,
@@ -150,6 +170,7 @@ static void visit_bucket(struct fiber *f, struct s3 *s3, const struct s3_bucket 
     (void)s3_origins_update(f, s3, b); /* The next round tries again. */
     if (s3_lifecycle_get(f, s3, b, &e.configuration) == 0 && e.configuration)
         sweep_bucket(f, &e, path);
+    close_private_objects(f, &e, b);
 }
 
 static void sweep_home(struct fiber *f, struct s3 *s3, const struct user *user)

@@ -3,8 +3,7 @@
 #include "gateway/s3/objects/acl.h"
 
 #include "gateway/s3/objects/record_cache.h"
-
-#define PRIVATE PATHFS_S3_RECORD ".private"
+#include "namespace/s3_access.h"
 
 enum s3_error s3_acl_parse(const char *name, enum s3_acl *ret)
 {
@@ -41,7 +40,7 @@ static bool is_public(const struct s3_fields *record)
 int s3_acl_load(struct fiber *f, const struct s3_object *o, enum s3_acl *ret)
 {
     bool public_read = is_public(&o->record);
-    int r = public_read || o->node.xattrs == 0 ? -TC_E_NODATA : pathfs_getxattr(f, o->node.ino, PRIVATE, &(struct wire_str){0});
+    int r = public_read || o->node.xattrs == 0 ? -TC_E_NODATA : pathfs_getxattr(f, o->node.ino, XATTR_S3_PRIVATE, &(struct wire_str){0});
 
     *ret = public_read ? S3_ACL_PUBLIC : r == -TC_E_NODATA ? S3_ACL_NONE : S3_ACL_PRIVATE;
     return r == -TC_E_NODATA ? 0 : pathfs_is_gone(r) ? S3_CONTENDED : r;
@@ -50,7 +49,7 @@ int s3_acl_load(struct fiber *f, const struct s3_object *o, enum s3_acl *ret)
 int s3_acl_prepare(struct fiber *f, uint64_t ino, enum s3_acl acl, struct s3_fields *record)
 {
     s3_fields_set(record, "acl", acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
-    return acl == S3_ACL_PRIVATE ? pathfs_setxattr(f, ino, PRIVATE, wire_str_of("1"), 0) : 0;
+    return acl == S3_ACL_PRIVATE ? pathfs_setxattr(f, ino, XATTR_S3_PRIVATE, wire_str_of("1"), 0) : 0;
 }
 
 /*

@@ -4,7 +4,8 @@
  * are stored in different ways, and losing or replacing the record never publishes anything.
  *
  * public-read is the field "acl" of the record, and ends when the object is replaced. private is an extended attribute of its own that
- * counts unless the record has that field. It is never removed, and a file that replaces this one through a gateway inherits it.
+ * counts unless the record has that field. It is never removed, and a file that replaces this one through a gateway inherits it. Many
+ * programs on a mount drop the attribute, so buckets/modes.h backs it up with the file's mode.
  */
 #pragma once
 

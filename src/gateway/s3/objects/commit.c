@@ -5,6 +5,7 @@
 #include "gateway/home.h"
 #include "gateway/http/types.h"
 #include "gateway/s3/body.h"
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/objects/directory.h"
 #include "gateway/s3/objects/empty_tree.h"
 #include "gateway/s3/objects/record_cache.h"
@@ -86,13 +87,31 @@ static int check_target(void *arg, const struct node *target, struct expected *r
     return 0;
 }
 
+/* An upload without an ACL inherits private from the object that it replaces, even if a later public-read has overridden it there. */
+static int must_be_closed(struct s3_request *r, bool *out)
+{
+    const struct node *old = &r->resolved->last.node;
+    int status = s3_modes_matter(r->resolved, out);
+
+    if (!*out || r->acl == S3_ACL_PRIVATE)
+        return status;
+    status = S_ISREG(old->mode) && old->xattrs ? pathfs_getxattr(r->f, old->ino, XATTR_S3_PRIVATE, &(struct wire_str){0}) : -TC_E_NODATA;
+    *out = status == 0;
+    return status == -TC_E_NODATA ? 0 : status;
+}
+
 static int publish_file(struct s3_request *r, struct pathfs_temp *temp, const struct s3_object *o)
 {
     const struct s3_resolved *t = r->resolved;
     struct pathfs_publication p = {.dir = &t->steps[t->path.n - 1], .name = t->path.names[t->path.n - 1], .user = user_identity(r->user),
                                    .check = check_target, .arg = r, .mtime = &o->node.mtime};
     char type[TYPE_SIZE];
+    bool closed = false;
+    int status = r->acl == S3_ACL_PUBLIC ? 0 : must_be_closed(r, &closed);
 
+    if (status != 0)
+        return status;
+    p.withheld = closed ? S_IRWXO : 0;
     p.mime_type = type_given(s3_field(&o->record, "content-type"), p.name, type) ? type : NULL;
     return pathfs_publish(r->f, temp, &p);
 }

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/verify.h"
 
@@ -60,7 +61,7 @@ static int open_source(struct s3_request *r, const struct s3_resolved *t, bool p
     const struct s3_object *o = s3_resolved_object(t);
     int status;
 
-    *out = (struct s3_source){.object = s3_object_new(r->f)};
+    *out = (struct s3_source){.object = s3_object_new(r->f), .at = t};
     if (!o)
         return s3_resolved_has_bucket(t) ? S3_NO_KEY : S3_NO_BUCKET;
     if (S_ISDIR(o->node.mode)) {
@@ -112,8 +113,13 @@ int s3_source_keep_private(struct s3_request *r, const struct s3_source *s, enum
 {
     enum s3_acl own = S3_ACL_NONE;
     int status = *acl ? 0 : s3_acl_load(r->f, s->object, &own);
+    bool by_mode = false;
 
-    if (own == S3_ACL_PRIVATE)
-        *acl = own;
+    if (status == 0 && !*acl && !own && !s3_modes_allow(s->at, s->object)) {
+        status = s3_modes_matter(s->at, &by_mode);
+        status = status || by_mode ? status : s3_modes_matter(r->resolved, &by_mode);
+    }
+    if (own == S3_ACL_PRIVATE || by_mode)
+        *acl = S3_ACL_PRIVATE;
     return status;
 }

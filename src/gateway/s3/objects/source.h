@@ -5,10 +5,11 @@
 #include "gateway/s3/request.h"
 #include "pathfs/reader.h"
 
-/* Both members belong to the request's fiber. */
+/* The members belong to the request's fiber. */
 struct s3_source {
     struct s3_object *object;     /* describes the version that the reader delivers */
     struct pathfs_reader *reader; /* NULL for a directory */
+    const struct s3_resolved *at; /* its bucket and key */
     bool is_target;               /* It is the source of a copy onto its own key. */
 };
 
@@ -21,5 +22,5 @@ int s3_source_open_copy(struct s3_request *r, struct s3_source *out);
 
 /* Evaluates the headers if-match, if-none-match, if-modified-since and if-unmodified-since, with @prefix in front of their names. */
 enum verdict s3_read_verdict(const struct s3_request *r, const char *prefix, const struct s3_object *o);
-/* Makes the @acl of a copy private if it has none and the source is private. public-read is never copied. */
+/* Makes the @acl of a copy private if it has none and the source is private, by its ACL or its mode. public-read is never copied. */
 int s3_source_keep_private(struct s3_request *r, const struct s3_source *s, enum s3_acl *acl);

@@ -3,10 +3,12 @@
  * The S3 operations on the ACL of a bucket or object. There are two ACLs, private and public-read, and both name the caller as the owner.
  * They can be set by name or as a document; any other grant is refused. buckets/public.h applies them.
  */
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/buckets/public.h"
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/operations/handlers.h"
 
+#define CLOSED_AT_ONCE 2000 /* entries of a bucket that becomes public; lifecycle/schedule.c visits the rest */
 #define ALL_USERS "http://acs.amazonaws.com/groups/global/AllUsers"
 #define GRANTEE "<Grant><Grantee xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type="
 
@@ -17,7 +19,7 @@ int s3_get_acl(struct s3_request *r)
     bool is_public = false;
     int status = *r->key && !o ? S3_NO_KEY : s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
 
-    status = status ? status : s3_public_by_acl(r->f, p, o, &is_public);
+    status = status ? status : s3_public_by_acl(r->resolved, p, o, &is_public);
     if (status == 0 && is_public)
         status = s3_public_possible(r, &is_public);
     if (status != 0)
@@ -60,6 +62,23 @@ static enum s3_acl acl_of_document(const struct s3_request *r)
     return !owner ? S3_ACL_NONE : everybody ? S3_ACL_PUBLIC : S3_ACL_PRIVATE;
 }
 
+/* Both steps are attempted, because either one can withdraw access. */
+static int set_object_acl(struct s3_request *r, uint64_t ino, enum s3_acl acl)
+{
+    int closed = acl == S3_ACL_PRIVATE ? s3_modes_close(r->resolved, ino) : 0;
+    int changed = s3_acl_change(r->f, ino, acl);
+
+    return changed ? changed : closed;
+}
+
+static int set_bucket_acl(struct s3_request *r, enum s3_acl acl)
+{
+    const struct s3_bucket *b = S3_BUCKET_OF(r->resolved);
+    int status = acl == S3_ACL_PUBLIC ? s3_modes_close_all(r->f, r->s3, b->dir, CLOSED_AT_ONCE) : 0;
+
+    return status ? status : s3_own_setting_set(r->f, r->s3, b, S3_SETTING_ACL, acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
+}
+
 int s3_put_acl(struct s3_request *r)
 {
     const struct s3_object *o = s3_resolved_object(r->resolved);
@@ -74,9 +93,7 @@ int s3_put_acl(struct s3_request *r)
         return s3_fail_because(r, S3_BAD_REQUEST, "The header x-amz-acl contradicts the ACL in the body.");
     if (acl == S3_ACL_PUBLIC && !r->acl) /* route.c has already admitted an ACL in the header. */
         status = s3_public_admit_acl(r);
-    if (status == 0 && o)
-        status = s3_acl_change(r->f, o->node.ino, acl);
-    else if (status == 0)
-        status = s3_own_setting_set(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_ACL, acl == S3_ACL_PUBLIC ? S3_PUBLIC_READ : NULL);
+    if (status == 0)
+        status = o ? set_object_acl(r, o->node.ino, acl) : set_bucket_acl(r, acl);
     return pathfs_is_gone(status) ? S3_CONTENDED : status ? status : s3_respond(r, 200);
 }

@@ -7,6 +7,7 @@
  *   source ──► temporary file ──► clone ──► copy, unless there is a clone of the unchanged source ──► commit
  *      └── onto itself ──► replace only the record
  */
+#include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/objects/commit.h"
 #include "gateway/s3/objects/record_cache.h"
@@ -39,6 +40,8 @@ static int replace_record(struct s3_request *r, const struct s3_object *from, st
 {
     int status = s3_acl_prepare(r->f, from->node.ino, r->acl, &o->record);
 
+    if (status == 0 && r->acl == S3_ACL_PRIVATE)
+        status = s3_modes_close(r->resolved, from->node.ino);
     o->node = from->node;
     s3_record_add_content(&o->record, &from->record);
     s3_record_stamp(&o->record, &o->node);

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements modes.h. A directory is never closed, because its ACL does not apply to the objects in it. */
+#include "gateway/s3/buckets/modes.h"
+
+#include "gateway/s3/buckets/settings.h"
+#include "gateway/s3/objects/acl.h"
+#include "gateway/s3/objects/record_cache.h"
+#include "gateway/s3/protocol/key.h"
+#include "pathfs/walk.h"
+
+#define DEPTH_MAX (S3_KEY_READ_MAX / 2) /* No key is deeper. */
+
+/* Whether the directories have the search bits of @wanted, and the object has its read bits. */
+static bool grant(const struct s3_resolved *t, const struct s3_object *o, uint32_t wanted)
+{
+    for (unsigned i = 2; i < MIN(t->n_steps, t->path.n); i++) {
+        if (wanted & ~t->steps[i].mode & (S_IXGRP | S_IXOTH))
+            return false;
+    }
+    return !(wanted & ~o->node.mode & (S_IRGRP | S_IROTH));
+}
+
+/*
+ * An upload gets its mode from the bucket's directory, which may exclude others. That mode is no sign of privacy, as long as the record
+ * proves that the file has not lost its attributes.
+ */
+bool s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o)
+{
+    return grant(t, o, S_IRWXO) || (o->record.n > 0 && grant(t, o, t->steps[1].mode));
+}
+
+int s3_modes_matter(const struct s3_resolved *t, bool *ret)
+{
+    const char *acl;
+    int status = s3_setting_get(t->f, t->s3, &t->steps[1], S3_SETTING_ACL, &acl);
+
+    *ret = acl != NULL;
+    return status;
+}
+
+static bool is_open(const struct node *node)
+{
+    return S_ISREG(node->mode) && (node->mode & S_IROTH);
+}
+
+static int close_file(struct fiber *f, uint64_t ino)
+{
+    struct node now;
+    int r = pathfs_getattr(f, ino, &now);
+
+    return r < 0 || !is_open(&now) ? r : pathfs_setattr(f, &(struct setattr_req){.ino = ino, .mask = SET_MODE, .mode = now.mode & 07770});
+}
+
+int s3_modes_close(const struct s3_resolved *t, uint64_t ino)
+{
+    bool matter;
+    int status = s3_modes_matter(t, &matter);
+
+    return matter ? close_file(t->f, ino) : status;
+}
+
+static int visit(struct pathfs_walk *w, struct s3 *s3)
+{
+    const struct pathfs_entry *e = w->entry;
+    struct s3_object *o = s3_object_new(w->f);
+    enum s3_acl acl = S3_ACL_NONE;
+    int status;
+
+    if (!S_ISDIR(e->mode) && e->node.ino && (!is_open(&e->node) || e->node.xattrs == 0))
+        return 0;
+    status = pathfs_lookup(w->f, 0, w->level->dir.ino, e->name, &o->node);
+    if (S_ISDIR(o->node.mode) && !ino_is_view(o->node.ino) && w->level->depth < DEPTH_MAX)
+        pathfs_walk_enter(w, &o->node, e->name, NULL)->entries->attributes = true;
+    if (!is_open(&o->node))
+        return status;
+    status = s3_acl_load(w->f, o, &acl); /* Few objects have the attribute, and only their records are needed. */
+    if (status != 0 || acl != S3_ACL_PRIVATE)
+        return status;
+    status = s3_record_load(w->f, s3, o);
+    status = status ? status : s3_acl_load(w->f, o, &acl);
+    return status == 0 && acl == S3_ACL_PRIVATE ? close_file(w->f, o->node.ino) : status;
+}
+
+int s3_modes_close_all(struct fiber *f, struct s3 *s3, const struct node *bucket, uint64_t max)
+{
+    struct pathfs_walk w = {.f = f};
+    size_t mark = fiber_mark(f);
+    int status = 0;
+
+    pathfs_walk_enter(&w, bucket, "", NULL)->entries->attributes = true;
+    for (uint64_t n = 0; status == 0 && w.level && n < max;) {
+        int event = pathfs_walk_next(&w);
+
+        status = MIN(event, 0);
+        if (event == PATHFS_ENTRY) {
+            n++;
+            status = visit(&w, s3);
+            status = pathfs_is_gone(status) || status == S3_CONTENDED ? 0 : status;
+        }
+    }
+    fiber_release(f, mark);
+    return status;
+}
