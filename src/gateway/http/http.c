@@ -509,6 +509,8 @@ static bool guard(struct exchange *x, const char *method)
                        "the Transfer-Encoding %s is not supported", coding);
         return false;
     }
+    if (coding && exchange_header(x, "Content-Length")) /* A proxy may have taken the other end of the body (RFC 9112, 6.1). */
+        exchange_add(x, "Connection", "close");
     if (x->http->config.signed_requests)
         return true;
     if (host && !host_is_local(host) && !host_in(x->http->config.names, host)) {

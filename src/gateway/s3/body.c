@@ -41,10 +41,11 @@ static enum s3_error read_payload(struct s3_body *b)
     }
     if (b->framed)
         return s3_field_number(&r->message.headers, "x-amz-decoded-content-length", &b->length) ? S3_OK : S3_NO_LENGTH;
-    if (s3_header(r, "transfer-encoding"))
-        b->length = S3_LENGTH_UNKNOWN;
+    /* The length may be signed, so it also binds a chunked body, for which HTTP ignores it. */
+    if (!s3_header(r, "content-length"))
+        b->length = s3_header(r, "transfer-encoding") ? S3_LENGTH_UNKNOWN : 0;
     else if (!s3_field_number(&r->message.headers, "content-length", &b->length))
-        b->length = 0;
+        return S3_BAD_LENGTH;
     if (strcmp(payload, S3_UNSIGNED_PAYLOAD) == 0)
         return S3_OK;
     b->is_wanted[S3_SUM_PAYLOAD] = true;
