@@ -17,8 +17,27 @@ def signed_length(r: Rig) -> None:
             assert response.headers['Connection'] == 'close' and r.b.get('/sized/f') == bytes(10)
 
 
+def leading_slash(r: Rig) -> None:
+    a = r.a
+    r.bucket('slash')
+    a.request('DELETE', '/slash//').expect(204)  # This names a key, and not the bucket.
+    a.put('/slash//d/a', b'a')
+    a.put('/slash///d/b', x_amz_copy_source='/slash//d/a')
+    a.request('PUT', '/slash/d/a', x_amz_copy_source='/slash//d/a').expect(400, 'InvalidRequest')
+    upload = a.create_upload('/slash//d/c')
+    a.complete('/slash//d/c', upload, {1: a.put_part('/slash/d/c', upload, 1, b'c')}).expect()
+    assert a.keys('slash') == ['d/a', 'd/b', 'd/c'] and a.get('/slash//d/b') == b'a'
+    a.request('PUT', '/slash', b'{"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", '
+              b'"Resource": ["arn:aws:s3:::slash/d/a", "arn:aws:s3:::slash/*/d/b"]}]}', {'policy': ''}).expect(204)
+    a.send('GET', '/slash//d/a').expect()
+    a.send('GET', '/slash//d/b').expect(403, 'AccessDenied')
+    a.delete('/slash//d/a')
+    assert a.delete_many('slash', ['/d/b']).findtext('Deleted/Key') == '/d/b' and a.keys('slash') == ['d/c']
+
+
 CASES = [
     signed_length,
+    leading_slash,
 ]
 
 

@@ -329,7 +329,7 @@ def bad_requests(r):
                         ('x-amz-acl', 'public-read-write'),
                         ('x-amz-write-offset-bytes', '6'), ('x-amz-checksum-sha384', 'AA==')):
         assert name.encode() in a.request('PUT', '/guarded/f', b'x', **{name: value}).expect(501, 'NotImplemented').body
-    for key in ('/f', 'a//b', '../f', 'a/./b', '.snapshots/s/f', 'a/.tercet/f'):
+    for key in ('/', '/../f', 'a//b', '../f', 'a/./b', '.snapshots/s/f', 'a/.tercet/f'):
         a.request('PUT', '/guarded/' + key, b'x').expect(400, 'InvalidArgument')
     for key in ('n' * 256, 'n/' * 512 + 'n'):
         a.request('PUT', '/guarded/' + key, b'x').expect(400, 'KeyTooLongError')

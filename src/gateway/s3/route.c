@@ -233,6 +233,7 @@ static int perform(struct s3_request *r)
     const struct operation_route *o;
     int status = pathfs_of(r->f)->client ? s3_check_address(r) : 0;
 
+    memmove(r->key, s3_key_trim(r->key), strlen(s3_key_trim(r->key)) + 1);
     o = status == 0 ? choose(r, r->message.method) : NULL;
     if (!o)
         return status;

@@ -101,11 +101,11 @@ int s3_source_open_copy(struct s3_request *r, struct s3_source *out)
         return S3_NO_VERSION;
     if (!s3_bucket_name_visible(bucket))
         return S3_NO_BUCKET;
-    (void)s3_key_path(bucket, key, &path); /* An impossible key leaves a path that has no object. */
+    (void)s3_key_path(bucket, s3_key_trim(key), &path); /* An impossible key leaves a path that has no object. */
     t = s3_resolved_new(r->f, r->s3, r->user, path);
     status = s3_resolve(t);
     status = status ? status : open_source(r, t, true, out);
-    out->is_target = strcmp(bucket, r->bucket) == 0 && strcmp(key, r->key) == 0;
+    out->is_target = strcmp(bucket, r->bucket) == 0 && strcmp(s3_key_trim(key), r->key) == 0;
     return status == 0 && s3_read_verdict(r, COPY_SOURCE "-", out->object) != GO_ON ? S3_PRECONDITION : status;
 }
 

@@ -49,7 +49,7 @@ static void report(struct batch *b, const struct s3_xml *element, int status)
 
 static int remove_element(struct fiber *f, const struct s3_request *r, const struct s3_xml *e)
 {
-    const char *version = s3_xml_child_text(e, "VersionId");
+    const char *version = s3_xml_child_text(e, "VersionId"), *key = s3_key_trim(s3_xml_child_text(e, "Key"));
     const struct s3_remove_if conditions = {.etag = s3_xml_child_text(e, "ETag"), .size = s3_xml_child_text(e, "Size"),
                                             .mtime = s3_xml_child_text(e, "LastModifiedTime")};
     struct s3_resolved *t;
@@ -58,7 +58,7 @@ static int remove_element(struct fiber *f, const struct s3_request *r, const str
 
     if (version && *version && strcmp(version, "null") != 0)
         return S3_NO_VERSION;
-    (void)s3_key_path(r->bucket, s3_xml_child_text(e, "Key"), &path); /* An impossible key leaves a path that has no object. */
+    (void)s3_key_path(r->bucket, key, &path); /* An impossible key leaves a path that has no object. */
     t = s3_resolved_new(f, r->s3, r->user, path);
     status = s3_resolve(t);
     return status ? status : s3_remove_key(t, &conditions);

@@ -54,6 +54,13 @@ bool s3_resource_parse(const char *raw, size_t len, char **ret_bucket, char **re
     return true;
 }
 
+const char *s3_key_trim(const char *key)
+{
+    const char *rest = key + strspn(key, "/");
+
+    return *rest ? rest : key;
+}
+
 bool s3_bucket_name_valid(const char *name)
 {
     size_t n = strlen(name);

@@ -16,6 +16,9 @@ char *s3_url_encode(const char *text, bool keep_slash);
 /* Decodes "/BUCKET/KEY", whose first slash is optional. Either part may be "". The caller frees both. */
 TC_MUST_CHECK bool s3_resource_parse(const char *raw, size_t len, char **ret_bucket, char **ret_key);
 
+/* Skips the slashes before a key that a client has sent, as MinIO does. A key of only slashes stays, because "" would name the bucket. */
+const char *s3_key_trim(const char *key);
+
 /* Whether S3 allows a new bucket to have this name. */
 bool s3_bucket_name_valid(const char *name);
 /* Whether an existing directory with this name is a bucket. */
