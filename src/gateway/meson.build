@@ -123,6 +123,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/protocol/list_token.c',
   's3/protocol/post_form.c',
   's3/protocol/post_policy.c',
+  's3/protocol/query.c',
   's3/protocol/signature.c',
   's3/protocol/signature_v2.c',
   's3/protocol/tags.c',

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the unusual forms of S3 requests that applications send, and that what a URL's signature covers is enforced."""
+import base64
+import hashlib
 import sys
 
 from cluster import Cluster, need_fuse
-from s3 import Rig
+from s3 import Rig, crc32
 
 
 def signed_length(r: Rig) -> None:
@@ -35,9 +37,41 @@ def leading_slash(r: Rig) -> None:
     assert a.delete_many('slash', ['/d/b']).findtext('Deleted/Key') == '/d/b' and a.keys('slash') == ['d/c']
 
 
+def parameters(r: Rig) -> None:
+    a = r.a
+    r.bucket('query')
+    a.put('/query/f', b'kept', query={'x-user': '7'}, x_amz_checksum_algorithm='sha256')
+    for query in {'x-user': '7'}, {'versionId': ''}, {'1700000000': ''}:
+        assert a.send('GET', a.presign('GET', '/query/f', query=query)).expect().body == b'kept'
+    a.request('GET', '/', query={'bucket-region': 'us-east-1'}).expect()
+    for method, query in (('PUT', {'partNumber': 1}), ('PUT', {'versionId': 'null'}), ('PUT', {'Tagging': 'true'}), ('PUT', {'new': ''}),
+                          ('DELETE', {'acl': 'true'}), ('DELETE', {'uploadid': '1'}), ('GET', {'torrent': ''})):
+        a.request(method, '/query/f', query=query).expect(501, 'NotImplemented')
+    assert a.get('/query/f') == b'kept'
+
+
+def headers_in_the_query(r: Rig) -> None:
+    a = r.a
+    r.bucket('hoisted')
+    stored = {'Content-Type': 'image/png', 'Cache-Control': 'max-age=60', 'Content-Disposition': 'attachment'}
+    url = a.presign('PUT', '/hoisted/f', query={**stored, 'x-amz-checksum-crc32': crc32(b'')})
+    a.send('PUT', url, b'data', {'Content-Type': 'text/html'}).expect()
+    assert {name: a.head('/hoisted/f')[name] for name in stored} == stored
+    md5, sha256 = (base64.b64encode(hashlib.new(name, b'data').digest()).decode() for name in ('md5', 'sha256'))
+    for name, value, code in (('Content-MD5', md5, 'BadDigest'), ('x-amz-checksum-sha256', sha256, 'BadDigest'),
+                              ('Content-Length', '4', 'IncompleteBody')):
+        url = a.presign('PUT', '/hoisted/f', query={name: value})
+        a.send('PUT', url, b'data').expect()
+        a.send('PUT', url, b'other').expect(400, code)
+    a.send('PUT', a.presign('PUT', '/hoisted/f', query={'If-None-Match': '*'}), b'other').expect(412, 'PreconditionFailed')
+    assert a.get('/hoisted/f') == b'data'
+
+
 CASES = [
     signed_length,
     leading_slash,
+    parameters,
+    headers_in_the_query,
 ]
 
 

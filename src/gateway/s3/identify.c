@@ -4,6 +4,7 @@
 
 #include "gateway/home.h"
 #include "gateway/s3/protocol/host.h"
+#include "gateway/s3/protocol/query.h"
 
 #define FIELDS_MAX 256
 
@@ -68,18 +69,6 @@ enum s3_error s3_read_message(struct s3_request *r)
 
 /* ---- the user ---- */
 
-/* A presigned URL may carry headers as parameters. SDKs add the checksum of an empty body there, which cannot be meant. */
-static void hoist_parameters(struct s3_message *m)
-{
-    for (unsigned i = 0; i < m->query.n; i++) {
-        const struct s3_field *f = &m->query.items[i];
-
-        if (strncasecmp(f->name, "x-amz-", 6) == 0 && !s3_checksum_find(f->name) && strcasecmp(f->name, "x-amz-content-sha256") != 0 &&
-            !s3_field(&m->headers, f->name))
-            s3_fields_add_header(&m->headers, f->name, f->value);
-    }
-}
-
 enum s3_error s3_authenticate(struct s3_request *r)
 {
     enum s3_error error = s3_signature_parse(&r->signature, &r->message);
@@ -99,7 +88,7 @@ enum s3_error s3_authenticate(struct s3_request *r)
         return error;
     r->user = user;
     exchange_set_user(r->http->x, user);
-    hoist_parameters(&r->message);
+    s3_query_hoist(&r->message);
     return S3_OK;
 }
 

@@ -6,8 +6,8 @@
  *
  *   headers ──► signature ──► operation ──► unsupported features ──► role ──► bucket and key ──► XML body, if any ──► handler
  *
- * Each operation names the parameters that it understands, and any other makes the request fail with 501. Otherwise a subresource such
- * as PUT /bucket/key?tagging would reach PutObject and replace the object with XML.
+ * Each operation names the parameters that it understands. Any other that selects an operation (protocol/query.h) gets 501, or a
+ * subresource such as PUT /bucket/key?restore would reach PutObject and replace the object with XML. The rest are ignored.
  */
 #include "gateway/s3/body.h"
 #include "gateway/s3/buckets/cors.h"
@@ -15,6 +15,7 @@
 #include "gateway/s3/identify.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/post.h"
+#include "gateway/s3/protocol/query.h"
 
 enum target { SERVICE, BUCKET, OBJECT };
 enum {
@@ -96,7 +97,6 @@ static const struct {
     const char *prefix, *harmless;
 } unsupported_headers[] = {
     {"x-amz-bucket-object-lock-enabled", "false False"},
-    {"x-amz-checksum-algorithm", "CRC32 CRC32C CRC64NVME MD5 SHA1 SHA256 SHA512 XXHASH3 XXHASH64 XXHASH128"},
     {"x-amz-copy-source-server-side-encryption", ""},
     {"x-amz-grant-", ""},
     {"x-amz-object-lock-", ""},
@@ -106,18 +106,6 @@ static const struct {
     {"x-amz-website-redirect-location", ""},
     {"x-amz-write-offset-bytes", ""},
 };
-
-static bool has_word(const char *list, const char *word)
-{
-    while (*list) {
-        size_t n = strcspn(list, " ");
-
-        if (n == strlen(word) && memcmp(list, word, n) == 0)
-            return true;
-        list += n + (list[n] == ' ');
-    }
-    return false;
-}
 
 /* ---- choosing the operation ---- */
 
@@ -133,19 +121,20 @@ static const struct operation_route *find_route(const struct s3_request *r, cons
     return NULL;
 }
 
-/* Web pages add arbitrary parameters to the URLs of public objects, for example to defeat caches. */
+/* A parameter without a value may be a subresource that is newer than this gateway, so it stops a change. */
 static const char *unsupported_parameter(const struct s3_request *r, const struct operation_route *o)
 {
     bool is_public_download = s3_is_anonymous(r) && o && o->target == OBJECT && !(o->flags & WRITES);
 
     for (unsigned i = 0; i < r->message.query.n; i++) {
-        const char *name = r->message.query.items[i].name;
+        const struct s3_field *p = &r->message.query.items[i];
 
-        if (is_public_download && !has_word("legal-hold retention torrent", name))
+        if (o && (s3_has_word(o->parameters, p->name) || (o->subresource && strcmp(p->name, o->subresource) == 0)))
             continue;
-        if (strncasecmp(name, "x-amz-", 6) != 0 && strcmp(name, "x-id") != 0 &&
-            !(o && (has_word(o->parameters, name) || (o->subresource && strcmp(name, o->subresource) == 0))))
-            return name;
+        if (is_public_download && !s3_has_word("legal-hold retention torrent", p->name)) /* Web pages add any name to defeat caches. */
+            continue;
+        if (s3_query_is_selector(p->name) || (!*p->value && !s3_query_is_header(p->name) && (!o || (o->flags & WRITES))))
+            return p->name;
     }
     return NULL;
 }
@@ -154,15 +143,17 @@ static bool is_supported(const struct s3_field *header, unsigned flags)
 {
     for (size_t i = 0; i < ARRAY_SIZE(unsupported_headers); i++) {
         if (s3_starts_with(header->name, unsupported_headers[i].prefix))
-            return !*header->value || has_word(unsupported_headers[i].harmless, header->value);
+            return !*header->value || s3_has_word(unsupported_headers[i].harmless, header->value);
     }
+    if (strcmp(header->name, "x-amz-checksum-algorithm") == 0)
+        return !*header->value || s3_checksum_find(header->value);
     if (s3_starts_with(header->name, "x-amz-checksum-"))
-        return s3_checksum_find(header->name) || has_word("x-amz-checksum-mode x-amz-checksum-type", header->name);
+        return s3_checksum_find(header->name) || s3_has_word("x-amz-checksum-mode x-amz-checksum-type", header->name);
     if (!(flags & WRITES))
         return true;
     if (strcmp(header->name, "if-none-match") == 0)
         return flags & CONDITIONAL;
-    return !has_word("content-range if-unmodified-since", header->name);
+    return !s3_has_word("content-range if-unmodified-since", header->name);
 }
 
 /* Returns NULL after responding with an error. */
@@ -234,6 +225,8 @@ static int perform(struct s3_request *r)
     int status = pathfs_of(r->f)->client ? s3_check_address(r) : 0;
 
     memmove(r->key, s3_key_trim(r->key), strlen(s3_key_trim(r->key)) + 1);
+    if (!*s3_field_text(&r->message.query, "versionId"))
+        s3_fields_set(&r->message.query, "versionId", NULL);
     o = status == 0 ? choose(r, r->message.method) : NULL;
     if (!o)
         return status;
