@@ -67,11 +67,20 @@ def headers_in_the_query(r: Rig) -> None:
     assert a.get('/hoisted/f') == b'data'
 
 
+def error_documents(r: Rig) -> None:
+    r.bucket('errors')
+    xml = r.a.request('GET', '/errors/a<b').expect(404, 'NoSuchKey').xml
+    assert [xml.findtext(name) for name in ('BucketName', 'Key', 'Resource')] == ['errors', 'a<b', '/errors/a%3Cb']
+    assert r.a.request('GET', '/errors/\1').expect(404, 'NoSuchKey').xml.find('Key') is None
+    r.a.send('GET', '/errors/%').expect(400, 'InvalidURI')
+
+
 CASES = [
     signed_length,
     leading_slash,
     parameters,
     headers_in_the_query,
+    error_documents,
 ]
 
 

@@ -77,12 +77,25 @@ int s3_respond_xml(struct s3_request *r, const char *root)
     return s3_respond_document(r, 200);
 }
 
-static void write_error(struct bytes *b, const char *code, const char *message, const char *id)
+/* A client must be able to parse the error, so a name that XML cannot hold is omitted. */
+static void write_subject(struct bytes *b, const char *element, const char *name)
+{
+    if (name && *name && s3_xml_can_hold(name))
+        s3_xml_text(b, element, name);
+}
+
+/* @r is NULL if the request was refused before it was read. */
+static void write_error(struct bytes *b, const char *code, const char *message, const struct s3_request *r)
 {
     s3_xml_open(b, "Error");
     s3_xml_text(b, "Code", code);
     s3_xml_text(b, "Message", message);
-    s3_xml_text(b, "RequestId", id);
+    if (r) {
+        write_subject(b, "Key", r->key);
+        write_subject(b, "BucketName", r->bucket);
+        write_subject(b, "Resource", r->message.path);
+        s3_xml_text(b, "RequestId", r->id);
+    }
     s3_xml_close(b, "Error");
 }
 
@@ -92,7 +105,7 @@ static void send_error(struct s3_request *r, int status, const char *message)
 
     s3_cors_before_error(r, status);
     r->out.len = 0;
-    write_error(&r->out, e->code, message, r->id);
+    write_error(&r->out, e->code, message, r);
     if (e->status != 501) /* clients probe for features, which is not worth a warning */
         exchange_log_failure(r->http->x, message);
     (void)s3_respond_document(r, e->status);
