@@ -344,7 +344,7 @@ static int serve_s3(const struct cli *cli, struct daemon *d, const struct config
     if (http.fd < 0)
         return cli_failed(cli, "cannot listen on %s: %s; choose another address with --s3-listen=ADDRESS:PORT", g->s3_listen,
                           strerror(-http.fd));
-    d->gateway.s3 = s3_new(&d->gateway.files, d->gateway.login, d->names, d->gateway.s3_anonymous);
+    d->gateway.s3 = s3_new(&d->gateway.files, d->gateway.login, d->names, g->s3_script_hosts, d->gateway.s3_anonymous);
     if (http_new(d->gateway.env, &http, gateway_route_s3, &d->gateway, &d->gateway.s3_http) < 0)
         return cli_failed(cli, "cannot start the S3 server");
     if (!listen_check(g->s3_listen, &local) && !local && !d->tls)
@@ -439,8 +439,8 @@ static struct setting {
              {"names", "names", false, NULL},   {"tls-cert", "tls_cert", true, NULL}, {"tls-key", "tls_key", true, NULL},
              {"web", "web", true, NULL},        {"access-log", "access_log", true, NULL},
              {"s3-listen", "s3_listen", false, NULL}, {"s3-public-dir", "s3_public_dir", false, NULL},
-             {"connections-max", "connections_max", false, NULL}};
-enum { LISTEN, ROOT, USERS, LOCAL, NAMES, TLS_CERT, TLS_KEY, WEB, ACCESS_LOG, S3_LISTEN, S3_PUBLIC_DIR, CONNECTIONS_MAX };
+             {"connections-max", "connections_max", false, NULL}, {"s3-script-hosts", "s3_script_hosts", false, NULL}};
+enum { LISTEN, ROOT, USERS, LOCAL, NAMES, TLS_CERT, TLS_KEY, WEB, ACCESS_LOG, S3_LISTEN, S3_PUBLIC_DIR, CONNECTIONS_MAX, S3_SCRIPT_HOSTS };
 
 static bool take_options(const struct cli *cli, struct config *c, int *ret_status)
 {
@@ -536,6 +536,8 @@ int main(int argc, char **argv)
          .string = &given[S3_LISTEN].value},
         {.name = "s3-public-dir", .value = "DIR", .text = "allow the S3 buckets in this directory to be made public",
          .string = &given[S3_PUBLIC_DIR].value},
+        {.name = "s3-script-hosts", .value = "LIST", .text = "let S3 objects run scripts on these host names",
+         .string = &given[S3_SCRIPT_HOSTS].value},
         {.name = "users", .value = "FILE", .text = "require a login, with this users file (see tercet gateway)",
          .string = &given[USERS].value},
         {.name = "local", .value = "ROLE", .text = "the role of local clients that do not log in", .by_default = "none",

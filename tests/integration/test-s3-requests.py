@@ -6,7 +6,7 @@ import hashlib
 import sys
 
 from cluster import Cluster, need_fuse
-from s3 import Rig, crc32
+from s3 import Client, Rig, crc32
 
 
 def signed_length(r: Rig) -> None:
@@ -75,19 +75,28 @@ def error_documents(r: Rig) -> None:
     r.a.send('GET', '/errors/%').expect(400, 'InvalidURI')
 
 
+def script_hosts(r: Rig) -> None:
+    r.bucket('site')
+    r.a.put('/site/index.html', b'<script></script>', content_type='text/html', x_amz_acl='public-read')
+    for host, path, sandboxed in ('site.localhost', '/index.html', False), ('localhost', '/site/index.html', True):
+        headers = Client(r.gateways[0], r.key, host).send('GET', path).expect().headers
+        assert ('Content-Security-Policy' in headers) == sandboxed, host
+
+
 CASES = [
     signed_length,
     leading_slash,
     parameters,
     headers_in_the_query,
     error_documents,
+    script_hosts,
 ]
 
 
 def main() -> None:
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
-        rig = Rig(c.start(), '--s3-public-dir=/s3')
+        rig = Rig(c.start(), '--s3-public-dir=/s3', '--s3-script-hosts=site.localhost')
         for case in CASES:
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)

@@ -124,6 +124,8 @@ static const struct config_setting settings[] = {
      0, 0, CONFIG_STRING, AT(config_gateway, s3_listen)},
     {"gateway", "s3_public_dir", "", "The directory, below root, whose S3 buckets can be made public. By default none can be",
      0, 0, CONFIG_PATH, AT(config_gateway, s3_public_dir)},
+    {"gateway", "s3_script_hosts", "", "Comma-separated host names on which S3 objects may run scripts. Never list one of the dashboard",
+     0, 0, CONFIG_STRING, AT(config_gateway, s3_script_hosts)},
 };
 /* clang-format on */
 
@@ -803,6 +805,7 @@ struct config *config_free(struct config *c)
     free(c->gateway.access_log);
     free(c->gateway.s3_listen);
     free(c->gateway.s3_public_dir);
+    free(c->gateway.s3_script_hosts);
     free(c->cluster.name);
     free(c->cluster.name_written);
     free(c->cluster.key);

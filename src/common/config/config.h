@@ -65,7 +65,7 @@ struct config_time {
 };
 
 struct config_gateway { /* paths and texts: NULL if not given */
-    char *listen, *root, *users, *local, *names, *tls_cert, *tls_key, *web, *access_log, *s3_listen, *s3_public_dir;
+    char *listen, *root, *users, *local, *names, *tls_cert, *tls_key, *web, *access_log, *s3_listen, *s3_public_dir, *s3_script_hosts;
     uint64_t wait_ms, upload_max; /* upload_max 0: none */
     uint64_t connections_max;
 };

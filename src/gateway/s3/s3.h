@@ -15,7 +15,7 @@ struct s3;
  * All arguments are borrowed. @host_names are those of the gateway, separated by commas. @anonymous is the user of unsigned requests, or
  * NULL if they are refused.
  */
-struct s3 *s3_new(struct files *files, struct login *login, const char *host_names, struct user *anonymous);
+struct s3 *s3_new(struct files *files, struct login *login, const char *host_names, const char *script_hosts, struct user *anonymous);
 /* Once the env is gone. Accepts NULL. */
 void s3_free(struct s3 *s3);
 

@@ -12,13 +12,14 @@
 #include "gateway/s3/objects/sorted_names.h"
 #include "gateway/s3/objects/tags.h"
 
-struct s3 *s3_new(struct files *files, struct login *login, const char *host_names, struct user *anonymous)
+struct s3 *s3_new(struct files *files, struct login *login, const char *host_names, const char *script_hosts, struct user *anonymous)
 {
     struct s3 *s3 = tc_calloc(1, sizeof *s3);
 
     s3->files = files;
     s3->login = login;
     s3->host_names = host_names;
+    s3->script_hosts = script_hosts;
     s3->anonymous = anonymous;
     env_queue_init(files->fs.env, &s3->hashing, false);
     return s3;

@@ -34,6 +34,7 @@ struct s3 {
     struct login *login;
     const char *host_names; /* the gateway's, separated by commas */
     struct user *anonymous; /* the user of unsigned requests, whose home directory holds the public buckets; NULL: there are none */
+    const char *script_hosts; /* the host names on which objects are not sandboxed; may be NULL */
     struct env_queue hashing;
     struct s3_cached_record *records;   /* record_cache.c */
     struct s3_cached_tags *tags;        /* objects/tags.c */

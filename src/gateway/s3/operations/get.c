@@ -95,7 +95,8 @@ static int respond(struct getting *g, const char *data)
     for (unsigned i = data ? 1 : 0; i < headers.n; i++)
         s3_add(r, headers.items[i].name, headers.items[i].value);
     s3_add(r, "Accept-Ranges", "bytes");
-    s3_add(r, "Content-Security-Policy", type_policy(headers.items[0].value, true));
+    if (!host_in(r->s3->script_hosts, s3_field_text(&r->message.headers, "host")))
+        s3_add(r, "Content-Security-Policy", type_policy(headers.items[0].value, true));
     snprintf(text, sizeof text, "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, g->off, g->off + g->len - 1, s3_object_size(g->object));
     s3_add(r, "Content-Range", g->partial ? text : NULL);
     snprintf(text, sizeof text, "%" PRIu64, g->n_parts);
