@@ -84,7 +84,7 @@ static int check_settings(const struct cli *cli, const struct config_gateway *g,
     why = g->s3_public_dir ? user_directory_problem(g->s3_public_dir) : NULL;
     if (why)
         return cli_usage_error(cli, "s3_public_dir=%s: %s", g->s3_public_dir, why);
-    if (role_parse(g->local) == ROLE_NONE && strcmp(g->local, "none") != 0)
+    if (role_parse(g->local) == ROLE_UPLOAD || (role_parse(g->local) == ROLE_NONE && strcmp(g->local, "none") != 0))
         return cli_usage_error(cli, "local=%s: expected none, read, write or admin", g->local);
     if (!g->tls_cert != !g->tls_key)
         return cli_usage_error(cli, "tls_cert and tls_key must be set together");

@@ -130,6 +130,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/protocol/xml_read.c',
   's3/protocol/xml_write.c',
   's3/request.c',
+  's3/rights.c',
   's3/route.c',
   's3/service.c',
   'upload/form_post.c',

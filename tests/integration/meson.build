@@ -74,6 +74,7 @@ default_tests = [
   's3-etags',
   's3-forms',
   's3-requests',
+  's3-roles',
   's3-web',
   's3-dirs',
   's3-reads',
@@ -268,7 +269,7 @@ ram_tests = [
   'secrets', 'metadata-mode', 'shared-names',
   'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
   'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
-  's3-dirs', 's3-requests', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot', 'tdb',
+  's3-dirs', 's3-requests', 's3-roles', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot', 'tdb',
   's3-forms', 's3-lifecycle', 's3-public', 's3-access', 'mount-stop', 'missed-dentries',
 ]
 

@@ -39,7 +39,7 @@ struct gateway_cmd {
     const char *name;
     struct config *config; /* NULL if --users makes it unnecessary */
     const char *buckets, *secret_file;
-    bool all_buckets, keep_secret;
+    bool all_buckets, keep_secret, governance, no_governance;
     char *secret;        /* the content of --secret-file */
     struct user owner;   /* mapped, uid and gid as the options give them */
     char path[PATH_MAX]; /* the users file, with symbolic links resolved */
@@ -277,11 +277,27 @@ static void warn_of_mount(const struct gateway_cmd *c, const char *dir)
     }
 }
 
+static enum role new_role(const struct gateway_cmd *c, const struct user *old)
+{
+    return c->role ? role_parse(c->role) : old ? old->role : ROLE_READ;
+}
+
+/* A key loses the right together with the role that it needs. */
+static bool new_governance(const struct gateway_cmd *c, const struct user *old)
+{
+    return c->governance || (old && old->governance && !c->no_governance && new_role(c, old) >= ROLE_WRITE);
+}
+
+static const char *role_text(enum role role, bool governance)
+{
+    return cli_keep(tc_asprintf("%s%s", role_name(role), governance ? USER_GOVERNANCE : ""));
+}
+
 /* The user's line: @old with the changes that the options ask for. */
 static const char *line_of(const struct gateway_cmd *c, const struct user *old, const char *fields)
 {
     const char *dir = c->directory ? c->directory : old ? cli_keep(path_text(&old->root)) : "/";
-    const char *role = c->role ? c->role : role_name(old ? old->role : ROLE_READ), *owner = owner_text(c->uid ? &c->owner : old);
+    const char *role = role_text(new_role(c, old), new_governance(c, old)), *owner = owner_text(c->uid ? &c->owner : old);
     bool confined = *dir && strcmp(dir, "/") != 0;
     bool literal = confined && strpbrk(dir, " \t") && dir[strlen(dir) - 1] != '/'; /* a final slash says that the blanks are intended */
 
@@ -292,8 +308,9 @@ static const char *line_of(const struct gateway_cmd *c, const struct user *old, 
 static void print_user(const struct user *u, bool is_new)
 {
     const char *dir = cli_keep(path_text(&u->root)), *buckets = buckets_text(u), *owner = owner_text(u);
+    const char *role = role_text(u->role, u->governance);
 
-    fprintf(stderr, "%s %s: role %s, directory %s%s%s%s%s\n", is_new ? "Added" : "Updated", cli_quote(u->name), role_name(u->role),
+    fprintf(stderr, "%s %s: role %s, directory %s%s%s%s%s\n", is_new ? "Added" : "Updated", cli_quote(u->name), role,
             cli_quote(dir), *buckets ? ", only the buckets " : "", buckets, *owner ? ", new files owned by " : "", owner);
 }
 
@@ -421,12 +438,13 @@ static int check_s3key(const struct gateway_cmd *c, const struct user *old)
 static int do_s3key(struct gateway_cmd *c)
 {
     const struct user *old = users_find(c->all, c->name);
-    struct user *limits = user_nobody(ROLE_NONE);
+    struct user *limits = user_nobody(new_role(c, old));
     uint8_t random[20];
     char *made = NULL;
     const char *secret = c->secret;
     int status = check_s3key(c, old);
 
+    limits->governance = new_governance(c, old);
     if (status == 0)
         status = choose_buckets(c, old, limits);
     if (status == 0 && old && c->keep_secret) {
@@ -509,11 +527,15 @@ static int do_list(struct gateway_cmd *c)
 {
     json_t *doc = json_array();
     int width = 0; /* of the directory; the column of buckets appears only if a key is limited */
+    int role_width = (int)strlen("upload");
 
-    for (unsigned i = 0; i < c->all->n; i++)
+    for (unsigned i = 0; i < c->all->n; i++) {
         width = c->all->list[i]->n_buckets > 0 ? DIRECTORY_WIDTH : width;
+        role_width = c->all->list[i]->governance ? (int)strlen("write" USER_GOVERNANCE) : role_width;
+    }
     if (!c->json && c->all->n > 0)
-        printf("%-20s %-6s %-9s %-12s %-*s%s\n", "NAME", "ROLE", "LOGIN", "UID:GID", width, "DIRECTORY", width ? " BUCKETS" : "");
+        printf("%-20s %-*s %-9s %-12s %-*s%s\n", "NAME", role_width, "ROLE", "LOGIN", "UID:GID", width, "DIRECTORY",
+               width ? " BUCKETS" : "");
     for (unsigned i = 0; i < c->all->n; i++) {
         const struct user *u = c->all->list[i];
         const char *dir = cli_keep(path_text(&u->root)), *buckets = buckets_text(u), *owner = owner_text(u);
@@ -524,10 +546,12 @@ static int do_list(struct gateway_cmd *c)
             json_array_append_new(doc, json_pack("{s:o, s:s, s:s, s:o}", "name", json_name(u->name), "role", role_name(u->role), "by", by,
                                                  "directory", json_name(dir)));
         else
-            printf("%-20s %-6s %-9s %-12s %-*s%s%s\n", cli_quote(u->name), role_name(u->role), by, *owner ? owner : "-", width,
-                   cli_quote(dir), width ? " " : "", *buckets ? buckets : unlimited);
+            printf("%-20s %-*s %-9s %-12s %-*s%s%s\n", cli_quote(u->name), role_width, role_text(u->role, u->governance), by,
+                   *owner ? owner : "-", width, cli_quote(dir), width ? " " : "", *buckets ? buckets : unlimited);
         if (c->json && u->mapped)
             json_object_update_new(json_array_get(doc, i), json_pack("{s:I, s:I}", "uid", (json_int_t)u->uid, "gid", (json_int_t)u->gid));
+        if (c->json && u->governance)
+            json_object_set_new(json_array_get(doc, i), "governance", json_true());
         if (c->json && u->n_buckets > 0)
             json_object_set_new(json_array_get(doc, i), "buckets", buckets_json(u));
     }
@@ -586,7 +610,7 @@ static int check(struct context *context)
     c->lists = action == DO_LIST;
     c->name = c->lists ? "" : c->cli->args[0];
     if (c->role && role_parse(c->role) == ROLE_NONE)
-        return cli_usage_error(c->cli, "invalid role %s; expected read, write or admin", c->role);
+        return cli_usage_error(c->cli, "invalid role %s; expected read, write or admin, or upload for an S3 key", c->role);
     if (c->directory && c->directory[0] && c->directory[0] != '/')
         return cli_usage_error(c->cli, "the directory must begin with /; it is a path inside the cluster, not on a mount");
     if ((action == DO_USER || action == DO_TOKEN) && has_reserved_character(c->name))
@@ -619,7 +643,8 @@ static int run(struct context *context)
 static const struct cli_option options[] = {
     {.name = "users", .value = "FILE", .text = "edit this users file instead of the one named in the configuration",
      .string = &state.users},
-    {.name = "role", .value = "ROLE", .text = "read, write or admin; a new user gets read", .string = &state.role},
+    {.name = "role", .value = "ROLE", .text = "read, upload (an S3 key that cannot destroy data), write or admin; a new user gets read",
+     .string = &state.role},
     {.name = "directory", .value = "DIR", .text = "confine the user to this directory, a path inside the cluster",
      .string = &state.directory},
     {.name = "uid", .value = "USER", .text = "the owner of the user's new files: a number, a local user name, or none",
@@ -628,6 +653,9 @@ static const struct cli_option options[] = {
     {.name = "buckets", .value = "NAME,...", .text = "limit the key to these buckets", .string = &state.buckets,
      .excludes = "all-buckets"},
     {.name = "all-buckets", .text = "remove that limit", .flag = &state.all_buckets},
+    {.name = "governance", .text = "let the key bypass governance retention and lift legal holds", .flag = &state.governance,
+     .excludes = "no-governance"},
+    {.name = "no-governance", .text = "withdraw that right", .flag = &state.no_governance},
     {.name = "secret-file", .value = "FILE", .text = "import the secret from FILE, or from standard input if FILE is -",
      .string = &state.secret_file, .excludes = "keep-secret"},
     {.name = "keep-secret", .text = "change an existing key without replacing its secret", .flag = &state.keep_secret},
@@ -644,7 +672,7 @@ static const struct subcommand subcommands[] = {
     {"user", "NAME", "add or change a user; prompts for the password, or reads it from standard input", ACCOUNT, CHANGE(DO_USER)},
     {"token", "NAME", "create an API token for a program; it is printed once, and only its hash is stored", ACCOUNT, CHANGE(DO_TOKEN)},
     {"s3key", "NAME", "create, import or change an S3 key; NAME is the access key ID, and a new secret is printed once",
-     ACCOUNT " buckets all-buckets secret-file keep-secret", CHANGE(DO_S3KEY)},
+     ACCOUNT " buckets all-buckets governance no-governance secret-file keep-secret", CHANGE(DO_S3KEY)},
     {"remove", "NAME", "remove a user, token or S3 key, which ends their sessions", "users", CHANGE(DO_REMOVE)},
     {"link", "NAME", "print a login link that works once, within 10 minutes", "users url", ACTION(DO_LINK)},
     {0},

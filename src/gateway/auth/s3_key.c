@@ -199,9 +199,11 @@ const char *s3_key_decode(struct user *u)
 char *s3_key_fields(const char *id, const char *secret, const struct user *limits)
 {
     size_t size = sizeof ":" ENCODED ALL_BUCKETS "$" + 3 * (strlen(id) + strlen(secret));
+    /* Release 0.3.0 refuses to edit an encoded line that it cannot read, but would replace a literal one and drop its directory. */
+    bool plain = limits->n_buckets == 0 && limits->role != ROLE_UPLOAD && !limits->governance;
     char *text, *end;
 
-    if (limits->n_buckets == 0 && id[0] != '#' && !strchr(id, ':') && strlen(secret) >= S3_SECRET_MIN && !strpbrk(secret, ": \t"))
+    if (plain && id[0] != '#' && !strchr(id, ':') && strlen(secret) >= S3_SECRET_MIN && !strpbrk(secret, ": \t"))
         return tc_asprintf("%s:" S3_HASH "%s", id, secret);
     for (unsigned i = 0; i < limits->n_buckets; i++)
         size += 3 * strlen(limits->buckets[i]) + 1;

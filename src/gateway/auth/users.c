@@ -12,7 +12,7 @@
 #define BLANKS " \t"
 #define SYNTAX "expected NAME:HASH[:ROLE[:UID:GID][:DIRECTORY]]"
 
-static const char *const role_names[] = {"none", "read", "write", "admin"};
+static const char *const role_names[] = {"none", "read", "upload", "write", "admin"};
 
 const char *role_name(enum role role)
 {
@@ -212,11 +212,29 @@ static const char *read_tail(char *rest, struct user *u, const char **ret_warnin
     return read_directory(rest, &u->root);
 }
 
+/* Reads ROLE[+governance]. The hash of @u is known. */
+static const char *read_role(char *text, struct user *u)
+{
+    char *right = strchr(text, '+');
+
+    u->governance = right && strcasecmp(right, USER_GOVERNANCE) == 0;
+    if (u->governance)
+        *right = '\0';
+    u->role = *text ? role_parse(text) : ROLE_READ;
+    if (u->role == ROLE_NONE)
+        return "the role must be read, write or admin, or upload for an S3 key";
+    if (u->role == ROLE_UPLOAD && !hash_s3_secret(u->hash))
+        return "only an S3 key can have the role upload";
+    if (u->governance && (!hash_s3_secret(u->hash) || u->role < ROLE_WRITE))
+        return "only an S3 key with the role write can have the governance right";
+    return NULL;
+}
+
 /* Reads @line into @u. Returns NULL, or the reason why the line is invalid. */
 static const char *read_line(const char *line, const uint8_t *salt, struct user *u, const char **ret_warning)
 {
     char *copy = tc_strdup(line), *rest = copy;
-    const char *name = strsep(&rest, ":"), *why = rest ? NULL : SYNTAX, *role;
+    const char *name = strsep(&rest, ":"), *why = rest ? NULL : SYNTAX;
     bool encoded;
 
     u->name = tc_strdup(name);
@@ -224,15 +242,15 @@ static const char *read_line(const char *line, const uint8_t *salt, struct user 
     encoded = s3_key_is_encoded(u->hash);
     if (!why)
         why = encoded ? s3_key_decode(u) : name_problem(name);
-    role = next_field(&rest, u);
-    u->role = *role ? role_parse(role) : ROLE_READ;
     u->root.dir = true;
     if (!why && (is_blank(name[0]) || is_blank(name[strlen(name) - 1])))
         *ret_warning = "the leading or trailing space is part of the user name";
     if (!why && !encoded)
         why = hash_problem(u->hash);
     if (!why)
-        why = u->role == ROLE_NONE ? "the role must be read, write or admin" : read_tail(rest, u, ret_warning);
+        why = read_role(next_field(&rest, u), u);
+    if (!why)
+        why = read_tail(rest, u, ret_warning);
     if (!why && u->comment && strstr(u->comment, ":/")) /* ignoring it could leave a user unconfined */
         why = "a comment cannot come before the directory; move it to its own line";
     make_key(u, line, salt);

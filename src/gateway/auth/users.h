@@ -15,11 +15,12 @@
 
 #define USERS_FILE_MAX (1u << 20)
 #define USER_NAME_MAX 128
+#define USER_GOVERNANCE "+governance" /* follows the role; release 0.3.0 ignores such a line, and one with the role upload */
 #define USER_KEY_SIZE 32
 #define USER_BUCKETS_MAX 256 /* Every request searches the list. */
 
-/* Each role includes the permissions of those before it. */
-enum role { ROLE_NONE, ROLE_READ, ROLE_WRITE, ROLE_ADMIN };
+/* Each role includes the permissions of those before it. Only S3 keys can have ROLE_UPLOAD (s3/rights.h). */
+enum role { ROLE_NONE, ROLE_READ, ROLE_UPLOAD, ROLE_WRITE, ROLE_ADMIN };
 const char *role_name(enum role role);
 /* Returns ROLE_NONE if @text names no role. */
 enum role role_parse(const char *text);
@@ -32,6 +33,7 @@ struct user {
     unsigned refs;
     char *name; /* empty for the anonymous user */
     enum role role;
+    bool governance;  /* an S3 key that may bypass governance retention and lift legal holds */
     struct path root; /* the directory that the user sees as "/", relative to the gateway's root */
     bool mapped;      /* the user's new files belong to uid and gid, instead of the owner of their directory */
     uint32_t uid, gid;
@@ -126,5 +128,5 @@ const char *s3_key_add_bucket(struct user *u, const char *bucket);
 /* Whether the second field of a line has the encoded form. s3_key_decode() then converts the name and hash of @u, and adds its buckets. */
 bool s3_key_is_encoded(const char *hash);
 const char *s3_key_decode(struct user *u);
-/* Returns "NAME:HASH" for a key with the buckets of @limits, in the form that release 0.2.0 reads if possible. The caller frees it. */
+/* Returns "NAME:HASH" for a key with the rights of @limits, in the form that release 0.2.0 reads if possible. The caller frees it. */
 char *s3_key_fields(const char *id, const char *secret, const struct user *limits);

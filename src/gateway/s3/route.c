@@ -25,6 +25,7 @@ enum {
     OWN_CHECKSUM = 8,  /* the checksum headers describe the object instead of the body */
     NEEDS_NO_BUCKET = 16,
     CONDITIONAL = 32, /* a change that honors If-Match and If-None-Match */
+    UPLOADS = 512,    /* a change that needs only the role upload, within the limits of rights.h */
     FORM = 1024,      /* the only operation for a request that is signed in a form */
 };
 
@@ -69,9 +70,9 @@ static const struct operation_route {
     {"ListObjects", "GET", BUCKET, 0, NULL, LISTING "marker", s3_list_objects},
     {"HeadBucket", "HEAD", BUCKET, 0, NULL, "", s3_head_bucket},
     {"PutBucketAcl", "PUT", BUCKET, WRITES | DOCUMENT, "acl", "", s3_put_acl},
-    {"CreateBucket", "PUT", BUCKET, WRITES | DOCUMENT | NEEDS_NO_BUCKET, NULL, "", s3_create_bucket},
+    {"CreateBucket", "PUT", BUCKET, WRITES | UPLOADS | DOCUMENT | NEEDS_NO_BUCKET, NULL, "", s3_create_bucket},
     {"DeleteBucket", "DELETE", BUCKET, WRITES, NULL, "", s3_delete_bucket},
-    {"DeleteObjects", "POST", BUCKET, WRITES | DOCUMENT, "delete", "", s3_delete_objects},
+    {"DeleteObjects", "POST", BUCKET, WRITES | UPLOADS | DOCUMENT, "delete", "", s3_delete_objects},
     {"GetObjectAcl", "GET", OBJECT, 0, "acl", "versionId", s3_get_acl},
     {"GetObjectTagging", "GET", OBJECT, 0, "tagging", "versionId", s3_get_tagging},
     {"PutObjectTagging", "PUT", OBJECT, WRITES | DOCUMENT, "tagging", "versionId", s3_put_tagging},
@@ -81,15 +82,16 @@ static const struct operation_route {
     {"GetObject", "GET", OBJECT, 0, NULL, READING, s3_get_object},
     {"HeadObject", "HEAD", OBJECT, 0, NULL, READING, s3_head_object},
     {"PutObjectAcl", "PUT", OBJECT, WRITES | DOCUMENT, "acl", "versionId", s3_put_acl},
-    {"UploadPartCopy", "PUT", OBJECT, WRITES | COPIES, "uploadId", "partNumber", s3_upload_part_copy},
-    {"UploadPart", "PUT", OBJECT, WRITES, "uploadId", "partNumber", s3_upload_part},
-    {"CopyObject", "PUT", OBJECT, WRITES | COPIES | CONDITIONAL, NULL, "", s3_copy_object},
-    {"PutObject", "PUT", OBJECT, WRITES | CONDITIONAL, NULL, "", s3_put_object},
-    {"PostObject", "POST", OBJECT, WRITES | CONDITIONAL | FORM, NULL, "", s3_put_object},
-    {"CreateMultipartUpload", "POST", OBJECT, WRITES, "uploads", "", s3_create_upload},
-    {"CompleteMultipartUpload", "POST", OBJECT, WRITES | DOCUMENT | OWN_CHECKSUM | CONDITIONAL, "uploadId", "", s3_complete_upload},
-    {"AbortMultipartUpload", "DELETE", OBJECT, WRITES, "uploadId", "", s3_abort_upload},
-    {"DeleteObject", "DELETE", OBJECT, WRITES, NULL, "versionId", s3_delete_object},
+    {"UploadPartCopy", "PUT", OBJECT, WRITES | UPLOADS | COPIES, "uploadId", "partNumber", s3_upload_part_copy},
+    {"UploadPart", "PUT", OBJECT, WRITES | UPLOADS, "uploadId", "partNumber", s3_upload_part},
+    {"CopyObject", "PUT", OBJECT, WRITES | UPLOADS | COPIES | CONDITIONAL, NULL, "", s3_copy_object},
+    {"PutObject", "PUT", OBJECT, WRITES | UPLOADS | CONDITIONAL, NULL, "", s3_put_object},
+    {"PostObject", "POST", OBJECT, WRITES | UPLOADS | CONDITIONAL | FORM, NULL, "", s3_put_object},
+    {"CreateMultipartUpload", "POST", OBJECT, WRITES | UPLOADS, "uploads", "", s3_create_upload},
+    {"CompleteMultipartUpload", "POST", OBJECT, WRITES | UPLOADS | DOCUMENT | OWN_CHECKSUM | CONDITIONAL, "uploadId", "",
+     s3_complete_upload},
+    {"AbortMultipartUpload", "DELETE", OBJECT, WRITES | UPLOADS, "uploadId", "", s3_abort_upload},
+    {"DeleteObject", "DELETE", OBJECT, WRITES | UPLOADS, NULL, "versionId", s3_delete_object},
 };
 
 /* Headers, by the start of their names, that ask for something that is not implemented unless they have one of these values. */
@@ -204,8 +206,10 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
     r->resolved->with_tags = o->handler == s3_get_object || o->handler == s3_head_object;
     if (!pathfs_of(r->f)->client)
         return S3_UNAVAILABLE;
-    if ((o->flags & WRITES) && (r->user->role < ROLE_WRITE || (files_limits(r->s3->files) & KEY_NO_WRITE)))
+    if ((o->flags & WRITES) && (r->user->role < ROLE_UPLOAD || (files_limits(r->s3->files) & KEY_NO_WRITE)))
         return s3_is_anonymous(r) ? S3_ANONYMOUS : S3_READ_ONLY;
+    if ((o->flags & WRITES) && !(o->flags & UPLOADS) && r->user->role < ROLE_WRITE)
+        return S3_UPLOAD_ONLY;
     if (!is_owner(r, "x-amz-expected-bucket-owner") || !is_owner(r, "x-amz-source-expected-bucket-owner"))
         return S3_OTHER_OWNER;
     if (o->target != SERVICE && !s3_bucket_name_visible(r->bucket))

@@ -215,7 +215,7 @@ static void sweep_homes(struct fiber *f, struct s3 *s3)
     for (unsigned i = 0; i < users->n; i++) {
         struct user *key = users->list[i];
 
-        if (key->role < ROLE_WRITE || !hash_s3_secret(key->hash))
+        if (key->role < ROLE_UPLOAD || !hash_s3_secret(key->hash))
             continue;
         user_hold(f, key);
         homes[n++] = (struct home){fiber_own(f, path_text(&key->root)), key};

@@ -12,6 +12,7 @@
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/rights.h"
 #include "pathfs/remove.h"
 #include "pathfs/resolve.h"
 
@@ -66,7 +67,9 @@ int s3_upload_find(struct s3_request *r, struct s3_upload *out)
     out->parent = parent.ino;
     status = status ? status : pathfs_lookup(r->f, 0, parent.ino, id, &out->dir->node);
     status = status ? status : s3_record_load(r->f, r->s3, out->dir);
-    return status == 0 && strcmp(s3_field_text(&out->dir->record, "key"), key) != 0 ? S3_NO_UPLOAD : s3_upload_status(status);
+    if (status != 0)
+        return s3_upload_status(status);
+    return strcmp(s3_field_text(&out->dir->record, "key"), key) != 0 ? S3_NO_UPLOAD : (int)s3_may_use_upload(r, &out->dir->record);
 }
 
 int s3_upload_remove(struct fiber *f, struct s3 *s3, uint64_t parent, const char *id)

@@ -11,6 +11,7 @@
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/objects/verify.h"
+#include "gateway/s3/rights.h"
 
 #define ATTEMPTS_MAX 100
 #define QUOTA_CHECKED_MIN (UINT64_C(16) << 20) /* the quota is enforced at the rename, which is too late for a large upload */
@@ -51,9 +52,11 @@ int s3_commit_check(struct s3_request *r)
         if (s3_object_is_unverified(o))
             return S3_UNVERIFIED;
     }
-    if (!o)
-        return match ? S3_NO_KEY : S3_OK;
-    return (match && !s3_object_matches(o, match)) || (none_match && s3_object_matches(o, none_match)) ? S3_PRECONDITION : S3_OK;
+    if (!o && match)
+        return S3_NO_KEY;
+    if (o && ((match && !s3_object_matches(o, match)) || (none_match && s3_object_matches(o, none_match))))
+        return S3_PRECONDITION;
+    return (int)s3_may_replace(r->resolved);
 }
 
 int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **ret_temp)
@@ -78,7 +81,7 @@ static int check_target(void *arg, const struct node *target, struct expected *r
 {
     const struct s3_request *r = arg;
     const struct node *seen = &r->resolved->last.node;
-    bool conditional = s3_header(r, "if-match") || s3_header(r, "if-none-match");
+    bool conditional = s3_header(r, "if-match") || s3_header(r, "if-none-match") || s3_must_not_replace(r->resolved);
 
     if ((target->ino && !S_ISREG(target->mode)) ||
         (conditional && (target->ino != seen->ino || target->ctime != seen->ctime || target->size != seen->size)))

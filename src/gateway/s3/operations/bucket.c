@@ -12,6 +12,7 @@
 #include "gateway/s3/objects/scan.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/rights.h"
 
 #define BUCKETS_MAX 10000 /* in one response, as in S3 */
 
@@ -85,6 +86,7 @@ int s3_create_bucket(struct s3_request *r)
         return s3_fail_because(r, S3_BAD_XML, "The body must be empty or a CreateBucketConfiguration document.");
     if (without_acls && r->acl == S3_ACL_PUBLIC)
         return s3_fail_because(r, S3_BAD_REQUEST, "A bucket with the ownership BucketOwnerEnforced cannot have the ACL public-read.");
+    status = status ? status : (int)s3_may_create_bucket(r);
     if (status != 0)
         return status;
     if (r->resolved->n_steps == 1) {

@@ -5,6 +5,7 @@
  */
 #include "gateway/s3/objects/remove.h"
 #include "gateway/s3/operations/handlers.h"
+#include "gateway/s3/rights.h"
 
 #define BATCH_MAX 1000
 #define FLIGHT 16 /* keys that are deleted at a time */
@@ -13,8 +14,9 @@ int s3_delete_object(struct s3_request *r)
 {
     const struct s3_remove_if conditions = {.etag = s3_header(r, "if-match"), .size = s3_header(r, "x-amz-if-match-size"),
                                             .mtime = s3_header(r, "x-amz-if-match-last-modified-time")};
-    int status = s3_remove_key(r->resolved, &conditions);
+    int status = (int)s3_may_delete(r->resolved, s3_parameter(r, "versionId"));
 
+    status = status ? status : s3_remove_key(r->resolved, &conditions);
     return status ? status : s3_respond(r, 204);
 }
 
@@ -61,6 +63,7 @@ static int remove_element(struct fiber *f, const struct s3_request *r, const str
     (void)s3_key_path(r->bucket, key, &path); /* An impossible key leaves a path that has no object. */
     t = s3_resolved_new(f, r->s3, r->user, path);
     status = s3_resolve(t);
+    status = status ? status : (int)s3_may_delete(t, version);
     return status ? status : s3_remove_key(t, &conditions);
 }
 

@@ -17,6 +17,8 @@
     E(PUBLIC_BLOCKED, 403, "AccessDenied", "The bucket's public access block forbids making anything public.")                           \
     E(OTHER_OWNER, 403, "AccessDenied", "The expected bucket owner must be the access key ID, which stands for the account.")            \
     E(READ_ONLY, 403, "AccessDenied", "This access key, or the gateway's own key, does not allow changes.")                              \
+    E(UPLOAD_ONLY, 403, "AccessDenied", "This access key has the role upload, and this change needs the role write.")                    \
+    E(NOT_KEPT, 403, "AccessDenied", "A key with the role upload can replace or delete objects only while versioning is enabled.")       \
     E(DENIED, 403, "AccessDenied", "Access to this name is not allowed.")                                                                \
     E(UNSIGNED_HEADER, 403, "AccessDenied", "The Host header and all x-amz- headers must be signed.")                                    \
     E(NO_DATE, 403, "AccessDenied", "The request has no valid x-amz-date or Date header.")                                               \
