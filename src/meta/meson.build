@@ -80,6 +80,12 @@ meta_fsm_sources = files(
   'trash/fsm_trash_restore.c',
   'trash/fsm_trash_rows.c',
   'trash/fsm_trash_search.c',
+  'versions/fsm_version_check.c',
+  'versions/fsm_version_keep.c',
+  'versions/fsm_version_list.c',
+  'versions/fsm_versioning.c',
+  'versions/protected_tree.c',
+  'versions/version_rows.c',
 )
 
 meta_fsm_lib = static_library('tc_meta_fsm', meta_fsm_sources,
@@ -192,6 +198,7 @@ meta_server_sources = files(
   'status/server_status_leader.c',
   'status/server_uptime.c',
   'trash/server_trash.c',
+  'versions/server_versions.c',
 )
 
 meta_lib = static_library('tc_meta', meta_server_sources,

@@ -12,6 +12,12 @@ static unsigned trash_name_count(const struct trash_req *m)
     return trash_req_takes(m);
 }
 
+/* As in a rename, an upload's source comes first. */
+static struct ns_name versioning_first_name(const struct versioning_req *m)
+{
+    return m->op == VERSIONING_PUT ? (struct ns_name){m->from_dir, m->from_name} : (struct ns_name){m->dir, m->name};
+}
+
 /* The terms of the column `operands`, where `m` is the request. */
 #define NOTHING .n_names = 0
 #define INODE(field) .has_ino = true, .ino = m->field
@@ -19,6 +25,9 @@ static unsigned trash_name_count(const struct trash_req *m)
 #define NAMES(dir, name, dir2, name2) .n_names = 2, .names = {{m->dir, m->name}, {m->dir2, m->name2}}
 #define TAKES_X(condition) .takes_x = (condition)
 #define TRASH_OPERANDS .n_names = trash_name_count(m), .names = {{trash_req_takes(m) ? m->dir : m->to, m->name}, {m->dir, m->entry}}
+#define VERSIONING_OPERANDS \
+    .has_ino = m->op == VERSIONING_SET, .ino = m->op == VERSIONING_SET ? m->bucket : 0, \
+    .n_names = m->op == VERSIONING_PUT ? 2 : m->op != VERSIONING_SET && m->dir, .names = {versioning_first_name(m), {m->dir, m->name}}
 
 #define UNWRAP(...) __VA_ARGS__
 #define DEFINE_OP(message, request, name, operands, follows, barrier, concerns, waits, traits) \

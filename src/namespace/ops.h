@@ -19,6 +19,7 @@
 #pragma once
 
 #include "common/wire/schema.h"
+#include "common/wire/versioning.h"
 
 enum ns_trait {
     NS_HOLDER_PASSES = 1, /* the holder of the inode's write lease bypasses the leader's queues */
@@ -27,6 +28,7 @@ enum ns_trait {
     NS_GROWS = 8,         /* it is refused while the disks of the metadata servers are full */
     NS_GRANTS = 16,       /* its reply has attributes, and the leader adds leases on them */
     NS_KEEPS_REPLY = 32,  /* repeating it would be visible, so the reply is kept for a FUSE daemon that takes over */
+    NS_RECALLS_SENDER = 64, /* the sender does not update its cache from the reply, so its leases are recalled like any others */
 };
 
 /* follow() in client/writeback/writeback_log.c evaluates these. Those named after a message depend on the request. */
@@ -73,7 +75,9 @@ enum ns_barrier {
     X(LEASE_GET_X, lease_get_req, lease_get_x, (INODE(ino), TAKES_X(true)), \
       NS_AFTER_LEASE, NS_WAIT_IF_X, operands_concern, wait_alone, NS_GRANTS) \
     X(TRASH, trash_req, trash, (TRASH_OPERANDS), \
-      NS_AFTER_ALL, NS_WAIT, trash_concerns, NULL, NS_DELETES | NS_KEEPS_REPLY) \
+      NS_AFTER_ALL, NS_WAIT, trash_concerns, NULL, NS_DELETES | NS_KEEPS_REPLY | NS_RECALLS_SENDER) \
+    X(VERSIONING, versioning_req, versioning, (VERSIONING_OPERANDS), \
+      NS_AFTER_ALL, NS_PASS, operands_concern, versioning_waits, NS_TAKES_NAME | NS_DELETES | NS_KEEPS_REPLY | NS_RECALLS_SENDER) \
     X(CLONE,         clone_req,         clone,      (INODE(ino)), NS_AFTER_CLONE,   NS_PASS, clone_concerns, clone_waits, NS_GROWS) \
     X(CLONE_TREE,    clone_tree_req,    clone_tree, (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_GROWS | NS_KEEPS_REPLY) \
     X(SNAPSHOT,      snapshot_req,      snapshot,   (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_KEEPS_REPLY) \

@@ -36,7 +36,7 @@ enum versioning_op {
     S(req_ctx, ctx, 1, true)                                                                   \
     F(u32, op, 2, true)                                                                        \
     F(ino, bucket, 3, true)                                                                    \
-    F(u32, state, 4, false)          /* SET */                                                 \
+    F(u32, state, 4, false)          /* SET; the others require this state unless it is 0 */   \
     F(str, key, 5, false)                                                                      \
     F(ino, dir, 6, false)            /* the key's parent directory, or 0 if that does not exist */ \
     F(str, name, 7, false)           /* the key's last component */                            \
@@ -93,6 +93,6 @@ WIRE_DECLARE(version_item, VERSION_ITEM)
     F(str, from_key, 3, false)                                                                 \
     F(u64, from_seq, 4, false)                                                                 \
     F(u64, versioned_since, 5, false)                                                          \
-    F(boolean, all_files, 6, false) /* Every file that counts toward the versioned directory's usage has a row. */ \
+    F(boolean, all_files, 6, false) /* Every file in the versioned directory has a row. */ \
     F(u64, dirs, 7, false)          /* the number of directories below it */
 WIRE_DECLARE(version_list_res, VERSION_LIST_RES)

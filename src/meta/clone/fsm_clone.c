@@ -8,6 +8,7 @@
  * refused with OPNOTSUPP, and the client then copies the bytes instead.
  */
 #include "meta/clone/clone_int.h"
+#include "meta/versions/versions.h"
 
 static bool is_settled(const struct inode *in)
 {
@@ -17,7 +18,7 @@ static bool is_settled(const struct inode *in)
 /* Returns whether @in can become the clone. A file whose privileges a write would clear is left to an ordinary write. */
 static bool may_take(struct fsm *f, const struct inode *in, const struct inode *from, const struct clone_req *req)
 {
-    if (!is_settled(in) || mode_without_priv(in->mode) != in->mode || has_capabilities(f, in))
+    if (!is_settled(in) || mode_without_priv(in->mode) != in->mode || has_capabilities(f, in) || is_version(f, in, NULL))
         return false;
     if (in->size > req->off || (in->size < req->off && (req->hole != from->epoch + 1 || req->hole_from > in->size)))
         return false;

@@ -10,6 +10,8 @@
  * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
 
 /*
  * The parent of a file is the sum of the directories that contain its names, so with one name left it is that directory (PROTOCOL 11.7).
@@ -31,8 +33,10 @@ static void parent_update(const struct fsm *f, struct inode *in, const struct in
 
 void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const struct dentry *from)
 {
-    if (from)
+    if (from) {
+        (void)version_detach(f, in, from);
         preimage_before_move(f, in);
+    }
     if (in->btime != f->now && fsm_level(f) >= LEVEL_BOUNDED)
         in->named = f->now;
     dslot_put(f, to->dir->ino, to->cookie, to->name, in->ino, in->mode);
@@ -49,6 +53,7 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     } else {
         usage_name_put(f, to->dir, to->cookie, in);
     }
+    versions_note_name(f, in, to->dir);
     if (S_ISDIR(in->mode))
         trash_dir_named(f, in);
     if (!to->reused || (from && from->reused)) /* otherwise dentry_remove() follows for the inode that is replaced */
@@ -60,6 +65,9 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     uint32_t nlink = in->nlink;
 
     ASSERT(nlink > 0);
+    if (!how->recorded)
+        version_unlinked(f, in, e);
+    protected_tree_deleted(f, in);
     preimage_before_move(f, in);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);
@@ -72,7 +80,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         return;
     }
     inode_touch(f, in);
-    if (how->purge)
+    if (how->purge || in->version)
         f->trash_blocks += trash_blocks(in);
     else
         trash_take(f, e->dir, e->name, in, how);
@@ -80,7 +88,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         quota_lost(f, in);
     else if (S_ISDIR(in->mode))
         quota_drop(f, in->ino);
-    if (in->nlink == 0 && !in->trash.names)
+    if (in->nlink == 0 && !in->trash.names && !in->version)
         orphan_add(f, in);
     if (e->reused)
         trash_added(e->dir);

@@ -13,6 +13,7 @@
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/retention/policy.h"
+#include "meta/versions/versions.h"
 #include "namespace/ops.h"
 
 #include <sodium.h>

@@ -8,6 +8,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/versions/versions.h"
 
 static void answer_attr(struct fsm *f, uint64_t session, const struct inode *in, bool granted, uint64_t written)
 {
@@ -57,10 +58,10 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
 {
     uint64_t session = req->ctx.session;
     uint64_t blocks = (req->size + BLOCK_SIZE - 1) / BLOCK_SIZE;
-    bool own = lease_own(f, in, session);
+    bool own = lease_own(f, in, session), kept = version_detach(f, in, NULL);
 
     epoch_lift(f, in);
-    if (req->size == 0)
+    if (req->size == 0 && !kept)
         version_before_truncate(f, in, req->mask & SET_UNKEPT, DELETER_OF(req));
     in->since = MAX(MAX(in->since, in->size), req->size_max);
     in->bound = MAX(MAX(in->bound, in->since), req->size);
@@ -136,6 +137,8 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
         r = ns_setattr(req, &in->ns, &plan);
     if (r == 0 && (req->mask & SET_SIZE))
         r = check_size(in, req);
+    if (r == 0 && (req->mask & SET_SIZE))
+        r = version_detach_check(f, in, NULL);
     if (r == 0 && (req->mask & SET_SIZE))
         r = quota_size(f, in, req->ctx.session, req->size);
     if (r < 0)

@@ -10,6 +10,7 @@
  * its session, has no row in TAB_XHELD, and is never marked dead.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/versions/protected_tree.h"
 
 #define FILL_MAX 1000 /* the largest directory whose inodes get their parent set in one entry */
 
@@ -82,7 +83,7 @@ int dir_get_x(struct fsm *f, struct inode *dir, uint64_t session, bool takes_cre
     if (dir->nlink == 0)
         return -TC_E_NOENT;
     /* Its holder might otherwise assume that it can be deleted. */
-    if (lease_check(f, dir, session) < 0 || fsm_has_snapshots(f, dir->ino) ||
+    if (lease_check(f, dir, session) < 0 || fsm_has_snapshots(f, dir->ino) || protected_root(f, dir) ||
         !credit_take(f, dir, session, takes_credit))
         return -TC_E_BUSY;
     dir_fill(f, dir);

@@ -4,6 +4,7 @@
 
 #include "meta/fsm/fsm_int.h"
 #include "meta/retention/policy.h"
+#include "meta/versions/protected_tree.h"
 
 static struct key expiry_key(void)
 {
@@ -90,6 +91,7 @@ static void clock_reset(struct fsm *f, uint64_t to)
     snapshots_clock_reset(f, from - to);
     schedules_clock_reset(f, from - to);
     events_clock_reset(f);
+    protected_trees_clock_reset(f);
 }
 
 int op_clock(struct fsm *f, const struct clock_req *cmd)

@@ -159,7 +159,8 @@ struct dir_shortcut {
     X(11, lock_idle)      /* a write-once directory, like the rest: after how many seconds without a change a file is locked */ \
     X(12, held_files)     /* with a legal hold */ \
     X(13, retained_files) /* an upper bound on those whose retention is running */ \
-    X(14, retained_until) /* the latest of their dates */
+    X(14, retained_until) /* the latest of their dates */ \
+    X(15, may_have_links) /* a versioned directory: it may contain files that are counted elsewhere */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {

@@ -36,7 +36,14 @@ static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
         uint32_t k = get_u32(&g), v = get_u32(&g);
         struct key key;
 
-        if (g.bad || k == 0 || k > sizeof(key.b) || (size_t)(g.end - g.p) < (size_t)k + v)
+        if (g.bad || k == 0 || (size_t)(g.end - g.p) < (size_t)k + v)
+            return -TC_E_BAD_MESSAGE;
+        if (*g.p == TAB_VERSIONS) { /* Its keys are longer than all others. */
+            kv_batch_put(f->batch, slice_of(g.p, k), slice_of(g.p + k, v));
+            g.p += (size_t)k + v;
+            continue;
+        }
+        if (k > sizeof(key.b))
             return -TC_E_BAD_MESSAGE;
         memcpy(key.b, g.p, k);
         key.n = k;

@@ -9,6 +9,8 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
 #include "namespace/expect.h"
 
 void orphan_add(struct fsm *f, struct inode *in)
@@ -95,7 +97,7 @@ static struct ns_entry entry_of(const struct fsm *f, const struct inode *dir, co
 
     if (in && S_ISDIR(in->mode) && lease_check(f, in, session) < 0)
         e.pinned = -TC_E_LEASE_CONFLICT;
-    else if (in && S_ISDIR(in->mode) && fsm_has_snapshots(f, in->ino))
+    else if (in && S_ISDIR(in->mode) && (fsm_has_snapshots(f, in->ino) || in->version_rows))
         e.pinned = -TC_E_NOTEMPTY;
     return e;
 }
@@ -164,7 +166,8 @@ static bool make_grant(struct fsm *f, const struct make_req *req, const struct n
     if (S_ISREG(req->mode))
         lease_grant(f, op->inodes[NS_INODE], req->ctx.session);
     else if (S_ISDIR(req->mode) && fsm_level(f) >= LEVEL_STREAM &&
-             (batched || credit_take(f, op->inodes[NS_INODE], req->ctx.session, req->takes_credit)))
+             (batched ||
+              (!protected_root(f, op->inodes[NS_DIR]) && credit_take(f, op->inodes[NS_INODE], req->ctx.session, req->takes_credit))))
         dir_lease_grant(f, op->inodes[NS_INODE], req->ctx.session);
     else
         return false;
@@ -231,6 +234,8 @@ int op_link(struct fsm *f, const struct link_req *req, const struct stream_op *b
         return r;
     in = op.inodes[NS_INODE] = fsm_inode_get(f, req->ino);
     r = in ? ns_link(&in->ns, op.slots[NS_DIR].found, &op.plan) : -TC_E_STALE;
+    if (r == 0 && !batched)
+        r = protected_link_check(f, in, op.inodes[NS_DIR]);
     if (r == 0 && !batched)
         r = quota_link(f, in, op.inodes[NS_DIR]);
     return r < 0 ? r : names_finish(f, req->ctx.session, &op, batched);
@@ -333,6 +338,20 @@ static int rename_plan(struct fsm *f, const struct rename_req *req, struct names
     return ns_rename(req, &from, &to, &op->plan);
 }
 
+/* May the inode with the role @moved leave the directory @from for the other one? */
+static int move_check(struct fsm *f, const struct names_op *op, enum ns_role moved, enum ns_role from, bool exchange, bool batched)
+{
+    const struct inode *in = op->inodes[moved];
+
+    if (S_ISDIR(in->mode)) /* Clients move no directory to another parent in a batch. */
+        return batched && op->inodes[NS_DIR] == op->inodes[NS_DIR2]
+                   ? 0
+                   : protected_move_check(f, in, op->inodes[from], op->inodes[ns_other_dir(from)]);
+    if (exchange) /* The limits on clones can be checked for only one file in advance. */
+        return is_version(f, in, &op->entries[from]) ? -TC_E_INVAL : 0;
+    return version_detach_check(f, in, &op->entries[from]);
+}
+
 static int rename_check(struct fsm *f, const struct rename_req *req, struct names_op *op, bool batched)
 {
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
@@ -340,6 +359,10 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
 
     if (r == 0)
         r = rename_plan(f, req, op);
+    if (r == 0 && op->plan.n)
+        r = move_check(f, op, NS_INODE, NS_DIR, exchange, batched);
+    if (r == 0 && op->plan.n && exchange)
+        r = move_check(f, op, NS_REPLACED, NS_DIR2, exchange, batched);
     if (r == 0 && op->plan.n && !batched)
         r = quota_move(f, op->inodes[NS_INODE], op->inodes[NS_DIR], op->inodes[NS_REPLACED], op->inodes[NS_DIR2], exchange);
     return r;
@@ -423,7 +446,8 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
             state_reap(f, in);
             continue;
         }
-        if (!in || in->nlink > 0 || in->trash.names || (lease_held(f, in) && !lease_dead(f, in)) || !trash_emptied(f, in, &names))
+        if (!in || in->nlink > 0 || in->trash.names || in->version || (lease_held(f, in) && !lease_dead(f, in)) ||
+            !trash_emptied(f, in, &names))
             continue;
         salvage_note(f, in);
         reach = inode_reach(in);

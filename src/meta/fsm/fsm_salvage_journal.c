@@ -14,6 +14,7 @@
 
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_salvage_int.h"
+#include "meta/versions/protected_tree.h"
 #include "namespace/journal_rule.h"
 
 #define ROWS_PER_STEP 256u /* so that clients are served in between */
@@ -183,7 +184,7 @@ int salvage_journals_judge(struct fsm *f, struct salvage_row *row, const struct 
     struct database db;
     struct inode *dir;
 
-    if (!database_find(f, row, cmd->database, &db))
+    if (!database_find(f, row, cmd->database, &db) || protected_root(f, db.dir)) /* Versions and locked files must not change. */
         return 0;
     if (db.dir->ino != cmd->dir || dir_get(f, cmd->dir, 0, &dir) < 0)
         return -TC_E_AGAIN;

@@ -12,6 +12,7 @@
  * refuses hard links that would bypass a quota, and answers the leader's queries about quotas and about the path of a directory.
  */
 #include "meta/quota/quota_int.h"
+#include "meta/versions/versions.h"
 
 #include "namespace/quota_rule.h"
 
@@ -306,6 +307,11 @@ static struct verdict admit(struct fsm *f, struct fsm_below in, struct fsm_below
     return (struct verdict){.status = r.short_dir ? -TC_E_DQUOT : 0, .short_dir = r.short_dir};
 }
 
+int quota_admit(struct fsm *f, const struct inode *dir, struct fsm_below comes, struct fsm_below goes, const struct inode *from)
+{
+    return f->quota->n ? admit(f, comes, goes, dir, from).status : 0;
+}
+
 static struct verdict admit_move(struct fsm *f, const struct inode *in, const struct inode *from, const struct inode *old,
                                  const struct inode *to, bool exchange)
 {
@@ -317,7 +323,7 @@ static struct verdict admit_move(struct fsm *f, const struct inode *in, const st
     if ((in->listed && quota_link(f, in, to) < 0) || (exchange && old->listed && quota_link(f, old, from) < 0))
         return (struct verdict){.status = -TC_E_XDEV};
     comes = weight_in(f, in, from);
-    if (old)
+    if (old && !is_version(f, old, NULL))
         goes = weight_in(f, old, to);
     if (old && !exchange && (S_ISDIR(old->mode) || charge_outlives_name(f, old)))
         goes.bytes = 0; /* deleted files that are open continue to count */
@@ -348,7 +354,7 @@ static struct verdict admit_back(struct fsm *f, const struct inode *in, uint64_t
 
 int quota_replace(struct fsm *f, const struct inode *in, const struct inode *old, const struct inode *to, uint64_t *ret_short_dir)
 {
-    struct fsm_below goes = weight_in(f, old, to);
+    struct fsm_below goes = is_version(f, old, NULL) ? (struct fsm_below){0} : weight_in(f, old, to);
     struct verdict v = {0};
 
     if (charge_outlives_name(f, old))

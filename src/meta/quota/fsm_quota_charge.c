@@ -241,7 +241,7 @@ void quota_unlinked(struct fsm *f, struct inode *in, const struct inode *dir)
     dir = outside ? outside : dir;
     q = f->quota->n ? quota_next(f, &dir) : NULL;
     in->deleted_below = q ? q->dir : 0;
-    if (q && !outside && charge_outlives_name(f, in))
+    if (q && !outside && !in->version && charge_outlives_name(f, in))
         deleted_begin(f, in, q);
 }
 

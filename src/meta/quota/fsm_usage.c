@@ -125,6 +125,11 @@ static void sum_add(struct fsm *f, uint64_t dir, const struct fsm_below *n)
     below_add(&f->sums->list[i].n, n);
 }
 
+void usage_adjust(struct fsm *f, const struct inode *dir, const struct fsm_below *n)
+{
+    sum_add(f, dir->ino, n);
+}
+
 static struct fsm_below what_is(const struct inode *in)
 {
     struct fsm_below n = in->below;

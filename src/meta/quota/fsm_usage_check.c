@@ -6,6 +6,7 @@
  * It changes nothing, and returns a directory whose usage or shortcut (fsm_ancestors.c) is wrong, or 0.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/versions/versions.h"
 
 struct tally {
     uint64_t ino, parent;
@@ -93,6 +94,9 @@ uint64_t fsm_usage_mismatch(struct fsm *f)
     (void)tally_of(&all, INO_ROOT);
     (void)tally_names(f, &all, true);
     HASH_ITER (hh, all, t, tmp) {
+        const struct fsm_below versions = versions_usage_of(f, t->ino);
+
+        tally_up(&all, t->ino, &versions);
         if (t->parent)
             tally_up(&all, t->parent, &(struct fsm_below){.dirs = 1});
     }

@@ -92,6 +92,8 @@ void usage_name_moved(struct fsm *f, struct inode *in, const struct inode *from,
                       uint64_t to_cookie);
 /* Accounts for the current size and reach of @in at once. usage_finish() does this for all changed inodes. */
 void usage_sized(struct fsm *f, struct inode *in);
+/* Adds @n, modulo 2^64, to the usage of @dir for something that has no name there. */
+void usage_adjust(struct fsm *f, const struct inode *dir, const struct fsm_below *n);
 struct fsm_below usage_below(struct fsm *f, uint64_t ino);
 /* Call this at the end of each log entry, before its inodes are written. */
 void usage_finish(struct fsm *f);
@@ -137,6 +139,8 @@ void quota_offer(struct fsm *f, struct inode *in, uint64_t want);
  */
 int quota_size(struct fsm *f, const struct inode *in, uint64_t session, uint64_t size);
 int quota_make(struct fsm *f, const struct inode *dir);
+/* May @comes enter the quotas of @dir, while @goes leaves them? Those that are also above @from, which may be NULL, are not checked. */
+int quota_admit(struct fsm *f, const struct inode *dir, struct fsm_below comes, struct fsm_below goes, const struct inode *from);
 int quota_move(struct fsm *f, const struct inode *in, const struct inode *from, const struct inode *old, const struct inode *to,
                bool exchange);
 /* Checks whether a file as large as @in may replace @old in @to. @ret_short_dir, unless NULL, receives the quota that lacks bytes. */

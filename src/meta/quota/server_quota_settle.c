@@ -245,6 +245,12 @@ static uint64_t op_short_dir(struct meta_op *op)
         return fsm_quota_short_version(s->fsm, trash);
     if (op->type == MSG_TRASH)
         return trash->op == TRASH_RESTORE ? fsm_quota_short_restore(s->fsm, trash, op->named[0]) : 0;
+    if (op->type == MSG_VERSIONING) {
+        const struct versioning_req *put = op->msg;
+        const struct rename_req rename = {.parent = put->from_dir, .new_parent = put->dir};
+
+        return put->op == VERSIONING_PUT ? fsm_quota_short_rename(s->fsm, &rename, op->named[0], 0, &dir_enters) : 0;
+    }
     dir = fsm_quota_short_rename(s->fsm, op->msg, op->named[0], op->named[1], &dir_enters);
     if (dir_enters)
         (void)delegations_recall(s, op, op->named[0]);
@@ -324,7 +330,8 @@ bool quota_waits(struct meta_op *op)
 {
     if (op->sweep)
         return true;
-    if ((op->type != MSG_RENAME && op->type != MSG_TRASH && op->type != MSG_CLONE) || !fsm_has_quotas(op->s->fsm))
+    if ((op->type != MSG_RENAME && op->type != MSG_TRASH && op->type != MSG_CLONE && op->type != MSG_VERSIONING) ||
+        !fsm_has_quotas(op->s->fsm))
         return false;
     if (!op->enters) {
         op->short_dir = op_short_dir(op);

@@ -25,6 +25,7 @@
 #include "meta/nodes/server_replication.h"
 #include "meta/nodes/server_salvage.h"
 #include "meta/sharing/server_size_polling.h"
+#include "meta/versions/versions.h"
 
 /* ---- replies ---- */
 
@@ -250,6 +251,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_TRASH_LIST:
         trash_list(s, q);
+        break;
+    case MSG_VERSION_LIST:
+        version_list_request(s, q);
         break;
     case MSG_SNAPSHOT_SURVEY:
         survey_request(s, q);

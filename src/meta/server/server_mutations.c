@@ -14,6 +14,7 @@
 #include "meta/jobs/job.h"
 #include "meta/sharing/server_handoff.h"
 #include "meta/sharing/server_preconditions.h"
+#include "meta/versions/versions.h"
 
 #include <sys/stat.h>
 
@@ -301,7 +302,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
         op_join(op, q);
         return NULL;
     }
-    if (delegation_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q))
+    if (delegation_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q) || versioning_refuses(s, q))
         return NULL;
     op = op_new(s, OP_MUTATION, q);
     if (!op) {
@@ -342,7 +343,7 @@ void mutation_receive(struct meta_server *s, const struct request *q)
         return;
     op->refused = full_disk_refuses(s, q);
     op->lease.bulk = q->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)q->msg)->bulk;
-    if (q->type == MSG_TRASH) /* what the mount itself has cached is recalled like everybody's */
+    if (ns_op_has(q->type, NS_RECALLS_SENDER))
         op->session = op->lease.session = 0;
     mutation_start(op);
 }

@@ -19,6 +19,7 @@
 #include "common/base/test_rules.h"
 #include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_preconditions.h"
+#include "meta/versions/versions.h"
 #include "namespace/rules.h"
 
 static struct ns_operands op_operands(const struct meta_op *op)
@@ -382,6 +383,7 @@ void op_recall(struct meta_op *op)
     }
     if (kind->waits)
         kind->waits(op);
+    versions_recall(op);
 }
 
 void x_recall(struct meta_server *s, struct meta_op *op, uint64_t ino, const struct fsm_lease *f, uint32_t kind)

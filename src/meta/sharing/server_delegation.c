@@ -13,6 +13,7 @@
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
 #include "meta/sharing/server_dir_usage.h"
+#include "meta/versions/protected_tree.h"
 
 /* ---- waiting for another client's delegation ---- */
 
@@ -61,6 +62,10 @@ bool delegation_refuses(struct meta_server *s, const struct request *q)
 
     if (!is_claim(s, q->type, q->msg))
         return false;
+    if (fsm_is_protected(s->fsm, req->ino)) {
+        server_reply(s, q->peer, q->id, q->type, -TC_E_BUSY, NULL, NULL);
+        return true;
+    }
     if (req->has_turn && !ino_is_view(req->ino))
         dir_turn_asked(s, req->ino, q->ctx->session);
     if (is_turn(s, req))

@@ -148,7 +148,8 @@ static void file_scan(struct fsm *f, struct kv_iter *it, struct snapshot_space *
     }
     if (last) {
         live = inode_peek(f, ino, &v->in);
-        version_count(f, last, live && (live->nlink || live->trash.names) ? live : NULL, live && !live->nlink && live->trash.names, sum);
+        version_count(f, last, live && (live->nlink || live->trash.names || live->version) ? live : NULL,
+                      live && !live->nlink && live->trash.names, sum);
     }
 }
 

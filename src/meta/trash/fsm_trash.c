@@ -18,6 +18,7 @@
 #include "meta/trash/trash_int.h"
 
 #include "meta/events/early_expiry.h"
+#include "meta/versions/protected_tree.h"
 #include "namespace/trash_rule.h"
 
 #define LINKS_SCANNED_MAX 4096u /* rows of hard links that one entry examines */
@@ -478,7 +479,7 @@ static int take_tree(struct fsm *f, struct inode *dir, uint64_t cookie, const st
     } else {
         if (snapshots_within(f, in))
             return -TC_E_NOTEMPTY;
-        if (trash_may_link_outside(f, in))
+        if (protected_root(f, in) || protected_below(f, in, false) || trash_may_link_outside(f, in))
             return -TC_E_NODATA;
         until = tree_until(f, dir, in, MIN(req->keep, TRASH_UNDO_MAX));
     }

@@ -54,7 +54,7 @@ bool fsm_trashed(struct fsm *f, uint64_t ino)
     inode_cache_trim(f);
     in = fsm_inode_get(f, ino);
     f->io_error = 0;
-    return in && in->trash.names;
+    return in && (in->trash.names || in->version);
 }
 
 uint64_t fsm_trash_ino(struct fsm *f, uint64_t dir, uint64_t id)

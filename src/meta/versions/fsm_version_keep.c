@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps versions intact under the operations of mounts, which know nothing about them (PROTOCOL 20.4). A version that is deleted stays in
+ * its row. One that is written or renamed is *detached*: its row gets a clone, and the file continues as an ordinary one. In both cases the
+ * key gets a delete marker.
+ *
+ * A file that predates versioning is the version "null", although it has no row yet. Before it changes, it gets one (is *adopted*).
+ */
+#include "meta/clone/clone_int.h"
+#include "meta/versions/version_rows.h"
+
+int version_clone_check(struct fsm *f, const struct inode *in)
+{
+    return in->size && (!fsm_clones_on(f) || state_refusal(f, in->ino, in, STATE_VERSION) != REFUSAL_NONE) ? -TC_E_OPNOTSUPP : 0;
+}
+
+static struct inode *version_clone(struct fsm *f, const struct inode *in)
+{
+    struct inode *state = in->size ? state_keep(f, in->ino, in, STATE_VERSION, NULL, NULL) : NULL;
+    struct inode *clone = inode_new_like(f, in, in->ino);
+
+    ASSERT(!in->has_lease && (state || !in->size || f->io_error));
+    clone->btime = f->now; /* No snapshot contains it. */
+    if (state) {
+        clone->epoch++;
+        base_set(f, clone, state, in->size);
+        clone->base.blocks = in->blocks + in->base.blocks;
+    }
+    return clone;
+}
+
+void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in)
+{
+    const struct version_identity file = VERSION_IDENTITY(in);
+    const uint64_t since = k->root->versioned_since;
+
+    if (!in->version)
+        version_row_append(f, k, file_has_one_name(in) ? in : version_clone(f, in), version_id_of(file, since),
+                           version_time_of(file, since));
+}
+
+/* Returns the versioned directory that the file @in predates, or NULL. */
+static struct inode *predated_root(struct fsm *f, const struct inode *in)
+{
+    struct inode *root = file_has_one_name(in) && in->home ? protected_root(f, fsm_inode_get(f, in->home)) : NULL;
+
+    return root && root->versioning && version_id_of(VERSION_IDENTITY(in), root->versioned_since) == VERSION_NULL ? root : NULL;
+}
+
+/* Returns false if @in is not a version. */
+static bool key_find(struct fsm *f, const struct inode *in, const struct dentry *at, struct version_key *out)
+{
+    char room[NAME_LEN_MAX];
+    struct inode *root, *dir;
+    struct wire_str name;
+
+    if (in->version)
+        return version_key_of(f, in, out);
+    root = in->has_lease || entry_is_batch(f) ? NULL : predated_root(f, in);
+    dir = root ? fsm_inode_get(f, in->home) : NULL;
+    if (!dir)
+        return false;
+    name = at ? at->name : dslot_name(f, dir, in, room);
+    return name.n && version_key_at(f, root, dir, name, out) && !protected_delegation(f, root, dir);
+}
+
+bool is_version(struct fsm *f, const struct inode *in, const struct dentry *at)
+{
+    struct version_key k;
+
+    return in && key_find(f, in, at, &k);
+}
+
+int version_detach_check(struct fsm *f, const struct inode *in, const struct dentry *at)
+{
+    struct version_key k;
+    int r;
+
+    if (!key_find(f, in, at, &k))
+        return 0;
+    r = version_clone_check(f, in);
+    return r < 0 || in->nlink == 0 ? r : quota_admit(f, k.root, version_weight(in), (struct fsm_below){0}, NULL);
+}
+
+bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at)
+{
+    struct version_key k;
+
+    if (!key_find(f, in, at, &k))
+        return false;
+    version_adopt(f, &k, in);
+    version_row_pass(f, &k, in, version_clone(f, in));
+    in->named = f->now; /* It is a new object, which does not predate versioning. */
+    if (in->nlink)
+        version_row_append(f, &k, NULL, 0, f->now);
+    else
+        orphan_add(f, in);
+    return true;
+}
+
+void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at)
+{
+    struct version_key k;
+
+    if (!key_find(f, in, at, &k))
+        return;
+    version_adopt(f, &k, in);
+    version_usage(f, &k, in, 1);
+    version_row_append(f, &k, NULL, 0, f->now);
+}
+
+void versions_note_name(struct fsm *f, const struct inode *in, const struct inode *dir)
+{
+    struct inode *root = (S_ISDIR(in->mode) ? in->size > 0 : in->nlink > 1) ? protected_root(f, dir) : NULL;
+
+    if (root && root->versioning) {
+        root->may_have_links = true;
+        inode_dirty(f, root);
+    }
+}
+
+bool fsm_predates_versioning(struct fsm *f, uint64_t ino)
+{
+    const struct inode *in = fsm_inode_get(f, ino);
+
+    return io_error_take(f, in && predated_root(f, in)) > 0;
+}

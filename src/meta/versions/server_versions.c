@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader's part in versioned directories (PROTOCOL 20). It recalls the leases that keep a file from becoming a version, answers
+ * listings, and looks out for older gateways, whose uploads would get no versions.
+ */
+#include "meta/server/server_internal.h"
+#include "meta/versions/protected_tree.h"
+#include "meta/versions/versions.h"
+
+/* Finds an active gateway that does not support versions. Gateways of all releases are named HOST:gateway:ADDRESS. */
+static int old_gateway(struct meta_server *s, struct fsm_session *out)
+{
+    int r = 0;
+
+    for (const struct meta_session *x = s->lead->sessions; x; x = x->hh.next) {
+        if (x->level >= LEVEL_BOUNDED || session_silent(s, x) || !fsm_session(s->fsm, x->lease.id, out) || !out->client ||
+            !strstr(out->client, ":gateway:"))
+            continue;
+        if (x->level > LEVEL_SLEEP)
+            return -TC_E_OPNOTSUPP;
+        r = -TC_E_AGAIN; /* Its next keepalive will tell. */
+    }
+    return r;
+}
+
+static int refusal(struct meta_server *s, const struct versioning_req *req)
+{
+    uint32_t other, mode;
+    uint64_t ino;
+
+    if (req->op == VERSIONING_SET) {
+        int r = old_gateway(s, &(struct fsm_session){0});
+
+        return r < 0 ? r : level_ask(s, LEVEL_BOUNDED);
+    }
+    if (fsm_level(s->fsm) < LEVEL_BOUNDED)
+        return -TC_E_VERSION;
+    /* Nothing else limits the markers of keys that do not exist. */
+    if (req->op == VERSIONING_DELETE && !replica_has_room(s->replica, &other) && fsm_dentry(s->fsm, req->dir, req->name, &ino, &mode) < 0)
+        return -TC_E_NOSPC;
+    return 0;
+}
+
+bool versioning_refuses(struct meta_server *s, const struct request *q)
+{
+    const int r = q->type == MSG_VERSIONING ? refusal(s, q->msg) : 0;
+
+    if (r < 0)
+        server_reply(s, q->peer, q->id, q->type, r == -TC_E_AGAIN ? -TC_E_BACKPRESSURE : r, NULL, NULL);
+    return r < 0;
+}
+
+static void recall_all(struct meta_op *op, uint64_t ino)
+{
+    lease_recall_s(op->s->lead->leases, &op->lease, ino, 0, RECALL_ALL, wire_str_of(""), env_now(op->s->env));
+    (void)op_wait_x(op, ino, RECALL_ALL);
+}
+
+/* The operation has no session, so this recalls the sender's leases too. */
+void versioning_waits(struct meta_op *op)
+{
+    const struct versioning_req *req = op->msg;
+    uint64_t dir;
+
+    if (req->op == VERSIONING_SET) {
+        recall_all(op, req->bucket);
+        if (op->asked != req->bucket) /* One round is enough, and a client that keeps creating directories cannot prolong it. */
+            (void)delegations_recall(op->s, op, req->bucket);
+        op->asked = req->bucket;
+        return;
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
+        if (op->named[i] && i == 0 && req->op == VERSIONING_PUT) /* Its mode and owner change. */
+            recall_all(op, op->named[i]);
+        else if (op->named[i])
+            (void)op_wait_x(op, op->named[i], RECALL_ALL);
+    }
+    dir = fsm_versioning_delegation(op->s->fsm, req);
+    if (dir)
+        (void)op_wait_x(op, dir, RECALL_DOWNGRADE);
+}
+
+void versions_recall(struct meta_op *op)
+{
+    struct fsm_lease f;
+
+    for (unsigned i = 0; i < ARRAY_SIZE(op->named); i++) {
+        if (op->named[i] && fsm_lease(op->s->fsm, op->named[i], &f) && fsm_predates_versioning(op->s->fsm, op->named[i]))
+            (void)op_wait_x(op, op->named[i], RECALL_ALL);
+    }
+}
+
+void version_list_request(struct meta_server *s, const struct request *q)
+{
+    struct version_list_res res;
+    int r;
+
+    if (!session_of(s, q))
+        return;
+    r = fsm_version_list(s->fsm, q->msg, &s->arena, &res);
+    server_reply(s, q->peer, q->id, q->type, r, r < 0 ? NULL : &version_list_res_schema, r < 0 ? NULL : &res);
+}
+
+void versions_status(struct meta_server *s, struct meta_status *d)
+{
+    struct status_problem *p;
+    struct fsm_session gateway;
+
+    if (old_gateway(s, &gateway) != -TC_E_OPNOTSUPP || !fsm_has_versioned_trees(s->fsm))
+        return;
+    p = problem_add(d, PROBLEM_CLIENT_OLD_VERSION, 0, "uploads through %s get no versions and no locks, because it runs an older release",
+                    gateway.client);
+    p->cure = "upgrade or stop the gateway";
+    p->subject.name = status_client_name(d, &gateway);
+    p->mount = true;
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Versioned directories (PROTOCOL 20). This header declares what the core of the metadata server and the other features call.
+ *
+ * The current version of a key is an ordinary file, and older ones are nameless inodes that their rows keep alive. Two invariants hold
+ * after every entry: the newest row of a key is a delete marker or the file at its path, and an inode with a row has no write lease.
+ */
+#pragma once
+
+#include "common/wire/versioning.h"
+#include "meta/feature.h"
+
+struct dentry;
+
+/* ---- fsm_version_keep.c: ordinary operations on versions. @at is the file's name, or NULL if the caller does not know it. ---- */
+/* Must the content of @in outlive a change? @in may be NULL. */
+bool is_version(struct fsm *f, const struct inode *in, const struct dentry *at);
+/* Returns the error for writing or renaming @in. */
+int version_detach_check(struct fsm *f, const struct inode *in, const struct dentry *at);
+/* Call this after that check, and before the change. Returns true if @in was a version, whose row now has a clone. */
+bool version_detach(struct fsm *f, struct inode *in, const struct dentry *at);
+/* Call this before @in loses its name. If it is a version, its row keeps it, and the key gets a delete marker. */
+void version_unlinked(struct fsm *f, struct inode *in, const struct dentry *at);
+/* Call this after @in has got a name in @dir. */
+void versions_note_name(struct fsm *f, const struct inode *in, const struct inode *dir);
+/* Would @ino be a version if it had no write lease? */
+bool fsm_predates_versioning(struct fsm *f, uint64_t ino);
+
+/* ---- fsm_versioning.c ---- */
+int op_versioning(struct fsm *f, const struct versioning_req *req);
+/* Returns a delegated directory on the path of the request's key, or 0. */
+uint64_t fsm_versioning_delegation(struct fsm *f, const struct versioning_req *req);
+
+/* ---- fsm_version_list.c ---- */
+int fsm_version_list(struct fsm *f, const struct version_list_req *req, struct wire_arena *a, struct version_list_res *out);
+
+/* ---- fsm_version_check.c: these read the whole table, and are for tests ---- */
+/* Returns the invariant that does not hold, or NULL. */
+const char *fsm_versions_mismatch(struct fsm *f);
+/* Returns what the rows of the directory @dir add to its usage. */
+struct fsm_below versions_usage_of(struct fsm *f, uint64_t dir);
+
+/* ---- server_versions.c ---- */
+/* Returns true if it has answered @q, which may be of any type. */
+bool versioning_refuses(struct meta_server *s, const struct request *q);
+void versioning_waits(struct meta_op *op);
+/* Recalls the write leases that keep the files whose names @op changes from being versions. */
+void versions_recall(struct meta_op *op);
+void version_list_request(struct meta_server *s, const struct request *q);
+void versions_status(struct meta_server *s, struct meta_status *d);
