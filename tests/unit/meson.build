@@ -138,6 +138,10 @@ test('test-fsm-trash',
   executable('test-fsm-trash', 'test-fsm-trash.c', link_with: [fsm_world_lib, wire_gen_lib],
     include_directories: include_directories('..'), dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-versioning',
+  executable('test-fsm-versioning', 'test-fsm-versioning.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
+    override_options: cold_code, dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-fsm-trash-cost',
   executable('test-fsm-trash-cost', 'test-fsm-trash-cost.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
