@@ -51,6 +51,7 @@ cli_sources = files(
   'files/cmd_trash.c',
   'files/cmd_usage.c',
   'files/cmd_versions.c',
+  'files/mount_history.c',
   'files/rollback.c',
   'files/rollback_files.c',
   'files/rollback_settings.c',

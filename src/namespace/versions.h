@@ -2,7 +2,7 @@
 /*
  * Builds the version history of one file from what the snapshots and the trash contain. These functions sort the versions, merge neighbours
  * that are provably identical (the same inode, size and times, which never holds for the trash), and find the version at a given time. They
- * perform no I/O; the caller collects the versions and owns the list.
+ * perform no I/O; history.h collects the versions.
  */
 #pragma once
 

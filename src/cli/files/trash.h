@@ -10,7 +10,6 @@
 #pragma once
 
 #include "cli/mount/mount_request.h"
-#include "namespace/versions.h"
 
 /* The options of one command. */
 struct trash {
@@ -30,7 +29,6 @@ struct trash_entry {
     uint64_t dir, id, ino, removed, until, files, bytes;
     uint64_t item; /* if `id` is 0, the ID that the entry received when its tree was dismantled; 0: not known */
     uint32_t mode;
-    struct file_version version;
     /* `whole`: it is a tree that is kept whole. `replaced`: it is a previous version of the file that has its name now. */
     bool whole, replaced;
     bool before_tree; /* it was deleted before the tree that holds it was deleted whole, so it is no part of that tree */

@@ -12,22 +12,15 @@
 #include "common/base/json_any.h"
 #include "common/wire/schedule.h"
 #include "gateway/upload/upload.h"
+#include "namespace/history.h"
 #include "namespace/journal_rule.h"
-#include "namespace/versions.h"
 #include "pathfs/copy.h"
-
-/* The `it` of a struct file_version. */
-struct origin {
-    const char *snapshot; /* the newest that has this version; NULL: none */
-    json_t *snapshots;    /* the names of all that have it, newest first */
-    uint64_t id;          /* in the trash; 0: it is not there */
-};
 
 struct search {
     struct request *rq;
     const struct path *path;
-    struct file_version *list;
-    size_t n;
+    struct pathfs_path at;
+    struct history history;
 };
 
 const struct path *version_path(struct fiber *f, const struct path *path, const char *name)
@@ -40,85 +33,62 @@ const struct path *version_path(struct fiber *f, const struct path *path, const 
     return there;
 }
 
-static void add(struct search *s, struct file_version version, const char *snapshot, uint64_t id)
+/* A cluster that has no trash yet refuses to list it. */
+static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
 {
-    struct origin *o = version.it = fiber_alloc(s->rq->f, sizeof *o, NULL);
+    const struct search *s = arg;
+    const struct node *node = pathfs_parent(&s->at) - dir;
+    struct fiber *f = s->rq->f;
+    int r;
 
-    *o = (struct origin){snapshot, request_own_json(s->rq, snapshot ? json_pack("[o]", json_name(snapshot)) : json_array()), id};
-    s->list = tc_realloc(s->list, (s->n + 1) * sizeof *s->list);
-    s->list[s->n++] = version;
+    if (type == MSG_SNAPSHOT_LIST)
+        ((struct snapshot_list_req *)req)->dir = node->ino;
+    else
+        ((struct trash_list_req *)req)->dir = node->ino;
+    memset(res, 0, schema_of(type, WIRE_REPLY)->size);
+    r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_leader_request, type, req, pathfs_on_bytes), schema_of(type, WIRE_REPLY), res);
+    return r < 0 && type == MSG_TRASH_LIST && !failure_is_temporary(r) ? -TC_E_NODATA : r;
 }
 
-/* Adds the file in @snapshot, or the current one if that is NULL. A stored directory named .snapshots holds no versions. */
-static int add_file(struct search *s, const char *snapshot, uint64_t at)
+static int examine(void *arg, unsigned dir TC_UNUSED, const char *snapshot, struct file_version *ret)
 {
+    struct search *s = arg;
     size_t mark = fiber_mark(s->rq->f);
     struct pathfs_path p;
     int r = files_resolve(s->rq, snapshot ? version_path(s->rq->f, s->path, snapshot) : s->path, 0, &p);
-    const struct node *it = &p.node;
 
     fiber_release(s->rq->f, mark);
-    if (r == 0 && !S_ISDIR(it->mode) && (!snapshot || ino_is_view(it->ino)))
-        add(s, (struct file_version){.at = at, .since = it->ctime, .size = it->size, .mtime = it->mtime, .ctime = it->ctime,
-                                     .ino = ino_count(it->ino)}, snapshot, 0);
-    return failure_is_temporary(r) ? r : 0;
+    if (r < 0 || S_ISDIR(p.node.mode))
+        return failure_is_temporary(r) ? r : -TC_E_NODATA;
+    *ret = (struct file_version){.size = p.node.size, .mtime = p.node.mtime, .ctime = p.node.ctime, .ino = p.node.ino};
+    return 0;
 }
 
-static int add_snapshots(struct search *s, uint64_t dir)
+static void search_free(void *object)
 {
-    struct fiber *f = s->rq->f;
-    struct snapshot_list_res res = {0};
-    int r = 0;
+    struct search *s = object;
 
-    for (uint32_t after = 0; r == 0 && !res.eof;) {
-        res = (struct snapshot_list_res){0};
-        r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_snapshot_list, dir, after, pathfs_on_bytes), &snapshot_list_res_schema, &res);
-        for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
-            const struct snapshot_item *it = &res.items.items[i];
-
-            r = add_file(s, fiber_own(f, tc_asprintf("%.*s", (int)it->name.n, it->name.p)), it->made);
-            after = it->k;
-        }
-    }
-    return r;
+    history_fini(&s->history);
+    free(s);
 }
 
-/* A cluster that has no trash yet refuses the question. */
-static int add_trash(struct search *s, struct pathfs_name at)
+/* @at is @path as far as its directory. The result belongs to the fiber. */
+static struct search *search_new(struct request *rq, const struct path *path, const struct pathfs_path *at)
 {
-    struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name)};
-    struct trash_list_res res;
-    int r;
+    static const struct history_source source = {.ask = ask, .examine = examine};
+    struct search *s = tc_malloc(sizeof *s);
 
-    do {
-        r = pathfs_trash_list(s->rq->f, &req, &res);
-        for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
-            if (!S_ISDIR(res.items.items[i].mode))
-                add(s, version_in_trash(&res.items.items[i]), NULL, res.items.items[i].id);
-        }
-        req.after_id = res.after_id;
-    } while (r == 0 && !res.eof);
-    return failure_is_temporary(r) ? r : 0;
+    *s = (struct search){.rq = rq, .path = path, .at = *at, .history = {.source = &source, .arg = s, .paths = &s->at.name, .n_dirs = 1}};
+    return fiber_hold(rq->f, search_free, s);
 }
 
 /* Returns 1 if a snapshot has the current content of the file, or the trash would keep it, 0 if not, or an error. */
-static int is_kept(struct request *rq, const struct path *path, struct pathfs_name at)
+static int is_kept(struct request *rq, const struct path *path, const struct pathfs_path *at)
 {
-    const struct trash_list_req req = {.dir = at.dir, .here = true, .name = wire_str_of(at.name), .max = 1};
-    struct search s = {.rq = rq, .path = path};
-    struct trash_list_res res;
-    int r = pathfs_trash_list(rq->f, &req, &res);
+    struct search *s = search_new(rq, path, at);
+    int r = history_collect(&s->history);
 
-    if (failure_is_temporary(r) || (r == 0 && res.keep))
-        return r < 0 ? r : 1;
-    r = add_file(&s, NULL, VERSION_NOW);
-    if (r < 0 || s.n == 0)
-        return r < 0 ? r : 1;
-    r = add_snapshots(&s, at.dir);
-    for (size_t i = 1; r == 0 && i < s.n; i++)
-        r = versions_same(&s.list[0], &s.list[i]);
-    free(s.list);
-    return r;
+    return r < 0 ? r : history_keeps_current(&s->history);
 }
 
 /* Returns 1 if SQLite would apply a journal of this @kind to the file @at, 0 if not, or an error. */
@@ -170,23 +140,23 @@ int version_prepare_replacement(struct request *rq, const struct path *path)
     if (r > 0)
         return exchange_error(rq->x, 409, "journal", "close the database, or rename its -journal or -wal file",
                               "SQLite would corrupt the restored version with the current journal; nothing was restored");
-    r = r < 0 ? r : is_kept(rq, path, pathfs_last(&p));
+    r = r < 0 ? r : is_kept(rq, path, &p);
     return r == 0 ? keep_beside(rq, pathfs_last(&p)) : MIN(r, 0);
 }
 
-static void merge(void *newer, void *older)
+static json_t *snapshots_json(const struct version_place *place)
 {
-    struct origin *o = newer;
-    const struct origin *was = older;
+    json_t *names = json_array();
 
-    o->snapshot = o->snapshot ? o->snapshot : was->snapshot;
-    json_array_extend(o->snapshots, was->snapshots);
+    for (; place; place = place->next)
+        json_array_append_new(names, json_name(place->snapshot));
+    return names;
 }
 
 static json_t *version_json(const struct search *s, const struct file_version *version)
 {
-    const struct origin *o = version->it;
-    const char *where = version->at == VERSION_NOW ? "now" : o->snapshot ? "snapshot" : "trash";
+    const struct version_place *o = version->it;
+    const char *where = version_where(version);
     json_t *j = json_pack("{s:s, s:I, s:i}", "where", where, "size", (json_int_t)version->size, "same", (int)version->same);
     struct fiber *f = s->rq->f;
 
@@ -194,34 +164,34 @@ static json_t *version_json(const struct search *s, const struct file_version *v
         json_object_set_new(j, "when", json_time(version->at));
     if (o->snapshot) {
         json_object_set_new(j, "snapshot", json_name(o->snapshot));
-        json_object_set(j, "snapshots", o->snapshots);
+        json_object_set_new(j, "snapshots", snapshots_json(o));
         json_object_set_new(j, "href", json_string(fiber_own(f, path_href(version_path(f, s->path, o->snapshot), NULL, false))));
-    } else if (o->id) {
-        json_object_set_new(j, "id", json_sprintf("%" PRIu64, o->id));
+    } else if (o->trash_id) {
+        json_object_set_new(j, "id", json_sprintf("%" PRIu64, o->trash_id));
     }
     return j;
 }
 
 int files_list_versions(struct request *rq, const struct path *path)
 {
-    struct search s = {.rq = rq, .path = path};
+    struct search *s;
     struct pathfs_path p;
     json_t *list;
     int r = files_resolve(rq, path, PATHFS_PARENT, &p);
 
-    r = r < 0 ? r : add_snapshots(&s, pathfs_parent(&p)->ino);
-    r = r < 0 ? r : add_trash(&s, pathfs_last(&p));
-    r = r < 0 ? r : add_file(&s, NULL, VERSION_NOW);
-    (void)fiber_own(rq->f, s.list);
     if (r < 0)
         return r;
-    if (!s.list)
+    s = search_new(rq, path, &p);
+    r = history_collect(&s->history);
+    if (r < 0)
+        return r;
+    if (s->history.n == 0)
         return exchange_error(rq->x, 404, "not_found", "list its directory with ?removed to see the trash",
                               "the file does not exist, and no snapshot contains it");
-    s.n = versions_fold(s.list, s.n, merge);
+    history_fold(&s->history);
     list = json_array();
-    for (size_t i = 0; i < s.n; i++)
-        json_array_append_new(list, version_json(&s, &s.list[i]));
+    for (size_t i = 0; i < s->history.n; i++)
+        json_array_append_new(list, version_json(s, &s->history.list[i]));
     exchange_json(rq->x, 200, json_pack("{s:o, s:o}", "path", files_path_json(path), "versions", list));
     return 0;
 }
