@@ -84,6 +84,12 @@ sim_gateway_names = executable('sim-gateway-names', 'gateway_names.c', 'fake_htt
 test('sim gateway names', sim_gateway_names, args: ['--runs=6', '--time=4'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
+# Versioned directories. The wrapper checks their invariants after every log entry.
+sim_versions = executable('sim-versions', 'versions_main.c', 'seed_runner.c', link_with: cluster_lib, link_args: '-Wl,--wrap=fsm_apply',
+  include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, pathfs_dep])
+test('sim versions', sim_versions, args: ['--runs=7', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300,
+  env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+
 # What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
 sim_verdict = executable('sim-verdict', 'verdict_main.c', 'seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
