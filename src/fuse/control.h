@@ -132,6 +132,9 @@ struct tercet_versions {
 };
 #define TERCET_IOC_VERSIONS _IOWR('t', 0xd0, struct tercet_versions)
 
+/* On a regular file in a versioned directory: takes version_list_res.versioned_since, and returns the file's version ID. */
+#define TERCET_IOC_VERSION_ID _IOWR('t', 0xd8, uint64_t)
+
 /*
  * Replaces the daemon by the installed program, without unmounting, after a dry run (ENOEXEC if that fails) and a sync. Only root and the
  * user who mounted the filesystem may ask for it.

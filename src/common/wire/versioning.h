@@ -30,6 +30,12 @@ enum versioning_op {
      * for a missing parent directory, and NOTDIR or ISDIR if something is in the way.
      */
     VERSIONING_DROP = 4,
+    /*
+     * Adds a clone of the version `id` as the newest one, and destroys none, even while versioning is suspended. `bucket` may be any
+     * directory from which that version can be listed, and the key is relative to it. NODATA: there is no such version, or it is another
+     * user's. ACCES: the user may not replace the file. OPNOTSUPP: it cannot be cloned.
+     */
+    VERSIONING_RESTORE = 5,
 };
 
 #define VERSIONING_REQ(F, S, L)                                                                \
@@ -46,12 +52,14 @@ enum versioning_op {
     F(str, from_name, 11, false)                                                               \
     S(setattr_req, attrs, 12, false) /* PUT: its inode, and the mode, owner and mtime that it gets */ \
     F(boolean, no_replace, 13, false) /* PUT: fail with EXIST if a file has the key */         \
-    F(u64, id, 14, false)            /* DROP */                                                \
+    F(u64, id, 14, false)            /* DROP, RESTORE */                                       \
     F(boolean, if_noncurrent, 15, false) /* DROP: only if the key has something newer */       \
     F(boolean, if_oldest, 16, false) /* DROP: only if the key has nothing older */             \
     F(u32, lock, 17, false)          /* PUT: enum lock_flags */                                \
     F(u64, retain_until, 18, false)  /* PUT: 0 for the bucket's default retention */           \
-    F(boolean, bypass_governance, 19, false) /* DROP */
+    F(boolean, bypass_governance, 19, false) /* DROP */                                        \
+    F(u32, uid, 30, false)           /* RESTORE: the caller, as in trash_req */                \
+    F(u64s, groups, 31, false)
 WIRE_DECLARE(versioning_req, VERSIONING_REQ)
 
 #define VERSIONING_RES(F, S, L)                                                                \
