@@ -127,6 +127,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/protocol/signature.c',
   's3/protocol/signature_v2.c',
   's3/protocol/tags.c',
+  's3/protocol/timestamp.c',
   's3/protocol/xml_read.c',
   's3/protocol/xml_write.c',
   's3/request.c',

@@ -4,9 +4,9 @@
 
 #include <jansson.h>
 #include <sodium.h>
-#include <time.h>
 
 #include "common/base/input.h"
+#include "gateway/s3/protocol/timestamp.h"
 
 #define DEPTH_MAX 3 /* the document, its conditions, and one of them */
 
@@ -48,23 +48,6 @@ static json_t *decode(const char *base64)
         doc = json_loadb(text + input_bom(text, len), len - input_bom(text, len), JSON_REJECT_DUPLICATES, NULL);
     free(text);
     return doc;
-}
-
-/* Reads a time such as 2026-12-27T05:30:00.000Z. The fraction is optional, and the zone may be an offset. */
-static bool read_time(const char *text, int64_t *ret_s)
-{
-    struct tm tm = {0};
-    const char *end = text ? strptime(text, "%Y-%m-%dT%H:%M:%S", &tm) : NULL;
-    long offset_s;
-
-    if (end && *end == '.')
-        end += 1 + strspn(end + 1, "0123456789");
-    end = end ? strptime(end, "%z", &tm) : NULL;
-    if (!end || *end)
-        return false;
-    offset_s = tm.tm_gmtoff;
-    *ret_s = (int64_t)timegm(&tm) - offset_s;
-    return true;
 }
 
 /* ---- conditions; each function returns false if its condition is malformed ---- */
@@ -167,16 +150,16 @@ static enum s3_error judge(struct verdict *v, const json_t *doc, uint64_t now_s,
 {
     const json_t *conditions = json_object_get(doc, "conditions");
     const char *bucket = s3_field(&v->form->fields, "bucket"), *field;
-    int64_t expiry_s = 0;
+    uint64_t expiry_ns = 0;
 
     if (json_object_size(doc) != 2 || !json_is_array(conditions) ||
-        !read_time(json_string_value(json_object_get(doc, "expiration")), &expiry_s))
+        !s3_timestamp_parse(json_string_value(json_object_get(doc, "expiration")), &expiry_ns))
         return S3_BAD_FORM_POLICY;
     for (size_t i = 0; i < json_array_size(conditions); i++) {
         if (!apply_condition(v, json_array_get(conditions, i)))
             return S3_BAD_FORM_CONDITION;
     }
-    if ((int64_t)now_s >= expiry_s)
+    if (now_s >= expiry_ns / NS_PER_S)
         return S3_FORM_EXPIRED;
     if (bucket && strcmp(bucket, v->bucket) != 0)
         v->unmet = "bucket";

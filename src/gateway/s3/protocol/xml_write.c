@@ -3,10 +3,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/base/text.h"
 #include "gateway/s3/protocol/key.h"
+#include "gateway/s3/protocol/timestamp.h"
 #include "gateway/s3/protocol/xml.h"
 
 void s3_xml_raw(struct bytes *b, const char *markup)
@@ -80,13 +80,9 @@ void s3_xml_bool(struct bytes *b, const char *name, bool value)
 /* Whole seconds, so that a listing agrees with the Last-Modified header. */
 void s3_xml_time(struct bytes *b, const char *name, uint64_t ns)
 {
-    time_t t = (time_t)(ns / NS_PER_S);
-    struct tm tm = {0};
-    char text[40] = "";
+    char text[S3_TIMESTAMP_SIZE];
 
-    (void)gmtime_r(&t, &tm);
-    (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S.000Z", &tm);
-    s3_xml_text(b, name, text);
+    s3_xml_text(b, name, s3_timestamp_format(ns - ns % NS_PER_S, text));
 }
 
 bool s3_xml_can_hold(const char *text)
