@@ -322,7 +322,7 @@ def bad_requests(r):
     for name in ('retention', 'legal-hold', 'renameObject', 'unheard-of'):
         for method in ('PUT', 'POST', 'DELETE'):
             assert name.encode() in a.request(method, '/guarded/f', b'<x/>', {name: ''}).expect(501, 'NotImplemented').body
-    for name in ('versioning', 'encryption'):
+    for name in ('replication', 'encryption'):
         for method in ('PUT', 'DELETE'):
             a.request(method, '/guarded', b'<x/>', {name: ''}).expect(501, 'NotImplemented')
     for name, value in (('x-amz-server-side-encryption', 'AES256'), ('x-amz-object-lock-mode', 'COMPLIANCE'),

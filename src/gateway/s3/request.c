@@ -9,8 +9,10 @@
 #include "gateway/http/access_line.h"
 #include "gateway/s3/body.h"
 #include "gateway/s3/buckets/cors.h"
+#include "gateway/s3/versions/select.h"
 
 #define KEEPALIVE_AFTER_NS (2 * NS_PER_S)
+#define VERSIONED_AFTER_NS (20 * NS_PER_S) /* An early status cannot have the version ID. Clients wait for 30 seconds or more. */
 #define KEEPALIVE_NS (5 * NS_PER_S)
 #define XML_TYPE "application/xml"
 
@@ -167,7 +169,9 @@ static void on_keepalive(struct env_timer *t)
 
 void s3_keep_alive(struct s3_request *r)
 {
-    env_timer_set(r->f->env, &r->keepalive, env_now(r->f->env) + KEEPALIVE_AFTER_NS);
+    uint64_t delay_ns = s3_key_versioning(r->resolved) ? VERSIONED_AFTER_NS : KEEPALIVE_AFTER_NS;
+
+    env_timer_set(r->f->env, &r->keepalive, env_now(r->f->env) + delay_ns);
 }
 
 void s3_request_run(struct s3 *s3, struct request *http, s3_handler_fn *handler)

@@ -81,6 +81,6 @@ int s3_responded(struct s3_request *r, unsigned status);
 
 /*
  * For an operation that may outlast the client's timeout and responds with XML. If it takes more than two seconds, the status 200 is
- * sent early, followed by a space every five seconds and finally by the result or the error.
+ * sent early, followed by a space every five seconds and finally by the result or the error. A versioned key waits for longer.
  */
 void s3_keep_alive(struct s3_request *r);

@@ -4,24 +4,27 @@
 
 #include <strings.h>
 
+#include "gateway/s3/versions/select.h"
+
 static bool only_uploads(const struct user *u)
 {
-    return u->role < ROLE_WRITE;
+    return u->role == ROLE_UPLOAD;
 }
 
 bool s3_must_not_replace(const struct s3_resolved *t)
 {
-    return only_uploads(t->user);
+    return only_uploads(t->user) && s3_key_versioning(t) != VERSIONING_ENABLED;
 }
 
+/* While versioning is suspended, an upload also destroys a version "null" that lies below a delete marker. */
 enum s3_error s3_may_replace(const struct s3_resolved *t)
 {
-    return s3_must_not_replace(t) && s3_resolved_object(t) ? S3_NOT_KEPT : S3_OK;
+    return s3_must_not_replace(t) && (s3_resolved_object(t) || s3_key_versioning(t)) ? S3_NOT_KEPT : S3_OK;
 }
 
-enum s3_error s3_may_delete(const struct s3_resolved *t, const char *version)
+enum s3_error s3_may_delete(const struct s3_resolved *t)
 {
-    if (only_uploads(t->user) && version && *version)
+    if (only_uploads(t->user) && t->version)
         return S3_UPLOAD_ONLY;
     return s3_must_not_replace(t) ? S3_NOT_KEPT : S3_OK;
 }

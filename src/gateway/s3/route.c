@@ -16,6 +16,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/post.h"
 #include "gateway/s3/protocol/query.h"
+#include "gateway/s3/versions/headers.h"
 
 enum target { SERVICE, BUCKET, OBJECT };
 enum {
@@ -45,6 +46,7 @@ static const struct operation_route {
     {"ListBuckets", "GET", SERVICE, NEEDS_NO_BUCKET, NULL, "prefix max-buckets continuation-token", s3_list_buckets},
     {"GetBucketLocation", "GET", BUCKET, 0, "location", "", s3_get_location},
     {"GetBucketVersioning", "GET", BUCKET, 0, "versioning", "", s3_get_versioning},
+    {"PutBucketVersioning", "PUT", BUCKET, WRITES | DOCUMENT, "versioning", "", s3_put_versioning},
     {"GetBucketAcl", "GET", BUCKET, 0, "acl", "", s3_get_acl},
     {"GetBucketPolicy", "GET", BUCKET, 0, "policy", "", s3_get_policy},
     {"GetBucketPolicyStatus", "GET", BUCKET, 0, "policyStatus", "", s3_get_policy_status},
@@ -196,7 +198,6 @@ static bool is_owner(const struct s3_request *r, const char *header)
 
 static enum s3_error check(struct s3_request *r, const struct operation_route *o)
 {
-    const char *version = s3_parameter(r, "versionId");
     struct path path = {.dir = true};
     enum s3_error key_error = S3_OK, error;
 
@@ -214,7 +215,7 @@ static enum s3_error check(struct s3_request *r, const struct operation_route *o
         return S3_OTHER_OWNER;
     if (o->target != SERVICE && !s3_bucket_name_visible(r->bucket))
         return o->flags & NEEDS_NO_BUCKET ? S3_BAD_BUCKET_NAME : S3_NO_BUCKET;
-    if (version && strcmp(version, "null") != 0)
+    if (s3_version_request(r->resolved, s3_parameter(r, "versionId")) != S3_OK)
         return S3_NO_VERSION;
     if (!(o->flags & WRITES) || strcmp(o->method, "DELETE") == 0)
         return S3_OK;
@@ -246,7 +247,8 @@ static int perform(struct s3_request *r)
         status = s3_public_admit_acl(r);
     if (status == 0 && (o->flags & DOCUMENT))
         status = s3_body_to_document(r);
-    return status ? status : o->handler(r);
+    status = status ? status : o->handler(r);
+    return status == S3_NO_KEY && !r->status && s3_has_word(o->parameters, "versionId") ? s3_explain_missing(r) : status;
 }
 
 static int dispatch(struct s3_request *r)

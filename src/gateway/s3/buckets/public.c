@@ -5,6 +5,7 @@
 #include "gateway/home.h"
 #include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/buckets/settings.h"
+#include "gateway/s3/versions/select.h"
 
 #define BLOCK_BITS 4
 
@@ -141,6 +142,8 @@ int s3_public_authorize(struct s3_request *r, const struct s3_object *o)
     status = s3_public_load(r->f, r->s3, S3_BUCKET_OF(r->resolved), &p);
     if (status != 0 || s3_policy_allows(&p->policy, action, subject))
         return status;
+    if (action == S3_ACTION_GET_VERSION && s3_key_versioning(r->resolved) && (!o || r->resolved->is_noncurrent))
+        return S3_NOT_PUBLIC; /* Whoever replaces or deletes a public object expects it to be withdrawn. */
     status = s3_public_by_acl(r->resolved, p, o, &allowed);
     return status ? status : allowed ? 0 : S3_NOT_PUBLIC;
 }

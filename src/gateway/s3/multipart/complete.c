@@ -20,6 +20,7 @@
 #include "gateway/s3/objects/transfer.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/versions/headers.h"
 
 struct completion {
     struct s3_request *r;
@@ -129,6 +130,7 @@ static int respond(struct s3_request *r, const struct s3_object *o)
 
     if (r->tags) /* They have not been loaded if the request is a repetition. */
         s3_add_expiration(r, &o->node);
+    s3_add_new_version(r, &o->node);
     s3_xml_root(&r->out, "CompleteMultipartUploadResult");
     s3_xml_text(&r->out, "Location", s3_object_url(r));
     s3_xml_text(&r->out, "Bucket", r->bucket);

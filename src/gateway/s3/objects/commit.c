@@ -12,6 +12,7 @@
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/objects/verify.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/select.h"
 
 #define ATTEMPTS_MAX 100
 #define QUOTA_CHECKED_MIN (UINT64_C(16) << 20) /* the quota is enforced at the rename, which is too late for a large upload */
@@ -69,7 +70,7 @@ int s3_commit_prepare(struct s3_request *r, uint64_t size, struct pathfs_temp **
         return S3_TOO_LARGE;
     s3_scratch_prepare(r->s3);
     if (size >= QUOTA_CHECKED_MIN) {
-        const struct s3_object *replaced = s3_resolved_object(t);
+        const struct s3_object *replaced = s3_key_versioning(t) == VERSIONING_ENABLED ? NULL : s3_resolved_object(t);
         uint64_t growth = size - (replaced ? MIN(size, s3_object_size(replaced)) : 0);
 
         status = PATHFS_CALL(r->f, tc_check_space, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, growth, pathfs_on_status);
@@ -103,11 +104,12 @@ static int must_be_closed(struct s3_request *r, bool *out)
     return status == -TC_E_NODATA ? 0 : status;
 }
 
-static int publish_file(struct s3_request *r, struct pathfs_temp *temp, const struct s3_object *o)
+static int publish_file(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *o)
 {
     const struct s3_resolved *t = r->resolved;
     struct pathfs_publication p = {.dir = &t->steps[t->path.n - 1], .name = t->path.names[t->path.n - 1], .user = user_identity(r->user),
                                    .check = check_target, .arg = r, .mtime = &o->node.mtime};
+    struct versioning_req version;
     char type[TYPE_SIZE];
     bool closed = false;
     int status = r->acl == S3_ACL_PUBLIC ? 0 : must_be_closed(r, &closed);
@@ -116,7 +118,13 @@ static int publish_file(struct s3_request *r, struct pathfs_temp *temp, const st
         return status;
     p.withheld = closed ? S_IRWXO : 0;
     p.mime_type = type_given(s3_field(&o->record, "content-type"), p.name, type) ? type : NULL;
-    return pathfs_publish(r->f, temp, &p);
+    if (s3_key_versioning(t)) {
+        version = s3_versioning_request(t, VERSIONING_PUT);
+        p.version = &version;
+    }
+    status = pathfs_publish(r->f, temp, &p);
+    o->node.version = p.version_id;
+    return status;
 }
 
 /* The directory may have been pruned just before it was marked. */

@@ -2,10 +2,12 @@
 /* Parses, formats and validates the record that holds the S3 metadata of a file (record.h). */
 #include "gateway/s3/objects/record.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "gateway/archive/archive.h"
 #include "gateway/files/files.h"
+#include "namespace/version_id.h"
 
 #define METADATA_MAX 8192
 #define FIELDS_MAX 300
@@ -206,9 +208,13 @@ bool s3_object_has_upload_mtime(const struct s3_object *o)
 /*
  * A program can rewrite a file and restore its mtime, but it needs a write lease for that, which starts a new epoch. A copy in another
  * cluster can have the same inode number and epoch, and the btime tells it apart. Records of release 0.2.0 have only the mtime for that.
+ *
+ * An uploaded version never changes, although it moves to another inode when a mount writes its file.
  */
 static bool has_stamp(const struct s3_object *o)
 {
+    if (o->node.version && !version_id_is_alias(o->node.version) && s3_object_has_upload_mtime(o))
+        return true;
     return has_number(&o->record, "inode", o->node.file) && has_number(&o->record, "epoch", o->node.epoch) &&
            (s3_field(&o->record, "btime") ? has_number(&o->record, "btime", o->node.btime) : s3_object_has_upload_mtime(o));
 }
@@ -270,6 +276,8 @@ char *s3_object_etag(const struct s3_object *o, char out[S3_ETAG_SIZE])
 
     if (n > 0 && !stored[n] && n + 3 <= S3_ETAG_SIZE)
         snprintf(out, S3_ETAG_SIZE, "\"%.*s\"", S3_ETAG_SIZE - 3, stored);
+    else if (o->node.version > VERSION_NULL) /* Its inode and its ctime may still change. */
+        snprintf(out, S3_ETAG_SIZE, "\"%" PRIx64 "-0-%" PRIx64 "\"", o->node.version, o->node.size);
     else
         node_etag(&o->node, out);
     return out;

@@ -6,6 +6,7 @@
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/protocol/key.h"
+#include "gateway/s3/versions/select.h"
 
 #define ATTEMPTS_MAX 100
 
@@ -13,6 +14,7 @@ static void forget_last(struct s3_resolved *t)
 {
     s3_fields_fini(&t->last.record);
     t->last.node = (struct node){0};
+    t->is_marker = t->is_noncurrent = t->is_oldest = false;
 }
 
 static void resolved_fini(struct fiber *f TC_UNUSED, void *arg)
@@ -81,9 +83,12 @@ static int attempt(struct s3_resolved *t, bool make)
         t->steps[t->n_steps++] = p.node;
     if (r == -TC_E_NOTDIR || (r == -TC_E_NOENT && (!make || p.depth == 1)) || pathfs_is_private(pathfs_parent(&p)->ino, p.name))
         r = 0;
-    if (r < 0 || t->n_steps <= t->path.n)
+    if (r == 0 && t->n_steps > t->path.n)
+        t->last.node = *deepest(t);
+    if (r == 0 && t->version)
+        r = s3_version_select(t);
+    if (r < 0 || !t->last.node.ino)
         return r;
-    t->last.node = *deepest(t);
     return t->with_tags ? s3_record_load_with_tags(t->f, t->s3, &t->last) : s3_record_load(t->f, t->s3, &t->last);
 }
 

@@ -19,6 +19,12 @@ struct s3_resolved {
     unsigned n_steps;      /* that exist */
     struct s3_object last; /* what has the whole path; its ino is 0 if nothing does */
     bool with_tags;        /* Its tags will be needed, so they are fetched together with its record. */
+
+    /* The caller may set the first two (versions/select.h). `last` is then that version, and its parent directories may be missing. */
+    uint64_t version;
+    bool without_history;                     /* Only the file at the path is considered. */
+    bool is_marker, is_noncurrent, is_oldest; /* These and the time are set unless the version was found at the path. */
+    uint64_t version_time;
 };
 
 /* Takes over @path. The result belongs to the fiber. */

@@ -66,6 +66,8 @@ static int next_name(struct pathfs_walk *w, const struct pathfs_entry **ret_entr
     struct frame *frame = w->level->data;
     const struct s3_name *name;
 
+    if (p->s->omit == S3_OMIT_FILES && w->level->dir.nlink == 2) /* It has no subdirectories. */
+        return 0;
     while (!frame->names || frame->at == frame->names->n) {
         int r;
 
@@ -85,7 +87,7 @@ static int next_name(struct pathfs_walk *w, const struct pathfs_entry **ret_entr
     p->entry = (struct pathfs_entry){.name = fiber_own(w->f, tc_asprintf("%s%s", w->level->name, name->text)),
                                      .mode = name->special ? 0 : strchr(name->text, '/') ? S_IFDIR : S_IFREG};
     *ret_entry = &p->entry;
-    return s3_starts_with(p->entry.name, p->s->prefix);
+    return s3_starts_with(p->entry.name, p->s->prefix) && (!p->s->until || strcmp(p->entry.name, p->s->until) <= 0);
 }
 
 /* ---- items ---- */
@@ -129,6 +131,8 @@ static int load_item(struct fiber *f, void *arg)
     bool is_dir = l->item->key[strlen(l->item->key) - 1] == '/', marked;
     int r = pathfs_lookup(f, l->s->top, l->item->parent, l->name, &o->node);
 
+    if (l->s->omit && o->node.version)
+        o->node = (struct node){0};
     r = r < 0 ? r : s3_record_load(f, l->s->s3, o);
     if (l->s->request_began)
         s3_verify(f, l->s->s3, o, l->s->request_began);
@@ -201,6 +205,8 @@ static int visit(struct page *p, const char *key, uint32_t mode)
     if (s->mode == S3_SCAN_EMPTY_TREE && !S_ISDIR(mode))
         return S3_NOT_EMPTY;
     if (mode == 0 || (s->mode == S3_SCAN_DIRECTORIES && (!S_ISDIR(mode) || is_hidden_directory(s, key + strlen(p->walk.level->name)))))
+        return 0;
+    if (s->omit == S3_OMIT_FILES && !S_ISDIR(mode))
         return 0;
     if (!delimiter)
         return strlen(key) > S3_KEY_READ_MAX ? S3_KEY_TOO_LONG : look_up(p, key, S_ISDIR(mode) && s->mode != S3_SCAN_DIRECTORIES);

@@ -26,6 +26,9 @@ struct s3_item {
     struct s3_object object; /* its record lacks the headers, unless the scan has `metadata` */
     struct s3_fields tags;   /* only with `metadata` */
     bool skipped;
+
+    uint64_t version, time; /* only from versions/listing.h, where an item without an inode is a delete marker */
+    bool is_noncurrent;
 };
 
 /* Removes the final slash from the key of a directory, and returns the rest. */
@@ -46,6 +49,8 @@ struct s3_scan {
     struct s3_seen seen; /* by the earlier pages; the scan updates it */
     uint64_t request_began; /* If it is not 0, unverified ETags are checked (verify.h). */
     bool metadata;       /* The items keep their stored headers, and get their tags. */
+    const char *until;   /* Optional: the scan ends after this key. */
+    enum { S3_OMIT_NOTHING, S3_OMIT_VERSIONS, S3_OMIT_FILES } omit; /* the files that have a row in the version table, or all files */
     unsigned max;
 
     struct s3_item *items;

@@ -7,6 +7,7 @@
 #include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/verify.h"
+#include "gateway/s3/versions/headers.h"
 
 #define COPY_SOURCE "x-amz-copy-source"
 
@@ -56,14 +57,14 @@ static int describe_file(struct s3_request *r, struct s3_source *s, bool pin)
     }
 }
 
-static int open_source(struct s3_request *r, const struct s3_resolved *t, bool pin, struct s3_source *out)
+static int open_source(struct s3_request *r, struct s3_resolved *t, bool pin, struct s3_source *out)
 {
     const struct s3_object *o = s3_resolved_object(t);
     int status;
 
     *out = (struct s3_source){.object = s3_object_new(r->f), .at = t};
     if (!o)
-        return s3_resolved_has_bucket(t) ? S3_NO_KEY : S3_NO_BUCKET;
+        return t == r->resolved ? S3_NO_KEY : t->is_marker ? S3_COPY_OF_MARKER : (int)s3_missing_error(t);
     if (S_ISDIR(o->node.mode)) {
         out->object->node = o->node;
         return s3_record_load(r->f, r->s3, out->object);
@@ -74,14 +75,34 @@ static int open_source(struct s3_request *r, const struct s3_resolved *t, bool p
     return describe_file(r, out, pin);
 }
 
-int s3_source_open(struct s3_request *r, const struct s3_resolved *t, struct s3_source *out)
+/* @status is that of opening or pinning @s. If a mount has written the file, the version that was asked for has moved to a clone. */
+static int follow_version(struct s3_request *r, struct s3_source *s, int status)
 {
-    return open_source(r, t, false, out);
+    for (unsigned retries = 0; status == 0 && s->reader && !s3_version_holds(s->at, &s->reader->node); retries++) {
+        status = retries < PATHFS_READER_RETRIES ? s3_resolve(s->at) : S3_CONTENDED;
+        status = status ? status : open_source(r, s->at, true, s);
+    }
+    return status;
+}
+
+int s3_source_open(struct s3_request *r, struct s3_resolved *t, struct s3_source *out)
+{
+    return follow_version(r, out, open_source(r, t, false, out));
 }
 
 int s3_source_renew(struct s3_request *r, struct s3_source *s)
 {
-    return describe_file(r, s, true);
+    return follow_version(r, s, describe_file(r, s, true));
+}
+
+int s3_source_inspect(struct s3_request *r)
+{
+    struct s3_resolved *t = r->resolved;
+
+    if (!s3_resolved_object(t))
+        return S3_NO_KEY;
+    s3_verify(r->f, r->s3, &t->last, r->began);
+    return s3_version_holds(t, &t->last.node) ? 0 : S3_CONTENDED;
 }
 
 int s3_source_open_copy(struct s3_request *r, struct s3_source *out)
@@ -97,14 +118,15 @@ int s3_source_open_copy(struct s3_request *r, struct s3_source *out)
     (void)fiber_own(r->f, key);
     if (!parsed || !*key)
         return S3_BAD_ARGUMENT;
-    if (version && strcmp(version, "?versionId=null") != 0)
-        return S3_NO_VERSION;
     if (!s3_bucket_name_visible(bucket))
         return S3_NO_BUCKET;
     (void)s3_key_path(bucket, s3_key_trim(key), &path); /* An impossible key leaves a path that has no object. */
     t = s3_resolved_new(r->f, r->s3, r->user, path);
-    status = s3_resolve(t);
-    status = status ? status : open_source(r, t, true, out);
+    status = (int)s3_version_request(t, version ? strchr(version, '=') + 1 : NULL);
+    status = status ? status : s3_resolve(t);
+    status = status ? status : follow_version(r, out, open_source(r, t, true, out));
+    if (status == 0 && s3_bucket_versioning(t))
+        s3_add_version_id(r, COPY_SOURCE "-version-id", s3_version_of(t, &out->object->node));
     out->is_target = strcmp(bucket, r->bucket) == 0 && strcmp(s3_key_trim(key), r->key) == 0;
     return status == 0 && s3_read_verdict(r, COPY_SOURCE "-", out->object) != GO_ON ? S3_PRECONDITION : status;
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The S3 operation GetObjectAttributes, which reports the ETag, checksum, size and one page of the parts of an object from its record. */
-#include "gateway/s3/objects/verify.h"
+#include "gateway/s3/objects/source.h"
 #include "gateway/s3/operations/handlers.h"
+#include "gateway/s3/versions/headers.h"
 
 #define PAGE_MAX 1000
 
@@ -69,15 +70,17 @@ int s3_get_attributes(struct s3_request *r)
     bool wanted[N_ATTRIBUTES] = {false};
     uint64_t after = 0, max = PAGE_MAX;
     char etag[S3_ETAG_SIZE], date[HTTP_DATE_SIZE];
+    int status;
 
     if (!read_wanted(r, wanted))
         return s3_fail_because(r, S3_BAD_ARGUMENT,
                                "The header x-amz-object-attributes must list ETag, Checksum, ObjectParts, StorageClass or ObjectSize.");
     if (!read_number(r, "x-amz-part-number-marker", &after) || !read_number(r, "x-amz-max-parts", &max))
         return s3_fail_because(r, S3_BAD_ARGUMENT, "The headers x-amz-part-number-marker and x-amz-max-parts must be numbers.");
-    if (!o)
-        return S3_NO_KEY;
-    s3_verify(r->f, r->s3, &r->resolved->last, r->began);
+    status = s3_source_inspect(r);
+    if (status != 0)
+        return status;
+    s3_add_version(r, &o->node);
     http_date(o->node.mtime, date);
     s3_add(r, "Last-Modified", date);
     s3_xml_root(&r->out, "GetObjectAttributesResponse");

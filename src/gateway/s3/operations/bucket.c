@@ -13,6 +13,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/versioning.h"
 
 #define BUCKETS_MAX 10000 /* in one response, as in S3 */
 
@@ -109,8 +110,9 @@ int s3_create_bucket(struct s3_request *r)
 
 int s3_delete_bucket(struct s3_request *r)
 {
-    int status = s3_empty_tree_delete(r);
+    int status = s3_versioning_check_empty(r);
 
+    status = status ? status : s3_empty_tree_delete(r);
     if (status != 0)
         return status;
     s3_sweep_bucket(r->s3, r->resolved->steps[1].ino);

@@ -5,7 +5,7 @@
  * request. The commit (objects/commit.h) renames it to its key.
  *
  *   source ──► temporary file ──► clone ──► copy, unless there is a clone of the unchanged source ──► commit
- *      └── onto itself ──► replace only the record
+ *      └── onto itself ──► replace only the record, unless the bucket is versioned
  */
 #include "gateway/s3/buckets/modes.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
@@ -16,6 +16,7 @@
 #include "gateway/s3/objects/verify.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/versions/headers.h"
 
 /* The data has to be read if the request asks for a checksum that the source lacks. */
 static int copy_data(struct s3_request *r, const struct s3_source *from, struct tc_file *to, struct s3_object *o,
@@ -69,6 +70,8 @@ static bool needs_new_file(struct s3_request *r)
 {
     const struct s3_configuration *lifecycle;
 
+    if (s3_key_versioning(r->resolved) || r->resolved->last.node.version)
+        return true;
     return replaces_tags(r) || s3_lifecycle_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), &lifecycle) != 0 || lifecycle;
 }
 
@@ -87,10 +90,11 @@ static int copy(struct s3_request *r, const struct s3_source *from, struct s3_ob
     const struct s3_algorithm *asked = s3_checksum_find(s3_header(r, "x-amz-checksum-algorithm"));
     const struct s3_algorithm *present = s3_record_algorithm(&from->object->record), *checksum = asked ? asked : present;
     bool in_place = from->is_target && from->object->node.nlink == 1; /* Another hard link is another object, and keeps its record. */
+    bool restores = from->at->version && s3_key_versioning(from->at);
     struct pathfs_temp *temp = NULL;
     int status = (int)s3_record_add_headers(&o->record, replaces_headers ? &r->message.headers : &from->object->record);
 
-    if (status != 0 || (from->is_target && !replaces_headers && !asked))
+    if (status != 0 || (from->is_target && !replaces_headers && !asked && !restores))
         return status ? status : S3_COPY_TO_ITSELF;
     if (r->resolved->path.dir)
         return s3_object_size(from->object) > 0 ? S3_DIRECTORY_DATA : s3_commit(r, NULL, o);
@@ -124,8 +128,9 @@ int s3_copy_object(struct s3_request *r)
     status = status ? status : copy(r, &from, o, replaces_headers);
     if (status != 0)
         return status;
+    s3_add_new_version(r, &o->node);
     /* A clone of a file without an MD5 has none either, and its ETag then depends on its final attributes. */
-    if (pathfs_getattr(r->f, o->node.ino, &now) == 0)
+    if (pathfs_getattr(r->f, o->node.ino, &now) == 0 && now.version == o->node.version)
         o->node = now;
     s3_add_expiration(r, &o->node);
     s3_xml_root(&r->out, "CopyObjectResult");

@@ -5,7 +5,7 @@
  */
 #include "gateway/s3/objects/remove.h"
 #include "gateway/s3/operations/handlers.h"
-#include "gateway/s3/rights.h"
+#include "gateway/s3/versions/headers.h"
 
 #define BATCH_MAX 1000
 #define FLIGHT 16 /* keys that are deleted at a time */
@@ -14,10 +14,14 @@ int s3_delete_object(struct s3_request *r)
 {
     const struct s3_remove_if conditions = {.etag = s3_header(r, "if-match"), .size = s3_header(r, "x-amz-if-match-size"),
                                             .mtime = s3_header(r, "x-amz-if-match-last-modified-time")};
-    int status = (int)s3_may_delete(r->resolved, s3_parameter(r, "versionId"));
+    struct s3_removal done;
+    int status = s3_remove_and_describe(r->resolved, &conditions, &done);
 
-    status = status ? status : s3_remove_key(r->resolved, &conditions);
-    return status ? status : s3_respond(r, 204);
+    if (status != 0)
+        return status;
+    s3_add_version_id(r, S3_VERSION_HEADER, done.id);
+    s3_add(r, S3_MARKER_HEADER, done.is_marker ? "true" : NULL);
+    return s3_respond(r, 204);
 }
 
 /* ---- DeleteObjects ---- */
@@ -33,9 +37,10 @@ struct batch_key {
     const struct s3_xml *element;
 };
 
-static void report(struct batch *b, const struct s3_xml *element, int status)
+static void report(struct batch *b, const struct s3_xml *element, int status, struct s3_removal done)
 {
     struct bytes *out = &b->r->out;
+    char id[VERSION_ID_SIZE];
 
     if (status == 0 && b->quiet)
         return;
@@ -45,11 +50,14 @@ static void report(struct batch *b, const struct s3_xml *element, int status)
     if (status != 0) {
         s3_xml_text(out, "Code", s3_error_text(status)->code);
         s3_xml_text(out, "Message", s3_error_text(status)->message);
+    } else if (done.is_marker) {
+        s3_xml_bool(out, "DeleteMarker", true);
+        s3_xml_text(out, "DeleteMarkerVersionId", version_id_format(done.id, id));
     }
     s3_xml_close(out, status ? "Error" : "Deleted");
 }
 
-static int remove_element(struct fiber *f, const struct s3_request *r, const struct s3_xml *e)
+static int remove_element(struct fiber *f, const struct s3_request *r, const struct s3_xml *e, struct s3_removal *out)
 {
     const char *version = s3_xml_child_text(e, "VersionId"), *key = s3_key_trim(s3_xml_child_text(e, "Key"));
     const struct s3_remove_if conditions = {.etag = s3_xml_child_text(e, "ETag"), .size = s3_xml_child_text(e, "Size"),
@@ -58,22 +66,22 @@ static int remove_element(struct fiber *f, const struct s3_request *r, const str
     struct path path;
     int status;
 
-    if (version && *version && strcmp(version, "null") != 0)
-        return S3_NO_VERSION;
     (void)s3_key_path(r->bucket, key, &path); /* An impossible key leaves a path that has no object. */
     t = s3_resolved_new(f, r->s3, r->user, path);
-    status = s3_resolve(t);
-    status = status ? status : (int)s3_may_delete(t, version);
-    return status ? status : s3_remove_key(t, &conditions);
+    t->without_history = !s3_remove_is_conditional(&conditions);
+    status = (int)s3_version_request(t, version);
+    status = status ? status : s3_resolve(t);
+    return status ? status : s3_remove_and_describe(t, &conditions, out);
 }
 
 static int remove_and_report(struct fiber *f, void *arg)
 {
     const struct batch_key *k = arg;
     struct batch *b = k->batch;
-    int status = b->unavailable ? b->unavailable : remove_element(f, b->r, k->element);
+    struct s3_removal done = {0};
+    int status = b->unavailable ? b->unavailable : remove_element(f, b->r, k->element, &done);
 
-    report(b, k->element, status);
+    report(b, k->element, status, done);
     if (failure_is_temporary(status))
         b->unavailable = status;
     return 0;

@@ -13,9 +13,9 @@
 #include "gateway/http/types.h"
 #include "gateway/s3/buckets/public.h"
 #include "gateway/s3/objects/source.h"
-#include "gateway/s3/objects/verify.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/versions/headers.h"
 
 #define OVERRIDE "response-"
 #define SMALL_MAX (64u << 10) /* an object up to this size is sent together with its headers */
@@ -36,6 +36,7 @@ static void add_validators(struct getting *g)
     http_date(g->object->node.mtime, date);
     s3_add(g->r, "ETag", s3_object_etag(g->object, etag));
     s3_add(g->r, "Last-Modified", date);
+    s3_add_version(g->r, &g->object->node);
 }
 
 /* Collects the stored headers, with those that the response- parameters override. */
@@ -165,7 +166,7 @@ static int send_content(struct getting *g, struct pathfs_reader *reader)
 /* An object that has changed since it had the ctime @authorized may have been made private, and then have got new content. */
 static int authorize_again(struct s3_request *r, const struct s3_object *o, uint64_t authorized)
 {
-    return s3_is_anonymous(r) && o->node.ctime != authorized ? s3_public_authorize(r, o) : 0;
+    return s3_is_anonymous(r) && (o->node.ctime != authorized || r->resolved->version) ? s3_public_authorize(r, o) : 0;
 }
 
 static int send_version(struct s3_request *r, const struct s3_source *source)
@@ -196,10 +197,9 @@ int s3_head_object(struct s3_request *r)
 {
     struct getting g = {.r = r, .object = s3_resolved_object(r->resolved)};
     uint64_t authorized = r->resolved->last.node.ctime;
-    int status;
+    int status = s3_source_inspect(r);
 
-    s3_verify(r->f, r->s3, &r->resolved->last, r->began);
-    status = g.object ? authorize_again(r, g.object, authorized) : S3_NO_KEY;
+    status = status ? status : authorize_again(r, g.object, authorized);
     status = status ? status : s3_add_tag_headers(r, g.object);
     status = status ? status : select_range(&g);
     return status || r->status ? status : respond(&g, NULL);

@@ -18,8 +18,9 @@ s3_handler_fn s3_get_lifecycle, s3_put_lifecycle, s3_delete_lifecycle;
 s3_handler_fn s3_get_acl, s3_put_acl;
 s3_handler_fn s3_get_policy, s3_put_policy, s3_delete_policy, s3_get_policy_status;
 s3_handler_fn s3_get_public_block, s3_put_public_block, s3_delete_public_block;
+s3_handler_fn s3_get_versioning, s3_put_versioning;
 /* subresources.c */
-s3_handler_fn s3_get_location, s3_get_versioning, s3_get_object_lock;
+s3_handler_fn s3_get_location, s3_get_object_lock;
 
 /* Reads a limit such as max-keys, which is capped at @max. Returns 0, or an error to which it has responded. */
 TC_MUST_CHECK int s3_read_limit(struct s3_request *r, const char *name, unsigned max, unsigned *ret);

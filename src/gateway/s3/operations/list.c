@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions. There is no versioning, so the last lists each object as its only
- * version, "null". objects/scan.h finds the keys. The continuation token holds all state, so any gateway can continue a listing. This file
- * also parses the limit and encoding-type parameters for the other listings.
+ * The S3 operations ListObjects, ListObjectsV2 and ListObjectVersions. objects/scan.h finds the keys, and versions/listing.h the versions
+ * in a versioned bucket; elsewhere each object is its own version "null". The continuation token holds all state, so any gateway can
+ * continue a listing. This file also parses the limit and encoding-type parameters for the other listings.
  */
 #include <ctype.h>
 
@@ -10,6 +10,8 @@
 #include "gateway/s3/objects/scan.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/protocol/tags.h"
+#include "gateway/s3/protocol/timestamp.h"
+#include "gateway/s3/versions/listing.h"
 
 #define PAGE_MAX 1000
 
@@ -40,6 +42,13 @@ int s3_read_encoding(struct s3_request *r, bool *ret_url)
 
 /* ---- the response ---- */
 
+static void write_version_id(struct bytes *b, const char *name, const struct s3_item *item)
+{
+    char id[VERSION_ID_SIZE];
+
+    s3_xml_text(b, name, version_id_format(item->version ? item->version : VERSION_NULL, id));
+}
+
 static void write_markers(struct listing *l)
 {
     char *last = l->scan->truncated ? s3_token_format(l->scan->items[l->scan->n - 1].key, &l->scan->seen) : NULL;
@@ -58,7 +67,8 @@ static void write_markers(struct listing *l)
         s3_xml_key(b, "KeyMarker", s3_field_text(&r->message.query, "key-marker"), l->url);
         s3_xml_text(b, "VersionIdMarker", s3_field_text(&r->message.query, "version-id-marker"));
         s3_xml_key(b, "NextKeyMarker", last, l->url);
-        s3_xml_text(b, "NextVersionIdMarker", last ? "null" : NULL);
+        if (last)
+            write_version_id(b, "NextVersionIdMarker", &l->scan->items[l->scan->n - 1]);
     }
     free(last);
 }
@@ -98,20 +108,28 @@ static void write_metadata(struct bytes *b, const struct s3_item *item)
 
 static void write_object(struct listing *l, const struct s3_item *item)
 {
-    const char *element = l->kind == LIST_VERSIONS ? "Version" : "Contents";
+    bool is_marker = !item->object.node.ino;
+    const char *element = is_marker ? "DeleteMarker" : l->kind == LIST_VERSIONS ? "Version" : "Contents";
     struct bytes *b = &l->r->out;
-    char etag[S3_ETAG_SIZE];
+    char etag[S3_ETAG_SIZE], time[S3_TIMESTAMP_SIZE];
 
     s3_xml_open(b, element);
     s3_xml_key(b, "Key", item->key, l->url);
-    if (l->kind == LIST_VERSIONS)
-        s3_xml_raw(b, "<VersionId>null</VersionId><IsLatest>true</IsLatest>");
-    s3_xml_time(b, "LastModified", item->object.node.mtime);
-    s3_xml_text(b, "ETag", s3_object_etag(&item->object, etag));
-    s3_xml_number(b, "Size", s3_object_size(&item->object));
+    if (l->kind == LIST_VERSIONS) {
+        write_version_id(b, "VersionId", item);
+        s3_xml_bool(b, "IsLatest", !item->is_noncurrent);
+    }
+    if (item->version) /* Clients sort versions and markers by their times, for which seconds are too coarse. */
+        s3_xml_text(b, "LastModified", s3_timestamp_format(item->time, time));
+    else
+        s3_xml_time(b, "LastModified", item->object.node.mtime);
+    if (!is_marker) {
+        s3_xml_text(b, "ETag", s3_object_etag(&item->object, etag));
+        s3_xml_number(b, "Size", s3_object_size(&item->object));
+    }
     if (l->kind != LIST_V2 || strcasecmp(s3_field_text(&l->r->message.query, "fetch-owner"), "true") == 0)
         s3_xml_user(b, "Owner", l->r->user->name);
-    s3_xml_text(b, "StorageClass", "STANDARD");
+    s3_xml_text(b, "StorageClass", is_marker ? NULL : "STANDARD");
     if (l->scan->metadata)
         write_metadata(b, item);
     s3_xml_close(b, element);
@@ -148,8 +166,17 @@ static int respond(struct listing *l)
 
 /* ---- the request ---- */
 
-/* The page stays empty if the directory of the prefix does not exist. */
-static int scan(struct s3_request *r, struct s3_scan *s)
+static int scan_versions(struct s3_request *r, struct s3_scan *s, const struct s3_resolved *dir)
+{
+    const char *after = s3_field_text(&r->message.query, "version-id-marker");
+
+    if (*after && (!*s->marker || !version_id_parse(after)))
+        return s3_fail_because(r, S3_BAD_ARGUMENT, "The version-id-marker must be a version ID, and needs a key-marker.");
+    return s3_versions_page(dir, s, version_id_parse(after));
+}
+
+/* Only old versions can be listed if the directory of the prefix does not exist. */
+static int scan(struct s3_request *r, struct s3_scan *s, bool versions)
 {
     const char *slash = strrchr(s->prefix, '/');
     const char *key = fiber_own(r->f, tc_asprintf("%.*s", slash ? (int)(slash + 1 - s->prefix) : 0, s->prefix));
@@ -159,6 +186,8 @@ static int scan(struct s3_request *r, struct s3_scan *s)
     int status = error != S3_OK || s->max == 0 ? 0 : s3_resolve(t);
 
     s->top = t->steps[0].ino;
+    if (status == 0 && versions && s3_bucket_versioning(t) && s3_key_writable(&t->path) != S3_RESERVED_KEY)
+        return scan_versions(r, s, t);
     return status == 0 && S_ISDIR(t->last.node.mode) ? s3_scan_page(r->f, s, &t->last) : status;
 }
 
@@ -175,11 +204,11 @@ static int list(struct s3_request *r, bool versions)
         return s3_fail_because(r, S3_BAD_ARGUMENT, "The %s is invalid.", marker ? "list-type" : "continuation token");
     l.scan = s3_scan_new(r->f, (struct s3_scan){.s3 = r->s3, .prefix = s3_field(q, "prefix"), .delimiter = s3_field(q, "delimiter"),
                                                 .marker = marker, .request_began = r->began});
-    l.scan->metadata = strcasecmp(s3_field_text(q, "metadata"), "true") == 0;
+    l.scan->metadata = !versions && strcasecmp(s3_field_text(q, "metadata"), "true") == 0;
     s3_token_parse(marker, &l.scan->seen);
     status = s3_read_limit(r, "max-keys", PAGE_MAX, &l.scan->max);
     status = status ? status : s3_read_encoding(r, &l.url);
-    status = status ? status : scan(r, l.scan);
+    status = status ? status : scan(r, l.scan, versions);
     return status ? status : respond(&l);
 }
 

@@ -12,6 +12,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/post.h"
 #include "gateway/s3/operations/tagging.h"
+#include "gateway/s3/versions/headers.h"
 
 static int receive_nothing(struct s3_request *r)
 {
@@ -41,6 +42,7 @@ int s3_put_object(struct s3_request *r)
     if (status != 0)
         return status;
     s3_add_expiration(r, &o->node);
+    s3_add_new_version(r, &o->node);
     s3_add(r, "ETag", s3_object_etag(o, etag));
     s3_add_checksum(r, &o->record);
     return r->post ? s3_post_respond(r, o) : s3_respond(r, 200);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fixed answers for the S3 subresources that clients routinely ask for, although the features behind them are not implemented. The
- * location and the versioning state are empty, and object lock is reported as not configured.
+ * location is empty, and object lock is reported as not configured.
  */
 #include "gateway/s3/operations/handlers.h"
 
@@ -14,11 +14,6 @@ static int respond_empty(struct s3_request *r, const char *root)
 int s3_get_location(struct s3_request *r)
 {
     return respond_empty(r, "LocationConstraint");
-}
-
-int s3_get_versioning(struct s3_request *r)
-{
-    return respond_empty(r, "VersioningConfiguration");
 }
 
 int s3_get_object_lock(struct s3_request *r TC_UNUSED)

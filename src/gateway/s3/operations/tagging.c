@@ -9,6 +9,7 @@
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/operations/handlers.h"
+#include "gateway/s3/versions/headers.h"
 
 #define ATTEMPTS_MAX 100
 
@@ -49,7 +50,8 @@ int s3_add_tag_headers(struct s3_request *r, const struct s3_object *o)
         return pathfs_is_gone(status) ? S3_CONTENDED : status;
     if (r->tags->n > 0 && !s3_is_anonymous(r))
         s3_add(r, "x-amz-tagging-count", fiber_own(r->f, tc_asprintf("%u", r->tags->n)));
-    s3_add_expiration(r, &o->node);
+    if (!r->resolved->is_noncurrent)
+        s3_add_expiration(r, &o->node);
     return 0;
 }
 
@@ -60,6 +62,8 @@ static int with_object(struct s3_request *r, int (*fn)(struct s3_request *r, con
         const struct s3_object *o = s3_resolved_object(r->resolved);
         int status = o ? fn(r, o) : S3_NO_KEY;
 
+        if (status == 0)
+            s3_add_version(r, &o->node);
         if (!pathfs_is_gone(status))
             return status;
         status = s3_resolve(r->resolved);
@@ -75,10 +79,13 @@ static int with_object(struct s3_request *r, int (*fn)(struct s3_request *r, con
  */
 static int store(struct s3_request *r, const struct s3_object *o)
 {
+    uint64_t ino = o->node.ino;
     int status = s3_tags_store(r->f, o, r->tags);
 
     status = status ? status : s3_resolve(r->resolved);
-    return status ? status : s3_resolved_object(r->resolved) ? 0 : S3_NO_KEY;
+    if (status != 0 || !s3_resolved_object(r->resolved))
+        return status ? status : S3_NO_KEY;
+    return r->resolved->version && r->resolved->last.node.ino != ino ? -TC_E_STALE : 0; /* The version has moved to a clone. */
 }
 
 int s3_get_tagging(struct s3_request *r)

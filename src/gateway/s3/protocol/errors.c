@@ -13,8 +13,9 @@ static enum s3_error from_client(int status)
     case TC_E_NOENT:
     case TC_E_STALE:
         return S3_NO_KEY;
-    case TC_E_ACCES:
     case TC_E_PERM:
+        return S3_LOCKED;
+    case TC_E_ACCES:
     case TC_E_ROFS:
         return S3_DENIED;
     case TC_E_NOTDIR:

@@ -20,6 +20,7 @@
     E(UPLOAD_ONLY, 403, "AccessDenied", "This access key has the role upload, and this change needs the role write.")                    \
     E(NOT_KEPT, 403, "AccessDenied", "A key with the role upload can replace or delete objects only while versioning is enabled.")       \
     E(DENIED, 403, "AccessDenied", "Access to this name is not allowed.")                                                                \
+    E(LOCKED, 403, "AccessDenied", "The object is under retention or legal hold, or the gateway's own key lacks the right.")             \
     E(UNSIGNED_HEADER, 403, "AccessDenied", "The Host header and all x-amz- headers must be signed.")                                    \
     E(NO_DATE, 403, "AccessDenied", "The request has no valid x-amz-date or Date header.")                                               \
     E(EXPIRED, 403, "AccessDenied", "The presigned URL has expired, or its lifetime exceeds 7 days.")                                    \
@@ -50,6 +51,7 @@
     E(BELOW_RANGE, 400, "EntityTooSmall", "The file is smaller than the content-length-range of the policy allows.")                     \
     E(NOT_IMPLEMENTED, 501, "NotImplemented", "This operation is not supported.")                                                        \
     E(OLD_LEVEL, 501, "NotImplemented", "Conditional changes need a higher feature level; finish the upgrade of the cluster.")           \
+    E(OLD_FOR_VERSIONING, 501, "NotImplemented", "Versioning requires that all metadata servers and gateways are upgraded.")             \
     E(DIRECTORY_CONDITION, 501, "NotImplemented", "Conditional changes are not supported for keys that end with a slash.")               \
     E(BAD_URI, 400, "InvalidURI", "The URL has an invalid percent-encoding or a NUL byte.")                                              \
     E(BAD_ARGUMENT, 400, "InvalidArgument", "A parameter or header has an invalid value.")                                               \
@@ -82,9 +84,10 @@
     E(BAD_PART, 400, "InvalidPart", "A part does not exist, or has a different ETag or checksum.")                                       \
     E(BAD_PART_ORDER, 400, "InvalidPartOrder", "The parts must be listed in ascending order.")                                           \
     E(COPY_TO_ITSELF, 400, "InvalidRequest", "Copying an object onto itself requires x-amz-metadata-directive: REPLACE.")                \
+    E(COPY_OF_MARKER, 400, "InvalidRequest", "The source of a copy cannot be a delete marker.")                                          \
     E(NO_BUCKET, 404, "NoSuchBucket", "The bucket does not exist.")                                                                      \
     E(NO_KEY, 404, "NoSuchKey", "The key does not exist.")                                                                               \
-    E(NO_VERSION, 404, "NoSuchVersion", "Versioning is off, so the only version is null.")                                               \
+    E(NO_VERSION, 404, "NoSuchVersion", "The key has no version with this ID.")                                                          \
     E(NO_UPLOAD, 404, "NoSuchUpload", "The multipart upload does not exist; it may have been completed or aborted.")                     \
     E(NO_POLICY, 404, "NoSuchBucketPolicy", "The bucket has no policy.")                                                                 \
     E(NO_PUBLIC_BLOCK, 404, "NoSuchPublicAccessBlockConfiguration", "The bucket has no public access block.")                            \
@@ -92,6 +95,12 @@
     E(NO_LIFECYCLE, 404, "NoSuchLifecycleConfiguration", "The bucket has no lifecycle configuration.")                                   \
     E(NO_LOCK, 404, "ObjectLockConfigurationNotFoundError", "The bucket has no object lock configuration.")                              \
     E(NO_TAGS, 404, "NoSuchTagSet", "The bucket has no tags.")                                                                           \
+    E(IS_MARKER, 405, "MethodNotAllowed", "This version is a delete marker, which can only be deleted.")                                 \
+    E(NESTED_VERSIONING, 409, "InvalidBucketState", "A directory above or below this bucket is versioned or write-once.")                \
+    E(TOO_MANY_VERSIONED, 409, "InvalidBucketState", "The cluster has reached its limit of versioned and write-once directories.")       \
+    E(LOCK_NEEDS_VERSIONING, 409, "InvalidBucketState", "Object lock requires versioning to be enabled, and to stay so.")                \
+    E(VERSION_OBSTRUCTED, 409, "KeyConflict", "The previous version cannot become current, because another file is in its path.")        \
+    E(HAS_VERSIONS, 409, "BucketNotEmpty", "The bucket has versions or delete markers; delete each by its version ID.")                  \
     E(NOT_EMPTY, 409, "BucketNotEmpty", "The bucket's directory contains files or has snapshots.")                                       \
     E(NAME_TAKEN, 409, "BucketAlreadyExists", "A file has the name of this bucket.")                                                     \
     E(BUCKET_EXISTS, 409, "BucketAlreadyOwnedByYou", "The bucket exists with other settings, which have not been changed.")              \
