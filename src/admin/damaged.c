@@ -5,6 +5,7 @@
  * may see another version, and a clone may have overwritten it.
  */
 #include "admin/damaged.h"
+#include "namespace/version_id.h"
 
 STATUS_DEFINE(damaged_range, DAMAGED_RANGE)
 STATUS_DEFINE(damaged_file, DAMAGED_FILE)
@@ -152,6 +153,8 @@ static bool compare_file(struct damage_search *s, const struct named_file *named
     s->file.path = status_format(s->pool, "%.*s", (int)named->path.n, named->path.p);
     if (named->snapshot.n)
         s->file.snapshot = status_format(s->pool, "%.*s", (int)named->snapshot.n, named->snapshot.p);
+    if (named->attr.version && named->attr.nlink == 0)
+        s->file.version = status_format(s->pool, "%s", version_id_format(named->attr.version, (char[VERSION_ID_SIZE]){0}));
     *STATUS_APPEND(s->pool, report->files) = s->file;
     return true;
 }

@@ -20,7 +20,8 @@ STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
 
 #define DAMAGED_FILE(F) \
     F(ALWAYS, text, path) F(OPTIONAL, text, snapshot) F(ALWAYS, flag, in_trash) F(ALWAYS, u64, inode) F(ALWAYS, u64, size) \
-    F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unconfirmed_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range)
+    F(ALWAYS, u64, lost_bytes) F(ALWAYS, u64, unconfirmed_bytes) F(ALWAYS, u64, unavailable_bytes) F(ALWAYS, list, ranges, damaged_range) \
+    F(OPTIONAL, text, version) /* of a noncurrent version in a versioned directory */
 STATUS_DECLARE(damaged_file, DAMAGED_FILE)
 
 /*

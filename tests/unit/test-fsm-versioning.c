@@ -7,7 +7,9 @@
 #include <sys/stat.h>
 
 #include "common/base/work.h"
+#include "meta/fsm/fsm_recovery.h"
 #include "meta/quota/quota.h"
+#include "meta/snapshot/files_of.h"
 #include "meta/versions/versions.h"
 #include "namespace/rules.h"
 #include "namespace/version_id.h"
@@ -391,6 +393,38 @@ START_TEST(listings_select_and_continue)
     ck_assert_uint_eq(row(longest, 0).id, 0);
 }
 
+START_TEST(searches_for_lost_data_find_old_versions)
+{
+    enum { VERSIONS = 1100 }; /* more than one page */
+    uint8_t groups[8];
+    uint64_t inos[VERSIONS];
+    struct risk_scan_res risk = {0};
+    struct files_of_res found = {0};
+    unsigned at_risk = 0, named = 0;
+
+    enable();
+    for (unsigned i = 0; i < VERSIONS; i++) {
+        OK(put("k", 1));
+        inos[i] = file_of("k");
+    }
+    OK(w_get_x(&w, file_of("k"))); /* The last version shares its blocks with the file. */
+    memset(groups, PG_NO_REPLICA, sizeof(groups));
+    while (!risk.eof) {
+        const struct risk_scan_req req = {.pgs = {groups, sizeof(groups)}, .parent = risk.parent, .cookie = risk.cookie};
+
+        OK(fsm_risk_scan(w.f, &req, &w.a, &risk));
+        for (uint32_t i = 0; i < risk.items.n; i++)
+            at_risk += risk.items.items[i].version && risk.items.items[i].parent == bucket;
+    }
+    while (found.next.pass < FILES_END) {
+        OK(fsm_files_of(w.f, &(struct files_of_req){.inos = {.items = inos, .n = VERSIONS}, .at = found.next}, &w.a, &found));
+        for (uint32_t i = 0; i < found.files.n; i++)
+            named += found.files.items[i].attr.version && memcmp(found.files.items[i].path.p, "/home/bucket/k", 14) == 0;
+    }
+    ck_assert_uint_eq(at_risk, VERSIONS);
+    ck_assert_uint_eq(named, VERSIONS);
+}
+
 /* Neither the number of versions nor their tombstones make an entry or a common prefix more expensive. */
 START_TEST(cost_does_not_follow_the_history)
 {
@@ -528,6 +562,7 @@ int main(void)
     tcase_add_test(tc, leases_and_links_from_before);
     tcase_add_test(tc, history_counts_toward_the_quota);
     tcase_add_test(tc, listings_select_and_continue);
+    tcase_add_test(tc, searches_for_lost_data_find_old_versions);
     tcase_add_test(tc, cost_does_not_follow_the_history);
     tcase_add_loop_test(tc, random_operations_lose_no_version, 0, seeds ? (int)strtol(seeds, NULL, 10) : 8);
     suite_add_tcase(s, tc);

@@ -20,7 +20,10 @@ void damaged_print_file(const struct damaged_file *f)
 {
     char size[16];
 
-    printf("%s%s\n", cli_quote(f->path), f->in_trash ? " (in the trash)" : "");
+    if (f->version)
+        printf("%s (version %s)\n", cli_quote(f->path), f->version);
+    else
+        printf("%s%s\n", cli_quote(f->path), f->in_trash ? " (in the trash)" : "");
     for (size_t i = 0; i < MIN(f->ranges.n, (size_t)RANGES_SHOWN); i++) {
         const struct damaged_range *r = &f->ranges.items[i];
 

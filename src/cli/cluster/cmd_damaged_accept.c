@@ -97,7 +97,8 @@ static int select_path(struct acceptance *a, const char *path)
 
 static void plan_file(struct acceptance *a, const struct damaged_file *f)
 {
-    struct damaged_file planned = {.path = f->path, .snapshot = f->snapshot, .in_trash = f->in_trash, .inode = f->inode, .size = f->size};
+    struct damaged_file planned = {.path = f->path, .snapshot = f->snapshot, .in_trash = f->in_trash, .inode = f->inode, .size = f->size,
+                                   .version = f->version};
     struct damaged_range *last = NULL;
 
     for (struct piece p = {0}; piece_next(a, f, &p);) {

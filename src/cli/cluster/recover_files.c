@@ -9,6 +9,7 @@
 
 #include "cli/cluster/recover.h"
 #include "cli/helpers.h"
+#include "namespace/version_id.h"
 
 #define ATTEMPTS 3
 
@@ -122,10 +123,11 @@ static json_t *file_json(const struct scan *l, const struct entry *e)
                                           [RISK_SAVED] = "nameless", [RISK_JOURNAL] = "journal"};
     const char *reason = reasons[e->item.risk < ARRAY_SIZE(reasons) ? e->item.risk : RISK_MODIFIED];
     const struct entry *copy = copy_of(l, e);
+    char id[VERSION_ID_SIZE];
 
-    return json_pack("{s:o,s:s,s:I,s:I,s:o,s:o*}", "path", json_name(e->path), "reason", reason,
+    return json_pack("{s:o,s:s,s:I,s:I,s:o,s:o*,s:s*}", "path", json_name(e->path), "reason", reason,
                      "inode", (json_int_t)e->item.ino, "size", (json_int_t)e->item.size, "mtime", json_time(e->item.mtime), "copy",
-                     copy ? json_name(copy->path) : NULL);
+                     copy ? json_name(copy->path) : NULL, "version", e->item.version ? version_id_format(e->item.version, id) : NULL);
 }
 
 static void scan_report(struct scan *l, json_t *report)

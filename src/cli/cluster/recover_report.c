@@ -84,6 +84,8 @@ static size_t print_group(const json_t *report, const char *reason, const char *
         if (shown++ == 0)
             printf("%s:\n", heading);
         printf("  %s  %s", json_text(file, "mtime", "-"), cli_quote(json_text(file, "path", "")));
+        if (json_object_get(file, "version"))
+            printf("  (version %s)", json_text(file, "version", ""));
         if (json_object_get(file, "copy"))
             printf("  (newer version: %s)", cli_quote(json_text(file, "copy", "")));
         putchar('\n');

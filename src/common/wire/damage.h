@@ -27,12 +27,12 @@ WIRE_DECLARE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
 WIRE_DECLARE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 
 /* The passes of FILES_OF, in order. */
-enum files_pass { FILES_SHARED, FILES_LIVE, FILES_TRASH, FILES_PREIMAGES, FILES_END };
+enum files_pass { FILES_SHARED, FILES_LIVE, FILES_TRASH, FILES_PREIMAGES, FILES_VERSIONS, FILES_END };
 
 #define FILES_CURSOR(F, S, L) \
     F(u32, pass, 1, false) /* enum files_pass */ \
     F(u64, dir, 2, false)  /* In FILES_SHARED, this is a position in the list of inodes. */ \
-    F(u64, slot, 3, false) /* a cookie, or the ID of a trash item */ \
+    F(u64, slot, 3, false) /* a cookie, the ID of a trash item, or the inode of a version */ \
     F(u32, preimage, 4, false) \
     F(u32, snapshot, 5, false) /* the next one in which to look for this name; 0: the name has not been examined */ \
     F(boolean, shared, 6, false) /* One of the inodes has a frozen state, so other files may share its blocks. */

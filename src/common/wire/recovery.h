@@ -47,7 +47,8 @@ WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
     F(u32, risk, 4, false) /* enum file_risk; RISK_NONE for a directory */                     \
     F(u64, size, 5, false)                                                                     \
     F(u64, mtime, 6, false)                                                                    \
-    F(u64, origin, 7, false) /* RISK_SAVED: the inode whose data it has */
+    F(u64, origin, 7, false) /* RISK_SAVED: the inode whose data it has */ \
+    F(u64, version, 8, false) /* of a noncurrent version, whose name is its key */
 WIRE_DECLARE(risk_item, RISK_ITEM)
 #define RISK_SCAN_RES(F, S, L)                                                                 \
     L(risk_item, items, 1, false)                                                              \

@@ -90,7 +90,7 @@ interface DashboardPage {path: string, title: string, key?: string, show(cluster
 interface Action {name: string, title: string, text: string, shell: string, address: string, kind?: string, started?: string}
 
 interface DamagedFile {
-  path: string, in_trash: boolean, lost_bytes: number, unconfirmed_bytes: number, unavailable_bytes: number,
+  path: string, in_trash: boolean, version?: string, lost_bytes: number, unconfirmed_bytes: number, unavailable_bytes: number,
   ranges: {offset: number, length: number}[],
 }
 interface DamageReport {files: DamagedFile[], complete: boolean}

@@ -11,10 +11,12 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/versions/version_rows.h"
 
 #define PAGE_ENTRIES 1024u
 #define PAGE_CHUNKS (1u << 18) /* that are hashed for one page */
 #define CHUNKS_PER_PG 16u      /* a file with so many chunks for each group is assumed to touch all groups */
+#define AT_VERSIONS (INO_VIEW - 1) /* the cursor's parent after the last directory; its cookie is then an inode number */
 
 enum pg_risk pg_risk_of(const struct map *m, const struct map_pg *pg, struct wire_u64s lost)
 {
@@ -89,6 +91,36 @@ static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
     return item->risk != RISK_NONE;
 }
 
+/* Examines up to @max versions from the inode @from on, and lists the noncurrent ones that are at risk. */
+static void versions_scan(struct fsm *f, struct scan *s, uint64_t from, uint32_t max, struct wire_arena *a, struct risk_scan_res *res)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = version_inodes(f, &bounds, from);
+
+    for (; kv_iter_valid(it) && max > 0 && s->chunks < PAGE_CHUNKS; max--, kv_iter_next(it)) {
+        struct risk_item item = {.ino = version_inode_at(it)};
+        struct inode room;
+        const struct inode *in = file_examine(f, s, &item) ? inode_peek(f, item.ino, &room) : NULL;
+        struct version_key key;
+        char *name;
+
+        if (!in || in->nlink || !version_key_of(f, in, &key))
+            continue;
+        name = wire_arena_alloc(a, key.n);
+        ASSERT(name);
+        item.parent = key.root->ino;
+        item.name = (struct wire_str){memcpy(name, key.text, key.n), key.n};
+        item.version = in->version;
+        res->items.items[res->items.n++] = item;
+    }
+    res->eof = !kv_iter_valid(it);
+    if (!res->eof) {
+        res->parent = AT_VERSIONS;
+        res->cookie = version_inode_at(it);
+    }
+    row_iter_end(f, it);
+}
+
 int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_arena *a, struct risk_scan_res *ret)
 {
     struct risk_scan_res res = {.items.items = wire_arena_alloc(a, PAGE_ENTRIES * sizeof(struct risk_item)), .clock = f->clock};
@@ -120,6 +152,8 @@ int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_ar
         res.cookie = key_get_u64(kv_iter_key(it), 9);
     }
     row_iter_end(f, it);
+    if (res.eof)
+        versions_scan(f, &s, req->parent == AT_VERSIONS ? req->cookie : 0, PAGE_ENTRIES - res.items.n, a, &res);
     *ret = res;
     return 0;
 }

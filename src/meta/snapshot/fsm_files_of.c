@@ -2,7 +2,8 @@
 /*
  * Implements files_of.h. The metadata has no index from a file to its names, nor from a frozen state to its clones, so this scans the three
  * kinds of rows that hold a name: directory entries, trash items, and the pre-images of directory entries. A snapshot sees exactly one
- * version of each directory entry, and a file in it is reported with that version, so it is reported once.
+ * version of each directory entry, and a file in it is reported with that version, so it is reported once. A last pass finds
+ * the noncurrent versions in versioned directories.
  *
  * A file's inode is read only if its number matches, or if the first pass has found that other files may share the blocks.
  */
@@ -12,6 +13,7 @@
 #include <stdio.h>
 
 #include "meta/snapshot/snapshot_int.h"
+#include "meta/versions/version_rows.h"
 
 #define PAGE_FILES 64u
 #define PATH_BYTES 4096
@@ -289,6 +291,28 @@ static bool scan_names(struct search *s)
     return complete;
 }
 
+static bool scan_versions(struct search *s)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = version_inodes(s->f, &bounds, s->at->slot);
+    struct version_key key;
+    bool complete;
+
+    for (; kv_iter_valid(it) && !page_is_full(s); kv_iter_next(it)) {
+        const uint64_t ino = version_inode_at(it);
+        const struct inode *in = is_candidate(s, ino) ? fsm_inode_get(s->f, ino) : NULL;
+
+        if (in && in->nlink == 0 && version_key_of(s->f, in, &key)) {
+            s->at->dir = key.root->ino;
+            report(s, NULL, ino, (struct wire_str){key.text, key.n});
+        }
+        s->at->slot = ino + 1;
+    }
+    complete = !kv_iter_valid(it);
+    row_iter_end(s->f, it);
+    return complete;
+}
+
 static bool find_shared(struct search *s)
 {
     for (; s->at->dir < s->inos.n && !s->at->shared && !page_is_full(s); s->at->dir++) {
@@ -314,7 +338,8 @@ int fsm_files_of(struct fsm *f, const struct files_of_req *req, struct wire_aren
     if (req->at.pass >= FILES_END || req->at.dir >= INO_VIEW)
         return -TC_E_INVAL;
     inode_cache_trim(f);
-    while (res.next.pass < FILES_END && (res.next.pass == FILES_SHARED ? find_shared(&s) : scan_names(&s)))
+    while (res.next.pass < FILES_END &&
+           (res.next.pass == FILES_SHARED ? find_shared(&s) : res.next.pass == FILES_VERSIONS ? scan_versions(&s) : scan_names(&s)))
         res.next = (struct files_cursor){.pass = res.next.pass + 1, .shared = res.next.shared};
     r = io_error_take(f, 0);
     if (r == 0)

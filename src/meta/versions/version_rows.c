@@ -84,6 +84,16 @@ bool version_key_of(struct fsm *f, const struct inode *in, struct version_key *o
 
 /* ---- Reading ---- */
 
+struct kv_iter *version_inodes(struct fsm *f, struct row_bounds *bounds, uint64_t from)
+{
+    return row_iter(f, bounds, key_versions(VERSIONS_INODES, from), key_versions(VERSIONS_INODES, UINT64_MAX));
+}
+
+uint64_t version_inode_at(struct kv_iter *it)
+{
+    return key_get_u64(kv_iter_key(it), 2);
+}
+
 static bool long_get(struct fsm *f, struct slice key, struct kv_value *ret)
 {
     int r;

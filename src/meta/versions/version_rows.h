@@ -52,6 +52,9 @@ struct version_row version_row_decode(struct fsm *f, struct slice key, struct sl
 bool version_key_at(struct fsm *f, struct inode *root, const struct inode *dir, struct wire_str name, struct version_key *out);
 /* The same for a file that has a row. It fails only together with the entry. */
 bool version_key_of(struct fsm *f, const struct inode *in, struct version_key *out);
+/* Iterates over the inodes that have rows, from the number @from on. Searches for files need this, because most have no name. */
+struct kv_iter *version_inodes(struct fsm *f, struct row_bounds *bounds, uint64_t from);
+uint64_t version_inode_at(struct kv_iter *it);
 
 struct version_row version_row_get(struct fsm *f, const struct version_key *k, uint64_t seq);
 /* Returns the row @id, or the newest one if @id is 0. */
