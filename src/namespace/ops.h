@@ -18,6 +18,7 @@
  */
 #pragma once
 
+#include "common/wire/retention.h"
 #include "common/wire/schema.h"
 #include "common/wire/versioning.h"
 
@@ -78,6 +79,8 @@ enum ns_barrier {
       NS_AFTER_ALL, NS_WAIT, trash_concerns, NULL, NS_DELETES | NS_KEEPS_REPLY | NS_RECALLS_SENDER) \
     X(VERSIONING, versioning_req, versioning, (VERSIONING_OPERANDS), \
       NS_AFTER_ALL, NS_PASS, operands_concern, versioning_waits, NS_TAKES_NAME | NS_DELETES | NS_KEEPS_REPLY | NS_RECALLS_SENDER) \
+    X(RETENTION, retention_req, retention, (INODE(ino)), \
+      NS_AFTER_ALL, NS_PASS, operands_concern, retention_waits, NS_KEEPS_REPLY | NS_RECALLS_SENDER) \
     X(CLONE,         clone_req,         clone,      (INODE(ino)), NS_AFTER_CLONE,   NS_PASS, clone_concerns, clone_waits, NS_GROWS) \
     X(CLONE_TREE,    clone_tree_req,    clone_tree, (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_GROWS | NS_KEEPS_REPLY) \
     X(SNAPSHOT,      snapshot_req,      snapshot,   (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_KEEPS_REPLY) \

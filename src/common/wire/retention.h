@@ -33,7 +33,7 @@ enum { MSG_RETENTION = 49, MSG_RETENTION_GET = 53, MSG_RETENTION_POLICY = 54, CM
 enum retention_op {
     /* Sets a file's `mode` and date. Without either, it removes the retention. Anything but an extension needs `bypass_governance`. */
     RETENTION_SET = 1,
-    /* Extends a file's retention to the default of its directory. */
+    /* Extends a file's retention to the default of its directory. NODATA: there is none. */
     RETENTION_DEFAULT = 2,
     RETENTION_HOLD = 3,
     /* Lifts a legal hold, which needs `bypass_governance`. */

@@ -19,6 +19,7 @@ enum versioning_op {
     /*
      * Enables or suspends versioning. XDEV: the directory is inside a protected tree, or contains one. LIMIT: there are too many such
      * trees. VERSION: a metadata server is too old. OPNOTSUPP: an older gateway is connected. BUSY: the usage scan has not finished.
+     * PERM: a bucket with object lock cannot be suspended.
      */
     VERSIONING_SET = 1,
     /* Renames a regular file to the key, as its newest version. ISDIR: something else has that name. BUSY: the file is unclean. */

@@ -8,6 +8,7 @@
  * refused with OPNOTSUPP, and the client then copies the bytes instead.
  */
 #include "meta/clone/clone_int.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 
 static bool is_settled(const struct inode *in)
@@ -49,6 +50,7 @@ static int clone_from(struct fsm *f, struct inode *in, uint64_t file, const stru
     in->mtime = f->now;
     in->ctime = MAX(in->ctime, f->now);
     in->written = 0;
+    write_once_note(f, in);
     inode_touch(f, in);
     return 0;
 }
@@ -63,6 +65,8 @@ int op_clone(struct fsm *f, const struct clone_req *req)
 
     if (!in || !from)
         return -TC_E_STALE;
+    if (file_is_locked(f, in))
+        return -TC_E_PERM;
     if (!fsm_clones_on(f) || file == in->ino || share_border(file, in->ino) < 0 || !is_settled(from) || req->off >= from->size ||
         req->len == 0 || !may_take(f, in, from, req))
         return -TC_E_OPNOTSUPP;

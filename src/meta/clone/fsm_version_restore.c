@@ -11,6 +11,7 @@
  * enabled and within their limits.
  */
 #include "meta/clone/clone_int.h"
+#include "meta/retention/retention.h"
 
 struct replacement {
     struct inode *dir, *current;
@@ -74,6 +75,8 @@ static int replacement_find(struct fsm *f, const struct trash_req *req, struct r
 {
     if (!current_find(f, req, r))
         return -TC_E_OPNOTSUPP;
+    if (locked_check_unlink(f, r->current) < 0)
+        return -TC_E_PERM;
     r->version = req->version ? snapshot_version(f, req, r) : trash_version(f, req, r);
     return r->version && S_ISREG(r->version->mode) ? 0 : -TC_E_OPNOTSUPP;
 }

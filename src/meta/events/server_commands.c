@@ -16,6 +16,7 @@
 #include "common/wire/clock.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
+#include "common/wire/retention.h"
 #include "common/wire/salvage.h"
 #include "meta/events/events_int.h"
 
@@ -111,6 +112,30 @@ static char *describe_clock(struct meta_server *s, const struct clock_req *req)
     return tc_asprintf("reset the cluster time from %s to %s", format_time(server_time(s), from), format_time(req->server_time, to));
 }
 
+/* Locking files is routine, whereas changing a default and overriding a lock are worth recording. */
+static char *describe_retention(struct meta_server *s, const struct retention_req *req)
+{
+    const char *command = req->mode ? "set the default retention of" : "remove the default retention of";
+    char path[NAME_SHOWN_MAX];
+
+    if (req->op == RETENTION_RELEASE)
+        return tc_asprintf("release the legal hold of inode %" PRIu64, req->ino);
+    if (req->op != RETENTION_BUCKET && req->op != RETENTION_WRITE_ONCE)
+        return req->bypass_governance ? tc_asprintf("override the retention of inode %" PRIu64, req->ino) : NULL;
+    if (!ino_is_view(req->ino) && fsm_path_of(s->fsm, req->ino, path, sizeof path) >= 0)
+        return with_name(command, wire_str_of(path));
+    return tc_asprintf("%s directory inode %" PRIu64, command, req->ino);
+}
+
+static char *describe_lock_policy(const struct retention_policy *req)
+{
+    char longest[DURATION_TEXT];
+
+    if (!req->max_s)
+        return tc_strdup("turn compliance mode off");
+    return tc_asprintf("allow compliance mode for up to %s", format_duration(MIN(req->max_s, RETAIN_MAX_S), NS_PER_S, longest));
+}
+
 /* Returns what the request asks for, which the caller frees, or NULL if it is not an operator's command. */
 static char *describe(struct meta_server *s, const struct request *q)
 {
@@ -125,6 +150,10 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_quota(s, q->msg);
     case MSG_SETTINGS:
         return describe_settings(q->msg);
+    case MSG_RETENTION:
+        return describe_retention(s, q->msg);
+    case MSG_RETENTION_POLICY:
+        return describe_lock_policy(q->msg);
     case MSG_ABANDON_NODES:
         return describe_abandon(q->msg);
     case MSG_REPLICATION:

@@ -10,6 +10,7 @@
  * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
 
@@ -56,6 +57,7 @@ void dentry_add(struct fsm *f, const struct dentry *to, struct inode *in, const 
     versions_note_name(f, in, to->dir);
     if (S_ISDIR(in->mode))
         trash_dir_named(f, in);
+    write_once_note(f, in);
     if (!to->reused || (from && from->reused)) /* otherwise dentry_remove() follows for the inode that is replaced */
         trash_added(to->dir);
 }
@@ -67,6 +69,8 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     ASSERT(nlink > 0);
     if (!how->recorded)
         version_unlinked(f, in, e);
+    if (!in->version)
+        lock_forget(f, in);
     protected_tree_deleted(f, in);
     preimage_before_move(f, in);
     if (!e->reused && !how->purge)

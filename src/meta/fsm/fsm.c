@@ -12,7 +12,7 @@
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
-#include "meta/retention/policy.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 #include "namespace/ops.h"
 
@@ -315,6 +315,7 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_QUOTA_RELEASE,  cmd_reap,           op_quota_release) \
     X(CMD_CLOCK,          clock_req,          op_clock) \
     X(CMD_RETENTION_POLICY, retention_policy, op_retention_policy) \
+    X(CMD_WRITE_ONCE,     cmd_write_once,     op_write_once) \
     X(CMD_CLONES,         empty_msg,          op_clones) \
     X(CMD_RECOVER,        cmd_recover,        op_recover)
 /* clang-format on */

@@ -8,6 +8,7 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 
 static void answer_attr(struct fsm *f, uint64_t session, const struct inode *in, bool granted, uint64_t written)
@@ -60,6 +61,7 @@ static void set_size(struct fsm *f, struct inode *in, const struct setattr_req *
     uint64_t blocks = (req->size + BLOCK_SIZE - 1) / BLOCK_SIZE;
     bool own = lease_own(f, in, session), kept = version_detach(f, in, NULL);
 
+    lock_forget(f, in);
     epoch_lift(f, in);
     if (req->size == 0 && !kept)
         version_before_truncate(f, in, req->mask & SET_UNKEPT, DELETER_OF(req));
@@ -135,6 +137,8 @@ int op_setattr(struct fsm *f, const struct setattr_req *req, const struct stream
     r = attr_begin(f, req->ino, req->ctx.session, &in);
     if (r == 0)
         r = ns_setattr(req, &in->ns, &plan);
+    if (r == 0 && !batched && (req->mask & (SET_SIZE | SET_MTIME | SET_MTIME_NOW)))
+        r = locked_check(f, in);
     if (r == 0 && (req->mask & SET_SIZE))
         r = check_size(in, req);
     if (r == 0 && (req->mask & SET_SIZE))
@@ -267,6 +271,8 @@ int op_setxattr(struct fsm *f, const struct setxattr_req *req)
     if (r == 0)
         r = xattr_acl(in, req, &mode, &drop);
     if (r == 0)
+        r = locked_check_xattr(f, in, req->name, req->value);
+    if (r == 0)
         r = xattr_find(f, req->ino, req->name, &had, &old_len);
     if (r < 0)
         return r;
@@ -298,6 +304,8 @@ int op_removexattr(struct fsm *f, const struct removexattr_req *req)
     r = xattr_name_check(req->name);
     if (r == 0)
         r = attr_begin(f, req->ino, req->ctx.session, &in);
+    if (r == 0)
+        r = locked_check_xattr(f, in, req->name, (struct wire_bin){0});
     if (r == 0)
         r = xattr_find(f, req->ino, req->name, &had, &old_len);
     if (r < 0)

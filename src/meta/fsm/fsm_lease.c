@@ -15,6 +15,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_locks.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 
 bool lease_held(const struct fsm *f, const struct inode *in)
@@ -104,6 +105,7 @@ void lease_grant(struct fsm *f, struct inode *in, uint64_t session)
 
     ASSERT(s && s->state == FSM_SESSION_LIVE && S_ISREG(in->mode));
     ASSERT((!in->has_lease || again) && (!in->version || f->io_error));
+    write_once_note(f, in);
     reach = quota_reach(f, in, from, MAX(FSM_REACH_MIN, 2 * in->size));
     if (again)
         in->bound =
@@ -236,7 +238,7 @@ int op_lease_get_x(struct fsm *f, const struct lease_get_req *req)
     if (req->lock_session && fsm_level(f) >= LEVEL_FENCING && !fsm_locks_unchanged_since(f, in->ino, req->lock_session) &&
         TC_RULE(LOCK_TAKEN))
         return -TC_E_LEASE_LOST;
-    r = version_detach_check(f, in, NULL);
+    r = file_is_locked(f, in) ? -TC_E_PERM : version_detach_check(f, in, NULL);
     if (r < 0)
         return r;
     (void)version_detach(f, in, NULL);

@@ -9,6 +9,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
 #include "namespace/expect.h"
@@ -266,7 +267,8 @@ static int unlink_check(struct fsm *f, const struct unlink_req *req, struct name
     if (r != 0)
         return r;
     entry = entry_of(f, op->inodes[NS_DIR], op->inodes[NS_REPLACED], session);
-    return ns_unlink(req, &entry, &op->plan);
+    r = ns_unlink(req, &entry, &op->plan);
+    return r < 0 || entry_is_batch(f) ? r : locked_check_unlink(f, op->inodes[NS_REPLACED]);
 }
 
 int op_unlink(struct fsm *f, const struct unlink_req *req, const struct stream_op *batched)
@@ -352,6 +354,18 @@ static int move_check(struct fsm *f, const struct names_op *op, enum ns_role mov
     return version_detach_check(f, in, &op->entries[from]);
 }
 
+static int rename_locks_check(struct fsm *f, const struct rename_req *req, const struct names_op *op, bool exchange)
+{
+    const struct inode *dir = op->inodes[NS_DIR], *dir2 = op->inodes[NS_DIR2], *in = op->inodes[NS_INODE], *old = op->inodes[NS_REPLACED];
+    int r = locked_check(f, in);
+
+    if (r == 0)
+        r = exchange ? locked_check(f, old) : locked_check_unlink(f, old);
+    if (r == 0 && exchange)
+        r = write_once_move_check(f, old, dir2, dir, DELETER_OF(req));
+    return r < 0 ? r : write_once_move_check(f, in, dir, dir2, DELETER_OF(req));
+}
+
 static int rename_check(struct fsm *f, const struct rename_req *req, struct names_op *op, bool batched)
 {
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
@@ -359,6 +373,8 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
 
     if (r == 0)
         r = rename_plan(f, req, op);
+    if (r == 0 && op->plan.n && !batched)
+        r = rename_locks_check(f, req, op, exchange);
     if (r == 0 && op->plan.n)
         r = move_check(f, op, NS_INODE, NS_DIR, exchange, batched);
     if (r == 0 && op->plan.n && exchange)

@@ -6,7 +6,8 @@
 #define UNCONFIRMED_MAX_NS (30 * RETAIN_DAY_S * NS_PER_S)
 #define CLIENT_SKEW_NS (300 * NS_PER_S) /* A client that asks for exactly the longest retention computes the date with its own clock. */
 
-#define STATE_WORDS(st) {&(st)->max_s, &(st)->lag, &(st)->latest, &(st)->queued, &(st)->blocked}
+#define STATE_WORDS(st) {&(st)->max_s, &(st)->lag, &(st)->latest, &(st)->queued, &(st)->blocked, &(st)->write_once_used}
+#define WORDS_MAX 8U
 
 void retention_open(struct fsm *f)
 {
@@ -15,18 +16,34 @@ void retention_open(struct fsm *f)
 
 void retention_close(struct fsm *f)
 {
+    free(f->retention->tallies);
     free(TAKE(f->retention));
+}
+
+void words_put(struct fsm *f, struct key key, uint64_t *const *words, size_t n)
+{
+    uint8_t row[WORDS_MAX * sizeof(uint64_t)];
+    struct rowbuf b = {row, row + sizeof(row), false};
+
+    for (size_t i = 0; i < n; i++)
+        put_u64(&b, *words[i]);
+    row_put(f, key, row, n * sizeof(uint64_t));
+}
+
+bool words_decode(struct slice row, uint64_t *const *words, size_t n)
+{
+    struct rowget g = rowget_of(row);
+
+    for (size_t i = 0; i < n; i++)
+        *words[i] = get_u64(&g);
+    return !g.bad;
 }
 
 void retention_save(struct fsm *f)
 {
-    const uint64_t *const words[] = STATE_WORDS(f->retention);
-    uint8_t row[ARRAY_SIZE(words) * sizeof(uint64_t)];
-    struct rowbuf b = {row, row + sizeof(row), false};
+    uint64_t *const words[] = STATE_WORDS(f->retention);
 
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-        put_u64(&b, *words[i]);
-    row_put(f, key_u64(TAB_RETENTION, RETENTION_ROW_STATE), row, sizeof(row));
+    words_put(f, key_u64(TAB_RETENTION, RETENTION_ROW_STATE), words, ARRAY_SIZE(words));
 }
 
 int retention_load(struct fsm *f)
@@ -35,15 +52,10 @@ int retention_load(struct fsm *f)
     struct kv_value v = {0};
     int r = row_get(f, key_u64(TAB_RETENTION, RETENTION_ROW_STATE), &v);
 
-    if (r == 0) {
-        struct rowget g = rowget_of(value_slice(&v));
-
-        for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-            *words[i] = get_u64(&g);
-        r = g.bad ? -TC_E_DAMAGED : 0;
-    }
+    if (r == 0 && !words_decode(value_slice(&v), words, ARRAY_SIZE(words)))
+        r = -TC_E_DAMAGED;
     kv_value_free(&v);
-    return r == -TC_E_NOENT ? 0 : r;
+    return r == 0 || r == -TC_E_NOENT ? tallies_load(f) : r;
 }
 
 /* ---- the lock horizon ---- */

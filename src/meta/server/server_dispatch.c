@@ -6,7 +6,7 @@
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
  */
 #include "meta/server/server_expiry.h"
-#include "meta/retention/policy.h"
+#include "meta/retention/retention.h"
 #include "meta/server/server_internal.h"
 
 #include "common/base/steps.h"
@@ -203,6 +203,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_SETTINGS:
         settings_change(s, q);
+        break;
+    case MSG_RETENTION_GET:
+        retention_get_request(s, q);
         break;
     case MSG_RETENTION_POLICY:
         retention_policy_request(s, q);

@@ -6,6 +6,7 @@
  * of liveness are this member's own and begin anew with each term (PROTOCOL 2.4).
  */
 #include "meta/fsm/fsm_queues.h"
+#include "meta/retention/retention.h"
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
 #include "meta/sharing/server_dir_turns.h"
@@ -670,6 +671,7 @@ void lead_tick(struct meta_server *s)
     STEP_TASK_RUN("file recovery", recovery_tick(s));
     STEP_TASK_RUN("reaping", reap_tick(s, now));
     STEP_TASK_RUN("trash", trash_tick(s, now));
+    STEP_TASK_RUN("write-once", write_once_tick(s));
     STEP_TASK_RUN("usage", usage_tick(s));
     STEP_TASK_RUN("quotas", quota_tick(s, now));
 }

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 
 #include "common/base/test_rules.h"
+#include "meta/retention/retention.h"
 #include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_preconditions.h"
 #include "meta/versions/versions.h"

@@ -5,6 +5,7 @@
  */
 #include "meta/server/server_expiry.h"
 #include "meta/clients/server_clients.h"
+#include "meta/retention/retention.h"
 #include "meta/server/server_internal.h"
 
 #include <inttypes.h>
@@ -327,6 +328,7 @@ static void add_features(struct meta_server *s, struct meta_status *d)
     fenced_status(s, d);
     backups_status(s, d);
     protection_status(s, d);
+    retention_status(s, d);
     survey_status(s, d);
     salvage_status(s, d);
     client_versions_status(s, d);

@@ -18,6 +18,7 @@
 #include "meta/trash/trash_int.h"
 
 #include "meta/events/early_expiry.h"
+#include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "namespace/trash_rule.h"
 
@@ -512,7 +513,7 @@ static int take(struct fsm *f, const struct trash_req *req, struct trash_res *re
     in = slot.found ? fsm_inode_get(f, slot.ino) : NULL;
     if (!in || (!S_ISDIR(in->mode) && !any_type))
         return in ? -TC_E_NOTDIR : -TC_E_NOENT;
-    if (!trash_is_owner(dir, req->uid))
+    if (!trash_is_owner(dir, req->uid) || locked_check_unlink(f, in) < 0)
         return -TC_E_PERM;
     r = req->has_expect ? expect_check(f, &req->expect, in, 0) : 0;
     if (r == 0 && S_ISDIR(in->mode))

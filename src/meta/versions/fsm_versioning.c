@@ -4,6 +4,7 @@
  * is one entry, which makes all its checks before it changes the key's rows and its directory entry together.
  */
 #include "meta/versions/version_rows.h"
+#include "meta/retention/retention.h"
 
 #define PUT_ATTRS ((uint32_t)(SET_MODE | SET_UID | SET_GID | SET_MTIME))
 
@@ -114,6 +115,7 @@ static void version_discard(struct fsm *f, struct target *t, const struct found 
     struct inode *in = v->row.seq ? version_row_remove(f, &t->key, v->row.seq) : v->in;
     const struct deletion how = deletion_of(t);
 
+    lock_forget(f, in);
     if (in && in == t->file) {
         file_unlink(f, t);
     } else if (in) {
@@ -155,6 +157,8 @@ static int supersede_check(struct fsm *f, const struct target *t, struct found *
 
     if (new_alias(t))
         (void)version_find(f, t, VERSION_NULL, replaced);
+    if (r == 0)
+        r = locked_check(f, replaced->in);
     if (r == 0 && t->req->has_expect)
         r = expect_check(f, &t->req->expect, t->file, 0);
     if (r == 0 && t->file && t->file != replaced->in && !file_has_one_name(t->file))
@@ -216,6 +220,7 @@ static int put(struct fsm *f, struct target *t, struct versioning_res *res)
     if (r == 0 && t->file && req->no_replace)
         r = -TC_E_EXIST;
     r = r != 0 ? r : supersede_check(f, t, &replaced);
+    r = r != 0 ? r : upload_lock_check(f, t->key.root, req);
     r = r != 0 ? r : upload_admit(f, t, in, from, &replaced);
     r = r != 0 ? r : op_setattr(f, &req->attrs, &no_reply);
     if (r != 0)
@@ -224,6 +229,7 @@ static int put(struct fsm *f, struct target *t, struct versioning_res *res)
     if (op_rename(f, &rename, &no_reply) < 0)
         io_fail(f, -TC_E_DAMAGED);
     res->id = version_row_append(f, &t->key, in, new_alias(t), in->mtime);
+    upload_lock(f, t->key.root, in, req);
     return 0;
 }
 
@@ -266,6 +272,8 @@ static int drop(struct fsm *f, struct target *t, struct versioning_res *res)
     uncovered = v.row.newer ? 0 : version_row_get(f, &t->key, v.row.older).ino;
     adopts = uncovered && t->file && t->file != v.in; /* A file from a mount stays current, so it needs the newest row. */
     r = drop_conditions_check(f, t, &v);
+    if (r == 0)
+        r = locked_check_drop(f, v.in, t->req);
     if (r == 0 && (uncovered || (v.in && v.in == t->file)))
         r = name_change_check(t);
     if (r == 0 && uncovered && (adopts ? !file_has_one_name(t->file) : share_border(uncovered, t->dir->ino) < 0))
@@ -294,6 +302,10 @@ static int set_state(struct fsm *f, const struct versioning_req *req)
     r = r != 0 ? r : protected_tree_admit(f, dir);
     if (r != 0)
         return r;
+    if (dir->lock & RETAIN_WRITE_ONCE)
+        return -TC_E_XDEV;
+    if (dir->lock && req->state == VERSIONING_SUSPENDED)
+        return -TC_E_PERM;
     if (!dir->versioning) {
         dir->versioned_since = f->now;
         dir->may_have_links = dir->size > 0;
