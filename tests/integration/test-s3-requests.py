@@ -3,6 +3,7 @@
 """Tests the unusual forms of S3 requests that applications send, and that what a URL's signature covers is enforced."""
 import base64
 import hashlib
+import hmac
 import sys
 
 from cluster import Cluster, need_fuse
@@ -83,6 +84,16 @@ def script_hosts(r: Rig) -> None:
         assert ('Content-Security-Policy' in headers) == sandboxed, host
 
 
+def form_policy(r: Rig) -> None:
+    r.bucket('form')
+    policy = base64.b64encode(b'{"expiration": "2200-01-01T00:00:00Z", "conditions": [{"bucket": "form"}, {"key": "/a\\",]"},\n]}')
+    fields = {b'key': b'/a",]', b'AWSAccessKeyId': r.key.id.encode(), b'policy': policy,
+              b'signature': base64.b64encode(hmac.digest(r.key.secret.encode(), policy, 'sha1')), b'file': b'data'}
+    body = b''.join(b'--b\r\nContent-Disposition: form-data; name="%s"\r\n\r\n%s\r\n' % field for field in fields.items()) + b'--b--\r\n'
+    r.a.send('POST', '/form', body, {'Content-Type': 'multipart/form-data; boundary=b'}).expect(204)
+    assert r.a.keys('form') == ['a",]']
+
+
 CASES = [
     signed_length,
     leading_slash,
@@ -90,6 +101,7 @@ CASES = [
     headers_in_the_query,
     error_documents,
     script_hosts,
+    form_policy,
 ]
 
 

@@ -2,6 +2,7 @@
 /* Implements post_policy.h. The whole policy is read before a verdict, so a malformed one is reported as such whatever the fields are. */
 #include "gateway/s3/protocol/post_policy.h"
 
+#include <ctype.h>
 #include <jansson.h>
 #include <sodium.h>
 
@@ -37,6 +38,24 @@ static bool is_shallow(const char *text, size_t len)
     return depth <= DEPTH_MAX;
 }
 
+/* Amazon S3 allows a comma after the last condition, and the example in its documentation has one. */
+static void blank_trailing_commas(char *text, size_t len)
+{
+    char *comma = NULL;
+    bool quoted = false;
+
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == ']' && comma)
+            *comma = ' ';
+        if (!isspace((unsigned char)text[i]))
+            comma = text[i] == ',' && !quoted ? &text[i] : NULL;
+        if (text[i] == '"')
+            quoted = !quoted;
+        else if (quoted)
+            i += text[i] == '\\';
+    }
+}
+
 static json_t *decode(const char *base64)
 {
     size_t size = strlen(base64), len = 0;
@@ -44,8 +63,10 @@ static json_t *decode(const char *base64)
     json_t *doc = NULL;
 
     if (sodium_base642bin((uint8_t *)text, size, base64, size, " \r\n", &len, NULL, sodium_base64_VARIANT_ORIGINAL) == 0 &&
-        is_shallow(text, len))
+        is_shallow(text, len)) {
+        blank_trailing_commas(text, len);
         doc = json_loadb(text + input_bom(text, len), len - input_bom(text, len), JSON_REJECT_DUPLICATES, NULL);
+    }
     free(text);
     return doc;
 }
