@@ -94,6 +94,16 @@ def form_policy(r: Rig) -> None:
     assert r.a.keys('form') == ['a",]']
 
 
+def parts_above_the_quota(r: Rig) -> None:
+    r.cluster.tercet('quota', 'set', r.bucket('quota'), '--bytes=7M')
+    upload, data = r.a.create_upload('/quota/f'), bytes(5 << 20)
+    r.a.put_part('/quota/f', upload, 1, data)
+    first = r.a.put_part('/quota/f', upload, 1, data)  # A part that is sent again counts once.
+    r.a.request('PUT', '/quota/f', data, {'uploadId': upload, 'partNumber': 2}).expect(403, 'QuotaExceeded')
+    r.b.request('PUT', '/quota/f', data * 2, {'uploadId': upload, 'partNumber': 2}).expect(403, 'QuotaExceeded')
+    r.a.complete('/quota/f', upload, {1: first, 2: r.a.put_part('/quota/f', upload, 2, b'end')}).expect()
+
+
 CASES = [
     signed_length,
     leading_slash,
@@ -102,6 +112,7 @@ CASES = [
     error_documents,
     script_hosts,
     form_policy,
+    parts_above_the_quota,
 ]
 
 

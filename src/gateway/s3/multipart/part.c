@@ -77,6 +77,28 @@ static void on_slot(struct s3_slot *slot)
     fiber_wake(p->r->f);
 }
 
+static void on_statfs(void *f, int status, const struct statfs_res *res)
+{
+    fiber_complete(f, status, (struct fiber_reply){.data = res});
+}
+
+/*
+ * Parts lie outside the bucket, so its quota applies only at the completion. This ends an upload that could not fit even then. It compares
+ * with the total, because the earlier parts have already reduced the cluster's free space, and the object may replace another.
+ */
+static int check_quota(const struct part *p)
+{
+    const struct s3_resolved *t = p->r->resolved;
+    const struct statfs_res *space;
+    uint64_t size = s3_slot_upload_size(&p->slot);
+    int status = PATHFS_CALL(t->f, tc_statfs, t->steps[MIN(t->n_steps, t->path.n) - 1].ino, on_statfs);
+
+    if (status != 0)
+        return pathfs_is_gone(status) ? 0 : status;
+    space = t->f->reply.data;
+    return space->bytes_total > 0 && size > space->bytes_total ? S3_NO_ROOM : 0;
+}
+
 static int store(struct part *p, uint64_t len)
 {
     uint64_t max = p->r->s3->files->upload_max;
@@ -89,7 +111,8 @@ static int store(struct part *p, uint64_t len)
     s3_slot_request(p->r->s3, p->upload.id, &p->slot);
     while (!p->slot_ready)
         fiber_wait(p->r->f);
-    status = write_part(p);
+    status = check_quota(p);
+    status = status ? status : write_part(p);
     s3_slot_release(&p->slot, !p->renaming);
     return s3_upload_status(status);
 }
