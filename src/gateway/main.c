@@ -363,6 +363,7 @@ static int serve(const struct cli *cli, struct daemon *d, const struct config_ga
     const struct http_config http = {.fd = fd, .names = d->names, .tls = d->tls != NULL, .access_log = d->access_log,
                                      .connections_max = d->connections_max, .is_probe = gateway_is_probe, .activity = d->gateway.activity};
 
+    admission_init(&d->gateway.files.admission, d->config.memory_max ? d->config.memory_max : TC_MEMORY_DEFAULT);
     d->gateway.watch = status_cache_new(&d->members);
     d->gateway.jobs = jobs_new(env);
     d->gateway.history = history_new(&d->gateway);

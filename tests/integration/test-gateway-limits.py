@@ -43,7 +43,7 @@ class SkippingGateway(S3Gateway):
     def __init__(self, c, *options):
         conf = os.path.join(c.dir, 'patient.conf')
         with open(c.conf) as old, open(conf, 'w') as new:
-            new.write(old.read() + '[gateway]\nwait = 600s\n')
+            new.write(old.read() + '[gateway]\nwait = 600s\n[limits]\nclient_memory_max = 32M\n')
         super().__init__(c, *options, conf=conf)
         self.uptime = os.path.join(c.dir, 'uptime-%d' % self.port)
         self.skip(0)
@@ -161,6 +161,46 @@ def paused_downloads(c, key):
     assert g.stop() == 0
 
 
+def upload_budget(c, key):
+    """The budget of this gateway admits 64 large uploads, on both ports together."""
+    g, ports = start(c, key, kind=SkippingGateway)
+
+    def begin(n):
+        return [ports[i % 2].start('PUT', 'queued', 'Content-Length: %d\r\nExpect: 100-continue\r\n' % SIZE) for i in range(n)]
+
+    def counts(seconds=0):
+        """Returns the numbers of waiting and refused uploads, and keeps the admitted ones from stalling."""
+        for s in admitted:
+            s.sendall(bytes(16 << 10))
+        text = g.request('GET', '/metrics')[2].decode()
+        g.skip(seconds)
+        return [int(n) for n in re.findall(r'^tercet_gateway_uploads_\w+ (\d+)$', text, re.M)]
+
+    def admit(uploads):
+        assert all(s.recv(100).startswith(b'HTTP/1.1 100') for s in uploads)
+        return uploads
+
+    admitted = admit(begin(64))
+    first = begin(1)
+    wait_until('an upload waits', lambda: counts() == [1, 0])
+    later = begin(2)
+    wait_until('three uploads wait', lambda: counts() == [3, 0])
+    ports[1].client.put('/bucket/small', b'content')
+    assert all(port.get().endswith(b'content') for port in ports)
+    admitted.pop().close()
+    admitted += admit(first)
+    wait_until('the later ones are refused', lambda: counts(3) == [0, 2], 90)
+    for s, error in zip(later, (b'"overloaded"', b'SlowDown')):
+        refusal = s.makefile('rb').read()
+        assert refusal.startswith(b'HTTP/1.1 503') and error in refusal, refusal
+    g.skip(11)
+    admitted += admit(begin(1))
+    assert sum(port.metric('_stalled_total') for port in ports) >= 1
+    later = begin(70)  # These are still waiting at the shutdown.
+    g.request('GET', '/health')
+    assert g.stop() == 0
+
+
 def main():
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -170,7 +210,7 @@ def main():
         client.request('PUT', '/bucket').expect()
         client.put('/bucket/large', bytes(SIZE))
         client.put('/bucket/small', b'content')
-        for case in (many_downloads, full_ports, health_path, few_descriptors, stalled_clients, paused_downloads):
+        for case in (many_downloads, full_ports, health_path, few_descriptors, stalled_clients, paused_downloads, upload_budget):
             print(case.__name__, flush=True)
             case(c, key)
 

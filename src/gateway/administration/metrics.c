@@ -61,6 +61,10 @@ static void add_load(struct metrics *m, const struct gateway *g)
     add_per_port(m, g, http->refused, s3->refused);
     metrics_family(m, "gateway_connections_stalled_total", METRIC_COUNTER, "Stalled requests that were aborted at that limit.");
     add_per_port(m, g, http->stalled, s3->stalled);
+    metrics_family(m, "gateway_uploads_waiting", METRIC_GAUGE, "Uploads that are waiting for memory.");
+    metrics_value(m, NO_LABELS, g->files.admission.n_waiting);
+    metrics_family(m, "gateway_uploads_refused_total", METRIC_COUNTER, "Uploads that were refused with 503 after waiting for memory.");
+    metrics_value(m, NO_LABELS, (double)g->files.admission.refused);
 }
 
 static int serve_metrics(struct request *rq)

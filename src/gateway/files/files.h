@@ -4,6 +4,7 @@
 
 #include "gateway/http/conditions.h"
 #include "gateway/http/http.h"
+#include "gateway/upload/admission.h"
 #include "pathfs/calls.h"
 
 /* A temporary file or a resumable upload that has not been touched for so long is deleted. */
@@ -16,6 +17,7 @@ struct files {
     unsigned copies;     /* COPY requests in progress */
     size_t zip_bytes;    /* in the central directories of all zip archives that are being sent */
     struct tus *tus;     /* the requests below /uploads that are in progress */
+    struct admission admission;
 
     bool cleaning, clean_again; /* cleanup.c */
     struct env_timer clean_timer;

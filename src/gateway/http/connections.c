@@ -109,6 +109,21 @@ static void on_timer(struct env_timer *t)
     watch(all);
 }
 
+static uint64_t stalled_ns(const struct connection *c, uint64_t now)
+{
+    return c->state == BUSY && !c->held ? c->waited + (now - c->since) : 0;
+}
+
+bool connection_abort_if_stalled(struct connections *all, struct connection *c)
+{
+    if (stalled_ns(c, env_now(all->env)) < STALL_NS)
+        return false;
+    LOG_INFO("gateway", "closing a stalled connection to accept new clients", "connections_max=%u", all->load.max);
+    all->load.stalled++;
+    evict(all, c);
+    return true;
+}
+
 /* Returns the connection whose client has stalled for longest, or NULL. */
 static struct connection *find_stalled(const struct connections *all)
 {
@@ -116,8 +131,8 @@ static struct connection *find_stalled(const struct connections *all)
     struct connection *found = NULL;
 
     for (struct connection *c = all->busy; c; c = c->next) {
-        if (!c->held && c->waited + (now - c->since) >= longest) {
-            longest = c->waited + (now - c->since);
+        if (stalled_ns(c, now) >= longest) {
+            longest = stalled_ns(c, now);
             found = c;
         }
     }
@@ -142,10 +157,7 @@ static bool make_room(struct connections *all)
         all->load.refused++;
         return false;
     }
-    LOG_INFO("gateway", "closing a stalled connection to accept new clients", "connections_max=%u", all->load.max);
-    all->load.stalled++;
-    evict(all, stalled);
-    return true;
+    return connection_abort_if_stalled(all, stalled);
 }
 
 /* ---- requests ---- */

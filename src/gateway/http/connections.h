@@ -54,3 +54,5 @@ void connection_end(struct connections *all, struct connection *c);
 void connection_set_held(struct connections *all, struct connection *c, bool held);
 /* The client has sent or accepted @bytes of a body. */
 void connection_moved(struct connections *all, struct connection *c, size_t bytes);
+/* Returns whether the client had stalled. */
+bool connection_abort_if_stalled(struct connections *all, struct connection *c);

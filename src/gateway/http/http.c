@@ -215,6 +215,11 @@ void exchange_discard_up_to(struct exchange *x, uint64_t bytes)
     x->swallow_max = bytes;
 }
 
+bool exchange_abort_if_stalled(struct exchange *x)
+{
+    return x->connection && connection_abort_if_stalled(&x->http->connections, connection_of(x->connection));
+}
+
 void exchange_own(struct exchange *x, const struct exchange_ops *ops, void *op)
 {
     x->ops = ops;

@@ -115,8 +115,10 @@ void exchange_log_target(struct exchange *x, const struct path *p);
 void exchange_log_failure(struct exchange *x, const char *message);
 /* Starts the delivery of the body, and tells a client that waits for it to continue. */
 void exchange_take_body(struct exchange *x);
-/* Raises the amount of an unwanted body that is read and discarded, so that its sender receives the response. The default is 64 MiB. */
+/* Sets the amount of an unwanted body that is read and discarded, so that its sender receives the response. The default is 64 MiB. */
 void exchange_discard_up_to(struct exchange *x, uint64_t bytes);
+/* If the client has stalled (connections.h), returns true, and the exchange is over in a later step. */
+bool exchange_abort_if_stalled(struct exchange *x);
 /* Resumes a suspended connection. */
 void exchange_go_on(struct exchange *x);
 

@@ -90,6 +90,13 @@ enum s3_error s3_body_prepare(struct s3_request *r, bool with_checksum)
     return error == S3_OK && with_checksum ? read_checksum(b) : error;
 }
 
+int s3_body_admit(struct s3_request *r, bool whole)
+{
+    int status = admission_enter(r->http, whole ? S3_XML_MAX : ADMISSION_STREAM);
+
+    return status == -TC_E_BUSY ? S3_OVERLOADED : status;
+}
+
 uint64_t s3_body_length(const struct s3_request *r)
 {
     return r->post ? r->post->size_at_least : r->body->length;

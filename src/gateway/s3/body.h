@@ -15,6 +15,8 @@
 
 /* Checks the headers that describe the body. Without @with_checksum, the x-amz-checksum- headers are about something else. */
 enum s3_error s3_body_prepare(struct s3_request *r, bool with_checksum);
+/* Waits for the memory that the body needs (upload/admission.h). @whole: it is read as a text or document, and not into a file. */
+int s3_body_admit(struct s3_request *r, bool whole);
 /* Accepts NULL. */
 void s3_body_free(struct s3_body *b);
 /* The announced length of the data. For a form, it is a lower bound. */

@@ -236,6 +236,8 @@ static int perform(struct s3_request *r)
     if (!o)
         return status;
     status = (int)check(r, o);
+    if (status == 0 && r->body)
+        status = s3_body_admit(r, (o->flags & DOCUMENT) || r->resolved->path.dir);
     status = status ? status : s3_resolve(r->resolved);
     if (status == 0 && s3_is_anonymous(r))
         status = s3_public_authorize(r, s3_resolved_object(r->resolved));

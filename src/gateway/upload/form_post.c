@@ -106,11 +106,14 @@ static int parse_piece(struct post *p, size_t left)
 
 int files_upload_form(struct request *rq, const struct path *dir, bool single)
 {
-    struct post *p = fiber_alloc(rq->f, sizeof *p, NULL);
+    struct post *p;
     struct node found;
     const char *data;
-    int r;
+    int r = admission_wait(rq, ADMISSION_STREAM + PIECE);
 
+    if (r < 0)
+        return r;
+    p = fiber_alloc(rq->f, sizeof *p, NULL);
     p->rq = rq;
     p->dir = dir;
     p->done = request_own_json(rq, json_array());

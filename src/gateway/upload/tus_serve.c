@@ -404,9 +404,11 @@ static int serve(struct request *rq)
     *t = (struct tus){.rq = rq, .what = asked->what};
     set_names(t, asked->id);
     DL_APPEND(rq->files->tus, t);
-    if (t->what == TUS_CREATE)
-        return create(t);
-    interrupt_earlier(t);
+    if (t->what != TUS_CREATE)
+        interrupt_earlier(t);
+    r = admission_wait(rq, ADMISSION_STREAM);
+    if (r < 0 || t->what == TUS_CREATE)
+        return r < 0 ? r : create(t);
     r = lock_and_read_state(t);
     if (r < 0 || is_unheard(t))
         return r;

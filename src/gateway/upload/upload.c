@@ -131,6 +131,7 @@ int files_upload(struct request *rq, const struct path *path)
     struct node target;
     int r = read_headers(rq, path, &digest, &mtime);
 
+    r = r < 0 ? r : admission_wait(rq, ADMISSION_STREAM);
     r = r < 0 ? r : upload_find_target(rq, path, &target);
     r = r < 0 ? r : upload_check_target(rq->x, &target);
     r = r < 0 ? r : pathfs_temp_create(rq->f, upload_length(rq->x), &temp);

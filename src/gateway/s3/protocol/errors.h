@@ -113,6 +113,7 @@
     E(NO_ROOM, 403, "QuotaExceeded", "The object is larger than the space that the quota or the cluster has left.")                      \
     E(FULL, 507, "InsufficientStorage", "The cluster is out of space; delete files or add capacity.")                                    \
     E(CONTENDED, 503, "SlowDown", "Other clients changed the object or its directory during the request; try again.")                    \
+    E(OVERLOADED, 503, "SlowDown", "The gateway's memory for uploads is taken by other uploads; try again.")                             \
     E(UNVERIFIED, 503, "SlowDown", "The ETag of the object is still being checked against its content; try again.")                      \
     E(UNAVAILABLE, 503, "ServiceUnavailable", "The cluster did not respond in time; tercet status shows its state.")                     \
     E(INTERNAL, 500, "InternalError", "The operation failed; check tercet status.")
