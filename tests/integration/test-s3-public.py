@@ -22,7 +22,7 @@ def virtual_hosts(r):
     assert os.listdir(logs) == [] and host.keys('') == r.b.keys('photos') and len(host.keys('')) == 9
     assert host.send('GET', host.presign('GET', '/logo0.svg')).expect().body == b'<svg/>'
     host.put('/copy', x_amz_copy_source='/photos/logo0.svg')
-    host.request('PUT', '//x', b'1').expect(400, 'InvalidArgument')
+    host.request('PUT', '/a//x', b'1').expect(400, 'InvalidArgument')
     assert at('photos.s3.localhost').get('/logo0.svg') == b'<svg/>'
     at('with.dots.localhost').put('/f', b'dots')
     assert r.b.get('/with.dots/f') == b'dots'
