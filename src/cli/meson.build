@@ -52,6 +52,7 @@ cli_sources = files(
   'files/cmd_usage.c',
   'files/cmd_versions.c',
   'files/mount_history.c',
+  'files/restore_limits.c',
   'files/rollback.c',
   'files/rollback_files.c',
   'files/rollback_settings.c',

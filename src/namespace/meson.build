@@ -7,6 +7,7 @@ namespace_lib = static_library('tc_namespace', files(
   'mirror_name.c',
   'ops.c',
   'rules.c',
+  's3_access.c',
   'versions.c',
 ), dependencies: [common_dep])
 namespace_dep = declare_dependency(link_with: namespace_lib, dependencies: [common_dep])

@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that editing, copying and restoring files neither publishes S3 objects nor activates lifecycle rules."""
+import json
 import os
 import subprocess
 import sys
+import time
 
 from cluster import Cluster, need_fuse, need_root, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
 
+FILES = ('open', 'plain', 'by-acl', 'by-bucket', 'chmod')
 SETTING = 'trusted.tercet.s3.'
 RULES = '<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>'
 
@@ -109,12 +112,67 @@ def released_settings(r: Rig) -> None:
     assert not has_rules(r.b, 'released-copy') and not public(r, 'released-copy')
 
 
+def revoke(r: Rig, bucket: str) -> str:
+    """Takes the snapshot "before" of a bucket with public objects, and then closes all but "open" and "plain"."""
+    top = r.bucket(bucket)
+    set_acl(r, '/' + bucket, 'public-read')
+    for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'public-read', 'by-bucket': '', 'chmod': '', 'dir/f': ''}.items():
+        r.a.put(f'/{bucket}/{key}', b'old', x_amz_acl=acl, content_type='text/x-old')
+    os.mkdir(top + '/.snapshots/before')
+    for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'private', 'by-bucket': 'private', 'chmod': ''}.items():
+        r.a.put(f'/{bucket}/{key}', b'newer', x_amz_acl=acl)
+    shell(top, 'chmod go= chmod dir')
+    assert public(r, bucket) == ['open', 'plain']
+    return top
+
+
+def check_restored(r: Rig, bucket: str) -> None:
+    assert {(r.b.get(f'/{bucket}/{key}'), r.b.head(f'/{bucket}/{key}')['Content-Type']) for key in FILES} == {(b'old', 'text/x-old')}
+    assert public(r, bucket) == ['open', 'plain'], (bucket, public(r, bucket))
+    shell(f'{r.mount}/s3/{bucket}', 'sed -i s/a/b/ by-*')
+    assert public(r, bucket) == ['open', 'plain']
+    set_acl(r, '/' + bucket, 'private')
+    assert public(r, bucket) == ['open']
+
+
+def rollback(r: Rig) -> None:
+    r.bucket('rolled')
+    put_setting(r.a, '/rolled', 'lifecycle', RULES)
+    top = revoke(r, 'rolled')
+    r.a.request('DELETE', '/rolled', query={'lifecycle': ''}).expect(204)
+    r.a.delete('/rolled/open')
+    plan, first, second = (json.loads(r.cluster.tercet('snapshot', 'restore', '--json', *options, top, 'before').stdout)
+                           for options in (['--dry-run'], [], []))
+    assert plan['s3_notes'] == first['s3_notes'] and second['restored'] == 0, (plan, first, second)
+    assert {os.path.relpath(note['path'], top) for note in plan['s3_notes']} == {'.', 'by-acl', 'by-bucket', 'chmod', 'dir', 'open'}
+    assert not has_rules(r.b, 'rolled')
+    check_restored(r, 'rolled')
+
+
+def previous_versions(r: Rig) -> None:
+    def from_snapshot(path: str) -> None:
+        r.cluster.tercet('versions', r.mount + path, '--restore=before')
+
+    def from_trash(path: str) -> None:
+        when = json.loads(r.cluster.tercet('versions', '--json', r.mount + path).stdout)[1]['when']
+        r.cluster.tercet('versions', r.mount + path, time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
+
+    for restore in from_snapshot, from_trash:
+        bucket = restore.__name__.replace('_', '-')
+        top = revoke(r, bucket)
+        if bucket.endswith('trash'):
+            os.rmdir(top + '/.snapshots/before')
+        for key in FILES:
+            restore(f'/s3/{bucket}/{key}')
+        check_restored(r, bucket)
+
+
 def main() -> None:
     need_fuse()
     need_root('trusted extended attributes')
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = Rig(c.start(), PUBLIC_DIR)
-        for case in (copied_buckets, lost_attributes, closed_bucket_directory, released_settings):
+        for case in (copied_buckets, lost_attributes, closed_bucket_directory, released_settings, rollback, previous_versions):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

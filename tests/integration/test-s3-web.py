@@ -182,9 +182,10 @@ def settings_survive(r):
     c.tercet('snapshot', 'create', r.mount + '/s3', 'first')
     changed = s3_settings.change(r.a, 'site')
     c.tercet('snapshot', 'create', r.mount + '/s3', 'changed')
-    for directory, snapshot, expected in ((top, 'first', first), (r.mount + '/s3', 'changed', changed)):
-        c.tercet('snapshot', 'restore', directory, snapshot)
-        s3_settings.check(r.b, 'site', expected)
+    c.tercet('snapshot', 'restore', top, 'first')  # The tags of objects return, but neither settings nor access do.
+    s3_settings.check(r.b, 'site', {**changed, **{name: {**changed[name], 'tags': first[name]['tags']} for name in s3_settings.OBJECTS}})
+    c.tercet('snapshot', 'restore', r.mount + '/s3', 'changed')
+    s3_settings.check(r.b, 'site', changed)
 
     os.rename(top, r.mount + '/original')
     c.tercet('clone', r.mount + '/s3/.snapshots/first/site', top)
@@ -198,9 +199,11 @@ def settings_survive(r):
     c.tercet('trash', 'restore', top)
     s3_settings.check(r.b, 'site', first)
 
+    # Nothing shows whether the policy and the rules were deleted before the bucket was.
     shutil.rmtree(top)
-    c.tercet('snapshot', 'restore', r.mount + '/s3', 'changed')
-    s3_settings.check(r.b, 'site', changed)
+    assert 'returns without its S3 policy' in c.tercet('snapshot', 'restore', '--json', r.mount + '/s3', 'first').stdout
+    closed = {name: {**first[name], 'public': False, 'acl': first['private']['acl']} for name in s3_settings.OBJECTS}
+    s3_settings.check(r.b, 'site', {**first, **closed, 'policy': changed['policy'], 'lifecycle': changed['lifecycle']})
 
 
 def only_root_changes_settings(r):

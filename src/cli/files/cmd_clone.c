@@ -168,7 +168,7 @@ static int file_clone(struct clone *c)
         return cli_fail(c->cli, FAIL_PERMISSION, "%s belongs to another user; use cp to make a clone that you own",
                         cli_quote(c->from));
     temp = version_temp(c->dir);
-    status = version_copy(c->cli, c->real, c->dir, temp);
+    status = version_copy(c->cli, c->real, c->dir, temp, &(struct restore_limits){0});
     fd = status ? -1 : openat(c->dir, temp, O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && ioctl(fd, TERCET_IOC_LAYERS, &layers) == 0) {
         c->shared = layers.n > 1 ? layers.layer[1].size : 0;

@@ -124,6 +124,16 @@ static void finish(struct restore *c)
         rollback_problem(&c->r, tc_strdup(c->r.path), tc_asprintf("cannot make the changes durable: %s", strerror(errno)));
 }
 
+static json_t *s3_notes_json(const struct rollback *r)
+{
+    json_t *list = json_array(), *note;
+    const char *path;
+
+    json_object_foreach(r->s3_notes, path, note)
+        json_array_append_new(list, json_pack("{s:o, s:O}", "path", json_name(path), "note", note));
+    return json_pack("{s:o, s:b}", "s3_notes", list, "s3_notes_truncated", r->s3_notes_truncated);
+}
+
 static void print_json(const struct restore *c)
 {
     const struct rollback *r = &c->r;
@@ -136,6 +146,8 @@ static void print_json(const struct restore *c)
                   "dry_run", r->dry_run, "complete", r->n_problems == 0, "restored", (json_int_t)r->restored, "deleted",
                   (json_int_t)r->deleted, "moved", (json_int_t)r->moved, "unchanged", (json_int_t)r->unchanged, "missing", missing,
                   "changes", r->changes);
+    if (r->s3_notes)
+        json_object_update_new(o, s3_notes_json(r));
     if (r->n_problems)
         json_object_update_new(o, json_pack("{s:s, s:s}", "code", failure_name(r->refused ? FAIL_QUOTA : FAIL_INCOMPLETE), "message",
                                             r->refused ? "the snapshot would exceed a quota" : "some paths cannot be restored"));
@@ -170,7 +182,14 @@ static void print_text(const struct restore *c)
 
 static void print_notes(const struct restore *c)
 {
+    json_t *notes = c->json ? NULL : c->r.s3_notes, *note;
+    const char *path;
+
     (void)fflush(stdout);
+    json_object_foreach(notes, path, note)
+        cli_note(c->cli, "%s %s", cli_quote(path), json_string_value(note));
+    if (notes && c->r.s3_notes_truncated)
+        cli_note(c->cli, "the notes on the S3 access of further files are omitted");
     if (c->r.top_settings_differ && !c->json)
         cli_note(c->cli, "%s itself keeps its present quota, snapshot schedule and trash retention, which differ from the snapshot's",
                  cli_quote(c->r.path));
@@ -202,5 +221,6 @@ int snapshot_restore(struct context *x)
         (void)close(*fd);
     rollback_problems_clear(&c.r);
     json_decref(c.r.changes);
+    json_decref(c.r.s3_notes);
     return status;
 }

@@ -133,6 +133,15 @@ static int choose(struct mount_history *v, const char *path, struct file_version
 
 /* ---- restoring ---- */
 
+/* Imposes the limits on the version that has been restored as @name. Returns 0 or an exit status. */
+static int keep_private(const struct mount_history *v, const char *name)
+{
+    int r = v->limits.replaces ? restore_limits_apply(&v->limits, v->fd, name) : 0;
+
+    return r == 0 ? 0 : cli_fail(v->cli, FAIL_INCOMPLETE, "the version was restored as %s/%s, but may be public through S3, because its "
+                                 "ACL cannot be changed: %s", cli_quote(v->dir), cli_quote(name), strerror(-r));
+}
+
 /*
  * Lets the metadata cluster exchange the file for the version in one step, which needs no quota for both at once. Returns false if it
  * cannot: because of its release or feature level, the file's type or its owner. Nothing has changed then.
@@ -153,7 +162,7 @@ static bool replace_in_place(struct mount_history *v, const char *path, const st
     r = trash_ask_change(v->fd, &req, &res);
     if (r == -TC_E_OPNOTSUPP || r == -TC_E_VERSION || r == -TC_E_EXIST || r == -TC_E_NOENT || r == -TC_E_PERM)
         return false;
-    *ret_status = r ? mount_report_error(v->cli, "snapshot lists", path, r) : 0;
+    *ret_status = r ? mount_report_error(v->cli, "snapshot lists", path, r) : keep_private(v, v->rest);
     return true;
 }
 
@@ -167,7 +176,7 @@ static int bring_back(struct mount_history *v, const char *path, const struct fi
     int r = 0;
 
     if (it->snapshot) {
-        r = version_copy(cli, mount_history_path(v, it), v->fd, temp);
+        r = version_copy(cli, mount_history_path(v, it), v->fd, temp, &v->limits);
     } else {
         int asked;
 
@@ -178,6 +187,8 @@ static int bring_back(struct mount_history *v, const char *path, const struct fi
             r = cli_fail(cli, FAIL_NOT_FOUND, "%s: that version is no longer in the trash", cli_quote(path));
         else if (asked)
             r = mount_report_error(cli, "snapshot lists", path, asked);
+        else
+            r = keep_private(v, temp);
     }
     if (r == 0 && renameat(v->fd, temp, v->fd, v->rest) < 0)
         r = cli_fail(cli, FAIL_INCOMPLETE, "%s: %s. The restored version is in %s/%s", cli_quote(path), strerror(errno), cli_quote(v->dir),
@@ -236,7 +247,11 @@ static int restore(struct mount_history *v, const char *path, bool json)
     if (journal)
         return cli_fail(cli, FAIL_REFUSED, "%s: SQLite would corrupt the restored version with the current %s file; close the database, or "
                         "rename that file, and try again", cli_quote(path), journal);
-    if (!there || !replace_in_place(v, path, one->it, &r))
+    r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
+    if (r < 0)
+        return cli_fail_on(cli, path, -r);
+    /* In place, the version would have its own ACL and mode for a moment. */
+    if (!there || v->limits.object.is_private || v->limits.object.withheld || !replace_in_place(v, path, one->it, &r))
         r = bring_back(v, path, one);
     saved = mount_history_path(v, one->it);
     journal = r == 0 && saved ? active_journal(AT_FDCWD, saved) : NULL;

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 
+#include "cli/files/restore_limits.h"
 #include "cli/mount/mount_request.h"
 #include "namespace/history.h"
 
@@ -20,6 +21,7 @@ struct mount_history {
     char snapdir[NAME_MAX + 1]; /* the name of the snapshot directory; empty if the mount hides it */
     const char **dirs, **paths; /* dir and its ancestors on the mount, and the path of the file below each */
     struct wire_arena strings;
+    struct restore_limits limits; /* for the caller: those of the file that a restore replaces */
 };
 
 /* Returns 0, or an exit status after printing the reason. Call mount_history_fini() in any case. */

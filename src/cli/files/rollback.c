@@ -24,6 +24,7 @@
 #include "namespace/journal_rule.h"
 
 #define PASSES_MAX 8
+#define NOTES_MAX 1000 /* about files; every bucket is named */
 
 /* ---- reports ---- */
 
@@ -80,6 +81,25 @@ void run_changed(struct run *x, const char *name, uint64_t *counter)
         return;
     path = walk_path(&x->walk, name);
     r->planned(r, counter == &r->deleted ? "delete" : counter == &r->moved ? "move" : "restore", path);
+    free(path);
+}
+
+void run_note_limits(struct run *x, const char *name, const struct stat *was, const struct restore_limits *limits)
+{
+    struct rollback *r = x->r;
+    int saved = x->kind == PASS_PLAN ? -1 : openat(here(x, SAVED), name ? name : ".", O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    const char *note = saved < 0 ? NULL : restore_limits_note(limits, saved, was, name ? -1 : here(x, LIVE));
+    char *path;
+
+    close_fd(&saved);
+    if (!note)
+        return;
+    path = walk_path(&x->walk, name);
+    r->s3_notes = r->s3_notes ? r->s3_notes : json_object();
+    if (name && json_object_size(r->s3_notes) >= NOTES_MAX)
+        r->s3_notes_truncated = true;
+    else if (!json_object_get(r->s3_notes, path))
+        json_object_set_new_nocheck(r->s3_notes, path, json_string(note));
     free(path);
 }
 
@@ -156,10 +176,12 @@ static void enter(struct run *x, const char *name, int saved, int live, struct p
 {
     int r = walk_enter(&x->walk, name, saved, live, p);
 
-    if (r < 0)
+    if (r < 0) {
         run_problem(x, name, "cannot list the directory", r);
-    else
-        settings_enter(x, is_new);
+        return;
+    }
+    walk_here(&x->walk)->marks |= is_new ? CREATED : 0;
+    settings_enter(x, is_new);
 }
 
 /* Moves the directory @p back to @name. If that fails, it is no longer wanted: its content is then restored file by file. */
@@ -410,11 +432,15 @@ static void dir_attributes(struct run *x)
     struct stat was = {0}, is = {0};
     int r = fstat(from, &was) < 0 || (to >= 0 && fstat(to, &is) < 0) ? -errno : 0;
     bool mtime_would_change = !is_real(x) && (l->marks & ENTRIES_CHANGED);
+    struct restore_limits limits;
 
-    if (r == 0 && to >= 0 && (!mtime_would_change || caller_owns(&is)) && version_attrs_equal(from, &was, to, &is))
+    r = r < 0 ? r : restore_limits_find(l->marks & CREATED ? -1 : to, "", was.st_mode, &limits);
+    if (r == 0)
+        run_note_limits(x, NULL, &was, &limits);
+    if (r == 0 && to >= 0 && (!mtime_would_change || caller_owns(&is)) && version_attrs_equal(from, &was, to, &is, &limits))
         return;
     if (r == 0 && is_real(x) && caller_owns(&is))
-        r = version_attrs_copy(from, &was, to, step);
+        r = version_attrs_copy(from, &was, to, &limits, step);
     else if (r == 0)
         r = attributes_refusal(&was, to >= 0 ? &is : NULL, to >= 0 ? -1 : l[-1].fd[LIVE]);
     (void)snprintf(what, sizeof(what), "cannot restore its attributes%s%s", *step ? ": " : "", step);

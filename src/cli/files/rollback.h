@@ -6,6 +6,8 @@
  * Entries that the snapshot lacks are deleted, files that differ are replaced, and renamed files and directories are moved back.
  * Subdirectories also get back their attributes, quotas, snapshot schedules and trash retention. The rollback is not atomic, but it plans
  * first, and changes nothing if the result would exceed a quota. A dry run only reports the changes.
+ *
+ * S3 access that was revoked and lifecycle rules that were deleted do not come back (restore_limits.h).
  */
 #pragma once
 
@@ -23,6 +25,8 @@ struct rollback {
     bool refused;             /* The result would exceed a quota, so nothing was changed. */
     bool top_settings_differ; /* The directory itself keeps a quota, schedule or retention other than it had. */
     bool settings_unrecorded; /* Directories were created again, but the snapshot is too old to know their settings for certain. */
+    json_t *s3_notes;         /* an object with a sentence for each path whose S3 access needs attention, or NULL; the caller frees it */
+    bool s3_notes_truncated;
     json_t *changes; /* for the use of planned() */
     struct rollback_problem {
         char *path, *reason;

@@ -260,25 +260,29 @@ static bool same_content(const struct run *x, int from, const struct stat *was, 
  * Every change of a file raises its ctime, which no program can set, so the same inode with the same ctime is unchanged. Any other file
  * has to be compared. Its number of links counts too: it must not stand for two files of the snapshot.
  */
-static bool is_unchanged(const struct run *x, const char *name, const struct stat *was, int live_dir, const char *live_name,
+static bool is_unchanged(struct run *x, const char *name, const struct stat *was, int live_dir, const char *live_name,
                          const struct stat *is)
 {
     const struct match *taken;
     uint64_t live = is->st_ino;
+    struct restore_limits limits;
     struct stat opened;
     int from, to;
     bool same;
 
     HASH_FIND(by_live, x->by_live, &live, sizeof(live), taken);
-    if (taken || was->st_dev != is->st_dev || was->st_mode != is->st_mode || was->st_size != is->st_size || was->st_rdev != is->st_rdev ||
-        !same_time(&was->st_mtim, &is->st_mtim) || is->st_nlink > was->st_nlink)
+    if (taken || was->st_dev != is->st_dev || ((was->st_mode ^ is->st_mode) & S_IFMT) || was->st_size != is->st_size ||
+        was->st_rdev != is->st_rdev || !same_time(&was->st_mtim, &is->st_mtim) || is->st_nlink > was->st_nlink)
         return false;
-    if (ino_count(was->st_ino) == live && same_time(&was->st_ctim, &is->st_ctim))
+    if (ino_count(was->st_ino) == live && was->st_mode == is->st_mode && same_time(&was->st_ctim, &is->st_ctim))
         return true;
     from = openat(here(x, SAVED), name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     to = openat(live_dir, live_name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     same = from >= 0 && to >= 0 && fstat(to, &opened) == 0 && opened.st_ino == live && opened.st_dev == is->st_dev &&
-           version_attrs_equal(from, was, to, is) && same_content(x, from, was, to, is);
+           restore_limits_find(live_dir, live_name, was->st_mode, &limits) == 0 && version_attrs_equal(from, was, to, is, &limits) &&
+           same_content(x, from, was, to, is);
+    if (same)
+        run_note_limits(x, name, was, &limits);
     close_fd(&from);
     close_fd(&to);
     return same;
@@ -292,6 +296,7 @@ struct slot {
     const struct stat *was, *is;
     struct tracked *stray; /* @is, if that has to survive */
     struct stat moved;     /* what @is points to after a stray has been moved here */
+    struct restore_limits limits;
     char step[VERSION_STEP_MAX];
 };
 
@@ -361,7 +366,7 @@ static int replace_by_rename(struct run *x, struct slot *s, uint64_t *ret_ino)
         return -errno;
     temp = version_temp(dir);
     (void)snprintf(s->step, sizeof(s->step), "hard link");
-    r = m && m->name ? link_match(x, m, temp) : version_copy_fd(from, s->was, dir, temp, s->step);
+    r = m && m->name ? link_match(x, m, temp) : version_copy_fd(from, s->was, dir, temp, &s->limits, s->step);
     if (r == 0) {
         r = fstatat(dir, temp, &made, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : slot_fill(x, s, dir, walk_here(&x->walk)->place, temp, NULL);
         if (r == 0)
@@ -401,7 +406,7 @@ static int replace(struct run *x, struct slot *s, uint64_t *ret_ino)
     if ((r != -EDQUOT && r != -ENOSPC) || !s->is || s->stray || match_find(x, s->was->st_ino))
         return r;
     if (S_ISREG(s->was->st_mode) && S_ISREG(s->is->st_mode))
-        return replace_in_place(x, s, ret_ino) ? 0 : r;
+        return replace_in_place(x, s, ret_ino) ? restore_limits_apply(&s->limits, here(x, LIVE), s->name) : r;
     /* The name has changed its type, or holds no data. The plan has shown that the quota has room once the name is free. */
     if (r != -EDQUOT || unlinkat(here(x, LIVE), s->name, 0) < 0)
         return r;
@@ -423,16 +428,17 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
 {
     char what[VERSION_STEP_MAX + 32];
     uint64_t ino = 0;
-    int r;
+    int r = x->kind == PASS_PLAN ? 0 : restore_limits_find(s->is ? here(x, LIVE) : -1, s->name, s->was->st_mode, &s->limits);
 
     if (!m)
         plan_growth(x, s);
-    r = is_real(x) ? replace(x, s, &ino) : slot_fill(x, s, -1, NULL, NULL, NULL);
+    r = r < 0 ? r : is_real(x) ? replace(x, s, &ino) : slot_fill(x, s, -1, NULL, NULL, NULL);
     if (r < 0) {
         (void)snprintf(what, sizeof(what), "cannot restore%s%s", *s->step ? ": " : "", s->step);
         run_problem(x, s->name, what, r);
         return;
     }
+    run_note_limits(x, s->name, s->was, &s->limits);
     matched(x, s->name, s->was, ino, true);
     run_changed(x, s->name, &x->r->restored);
 }

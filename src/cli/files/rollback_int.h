@@ -18,6 +18,7 @@ enum {
     HOLDS_WANTED = 1, /* Something below is waiting to be moved back. */
     HOLDS_PROBLEM = 2, /* Something in it could not be restored or deleted. */
     ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
+    CREATED = 8, /* This pass has created it. */
 };
 
 enum pass_kind {
@@ -61,6 +62,8 @@ static inline bool is_real(const struct run *x)
 void run_problem(struct run *x, const char *name, const char *what, int err);
 /* Counts a change of @name, or of the current directory's attributes if @name is NULL. */
 void run_changed(struct run *x, const char *name, uint64_t *counter);
+/* Reports what @limits mean for @name, or for the current directory if @name is NULL. */
+void run_note_limits(struct run *x, const char *name, const struct stat *was, const struct restore_limits *limits);
 /* A free name for the live entry @name, which has to make way but may survive the rollback. The caller frees it. */
 char *run_spare_name(struct run *x, const char *name);
 /* Like walk_path(), but the result lasts until the end of the rollback. */

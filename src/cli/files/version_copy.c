@@ -124,22 +124,25 @@ static ssize_t xattr_names(const char *path, char *names)
 }
 
 /* Counts the extended attributes that differ between @from and @to or, with @fix, makes them equal. Returns the count or -errno. */
-static int xattrs_match(const char *from, const char *to, bool fix, char failed[VERSION_STEP_MAX])
+static int xattrs_match(const char *from, const char *to, const struct restore_limits *limits, bool fix, char failed[VERSION_STEP_MAX])
 {
     char *names = tc_malloc(2 * (size_t)XATTR_LIST_MAX + 2 * (size_t)XATTR_SIZE_MAX);
     char *value = names + 2 * (size_t)XATTR_LIST_MAX, *present = value + XATTR_SIZE_MAX;
     ssize_t n = xattr_names(from, names), more = n < 0 ? n : xattr_names(to, names + n);
     int r = more < 0 ? (int)more : 0;
 
+    if (r == 0 && fix && limits->object.is_private && setxattr(to, XATTR_S3_PRIVATE, "1", 1, 0) < 0)
+        r = -errno;
     /* The access ACL comes in a second round, because it may take away the write permission that the others need. */
     for (int round = 0; round < 2; round++) {
         for (const char *name = names; r >= 0 && name < names + n + more; name += strlen(name) + 1) {
             ssize_t len;
             bool absent;
 
-            if ((strcmp(name, "system.posix_acl_access") == 0) != round || xattr_is_cache(name))
+            if ((strcmp(name, "system.posix_acl_access") == 0) != round || xattr_is_cache(name) ||
+                (limits->is_left_alone && limits->is_left_alone(name)))
                 continue;
-            len = getxattr(from, name, value, XATTR_SIZE_MAX);
+            len = restore_limits_xattr(limits, from, name, value);
             absent = len < 0 && errno == ENODATA;
             if (len >= 0 && getxattr(to, name, present, XATTR_SIZE_MAX) == len && memcmp(value, present, (size_t)len) == 0)
                 continue;
@@ -154,12 +157,12 @@ static int xattrs_match(const char *from, const char *to, bool fix, char failed[
     return r;
 }
 
-bool version_attrs_equal(int from, const struct stat *was, int to, const struct stat *is)
+bool version_attrs_equal(int from, const struct stat *was, int to, const struct stat *is, const struct restore_limits *limits)
 {
     char a[FD_PATH_MAX], b[FD_PATH_MAX], step[VERSION_STEP_MAX];
 
-    return was->st_mode == is->st_mode && was->st_uid == is->st_uid && was->st_gid == is->st_gid &&
-           same_time(&was->st_mtim, &is->st_mtim) && xattrs_match(fd_path(from, a), fd_path(to, b), false, step) == 0;
+    return (was->st_mode & ~limits->object.withheld) == is->st_mode && was->st_uid == is->st_uid && was->st_gid == is->st_gid &&
+           same_time(&was->st_mtim, &is->st_mtim) && xattrs_match(fd_path(from, a), fd_path(to, b), limits, false, step) == 0;
 }
 
 static int copy_owner(int to, const struct stat *st, char step[VERSION_STEP_MAX])
@@ -176,15 +179,16 @@ static int copy_owner(int to, const struct stat *st, char step[VERSION_STEP_MAX]
     return r;
 }
 
-int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSION_STEP_MAX])
+int version_attrs_copy(int from, const struct stat *st, int to, const struct restore_limits *limits, char step[VERSION_STEP_MAX])
 {
     const struct timespec times[2] = {st->st_atim, st->st_mtim};
     char a[FD_PATH_MAX], b[FD_PATH_MAX];
-    int owner = copy_owner(to, st, step), r = xattrs_match(fd_path(from, a), fd_path(to, b), true, step);
+    int owner = copy_owner(to, st, step), r = xattrs_match(fd_path(from, a), fd_path(to, b), limits, true, step);
+    mode_t mode = st->st_mode & ~limits->object.withheld;
     struct stat now;
-    bool has_mode = fstat(to, &now) == 0 && now.st_mode == st->st_mode; /* A needless chmod could drop the setgid bit. */
+    bool has_mode = fstat(to, &now) == 0 && now.st_mode == mode; /* A needless chmod could drop the setgid bit. */
 
-    if (((!S_ISLNK(st->st_mode) && !has_mode && chmod(b, st->st_mode & 07777) < 0) || utimensat(AT_FDCWD, b, times, 0) < 0) && r >= 0)
+    if (((!S_ISLNK(st->st_mode) && !has_mode && chmod(b, mode & 07777) < 0) || utimensat(AT_FDCWD, b, times, 0) < 0) && r >= 0)
         r = -errno;
     if (r >= 0 && (st->st_mode & S_ISGID) && fstat(to, &now) == 0 && !(now.st_mode & S_ISGID)) { /* chmod drops it silently */
         (void)snprintf(step, VERSION_STEP_MAX, "only users in group %u can restore its setgid bit", (unsigned)st->st_gid);
@@ -195,7 +199,8 @@ int version_attrs_copy(int from, const struct stat *st, int to, char step[VERSIO
 
 /* ---- one file ---- */
 
-static int copy_regular(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX])
+static int copy_regular(int from, const struct stat *st, int dir, const char *name, const struct restore_limits *limits,
+                        char step[VERSION_STEP_MAX])
 {
     char path[FD_PATH_MAX];
     int in = open(fd_path(from, path), O_RDONLY | O_CLOEXEC);
@@ -207,7 +212,7 @@ static int copy_regular(int from, const struct stat *st, int dir, const char *na
     if (r == 0 && !clone_whole(in, out))
         r = copy_data(in, out, st->st_size);
     if (r == 0)
-        r = version_attrs_copy(from, st, out, step);
+        r = version_attrs_copy(from, st, out, limits, step);
     if (r == 0 && fsync(out) < 0)
         r = -errno;
     close_fd(&in);
@@ -234,7 +239,7 @@ static int copy_special(int from, const struct stat *st, int dir, const char *na
     else if (((made.st_mode ^ st->st_mode) & S_IFMT) || made.st_rdev != st->st_rdev || made.st_nlink != 1 || made.st_uid != geteuid())
         r = -ESTALE;
     else
-        r = version_attrs_copy(from, st, out, step);
+        r = version_attrs_copy(from, st, out, &(struct restore_limits){0}, step);
     close_fd(&out);
     if (r < 0)
         (void)unlinkat(dir, name, 0);
@@ -254,7 +259,8 @@ static void on_end(int signo)
     (void)raise(signo);
 }
 
-int version_copy_fd(int from, const struct stat *st, int dir, const char *name, char step[VERSION_STEP_MAX])
+int version_copy_fd(int from, const struct stat *st, int dir, const char *name, const struct restore_limits *limits,
+                    char step[VERSION_STEP_MAX])
 {
     static const int ends[] = {SIGINT, SIGTERM, SIGHUP};
     const struct sigaction once = {.sa_handler = on_end, .sa_flags = (int)SA_RESETHAND};
@@ -269,13 +275,13 @@ int version_copy_fd(int from, const struct stat *st, int dir, const char *name, 
             (void)sigaction(ends[i], &once, NULL);
     }
     *step = '\0';
-    r = S_ISREG(st->st_mode) ? copy_regular(from, st, dir, name, step) : copy_special(from, st, dir, name, step);
+    r = S_ISREG(st->st_mode) ? copy_regular(from, st, dir, name, limits, step) : copy_special(from, st, dir, name, step);
     for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
         (void)sigaction(ends[i], &before[i], NULL);
     return r;
 }
 
-int version_copy(const struct cli *cli, const char *from, int dir, const char *name)
+int version_copy(const struct cli *cli, const char *from, int dir, const char *name, const struct restore_limits *limits)
 {
     int fd = open(from, O_PATH | O_NOFOLLOW | O_CLOEXEC), r;
     char step[VERSION_STEP_MAX] = "";
@@ -286,7 +292,7 @@ int version_copy(const struct cli *cli, const char *from, int dir, const char *n
     else if (!S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode))
         r = cli_failed(cli, "%s is not a regular file or a symbolic link", cli_quote(from));
     else
-        r = version_copy_fd(fd, &st, dir, name, step);
+        r = version_copy_fd(fd, &st, dir, name, limits, step);
     if (r < 0)
         r = cli_fail(cli, failure_of(r), "%s could not be copied: %s%s%s", from, step, *step ? ": " : "", strerror(-r));
     close_fd(&fd);

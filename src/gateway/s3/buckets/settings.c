@@ -7,7 +7,7 @@
 #define SLOTS 61
 
 static const char *const attributes[S3_SETTINGS] = {
-    [S3_SETTING_ACL] = S3_SETTING_PREFIX "acl",
+    [S3_SETTING_ACL] = XATTR_S3_BUCKET_ACL,
     [S3_SETTING_OBJECT_ACLS] = S3_SETTING_PREFIX "object-acls",
     [S3_SETTING_POLICY] = S3_SETTING_PREFIX "policy",
     [S3_SETTING_PUBLIC_BLOCK] = S3_SETTING_PREFIX "public-access-block",

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Keeps a rollback or `tercet versions --restore` from bringing back S3 access that was revoked, or lifecycle rules that were deleted
+ * (namespace/s3_access.h). The descriptors may be O_PATH ones, and errors are -errno.
+ *
+ * Only root can see that a directory is a public bucket. For other users, only the attribute of a private object protects its mode.
+ */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "namespace/s3_access.h"
+
+/* The zero value makes an exact copy. */
+struct restore_limits {
+    struct s3_limits object;
+    bool replaces;                            /* The name exists at present. */
+    bool (*is_left_alone)(const char *xattr); /* optional; such an attribute is neither compared, copied nor removed */
+};
+
+/*
+ * Finds the limits for a version with the mode @saved_mode that is to replace @name in the directory @dir. The name may be missing, or "" for
+ * that directory itself. A @dir of -1 has yet to be created.
+ */
+TC_MUST_CHECK int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct restore_limits *out);
+/* Like getxattr(2) with XATTR_SIZE_MAX, but returns the value that the restored copy of @path gets. */
+ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, const char *name, char *value);
+/* Imposes the limits on the file @name in @dir, which the metadata cluster has restored. */
+TC_MUST_CHECK int restore_limits_apply(const struct restore_limits *l, int dir, const char *name);
+/* What the user should know about the S3 access of the restored @saved, or NULL. @live is the present directory, or -1. */
+const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live);
