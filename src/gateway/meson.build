@@ -41,6 +41,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   'files/name_filter.c',
   'files/paths.c',
   'files/quota.c',
+  'files/restore_limits.c',
   'files/restore_version.c',
   'files/routes.c',
   'files/snapshots.c',

@@ -157,7 +157,17 @@ def previous_versions(r: Rig) -> None:
         when = json.loads(r.cluster.tercet('versions', '--json', r.mount + path).stdout)[1]['when']
         r.cluster.tercet('versions', r.mount + path, time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
 
-    for restore in from_snapshot, from_trash:
+    def http_snapshot(path: str) -> None:
+        assert r.gateways[0].request('POST', f'/files{path}?version=before')[0] == 204
+
+    def http_trash(path: str) -> None:
+        assert r.gateways[0].request('POST', f'/files{path}?restore&over')[0] == 204
+
+    def http_copy(path: str) -> None:
+        directory, name = os.path.split(path)
+        assert r.gateways[0].request('COPY', f'/files{directory}/.snapshots/before/{name}', Destination='/files' + path)[0] == 204
+
+    for restore in from_snapshot, from_trash, http_snapshot, http_trash, http_copy:
         bucket = restore.__name__.replace('_', '-')
         top = revoke(r, bucket)
         if bucket.endswith('trash'):

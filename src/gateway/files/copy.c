@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "gateway/files/cleanup.h"
+#include "gateway/files/restore_limits.h"
 #include "gateway/files/transfer.h"
 #include "namespace/acl.h"
 #include "pathfs/copy.h"
@@ -61,12 +62,15 @@ static int inherit_permissions(struct fiber *f, const struct node *copy, const s
 static int rename_copy(struct transfer *t, uint64_t staging)
 {
     const struct pathfs_name source = t->move.from;
+    struct s3_limits limits;
     struct node copy;
     int r = pathfs_lookup(t->rq->f, 0, staging, STAGED, &copy);
 
     while (r == 0) {
         t->move.from = (struct pathfs_name){.dir = staging, .name = STAGED};
         r = inherit_permissions(t->rq->f, &copy, &t->move.target);
+        r = r < 0 ? r : replacement_limits_find(t->rq, NULL, &t->move.target, &limits);
+        r = r < 0 ? r : replacement_limits_apply(t->rq->f, copy.ino, &limits);
         r = r < 0 ? r : pathfs_move(t->rq->f, &t->move);
         t->move.from = source;
         if (r != PATHFS_MOVE_AGAIN)

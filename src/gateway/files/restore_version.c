@@ -4,8 +4,9 @@
  *
  * The metadata cluster normally does that in one step, as for `tercet versions` (PROTOCOL 16.9). The version is instead copied to a
  * temporary file and published like an upload if there is no current file, if the request has a precondition, if the version has extended
- * attributes or a setuid, setgid or sticky bit, or if the single step fails.
+ * attributes or a setuid, setgid or sticky bit, if it has to stay private (restore_limits.h), or if the single step fails.
  */
+#include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
 #include "pathfs/copy.h"
@@ -26,15 +27,16 @@ static bool replace_in_place(struct request *rq, const struct pathfs_path *curre
     return pathfs_trash(rq->f, req, files_user(rq), NULL) == 0;
 }
 
-static int replace_by_copy(struct request *rq, const struct path *path, const struct node *version)
+static int replace_by_copy(struct request *rq, const struct path *path, const struct node *version, const struct s3_limits *limits)
 {
-    struct pathfs_publication p = {.mtime = &version->mtime, .like = version};
+    struct pathfs_publication p = {.mtime = &version->mtime, .like = version, .withheld = limits->withheld};
     struct pathfs_temp *temp;
     struct pathfs_reader *reader;
     int r = pathfs_reader_open(rq->f, version->ino, &reader);
 
     r = r < 0 ? r : pathfs_temp_create(rq->f, version->size, &temp);
     r = r < 0 ? r : pathfs_copy_file(reader, temp->ino, temp->file, false);
+    r = r < 0 ? r : replacement_limits_apply(rq->f, temp->ino, limits);
     if (r < 0)
         return r;
     r = upload_publish(rq, temp, path, NULL, &p);
@@ -48,6 +50,7 @@ int files_restore_version(struct request *rq, const struct path *path)
     const char *name = exchange_argument(rq->x, "version"), *why;
     struct path *snapshot = files_own_path(rq->f, (struct path){0});
     struct pathfs_path version, current;
+    struct s3_limits limits = {0};
     int r;
 
     if (!path_parse(name ? name : "", snapshot, &why) || snapshot->n != 1)
@@ -64,11 +67,13 @@ int files_restore_version(struct request *rq, const struct path *path)
     r = version_prepare_replacement(rq, path);
     if (r < 0)
         return r;
-    if (files_resolve(rq, path, PATHFS_OPTIONAL, &current) < 0)
-        return replace_by_copy(rq, path, &version.node);
+    r = files_resolve(rq, path, PATHFS_OPTIONAL, &current);
+    if (r < 0)
+        return failure_is_temporary(r) ? r : replace_by_copy(rq, path, &version.node, &limits);
     r = upload_check_target(rq->x, &current.node);
-    if (r < 0 || !replace_in_place(rq, &current, &version.node))
-        return r < 0 ? r : replace_by_copy(rq, path, &version.node);
+    r = r < 0 ? r : replacement_limits_find(rq, &current, &current.node, &limits);
+    if (r < 0 || limits.is_private || (version.node.mode & limits.withheld) || !replace_in_place(rq, &current, &version.node))
+        return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
     exchange_empty(rq->x, 204);
     return 0;
 }

@@ -12,6 +12,7 @@
 
 #include "common/base/json_any.h"
 #include "gateway/http/flags.h"
+#include "gateway/files/restore_limits.h"
 #include "gateway/files/versions.h"
 #include "gateway/upload/upload.h"
 
@@ -139,19 +140,24 @@ static int restore(struct request *rq, struct pathfs_name at, const char *name)
 }
 
 /* The target is compared here as well as at the rename, because an older leader ignores the rename's condition. */
-static int restore_over(struct request *rq, struct pathfs_name at)
+static int restore_over(struct request *rq, const struct pathfs_path *p)
 {
+    struct pathfs_name at = pathfs_last(p);
+    struct s3_limits limits;
     char beside[40];
-    struct node target, now;
+    struct node target, restored, now;
     int r = pathfs_probe(rq->f, 0, at.dir, at.name, &target);
 
     snprintf(beside, sizeof beside, ".tercet-restored-%016" PRIx64, env_random(rq->files->fs.env));
     r = r < 0 ? r : upload_check_target(rq->x, &target);
+    r = r < 0 ? r : replacement_limits_find(rq, p, &target, &limits);
     r = r < 0 ? r : restore(rq, at, beside);
     if (r < 0)
         return r;
     at.expect = node_expected(&target);
-    r = pathfs_probe(rq->f, 0, at.dir, at.name, &now);
+    r = pathfs_lookup(rq->f, 0, at.dir, beside, &restored);
+    r = r < 0 ? r : replacement_limits_apply(rq->f, restored.ino, &limits);
+    r = r < 0 ? r : pathfs_probe(rq->f, 0, at.dir, at.name, &now);
     if (r == 0 && (now.ino != target.ino || now.size != target.size || now.ctime != target.ctime))
         r = -TC_E_CHANGED;
     if (r == 0)
@@ -172,7 +178,7 @@ int files_restore_deleted(struct request *rq, const struct path *path)
         return exchange_error(rq->x, 409, "no_parent", "restore the parent directory first", "the parent directory no longer exists");
     if (r == 0 && flag_is_set(rq->x, "over")) {
         r = version_prepare_replacement(rq, path);
-        return r < 0 ? r : restore_over(rq, pathfs_last(&p));
+        return r < 0 ? r : restore_over(rq, &p);
     }
     r = r < 0 ? r : change_check(rq->x, &(struct node){0}); /* It succeeds only if the name is free. */
     r = r < 0 ? r : restore(rq, pathfs_last(&p), p.name);

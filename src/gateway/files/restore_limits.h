@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the file API from bringing back S3 access that was revoked, when a version or a copy replaces a file (namespace/s3_access.h). */
+#pragma once
+
+#include "gateway/request.h"
+#include "namespace/s3_access.h"
+#include "pathfs/resolve.h"
+
+/* Finds the limits that @present, whose ino may be 0, imposes. @at is its path, or NULL if the replacement gets its mode anyway. */
+int replacement_limits_find(struct request *rq, const struct pathfs_path *at, const struct node *present, struct s3_limits *out);
+/* Imposes them on the replacement @ino, before that gets the name. */
+int replacement_limits_apply(struct fiber *f, uint64_t ino, const struct s3_limits *limits);
