@@ -74,6 +74,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/buckets/public.c',
   's3/buckets/settings.c',
   's3/identify.c',
+  's3/lifecycle/age.c',
   's3/lifecycle/configuration.c',
   's3/lifecycle/expire.c',
   's3/lifecycle/rules.c',

@@ -200,7 +200,7 @@ def expiry(r):
     wait_until('only the old upload is aborted', lambda: unfinished() == uploads[1:], 120)
     assert 's3:lifecycle' in r.cluster.tercet('trash', 'list', top).stdout
 
-    # A restored file is as old as it was, but stays for at least a day.
+    # A restored file starts to age again.
     restored = time.time()
     r.cluster.tercet('trash', 'restore', top + '/log-1')
     wait_until('the restored object has expired again', lambda: not os.path.exists(top + '/log-1'), 120)

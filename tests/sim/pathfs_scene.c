@@ -200,7 +200,12 @@ static int build(struct fiber *f, void *tree)
 
 void pathfs_scene_start(const char *tree)
 {
-    scene = (struct scene){.snapshots = true, .pgs = 4};
+    pathfs_scene_start_at(0, tree);
+}
+
+void pathfs_scene_start_at(uint32_t level, const char *tree)
+{
+    scene = (struct scene){.snapshots = true, .level = level, .pgs = 4};
     ck_assert(scene_start(&scene, CLIENTS, NULL));
     for (unsigned i = 0; i < CLIENTS; i++)
         layers[i] = (struct pathfs){.env = sim_node_env(scene.c->clients[i].node), .client = scene.c->clients[i].tc};

@@ -16,6 +16,8 @@
 
 /* Starts the cluster, and builds @tree through the second client. */
 void pathfs_scene_start(const char *tree);
+/* The same at an older feature level. */
+void pathfs_scene_start_at(uint32_t level, const char *tree);
 /* Right after the start: makes the files unclean, by expiring their writer's session while a storage node is down. */
 void pathfs_scene_lose_writer(void);
 /* Runs @fn on the first client until its fiber has ended, checks that it has left nothing behind, and returns its result. */

@@ -6,6 +6,7 @@
 #include "gateway/files/cleanup.h"
 #include "gateway/s3/buckets/settings.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
+#include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/tags.h"
 #include "sim/pathfs_scene.h"
 
@@ -15,6 +16,7 @@
 #define RULES                                                                                                                            \
     "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter><And><Prefix>d/</Prefix><Tag><Key>k</Key><Value>v</Value></Tag></And>" \
     "</Filter><Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>"
+#define RULE(body) "<LifecycleConfiguration><Rule><Status>Enabled</Status>" body "</Rule></LifecycleConfiguration>"
 #define SWEEP(rival, ...) (start(), pathfs_scene_sweep(expire, rival, (const struct outcome[]){__VA_ARGS__, {0}}))
 
 enum { CANCELLED = -TC_E_CANCELLED, NOENT = -TC_E_NOENT, CHANGED = -TC_E_CHANGED };
@@ -22,16 +24,21 @@ enum { CANCELLED = -TC_E_CANCELLED, NOENT = -TC_E_NOENT, CHANGED = -TC_E_CHANGED
 static const struct pathfs_user nobody;
 static uint64_t now_ms;
 
-static int prepare(struct fiber *f, void *arg TC_UNUSED)
+static void wait_days(struct fiber *f, unsigned days)
 {
-    uint64_t until;
-    int r = pathfs_setxattr(f, scene_node(f, "b/d/old").ino, PATHFS_S3_TAGS, wire_str_of("k=v"), 0);
+    uint64_t until = env_now(f->env) + NS_PER_MS * days * DAY_MS;
 
-    r = r ? r : s3_setting_set(f, scene_node(f, "b").ino, S3_SETTING_LIFECYCLE, RULES);
-    until = env_now(f->env) + NS_PER_MS * 5 * DAY_MS;
     while (fiber_wait_until(f, until))
         continue;
     now_ms = cleanup_time(f) / NS_PER_MS;
+}
+
+static int prepare(struct fiber *f, void *arg TC_UNUSED)
+{
+    int r = pathfs_setxattr(f, scene_node(f, "b/d/old").ino, PATHFS_S3_TAGS, wire_str_of("k=v"), 0);
+
+    r = r ? r : s3_setting_set(f, scene_node(f, "b").ino, S3_SETTING_LIFECYCLE, RULES);
+    wait_days(f, 5);
     return r;
 }
 
@@ -44,6 +51,7 @@ static void start(void)
 static void gateway_fini(struct fiber *f TC_UNUSED, void *s3)
 {
     s3_tags_free(s3);
+    s3_records_free(s3);
     s3_settings_free(s3);
     s3_lifecycle_free(s3);
 }
@@ -150,6 +158,57 @@ START_TEST(expiry_while_the_rules_are_deleted)
 }
 END_TEST
 
+/* ---- Age ---- */
+
+#define UNMOVED "b/ b/d/ b/d/old=a10 file=a10 linked=a10 tree/ tree/sub/"
+#define MANY 40 /* more files than a sweep deletes at a time */
+
+static void set_rules(struct fiber *f, const char *rules)
+{
+    ck_assert_int_eq(s3_setting_set(f, scene_node(f, "b").ino, S3_SETTING_LIFECYCLE, rules), 0);
+}
+
+static void expire_after(struct fiber *f, unsigned days)
+{
+    wait_days(f, days);
+    ck_assert_int_eq(expire(f, NULL), 0);
+}
+
+static int move_under_rule(struct fiber *f, void *arg TC_UNUSED)
+{
+    uint64_t sub = scene_node(f, "tree/sub").ino, d = scene_node(f, "b/d").ino;
+
+    for (unsigned i = 0; i < MANY; i++)
+        ck_assert_int_eq(pathfs_make(f, sub, fiber_own(f, tc_asprintf("%u", i)), S_IFREG | 0644, NULL, (struct tc_cred){0}, NULL), 0);
+    set_rules(f, RULE("<Prefix>d/</Prefix><Expiration><Days>30</Days></Expiration>"));
+    wait_days(f, 40);
+    ck_assert_int_eq(pathfs_rename(f, scene_name(f, "tree"), scene_name(f, "b/d/tree"), 0, nobody), 0);
+    ck_assert_int_eq(pathfs_rename(f, scene_name(f, "file"), scene_name(f, "b/d/file"), 0, nobody), 0);
+    ck_assert_int_eq(PATHFS_CHANGE(f, tc_link, scene_node(f, "linked").ino, d, "link", pathfs_on_entry), 0);
+    expire_after(f, 20);
+    ck_assert_int_eq(pathfs_lookup(f, 0, d, "old", NULL), NOENT);
+    ck_assert_uint_eq(scene_node(f, "b/d").size, 3);
+    ck_assert_uint_eq(scene_node(f, "b/d/tree/sub").size, MANY);
+    expire_after(f, 20);
+    ck_assert_uint_eq(scene_node(f, "b/d").size, 1);
+    ck_assert_uint_eq(scene_node(f, "b/d/tree/sub").size, 0);
+    return 0;
+}
+
+START_TEST(age_starts_with_the_key)
+{
+    pathfs_scene_start(UNMOVED);
+    ck_assert_int_eq(pathfs_scene_run(move_under_rule, NULL), 0);
+}
+END_TEST
+
+START_TEST(age_at_an_older_level)
+{
+    pathfs_scene_start_at(LEVEL_SAFEGUARDS, UNMOVED);
+    ck_assert_int_eq(pathfs_scene_run(move_under_rule, NULL), 0);
+}
+END_TEST
+
 /* ---- Clocks ---- */
 
 static int check_clock(struct fiber *f, void *arg TC_UNUSED)
@@ -184,7 +243,7 @@ int main(void)
 {
     const TTest *const tests[] = {expiry_cancelled, expiry_while_overwritten, expiry_while_retagged, expiry_while_written,
                                   expiry_while_moved, expiry_by_two_gateways, expiry_while_the_rules_are_deleted,
-                                  a_gateway_whose_clock_is_ahead};
+                                  age_starts_with_the_key, age_at_an_older_level, a_gateway_whose_clock_is_ahead};
 
     return cases_run("lifecycle", tests, ARRAY_SIZE(tests));
 }

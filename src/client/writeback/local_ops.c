@@ -117,7 +117,7 @@ static bool is_kept(const struct local_op *h, const struct inode *i)
 static bool plan_apply(struct local_op *h)
 {
     struct entry_res *res = &h->res;
-    bool adds = false;
+    bool adds = false, names = false;
 
     for (const struct ns_change *k = h->plan.changes; k < h->plan.changes + h->plan.n; k++) {
         struct inode *i = h->inodes[k->inode], *d = h->inodes[k->dir], *other = h->inodes[ns_other_dir(k->dir)];
@@ -125,6 +125,7 @@ static bool plan_apply(struct local_op *h)
 
         ns_apply(&h->plan, k, h->attrs);
         adds = adds || k->kind == NS_ENTRY_ADD;
+        names = names || k->kind == NS_ENTRY_MOVE || (k->kind == NS_ENTRY_ADD && i);
         if (moves || k->kind == NS_ENTRY_REMOVE)
             exclusive_unlinked(i, moves ? other : d);
         if (moves || (k->kind == NS_ENTRY_ADD && i))
@@ -133,6 +134,8 @@ static bool plan_apply(struct local_op *h)
     res->has_dir = reply_attr(h, NS_DIR, &res->dir);
     res->has_dir2 = reply_attr(h, NS_DIR2, &res->dir2);
     res->has_attr = reply_attr(h, NS_INODE, &res->attr);
+    if (names && h->c->link.level >= LEVEL_BOUNDED) /* as dentry_add() will */
+        res->attr.named = h->plan.now;
     res->has_replaced = reply_attr(h, NS_REPLACED, &res->replaced);
     res->alone = res->has_replaced && res->replaced.nlink == 0 && S_ISREG(res->replaced.mode) && !h->written &&
                  !is_kept(h, h->inodes[NS_REPLACED]);

@@ -4,6 +4,7 @@
  * upload will be deleted. Most requests need the rules for those headers, so the parsed form is cached.
  */
 #include "gateway/s3/buckets/settings.h"
+#include "gateway/s3/lifecycle/age.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/operations/handlers.h"
 
@@ -136,8 +137,13 @@ void s3_add_expiration(struct s3_request *r, const struct node *node)
 {
     static const struct s3_fields none;
     char date[HTTP_DATE_SIZE];
-    const char *id = describe(r, s3_rules_expiry(rules_of(r), S3_DAY_MS, r->key, node, r->tags ? r->tags : &none), date);
+    const struct s3_rules *rules = rules_of(r);
+    struct node keyed = *node;
+    const char *id;
 
+    if (rules->n == 0 || s3_steps_named_since(r->resolved, &keyed.named) < 0)
+        return;
+    id = describe(r, s3_rules_expiry(rules, S3_DAY_MS, r->key, &keyed, r->tags ? r->tags : &none), date);
     if (id)
         s3_add(r, "x-amz-expiration", fiber_own(r->f, tc_asprintf("expiry-date=\"%s\", rule-id=\"%s\"", date, id)));
 }

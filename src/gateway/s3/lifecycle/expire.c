@@ -10,6 +10,7 @@
  */
 #include "common/base/log.h"
 #include "gateway/home.h"
+#include "gateway/s3/lifecycle/age.h"
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/multipart/upload.h"
 #include "gateway/s3/objects/remove.h"
@@ -92,9 +93,26 @@ static int resolve(struct fiber *f, const struct s3_expiry *e, const char *key, 
 
 /* ---- One object ---- */
 
-/* A directory expires only if it was uploaded as an object, and then no more than that object is deleted. */
-static int expire_key(struct fiber *f, struct s3_expiry *e, const char *key)
+struct candidate {
+    struct s3_expiry *e;
+    uint64_t dir, dir_named; /* the directory in which the walk found it, and when that got its key */
+    char key[];
+};
+
+/* Where ctimes stand in for the times of names, the sweep's own deletions advance them, so those from before count. */
+static int find_key_time(const struct s3_resolved *t, const struct candidate *c, uint64_t *out)
 {
+    if (s3_names_are_dated(t->f) || t->steps[t->path.n - 1].ino != c->dir)
+        return s3_steps_named_since(t, out);
+    *out = c->dir_named;
+    return s3_named_since(t->f, c->dir, &t->last.node, out);
+}
+
+/* A directory expires only if it was uploaded as an object, and then no more than that object is deleted. */
+static int expire_key(struct fiber *f, const struct candidate *c)
+{
+    struct s3_expiry *e = c->e;
+    const char *key = c->key;
     struct s3_fields *tags = s3_tags_new(f);
     struct s3_resolved *t;
     int status = resolve(f, e, key, &t);
@@ -105,8 +123,9 @@ static int expire_key(struct fiber *f, struct s3_expiry *e, const char *key)
     if (!o || (S_ISDIR(o->node.mode) && !s3_object_is_marked(o)))
         return status;
     seen = o->node;
+    status = find_key_time(t, c, &seen.named);
     due = expiry_of(e, key, &seen, NULL);
-    if (is_due(e, due) && due.rule->tags.n > 0) {
+    if (status == 0 && is_due(e, due) && due.rule->tags.n > 0) {
         status = s3_tags_load(f, e->s3, o, tags);
         due = expiry_of(e, key, &seen, tags);
     }
@@ -121,21 +140,19 @@ static int expire_key(struct fiber *f, struct s3_expiry *e, const char *key)
     return status;
 }
 
-struct candidate {
-    struct s3_expiry *e;
-    char key[];
-};
-
 static int expire_candidate(struct fiber *f, void *arg)
 {
     const struct candidate *c = arg;
 
-    return note(f, c->e, c->key, expire_key(f, c->e, c->key));
+    return note(f, c->e, c->key, expire_key(f, c));
 }
 
 /* ---- The directories of the prefixes ---- */
 
-/* The walk of one directory, for the rules whose prefixes end in it. The name of each level is the key of its directory. */
+/*
+ * The walk of one directory, for the rules whose prefixes end in it. The name of each level is the key of its directory, and dir.named is
+ * the time when it got that key.
+ */
 struct search {
     struct s3_expiry *e;
     const char *base;
@@ -179,7 +196,7 @@ static int consider(struct search *s, const char *key, const struct node *node)
     if (node->ino && !is_due(s->e, expiry_of(s->e, key, node, node->xattrs ? NULL : &no_tags)))
         return 0;
     c = fiber_alloc(s->walk.f, size, NULL);
-    c->e = s->e;
+    *c = (struct candidate){s->e, s->walk.level->dir.ino, s->walk.level->dir.named};
     memcpy(c->key, key, strlen(key) + 1);
     return fiber_group_start(&s->deletions, expire_candidate, c, size);
 }
@@ -188,6 +205,7 @@ static int visit(struct search *s, const struct pathfs_entry *entry)
 {
     struct fiber *f = s->walk.f;
     const char *key = fiber_own(f, tc_asprintf("%s%s%s", s->walk.level->name, entry->name, S_ISDIR(entry->mode) ? "/" : ""));
+    uint64_t named = s->walk.level->dir.named;
     struct node node = entry->node;
 
     if ((!S_ISDIR(entry->mode) && !S_ISREG(entry->mode)) || strlen(key) > S3_KEY_READ_MAX || !is_selected(s, key) ||
@@ -196,8 +214,10 @@ static int visit(struct search *s, const struct pathfs_entry *entry)
     if (S_ISDIR(entry->mode)) {
         int status = pathfs_lookup(f, 0, s->walk.level->dir.ino, entry->name, &node);
 
+        status = status ? status : s3_named_since(f, s->walk.level->dir.ino, &node, &named);
         if (status != 0 || !S_ISDIR(node.mode))
             return note(f, s->e, key, status);
+        node.named = named;
         pathfs_walk_enter(&s->walk, &node, key, NULL)->entries->attributes = true;
     }
     s->e->s3->lifecycle.examined++;
@@ -207,6 +227,7 @@ static int visit(struct search *s, const struct pathfs_entry *entry)
         if (status != 0)
             return status;
     }
+    node.named = MAX(node.named, named);
     return consider(s, key, &node);
 }
 
@@ -216,7 +237,9 @@ static int search(struct fiber *f, struct s3_expiry *e, const char *base)
     struct s3_resolved *t;
     int status = resolve(f, e, base, &t);
 
-    if (!t || !S_ISDIR(t->last.node.mode))
+    if (t)
+        status = s3_steps_named_since(t, &t->last.node.named);
+    if (!t || status != 0 || !S_ISDIR(t->last.node.mode))
         return note(f, e, base, status);
     pathfs_walk_enter(&s.walk, &t->last.node, base, NULL)->entries->attributes = true;
     if (*base && is_selected(&s, base))

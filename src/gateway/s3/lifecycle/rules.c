@@ -348,7 +348,7 @@ static void take_earlier(struct s3_due *due, const struct s3_rule *rule, uint64_
 struct s3_due s3_rules_expiry(const struct s3_rules *rules, uint64_t day_ms, const char *key, const struct node *node,
                               const struct s3_fields *tags)
 {
-    uint64_t size = S_ISREG(node->mode) ? node->size : 0;
+    uint64_t size = S_ISREG(node->mode) ? node->size : 0, keyed = MAX(node->btime, node->named);
     struct s3_due due = {0};
 
     for (unsigned i = 0; i < rules->n; i++) {
@@ -356,10 +356,10 @@ struct s3_due s3_rules_expiry(const struct s3_rules *rules, uint64_t day_ms, con
 
         if (rule->enabled && rule->expires && s3_starts_with(key, rule->prefix) && size >= rule->size_min && size <= rule->size_max &&
             (!tags || s3_tags_include(tags, &rule->tags)))
-            take_earlier(&due, rule, rule->days ? days_after(MAX(node->btime, node->mtime), rule->days, day_ms) : rule->date_ms);
+            take_earlier(&due, rule, rule->days ? days_after(MAX(keyed, node->mtime), rule->days, day_ms) : rule->date_ms);
     }
     if (due.rule)
-        due.at_ms = MAX(due.at_ms, days_after(node->ctime, 1, day_ms));
+        due.at_ms = MAX(due.at_ms, days_after(MAX(node->ctime, keyed), 1, day_ms));
     return due;
 }
 

@@ -50,9 +50,9 @@ struct s3_due {
 };
 
 /*
- * When an object expires. Its age counts from the later of its creation and its mtime, so a file that was copied with its old mtime is
- * new. A restore from the trash or a rename changes neither, so no object expires within a day of its ctime. As in Amazon S3, the result
- * is rounded up to the end of the day. If @tags is NULL, the object is assumed to have whatever tags a rule asks for.
+ * When an object expires. Its age counts from the latest of its creation, its mtime and node->named, which the caller has set to the time
+ * when it got its key (age.h). No object expires within a day of that time or of its ctime. As in Amazon S3, the result is rounded up to
+ * the end of the day. If @tags is NULL, the object is assumed to have whatever tags a rule asks for.
  */
 struct s3_due s3_rules_expiry(const struct s3_rules *rules, uint64_t day_ms, const char *key, const struct node *node,
                               const struct s3_fields *tags);
