@@ -13,7 +13,7 @@ const anyOf = patterns => [...new Set(patterns)].map(quoted).join(' or ');
 /** @param {PublicBucket} bucket */
 function grants({read, list, bucket_acl: bucketAcl, object_acls: objectAcls}) {
   const objects = read.includes('*') ? ['every object'] : [read.length > 0 && `the keys that match ${anyOf(read)}`,
-    bucketAcl ? 'every object that does not have the ACL private' : objectAcls && 'the objects that have the ACL public-read'];
+    bucketAcl ? 'every object that is not private by its ACL or file mode' : objectAcls && 'the objects that have the ACL public-read'];
   const readable = objects.filter(part => part).join(', and ');
   const whole = bucketAcl || list.includes('*') || list.includes('');
   const listable = whole ? 'the whole bucket' : list.length > 0 && `the prefixes that match ${anyOf(list)}`;
