@@ -101,6 +101,7 @@ class Run:
         self.started = self.hung = None
         self.wrote_on_full_disk = False     # such a write is in progress, or has failed
         self.mirrored = {}          # for each mount whose mirror has run, whether the copy is complete
+        self.histories = {}         # see steps_versions.py
         self.top = 'run%d' % next(rig.numbers)
 
     def at(self, mount, path):
