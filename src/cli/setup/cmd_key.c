@@ -25,7 +25,7 @@ static const char *const plaintexts[] = {"everywhere", "loopback", "never"};
 
 static struct {
     const char *from, *dir, *ssh;
-    bool read_only, admin, replace, beside, finish, force;
+    bool read_only, admin, governance, replace, beside, finish, force;
 } given;
 
 /* ---- creating the cluster key ---- */
@@ -172,7 +172,8 @@ static void may_text(const struct key_info *k, char *out, size_t size)
     const char *path = k->dir.n ? memchr(k->dir.p, '/', k->dir.n) : NULL;
     size_t note = path ? (size_t)(path - k->dir.p) : 0; /* the leader may put "gone, was " before the path */
 
-    snprintf(out, size, "%s%s%s%.*s%s", k->flags & KEY_WRITE ? "read, write" : "read", k->flags & KEY_ADMIN ? ", administer" : "",
+    snprintf(out, size, "%s%s%s%s%.*s%s", k->flags & KEY_WRITE ? "read, write" : "read", k->flags & KEY_ADMIN ? ", administer" : "",
+             k->flags & KEY_GOVERNANCE ? ", governance" : "",
              k->dir.n ? " " : "", (int)note, path ? k->dir.p : "", k->dir.n ? cli_quote_n(k->dir.p + note, k->dir.n - note) : "");
 }
 
@@ -207,6 +208,8 @@ static int made(struct context *c, const struct key_admin_req *req)
     if (status == CLI_OK) {
         n = (int)k->name.n;
         key_print(stdout, &a);
+        if (req->flags & ~k->flags & KEY_GOVERNANCE)
+            status = cli_fail(c->cli, FAIL_TOO_OLD, "the key was created without --governance, which the leader's version does not know");
         if (own_key()->lines[0].server && own_key()->lines[0].secret != a.res.secret)
             cli_note(c->cli, "the leader derived this key from secret %" PRIu32 ", but %s begins with secret %" PRIu32 ". Copy that file "
                      "to every server, then renew the key", a.res.secret, cli_quote(own_key_path()), own_key()->lines[0].secret);
@@ -216,8 +219,8 @@ static int made(struct context *c, const struct key_admin_req *req)
         else if (req->op == KEY_RENEW)
             fprintf(stderr, "The previous key files remain valid until you run `tercet key renew %.*s --finish`.\n", n, k->name.p);
         else
-            fprintf(stderr, "Key %.*s may read%s %s%s%s%.*s.%s\n", n, k->name.p, k->flags & KEY_WRITE ? " and write" : "",
-                    k->dir.n ? cli_quote_n(k->dir.p, k->dir.n) : "all files",
+            fprintf(stderr, "Key %.*s may read%s %s%s%s%s%.*s.%s\n", n, k->name.p, k->flags & KEY_WRITE ? " and write" : "",
+                    k->dir.n ? cli_quote_n(k->dir.p, k->dir.n) : "all files", k->flags & KEY_GOVERNANCE ? ", lift governance locks" : "",
                     k->flags & KEY_ADMIN ? ", and administer the cluster" : "", k->from.n ? ", from " : "", (int)k->from.n, k->from.p,
                     k->dir.n ? " This directory is excluded from snapshots." : "");
     }
@@ -368,6 +371,7 @@ static void print_json(const struct keys_answer *a)
                                               json_text_of(k->dir), "made", (json_int_t)k->made, "session_ended", (json_int_t)k->used,
                                               "revoked", (json_int_t)k->revoked, "newest", (int)k->newest, "oldest", (int)k->oldest));
         json_object_set_new(json_array_get(keys, i), "secret", secret_json(k->secret));
+        json_object_set_new(json_array_get(keys, i), "governance", json_boolean(k->flags & KEY_GOVERNANCE));
     }
     for (uint32_t i = 0; i < a->res.uses.n; i++) {
         const struct key_use *u = &a->res.uses.items[i];
@@ -414,7 +418,8 @@ static int check(struct context *c)
 static int add(struct context *c)
 {
     struct key_admin_req req = {.op = KEY_ADD, .name = wire_str_of(c->cli->args[0]), .from = wire_str_of(given.from ? given.from : ""),
-                                .flags = (given.read_only ? 0 : KEY_WRITE) | (given.admin ? KEY_ADMIN : 0)};
+                                .flags = (given.read_only ? 0 : KEY_WRITE) | (given.admin ? KEY_ADMIN : 0) |
+                                         (given.governance ? KEY_GOVERNANCE : 0)};
     int status = given.dir ? get_dir(c, &req) : 0;
 
     return status ? status : made(c, &req);
@@ -450,6 +455,8 @@ static int set_plaintext(struct context *c)
 static const struct cli_option options[] = {
     {.name = "read-only", .text = "allow read access only", .flag = &given.read_only},
     {.name = "admin", .text = "also allow administering the cluster, and so access to all files", .flag = &given.admin, .excludes = "dir"},
+    {.name = "governance", .text = "also allow lifting governance locks and legal holds, and setting up write-once directories",
+     .flag = &given.governance, .excludes = "read-only"},
     {.name = "from", .value = "ADDRESSES", .text = "accept the key only from these addresses, such as 10.0.3.0/24,10.0.4.7",
      .string = &given.from},
     {.name = "dir", .alias = "directory", .value = "DIR", .text = "confine the key to this new directory, such as /home/web1",
@@ -469,7 +476,7 @@ static const struct cli_option options[] = {
 static const struct subcommand subcommands[] = {
     {"new", "[PATH]", "create the cluster key file on this server", "replace beside", "servers", .needs = NEEDS_FILES, .changes = true,
      .check = check, .run = create},
-    {"add", "NAME", "create a client key and print its key file to standard output", "read-only admin from dir", CHANGE(add)},
+    {"add", "NAME", "create a client key and print its key file to standard output", "read-only admin governance from dir", CHANGE(add)},
     {"list", NULL, "show the keys, their permissions and the clients that use them", .needs = NEEDS_CLUSTER, .run = list},
     {"revoke", "NAME", "invalidate a client key and disconnect its clients", CHANGE(revoke_key)},
     {"renew", "NAME", "print a new key file for a client; the previous ones work until --finish", "finish", CHANGE(renew)},

@@ -539,7 +539,7 @@ static struct key_info *change_add(struct meta_server *s, const struct request *
     l->last = MAX(l->last, server_time(s) / NS_PER_S) + 1 + env_random(s->env) % NUMBER_STEP;
     k = &l->keys.items[l->keys.n++];
     *k = (struct key_info){.id = l->last, .name = req->name, .newest = 1, .oldest = 1, .from = req->from,
-                           .flags = req->flags & (KEY_WRITE | KEY_ADMIN), .made = server_time(s), .root = req->root,
+                           .flags = req->flags & (KEY_WRITE | KEY_ADMIN | KEY_GOVERNANCE), .made = server_time(s), .root = req->root,
                            .dir = req->root ? req->dir : (struct wire_str){0}, .leap = fsm_bump_ino(s->fsm), .floor = floor};
     return k;
 }
