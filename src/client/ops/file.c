@@ -6,6 +6,7 @@
  * of data that was lost after write() had returned: reported once, by the next fsync or flush.
  */
 #include "client/inodes/kernel_size.h"
+#include "client/clock.h"
 #include "client/ops/ops.h"
 
 void tc_dir_open(struct tc_client *c, uint64_t ino)
@@ -131,6 +132,12 @@ struct open_call {
     struct tc_file **ret_file;
 };
 
+/* This only reports the error early. The leader, whose horizon may be behind the clock, refuses the write lease (PROTOCOL 21.1). */
+static bool is_locked(struct tc_client *c, const struct attr *a)
+{
+    return (a->lock & RETAIN_LEGAL_HOLD) || (a->retain_until && a->retain_until > tc_client_time(c));
+}
+
 static void open_tick(struct tc_call *call)
 {
     struct open_call *o = container_of(call, struct open_call, e.call);
@@ -148,6 +155,10 @@ static void open_tick(struct tc_call *call)
         return;
     if (ino_is_view(i->ino) && (!i->attr.below || !i->attr.file)) { /* what would be asked of the stores? */
         call_finish(call, -TC_E_BAD_MESSAGE);
+        return;
+    }
+    if ((o->flags & TC_OPEN_WRITE) && is_locked(call->c, &i->attr)) {
+        call_finish(call, -TC_E_PERM);
         return;
     }
     if (call->answered) { /* nobody would release it */
