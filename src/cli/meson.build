@@ -43,6 +43,7 @@ cli_sources = files(
   'dispatch/help.c',
   'dispatch/table.c',
   'files/cmd_clone.c',
+  'files/cmd_lock.c',
   'files/cmd_quota.c',
   'files/cmd_snapshot.c',
   'files/cmd_snapshot_admin.c',

@@ -8,7 +8,8 @@
 
 extern const struct family init_command, join_command, leave_command, rebuild_command, set_address_command, format_command, mount_command,
     umount_command;
-extern const struct family snapshot_command, mirror_command, trash_command, versions_command, clone_command, usage_command, quota_command;
+extern const struct family snapshot_command, mirror_command, trash_command, versions_command, clone_command, usage_command, quota_command,
+    lock_command;
 extern const struct family status_command, ok_to_stop_command, ready_command, events_command, top_command, stats_command, metrics_command,
     tradeoffs_command, notify_command;
 extern const struct family node_command, meta_command, client_command, recover_command, salvage_command, replicas_command, names_command,
@@ -21,7 +22,7 @@ const struct chapter chapters[] = {
     {"Setting up", FAMILIES(&init_command, &join_command, &leave_command, &rebuild_command, &set_address_command, &format_command,
                             &mount_command, &umount_command)},
     {"Files and directories", FAMILIES(&snapshot_command, &mirror_command, &trash_command, &versions_command, &clone_command,
-                                       &usage_command, &quota_command)},
+                                       &usage_command, &quota_command, &lock_command)},
     {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &notify_command, &top_command,
                             &stats_command, &metrics_command, &tradeoffs_command)},
     {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command,

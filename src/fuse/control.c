@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/build.h"
+#include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "fuse/confine.h"
@@ -138,6 +139,7 @@ static bool is_read_only(const struct tc_mount *m)
 static bool is_asked(uint32_t type)
 {
     return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE ||
+           type == MSG_RETENTION || type == MSG_RETENTION_GET ||
            type == MSG_USAGE || type == MSG_SNAPSHOT_DIFF;
 }
 
@@ -216,6 +218,26 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
     wire_arena_fini(&a);
 }
 
+/* Both requests are about the file or directory of the ioctl. */
+static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who TC_UNUSED)
+{
+    struct retention_req change = {0};
+    struct wire_arena a = {0};
+    struct fop *op = fop_new(req, node);
+    struct tc_client *c = op->m->client;
+
+    if (m->type == MSG_RETENTION_GET) {
+        op->call = tc_leader_request(c, MSG_RETENTION_GET, &(struct retention_get_req){.ino = op->ino}, trash_answered, op);
+    } else if (wire_decode(slice_of(m->body, m->len), &retention_req_schema, &a, &change) < 0 || change.op == RETENTION_BUCKET) {
+        trash_answered(op, -TC_E_INVAL, NULL, 0);
+    } else {
+        change.ino = op->ino;
+        change.uid = fuse_req_ctx(req)->uid;
+        op->call = tc_leader_request(c, MSG_RETENTION, &change, trash_answered, op);
+    }
+    wire_arena_fini(&a);
+}
+
 static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, size_t n_in, size_t n_out)
 {
     bool changes;
@@ -224,13 +246,13 @@ static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message
         fuse_reply_err(req, EINVAL);
         return;
     }
-    changes = m->type == MSG_TRASH || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE;
+    changes = m->type == MSG_TRASH || m->type == MSG_RETENTION || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE;
     if (changes && is_read_only(mount_of(req)))
         fuse_reply_err(req, EROFS);
     else if (changes && confine_is_restricted(req, node))
         fuse_reply_err(req, EPERM);
     else
-        confine(req, node, m, changes, trash);
+        confine(req, node, m, changes, m->type == MSG_RETENTION || m->type == MSG_RETENTION_GET ? retention : trash);
 }
 
 /* ---- clones ---- */

@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/tercet.h"
 #include "common/base/build.h"
@@ -28,6 +29,16 @@ static int unknown_family(const struct cli *cli, const char *word)
     return cli_usage_error(cli, "unknown command '%s'; see tercet --help", word);
 }
 
+/* A default subcommand that takes files also accepts the bare name of one that exists. */
+static const struct subcommand *default_for_file(const struct family *f, const char *word)
+{
+    for (const struct subcommand *k = f->commands; f->by_default && k->words; k++) {
+        if (command_is(k, f->by_default) && k->args && word_listed(k->args, "FILE...") && access(word, F_OK) == 0)
+            return k;
+    }
+    return NULL;
+}
+
 /* A row that is selected by an option takes precedence over the plain row with the same word. */
 static const struct subcommand *select_command(const struct family *f, const struct cli *cli)
 {
@@ -45,7 +56,7 @@ static const struct subcommand *select_command(const struct family *f, const str
             return k;
         plain = selector ? plain : k;
     }
-    return plain;
+    return plain ? plain : default_for_file(f, word);
 }
 
 /* Refuses every option that the subcommand would ignore. */
