@@ -101,6 +101,16 @@ static void files(struct metrics *m, const struct meta_status *leader)
     metrics_value(m, LABELS("state", "unavailable"), (double)leader->pgs.unavailable);
 }
 
+static void locks(struct metrics *m, const struct status_locks *l)
+{
+    FIELD_GAUGE(m, "locked_files", *l, files, "Files and versions with a running retention or a legal hold.");
+    FIELD_GAUGE(m, "locked_bytes", *l, bytes, "Size of the locked files, before replication.");
+    FIELD_GAUGE(m, "locked_compliance_bytes", *l, compliance_bytes, "Size of the files that nobody can unlock before their date.");
+    FIELD_GAUGE(m, "lock_pending_files", *l, pending, "Files in write-once directories that are waiting to be locked.");
+    gauge(m, "lock_last_expiry_timestamp_seconds", l->present, (double)l->last_expiry / (double)NS_PER_S,
+          "Time at which the last retention of a file ends, or 0.");
+}
+
 #define MIRROR_GAUGE(family, field, help) \
     EACH(m, family, METRIC_GAUGE, o, leader->snapshots.mirrors, true, LABELS("mirror", o->name, "directory", o->directory), o->field, help)
 
@@ -259,6 +269,7 @@ void metrics_cluster(struct metrics *m, const struct facts *facts)
     stores_by_themselves(m, &facts->nodes);
     files(m, r->leader);
     backups(m, r->leader);
+    locks(m, &r->leader->locks);
     clocks(m, r);
     metrics_mounts(m, facts);
 }

@@ -118,6 +118,7 @@ static void check_cluster(struct report *r)
     report_relay(r, &leader->snapshots.problems);
     report_relay(r, &leader->backup.problems);
     report_relay(r, &leader->protection.problems);
+    report_relay(r, &leader->locks.problems);
     report_relay(r, &leader->replication.problems);
     report_relay(r, &leader->salvage.problems);
     report_relay(r, &leader->cluster_key.problems);

@@ -11,6 +11,7 @@
 
 #include "admin/status_documents.h"
 #include "cli/tercet.h"
+#include "common/wire/clock.h"
 #include "namespace/mirror_name.h"
 
 /* ---- for humans --------------------------------------------------------------------------------- */
@@ -58,6 +59,29 @@ static void print_backup(const struct status_backup *b)
     printf("%s\n", b->interval_s ? "" : "; scheduled backups are disabled");
     if (b->interval_s && b->has.log_copies)
         printf("  Metadata log:      up to date on %" PRIu64 " storage node%s\n", b->log_copies, plural(b->log_copies));
+}
+
+static void print_locks(const struct status_locks *locks)
+{
+    char size[16], count[32], first[TIME_TEXT], last[TIME_TEXT], delay[DURATION_TEXT];
+
+    if (!locks->files && !locks->pending)
+        return;
+    printf("  Locked:            %s in %s file%s", format_bytes(locks->bytes, size), format_count(locks->files, count),
+           plural(locks->files));
+    if (locks->compliance_bytes)
+        printf(", %s in compliance mode", format_bytes(locks->compliance_bytes, size));
+    if (locks->held_bytes)
+        printf(", %s under legal hold", format_bytes(locks->held_bytes, size));
+    if (locks->pending)
+        printf("; %s file%s pending", format_count(locks->pending, count), plural(locks->pending));
+    printf("\n");
+    if (!locks->has.last_expiry)
+        return;
+    printf("  Locks expire:      from %s to %s", format_time(locks->next_expiry, first), format_time(locks->last_expiry, last));
+    if (locks->delay_s * NS_PER_S > CLOCK_TOLERANCE_NS)
+        printf(", up to %s late", format_duration(clock_rounded_s(locks->delay_s * NS_PER_S), NS_PER_S, delay));
+    printf("\n");
 }
 
 static void print_snapshots(const struct status_snapshots *s)
@@ -116,6 +140,7 @@ static void print_cluster(const struct meta_status *leader, const struct toleran
         printf("  Trash:             %s in %s item%s (see `tercet trash list DIR`)\n", format_bytes(leader->trash.bytes, size),
                format_count(leader->trash.names, count), plural(leader->trash.names));
     print_snapshots(&leader->snapshots);
+    print_locks(&leader->locks);
     if (leader->backup.present)
         print_backup(&leader->backup);
     printf("  Feature level:     %u\n", leader->level);
