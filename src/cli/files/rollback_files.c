@@ -9,6 +9,7 @@
  * file that they could not create again, because they could not undo that.
  */
 #include "cli/files/rollback_int.h"
+#include "common/wire/retention.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -41,6 +42,27 @@ struct tracked {
     uint64_t home_live; /* the live file of that name, if it is unchanged */
     UT_hash_handle hh;
 };
+
+/* Whether a lock keeps the live file @name as it is. In a versioned bucket it can lose its name, because it remains as a version. */
+static bool is_locked(const struct run *x, const char *name, const struct stat *is)
+{
+    const struct retention_get_req req = {.has_ctx = true};
+    struct walk_level *level = walk_here(&x->walk);
+    struct retention_res res;
+    bool locked;
+    int fd;
+
+    if (!S_ISREG(is->st_mode) || (level->marks & NOT_WRITE_ONCE))
+        return false;
+    fd = openat(here(x, LIVE), name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false; /* If it is locked, the change will fail. */
+    if (mount_request(fd, MSG_RETENTION_GET, &req, &res) != 0 || (!(res.tree_lock & RETAIN_WRITE_ONCE) && is->st_nlink == 1))
+        level->marks |= NOT_WRITE_ONCE;
+    locked = !(level->marks & NOT_WRITE_ONCE) && res.locked;
+    close_fd(&fd);
+    return locked;
+}
 
 /* ---- what the caller may do ---- */
 
@@ -452,6 +474,15 @@ static void count_leftover(struct run *x, const struct stat *is)
         scope_count(x, S_ISREG(is->st_mode) ? (uint64_t)is->st_size : 0);
 }
 
+static bool left_locked(struct run *x, const char *name, const struct stat *is)
+{
+    if (!is_locked(x, name, is))
+        return false;
+    run_problem(x, name, "is locked and was left as it is; see `tercet lock show`", 0);
+    count_leftover(x, is);
+    return true;
+}
+
 /* This name is to become a hard link to one that comes later in the walk. */
 static void wait_for_home(struct run *x, const char *name, const struct stat *is, const struct tracked *t)
 {
@@ -486,6 +517,8 @@ void file_restore(struct run *x, const char *name, const struct stat *was, const
         matched(x, name, was, is->st_ino, false);
         return;
     }
+    if (is && left_locked(x, name, is))
+        return;
     t = track(x, ino_count(was->st_ino));
     if (is && is->st_ino == t->ino)
         t->restored = true; /* It has this name, so its others may go. */
@@ -514,8 +547,11 @@ void file_restore(struct run *x, const char *name, const struct stat *was, const
 
 bool file_delete(struct run *x, const char *name, const struct stat *is, bool name_needed)
 {
-    struct tracked *stray = in_the_way(x, name, is);
+    struct tracked *stray;
 
+    if (left_locked(x, name, is))
+        return false;
+    stray = in_the_way(x, name, is);
     if (!caller_may_change(x)) {
         run_problem(x, name, "cannot delete", -EACCES);
     } else if (stray) {

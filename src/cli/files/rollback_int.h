@@ -19,6 +19,7 @@ enum {
     HOLDS_PROBLEM = 2, /* Something in it could not be restored or deleted. */
     ENTRIES_CHANGED = 4, /* Its entries have changed, or would, which changes its modification time. */
     CREATED = 8, /* This pass has created it. */
+    NOT_WRITE_ONCE = 16, /* Its files need not be checked for locks. */
 };
 
 enum pass_kind {
