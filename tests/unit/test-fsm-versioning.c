@@ -329,6 +329,7 @@ START_TEST(the_tree_keeps_its_shape)
     FAILS(w_get_x(&w, d), BUSY);
     make(d, "sub", S_IFDIR, LEASE_X);
     ck_assert(!w.entry.has_grant);
+    FAILS(w_rename(&w, INO_ROOT, "home", bucket, "d", 0), XDEV); /* and not NOTEMPTY, after which a gateway would delete d */
 }
 
 START_TEST(leases_and_links_from_before)

@@ -371,14 +371,19 @@ static int rename_check(struct fsm *f, const struct rename_req *req, struct name
     bool exchange = req->flags & RENAME_FLAG_EXCHANGE;
     int r = rename_find(f, req, op);
 
-    if (r == 0)
-        r = rename_plan(f, req, op);
-    if (r == 0 && op->plan.n && !batched)
-        r = rename_locks_check(f, req, op, exchange);
-    if (r == 0 && op->plan.n)
-        r = move_check(f, op, NS_INODE, NS_DIR, exchange, batched);
-    if (r == 0 && op->plan.n && exchange)
-        r = move_check(f, op, NS_REPLACED, NS_DIR2, exchange, batched);
+    if (r != 0)
+        return r;
+    r = rename_plan(f, req, op);
+    /* After these errors, callers delete the target and try again, so they must learn first if that would be in vain. */
+    if (op->plan.n || r == -TC_E_NOTEMPTY || r == -TC_E_ISDIR || r == -TC_E_NOTDIR) {
+        int refusal = batched ? 0 : rename_locks_check(f, req, op, exchange);
+
+        if (refusal == 0)
+            refusal = move_check(f, op, NS_INODE, NS_DIR, exchange, batched);
+        if (refusal == 0 && exchange)
+            refusal = move_check(f, op, NS_REPLACED, NS_DIR2, exchange, batched);
+        r = refusal < 0 ? refusal : r;
+    }
     if (r == 0 && op->plan.n && !batched)
         r = quota_move(f, op->inodes[NS_INODE], op->inodes[NS_DIR], op->inodes[NS_REPLACED], op->inodes[NS_DIR2], exchange);
     return r;
