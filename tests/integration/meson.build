@@ -55,6 +55,7 @@ default_tests = [
   'previous data',
   'previous data second',
   'previous data third',
+  'versions-kept restore',
   'clones',
   'csi-controller',
   'snapshots',
@@ -197,6 +198,7 @@ full_tests = [
   'fast third',
   'shared-writes third',
   'fencing d21ffa7',
+  'versions-kept previous',
   'umount-paths third',
   'csi-controller kills model',
   'mirror-faults',
@@ -260,7 +262,7 @@ sanitized_tests += ['csi-node']
 # These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
   's3-reads',
-  'csi-node',
+  'csi-node', 'versions-kept',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
   'handles', 'interrupted-reads', 'kernel-caches', 'keys', 'library', 'library-errors', 'library-threads', 'linked-renames',

@@ -7,6 +7,7 @@
 #include "meta/retention/retention.h"
 #include "meta/server/server_expiry.h"
 #include "meta/server/server_internal.h"
+#include "meta/versions/versions.h"
 
 uint64_t server_lock_horizon(struct meta_server *s)
 {
@@ -140,5 +141,6 @@ void retention_status(struct meta_server *s, struct meta_status *d)
     if (linked)
         (void)problem_add(d, PROBLEM_LOCK_BLOCKED, 0, "hard links keep %" PRIu64 " file%s in write-once directories from being locked",
                           linked, plural(linked));
+    versions_status(s, d);
     d->locks.problems = problems_from(&d->problems, first);
 }

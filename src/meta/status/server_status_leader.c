@@ -18,7 +18,6 @@
 #include "meta/nodes/server_replication.h"
 #include "meta/nodes/server_salvage.h"
 #include "meta/nodes/server_shortage.h"
-#include "meta/versions/versions.h"
 
 #define ORPHANS_COUNTED 256
 
@@ -322,7 +321,6 @@ static void add_features(struct meta_server *s, struct meta_status *d)
     capacity_status(s, d);
     keys_status(s, d);
     quotas_status(s, d);
-    versions_status(s, d);
     expiry_problems(s, d);
     d->unclean = MAX(s->lead->unclean_count, s->lead->unclean_seen) + add_silent(s, d);
     fenced_status(s, d);

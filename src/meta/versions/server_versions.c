@@ -112,5 +112,5 @@ void versions_status(struct meta_server *s, struct meta_status *d)
                     gateway.client);
     p->cure = "upgrade or stop the gateway";
     p->subject.name = status_client_name(d, &gateway);
-    p->mount = true;
+    p->severity = SEVERITY_WARNING;
 }
