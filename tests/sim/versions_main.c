@@ -8,7 +8,7 @@
  * the same files. The checks:
  * - The invariants of the table hold after every log entry.
  * - An acknowledged version can be found by its ID and has its content, during the run and at the end, unless a request has named it.
- * - A version whose deletion was acknowledged is gone.
+ * - A version whose deletion was acknowledged is gone, and one that was uploaded with a legal hold stays.
  */
 #include <stdio.h>
 #include <string.h>
@@ -17,6 +17,7 @@
 #include "meta/versions/versions.h"
 #include "pathfs/publish.h"
 #include "pathfs/reader.h"
+#include "pathfs/retention.h"
 #include "pathfs/versions.h"
 #include "pathfs/writer.h"
 #include "sim/nemesis.h"
@@ -30,6 +31,7 @@ static const char *const keys[KEYS] = {"a", "b", "d/a", "d/b"};
 struct upload {
     unsigned key;
     uint64_t id; /* 0 until it is acknowledged */
+    bool held;
     enum { KEPT, IN_DOUBT, DELETED } fate;
 };
 
@@ -110,7 +112,8 @@ static int any_target(void *arg TC_UNUSED, const struct node *target TC_UNUSED, 
 
 static int upload(struct fiber *f, unsigned key, bool versioned)
 {
-    const struct versioning_req version = {.bucket = w.bucket, .key = wire_str_of(keys[key])};
+    const struct versioning_req version = {.bucket = w.bucket, .key = wire_str_of(keys[key]),
+                                           .lock = versioned && draw(5) == 0 ? RETAIN_LEGAL_HOLD : 0};
     const unsigned number = w.n_uploads++;
     struct node dir;
     struct pathfs_publication p = {.dir = &dir, .name = place(f, key, &dir).name, .check = any_target};
@@ -123,7 +126,7 @@ static int upload(struct fiber *f, unsigned key, bool versioned)
     r = r != 0 ? r : pathfs_publish(f, temp, &p);
     cluster_log(w.c, "upload %u to %s: %s, version %" PRIx64, number, keys[key], tc_error_name(r), p.version_id);
     if (r == 0)
-        w.uploads[number] = (struct upload){.key = key, .id = versioned ? p.version_id : VERSION_NULL};
+        w.uploads[number] = (struct upload){.key = key, .id = versioned ? p.version_id : VERSION_NULL, .held = version.lock != 0};
     w.acknowledged += r == 0;
     return r;
 }
@@ -144,8 +147,8 @@ static void drop(struct fiber *f, struct upload *u)
 {
     if (!u->id || u->fate != KEPT)
         return;
-    u->fate = IN_DOUBT;
-    if (erase(f, u->key, u->id) == 0) {
+    u->fate = u->held ? KEPT : IN_DOUBT;
+    if (erase(f, u->key, u->id) == 0 && !u->held) {
         u->fate = DELETED;
         w.dropped++;
     }
@@ -274,6 +277,7 @@ static int prepare(struct fiber *f, void *arg TC_UNUSED)
     for (unsigned key = 0; key < KEYS && r == 0; key++)
         r = upload(f, key, false);
     r = r != 0 ? r : pathfs_versioning(f, enable, (struct pathfs_user){0}, &(struct versioning_res){0});
+    r = r != 0 ? r : pathfs_retention(f, (struct retention_req){.op = RETENTION_BUCKET, .ino = w.bucket});
     if (r != 0)
         cluster_fail(w.c, "the bucket cannot be prepared: %s", tc_error_name(r));
     w.done = true;
