@@ -59,6 +59,7 @@ void server_reply_body(struct meta_server *s, uint64_t peer, uint64_t id, uint16
     if (!store_whole(s))
         return;
     s->n.replies++;
+    events_answered(s, peer, id, status);
     (void)env_send(s->port, peer, wire_frame_of_body(&h, body), NULL); /* as above */
 }
 
