@@ -33,7 +33,7 @@ static int unknown_family(const struct cli *cli, const char *word)
 static const struct subcommand *default_for_file(const struct family *f, const char *word)
 {
     for (const struct subcommand *k = f->commands; f->by_default && k->words; k++) {
-        if (command_is(k, f->by_default) && k->args && word_listed(k->args, "FILE...") && access(word, F_OK) == 0)
+        if (command_is(k, f->by_default) && k->args && strcmp(k->args, "FILE...") == 0 && access(word, F_OK) == 0)
             return k;
     }
     return NULL;
