@@ -527,6 +527,12 @@ int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req)
     return call_wait(a);
 }
 
+int a_leader_request(struct actor *a, uint16_t type, const void *req)
+{
+    CALL(a, "leader request", tc_leader_request(a->cl->tc, type, req, on_trash, a));
+    return call_wait(a);
+}
+
 int a_block_versions(struct actor *a, uint64_t view, uint64_t count)
 {
     CALL(a, "block versions", tc_block_versions(a->cl->tc, view, 0, count, on_trash, a));

@@ -79,6 +79,7 @@ int a_snapshot(struct actor *a, uint64_t dir, const char *name); /* ino: the dir
 int a_snapshot_remove(struct actor *a, uint64_t dir, const char *name);
 int a_schedule(struct actor *a, uint64_t dir, const struct schedule *schedule);
 int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req); /* data, len: the encoded reply */
+int a_leader_request(struct actor *a, uint16_t type, const void *req);     /* likewise */
 int a_block_versions(struct actor *a, uint64_t view, uint64_t count); /* data: a struct tc_block_versions */
 int a_list(struct actor *a, uint64_t ino); /* entries, n_entries: the whole directory */
 int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_file);
