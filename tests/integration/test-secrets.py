@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests changing the cluster key of a running cluster, as docs/guide/security.md describes it.
+"""Tests changing the cluster key of a running cluster, as docs/guide/security.md and tercet(1) describe it.
 
 The key is replaced at once after a theft, rotated gradually, recreated after all copies are lost, and introduced into a plaintext cluster.
 Daemons check their key file only every 10 s, so the test mostly waits, and each part runs in its own process with its own cluster.

@@ -133,6 +133,7 @@ class Model:
     def __init__(self):
         self.root = Node(DIRECTORY, 0o777)
         self.deleted_open = {}      # of each deleted file that is still open: its Charge, or None if it was below no quota
+        self.locked = {}            # of each name in the write-once directory: how it was locked, and its content
 
     def trail(self, path):
         """The nodes from the root to @path. The last is None if the path does not exist."""
