@@ -319,13 +319,13 @@ def bad_requests(r):
     connection.request('PUT', url, body[:1000], {**headers, 'content-length': str(len(body))})
     connection.close()
 
-    for name in ('retention', 'legal-hold', 'renameObject', 'unheard-of'):
+    for name in ('restore', 'torrent', 'renameObject', 'unheard-of'):
         for method in ('PUT', 'POST', 'DELETE'):
             assert name.encode() in a.request(method, '/guarded/f', b'<x/>', {name: ''}).expect(501, 'NotImplemented').body
     for name in ('replication', 'encryption'):
         for method in ('PUT', 'DELETE'):
             a.request(method, '/guarded', b'<x/>', {name: ''}).expect(501, 'NotImplemented')
-    for name, value in (('x-amz-server-side-encryption', 'AES256'), ('x-amz-object-lock-mode', 'COMPLIANCE'),
+    for name, value in (('x-amz-server-side-encryption', 'AES256'), ('x-amz-storage-class', 'GLACIER'),
                         ('x-amz-acl', 'public-read-write'),
                         ('x-amz-write-offset-bytes', '6'), ('x-amz-checksum-sha384', 'AA==')):
         assert name.encode() in a.request('PUT', '/guarded/f', b'x', **{name: value}).expect(501, 'NotImplemented').body

@@ -14,6 +14,12 @@
 #include "gateway/s3/protocol/xml.h"
 #include "gateway/s3/service.h"
 
+/* The lock that an upload asks for (versions/lock.h). */
+struct s3_lock {
+    uint32_t flags; /* enum lock_flags */
+    uint64_t until;
+};
+
 struct s3_request {
     struct s3 *s3;
     struct fiber *f;
@@ -30,6 +36,7 @@ struct s3_request {
     struct s3_xml *document;      /* the body, for operations that take XML; NULL if it is empty */
     struct s3_fields *tags;       /* of the object or bucket that is written or read (operations/tagging.h); NULL: none */
     enum s3_acl acl;              /* of the object or bucket that is written */
+    struct s3_lock lock;          /* of the object that is written */
     struct bytes out;             /* the XML document of the response */
 
     char id[17];

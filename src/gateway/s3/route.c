@@ -2,7 +2,7 @@
 /*
  * The entry point of the S3 port, s3_serve(). It authenticates a request by its signature, selects the operation from a table, checks that
  * the user may perform it, resolves the bucket and key, and calls the handler. Headers that ask for an unimplemented feature, such as
- * encryption or object lock, are refused with 501.
+ * encryption, are refused with 501.
  *
  *   headers ──► signature ──► operation ──► unsupported features ──► role ──► bucket and key ──► XML body, if any ──► handler
  *
@@ -17,6 +17,7 @@
 #include "gateway/s3/operations/post.h"
 #include "gateway/s3/protocol/query.h"
 #include "gateway/s3/versions/headers.h"
+#include "gateway/s3/versions/lock.h"
 
 enum target { SERVICE, BUCKET, OBJECT };
 enum {
@@ -26,6 +27,7 @@ enum {
     OWN_CHECKSUM = 8,  /* the checksum headers describe the object instead of the body */
     NEEDS_NO_BUCKET = 16,
     CONDITIONAL = 32, /* a change that honors If-Match and If-None-Match */
+    LOCKS = 64,       /* an upload that honors the x-amz-object-lock- headers */
     UPLOADS = 512,    /* a change that needs only the role upload, within the limits of rights.h */
     FORM = 1024,      /* the only operation for a request that is signed in a form */
 };
@@ -65,6 +67,7 @@ static const struct operation_route {
     {"PutBucketTagging", "PUT", BUCKET, WRITES | DOCUMENT, "tagging", "", s3_put_bucket_tagging},
     {"DeleteBucketTagging", "DELETE", BUCKET, WRITES, "tagging", "", s3_delete_bucket_tagging},
     {"GetObjectLockConfiguration", "GET", BUCKET, 0, "object-lock", "", s3_get_object_lock},
+    {"PutObjectLockConfiguration", "PUT", BUCKET, WRITES | DOCUMENT, "object-lock", "", s3_put_object_lock},
     {"ListMultipartUploads", "GET", BUCKET, 0, "uploads", "prefix delimiter max-uploads encoding-type key-marker upload-id-marker",
      s3_list_uploads},
     {"ListObjectVersions", "GET", BUCKET, 0, "versions", LISTING "key-marker version-id-marker", s3_list_versions},
@@ -79,6 +82,10 @@ static const struct operation_route {
     {"GetObjectTagging", "GET", OBJECT, 0, "tagging", "versionId", s3_get_tagging},
     {"PutObjectTagging", "PUT", OBJECT, WRITES | DOCUMENT, "tagging", "versionId", s3_put_tagging},
     {"DeleteObjectTagging", "DELETE", OBJECT, WRITES, "tagging", "versionId", s3_delete_tagging},
+    {"GetObjectRetention", "GET", OBJECT, 0, "retention", "versionId", s3_get_retention},
+    {"PutObjectRetention", "PUT", OBJECT, WRITES | UPLOADS | DOCUMENT, "retention", "versionId", s3_put_retention},
+    {"GetObjectLegalHold", "GET", OBJECT, 0, "legal-hold", "versionId", s3_get_legal_hold},
+    {"PutObjectLegalHold", "PUT", OBJECT, WRITES | DOCUMENT, "legal-hold", "versionId", s3_put_legal_hold},
     {"GetObjectAttributes", "GET", OBJECT, 0, "attributes", "versionId", s3_get_attributes},
     {"ListParts", "GET", OBJECT, 0, "uploadId", "max-parts part-number-marker", s3_list_parts},
     {"GetObject", "GET", OBJECT, 0, NULL, READING, s3_get_object},
@@ -86,11 +93,11 @@ static const struct operation_route {
     {"PutObjectAcl", "PUT", OBJECT, WRITES | DOCUMENT, "acl", "versionId", s3_put_acl},
     {"UploadPartCopy", "PUT", OBJECT, WRITES | UPLOADS | COPIES, "uploadId", "partNumber", s3_upload_part_copy},
     {"UploadPart", "PUT", OBJECT, WRITES | UPLOADS, "uploadId", "partNumber", s3_upload_part},
-    {"CopyObject", "PUT", OBJECT, WRITES | UPLOADS | COPIES | CONDITIONAL, NULL, "", s3_copy_object},
-    {"PutObject", "PUT", OBJECT, WRITES | UPLOADS | CONDITIONAL, NULL, "", s3_put_object},
-    {"PostObject", "POST", OBJECT, WRITES | UPLOADS | CONDITIONAL | FORM, NULL, "", s3_put_object},
-    {"CreateMultipartUpload", "POST", OBJECT, WRITES | UPLOADS, "uploads", "", s3_create_upload},
-    {"CompleteMultipartUpload", "POST", OBJECT, WRITES | UPLOADS | DOCUMENT | OWN_CHECKSUM | CONDITIONAL, "uploadId", "",
+    {"CopyObject", "PUT", OBJECT, WRITES | UPLOADS | COPIES | CONDITIONAL | LOCKS, NULL, "", s3_copy_object},
+    {"PutObject", "PUT", OBJECT, WRITES | UPLOADS | CONDITIONAL | LOCKS, NULL, "", s3_put_object},
+    {"PostObject", "POST", OBJECT, WRITES | UPLOADS | CONDITIONAL | LOCKS | FORM, NULL, "", s3_put_object},
+    {"CreateMultipartUpload", "POST", OBJECT, WRITES | UPLOADS | LOCKS, "uploads", "", s3_create_upload},
+    {"CompleteMultipartUpload", "POST", OBJECT, WRITES | UPLOADS | DOCUMENT | OWN_CHECKSUM | CONDITIONAL | LOCKS, "uploadId", "",
      s3_complete_upload},
     {"AbortMultipartUpload", "DELETE", OBJECT, WRITES | UPLOADS, "uploadId", "", s3_abort_upload},
     {"DeleteObject", "DELETE", OBJECT, WRITES | UPLOADS, NULL, "versionId", s3_delete_object},
@@ -100,10 +107,9 @@ static const struct operation_route {
 static const struct {
     const char *prefix, *harmless;
 } unsupported_headers[] = {
-    {"x-amz-bucket-object-lock-enabled", "false False"},
+    {"x-amz-bucket-object-lock-enabled", "false False true True TRUE"},
     {"x-amz-copy-source-server-side-encryption", ""},
     {"x-amz-grant-", ""},
-    {"x-amz-object-lock-", ""},
     {"x-amz-object-ownership", "BucketOwnerEnforced BucketOwnerPreferred ObjectWriter"},
     {"x-amz-server-side-encryption", ""},
     {"x-amz-storage-class", "STANDARD REDUCED_REDUNDANCY"},
@@ -149,6 +155,8 @@ static bool is_supported(const struct s3_field *header, unsigned flags)
         if (s3_starts_with(header->name, unsupported_headers[i].prefix))
             return !*header->value || s3_has_word(unsupported_headers[i].harmless, header->value);
     }
+    if (s3_starts_with(header->name, S3_LOCK_HEADERS))
+        return !*header->value || (flags & LOCKS);
     if (strcmp(header->name, "x-amz-checksum-algorithm") == 0)
         return !*header->value || s3_checksum_find(header->value);
     if (s3_starts_with(header->name, "x-amz-checksum-"))
@@ -245,6 +253,8 @@ static int perform(struct s3_request *r)
         return r->host_bucket ? s3_fail_because(r, S3_NO_BUCKET, "The bucket %s, which the host name begins with, does not exist. "
                                                 "If the whole host name is the gateway's, add it to the setting names.", r->bucket)
                               : S3_NO_BUCKET;
+    if (status == 0 && (o->flags & LOCKS))
+        status = s3_lock_from_headers(r);
     if (status == 0 && (o->flags & WRITES) && r->acl == S3_ACL_PUBLIC)
         status = s3_public_admit_acl(r);
     if (status == 0 && (o->flags & DOCUMENT))

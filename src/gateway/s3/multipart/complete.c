@@ -21,6 +21,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/versions/headers.h"
+#include "gateway/s3/versions/lock.h"
 
 struct completion {
     struct s3_request *r;
@@ -103,6 +104,7 @@ static int complete(struct completion *c)
     status = status ? status : s3_scan_page(c->r->f, parts, c->upload.dir);
     status = status ? status : (int)make_record(c, parts);
     status = status ? status : s3_acl_load(c->r->f, c->upload.dir, &c->r->acl);
+    status = status ? status : s3_lock_from_upload(c->r, &c->upload.dir->record);
     status = status ? status : s3_tags_from_object(c->r, c->upload.dir);
     if (status != 0)
         return status;

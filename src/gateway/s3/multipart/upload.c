@@ -13,6 +13,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/lock.h"
 #include "pathfs/remove.h"
 #include "pathfs/resolve.h"
 
@@ -129,6 +130,7 @@ int s3_create_upload(struct s3_request *r)
     s3_fields_add(record, "key", fiber_own(r->f, s3_url_encode(r->key, true)));
     s3_fields_add(record, "user", r->user->name);
     status = status ? status : s3_tags_from_header(r);
+    status = status ? status : s3_lock_to_upload(r, record);
     status = status ? status : (int)read_checksum_type(r, record);
     status = status ? status : (int)s3_record_add_headers(record, &r->message.headers);
     if (status != 0)

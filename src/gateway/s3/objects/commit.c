@@ -12,6 +12,7 @@
 #include "gateway/s3/objects/tags.h"
 #include "gateway/s3/objects/verify.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/lock.h"
 #include "gateway/s3/versions/select.h"
 
 #define ATTEMPTS_MAX 100
@@ -120,11 +121,15 @@ static int publish_file(struct s3_request *r, struct pathfs_temp *temp, struct s
     p.mime_type = type_given(s3_field(&o->record, "content-type"), p.name, type) ? type : NULL;
     if (s3_key_versioning(t)) {
         version = s3_versioning_request(t, VERSIONING_PUT);
+        version.lock = r->lock.flags;
+        version.retain_until = r->lock.until;
         p.version = &version;
+    } else if (r->lock.flags) { /* Another bucket has taken the name during the upload. */
+        return S3_LOCK_OFF;
     }
     status = pathfs_publish(r->f, temp, &p);
     o->node.version = p.version_id;
-    return status;
+    return p.version ? s3_lock_status(status) : status;
 }
 
 /* The directory may have been pruned just before it was marked. */

@@ -13,6 +13,7 @@
 #include "gateway/s3/objects/verify.h"
 #include "gateway/s3/protocol/key.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/lock.h"
 #include "gateway/s3/versions/select.h"
 
 #define ATTEMPTS_MAX 100
@@ -157,7 +158,7 @@ static int attempt(struct s3_resolved *t, const struct s3_remove_if *c, struct s
     if (s3_key_versioning(t)) {
         status = t->version ? drop_version(t, c, out) : add_marker(t, c, out);
         if (status != 0)
-            return pathfs_is_gone(status) ? -TC_E_CHANGED : status == -TC_E_PERM ? S3_LOCKED : status;
+            return pathfs_is_gone(status) ? -TC_E_CHANGED : s3_lock_status(status);
     } else if (c->noncurrent || c->oldest) {
         return S3_PRECONDITION;
     } else if (t->path.dir) {

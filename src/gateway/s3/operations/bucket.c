@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The S3 operations ListBuckets, HeadBucket, CreateBucket and DeleteBucket. A bucket is a directory in the home directory of the access
+ * The S3 operations that list, locate, check, create and delete buckets. A bucket is a directory in the home directory of the access
  * key. Creating one that exists succeeds. A bucket can be deleted if it holds nothing but directories that are not objects, and neither it
  * nor any of them has settings of its own (objects/empty_tree.h). Its unfinished multipart uploads are deleted in the background.
  */
@@ -13,6 +13,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/rights.h"
+#include "gateway/s3/versions/lock.h"
 #include "gateway/s3/versions/versioning.h"
 
 #define BUCKETS_MAX 10000 /* in one response, as in S3 */
@@ -47,11 +48,22 @@ int s3_list_buckets(struct s3_request *r)
     return s3_respond_xml(r, "ListAllMyBucketsResult");
 }
 
+int s3_get_location(struct s3_request *r)
+{
+    s3_xml_root(&r->out, "LocationConstraint");
+    return s3_respond_xml(r, "LocationConstraint");
+}
+
 /* The region is the one that the empty result of GetBucketLocation stands for. */
 int s3_head_bucket(struct s3_request *r)
 {
     s3_add(r, "x-amz-bucket-region", "us-east-1");
     return s3_respond(r, 200);
+}
+
+static bool asks_for_lock(const struct s3_request *r)
+{
+    return strcasecmp(s3_field_text(&r->message.headers, "x-amz-bucket-object-lock-enabled"), "true") == 0;
 }
 
 /* A client that makes sure of its bucket before each upload must not publish the objects that are already there. */
@@ -60,6 +72,8 @@ static int check_existing(struct s3_request *r)
     const char *acl = NULL;
     int status = s3_resolved_has_bucket(r->resolved) ? 0 : S3_NAME_TAKEN;
 
+    if (status == 0 && asks_for_lock(r) && !(r->resolved->steps[1].lock & RETAIN_OBJECT_LOCK))
+        return S3_BUCKET_EXISTS;
     if (status != 0 || r->acl != S3_ACL_PUBLIC)
         return status;
     status = s3_own_setting_get(r->f, r->s3, S3_BUCKET_OF(r->resolved), S3_SETTING_ACL, &acl);
@@ -94,6 +108,8 @@ int s3_create_bucket(struct s3_request *r)
         if (!s3_bucket_name_valid(r->bucket))
             return S3_BAD_BUCKET_NAME;
         status = ino_is_view(home->ino) ? S3_DENIED : pathfs_mkdir(r->f, home, r->bucket, user_identity(r->user), &made);
+        if (status == 0 && asks_for_lock(r))
+            status = s3_lock_new_bucket(r, made.ino);
         if (status == 0 && without_acls)
             status = s3_setting_set(r->f, made.ino, S3_SETTING_OWNERSHIP, "BucketOwnerEnforced");
         if (status == 0 && without_acls) /* Release 0.3.0 knows only the block. */

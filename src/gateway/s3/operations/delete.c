@@ -6,6 +6,7 @@
 #include "gateway/s3/objects/remove.h"
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/versions/headers.h"
+#include "gateway/s3/versions/lock.h"
 
 #define BATCH_MAX 1000
 #define FLIGHT 16 /* keys that are deleted at a time */
@@ -13,7 +14,8 @@
 int s3_delete_object(struct s3_request *r)
 {
     const struct s3_remove_if conditions = {.etag = s3_header(r, "if-match"), .size = s3_header(r, "x-amz-if-match-size"),
-                                            .mtime = s3_header(r, "x-amz-if-match-last-modified-time")};
+                                            .mtime = s3_header(r, "x-amz-if-match-last-modified-time"),
+                                            .bypass_governance = s3_bypasses_governance(r)};
     struct s3_removal done;
     int status = s3_remove_and_describe(r->resolved, &conditions, &done);
 
@@ -61,7 +63,8 @@ static int remove_element(struct fiber *f, const struct s3_request *r, const str
 {
     const char *version = s3_xml_child_text(e, "VersionId"), *key = s3_key_trim(s3_xml_child_text(e, "Key"));
     const struct s3_remove_if conditions = {.etag = s3_xml_child_text(e, "ETag"), .size = s3_xml_child_text(e, "Size"),
-                                            .mtime = s3_xml_child_text(e, "LastModifiedTime")};
+                                            .mtime = s3_xml_child_text(e, "LastModifiedTime"),
+                                            .bypass_governance = s3_bypasses_governance(r)};
     struct s3_resolved *t;
     struct path path;
     int status;

@@ -16,6 +16,7 @@
 #include "gateway/s3/operations/handlers.h"
 #include "gateway/s3/operations/tagging.h"
 #include "gateway/s3/versions/headers.h"
+#include "gateway/s3/versions/lock.h"
 
 #define OVERRIDE "response-"
 #define SMALL_MAX (64u << 10) /* an object up to this size is sent together with its headers */
@@ -95,6 +96,7 @@ static int respond(struct getting *g, const char *data)
     add_validators(g);
     for (unsigned i = data ? 1 : 0; i < headers.n; i++)
         s3_add(r, headers.items[i].name, headers.items[i].value);
+    s3_add_lock_headers(r, &g->object->node);
     s3_add(r, "Accept-Ranges", "bytes");
     if (!host_in(r->s3->script_hosts, s3_field_text(&r->message.headers, "host")))
         s3_add(r, "Content-Security-Policy", type_policy(headers.items[0].value, true));

@@ -21,6 +21,7 @@
     E(NOT_KEPT, 403, "AccessDenied", "A key with the role upload can replace or delete objects only while versioning is enabled.")       \
     E(DENIED, 403, "AccessDenied", "Access to this name is not allowed.")                                                                \
     E(LOCKED, 403, "AccessDenied", "The object is under retention or legal hold, or the gateway's own key lacks the right.")             \
+    E(GATEWAY_GOVERNANCE, 403, "AccessDenied", "The gateway's own key lacks the governance right; see tercet key add --governance.")     \
     E(UNSIGNED_HEADER, 403, "AccessDenied", "The Host header and all x-amz- headers must be signed.")                                    \
     E(NO_DATE, 403, "AccessDenied", "The request has no valid x-amz-date or Date header.")                                               \
     E(EXPIRED, 403, "AccessDenied", "The presigned URL has expired, or its lifetime exceeds 7 days.")                                    \
@@ -85,6 +86,14 @@
     E(BAD_PART_ORDER, 400, "InvalidPartOrder", "The parts must be listed in ascending order.")                                           \
     E(COPY_TO_ITSELF, 400, "InvalidRequest", "Copying an object onto itself requires x-amz-metadata-directive: REPLACE.")                \
     E(COPY_OF_MARKER, 400, "InvalidRequest", "The source of a copy cannot be a delete marker.")                                          \
+    E(LOCK_OFF, 400, "InvalidRequest", "Object lock is not enabled for this bucket.")                                                    \
+    E(NOT_LOCKABLE, 400, "InvalidRequest", "Keys that end with a slash, or that cannot be uploaded, have no versions or locks.")         \
+    E(BAD_LOCK, 400, "InvalidArgument", "A retention is GOVERNANCE or COMPLIANCE with an ISO 8601 date, and a legal hold ON or OFF.")    \
+    E(LATE_LOCK, 400, "InvalidRequest", "The lock of a multipart upload must be given when the upload is created.")                      \
+    E(PAST_DATE, 400, "InvalidArgument", "The retain-until date must be in the future.")                                                 \
+    E(BAD_PERIOD, 400, "InvalidRetentionPeriod", "The default retention must be between 1 day and 200 years.")                           \
+    E(RETENTION_TOO_LONG, 400, "InvalidRetentionPeriod", "The retention exceeds 200 years, or the maximum of tercet lock policy.")       \
+    E(COMPLIANCE_OFF, 400, "InvalidRequest", "Compliance mode is off; an administrator enables it with tercet lock policy --max.")       \
     E(NO_BUCKET, 404, "NoSuchBucket", "The bucket does not exist.")                                                                      \
     E(NO_KEY, 404, "NoSuchKey", "The key does not exist.")                                                                               \
     E(NO_VERSION, 404, "NoSuchVersion", "The key has no version with this ID.")                                                          \
@@ -94,12 +103,14 @@
     E(NO_CORS, 404, "NoSuchCORSConfiguration", "The bucket has no CORS configuration.")                                                  \
     E(NO_LIFECYCLE, 404, "NoSuchLifecycleConfiguration", "The bucket has no lifecycle configuration.")                                   \
     E(NO_LOCK, 404, "ObjectLockConfigurationNotFoundError", "The bucket has no object lock configuration.")                              \
+    E(NO_RETENTION, 404, "NoSuchObjectLockConfiguration", "This version has no retention.")                                              \
     E(NO_TAGS, 404, "NoSuchTagSet", "The bucket has no tags.")                                                                           \
     E(IS_MARKER, 405, "MethodNotAllowed", "This version is a delete marker, which can only be deleted.")                                 \
     E(NESTED_VERSIONING, 409, "InvalidBucketState", "A directory above or below this bucket is versioned or write-once.")                \
     E(TOO_MANY_VERSIONED, 409, "InvalidBucketState", "The cluster has reached its limit of versioned and write-once directories.")       \
     E(LOCK_NEEDS_VERSIONING, 409, "InvalidBucketState", "Object lock requires versioning to be enabled, and to stay so.")                \
     E(VERSION_OBSTRUCTED, 409, "KeyConflict", "The previous version cannot become current, because another file is in its path.")        \
+    E(HARD_LINKS, 409, "KeyConflict", "The file has another name, possibly in the trash, so it cannot be locked.")                       \
     E(HAS_VERSIONS, 409, "BucketNotEmpty", "The bucket has versions or delete markers; delete each by its version ID.")                  \
     E(NOT_EMPTY, 409, "BucketNotEmpty", "The bucket's directory contains files or has snapshots.")                                       \
     E(NAME_TAKEN, 409, "BucketAlreadyExists", "A file has the name of this bucket.")                                                     \
