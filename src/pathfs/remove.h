@@ -10,7 +10,7 @@
 
 #include "pathfs/calls.h"
 
-#define PATHFS_HAS_SNAPSHOTS TC_E_NODATA /* A directory in the tree has snapshots, or another client keeps filling it. */
+#define PATHFS_HAS_SNAPSHOTS TC_E_NODATA /* A directory in the tree has snapshots or versions, or another client keeps filling it. */
 
 /* Deletes the file or directory @at, with everything below it. */
 int pathfs_remove(struct fiber *f, struct pathfs_name at, struct pathfs_user user);

@@ -87,14 +87,16 @@ static int copy(struct transfer *t)
     struct pathfs_copy c = {.top = t->move.top, .source = t->move.from, .shallow = depth && strcmp(depth, "0") == 0};
     size_t mark = fiber_mark(t->rq->f);
     int r = create_staging(t, &c);
+    bool is_device;
 
     r = r < 0 ? r : pathfs_copy_tree(t->rq->f, &c, t->source.ino, STAGED);
     if (r == -TC_E_CHANGED && !expected_is_set(&t->move.from.expect))
         r = files_overwritten(x);
+    is_device = r == -TC_E_PERM; /* From the rename, that error means a locked destination. */
     r = r < 0 ? r : check_source(t);
     r = r < 0 ? r : rename_copy(t, c.into.ino);
     fiber_release(t->rq->f, mark);
-    if (r == -TC_E_PERM)
+    if (is_device)
         return exchange_error(x, 409, "device", "copy it through a mount, as root", "cannot copy the device file %s", c.culprit);
     if (r == -TC_E_LIMIT)
         return exchange_error(x, 409, "too_deep", "copy it through a mount", "the directories are nested too deeply to be copied");
