@@ -32,6 +32,7 @@ int s3_versioning_set(struct s3_request *r, uint64_t bucket, enum versioning_sta
         return S3_NESTED_VERSIONING;
     case TC_E_LIMIT:
         return S3_TOO_MANY_VERSIONED;
+    case TC_E_BAD_MESSAGE: /* from an older leader */
     case TC_E_VERSION:
     case TC_E_OPNOTSUPP:
         return S3_OLD_FOR_VERSIONING;
