@@ -142,8 +142,24 @@ static int select_range(struct getting *g)
 
 /* ---- data ---- */
 
-static int send_content(struct getting *g, struct pathfs_reader *reader)
+/* A version that a mount overwrites lives on in a clone, from which its download continues. Only "null" can get other content. */
+static ssize_t next_piece(struct getting *g, struct s3_source *source, uint64_t sent, const char **ret_data)
 {
+    ssize_t n = pathfs_reader_next(source->reader, ret_data);
+
+    if (n != -TC_E_CHANGED || source->object->node.version <= VERSION_NULL)
+        return n;
+    source->at->version = source->object->node.version;
+    if (s3_source_renew(g->r, source) != 0)
+        return n;
+    pathfs_reader_select(source->reader, g->off + sent, g->len - sent);
+    source->reader->ahead = true;
+    return pathfs_reader_next(source->reader, ret_data);
+}
+
+static int send_content(struct getting *g, struct s3_source *source)
+{
+    struct pathfs_reader *reader = source->reader;
     struct s3_request *r = g->r;
     const char *data;
     ssize_t n;
@@ -159,8 +175,10 @@ static int send_content(struct getting *g, struct pathfs_reader *reader)
     }
     (void)respond(g, NULL);
     r->http->detached = false; /* Nothing is left to be completed for a client that leaves. */
-    for (; n > 0 && request_write(r->http, data, (size_t)n) == 0; n = pathfs_reader_next(reader, &data))
+    for (uint64_t sent = 0; n > 0 && request_write(r->http, data, (size_t)n) == 0; n = next_piece(g, source, sent, &data)) {
+        sent += (uint64_t)n;
         r->s3->bytes_sent += (uint64_t)n;
+    }
     r->http->broken = n != 0;
     return 0;
 }
@@ -171,13 +189,13 @@ static int authorize_again(struct s3_request *r, const struct s3_object *o, uint
     return s3_is_anonymous(r) && (o->node.ctime != authorized || r->resolved->version) ? s3_public_authorize(r, o) : 0;
 }
 
-static int send_version(struct s3_request *r, const struct s3_source *source)
+static int send_version(struct s3_request *r, struct s3_source *source)
 {
     struct getting g = {.r = r, .object = source->object};
     int status = authorize_again(r, g.object, r->resolved->last.node.ctime);
 
     status = status ? status : select_range(&g);
-    return status || r->status ? status : g.len == 0 ? respond(&g, "") : send_content(&g, source->reader);
+    return status || r->status ? status : g.len == 0 ? respond(&g, "") : send_content(&g, source);
 }
 
 int s3_get_object(struct s3_request *r)
