@@ -83,6 +83,7 @@ default_tests = [
   's3-public',
   's3-access',
   's3-lifecycle',
+  's3-versions',
   'gateway',
   'gateway-files',
   'gateway-limits',
@@ -259,11 +260,11 @@ synced_tests = ['two-mounts', 'crash', 'takeover', 'basic', 'contend', 'replace'
 
 # tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
 sanitized_tests = ['basic', 'busy-exit', 'csi-protocol', 'gateway', 'handles', 's3', 's3-etags', 's3-forms', 's3-lifecycle', 's3-public', 's3-web']
-sanitized_tests += ['csi-node']
+sanitized_tests += ['csi-node', 's3-versions']
 
 # These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
-  's3-reads',
+  's3-reads', 's3-versions',
   'csi-node', 'versions-kept',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
