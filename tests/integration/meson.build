@@ -77,6 +77,7 @@ default_tests = [
   's3-forms',
   's3-requests',
   's3-roles',
+  'locked-backups',
   's3-web',
   's3-dirs',
   's3-reads',
@@ -266,6 +267,7 @@ sanitized_tests += ['csi-node', 's3-versions']
 ram_tests = [
   's3-reads', 's3-versions',
   'csi-node', 'versions-kept',
+  'locked-backups',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
   'handles', 'interrupted-reads', 'kernel-caches', 'keys', 'library', 'library-errors', 'library-threads', 'linked-renames',
