@@ -69,6 +69,7 @@ def run(suite: Path, tests: list[str], jobs: int, verbose: bool) -> dict[str, st
     with Cluster(1, 3, cluster_conf='pg_count=16') as cluster:
         cluster.start()
         configs = [start_gateway(cluster, suite, i) for i in range(jobs)]
+        cluster.tercet('lock', 'policy', '--max=200y')
         workers = [subprocess.Popen([*PYTEST, '--tb=native', '--junit-xml=%s.xml' % config, *(MODULE + '::' + t for t in tests[i::jobs])],
                                     cwd=suite, env={**ENVIRONMENT, 'S3TEST_CONF': str(config)}, stdout=subprocess.DEVNULL)
                    for i, config in enumerate(configs)]
