@@ -79,6 +79,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/lifecycle/expire.c',
   's3/lifecycle/rules.c',
   's3/lifecycle/schedule.c',
+  's3/lifecycle/steps.c',
   's3/multipart/complete.c',
   's3/multipart/layout.c',
   's3/multipart/list_parts.c',

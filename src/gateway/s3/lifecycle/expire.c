@@ -8,87 +8,19 @@
  * Any write, rename or change of tags advances the ctime, on which the deletion is conditional (PROTOCOL 9.6). That also makes it safe for
  * several gateways to sweep the same bucket. Symbolic links are not followed, and snapshots are not entered.
  */
-#include "common/base/log.h"
-#include "gateway/home.h"
 #include "gateway/s3/lifecycle/age.h"
-#include "gateway/s3/lifecycle/lifecycle.h"
+#include "gateway/s3/lifecycle/steps.h"
 #include "gateway/s3/multipart/upload.h"
 #include "gateway/s3/objects/remove.h"
 #include "gateway/s3/objects/tags.h"
+#include "pathfs/resolve.h"
 #include "pathfs/walk.h"
 
-#define FLIGHT 16          /* objects that are deleted at a time */
 #define RECHECK_EVERY 1024 /* entries; so a sweep that deletes nothing also notices that its rules are gone */
-#define LOGGED_MAX 10      /* failures of one sweep */
-#define OUTAGE (2 * FLIGHT) /* So many temporary failures in a row mean that the cluster is at fault, and not the objects. */
-
-static bool is_due(const struct s3_expiry *e, struct s3_due due)
-{
-    return due.rule && due.at_ms <= e->now_ms;
-}
 
 static struct s3_due expiry_of(const struct s3_expiry *e, const char *key, const struct node *node, const struct s3_fields *tags)
 {
     return s3_rules_expiry(&e->configuration->rules, e->day_ms, key, node, tags);
-}
-
-/* Fails with CHANGED unless the bucket still has its name and its rules. */
-static int check_rules(struct fiber *f, const struct s3_expiry *e)
-{
-    const struct s3_configuration *now = NULL;
-    size_t mark = fiber_mark(f);
-    struct node home, bucket = {0};
-    int status = pathfs_of(f)->stopping ? -TC_E_SHUTDOWN : home_find(f, e->user, &home);
-
-    status = status ? status : pathfs_probe(f, home.ino, home.ino, e->name, &bucket);
-    if (status == 0 && bucket.ino == e->bucket)
-        status = s3_lifecycle_get(f, e->s3, &(struct s3_bucket){e->user, e->name, &bucket}, &now);
-    if (status == 0 ? !now || strcmp(now->text, e->configuration->text) != 0 : status == S3_NO_BUCKET || status == -TC_E_NXIO)
-        status = -TC_E_CHANGED;
-    fiber_release(f, mark);
-    return status;
-}
-
-/* Accounts for the outcome of one key. Returns 0 if the sweep goes on. */
-static int note(struct fiber *f, struct s3_expiry *e, const char *key, int status)
-{
-    bool temporary = failure_is_temporary(status) || status == S3_CONTENDED;
-
-    if (status == -TC_E_CHANGED || status == -TC_E_SHUTDOWN || status == -TC_E_CANCELLED)
-        return status;
-    e->temporary_in_a_row = temporary ? e->temporary_in_a_row + 1 : 0;
-    if (status == 0 || status == S3_PRECONDITION || status == S3_NO_UPLOAD || pathfs_is_gone(status))
-        return 0;
-    e->s3->lifecycle.failures++;
-    if (temporary)
-        e->temporary = status;
-    if (++e->failed <= LOGGED_MAX)
-        LOG_WARN("gateway", "cannot apply a lifecycle rule", "bucket=%s key=%s error=\"%s\"",
-                 (char *)fiber_own(f, s3_url_encode(e->name, false)), (char *)fiber_own(f, s3_url_encode(key, true)),
-                 s3_expiry_error(status));
-    return e->temporary_in_a_row >= OUTAGE ? status : 0;
-}
-
-const char *s3_expiry_error(int status)
-{
-    return status < 0 ? tc_strerror(status) : s3_error_text(status)->message;
-}
-
-/* Sets @ret to NULL if no file can have this key. */
-static int resolve(struct fiber *f, const struct s3_expiry *e, const char *key, struct s3_resolved **ret)
-{
-    struct path path;
-    bool possible = s3_key_path(e->name, key, &path) == S3_OK && s3_key_writable(&path) != S3_RESERVED_KEY;
-    struct s3_resolved *t = s3_resolved_new(f, e->s3, e->user, path);
-    int status = possible ? s3_resolve(t) : 0;
-
-    *ret = NULL;
-    if (status != 0 || !possible)
-        return status;
-    if (!s3_resolved_has_bucket(t) || t->steps[1].ino != e->bucket)
-        return -TC_E_CHANGED;
-    *ret = t;
-    return 0;
 }
 
 /* ---- One object ---- */
@@ -115,7 +47,7 @@ static int expire_key(struct fiber *f, const struct candidate *c)
     const char *key = c->key;
     struct s3_fields *tags = s3_tags_new(f);
     struct s3_resolved *t;
-    int status = resolve(f, e, key, &t);
+    int status = s3_expiry_resolve(f, e, key, &t);
     const struct s3_object *o = t ? s3_resolved_object(t) : NULL;
     struct s3_due due;
     struct node seen;
@@ -125,13 +57,13 @@ static int expire_key(struct fiber *f, const struct candidate *c)
     seen = o->node;
     status = find_key_time(t, c, &seen.named);
     due = expiry_of(e, key, &seen, NULL);
-    if (status == 0 && is_due(e, due) && due.rule->tags.n > 0) {
+    if (status == 0 && s3_is_due(e, due) && due.rule->tags.n > 0) {
         status = s3_tags_load(f, e->s3, o, tags);
         due = expiry_of(e, key, &seen, tags);
     }
-    if (status != 0 || !is_due(e, due))
+    if (status != 0 || !s3_is_due(e, due))
         return status;
-    status = check_rules(f, e);
+    status = s3_expiry_check(f, e);
     status = status ? status : s3_remove_key(t, &(struct s3_remove_if){.seen = &seen});
     if (status == 0) {
         e->expired++;
@@ -144,7 +76,7 @@ static int expire_candidate(struct fiber *f, void *arg)
 {
     const struct candidate *c = arg;
 
-    return note(f, c->e, c->key, expire_key(f, c));
+    return s3_expiry_note(f, c->e, c->key, expire_key(f, c));
 }
 
 /* ---- The directories of the prefixes ---- */
@@ -193,7 +125,7 @@ static int consider(struct search *s, const char *key, const struct node *node)
 
     if (S_ISDIR(node->mode) && node->xattrs == 0)
         return 0;
-    if (node->ino && !is_due(s->e, expiry_of(s->e, key, node, node->xattrs ? NULL : &no_tags)))
+    if (node->ino && !s3_is_due(s->e, expiry_of(s->e, key, node, node->xattrs ? NULL : &no_tags)))
         return 0;
     c = fiber_alloc(s->walk.f, size, NULL);
     *c = (struct candidate){s->e, s->walk.level->dir.ino, s->walk.level->dir.named};
@@ -216,13 +148,13 @@ static int visit(struct search *s, const struct pathfs_entry *entry)
 
         status = status ? status : s3_named_since(f, s->walk.level->dir.ino, &node, &named);
         if (status != 0 || !S_ISDIR(node.mode))
-            return note(f, s->e, key, status);
+            return s3_expiry_note(f, s->e, key, status);
         node.named = named;
         pathfs_walk_enter(&s->walk, &node, key, NULL)->entries->attributes = true;
     }
     s->e->s3->lifecycle.examined++;
     if (++s->e->examined % RECHECK_EVERY == 0) {
-        int status = check_rules(f, s->e);
+        int status = s3_expiry_check(f, s->e);
 
         if (status != 0)
             return status;
@@ -233,14 +165,14 @@ static int visit(struct search *s, const struct pathfs_entry *entry)
 
 static int search(struct fiber *f, struct s3_expiry *e, const char *base)
 {
-    struct search s = {.e = e, .base = base, .walk = {.f = f}, .deletions = {.parent = f, .max = FLIGHT}};
+    struct search s = {.e = e, .base = base, .walk = {.f = f}, .deletions = {.parent = f, .max = S3_EXPIRY_FLIGHT}};
     struct s3_resolved *t;
-    int status = resolve(f, e, base, &t);
+    int status = s3_expiry_resolve(f, e, base, &t);
 
     if (t)
         status = s3_steps_named_since(t, &t->last.node.named);
     if (!t || status != 0 || !S_ISDIR(t->last.node.mode))
-        return note(f, e, base, status);
+        return s3_expiry_note(f, e, base, status);
     pathfs_walk_enter(&s.walk, &t->last.node, base, NULL)->entries->attributes = true;
     if (*base && is_selected(&s, base))
         status = consider(&s, base, &t->last.node);
@@ -249,7 +181,7 @@ static int search(struct fiber *f, struct s3_expiry *e, const char *base)
 
         if (event < 0) {
             s.walk.level->skip = true;
-            status = note(f, e, s.walk.level->name, event);
+            status = s3_expiry_note(f, e, s.walk.level->name, event);
         } else {
             status = event == PATHFS_ENTRY ? visit(&s, s.walk.entry) : s.deletions.status;
         }
@@ -280,15 +212,15 @@ static int abort_if_due(struct fiber *f, void *arg, const struct s3_upload *uplo
     const char *encoded = s3_field_text(&upload->dir->record, "key"), *key = fiber_own(f, s3_url_decode(encoded, strlen(encoded)));
     int status;
 
-    if (!key || !*key || !is_due(e, s3_rules_abort(&e->configuration->rules, e->day_ms, key, &upload->dir->node)))
+    if (!key || !*key || !s3_is_due(e, s3_rules_abort(&e->configuration->rules, e->day_ms, key, &upload->dir->node)))
         return 0;
-    status = check_rules(f, e);
+    status = s3_expiry_check(f, e);
     status = status ? status : s3_upload_remove(f, e->s3, upload->parent, upload->id);
     if (status == 0) {
         e->aborted++;
         e->s3->lifecycle.aborted++;
     }
-    return note(f, e, key, status);
+    return s3_expiry_note(f, e, key, status);
 }
 
 int s3_expire_bucket(struct fiber *f, struct s3_expiry *e)
