@@ -77,6 +77,7 @@ gateway_lib = static_library('tc_gateway', web_files, files(
   's3/lifecycle/age.c',
   's3/lifecycle/configuration.c',
   's3/lifecycle/expire.c',
+  's3/lifecycle/history.c',
   's3/lifecycle/rules.c',
   's3/lifecycle/schedule.c',
   's3/lifecycle/steps.c',

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests S3 tags and lifecycle rules. Objects expire only at the gateways of expiry(), for which a day lasts one second."""
+"""Tests S3 tags and lifecycle rules. Objects expire only at the gateways for which a day lasts one second."""
 import email.utils, os, re, sys, time
 from urllib.parse import urlencode
 
@@ -215,11 +215,43 @@ def expiry(r):
         assert g.stop() == 0 and not g.said('cannot apply')
 
 
+def old_versions(r: Rig) -> None:
+    def noncurrent(n: int, more: str = '') -> str:
+        return '<NoncurrentVersionExpiration><NoncurrentDays>%d</NoncurrentDays>%s</NoncurrentVersionExpiration>' % (n, more)
+
+    def history() -> dict[str, str]:
+        """Each key's sizes, newest first, with a dash for a delete marker."""
+        found: dict[str, str] = {}
+        for e in a.request('GET', '/history', query={'versions': ''}).expect().xml:
+            if e.tag in ('Version', 'DeleteMarker'):
+                found[e.findtext('Key')] = found.get(e.findtext('Key'), '') + e.findtext('Size', '-')
+        return found
+
+    a = r.a
+    a.request('PUT', '/history', x_amz_bucket_object_lock_enabled='true').expect()
+    expected = {'old/f': '4', 'old/held': '42', 'two': '432', 'tags': '431', 'sized': '421', 'slow': '-4321', 'current': '-4321',
+                'gone/held': '-4', 'other': '4321'}
+    for key in *expected, 'gone/d/f':
+        for size in range(1, 5):
+            hold = {'x_amz_object_lock_legal_hold': 'ON'} if (key, size) in (('old/held', 2), ('gone/held', 4)) else {}
+            a.put('/history/' + key, b'x' * size, x_amz_tagging='size=%d' % size, **hold)
+    for key in 'slow', 'slow-lone':
+        a.delete('/history/' + key)
+    put_rules(a, 'history', rule('old/', noncurrent(1)), rule('two', noncurrent(1, '<NewerNoncurrentVersions>2</NewerNoncurrentVersions>')),
+              rule('tags', noncurrent(1), tag_list({'size': '2'})), rule('current', days(1)), rule('gone/', days(1) + noncurrent(1)),
+              rule('sized', noncurrent(1), '<ObjectSizeGreaterThan>2</ObjectSizeGreaterThan>'),
+              rule('slow', noncurrent(DAY) +
+                   '<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>')).expect()
+    sweeper = S3Gateway(r.cluster, '--s3-lifecycle-day=1').start_serving(r.key)
+    wait_until('the versions have expired', lambda: history() == expected, 120)
+    assert sweeper.stop() == 0 and not sweeper.said('cannot apply') and history() == expected
+
+
 def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = Rig(c.start())
-        for case in (object_tags, bucket_tags, configuration, expiry):
+        for case in (object_tags, bucket_tags, configuration, expiry, old_versions):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

@@ -8,6 +8,7 @@
 #include "gateway/s3/lifecycle/lifecycle.h"
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/objects/tags.h"
+#include "pathfs/versions.h"
 #include "sim/pathfs_scene.h"
 
 #define DAY_MS 100
@@ -62,7 +63,7 @@ static int expire(struct fiber *f, void *arg TC_UNUSED)
     const struct user user = {.name = name, .role = ROLE_READ};
     struct node bucket = scene_node(f, "b");
     struct s3_expiry e = {.s3 = fiber_alloc(f, sizeof *e.s3, gateway_fini), .user = &user, .name = "b", .bucket = bucket.ino,
-                          .day_ms = DAY_MS, .now_ms = now_ms};
+                          .versioned = bucket.versioning != 0, .day_ms = DAY_MS, .now_ms = now_ms};
     int status = s3_lifecycle_get(f, e.s3, &(struct s3_bucket){&user, "b", &bucket}, &e.configuration);
 
     status = status ? status : e.configuration ? s3_expire_bucket(f, &e) : CHANGED;
@@ -209,6 +210,69 @@ START_TEST(age_at_an_older_level)
 }
 END_TEST
 
+/* ---- Old versions ---- */
+
+static uint64_t marker_id;
+
+static int change_history(struct fiber *f, enum versioning_op op, const char *key, struct versioning_res *out)
+{
+    uint64_t bucket = scene_node(f, "b").ino;
+
+    return pathfs_versioning(f, (struct versioning_req){.op = op, .bucket = bucket, .state = VERSIONING_ENABLED, .key = wire_str_of(key),
+                                                        .dir = bucket, .name = wire_str_of(key), .id = marker_id}, nobody, out);
+}
+
+static int bury(struct fiber *f, void *arg TC_UNUSED)
+{
+    struct versioning_res res;
+
+    ck_assert_int_eq(change_history(f, VERSIONING_SET, "", &res), 0);
+    ck_assert_int_eq(change_history(f, VERSIONING_DELETE, "old", &res), 0);
+    marker_id = res.id;
+    set_rules(f, RULE("<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+                      "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"));
+    wait_days(f, 5);
+    return 0;
+}
+
+static int undelete(struct fiber *f, void *arg TC_UNUSED)
+{
+    int r = change_history(f, VERSIONING_DROP, "old", &(struct versioning_res){0});
+
+    return r < 0 ? r : scene_find(f, "b/old", 0, &(struct pathfs_path){0});
+}
+
+START_TEST(expiry_while_the_version_becomes_current)
+{
+    pathfs_scene_start("b/ b/old=a10");
+    ck_assert_int_eq(pathfs_scene_run(bury, NULL), 0);
+    pathfs_scene_sweep(expire, undelete, (const struct outcome[]){{0, 0, "b/ b/old=a10"}, {0, NOENT, "b/"}, {0}});
+}
+END_TEST
+
+static int expire_pages(struct fiber *f, void *arg TC_UNUSED)
+{
+    const struct version_list_req all = {.dir = scene_node(f, "b").ino};
+    struct version_list_res left;
+
+    for (unsigned i = 0; i < VERSION_LIST_MAX + 10; i++)
+        ck_assert_int_eq(change_history(f, VERSIONING_DELETE, "old", &(struct versioning_res){0}), 0);
+    for (unsigned rows = 2; rows-- > 0;) { /* The newest marker outlasts the first sweep. */
+        expire_after(f, 5);
+        ck_assert_int_eq(pathfs_version_list(f, &all, &left), 0);
+        ck_assert_uint_eq(left.items.n, rows);
+    }
+    return 0;
+}
+
+START_TEST(a_history_of_several_pages)
+{
+    pathfs_scene_start("b/ b/old=a10");
+    ck_assert_int_eq(pathfs_scene_run(bury, NULL), 0);
+    ck_assert_int_eq(pathfs_scene_run(expire_pages, NULL), 0);
+}
+END_TEST
+
 /* ---- Clocks ---- */
 
 static int check_clock(struct fiber *f, void *arg TC_UNUSED)
@@ -243,7 +307,8 @@ int main(void)
 {
     const TTest *const tests[] = {expiry_cancelled, expiry_while_overwritten, expiry_while_retagged, expiry_while_written,
                                   expiry_while_moved, expiry_by_two_gateways, expiry_while_the_rules_are_deleted,
-                                  age_starts_with_the_key, age_at_an_older_level, a_gateway_whose_clock_is_ahead};
+                                  age_starts_with_the_key, age_at_an_older_level, expiry_while_the_version_becomes_current,
+                                  a_history_of_several_pages, a_gateway_whose_clock_is_ahead};
 
     return cases_run("lifecycle", tests, ARRAY_SIZE(tests));
 }

@@ -162,6 +162,49 @@ START_TEST(filters)
 }
 END_TEST
 
+#define NONCURRENT(body) "<NoncurrentVersionExpiration>" body "</NoncurrentVersionExpiration>"
+#define AFTER_5 "<NoncurrentDays>5</NoncurrentDays>"
+#define KEEP_2 "<NewerNoncurrentVersions>2</NewerNoncurrentVersions>"
+#define MARKERS(value) "<Expiration><ExpiredObjectDeleteMarker>" value "</ExpiredObjectDeleteMarker></Expiration>"
+
+START_TEST(versions_and_markers)
+{
+    static const struct node file = {.mode = S_IFREG, .size = 10}, tagged = {.mode = S_IFREG, .ctime = NOON(200)};
+    static const struct {
+        uint64_t day; /* 0: never */
+        const char *rule;
+        struct s3_past past;
+    } cases[] = {
+        {106, ENABLED NONCURRENT(AFTER_5), {.node = &file, .superseded = NOON(100)}},
+        {202, ENABLED NONCURRENT(AFTER_5), {.node = &tagged, .superseded = NOON(100)}},
+        {106, ENABLED NONCURRENT(AFTER_5), {.superseded = NOON(100)}},
+        {0, ENABLED NONCURRENT(AFTER_5) MARKERS("true"), {.node = &file, .oldest = true}},
+        {0, ENABLED NONCURRENT(AFTER_5 KEEP_2), {.node = &file, .superseded = NOON(100), .newer = 1}},
+        {106, ENABLED NONCURRENT(AFTER_5 KEEP_2), {.node = &file, .superseded = NOON(100), .newer = 2}},
+        {102, ENABLED NONCURRENT(KEEP_2), {.node = &file, .superseded = NOON(100), .newer = 2}},
+        {0, "<Status>Disabled</Status>" NONCURRENT(AFTER_5), {.node = &file, .superseded = NOON(100)}},
+        {0, FILTER("<Prefix>b</Prefix>") NONCURRENT(AFTER_5), {.node = &file, .superseded = NOON(100)}},
+        {0, FILTER("<ObjectSizeLessThan>10</ObjectSizeLessThan>") NONCURRENT(AFTER_5), {.node = &file, .superseded = NOON(100)}},
+        {0, FILTER(TAG) NONCURRENT(AFTER_5), {.superseded = NOON(100)}},
+        {0, ENABLED DAYS(1), {.node = &file, .superseded = NOON(100)}},
+        {101, ENABLED MARKERS("true"), {.time = NOON(100), .oldest = true}},
+        {110, ENABLED DAYS(9), {.time = NOON(100), .oldest = true}},
+        {0, ENABLED MARKERS("true") NONCURRENT(AFTER_5), {.time = NOON(100)}},
+        {0, ENABLED MARKERS("false") NONCURRENT(AFTER_5), {.time = NOON(100), .oldest = true}},
+    };
+
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct s3_past past = cases[i].past;
+        struct s3_rules rules = {0};
+
+        past.key = "a/b";
+        ck_assert_int_eq(parse(cases[i].rule, &rules), S3_OK);
+        ck_assert_msg(s3_rules_past_expiry(&rules, S3_DAY_MS, &past).at_ms == cases[i].day * S3_DAY_MS, "case %zu", i);
+        s3_rules_fini(&rules);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("s3-lifecycle");
@@ -174,6 +217,7 @@ int main(void)
     tcase_add_test(t, refused_rules);
     tcase_add_test(t, times);
     tcase_add_test(t, filters);
+    tcase_add_test(t, versions_and_markers);
     suite_add_tcase(s, t);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

@@ -6,12 +6,12 @@
  *   resolve the key ──► tags, if a rule needs them ──► due? ──► same bucket and rules? ──► delete, if it is still this version
  *
  * Any write, rename or change of tags advances the ctime, on which the deletion is conditional (PROTOCOL 9.6). That also makes it safe for
- * several gateways to sweep the same bucket. Symbolic links are not followed, and snapshots are not entered.
+ * several gateways to sweep the same bucket. Symbolic links are not followed, and snapshots are not entered. In a versioned bucket, the
+ * deletion adds a delete marker, even above a locked version.
  */
 #include "gateway/s3/lifecycle/age.h"
 #include "gateway/s3/lifecycle/steps.h"
 #include "gateway/s3/multipart/upload.h"
-#include "gateway/s3/objects/remove.h"
 #include "gateway/s3/objects/tags.h"
 #include "pathfs/resolve.h"
 #include "pathfs/walk.h"
@@ -47,7 +47,7 @@ static int expire_key(struct fiber *f, const struct candidate *c)
     const char *key = c->key;
     struct s3_fields *tags = s3_tags_new(f);
     struct s3_resolved *t;
-    int status = s3_expiry_resolve(f, e, key, &t);
+    int status = s3_expiry_resolve(f, e, key, 0, &t);
     const struct s3_object *o = t ? s3_resolved_object(t) : NULL;
     struct s3_due due;
     struct node seen;
@@ -63,13 +63,9 @@ static int expire_key(struct fiber *f, const struct candidate *c)
     }
     if (status != 0 || !s3_is_due(e, due))
         return status;
-    status = s3_expiry_check(f, e);
-    status = status ? status : s3_remove_key(t, &(struct s3_remove_if){.seen = &seen});
-    if (status == 0) {
-        e->expired++;
-        e->s3->lifecycle.expired++;
-    }
-    return status;
+    if (!t->steps[1].versioning && s3_seems_locked(e, &seen))
+        return 0;
+    return s3_expiry_delete(e, t, &(struct s3_remove_if){.seen = &seen});
 }
 
 static int expire_candidate(struct fiber *f, void *arg)
@@ -167,7 +163,7 @@ static int search(struct fiber *f, struct s3_expiry *e, const char *base)
 {
     struct search s = {.e = e, .base = base, .walk = {.f = f}, .deletions = {.parent = f, .max = S3_EXPIRY_FLIGHT}};
     struct s3_resolved *t;
-    int status = s3_expiry_resolve(f, e, base, &t);
+    int status = s3_expiry_resolve(f, e, base, 0, &t);
 
     if (t)
         status = s3_steps_named_since(t, &t->last.node.named);
@@ -238,5 +234,6 @@ int s3_expire_bucket(struct fiber *f, struct s3_expiry *e)
             status = search(f, e, fiber_own(f, tc_asprintf("%.*s", (int)base_length(rule->prefix), rule->prefix)));
         fiber_release(f, mark);
     }
+    status = status ? status : s3_expire_history(f, e);
     return status == 0 && aborts ? s3_uploads_visit(f, e->s3, e->bucket, abort_if_due, e) : status;
 }

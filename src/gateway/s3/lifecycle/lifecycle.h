@@ -5,6 +5,7 @@
  *   configuration.c  the operations that store them, and the response headers that announce their effect
  *   schedule.c       finds the buckets that have rules, and lets one gateway sweep each of them once a day
  *   expire.c         the sweep of one bucket
+ *   history.c        the part of that which deletes noncurrent versions and delete markers
  */
 #pragma once
 
@@ -38,6 +39,7 @@ struct s3_expiry {
     const struct user *user; /* whose home directory has the bucket, and in whose name objects are deleted */
     const char *name;
     uint64_t bucket;
+    bool versioned;
     const struct s3_configuration *configuration;
     uint64_t day_ms, now_ms;
 
@@ -51,5 +53,7 @@ struct s3_expiry {
  * been renamed or deleted or has other rules, and with other errors if the cluster is unavailable or the gateway is shutting down.
  */
 int s3_expire_bucket(struct fiber *f, struct s3_expiry *e);
+/* The part of that for the history of a versioned bucket. It does nothing in other buckets. */
+int s3_expire_history(struct fiber *f, struct s3_expiry *e);
 /* Describes a status for the log. */
 const char *s3_expiry_error(int status);

@@ -143,6 +143,11 @@ static void read_filter(struct parser *p, const struct s3_xml *filter, struct s3
     }
 }
 
+static bool filters_content(const struct s3_rule *rule)
+{
+    return rule->tags.n > 0 || rule->size_min > 0 || rule->size_max < UINT64_MAX;
+}
+
 /* ---- Actions ---- */
 
 static void read_expiration(struct parser *p, const struct s3_xml *e, struct s3_rule *rule)
@@ -154,6 +159,7 @@ static void read_expiration(struct parser *p, const struct s3_xml *e, struct s3_
     rule->days = read_count(p, e, "Days");
     rule->date_ms = read_date(p, e);
     rule->expires = rule->days > 0 || has_date;
+    rule->expires_markers = marker && strcmp(marker, "true") == 0;
     if (!e->children || (rule->days > 0 && has_date))
         refuse(p, S3_BAD_XML, "An Expiration needs either Days or a Date.");
     if (marker && strcmp(marker, "true") != 0 && strcmp(marker, "false") != 0)
@@ -166,15 +172,16 @@ static void read_abort(struct parser *p, const struct s3_xml *e, struct s3_rule 
     rule->abort_days = read_count(p, e, "DaysAfterInitiation");
     if (!e->children)
         refuse(p, S3_BAD_XML, "AbortIncompleteMultipartUpload needs DaysAfterInitiation.");
-    if (rule->tags.n > 0 || rule->size_min > 0 || rule->size_max < UINT64_MAX)
+    if (filters_content(rule))
         refuse(p, S3_BAD_REQUEST, "A rule with AbortIncompleteMultipartUpload cannot filter by tags or size.");
 }
 
-static void read_noncurrent(struct parser *p, const struct s3_xml *e)
+static void read_noncurrent(struct parser *p, const struct s3_xml *e, struct s3_rule *rule)
 {
     expect_children(p, e, NAMES("NoncurrentDays", "NewerNoncurrentVersions"));
-    (void)read_count(p, e, "NoncurrentDays");
-    (void)read_count(p, e, "NewerNoncurrentVersions");
+    rule->expires_versions = true;
+    rule->noncurrent_days = read_count(p, e, "NoncurrentDays");
+    rule->versions_kept = read_count(p, e, "NewerNoncurrentVersions");
     if (!e->children)
         refuse(p, S3_BAD_XML, "NoncurrentVersionExpiration needs NoncurrentDays.");
 }
@@ -216,7 +223,7 @@ static void read_rule(struct parser *p, const struct s3_xml *e, struct s3_rule *
     if (abortion)
         read_abort(p, abortion, rule);
     if (noncurrent)
-        read_noncurrent(p, noncurrent);
+        read_noncurrent(p, noncurrent, rule);
     if (!expiration && !abortion && !noncurrent)
         refuse(p, S3_BAD_REQUEST, "A rule needs at least one action.");
 }
@@ -345,21 +352,52 @@ static void take_earlier(struct s3_due *due, const struct s3_rule *rule, uint64_
         *due = (struct s3_due){rule, at_ms};
 }
 
+/* @node is NULL for a delete marker. */
+static bool selects(const struct s3_rule *rule, const char *key, const struct node *node, const struct s3_fields *tags)
+{
+    uint64_t size = node && S_ISREG(node->mode) ? node->size : 0;
+
+    if (!rule->enabled || !s3_starts_with(key, rule->prefix))
+        return false;
+    if (!node)
+        return !filters_content(rule);
+    return size >= rule->size_min && size <= rule->size_max && (!tags || s3_tags_include(tags, &rule->tags));
+}
+
 struct s3_due s3_rules_expiry(const struct s3_rules *rules, uint64_t day_ms, const char *key, const struct node *node,
                               const struct s3_fields *tags)
 {
-    uint64_t size = S_ISREG(node->mode) ? node->size : 0, keyed = MAX(node->btime, node->named);
+    uint64_t keyed = MAX(node->btime, node->named);
     struct s3_due due = {0};
 
     for (unsigned i = 0; i < rules->n; i++) {
         const struct s3_rule *rule = &rules->items[i];
 
-        if (rule->enabled && rule->expires && s3_starts_with(key, rule->prefix) && size >= rule->size_min && size <= rule->size_max &&
-            (!tags || s3_tags_include(tags, &rule->tags)))
+        if (rule->expires && selects(rule, key, node, tags))
             take_earlier(&due, rule, rule->days ? days_after(MAX(keyed, node->mtime), rule->days, day_ms) : rule->date_ms);
     }
     if (due.rule)
         due.at_ms = MAX(due.at_ms, days_after(MAX(node->ctime, keyed), 1, day_ms));
+    return due;
+}
+
+struct s3_due s3_rules_past_expiry(const struct s3_rules *rules, uint64_t day_ms, const struct s3_past *past)
+{
+    bool lone_marker = !past->node && !past->superseded && past->oldest;
+    struct s3_due due = {0};
+
+    for (unsigned i = 0; i < rules->n; i++) {
+        const struct s3_rule *rule = &rules->items[i];
+
+        if (!selects(rule, past->key, past->node, past->tags))
+            continue;
+        if (past->superseded && rule->expires_versions && past->newer >= rule->versions_kept)
+            take_earlier(&due, rule, days_after(past->superseded, rule->noncurrent_days, day_ms));
+        else if (lone_marker && (rule->expires_markers || rule->days))
+            take_earlier(&due, rule, days_after(past->time, rule->expires_markers ? 0 : rule->days, day_ms));
+    }
+    if (due.rule && past->node)
+        due.at_ms = MAX(due.at_ms, days_after(MAX(past->node->ctime, past->superseded), 1, day_ms));
     return due;
 }
 

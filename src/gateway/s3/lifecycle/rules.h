@@ -4,7 +4,7 @@
  *
  * Rules delete data, so the parser refuses every element that it does not know: a misspelled filter must not select the whole bucket. A
  * configuration has 1 to 1000 rules, an ID at most 255 characters, a prefix at most 1024 bytes, and a filter at most 10 tags. Transitions
- * are refused. Clauses about noncurrent versions and delete markers are accepted, and have nothing to act on.
+ * are refused.
  *
  * Times are in milliseconds since 1970, because a rule may reach further into the future than nanoseconds do.
  */
@@ -27,6 +27,10 @@ struct s3_rule {
     bool expires;        /* It deletes objects, after `days` or, if that is 0, from `date_ms` on. */
     uint64_t days, date_ms;
     uint64_t abort_days; /* 0: it does not abort uploads */
+
+    bool expires_versions; /* It deletes versions that have been noncurrent for `noncurrent_days`, except for the newest `versions_kept`. */
+    uint64_t noncurrent_days, versions_kept;
+    bool expires_markers; /* It deletes a delete marker at once if that is all that is left of its key. */
 };
 
 /* Zero-initialize. */
@@ -56,5 +60,18 @@ struct s3_due {
  */
 struct s3_due s3_rules_expiry(const struct s3_rules *rules, uint64_t day_ms, const char *key, const struct node *node,
                               const struct s3_fields *tags);
+
+/* A noncurrent version, or a delete marker. */
+struct s3_past {
+    const char *key;
+    const struct node *node;      /* NULL for a delete marker, which matches no rule with a tag or size filter */
+    const struct s3_fields *tags; /* as above */
+    uint64_t time, superseded;    /* in nanoseconds: when it was created, and when it became noncurrent or 0 */
+    uint64_t newer;               /* the key's newer noncurrent versions, without delete markers */
+    bool oldest;
+};
+
+/* When it is deleted. As in Amazon S3, a rule that expires objects after some days also deletes a lone marker of that age. */
+struct s3_due s3_rules_past_expiry(const struct s3_rules *rules, uint64_t day_ms, const struct s3_past *past);
 /* When the multipart upload whose directory is @upload is aborted. */
 struct s3_due s3_rules_abort(const struct s3_rules *rules, uint64_t day_ms, const char *key, const struct node *upload);

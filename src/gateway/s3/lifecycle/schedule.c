@@ -162,7 +162,7 @@ static void close_private_objects(struct fiber *f, const struct s3_expiry *e, co
 static void visit_bucket(struct fiber *f, struct s3 *s3, const struct s3_bucket *b)
 {
     struct s3_expiry e = {.s3 = s3, .user = b->user, .name = b->name, .bucket = b->dir->ino, .day_ms = s3->lifecycle.day_ms,
-                          .now_ms = cleanup_time(f) / NS_PER_MS};
+                          .versioned = b->dir->versioning != 0, .now_ms = cleanup_time(f) / NS_PER_MS};
     const char *path = s3_bucket_path(f, s3, b);
 
     if (is_mirrored(f, path))

@@ -48,13 +48,15 @@ const char *s3_expiry_error(int status)
     return status < 0 ? tc_strerror(status) : s3_error_text(status)->message;
 }
 
-int s3_expiry_resolve(struct fiber *f, const struct s3_expiry *e, const char *key, struct s3_resolved **ret)
+int s3_expiry_resolve(struct fiber *f, const struct s3_expiry *e, const char *key, uint64_t version, struct s3_resolved **ret)
 {
     struct path path;
     bool possible = s3_key_path(e->name, key, &path) == S3_OK && s3_key_writable(&path) != S3_RESERVED_KEY;
     struct s3_resolved *t = s3_resolved_new(f, e->s3, e->user, path);
-    int status = possible ? s3_resolve(t) : 0;
+    int status;
 
+    t->version = version;
+    status = possible ? s3_resolve(t) : 0;
     *ret = NULL;
     if (status != 0 || !possible)
         return status;
@@ -62,4 +64,17 @@ int s3_expiry_resolve(struct fiber *f, const struct s3_expiry *e, const char *ke
         return -TC_E_CHANGED;
     *ret = t;
     return 0;
+}
+
+/* A lock is no failure: the first sweep after it has ended deletes the object. */
+int s3_expiry_delete(struct s3_expiry *e, struct s3_resolved *t, const struct s3_remove_if *conditions)
+{
+    int status = s3_expiry_check(t->f, e);
+
+    status = status ? status : s3_remove_key(t, conditions);
+    if (status == 0) {
+        e->expired++;
+        e->s3->lifecycle.expired++;
+    }
+    return status == S3_LOCKED || status == -TC_E_PERM ? 0 : status;
 }

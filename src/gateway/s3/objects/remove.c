@@ -25,7 +25,7 @@ static bool has_client_condition(const struct s3_remove_if *c)
 
 bool s3_remove_is_conditional(const struct s3_remove_if *c)
 {
-    return has_client_condition(c) || c->seen || c->noncurrent || c->oldest;
+    return has_client_condition(c) || c->seen || c->noncurrent || c->marker || c->oldest;
 }
 
 static int64_t parse_time(const char *text)
@@ -39,6 +39,8 @@ static bool conditions_hold(const struct s3_remove_if *c, const struct s3_object
 {
     uint64_t size = 0;
 
+    if (c->marker)
+        return false;
     if (c->seen && (c->seen->ino != o->node.ino || c->seen->ctime != o->node.ctime || c->seen->size != o->node.size))
         return false;
     return (!c->etag || s3_object_matches(o, c->etag)) && (!c->size || (s3_number(c->size, &size) && size == o->node.size)) &&

@@ -18,6 +18,7 @@ struct s3_remove_if {
      */
     const struct node *seen;
     bool noncurrent;        /* The key has something newer than t->version. */
+    bool marker;            /* t->version is a delete marker. An upload can take over the ID "null". */
     bool oldest;            /* t->version is a delete marker, and the key has nothing older. */
     bool bypass_governance; /* not a condition: governance retention is no obstacle */
 };
