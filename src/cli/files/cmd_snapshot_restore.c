@@ -126,11 +126,10 @@ static void finish(struct restore *c)
 
 static json_t *s3_notes_json(const struct rollback *r)
 {
-    json_t *list = json_array(), *note;
-    const char *path;
+    json_t *list = json_array();
 
-    json_object_foreach(r->s3_notes, path, note)
-        json_array_append_new(list, json_pack("{s:o, s:O}", "path", json_name(path), "note", note));
+    for (const struct rollback_note *note = r->s3_notes; note; note = note->hh.next)
+        json_array_append_new(list, json_pack("{s:o, s:s}", "path", json_name(note->path), "note", note->text));
     return json_pack("{s:o, s:b}", "s3_notes", list, "s3_notes_truncated", r->s3_notes_truncated);
 }
 
@@ -182,12 +181,11 @@ static void print_text(const struct restore *c)
 
 static void print_notes(const struct restore *c)
 {
-    json_t *notes = c->json ? NULL : c->r.s3_notes, *note;
-    const char *path;
+    const struct rollback_note *notes = c->json ? NULL : c->r.s3_notes;
 
     (void)fflush(stdout);
-    json_object_foreach(notes, path, note)
-        cli_note(c->cli, "%s %s", cli_quote(path), json_string_value(note));
+    for (const struct rollback_note *note = notes; note; note = note->hh.next)
+        cli_note(c->cli, "%s %s", cli_quote(note->path), note->text);
     if (notes && c->r.s3_notes_truncated)
         cli_note(c->cli, "the notes on the S3 access of further files are omitted");
     if (c->r.top_settings_differ && !c->json)
@@ -221,6 +219,6 @@ int snapshot_restore(struct context *x)
         (void)close(*fd);
     rollback_problems_clear(&c.r);
     json_decref(c.r.changes);
-    json_decref(c.r.s3_notes);
+    rollback_notes_free(&c.r);
     return status;
 }

@@ -19,8 +19,8 @@ struct restore_limits {
 };
 
 /*
- * Finds the limits for a version with the mode @saved_mode that is to replace @name in the directory @dir. The name may be missing, or "" for
- * that directory itself. A @dir of -1 has yet to be created.
+ * Finds the limits for a version with the mode @saved_mode that is to replace @name in the directory @dir. The name may be missing, or ""
+ * for that directory itself. A @dir of -1 has yet to be created.
  */
 TC_MUST_CHECK int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct restore_limits *out);
 /* Like getxattr(2) with XATTR_SIZE_MAX, but returns the value that the restored copy of @path gets. */

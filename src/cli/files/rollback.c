@@ -89,18 +89,34 @@ void run_note_limits(struct run *x, const char *name, const struct stat *was, co
     struct rollback *r = x->r;
     int saved = x->kind == PASS_PLAN ? -1 : openat(here(x, SAVED), name ? name : ".", O_PATH | O_NOFOLLOW | O_CLOEXEC);
     const char *note = saved < 0 ? NULL : restore_limits_note(limits, saved, was, name ? -1 : here(x, LIVE));
+    struct rollback_note *entry;
     char *path;
 
     close_fd(&saved);
     if (!note)
         return;
     path = walk_path(&x->walk, name);
-    r->s3_notes = r->s3_notes ? r->s3_notes : json_object();
-    if (name && json_object_size(r->s3_notes) >= NOTES_MAX)
+    HASH_FIND_STR(r->s3_notes, path, entry); /* Later passes visit it again. */
+    if (!entry && name && HASH_COUNT(r->s3_notes) >= NOTES_MAX) {
         r->s3_notes_truncated = true;
-    else if (!json_object_get(r->s3_notes, path))
-        json_object_set_new_nocheck(r->s3_notes, path, json_string(note));
+    } else if (!entry) {
+        entry = tc_malloc(sizeof(*entry));
+        *entry = (struct rollback_note){.path = TAKE(path), .text = note};
+        HASH_ADD_KEYPTR(hh, r->s3_notes, entry->path, strlen(entry->path), entry);
+    }
     free(path);
+}
+
+void rollback_notes_free(struct rollback *r)
+{
+    struct rollback_note *note = r->s3_notes;
+
+    HASH_CLEAR(hh, r->s3_notes);
+    for (struct rollback_note *next; note; note = next) {
+        next = note->hh.next;
+        free(note->path);
+        free(note);
+    }
 }
 
 /* ---- what the caller may do ---- */

@@ -11,6 +11,8 @@
  */
 #pragma once
 
+#include <uthash.h>
+
 #include "cli/tercet.h"
 
 struct rollback {
@@ -25,7 +27,11 @@ struct rollback {
     bool refused;             /* The result would exceed a quota, so nothing was changed. */
     bool top_settings_differ; /* The directory itself keeps a quota, schedule or retention other than it had. */
     bool settings_unrecorded; /* Directories were created again, but the snapshot is too old to know their settings for certain. */
-    json_t *s3_notes;         /* an object with a sentence for each path whose S3 access needs attention, or NULL; the caller frees it */
+    struct rollback_note {
+        char *path;
+        const char *text;
+        UT_hash_handle hh;
+    } *s3_notes; /* the paths whose S3 access needs attention; the caller frees them */
     bool s3_notes_truncated;
     json_t *changes; /* for the use of planned() */
     struct rollback_problem {
@@ -39,3 +45,4 @@ void rollback_run(struct rollback *r);
 /* Adds a problem, and takes both strings. */
 void rollback_problem(struct rollback *r, char *path, char *reason);
 void rollback_problems_clear(struct rollback *r);
+void rollback_notes_free(struct rollback *r);
