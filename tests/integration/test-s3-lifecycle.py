@@ -242,8 +242,16 @@ def old_versions(r: Rig) -> None:
               rule('sized', noncurrent(1), '<ObjectSizeGreaterThan>2</ObjectSizeGreaterThan>'),
               rule('slow', noncurrent(DAY) +
                    '<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>')).expect()
+
+    archive = r.bucket('write-once')
+    r.cluster.tercet('lock', 'set', archive, '--keep=30d')
+    write_tree(archive, {'locked': 'x'})
+    r.cluster.tercet('lock', 'file', archive + '/locked')
+    write_tree(archive, {'unlocked': 'x'})
+    put_rules(a, 'write-once', rule('', days(1))).expect()
+
     sweeper = S3Gateway(r.cluster, '--s3-lifecycle-day=1').start_serving(r.key)
-    wait_until('the versions have expired', lambda: history() == expected, 120)
+    wait_until('the versions have expired', lambda: history() == expected and os.listdir(archive) == ['locked'], 120)
     assert sweeper.stop() == 0 and not sweeper.said('cannot apply') and history() == expected
 
 
