@@ -263,7 +263,7 @@ static const struct subcommand subcommands[] = {
     {"remove", "FILE...", "remove a retention in governance mode", "bypass-governance recursive", CHANGE(REMOVE)},
     {"hold", "FILE...", "place a legal hold, which locks files until it is released", "recursive", CHANGE(HOLD)},
     {"release", "FILE...", "release a legal hold", "recursive", CHANGE(RELEASE)},
-    {"show", "PATH...", "show the lock of a file, or the setting of a directory", "recursive", .needs = NEEDS_MOUNT, .run = run, .op = SHOW},
+    {"show", "PATH...", "show the lock of a file or the setting of a directory", "recursive", .needs = NEEDS_MOUNT, .run = run, .op = SHOW},
     {"policy", NULL, "show or set the longest retention in compliance mode", "max", .needs = NEEDS_CLUSTER, .changes = true,
      .check = policy_read, .run = policy_run},
     {0},

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the state machine's part of policy.h. It stores a lag and not the horizon, so nothing is written while the clocks are right. */
+/* Implements the state machine's part of policy.h. It stores a lag, not the horizon, so nothing is written while the clocks are right. */
 #include "meta/retention/retention_int.h"
 
 /* New dates follow a jump of the clocks by at most this much until an operator confirms it, so a wrong clock cannot lock data for years. */
