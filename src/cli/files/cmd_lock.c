@@ -84,6 +84,7 @@ static const struct refusal {
     {-TC_E_XDEV, FAIL_REFUSED, "it overlaps a versioned bucket or another write-once directory"},
     {-TC_E_LIMIT, FAIL_LIMIT, "the cluster has too many versioned buckets and write-once directories"},
     {-TC_E_VERSION, FAIL_TOO_OLD, "a metadata server is down or too old for locks; see `tercet status`"},
+    {-TC_E_BAD_MESSAGE, FAIL_TOO_OLD, "the metadata leader is too old for locks; see `tercet status`"},
 };
 
 static int refused(const struct cli *cli, const char *path, int r)

@@ -44,20 +44,22 @@ struct tracked {
 };
 
 /* Whether a lock keeps the live file @name as it is. In a versioned bucket it can lose its name, because it remains as a version. */
-static bool is_locked(const struct run *x, const char *name, const struct stat *is)
+static bool is_locked(struct run *x, const char *name, const struct stat *is)
 {
     const struct retention_get_req req = {.has_ctx = true};
     struct walk_level *level = walk_here(&x->walk);
     struct retention_res res;
     bool locked;
-    int fd;
+    int fd, r;
 
-    if (!S_ISREG(is->st_mode) || (level->marks & NOT_WRITE_ONCE))
+    if (!S_ISREG(is->st_mode) || (level->marks & NOT_WRITE_ONCE) || x->leader_lacks_locks)
         return false;
     fd = openat(here(x, LIVE), name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
         return false; /* If it is locked, the change will fail. */
-    if (mount_request(fd, MSG_RETENTION_GET, &req, &res) != 0 || (!(res.tree_lock & RETAIN_WRITE_ONCE) && is->st_nlink == 1))
+    r = mount_request(fd, MSG_RETENTION_GET, &req, &res);
+    x->leader_lacks_locks = r == -TC_E_BAD_MESSAGE;
+    if (r != 0 || (!(res.tree_lock & RETAIN_WRITE_ONCE) && is->st_nlink == 1))
         level->marks |= NOT_WRITE_ONCE;
     locked = !(level->marks & NOT_WRITE_ONCE) && res.locked;
     close_fd(&fd);

@@ -40,6 +40,7 @@ struct run {
     struct match *by_saved, *by_live; /* pairs of a snapshot file and an equal live file, hashed by either inode number */
     struct wire_arena matches;        /* their memory; everything else is in the pool of the walk */
     struct tracked *tracked; /* inodes that are in the way under one name, or missing under another */
+    bool leader_lacks_locks; /* It is of an earlier release, and would log every query. */
 
     /* rollback_settings.c */
     struct known_settings *settings; /* the settings of directories, by inode number */
