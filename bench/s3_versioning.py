@@ -58,7 +58,7 @@ def time_pages(client: Client, bucket: str, query: dict[str, str], page: int) ->
     times = []
     for _ in range(1 + WARM_READS):
         start = time.monotonic()
-        response = client.request('GET', '/' + bucket, query={'max-keys': page, **query})
+        response = client.request('GET', '/' + bucket, query={'max-keys': str(page), **query})
         times.append((time.monotonic() - start) * 1000)
         assert response.expect().body.count(b'<ETag>') == page
     return times[0], statistics.median(times[1:])

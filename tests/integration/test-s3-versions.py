@@ -393,8 +393,8 @@ def main() -> None:
     os.umask(0o022)
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
-        for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api, lock_settings,
-                     forms, governance, compliance):
+        for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
+                     lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)
