@@ -67,6 +67,7 @@ meta_fsm_sources = files(
   'snapshot/fsm_schedule.c',
   'snapshot/fsm_snapshot.c',
   'snapshot/fsm_snapshot_dir.c',
+  'snapshot/fsm_snapshot_lock.c',
   'snapshot/fsm_snapshot_policy.c',
   'snapshot/fsm_snapshot_rate.c',
   'snapshot/fsm_snapshot_set.c',

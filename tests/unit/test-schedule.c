@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests scheduled snapshots in the metadata state machine (PROTOCOL 13.17), with a clock that jumps: when a snapshot is due, that it is
- * taken only once, and which snapshots the retention rules delete.
+ * taken only once, and which snapshots the retention rules delete. It also tests locked snapshots (PROTOCOL 13.23).
  */
 #include <check.h>
 #include <stdio.h>
@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "common/wire/clock.h"
+#include "common/wire/retention.h"
 #include "common/wire/schedule.h"
 #include "meta/events/early_expiry.h"
 #include "unit/fsm-world.h"
@@ -469,6 +470,132 @@ START_TEST(all_numbers_taken)
 }
 END_TEST
 
+/* ---- locks ---- */
+
+#define HOUR_S UINT64_C(3600)
+#define GOVERNANCE(hours) ((struct snapshot_lock){.mode = RETAIN_GOVERNANCE, .keep_s = (hours) * HOUR_S})
+#define COMPLIANCE(hours) ((struct snapshot_lock){.mode = RETAIN_COMPLIANCE, .keep_s = (hours) * HOUR_S})
+#define UNLOCK ((struct snapshot_lock){.bypass_governance = true})
+
+static void allow_locks(uint64_t hours)
+{
+    ck_assert_int_eq(world_apply(&w, CMD_LEVEL, &cmd_level_schema, &(struct cmd_level){.level = LEVEL_BOUNDED}), 0);
+    ck_assert_int_eq(world_apply(&w, CMD_RETENTION_POLICY, &retention_policy_schema, &(struct retention_policy){hours * HOUR_S}), 0);
+}
+
+static int request(struct snapshot_req req)
+{
+    req.ctx = world_ctx(&w);
+    req.ino = INO_ROOT;
+    return world_apply(&w, MSG_SNAPSHOT, &snapshot_req_schema, &req);
+}
+
+static int lock(const char *name, struct snapshot_lock how)
+{
+    how.name = wire_str_of(name);
+    return request((struct snapshot_req){.has_lock = true, .lock = how});
+}
+
+static int set_locked(uint32_t hourly, struct snapshot_lock how)
+{
+    return request((struct snapshot_req){.has_schedule = true, .schedule.hourly = hourly, .has_lock = true, .lock = how});
+}
+
+static int delete(const char *name)
+{
+    return request((struct snapshot_req){.name = wire_str_of(name), .remove = true});
+}
+
+START_TEST(lock_is_only_extended)
+{
+    w.now = at("2026-12-18 12:30");
+    by_hand("a");
+    by_hand("mirror.m.0.x");
+    ck_assert_int_lt(lock("a", GOVERNANCE(1)), 0); /* The feature level is too low. */
+    allow_locks(0);
+    ck_assert_int_eq(lock("a", COMPLIANCE(1)), -TC_E_OPNOTSUPP);
+    allow_locks(3);
+    ck_assert_int_eq(lock("a", COMPLIANCE(4)), -TC_E_RANGE);
+    ck_assert_int_eq(lock("", COMPLIANCE(1)), -TC_E_NOENT);
+    ck_assert_int_eq(lock("mirror.m.0.x", COMPLIANCE(1)), -TC_E_BUSY);
+    ck_assert_int_eq(request((struct snapshot_req){.uid = 7, .has_lock = true, .lock = GOVERNANCE(1)}), -TC_E_ACCES);
+    ck_assert_int_eq(lock("a", GOVERNANCE(9)), 0);
+    ck_assert_int_eq(lock("a", GOVERNANCE(8)), -TC_E_PERM);
+    ck_assert_int_eq(delete("a"), -TC_E_PERM);
+    ck_assert_int_eq(lock("a", UNLOCK), 0);
+    ck_assert_int_eq(lock("a", COMPLIANCE(1)), 0);
+    ck_assert_int_eq(lock("a", COMPLIANCE(2)), 0);
+    world_reopen(&w);
+    ck_assert_int_eq(lock("a", UNLOCK), -TC_E_PERM);
+    ck_assert_int_eq(lock("a", GOVERNANCE(9)), -TC_E_PERM);
+    w.now = item("a").locked_until - 1;
+    ck_assert_int_eq(delete("a"), -TC_E_PERM);
+    ck_assert_int_eq(delete("a"), 0);
+}
+END_TEST
+
+START_TEST(schedule_skips_locked)
+{
+    struct cmd_schedule cmd;
+
+    w.now = at("2026-12-18 12:30");
+    allow_locks(3);
+    ck_assert_int_eq(set_locked(1, GOVERNANCE(4095)), -TC_E_MLINK);
+    ck_assert_int_eq(set_locked(1, COMPLIANCE(4)), -TC_E_RANGE);
+    ck_assert_int_eq(set_locked(1, COMPLIANCE(3)), 0);
+    ck_assert_int_eq(set_as(INO_ROOT, 0, (struct schedule){0}), -TC_E_ACCES); /* as an older client sends it */
+    world_reopen(&w);
+    hours_until(at("2026-12-18 18:00"));
+    ck_assert_str_eq(names(), "2026-12-18_1530 2026-12-18_1630 2026-12-18_1730");
+    ck_assert_uint_eq(item("2026-12-18_1530").until, item("2026-12-18_1530").locked_until);
+    ck_assert(!fsm_schedule_spare(w.f, &cmd));
+    ck_assert_int_eq(set_locked(1, (struct snapshot_lock){0}), 0);
+    ck_assert(fsm_schedule_spare(w.f, &cmd));
+    ck_assert_int_eq(lock("2026-12-18_1530", COMPLIANCE(3)), 0);
+    ck_assert_int_eq(world_apply(&w, CMD_SCHEDULE, &cmd_schedule_schema, &cmd), -TC_E_PERM);
+    set((struct schedule){.hourly = 1, .lock = RETAIN_COMPLIANCE, .lock_s = 3 * HOUR_S}); /* a copied schedule */
+    hours_until(at("2026-12-18 21:00"));
+    ck_assert_str_eq(names(), "2026-12-18_1530 2026-12-18_2030");
+}
+END_TEST
+
+/* The snapshot stays due, which the status reports, and is taken once a lock has expired. */
+START_TEST(all_numbers_taken_and_locked)
+{
+    w.now = at("2026-12-18 12:30");
+    allow_locks(3);
+    ck_assert_int_eq(set_locked(1, COMPLIANCE(3)), 0);
+    hours_until(at("2026-12-18 15:00"));
+    fill();
+    ck_assert_int_eq(make_one(), -TC_E_MLINK);
+    ck_assert(is_due() && count() == 4095);
+    w.now = at("2026-12-18 16:31");
+    ck_assert_int_eq(make_one(), 0);
+    sweep_ended();
+    look();
+    ck_assert(strstr(names(), "2026-12-18_1430") && strstr(names(), "2026-12-18_1631"));
+}
+END_TEST
+
+START_TEST(lock_survives_a_clock_leap)
+{
+    const struct command leap = {.type = CMD_TICK, .time = at("2027-12-18 15:00"), .term = w.term, .elapsed = 1 + NS_PER_S};
+    struct buf *entry = wire_encode(&command_schema, &leap);
+
+    w.now = at("2026-12-18 12:30");
+    allow_locks(24);
+    ck_assert_int_eq(set_locked(1, COMPLIANCE(24)), 0);
+    hours_until(at("2026-12-18 14:00"));
+    ck_assert_int_eq(world_apply_bytes(&w, slice_of(entry->data, entry->len)), 0);
+    w.now = leap.time;
+    ck_assert_int_eq(world_apply(&w, CMD_CLOCK, &clock_req_schema, &(struct clock_req){CLOCK_OP_CONFIRM, w.now}), 0);
+    look();
+    ck_assert_int_eq(delete("2026-12-18_1330"), -TC_E_PERM);
+    ck_assert_uint_eq(count(), 2);
+    buf_unref(entry);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("schedule");
@@ -494,6 +621,10 @@ int main(void)
     tcase_add_test(c, directory_goes);
     tcase_add_test(c, for_room);
     tcase_add_test(c, all_numbers_taken);
+    tcase_add_test(c, lock_is_only_extended);
+    tcase_add_test(c, schedule_skips_locked);
+    tcase_add_test(c, all_numbers_taken_and_locked);
+    tcase_add_test(c, lock_survives_a_clock_leap);
     suite_add_tcase(suite, c);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);

@@ -94,6 +94,8 @@ static const char *in_check(struct dump_input *in)
             in->stores[in->n_stores++] = store;
         } else if (fsm_row_pg(&in->head.genesis, slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len), &pg)) {
             in->replicas = in->replicas ? MIN(in->replicas, pg.quorums.n) : pg.quorums.n;
+        } else if (fsm_row_locked_snapshot(slice_of(row + 8, key_len), slice_of(row + 8 + key_len, value_len))) {
+            in->has_locked_snapshots = true;
         }
     }
     if (more == 0) {
@@ -417,6 +419,9 @@ int meta_load_file(struct context *c, const char *file, enum placement placement
         status = stores_map_for_restore(c->cli, c->f, c->members.config, &o, &in.map);
         in.snapshots = dump_input_level(&in) >= LEVEL_REBUILD && restore_map_lists_snapshots(in.map);
     }
+    if (status == 0 && in.has_locked_snapshots && !in.snapshots)
+        status = cli_fail(c->cli, FAIL_REFUSED, "the dump has locked snapshots, which can be restored only if a storage node answers; "
+                          "nothing was changed. Start the storage nodes and try again");
     if (status == 0)
         status = load_run(c, &in, begun);
     if (status == 0)

@@ -27,6 +27,7 @@ struct dump_input {
     struct fsm_store *stores;
     uint32_t n_stores;
     uint32_t replicas; /* the lowest replication factor of any placement group in the dump */
+    bool has_locked_snapshots;
     /* The caller sets these before load_run(). */
     struct buf *map; /* from stores_map_for_restore() */
     bool snapshots;  /* whether the dump's snapshots are loaded too (PROTOCOL 17.5) */

@@ -10,6 +10,7 @@
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/fsm/restore_plan.h"
 #include "meta/retention/policy.h"
 
 static bool table_is_loaded(uint8_t table)
@@ -52,6 +53,8 @@ static int load_rows(struct fsm *f, struct wire_bin rows, bool snapshots)
         if (snapshots) {
             if (table_is_loaded(key.b[0]) || table_is_of_snapshots(key.b[0]))
                 row_put(f, key, g.p + k, v);
+        } else if (fsm_row_locked_snapshot(key_slice(&key), slice_of(g.p + k, v))) {
+            return -TC_E_PERM;
         } else {
             if (table_is_loaded(key.b[0]) && !state_restore(f, &key, slice_of(g.p + k, v)))
                 row_put(f, key, g.p + k, v);

@@ -51,3 +51,5 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
 struct buf *restore_map_encode(const struct map *newest, enum placement placement);
 /* Does such a field show which snapshots have been deleted (17.5)? */
 bool restore_map_lists_snapshots(const struct buf *stores_map);
+/* Is this row of a dump a live snapshot that has been locked? The lock may have expired (meta/snapshot/fsm_snapshot.c). */
+bool fsm_row_locked_snapshot(struct slice key, struct slice value);

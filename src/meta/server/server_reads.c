@@ -13,6 +13,7 @@
 #include "common/base/test_rules.h"
 #include "common/wire/schedule.h"
 #include "meta/nodes/server_capacity.h"
+#include "meta/retention/policy.h"
 #include "meta/sharing/server_dir_usage.h"
 #include "meta/sharing/server_lock_queue.h"
 #include "meta/server/server_expiry.h"
@@ -297,6 +298,11 @@ static void snapshot_list(struct meta_server *s, struct request *q)
         return;
     }
     res.expiry_horizon = server_expiry_horizon(s);
+    res.knows_locks = true;
+    for (uint32_t i = 0; r == 0 && i < res.items.n; i++) {
+        if (res.items.items[i].locked_until <= server_lock_horizon(s))
+            res.items.items[i].lock = 0;
+    }
     read_done(s, q, r, r == 0 ? &snapshot_list_res_schema : NULL, r == 0 ? &res : NULL);
 }
 

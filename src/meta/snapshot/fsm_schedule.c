@@ -8,6 +8,7 @@
  * a week of downtime leads to one snapshot and not 168. Each period is represented by its first snapshot, and the schedule says how many of
  * the newest periods of each kind are retained. Old snapshots expire only when a new one is due, never through the passage of time alone.
  * The oldest scheduled snapshot is deleted early if the limit on snapshots is reached, or if users' writes need its disk space.
+ * A locked one is exempt from all of this.
  */
 #include "meta/snapshot/snapshot_int.h"
 
@@ -15,6 +16,7 @@
 
 #include "meta/events/early_expiry.h"
 #include "meta/fsm/fsm_expiry.h"
+#include "meta/snapshot/snapshot_lock.h"
 
 #define SCHEDULES_MAX 1024u
 #define ENDED_MAX 64u /* snapshots that one entry deletes; the rest follow with the next one */
@@ -145,6 +147,8 @@ void schedule_copy(struct fsm *f, uint64_t from, uint64_t to)
     if (!d)
         return;
     s = d->s;
+    s.lock = 0; /* Any user may be restoring it, to any place. */
+    s.lock_s = 0;
     put(f, to, &s);
 }
 
@@ -254,6 +258,10 @@ static void judge_group(const struct fsm *f, const struct group *g, const struct
     for (at = i; s; s = older, at = i) {
         older = next_in_group(f->past, g, &i);
         judge(schedule, seen, s, older, &its);
+        if (snapshot_is_locked(f, s) && (its.goes || its.until)) {
+            its.until = MAX(its.until, s->locked_until);
+            its.goes = false;
+        }
         if (expiry_of_stamp(&f->expiry, s->made, g->now) == g->horizon)
             fates[at] = its;
     }
@@ -299,11 +307,15 @@ int schedule_set(struct fsm *f, const struct snapshot_req *req, const struct ino
 {
     const struct scheduled *old = find(f, dir->ino);
     struct schedule s = req->schedule;
+    int r;
 
     if (fsm_level(f) < LEVEL_SCHEDULE && !f->test_snapshots)
         return -TC_E_OPNOTSUPP;
     if (req->uid && req->uid != dir->uid)
         return -TC_E_PERM;
+    r = schedule_lock_apply(f, req, old ? &old->s : NULL, &s);
+    if (r < 0)
+        return r;
     s.done = old && next_due(&old->s) <= f->now ? old->s.done : f->now; /* A snapshot that is overdue remains due. */
     s.owner = fsm_level(f) >= LEVEL_RETENTION ? UINT64_C(1) + req->uid : 0;
     if (next_due(&s) == UINT64_MAX) {
@@ -324,6 +336,8 @@ static int drop(struct fsm *f, const struct cmd_schedule *cmd, enum early_cause 
 
     if (!s || s->dir != cmd->dir || !s->scheduled)
         return -TC_E_NOENT;
+    if (snapshot_is_locked(f, s)) /* It was locked after the leader had chosen it. */
+        return -TC_E_PERM;
     memcpy(early.name, s->name, MIN((size_t)s->name_len, sizeof early.name - 1));
     early_expiry_note(f, early);
     snapshot_end(f, s);
@@ -367,6 +381,7 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     r = snapshot_make(f, dir, wire_str_of(name), true, d->s.owner);
     if (r < 0)
         return r == -TC_E_MLINK ? make_room(f, cmd->dir) : r;
+    schedule_lock_taken(f, &d->s, f->past->list[f->past->n - 1]);
     s = d->s;
     s.done = f->now;
     put(f, cmd->dir, &s);
@@ -414,11 +429,12 @@ const struct schedule *schedule_of(const struct fsm *f, uint64_t dir)
 
 uint64_t schedule_keeps(const struct schedule *s)
 {
+    const uint64_t most_frequent = s->hourly ? s->hourly : s->daily ? s->daily : s->weekly ? s->weekly : s->monthly;
     uint64_t sum = 0;
 
     for (enum every e = EVERY_HOUR; e <= EVERY_MONTH; e++)
         sum += number_kept(s, e) == SCHEDULE_ALL ? 0 : number_kept(s, e);
-    return sum;
+    return sum + schedule_locks(s) - MIN(schedule_locks(s), most_frequent);
 }
 
 uint64_t schedules_of_root_keep(struct fsm *f)
@@ -493,7 +509,7 @@ bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
     for (uint32_t i = 0; f->past && i < f->past->n; i++) {
         const struct snapshot *s = f->past->list[i];
 
-        if (s->state != SNAPSHOT_LIVE || !s->scheduled || !has_newer_scheduled(f->past, s))
+        if (s->state != SNAPSHOT_LIVE || !s->scheduled || snapshot_is_locked(f, s) || !has_newer_scheduled(f->past, s))
             continue;
         *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
         return true;
@@ -524,7 +540,7 @@ static void list_items(struct fsm *f, uint64_t dir, uint32_t *cursor, struct sna
         res->items.items[res->items.n++] =
             (struct snapshot_item){.k = s->k, .name = {s->name, s->name_len}, .made = s->made, .scheduled = s->scheduled, .dir = s->dir,
                                    .until = fate->until, .every = fate->every, .owner = UINT64_C(1) + snapshot_owner(f, s),
-                                   .by_user = snapshot_by_user(s), .faults = s->faults};
+                                   .by_user = snapshot_by_user(s), .faults = s->faults, .lock = s->lock, .locked_until = s->locked_until};
     }
     res->eof = visible_ended(v, *cursor);
     visible_free(v);

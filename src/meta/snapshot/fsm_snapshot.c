@@ -13,12 +13,15 @@
  */
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/fsm/fsm_expiry.h"
+#include "meta/fsm/restore_plan.h"
+#include "meta/snapshot/snapshot_lock.h"
 #include "meta/snapshot/snapshot_rate.h"
 
 #define FORM 1
 #define FORM_OWNED 2 /* the format of a row that includes the owner; LEVEL_RETENTION */
 #define FORM_FAULTS 3 /* the format that also has the faults of a mirror; LEVEL_SAFEGUARDS */
 #define FORM_BIRTHS 4 /* the format that also has a struct births; LEVEL_EVIDENCE */
+#define FORM_LOCKED 5 /* the format that also has a lock; LEVEL_BOUNDED */
 #define LEAP 4096u /* generations that a restore skips: more than can have been begun since the dump */
 /* Rate limits for the generations that clones and truncates begin (PROTOCOL 16.5). fsm_snapshot_rate.c limits the total. */
 #define PACE_NS (60 * NS_PER_S)
@@ -150,8 +153,12 @@ static bool made_decode(struct fsm *f, struct slice row)
 void snapshot_save(struct fsm *f, const struct snapshot *s)
 {
     const struct births *births = &f->past->births[s->slot];
-    uint8_t form = births->from_ino || births->to_ino ? FORM_BIRTHS : s->faults ? FORM_FAULTS : s->owner ? FORM_OWNED : FORM;
-    uint8_t row[3 + 4 + 7 * 8 + NAME_LEN_MAX];
+    uint8_t form = s->lock                              ? FORM_LOCKED
+                   : births->from_ino || births->to_ino ? FORM_BIRTHS
+                   : s->faults                          ? FORM_FAULTS
+                   : s->owner                           ? FORM_OWNED
+                                                        : FORM;
+    uint8_t row[4 + 4 + 8 * 8 + NAME_LEN_MAX];
     struct rowbuf b = {row, row + sizeof(row), false};
 
     put_u8(&b, form);
@@ -168,6 +175,10 @@ void snapshot_save(struct fsm *f, const struct snapshot *s)
         put_u64(&b, births->from_ino);
         put_u64(&b, births->to_ino);
         put_u64(&b, births->time);
+    }
+    if (form >= FORM_LOCKED) {
+        put_u8(&b, s->lock);
+        put_u64(&b, s->locked_until);
     }
     put_bytes(&b, s->name, s->name_len);
     row_put(f, key_u64(TAB_SNAPSHOT, s->k), row, (size_t)(b.p - row));
@@ -190,11 +201,22 @@ static bool snapshot_decode(struct slice row, struct snapshot *s, struct births 
         births->to_ino = get_u64(&g);
         births->time = get_u64(&g);
     }
-    if (g.bad || form < FORM || form > FORM_BIRTHS || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
+    s->lock = form >= FORM_LOCKED ? get_u8(&g) : 0;
+    s->locked_until = form >= FORM_LOCKED ? get_u64(&g) : 0;
+    if (g.bad || form < FORM || form > FORM_LOCKED || s->slot == 0 || s->slot > SNAPSHOTS_MAX || g.end - g.p > (ptrdiff_t)NAME_LEN_MAX)
         return false;
     s->name_len = (uint8_t)(g.end - g.p);
     memcpy(s->name, g.p, s->name_len);
     return true;
+}
+
+bool fsm_row_locked_snapshot(struct slice key, struct slice value)
+{
+    struct births births;
+    struct snapshot s;
+
+    return key.len == 9 && *(const uint8_t *)key.data == TAB_SNAPSHOT && key_get_u64(key, 1) && snapshot_decode(value, &s, &births) &&
+           s.state == SNAPSHOT_LIVE && s.lock;
 }
 
 static int load_snapshot(struct fsm *f, uint64_t k, struct slice row)
@@ -453,6 +475,7 @@ int snapshot_make(struct fsm *f, const struct inode *dir, struct wire_str name, 
 
 void snapshot_end(struct fsm *f, struct snapshot *s)
 {
+    ASSERT(!snapshot_is_locked(f, s));
     s->state = SNAPSHOT_ENDED;
     snapshot_save(f, s);
     view_forget(f, s->slot);
@@ -480,6 +503,8 @@ static int end(struct fsm *f, const struct snapshot_req *req)
         return -TC_E_NOENT;
     if (fsm_level(f) >= LEVEL_SAFEGUARDS && mirror_holds(f, req)) /* The snapshot may be newer than the leader's check. */
         return -TC_E_PERM;
+    if (snapshot_is_locked(f, s))
+        return -TC_E_PERM;
     snapshot_end(f, s);
     return 0;
 }
@@ -487,7 +512,8 @@ static int end(struct fsm *f, const struct snapshot_req *req)
 int op_snapshot(struct fsm *f, const struct snapshot_req *req)
 {
     struct inode *dir = fsm_inode_get(f, req->ino);
-    int r = req->has_schedule ? 0 : name_check(req->name);
+    bool locks = req->has_lock && fsm_level(f) >= LEVEL_BOUNDED;
+    int r = req->has_schedule || locks ? 0 : name_check(req->name);
 
     if (req->has_report && fsm_level(f) >= LEVEL_SAFEGUARDS)
         return mirror_report_apply(f, req->ino, &req->report);
@@ -507,6 +533,8 @@ int op_snapshot(struct fsm *f, const struct snapshot_req *req)
         return -TC_E_NOENT;
     if (req->has_schedule)
         return schedule_set(f, req, dir);
+    if (locks)
+        return snapshot_lock_apply(f, req);
     return req->remove ? end(f, req) : make(f, req, dir);
 }
 

@@ -153,7 +153,7 @@ int fsm_policy_check(struct fsm *f, uint16_t type, const void *msg)
         return clone->id || ino_is_view(clone->from) ? 0 : check_request(f, &(struct demand){.uid = clone->uid, .kind = CLONES});
     if (req->has_schedule && (s->hourly || s->daily || s->weekly || s->monthly))
         return check(f, &(struct demand){.uid = req->uid, .keeps = schedule_keeps(s), .kind = SCHEDULES});
-    if (req->has_schedule)
+    if (req->has_schedule || req->has_lock)
         return 0;
     if (req->remove)
         return mirror_holds(f, req) ? -TC_E_PERM : 0;

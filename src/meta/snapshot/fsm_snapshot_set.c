@@ -40,7 +40,9 @@ void snapshots_reconcile(struct fsm *f, const struct snapshot_set *set)
 
         while (at < set->live.n && set->live.items[at] < s->k)
             at++;
-        if (s->state == SNAPSHOT_LIVE && (at == set->live.n || set->live.items[at] != s->k))
-            snapshot_end(f, s);
+        if (s->state != SNAPSHOT_LIVE || (at < set->live.n && set->live.items[at] == s->k))
+            continue;
+        s->lock = 0; /* Any lock had ended by the time of the deletion, which the backup does not know. */
+        snapshot_end(f, s);
     }
 }

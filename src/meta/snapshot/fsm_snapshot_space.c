@@ -185,7 +185,8 @@ bool fsm_snapshot_facts(struct fsm *f, uint32_t after, const struct snapshot_spa
         if (s->state != SNAPSHOT_LIVE)
             continue;
         *ret = (struct snapshot_facts){.k = s->k, .name = {s->name, s->name_len}, .dir = s->dir, .made = s->made,
-                                       .owner = snapshot_owner(f, s), .scheduled = s->scheduled, .by_user = snapshot_by_user(s)};
+                                       .owner = snapshot_owner(f, s), .scheduled = s->scheduled, .by_user = snapshot_by_user(s),
+                                       .lock = s->lock, .locked_until = s->locked_until};
         if (space && s->k <= space->made) {
             ret->estimated = true;
             ret->bytes = space->own[s->slot] * BLOCK_SIZE;

@@ -255,7 +255,7 @@ uint64_t snapshot_wanted(uint16_t type, const void *msg)
 
     if (type == MSG_CLONE_TREE)
         return clone->id || ino_is_view(clone->from) ? 0 : clone->from;
-    return type == MSG_SNAPSHOT && !req->remove && !req->has_schedule && !req->has_report ? req->ino : 0;
+    return type == MSG_SNAPSHOT && !req->remove && !req->has_schedule && !req->has_report && !req->has_lock ? req->ino : 0;
 }
 
 bool snapshot_takes(struct meta_op *op)
@@ -492,6 +492,8 @@ bool snapshot_refuses(struct meta_server *s, const struct request *q)
         r = may_make(s);
     if (r == 0 && q->type == MSG_SNAPSHOT && req->has_schedule)
         r = may_schedule(s);
+    if (r == 0 && q->type == MSG_SNAPSHOT && req->has_lock)
+        r = req->uid ? -TC_E_ACCES : level_ask(s, LEVEL_BOUNDED);
     if (r == -TC_E_AGAIN || (r == 0 && dir && s->lead->snapshots->gate))
         r = -TC_E_BACKPRESSURE; /* The client retries. */
     if (r == 0) /* The gate admits one snapshot at a time, so no other can be taken between this check and the entry. */

@@ -15,6 +15,7 @@
 
 #include "common/base/text.h"
 #include "common/base/work.h"
+#include "meta/retention/policy.h"
 
 #define REST_NS (300 * NS_PER_S)
 #define REST_FILLING_NS (2 * NS_PER_S)
@@ -86,7 +87,11 @@ void survey_tick(struct meta_server *s, uint64_t now)
 
 static bool next_facts(struct meta_server *s, struct snapshot_facts *facts)
 {
-    return fsm_snapshot_facts(s->fsm, facts->k, s->lead->snapshots->survey ? &s->lead->snapshots->survey->done : NULL, facts);
+    if (!fsm_snapshot_facts(s->fsm, facts->k, s->lead->snapshots->survey ? &s->lead->snapshots->survey->done : NULL, facts))
+        return false;
+    if (facts->lock && facts->locked_until <= server_lock_horizon(s))
+        facts->lock = 0;
+    return true;
 }
 
 /* ---- the list ---- */
@@ -156,12 +161,20 @@ const char *survey_path(struct meta_server *s, struct meta_status *d, uint64_t d
     return fsm_path_of(s->fsm, dir, path, sizeof(path)) == 0 ? status_format(&d->pool, "%s", path) : NULL;
 }
 
+static const char *lock_change(const struct snapshot_lock *lock)
+{
+    if (lock->check_only)
+        return "a client has checked that it can lock snapshots";
+    return lock->bypass_governance ? "the lock of a snapshot was changed, bypassing governance" : "a snapshot was locked";
+}
+
 void survey_log(struct meta_server *s, const struct snapshot_req *req)
 {
-    struct wire_str subject = req->has_report ? req->report.mirror : req->name;
+    struct wire_str subject = req->has_report ? req->report.mirror : req->has_lock ? req->lock.name : req->name;
     char *dir = survey_path_quoted(s, req->ino), *name = text_quote(subject.p, subject.n), uid[16] = "-";
     const char *what = req->has_report     ? "the state of a mirror has changed"
                        : req->has_schedule ? "a snapshot schedule was changed"
+                       : req->has_lock     ? lock_change(&req->lock)
                        : req->remove       ? "a snapshot was deleted"
                                            : "a snapshot was taken";
     struct fsm_session session;
