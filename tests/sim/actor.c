@@ -360,6 +360,14 @@ static void on_trash(void *arg, int status, const void *data, size_t len)
     call_done(a, status);
 }
 
+int a_snapshot_lock(struct actor *a, uint64_t dir, const char *name, uint64_t keep_s)
+{
+    const struct snapshot_req req = {.ino = dir, .has_lock = true, .lock = {.name = wire_str_of(name), .keep_s = keep_s,
+                                     .mode = keep_s ? RETAIN_GOVERNANCE : 0, .bypass_governance = !keep_s}};
+
+    return a_leader_request(a, MSG_SNAPSHOT, &req);
+}
+
 static int list_trash(struct actor *a, const struct trash_list_req *req)
 {
     CALL(a, "trash list", tc_trash_list(a->cl->tc, req, on_trash, a));

@@ -77,6 +77,7 @@ int a_restore(struct actor *a, uint64_t dir, const char *name, uint64_t to, cons
 int a_drop(struct actor *a, uint64_t dir, const char *name); /* the same goes for good */
 int a_snapshot(struct actor *a, uint64_t dir, const char *name); /* ino: the directory as it was */
 int a_snapshot_remove(struct actor *a, uint64_t dir, const char *name);
+int a_snapshot_lock(struct actor *a, uint64_t dir, const char *name, uint64_t keep_s); /* 0 removes the lock. */
 int a_schedule(struct actor *a, uint64_t dir, const struct schedule *schedule);
 int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req); /* data, len: the encoded reply */
 int a_leader_request(struct actor *a, uint16_t type, const void *req);     /* likewise */

@@ -8,6 +8,7 @@
  *   their models had then.
  *
  * A snapshot must show the same content whenever it is read again, after any faults. Its inodes have their own numbers (ino_in_view()).
+ * Some snapshots are locked, and deleting those must fail until the lock has expired or was removed.
  */
 #include <stdio.h>
 
@@ -20,6 +21,8 @@ enum { SHOTS_MAX = 4 };
 struct shot {
     struct view view;
     struct models m; /* A model is NULL if that part of the snapshot is unknown. */
+    bool may_be_locked;
+    uint64_t locked_until; /* in simulated time: it is certainly locked until then */
 };
 
 struct shots {
@@ -114,6 +117,19 @@ static bool refused(struct cluster *c, int r)
     return r == -TC_E_BUSY || (r == -TC_E_NOSPC && (c->opt.faults & FAULT_FULL));
 }
 
+/* Only half of the period is certain, because the lock horizon and the servers' clocks may run fast. */
+static void lock(struct actor *a, const struct shots *s, struct shot *shot)
+{
+    const uint64_t keep_s = sim_below(&a->rng, 2) ? 2 : 3600, begun = sim_now(a->c->s);
+    int r = a_snapshot_lock(a, s->root, shot->view.name, keep_s);
+
+    shot->may_be_locked = true;
+    if (r == 0)
+        shot->locked_until = begun + keep_s * NS_PER_S / 2;
+    else if (!outcome_unknown(a, r, "locking of a snapshot"))
+        cluster_fail(a->c, "locking of snapshot %s: %s", shot->view.name, tc_error_name(r));
+}
+
 static void make(struct actor *a, struct shots *s)
 {
     struct view v = {.begun = 0};
@@ -133,20 +149,31 @@ static void make(struct actor *a, struct shots *s)
         cluster_fail(a->c, "snapshot %s: %s", v.name, tc_error_name(r));
     }
     let_go(s->m, &h);
+    if (r == 0 && !a->c->opt.level && sim_below(&a->rng, 2))
+        lock(a, s, &s->shots[s->n - 1]);
     if (r == 0)
         models_verify(a, &s->shots[s->n - 1].m);
 }
 
 static void end(struct actor *a, struct shots *s, unsigned i)
 {
-    char name[sizeof s->shots[i].view.name];
-    int r;
+    struct shot *shot = &s->shots[i];
+    const char *name = shot->view.name;
+    int r = a_snapshot_remove(a, s->root, name);
 
-    snprintf(name, sizeof name, "%s", s->shots[i].view.name);
-    shot_forget(s, i);
-    r = a_snapshot_remove(a, s->root, name);
+    if (r == 0 && sim_now(a->c->s) < shot->locked_until)
+        cluster_fail(a->c, "snapshot %s was deleted although it is locked", name);
+    if (r == -TC_E_PERM && shot->may_be_locked) { /* It stays in the list, so its content is still verified. */
+        r = a_snapshot_lock(a, s->root, name, 0);
+        shot->may_be_locked = r != 0 || !shot->locked_until; /* An unanswered lock may still arrive. */
+        shot->locked_until = 0;
+        if (r && !outcome_unknown(a, r, "unlocking of a snapshot"))
+            cluster_fail(a->c, "unlocking of snapshot %s: %s", name, tc_error_name(r));
+        return;
+    }
     if (r && !outcome_unknown(a, r, "removal of a snapshot"))
         cluster_fail(a->c, "removal of snapshot %s: %s", name, tc_error_name(r));
+    shot_forget(s, i);
 }
 
 void shots_turn(struct actor *a, struct shots *s)
