@@ -87,6 +87,11 @@ static json_t *snapshot_json(const struct snapshot_request *s, const char *name)
     return doc;
 }
 
+static const char *lock_mode(uint32_t mode)
+{
+    return mode == RETAIN_COMPLIANCE ? "compliance" : "governance";
+}
+
 static json_t *item_json(const struct snapshot_request *s, const struct snapshot_item *it)
 {
     char name[PATH_NAME_MAX + 1];
@@ -100,6 +105,8 @@ static json_t *item_json(const struct snapshot_request *s, const struct snapshot
                                           it->dir == s->dir.ino));
     if (mirror_snapshot_parse(it->name, it->by_user, &of))
         json_object_set_new(doc, "mirror", json_string(of.mirror));
+    if (it->lock)
+        json_object_update_new(doc, json_pack("{s:s, s:o}", "lock", lock_mode(it->lock), "locked_until", json_time(it->locked_until)));
     return doc;
 }
 
@@ -116,6 +123,9 @@ static json_t *schedule_json(const struct snapshot_list_res *res)
             json_object_set_new(doc, periods[i], kept[i] == SCHEDULE_ALL ? json_string("all") : json_integer(kept[i]));
     }
     json_object_set_new(doc, "next", json_time(res->next));
+    if (res->schedule.lock)
+        json_object_update_new(doc, json_pack("{s:s, s:I}", "lock", lock_mode(res->schedule.lock), "lock_s",
+                                              (json_int_t)res->schedule.lock_s));
     return doc;
 }
 
@@ -174,7 +184,7 @@ static int create_snapshot(struct snapshot_request *s)
 }
 
 /* A deleted snapshot cannot be restored, so the write role may delete only the user's own. */
-static int check_owner(const struct snapshot_request *s)
+static int check_deletable(const struct snapshot_request *s)
 {
     struct snapshot_list_res res;
     uint32_t after = 0;
@@ -187,7 +197,9 @@ static int check_owner(const struct snapshot_request *s)
 
             if (it->dir != s->dir.ino || it->name.n != strlen(s->name) || memcmp(it->name.p, s->name, it->name.n) != 0)
                 continue;
-            if ((it->owner ? it->owner - 1 : s->dir.uid) == acting_uid(s))
+            if (it->lock)
+                return exchange_error(s->rq->x, 409, "locked", "wait until its lock has expired", "this snapshot is locked");
+            if (acting_uid(s) == 0 || (it->owner ? it->owner - 1 : s->dir.uid) == acting_uid(s))
                 return 0;
             return exchange_error(s->rq->x, 403, "snapshot_policy", "ask an administrator to delete it",
                                   "this snapshot belongs to another user");
@@ -198,7 +210,7 @@ static int check_owner(const struct snapshot_request *s)
 
 static int delete_snapshot(struct snapshot_request *s)
 {
-    int r = acting_uid(s) == 0 ? 0 : check_owner(s);
+    int r = check_deletable(s);
 
     r = r < 0 ? r : PATHFS_CHANGE(s->rq->f, tc_snapshot_remove, INO_VIEW | s->dir.ino, s->name, acting_uid(s), pathfs_on_status);
     if (r == -TC_E_NOENT || r == -TC_E_ROFS)
@@ -212,7 +224,11 @@ static int delete_snapshot(struct snapshot_request *s)
 static int set_schedule(struct snapshot_request *s)
 {
     int r = PATHFS_CHANGE(s->rq->f, tc_schedule, s->dir.ino, acting_uid(s), &s->schedule, pathfs_on_bytes);
+    struct snapshot_list_res now;
 
+    if (r == -TC_E_ACCES && read_page(s, &(uint32_t){UINT32_MAX}, &now) == 0 && now.schedule.lock)
+        return exchange_error(s->rq->x, 409, "locked", "change it as root on a mount, with tercet snapshot schedule",
+                              "this schedule locks its snapshots");
     if (r < 0 || strcmp(exchange_asks(s->rq->x)->method, "DELETE") != 0)
         return r < 0 ? r : read_schedule(s);
     exchange_empty(s->rq->x, 204);

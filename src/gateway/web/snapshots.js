@@ -73,7 +73,8 @@ const editSchedule = (here, schedule) => form({title: `Snapshot schedule of ${qu
 function describe(schedule) {
   if (!schedule) return 'No snapshots are scheduled for this directory.';
   const kept = Object.keys(PERIODS).filter(p => schedule[p]).map(p => `${schedule[p]} ${p}`);
-  return [`The schedule keeps ${joined(kept)} snapshots. The next one is due at `, timeTag(schedule.next), '.'];
+  return [`The schedule keeps ${joined(kept)} snapshots. The next one is due at `, timeTag(schedule.next), '.',
+    schedule.lock && ' It locks its snapshots, so only root on a mount can change it.'];
 }
 
 // ---- the view ----
@@ -81,11 +82,12 @@ function describe(schedule) {
 /** @param {Snapshot} s @param {string} here */
 const row = (s, here) => h('tr', {'data-key': s.href},
   h('th', {scope: 'row'}, h('a', {class: 'name', href: view(s.href)}, s.name),
-    h('small', null, s.mirror ? `Held by mirror ${s.mirror}` : s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory')),
+    h('small', null, s.mirror ? `Held by mirror ${s.mirror}` : s.scheduled ? 'Scheduled' : 'Manual', !s.own && ', of a parent directory',
+      s.locked_until && [`, locked in ${s.lock} mode until `, timeTag(s.locked_until)])),
   cell('Created', timeTag(s.created, {seconds: true})),
   cell('Expires', s.expires ? timeTag(s.expires) : s.mirror ? 'When the mirror releases it' : s.own || !s.scheduled ? 'Never' : DASH),
   buttonsCell(h('a', {class: 'button', href: view(s.href), 'aria-label': `Browse ${s.name}`}, 'Browse'),
-    s.own && may(s.mirror ? 'admin' : 'write') &&
+    s.own && !s.lock && may(s.mirror ? 'admin' : 'write') &&
       h('button', {class: 'danger', 'aria-label': `Delete ${s.name}`, onclick: () => remove(s, here)}, 'Delete')));
 
 /** @param {string} here */
@@ -98,7 +100,7 @@ export function snapshots(here) {
   return [
     h('div', {class: 'title'}, h('div', null, h('h2', null, 'Snapshots'), h('p', {class: 'soft'}, describe(schedule))),
       may('write') && h('div', {class: 'row'}, h('button', {class: 'main', onclick: () => create(here)}, 'Create snapshot'),
-        h('button', {onclick: () => editSchedule(here, schedule)}, schedule ? 'Edit schedule' : 'Set schedule'))),
+        !schedule?.lock && h('button', {onclick: () => editSchedule(here, schedule)}, schedule ? 'Edit schedule' : 'Set schedule'))),
     more && h('p', {class: 'soft'}, `Showing the ${number(at.shown)} most recent of ${plural(list.length, 'snapshot')}.`),
     list.length ? table('Snapshots', ['Name', 'Created', 'Expires', ''], list.slice(-at.shown).reverse().map(s => row(s, here)))
       : emptyPanel('This directory has no snapshots'),

@@ -130,7 +130,10 @@ interface TrashEntry {name: string, href: string, id: number, type: string, size
 type Trash = Page<TrashEntry> & {keep_seconds: number};
 /** The current version has no `when`. */
 interface Version {href: string, size: number, when?: string, id?: number, snapshot?: string, snapshots?: string[]}
-interface Snapshot {name: string, href: string, created: string, expires?: string, own: boolean, scheduled: boolean, mirror?: string}
+interface Snapshot {
+  name: string, href: string, created: string, expires?: string, own: boolean, scheduled: boolean, mirror?: string, lock?: string,
+  locked_until?: string,
+}
 type Schedule = Record<string, number | string>;
 
 interface Replica {node: number, state: string, version: unknown, verified: number}
