@@ -173,7 +173,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
     struct fop *op = NULL;
 
     if (wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) == 0 &&
-        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule || q.schedule.has_report))
+        (m->type != MSG_SNAPSHOT || q.schedule.has_schedule || q.schedule.has_report || q.schedule.has_lock))
         op = fop_new(req, node);
     if (!op) {
         fuse_reply_err(req, EINVAL);
@@ -192,6 +192,14 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
             op->call = tc_mirror_report(op->m->client, q.schedule.ino, &q.schedule.report, trash_answered, op);
         else
             trash_answered(op, -TC_E_PERM, NULL, 0);
+    } else if (m->type == MSG_SNAPSHOT && q.schedule.has_lock) { /* Root in a container must not pin the cluster's space. */
+        const struct snapshot_req lock = {.ino = ino, .with_uid = true, .has_schedule = q.schedule.has_schedule,
+                                          .schedule = q.schedule.schedule, .has_lock = true, .lock = q.schedule.lock};
+
+        if (uid == 0 && confine_reaches_root(req, node))
+            op->call = tc_leader_request(op->m->client, MSG_SNAPSHOT, &lock, trash_answered, op);
+        else
+            trash_answered(op, -TC_E_ACCES, NULL, 0);
     } else if (m->type == MSG_SNAPSHOT) { /* This sets a schedule. Snapshots themselves are created by mkdir(2). */
         uid = uid == 0 && q.schedule.with_uid ? q.schedule.uid : uid; /* Root restores a user's schedule as that user's. */
         op->call = tc_schedule(op->m->client, ino, uid, &q.schedule.schedule, trash_answered, op);

@@ -19,6 +19,7 @@ ARGUMENTS = {
     'init': '/srv/disk1', 'join': 'm1 /srv/disk1', 'rebuild': 'm1,m2,m3 /srv/disk1', 'set-address': '10.202.0.77',
     'mount': 'm1 /mnt/new', 'mount --upgrade': '/mnt/t', 'umount': '/mnt/t',
     'snapshot create': D + ' new', 'snapshot diff': D + ' old old', 'snapshot schedule': D + ' daily=3', 'snapshot policy': '--allow=root',
+    'snapshot lock': D + ' old --keep=1h',
     'trash restore': D + '/deleted', 'trash keep': D + ' 9d', 'versions': D + '/file --restore=old', 'clone': D + ' /mnt/t/clone',
     'quota set': D + ' --files=77', 'mirror add': 'new %s /srv/other' % D, 'mirror settings': '/srv/copy/settings.json ' + D,
     'top': '--count=1', 'stats': '--count=1', 'node maintenance': '2 on', 'node fast': '1 /srv/disk2', 'meta add': '9 tcp://m9:7101',

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tercet snapshot: describes all subcommands, and implements create, remove, list and schedule. A schedule takes hourly, daily, weekly or
- * monthly snapshots and keeps the newest of each. The other subcommands (restore, diff, list --all and policy) are declared in
+ * monthly snapshots and keeps the newest of each. The other subcommands (restore, diff, lock, list --all and policy) are declared in
  * cmd_snapshot.h.
  *
  * A snapshot is created and deleted with mkdir(2) and rmdir(2) in DIR/.snapshots, and lists and schedules are requests through the mount,
@@ -15,7 +15,7 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
-#include "cli/mount/mount_request.h"
+#include "cli/mount/snapshot_lock.h"
 #include "namespace/mirror_name.h"
 
 struct snapshot_options snapshot_options;
@@ -78,6 +78,8 @@ static int remove_one(struct context *c)
         if (err == EPERM && mirror_snapshot_parse(wire_str_of(name), false, &of))
             r = cli_fail(c->cli, FAIL_PERMISSION, "%s: the snapshot %s is held by mirror %s, so only root can delete it", cli_quote(dir),
                          cli_quote(name), of.mirror);
+        else if (err == EPERM)
+            r = snapshot_deletion_refused(c->cli, dir, name);
         else
             r = snapshot_failed(c->cli, dir, name, err);
     }
@@ -113,13 +115,16 @@ static json_t *schedule_json(const struct snapshot_list_res *res)
     }
     if (res->has_schedule)
         json_object_set_new(o, "next", json_real((double)res->next / 1e9));
+    if (res->schedule.lock)
+        json_object_update_new(o, json_pack("{s:s, s:I}", "lock", snapshot_lock_mode(res->schedule.lock), "lock_s",
+                                            (json_int_t)res->schedule.lock_s));
     return o;
 }
 
 static void print_schedule(const struct snapshot_list_res *res, const char *dir)
 {
     const char *sep = "; keeping";
-    char at[32];
+    char at[32], period[DURATION_TEXT];
     uint32_t n[4];
 
     if (!res->has_schedule) {
@@ -135,6 +140,9 @@ static void print_schedule(const struct snapshot_list_res *res, const char *dir)
             printf("%s %u %s", sep, n[i], every[i]);
         sep = n[i] ? "," : sep;
     }
+    if (res->schedule.lock)
+        printf("; locking each for %s in %s mode", format_duration(res->schedule.lock_s, NS_PER_S, period),
+               snapshot_lock_mode(res->schedule.lock));
     putchar('\n');
 }
 
@@ -144,10 +152,11 @@ static void print_item(const struct snapshot_item *it)
     struct mirror_snapshot of;
 
     printf("%-24s  %-25s  %s", cli_quote_n(it->name.p, it->name.n), format_time(it->made, made), format_time(it->until, until));
-    if (it->until)
+    if (it->until && it->until != it->locked_until)
         printf(" (%s)", every[it->every & 3]);
     else if (mirror_snapshot_parse(it->name, it->by_user, &of))
         printf(" (held by mirror %s)", of.mirror);
+    snapshot_lock_print(it->lock, it->locked_until);
     putchar('\n');
 }
 
@@ -161,7 +170,7 @@ static json_t *item_json(const struct snapshot_item *it, uint64_t dir)
         json_object_set_new(o, "mirror", json_string(of.mirror));
     if (it->until)
         json_object_set_new(o, "until", json_real((double)it->until / 1e9));
-    return o;
+    return snapshot_lock_json(o, it->lock, it->locked_until);
 }
 
 static int asked(const struct cli *cli, const char *path, int r)
@@ -225,7 +234,8 @@ static int read_interval(const struct cli *cli, const char *word, struct schedul
     while (i < 4 && (strlen(every[i]) != n || strncmp(every[i], word, n) != 0))
         i++;
     if (i == 4)
-        return cli_usage_error(cli, "invalid schedule %s: expected hourly=N, daily=N, weekly=N, monthly=N, or just off", cli_quote(word));
+        return cli_usage_error(cli, "invalid schedule %s: expected hourly=N, daily=N, weekly=N, monthly=N, lock=TIME, or just off",
+                               cli_quote(word));
     if (*numbers[i])
         return cli_usage_error(cli, "%s is given twice", every[i]);
     if (!all && (kept == 0 || kept > 4095))
@@ -235,8 +245,18 @@ static int read_interval(const struct cli *cli, const char *word, struct schedul
     return 0;
 }
 
+static int read_word(const struct cli *cli, const char *word, struct snapshot_req *set)
+{
+    if (strncmp(word, "lock=", strlen("lock=")) != 0)
+        return read_interval(cli, word, &set->schedule);
+    if (set->has_lock)
+        return cli_usage_error(cli, "lock is given twice");
+    set->has_lock = true;
+    return strcmp(word, "lock=off") == 0 ? 0 : snapshot_lock_read_period(cli, "lock", word + strlen("lock="), &set->lock);
+}
+
 /* The intervals are separate arguments, or separated by commas. */
-static int read_schedule(struct cli *cli, struct schedule *s)
+static int read_schedule(struct cli *cli, struct snapshot_req *set)
 {
     uint32_t n[4], sum = 0;
     int status = 0;
@@ -247,10 +267,12 @@ static int read_schedule(struct cli *cli, struct schedule *s)
         char *copy = tc_strdup(cli->args[a]), *rest = copy;
 
         for (const char *word; status == 0 && (word = strsep(&rest, ","));)
-            status = *word || word == copy ? read_interval(cli, word, s) : 0;
+            status = *word || word == copy ? read_word(cli, word, set) : 0;
         free(copy);
     }
-    numbers_of(s, n);
+    numbers_of(&set->schedule, n);
+    if (status == 0 && set->has_lock && !(n[0] | n[1] | n[2] | n[3]))
+        return cli_usage_error(cli, "give the whole schedule together with the lock, as in daily=14 lock=14d");
     for (unsigned i = 0; i < 4; i++)
         sum += n[i] == SCHEDULE_ALL ? 0 : n[i];
     if (status == 0 && sum > 4095)
@@ -258,25 +280,43 @@ static int read_schedule(struct cli *cli, struct schedule *s)
     return status;
 }
 
+static int schedule_ask(struct cli *cli, int fd, uint16_t type, const void *req, void *res)
+{
+    int r = mount_request(fd, type, req, res);
+
+    return r == -TC_E_OPNOTSUPP ? tool_too_old(cli, "snapshots", cli->args[0]) : asked(cli, cli->args[0], r);
+}
+
+static int schedule_get(struct cli *cli, int fd, struct snapshot_list_res *res)
+{
+    return schedule_ask(cli, fd, MSG_SNAPSHOT_LIST, &(struct snapshot_list_req){.has_ctx = true}, res);
+}
+
+static int schedule_set(struct cli *cli, int fd, struct snapshot_req set)
+{
+    set.has_lock = false; /* A needless lock=off requires neither root nor a feature level. */
+    return schedule_ask(cli, fd, MSG_SNAPSHOT, &set, &(struct entry_res){0});
+}
+
 static int schedule(struct context *c)
 {
     const char *dir = c->cli->args[0];
     struct snapshot_req set = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
-    struct snapshot_list_req look = {.has_ctx = true};
     struct snapshot_list_res res = {0};
-    struct entry_res none;
-    int fd, r = read_schedule(c->cli, &set.schedule);
+    int fd, r = read_schedule(c->cli, &set);
 
     if (r)
         return r;
+    if (snapshot_options.compliance && !set.lock.mode)
+        return cli_usage_error(c->cli, "--compliance needs lock=TIME");
     fd = mount_dir_open(c->cli, dir, NULL);
     if (fd < 0)
         return CLI_FAILED;
-    if (c->cli->n_args > 1)
-        r = mount_request(fd, MSG_SNAPSHOT, &set, &none);
-    if (r == 0)
-        r = mount_request(fd, MSG_SNAPSHOT_LIST, &look, &res);
-    r = r == -TC_E_OPNOTSUPP ? tool_too_old(c->cli, "snapshots", dir) : asked(c->cli, dir, r);
+    r = schedule_get(c->cli, fd, &res);
+    if (r == 0 && c->cli->n_args > 1) {
+        r = set.lock.mode || res.schedule.lock ? snapshot_schedule_locked(c->cli, fd, &set) : schedule_set(c->cli, fd, set);
+        r = r ? r : schedule_get(c->cli, fd, &res);
+    }
     (void)close(fd);
     if (r)
         return r;
@@ -318,6 +358,10 @@ static const struct cli_option options[] = {
     {.name = "per-user", .value = "N", .text = "snapshots per user", .by_default = "unlimited", .string = &snapshot_options.per_user},
     {.name = "reserve", .value = "N", .text = "snapshot numbers kept free for root", .by_default = "512",
      .string = &snapshot_options.reserve},
+    {.name = "keep", .value = "DURATION", .text = "lock it for this long from now", .string = &snapshot_options.keep},
+    {.name = "until", .value = "TIME", .text = "lock it until then (UTC by default)", .string = &snapshot_options.until},
+    {.name = "compliance", .text = "let nobody shorten or remove the lock", .flag = &snapshot_options.compliance},
+    {.name = "bypass-governance", .text = "shorten a governance lock, or change its mode", .flag = &snapshot_options.bypass_governance},
     {0},
 };
 
@@ -335,7 +379,11 @@ static const struct subcommand subcommands[] = {
      .needs = NEEDS_MOUNT, .check = check_dir_and_names, .changes = true, .run = snapshot_restore},
     {"remove", "DIR NAME", "delete a snapshot", THROUGH_MOUNT(check_dir_and_names), .changes = true,
      .run = remove_one},
-    {"schedule", "DIR [hourly=N|daily=N|weekly=N|monthly=N|off]...", "take snapshots regularly, and keep the newest N of each kind",
+    {"lock", "DIR NAME", "prevent the deletion of a snapshot for a time, or extend its lock", "keep until compliance bypass-governance",
+     THROUGH_MOUNT(check_dir_and_names), .changes = true, .run = snapshot_lock},
+    {"unlock", "DIR NAME", "remove a governance lock", THROUGH_MOUNT(check_dir_and_names), .changes = true, .run = snapshot_unlock},
+    {"schedule", "DIR [hourly=N|daily=N|weekly=N|monthly=N|lock=TIME|off]...",
+     "take snapshots regularly, and keep the newest N of each kind", "compliance",
      THROUGH_MOUNT(check_dir), .changes = true, .run = schedule},
     {"policy", "[DIR]", "show or set who may take snapshots, and how many", "allow per-user reserve servers", .needs = NEEDS_MOUNT,
      .changes = true, .run = snapshot_policy},
@@ -344,7 +392,7 @@ static const struct subcommand subcommands[] = {
 
 const struct family snapshot_command = {
     .name = "snapshot",
-    .brief = "create, list, compare, restore, delete and schedule snapshots",
+    .brief = "create, list, compare, restore, lock, delete and schedule snapshots",
     .summary = "A snapshot is a read-only image of a directory tree at one point in time, found in DIR/.snapshots/NAME.",
     .examples = "tercet snapshot create /mnt/tercet/db before-upgrade\n"
                 "tercet snapshot diff /mnt/tercet/home monday tuesday\n"

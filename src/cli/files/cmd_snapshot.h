@@ -13,8 +13,8 @@
 
 /* The command-line options of the same names. */
 extern struct snapshot_options {
-    bool dry_run, walk;
-    const char *allow, *per_user, *reserve;
+    bool dry_run, walk, compliance, bypass_governance;
+    const char *allow, *per_user, *reserve, *keep, *until;
 } snapshot_options;
 
 /* Explains why the snapshot @name of @dir could not be created or deleted. @err is an errno. */
@@ -23,3 +23,13 @@ int snapshot_restore(struct context *c);
 int snapshot_diff(struct context *c);
 int snapshot_list_all(struct context *c);
 int snapshot_policy(struct context *c);
+
+/* ---- cmd_snapshot_lock.c ---- */
+int snapshot_lock(struct context *c);
+int snapshot_unlock(struct context *c);
+/* Sets the period of @out from @text, which is the value of @what, and its mode from --compliance. */
+int snapshot_lock_read_period(const struct cli *cli, const char *what, const char *text, struct snapshot_lock *out);
+/* Explains why deleting a snapshot failed with EPERM. */
+int snapshot_deletion_refused(const struct cli *cli, const char *dir, const char *name);
+/* Sets the schedule of the directory @fd if the old or the new one has a lock. */
+int snapshot_schedule_locked(const struct cli *cli, int fd, const struct snapshot_req *set);

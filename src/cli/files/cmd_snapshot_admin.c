@@ -14,6 +14,7 @@
 
 #include "cli/cluster/data.h"
 #include "cli/files/cmd_snapshot.h"
+#include "cli/mount/snapshot_lock.h"
 #include "cli/user_name.h"
 #include "common/wire/schedule.h"
 #include "meta/fsm/fsm.h"
@@ -52,10 +53,12 @@ static void facts_print(const struct snapshot_facts *f)
     char own[16], shared[16], made[32];
     struct mirror_snapshot of;
 
-    printf("%10s %10s  %-12s %-25s  %-9s  %s  %s\n", f->estimated ? format_bytes(f->bytes, own) : "-",
+    printf("%10s %10s  %-12s %-25s  %-9s  %s  %s", f->estimated ? format_bytes(f->bytes, own) : "-",
            f->estimated ? format_bytes(f->shared, shared) : "-", user_name(f->owner), format_time(f->made, made),
            f->scheduled ? "scheduled" : mirror_snapshot_parse(f->name, f->by_user, &of) ? "mirror" : f->name.n ? "manual" : "clone", path,
            name);
+    snapshot_lock_print(f->lock, f->locked_until);
+    putchar('\n');
     free(path);
 }
 
@@ -88,12 +91,14 @@ static int list_pages(struct context *c, uint64_t dir, json_t *all)
         if (r)
             return r;
         for (uint32_t i = 0; i < res.items.n; i++, n++) {
+            const struct snapshot_facts *f = &res.items.items[i];
+
             if (!all && !n)
                 printf("%10s %10s  %-12s %-25s  %-9s  %s\n", "FREES", "SHARED", "OWNER", "CREATED", "TYPE", "DIRECTORY  NAME");
             if (all)
-                json_array_append_new(all, facts_json(&res.items.items[i]));
+                json_array_append_new(all, snapshot_lock_json(facts_json(f), f->lock, f->locked_until));
             else
-                facts_print(&res.items.items[i]);
+                facts_print(f);
         }
     } while (res.next);
     if (!all && !n)

@@ -122,7 +122,7 @@ static bool compare(struct run *x, bool is_new, struct comparison *c)
     then = &c->then->s;
     now = &c->now->s;
     c->quota = !same_quota(then, now);
-    c->schedule = !same_schedule(&then->schedule, &now->schedule);
+    c->schedule = !same_schedule(&then->schedule, &now->schedule) && !now->schedule.lock; /* A rollback neither ends nor sets a lock. */
     c->retention = !same_retention(then, now);
     if (c->then->approximate) { /* They only fill the gaps of a directory that takes the place of a deleted one. */
         bool replaced = c->now->ino != ino_count(l->saved_ino);
