@@ -72,6 +72,7 @@ cli_sources = files(
   'mirror/cmd_mirror.c',
   'mirror/destination.c',
   'mirror/destination_copy.c',
+  'mirror/destination_lock.c',
   'mirror/destination_setup.c',
   'mirror/diff.c',
   'mirror/diff_index.c',

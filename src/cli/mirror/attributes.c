@@ -13,7 +13,7 @@
 
 #define PROC_PATH_MAX (32 + NAME_MAX)
 
-static const char *const without_names[] = {"owners", "acls", "xattrs", "subseconds"};
+static const char *const without_names[] = {"owners", "acls", "xattrs", "subseconds", "versions"};
 
 int without_parse(const char *text, uint32_t *ret)
 {
@@ -24,7 +24,7 @@ int without_parse(const char *text, uint32_t *ret)
         while (i < ARRAY_SIZE(without_names) && (strlen(without_names[i]) != n || strncmp(without_names[i], word, n) != 0))
             i++;
         if (i == ARRAY_SIZE(without_names))
-            return mirror_fail("invalid --without: expected a list of owners, acls, xattrs and subseconds");
+            return mirror_fail("invalid --without: expected a list of owners, acls, xattrs, subseconds and versions");
         *ret |= 1u << i;
         word += n + (word[n] == ',');
     }

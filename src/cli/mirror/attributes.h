@@ -17,6 +17,7 @@ enum without {
     WITHOUT_XATTRS = 4,
     WITHOUT_SUBSECONDS = 8,
     WITHOUT_ALL = 15,
+    WITHOUT_VERSIONS = 16, /* No destination gets the history of a versioned directory, so only the sender knows this one. */
 };
 /* Parses a list such as "owners,acls". */
 TC_MUST_CHECK int without_parse(const char *text, uint32_t *ret);

@@ -63,7 +63,8 @@ WIRE_DECLARE(frame_hello, FRAME_HELLO_FIELDS)
     F(boolean, empty, 6, false)                                                                \
     F(str, stuck, 7, false) /* why the last run cannot be completed */                         \
     F(boolean, can_skip, 8, false) /* It then also honors "preserve". */                       \
-    F(str, loss, 9, false) /* how the copy was found to be incomplete */
+    F(str, loss, 9, false) /* how the copy was found to be incomplete */                       \
+    F(u64, lock_s, 10, false) F(boolean, compliance, 11, false) /* how it locks its snapshots */
 WIRE_DECLARE(frame_welcome, FRAME_WELCOME_FIELDS)
 
 /* With "preserve", what the plan removes is moved to DEST/displaced instead of being deleted. */

@@ -25,8 +25,8 @@
 
 static struct mirror_cmd {
     struct cli *cli;
-    const char *every, *rate, *ssh, *keep, *after, *without;
-    bool take_over, no_systemd, restart, quick, repair, force, own_keys, json;
+    const char *every, *rate, *ssh, *keep, *lock, *after, *without;
+    bool take_over, no_systemd, restart, quick, repair, force, own_keys, compliance, json;
     struct mirror_store store;
     struct mirror mirror;
 } command; /* What it holds, including the lock, lasts until the process exits. */
@@ -86,9 +86,9 @@ static int read_seconds(struct mirror_cmd *c, const char *option, const char *te
  * Elsewhere, "3" is three seconds and "6M" six minutes. Nobody means such a retention, and it would delete every earlier copy, so they
  * count as days and months here. A number remains seconds if it amounts to whole hours or to at least a day.
  */
-static int read_keep(struct mirror_cmd *c, uint64_t *value)
+static int read_period(struct mirror_cmd *c, const char *option, const char *given, uint64_t *value)
 {
-    const char *text = c->keep ? c->keep : "";
+    const char *text = given ? given : "", *label = cli_keep(tc_asprintf("%s=", option));
     struct parsed number = parse_number(text);
     size_t n = strlen(text);
     const char *meant = "";
@@ -100,10 +100,31 @@ static int read_keep(struct mirror_cmd *c, uint64_t *value)
         meant = cli_keep(tc_asprintf("%.*smonths", (int)n - 1, text));
     number = parse_duration(meant, NS_PER_S);
     if (number.error || number.value == 0)
-        return read_seconds(c, "--keep", c->keep, "off", value);
-    cli_note(c->cli, "%s", duration_note("--keep=", text, (struct parsed){.value = number.value, .ambiguous = true}, NS_PER_S, note));
+        return read_seconds(c, option, given, "off", value);
+    cli_note(c->cli, "%s", duration_note(label, text, (struct parsed){.value = number.value, .ambiguous = true}, NS_PER_S, note));
     *value = number.value;
     return 0;
+}
+
+/* The number of snapshots is bounded only within the retention, so a lock must not outlast it. */
+static int read_retention(struct mirror_cmd *c, uint64_t *keep_s, uint64_t *lock_s)
+{
+    if (read_period(c, "--keep", c->keep, keep_s) || read_period(c, "--lock", c->lock, lock_s))
+        return CLI_USAGE;
+    if (*lock_s > *keep_s)
+        return cli_usage_error(c->cli, "--lock must not be longer than --retention, which is 30 days by default");
+    return c->compliance && !*lock_s ? cli_usage_error(c->cli, "--compliance needs --lock=TIME") : 0;
+}
+
+static const char *versions_warning(const struct sender *s)
+{
+    const char *source = s->source.mirror->source;
+
+    if (!s->versioned || s->source.mirror->without_versions)
+        return NULL;
+    return cli_keep(tc_asprintf("%s is versioned, and a mirror copies only its current files, without their locks; to accept that, add the "
+                                "mirror with --without=versions",
+                                cli_quote(strcmp(s->versioned, ".") == 0 ? source : cli_keep(tc_asprintf("%s/%s", source, s->versioned)))));
 }
 
 /* ---- add ---- */
@@ -114,9 +135,10 @@ static int read_add_options(struct mirror_cmd *c, uint32_t *ret_without)
 
     m->interval_s = INTERVAL_DEFAULT_S;
     m->keep_s = KEEP_DEFAULT_S;
+    m->compliance = c->compliance;
     m->ssh = c->ssh && *c->ssh ? c->ssh : NULL;
     m->after = c->after && *c->after ? c->after : NULL;
-    if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_keep(c, &m->keep_s) ||
+    if (read_seconds(c, "--every", c->every, "manual", &m->interval_s) || read_retention(c, &m->keep_s, &m->lock_s) ||
         (c->rate && cli_size(c->cli, "--rate", c->rate, &m->rate)))
         return CLI_USAGE;
     if (m->interval_s > INTERVAL_MAX_S)
@@ -163,8 +185,8 @@ static int check_definition(struct mirror_cmd *c)
 static int try_source(struct sender *s)
 {
     int top = source_enter(&s->source, s->source.snapshots[0].id);
-    char *settings = top < 0 ? NULL : settings_collect(top);
-    int r = settings ? 0 : -1;
+    char *settings = top < 0 ? NULL : settings_collect(top, &s->versioned);
+    int r = !settings ? -1 : versions_warning(s) ? mirror_fail_as(FAIL_UNCONFIRMED, "%s", versions_warning(s)) : 0;
 
     close_fd(&top);
     free(settings);
@@ -236,7 +258,8 @@ static int do_add(struct mirror_cmd *c)
         return cli_fail_on(c->cli, destination, errno);
     if (c->mirror.ssh && destination_local(destination))
         mirror_note("--ssh has no effect, because %s is a path on this host; a remote destination is HOST:PATH", cli_quote(destination));
-    return add_mirror(c, without) < 0 ? failed(c) : CLI_OK;
+    c->mirror.without_versions = without & WITHOUT_VERSIONS;
+    return add_mirror(c, without & WITHOUT_ALL) < 0 ? failed(c) : CLI_OK;
 }
 
 /* ---- run ---- */
@@ -275,6 +298,8 @@ static int do_run(struct mirror_cmd *c)
     sender_close(&s);
     outcome_record(&c->store, &c->mirror, MIRROR_RUN_FAILED, r < 0 ? mirror_error() : NULL);
     note_displaced(c, &s);
+    if (versions_warning(&s))
+        mirror_note("%s", versions_warning(&s));
     if (r < 0)
         return failed(c);
     print_run(c, &s);
@@ -465,7 +490,8 @@ static int do_remove(struct mirror_cmd *c)
 static int read_receiver_options(struct mirror_cmd *c, uint64_t keep_s, struct receiver_options *ret)
 {
     *ret = (struct receiver_options){.path = c->cli->args[0], .keep_s = keep_s, .after = c->after && *c->after ? c->after : NULL};
-    return read_keep(c, &ret->keep_s);
+    ret->compliance = c->compliance;
+    return read_retention(c, &ret->keep_s, &ret->lock_s);
 }
 
 static int do_serve(struct mirror_cmd *c)
@@ -534,11 +560,13 @@ static const struct cli_option options[] = {
     {.name = "every", .value = "TIME", .text = "the time between runs, or manual", .by_default = "1h", .string = &command.every},
     {.name = "rate", .value = "SIZE", .text = "send at most this much per second", .string = &command.rate},
     {.name = "ssh", .value = "COMMAND", .text = "the ssh command with its options", .by_default = "ssh", .string = &command.ssh},
-    {.name = "without", .value = "LIST", .text = "do not copy owners, acls, xattrs or subseconds", .string = &command.without},
+    {.name = "without", .value = "LIST", .text = "do not copy owners, acls, xattrs, subseconds or versions", .string = &command.without},
     {.name = "take-over", .text = "use a destination that belongs to another source", .flag = &command.take_over},
     {.name = "no-systemd", .text = "do not change systemd timers", .flag = &command.no_systemd},
     {.name = "retention", .alias = "keep", .value = "TIME", .text = "or --keep: retain snapshots of a DEST on Tercet, or off",
      .by_default = "30d", .string = &command.keep},
+    {.name = "lock", .value = "TIME", .text = "lock each of those snapshots for this long", .string = &command.lock},
+    {.name = "compliance", .text = "let nobody shorten or remove those locks", .flag = &command.compliance},
     {.name = "after", .value = "COMMAND", .text = "run this in DEST after each run", .string = &command.after},
     {.name = "restart", .text = "abandon an interrupted run instead of resuming it", .flag = &command.restart},
     {.name = "quick", .text = "compare names and attributes, but not content", .flag = &command.quick},
@@ -552,13 +580,15 @@ static const struct cli_option options[] = {
 
 static const struct subcommand subcommands[] = {
     {"add", "NAME DIR [HOST:]DEST", "define a mirror or change its options, and enable its timer",
-     "every rate ssh retention after without take-over no-systemd", CHANGE(DO_ADD)},
+     "every rate ssh retention lock compliance after without take-over no-systemd", CHANGE(DO_ADD)},
     {"run", "NAME", "bring the copy up to date, resuming an interrupted run", "restart", CHANGE(DO_RUN)},
     {"status", "[NAME]", "show how far behind each mirror of this host is", .needs = NEEDS_FILES, .run = run, .op = DO_STATUS},
     {"verify", "NAME", "compare every file of the copy with the source", "quick repair", CHANGE(DO_VERIFY)},
     {"remove", "NAME", "stop a mirror and delete its snapshots, but not the copy", "force no-systemd", CHANGE(DO_REMOVE)},
-    {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "retention after", CHANGE(DO_SERVE)},
-    {"finish", "DEST", "at the destination: complete an interrupted run without the source", "retention after", CHANGE(DO_FINISH)},
+    {"serve", "DEST", "receive a mirror; the sender starts this, or ssh as a forced command", "retention lock compliance after",
+     CHANGE(DO_SERVE)},
+    {"finish", "DEST", "at the destination: complete an interrupted run without the source", "retention lock compliance after",
+     CHANGE(DO_FINISH)},
     {"settings", "FILE DIR", "after a restore: apply the quotas, schedules and retentions in DEST/settings.json", "own-keys servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = do_settings},
     {0},

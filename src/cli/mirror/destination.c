@@ -175,7 +175,7 @@ static int open_directories(struct destination *d, bool create)
     } else if (fstatfs(d->root, &fs) == 0 && fs.f_type == FUSE_SUPER_MAGIC) { /* syncfs(2) does not reach the daemon. */
         d->sync = SYNC_EACH_FILE;
     }
-    if (create && destination_create(d) < 0)
+    if (destination_check_protection(d) < 0 || (create && destination_create(d) < 0))
         return -1;
     if (faccessat(d->root, "state/new", F_OK, 0) < 0 && errno == ENOENT)
         return not_a_destination(d);

@@ -23,6 +23,8 @@
 struct receiver_options {
     const char *path;
     uint64_t keep_s;   /* how long snapshots are retained on Tercet; 0: take none */
+    uint64_t lock_s;   /* how long they are locked; 0: not at all */
+    bool compliance;
     const char *after; /* a shell command that follows each run, or NULL */
 };
 
@@ -113,6 +115,13 @@ TC_MUST_CHECK int destination_expire(struct destination *d);
 TC_MUST_CHECK int destination_may_snapshot(const struct destination *d);
 /* Takes a snapshot if one is due, deletes the expired ones and runs the --after command. */
 TC_MUST_CHECK int destination_snapshot(struct destination *d);
+
+/* ---- destination_lock.c ---- */
+
+/* Fails if DEST is in a versioned directory, or cannot have the locked snapshots that the options ask for. */
+TC_MUST_CHECK int destination_check_protection(const struct destination *d);
+/* Locks the snapshot @name of DEST as the options say, from now on. */
+TC_MUST_CHECK int destination_lock_snapshot(const struct destination *d, const char *name);
 
 /* ---- stage.c: the phase RECEIVING ---- */
 

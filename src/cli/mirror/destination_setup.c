@@ -174,6 +174,7 @@ static bool takes_snapshots(const struct destination *d)
 
 struct history {
     time_t newest; /* 0 if there is no snapshot */
+    char newest_name[NAME_MAX + 1];
     bool pruned;
 };
 
@@ -208,11 +209,14 @@ static int count_retained(const struct destination *d, bool prune, struct histor
 
         if (!strptime(name, RECEIVED, &tm))
             continue;
+        if (!ret->newest)
+            (void)snprintf(ret->newest_name, sizeof(ret->newest_name), "%s", name);
         ret->newest = MAX(ret->newest, timegm(&tm));
-        ret->pruned = prune && expired;
         if (!expired)
             count++;
-        else if (prune && unlinkat(dir, name, AT_REMOVEDIR) < 0 && errno != ENOENT) /* ENOENT: it belongs to an ancestor. */
+        else if (prune && unlinkat(dir, name, AT_REMOVEDIR) == 0)
+            ret->pruned = true;
+        else if (prune && errno != ENOENT && errno != EPERM) /* It belongs to an ancestor, or it is locked. */
             count = mirror_fail_errno("cannot delete the expired snapshot %s", cli_quote(name));
         expired = expired || (timegm(&tm) < now && (uint64_t)(now - timegm(&tm)) > d->options.keep_s);
     }
@@ -255,10 +259,20 @@ static bool snapshot_is_due(const struct destination *d)
 static int take_snapshot(struct destination *d)
 {
     char stamp[64], *name = stamped_mkdir(d->root, d->snapdir, utc_stamp(RECEIVED, stamp));
-    int r = name ? destination_expire(d) : mirror_fail_errno("cannot take a snapshot of %s", cli_quote(d->options.path));
+    int r = name ? destination_lock_snapshot(d, name) : mirror_fail_errno("cannot take a snapshot of %s", cli_quote(d->options.path));
 
     free(name);
-    return r < 0 ? -1 : 0;
+    return r < 0 ? -1 : destination_expire(d);
+}
+
+/* The receiver may have been interrupted between taking the newest snapshot and locking it. */
+static int lock_newest(const struct destination *d)
+{
+    struct history history;
+
+    if (!d->options.lock_s)
+        return 0;
+    return count_retained(d, false, &history) < 0 ? -1 : destination_lock_snapshot(d, history.newest_name);
 }
 
 int destination_snapshot(struct destination *d)
@@ -266,7 +280,7 @@ int destination_snapshot(struct destination *d)
     const char *const argv[] = {"/bin/sh", "-c", "cd -- \"$1\" && exec /bin/sh -c \"$2\" </dev/null >&2", "sh", d->options.path,
                                 d->options.after, NULL};
 
-    if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || (snapshot_is_due(d) && take_snapshot(d) < 0)))
+    if (takes_snapshots(d) && (destination_may_snapshot(d) < 0 || (snapshot_is_due(d) ? take_snapshot(d) : lock_newest(d)) < 0))
         return -1;
     if (d->options.after && setup_run(argv, false) != 0)
         return mirror_fail_as(FAIL_INCOMPLETE, "the copy is complete, but the --after command failed; it is repeated before the next run");

@@ -108,6 +108,9 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
         {.key = "rate", .type = FIELD_NUMBER},
         {.key = "ssh", .type = FIELD_TEXT},
         {.key = "after", .type = FIELD_TEXT},
+        {.key = "lock_s", .type = FIELD_NUMBER},
+        {.key = "compliance", .type = FIELD_FLAG},
+        {.key = "without_versions", .type = FIELD_FLAG},
         {0},
     };
     const char *path = path_of(s->definitions, name, SUFFIX);
@@ -124,6 +127,9 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
     ret->interval_s = json_u64(doc, "interval_s", 0);
     ret->rate = json_u64(doc, "rate", 0);
     ret->keep_s = json_u64(doc, "keep_s", 0);
+    ret->lock_s = json_u64(doc, "lock_s", 0);
+    ret->compliance = json_is_true(json_object_get(doc, "compliance"));
+    ret->without_versions = json_is_true(json_object_get(doc, "without_versions"));
     if (r == 0 && (input_has_variable(ret->source) || input_has_variable(ret->destination)))
         fprintf(stderr, "tercet mirror: warning: %s: variables are not expanded in the source and the destination\n", cli_quote(path));
     return r;
@@ -131,10 +137,15 @@ int mirrors_load(const struct mirror_store *s, const char *name, struct mirror *
 
 int mirrors_save(const struct mirror_store *s, const struct mirror *m)
 {
-    return save_in(s->definitions, m->name, SUFFIX,
-                   json_pack("{s:s,s:s,s:I,s:I,s:I,s:s*,s:s*}", "source", m->source, "destination", m->destination, "interval_s",
-                             (json_int_t)m->interval_s, "rate", (json_int_t)m->rate, "keep_s", (json_int_t)m->keep_s, "ssh", m->ssh,
-                             "after", m->after));
+    json_t *doc = json_pack("{s:s,s:s,s:I,s:I,s:I,s:s*,s:s*}", "source", m->source, "destination", m->destination, "interval_s",
+                            (json_int_t)m->interval_s, "rate", (json_int_t)m->rate, "keep_s", (json_int_t)m->keep_s, "ssh", m->ssh, "after",
+                            m->after);
+
+    if (m->lock_s) /* These keys are omitted unless they are used, because earlier releases do not know them. */
+        json_object_update_new(doc, json_pack("{s:I,s:b}", "lock_s", (json_int_t)m->lock_s, "compliance", m->compliance));
+    if (m->without_versions)
+        json_object_set_new(doc, "without_versions", json_true());
+    return save_in(s->definitions, m->name, SUFFIX, doc);
 }
 
 int mirrors_delete(const struct mirror_store *s, const char *name)

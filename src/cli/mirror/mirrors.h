@@ -12,6 +12,8 @@ struct mirror {
     const char *ssh, *after; /* the ssh command, and the command that follows each run; either may be NULL */
     uint64_t interval_s;     /* 0: it is run manually */
     uint64_t rate, keep_s; /* the limit in bytes per second (0: none), and how long the destination retains snapshots */
+    uint64_t lock_s;       /* how long the destination must lock them; 0: it need not */
+    bool compliance, without_versions;
     bool redefined; /* It is being added, and this host has it already. */
     json_t *doc;    /* owns the strings of a mirror that was loaded */
 };

@@ -44,7 +44,8 @@ static bool can_resume(const struct destination *d, bool has_loss)
 static int welcome(struct receiver *r)
 {
     struct destination *d = &r->d;
-    struct frame_welcome w = {.has_copied = true, .has_pending = true, .without = d->without, .can_skip = r->can_skip};
+    struct frame_welcome w = {.has_copied = true, .has_pending = true, .without = d->without, .can_skip = r->can_skip,
+                              .lock_s = d->options.lock_s, .compliance = d->options.compliance};
     char *stuck = destination_complete(d) < 0 ? tc_strdup(mirror_error()) : NULL, *loss;
     struct plan skipped;
     int result;

@@ -159,7 +159,7 @@ static int transfer_init(struct transfer *t, struct sender *s, struct plan *plan
     *t = (struct transfer){.s = s, .plan = plan, .target = target, .buffer = tc_malloc(CHUNK_SIZE)};
     for (int side = 0; side < PLAN_SIDES; side++)
         t->trees[side] = (struct plan_tree){.plan = plan, .side = side, .top = top[side]};
-    t->settings = top[NEW] < 0 ? NULL : settings_collect(top[NEW]);
+    t->settings = top[NEW] < 0 ? NULL : settings_collect(top[NEW], &s->versioned);
     return t->settings ? 0 : -1;
 }
 

@@ -246,8 +246,15 @@ static int start_receiver(struct sender *s, const struct mirror *m)
     const char *colon = host_end(m->destination);
     const char *keep = m->keep_s ? cli_keep(tc_asprintf("--keep=%llus", (unsigned long long)m->keep_s)) : "--keep=off";
     const char *after = cli_keep(tc_asprintf("--after=%s", m->after ? m->after : ""));
-    const char *const serve[] = {"tercet", "mirror", "serve", keep, after, "--", colon ? colon + 1 : m->destination, NULL};
+    const char *serve[10] = {"tercet", "mirror", "serve", keep, after};
+    size_t n = 5;
 
+    if (m->lock_s)
+        serve[n++] = cli_keep(tc_asprintf("--lock=%llus", (unsigned long long)m->lock_s));
+    if (m->compliance)
+        serve[n++] = "--compliance";
+    serve[n++] = "--";
+    serve[n] = colon ? colon + 1 : m->destination;
     return colon ? spawn_ssh(s, m, serve) : spawn(s, "/proc/self/exe", serve);
 }
 
@@ -301,10 +308,13 @@ static int greet(struct sender *s, enum hello_action action, uint32_t without)
     type = channel_receive(&s->channel, &frame);
     if (type == FRAME_END)
         return mirror_fail_as(FAIL_UNREACHABLE, "%s did not answer; check that ssh can log in without a password, and that tercet is "
-                              "installed there", cli_quote(s->channel.name));
+                              "installed there%s", cli_quote(s->channel.name), s->source.mirror->lock_s ? " and supports --lock" : "");
     if (type != FRAME_WELCOME)
         return channel_unexpected(&s->channel, type);
     s->far = frame.welcome;
+    if (s->far.lock_s < s->source.mirror->lock_s || (s->source.mirror->compliance && !s->far.compliance))
+        return mirror_fail_as(FAIL_REFUSED, "%s would not lock its snapshots as this mirror requires; give its forced command the same "
+                              "--lock and --compliance", cli_quote(s->channel.name));
     s->stuck = s->far.stuck.n ? tc_asprintf("%.*s", (int)s->far.stuck.n, s->far.stuck.p) : NULL;
     s->loss = s->far.loss.n ? tc_asprintf("%.*s", (int)s->far.loss.n, s->far.loss.p) : NULL;
     s->far.stuck = s->far.loss = (struct wire_str){0};

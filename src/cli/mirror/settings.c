@@ -53,11 +53,19 @@ static char *path_decode(const char *text)
 
 /* ---- collecting ---- */
 
+struct collection {
+    json_t *list;
+    const char *versioned;
+};
+
 static void add_directory(void *arg, const char *path, const struct dir_settings *s)
 {
     const uint32_t kept[] = {s->schedule.hourly, s->schedule.daily, s->schedule.weekly, s->schedule.monthly};
     json_t *o = json_pack("{s:o}", "path", path_encode(path)), *schedule = json_object();
+    struct collection *all = arg;
 
+    if (s->versioned && !all->versioned)
+        all->versioned = cli_keep(tc_strdup(path));
     if (s->bytes || s->soft_bytes || s->files || s->soft_files)
         json_object_set_new(o, "quota", json_pack("{s:I,s:I,s:I,s:I}", "hard_bytes", (json_int_t)s->bytes, "soft_bytes",
                                                   (json_int_t)s->soft_bytes, "hard_files", (json_int_t)s->files, "soft_files",
@@ -73,14 +81,18 @@ static void add_directory(void *arg, const char *path, const struct dir_settings
         json_object_set_new(o, "trash_keep_seconds", json_integer((json_int_t)s->retention));
     if (s->own_keys)
         json_object_set_new(o, "own_keys", json_true());
-    json_array_append_new(arg, o);
+    if (json_object_size(o) > 1) /* Versioning and locks are not restored from a mirror. */
+        json_array_append(all->list, o);
+    json_decref(o);
 }
 
-char *settings_collect(int top)
+char *settings_collect(int top, const char **out_versioned)
 {
     json_t *list = json_array(), *doc = json_pack("{s:i,s:o}", "format", SETTINGS_FORMAT, "directories", list);
-    char *text = diff_settings(top, add_directory, list) < 0 ? NULL : json_dumps(doc, JSON_INDENT(2));
+    struct collection all = {.list = list};
+    char *text = diff_settings(top, add_directory, &all) < 0 ? NULL : json_dumps(doc, JSON_INDENT(2));
 
+    *out_versioned = all.versioned;
     json_decref(doc);
     if (text && strlen(text) > SETTINGS_BYTES_MAX) {
         (void)mirror_fail_as(FAIL_LIMIT, "the settings of the directories exceed 8 MiB; mirror the subdirectories separately");

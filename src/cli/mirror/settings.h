@@ -11,7 +11,7 @@
 #include "cli/dispatch/command.h"
 
 /* The document for the directories in the snapshot @top, which the caller frees. Returns NULL after mirror_fail(). */
-char *settings_collect(int top);
+char *settings_collect(int top, const char **out_versioned); /* That is the path of a versioned directory in it, or NULL. */
 
 /*
  * Carries out `tercet mirror settings FILE DIR`, and returns an exit status. With @own_keys, it only creates the directories that have

@@ -6,6 +6,8 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "common/wire/versioning.h"
+
 int mount_request_from(int fd, int source, uint16_t type, const void *req, void *res)
 {
     static struct tercet_message m;
@@ -54,6 +56,14 @@ int mount_report_error(const struct cli *cli, const char *what, const char *path
         return mount_not_tercet(cli, path);
     return cli_fail(cli, FAIL_TOO_OLD, "the mount at %s runs version %s, which does not support %s; see tercet mount --upgrade",
                     cli_quote(path), about.version, what);
+}
+
+bool mount_is_versioned(int fd)
+{
+    const struct version_list_req req = {.has_ctx = true, .prefix = wire_str_of("."), .exact = true};
+    struct version_list_res res;
+
+    return mount_request(fd, MSG_VERSION_LIST, &req, &res) == 0;
 }
 
 const struct snapshot_item *snapshot_next(struct snapshot_cursor *c)

@@ -22,6 +22,8 @@ int mount_request_from(int fd, int source, uint16_t type, const void *req, void 
 const char *mount_strerror(int r);
 /* Prints why mount_request() returned @r for the directory @path, and returns an exit status. @what names the feature that was used. */
 int mount_report_error(const struct cli *cli, const char *what, const char *path, int r);
+/* Is the directory @fd a versioned bucket, or in one? The answer is false if the mount cannot tell. */
+bool mount_is_versioned(int fd);
 
 /* A position in the list of the snapshots that contain the directory @fd. Set @fd and zero the rest. */
 struct snapshot_cursor {

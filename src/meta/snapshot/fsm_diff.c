@@ -15,6 +15,7 @@
  */
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
+#include "meta/versions/protected_tree.h"
 
 #define PAGE_BYTES 12000u  /* The reply has to fit into an ioctl. */
 #define ENTRY_BYTES 32u    /* at most, without the name */
@@ -453,6 +454,7 @@ static uint64_t next_with_settings(struct fsm *f, uint64_t after)
     uint64_t next = MIN(schedule_next(f, after), trash_retention_next(f, after));
     struct fsm_quota quota;
 
+    next = MIN(next, protected_next(f, after));
     if (fsm_quota_next(f, after, &quota))
         next = MIN(next, quota.dir);
     work_count(WORK_ITEMS, 1 + keys->keys.n);
@@ -483,12 +485,13 @@ static bool inherit_schedules(struct fsm *f, const struct inode *in, struct sche
 /* The top reports the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
 static void emit_settings(struct query *q, uint64_t dir)
 {
-    const struct inode *in = peek(q, dir);
+    const struct inode *in = peek(q, dir), *root = dir == q->top ? protected_root(q->f, in) : in;
     struct dir_settings s = dir_settings_now(q->f, dir);
     uint64_t from;
 
     if (!in)
         return;
+    s.versioned = root && root->versioning;
     s.own_keys = ino_share(dir) && !ino_share(in->parent);
     s.retention = trash_retention(q->f, in, &from);
     s.has_retention = from == dir || dir == q->top;

@@ -53,6 +53,16 @@ const struct inode *protected_below(struct fsm *f, const struct inode *dir, bool
     return root;
 }
 
+uint64_t protected_next(struct fsm *f, uint64_t after)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it = row_iter(f, &bounds, key_versions(VERSIONS_ROOTS, after + 1), key_versions(VERSIONS_ROOTS, UINT64_MAX));
+    const uint64_t next = after != UINT64_MAX && kv_iter_valid(it) ? key_get_u64(kv_iter_key(it), 2) : UINT64_MAX;
+
+    row_iter_end(f, it);
+    return next;
+}
+
 uint64_t protected_delegation(struct fsm *f, const struct inode *root, const struct inode *dir)
 {
     while (dir && dir != root && !lease_held(f, dir))

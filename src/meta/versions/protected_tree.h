@@ -16,6 +16,8 @@
 struct inode *protected_root(struct fsm *f, const struct inode *dir);
 /* Returns the top of a protected tree at or below the directory @dir, or NULL. With @versioned, only versioned ones count. */
 const struct inode *protected_below(struct fsm *f, const struct inode *dir, bool versioned);
+/* Returns the top of a protected tree that has the lowest inode number above @after, or UINT64_MAX. */
+uint64_t protected_next(struct fsm *f, uint64_t after);
 /* Returns a directory between @dir and @root, inclusive, that is delegated, or 0. */
 uint64_t protected_delegation(struct fsm *f, const struct inode *root, const struct inode *dir);
 /* Is @in a regular file with exactly one name, counting those in the trash? */
