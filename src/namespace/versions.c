@@ -21,6 +21,19 @@ struct file_version version_in_trash(const struct trash_item *it)
     return (struct file_version){.at = it->removed, .since = since, .size = it->bytes, .mtime = it->mtime};
 }
 
+void versions_keep_below(struct version_list_res *res, uint64_t dir_btime)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < res->items.n; i++) {
+        const struct version_item *it = &res->items.items[i];
+
+        if (version_was_below(it->has_attr ? MAX(it->attr.btime, it->attr.named) : it->time, dir_btime, res->versioned_since))
+            res->items.items[n++] = *it;
+    }
+    res->items.n = n;
+}
+
 bool versions_same(const struct file_version *a, const struct file_version *b)
 {
     return a->ino && a->ino == b->ino && a->ctime == b->ctime && a->size == b->size && a->mtime == b->mtime;

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/wire/schema.h"
+#include "common/wire/versioning.h"
 
 #define VERSION_NOW UINT64_MAX
 
@@ -26,6 +26,16 @@ struct file_version {
 
 /* Describes an item of the trash as a version. */
 struct file_version version_in_trash(const struct trash_item *it);
+/*
+ * Did a version get its key, at the time @keyed, below the directory that was created at @dir_btime? Otherwise it was in an earlier
+ * directory of the same name, whose permissions are unknown. @since is when the bucket became versioned, after which no directory moves.
+ */
+static inline bool version_was_below(uint64_t keyed, uint64_t dir_btime, uint64_t since)
+{
+    return dir_btime <= MAX(keyed, since);
+}
+/* Removes the items for which that is false from a listing of the directory. */
+void versions_keep_below(struct version_list_res *res, uint64_t dir_btime);
 /* True only if they are certainly identical: the same inode, with no change between the two. */
 bool versions_same(const struct file_version *a, const struct file_version *b);
 void versions_sort(struct file_version *list, size_t n); /* newest first */

@@ -14,7 +14,7 @@ int version_clone_check(struct fsm *f, const struct inode *in)
     return in->size && (!fsm_clones_on(f) || state_refusal(f, in->ino, in, STATE_VERSION) != REFUSAL_NONE) ? -TC_E_OPNOTSUPP : 0;
 }
 
-static struct inode *version_clone(struct fsm *f, const struct inode *in)
+struct inode *version_clone(struct fsm *f, const struct inode *in)
 {
     struct inode *state = in->size ? state_keep(f, in->ino, in, STATE_VERSION, NULL, NULL) : NULL;
     struct inode *clone = inode_new_like(f, in, in->ino);

@@ -53,15 +53,14 @@ static int path_step(struct fsm *f, struct target *t, bool last)
 
 static int target_find(struct fsm *f, const struct versioning_req *req, struct target *t)
 {
-    struct inode *root = fsm_inode_get(f, req->bucket);
+    struct inode *top = fsm_inode_get(f, req->bucket), *root = req->op == VERSIONING_RESTORE ? protected_root(f, top) : top;
     int r = 0;
 
-    *t = (struct target){.req = req, .key = {.root = root, .n = req->key.n}, .dir = root};
+    *t = (struct target){.req = req, .dir = top};
     if (!root || !root->versioning || (req->state && req->state != root->versioning))
         return -TC_E_CHANGED;
-    if (req->key.n == 0 || req->key.n > VERSION_KEY_MAX)
+    if (req->key.n == 0 || !version_key_at(f, root, top, req->key, &t->key))
         return req->key.n ? -TC_E_NAMETOOLONG : -TC_E_INVAL;
-    memcpy(t->key.text, req->key.p, req->key.n);
     for (uint32_t at = 0; r == 0 && at <= req->key.n; at += t->name.n + 1) {
         const char *name = req->key.p + at, *slash = memchr(name, '/', req->key.n - at);
 
@@ -245,6 +244,40 @@ static int mark_deleted(struct fsm *f, struct target *t, struct versioning_res *
     return 0;
 }
 
+/* ---- Restoring a version ---- */
+
+static int restore(struct fsm *f, struct target *t, struct versioning_res *res)
+{
+    const struct versioning_req *req = t->req;
+    struct dslot slot;
+    struct inode *in;
+    struct found v;
+    int r = name_change_check(t);
+
+    if (r != 0)
+        return r;
+    if (!req->id || !version_find(f, t, req->id, &v) || !v.in)
+        return -TC_E_NODATA;
+    r = version_copy_check(f, req, t->dir, t->file, v.in);
+    res->id = req->id;
+    if (r != 0 || v.in == t->file)
+        return r;
+    r = upload_lock_check(f, t->key.root, req);
+    if (r != 0)
+        return r;
+    in = version_copy_make(f, &t->key, t->file, v.in);
+    supersede(f, t, &(struct found){0});
+    if (dslot_find(f, t->dir->ino, t->name, &slot) < 0 || slot.found) {
+        io_fail(f, -TC_E_DAMAGED);
+        return -TC_E_DAMAGED;
+    }
+    name_put(f, t->dir, slot.cookie, t->name, in);
+    t->dir->mtime = t->dir->ctime = f->now;
+    res->id = version_row_append(f, &t->key, in, 0, in->mtime);
+    upload_lock(f, t->key.root, in, req);
+    return 0;
+}
+
 /* ---- Deleting a version ---- */
 
 static int drop_conditions_check(struct fsm *f, const struct target *t, const struct found *v)
@@ -332,6 +365,8 @@ static int change_key(struct fsm *f, const struct versioning_req *req, struct ve
         return mark_deleted(f, &t, res);
     case VERSIONING_DROP:
         return drop(f, &t, res);
+    case VERSIONING_RESTORE:
+        return restore(f, &t, res);
     default:
         return -TC_E_INVAL;
     }

@@ -35,6 +35,8 @@ static int refusal(struct meta_server *s, const struct versioning_req *req)
     }
     if (fsm_level(s->fsm) < LEVEL_BOUNDED)
         return -TC_E_VERSION;
+    if (req->op == VERSIONING_RESTORE && !replica_has_room(s->replica, &other))
+        return -TC_E_NOSPC;
     /* Nothing else limits the markers of keys that do not exist. */
     if (req->op == VERSIONING_DELETE && !replica_has_room(s->replica, &other) && fsm_dentry(s->fsm, req->dir, req->name, &ino, &mode) < 0)
         return -TC_E_NOSPC;

@@ -76,5 +76,13 @@ static inline struct fsm_below version_weight(const struct inode *in)
 /* ---- fsm_version_keep.c ---- */
 /* Returns 0 if a row can get a clone of @in. */
 int version_clone_check(struct fsm *f, const struct inode *in);
+struct inode *version_clone(struct fsm *f, const struct inode *in);
 /* Gives the file at the key a row, under the ID that it has. If it has other names, the row gets a clone, and this name must go next. */
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in);
+
+/* ---- fsm_version_copy.c: for VERSIONING_RESTORE. @current is the file at the key, or NULL. ---- */
+/* May the user of @req put a copy of @version into @dir, and is that possible? */
+int version_copy_check(struct fsm *f, const struct versioning_req *req, struct inode *dir, struct inode *current,
+                       const struct inode *version);
+/* Returns the copy, which has neither a name nor a row yet. */
+struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version);
