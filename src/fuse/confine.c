@@ -8,6 +8,7 @@
 #include <sodium.h>
 #include <sys/stat.h>
 
+#include "common/wire/versioning.h"
 #include "fuse/caller.h"
 
 #define LISTED_MAX 4096u
@@ -165,15 +166,18 @@ static void collect(const struct fop *op, struct check *c)
         struct trash_req change;
         struct trash_list_req list;
         struct clone_tree_req clone;
+        struct versioning_req restore;
     } q;
 
-    if ((m->type != MSG_TRASH && m->type != MSG_TRASH_LIST && m->type != MSG_CLONE_TREE) ||
+    if ((m->type != MSG_TRASH && m->type != MSG_TRASH_LIST && m->type != MSG_CLONE_TREE && m->type != MSG_VERSIONING) ||
         wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) < 0) {
         /* It names none, or the handler rejects it. */
     } else if (m->type == MSG_TRASH_LIST) {
         add_dir(c, q.list.dir ? deleted_from(op, q.list.dir) : op->ino, false);
     } else if (m->type == MSG_CLONE_TREE) {
         add_dir(c, q.clone.id ? op->ino : q.clone.from, false); /* Later steps ignore the source. */
+    } else if (m->type == MSG_VERSIONING) {
+        add_dir(c, q.restore.bucket, false);
     } else if (q.change.op == TRASH_RESTORE) {
         add_dir(c, deleted_from(op, q.change.dir), true);
         if (q.change.version_dir)

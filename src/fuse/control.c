@@ -14,6 +14,7 @@
 #include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
+#include "fuse/bucket_versions.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/location.h"
@@ -139,7 +140,7 @@ static bool is_read_only(const struct tc_mount *m)
 static bool is_asked(uint32_t type)
 {
     return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE ||
-           type == MSG_RETENTION || type == MSG_RETENTION_GET ||
+           type == MSG_RETENTION || type == MSG_RETENTION_GET || type == MSG_VERSIONING || type == MSG_VERSION_LIST ||
            type == MSG_USAGE || type == MSG_SNAPSHOT_DIFF;
 }
 
@@ -167,6 +168,8 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
         struct snapshot_req schedule;
         struct snapshot_list_req snapshots;
         struct clone_tree_req clone;
+        struct version_list_req versions;
+        struct versioning_req restore;
         struct usage_req usage;
         struct snapshot_diff_req diff;
     } q;
@@ -207,6 +210,10 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
         q.clone.uid = uid;
         q.clone.to = ino;
         op->call = tc_clone_tree(op->m->client, &q.clone, trash_answered, op);
+    } else if (m->type == MSG_VERSION_LIST) {
+        bucket_versions_list(op, &q.versions, trash_answered);
+    } else if (m->type == MSG_VERSIONING) {
+        bucket_versions_restore(op, &q.restore, caller_groups(who, &a), trash_answered);
     } else if (m->type == MSG_USAGE) { /* A container does not learn about the directories above its own. */
         op->call = tc_usage(op->m->client, ino, q.usage.above && confine_reaches_root(req, node), trash_answered, op);
     } else if (m->type == MSG_SNAPSHOT_DIFF) { /* The answer shows names regardless of permissions. */
@@ -254,7 +261,8 @@ static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message
         fuse_reply_err(req, EINVAL);
         return;
     }
-    changes = m->type == MSG_TRASH || m->type == MSG_RETENTION || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE;
+    changes = m->type == MSG_TRASH || m->type == MSG_RETENTION || m->type == MSG_SNAPSHOT || m->type == MSG_CLONE_TREE ||
+              m->type == MSG_VERSIONING;
     if (changes && is_read_only(mount_of(req)))
         fuse_reply_err(req, EROFS);
     else if (changes && confine_is_restricted(req, node))
@@ -429,6 +437,9 @@ static void op_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg TC_
         break;
     case TERCET_IOC_VERSIONS:
         versions(req, ino, flags, in, n_in, n_out);
+        break;
+    case TERCET_IOC_VERSION_ID:
+        bucket_versions_identify(req, ino, in, n_in, n_out);
         break;
     case FS_IOC_GETFLAGS:
     case FS_IOC_SETFLAGS:
