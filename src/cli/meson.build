@@ -42,6 +42,7 @@ cli_sources = files(
   'dispatch/dispatch.c',
   'dispatch/help.c',
   'dispatch/table.c',
+  'files/bucket_restore.c',
   'files/cmd_clone.c',
   'files/cmd_lock.c',
   'files/cmd_quota.c',

@@ -113,6 +113,70 @@ static int add_trash(struct history *h)
     return 0;
 }
 
+/* ---- a versioned bucket ---- */
+
+/* The last row that was read. Each directory shows only the rows since its creation, so the next one up continues from here. */
+struct row_cursor {
+    uint64_t id, at;
+    uint64_t versioned_since;
+    bool done;
+};
+
+static struct version_place *current_place(const struct history *h)
+{
+    return h->n && h->list[0].at == VERSION_NOW ? h->list[0].it : NULL;
+}
+
+/* A row is dated as S3 shows it, unless that would change the order of the rows. */
+static void add_row(struct history *h, unsigned dir, const struct version_item *it, struct row_cursor *last)
+{
+    const struct version_place place = {.dir = dir, .version_id = it->id, .has_row = true, .is_marker = !it->has_attr};
+    const uint64_t time = it->superseded ? MIN(it->time, it->superseded) : it->time;
+
+    last->at = MIN(time, last->at - (last->at > 0));
+    last->id = it->id;
+    last->done = it->oldest;
+    if (it->has_attr && !it->superseded && current_place(h) && h->list[0].ino == ino_count(it->attr.ino)) {
+        *current_place(h) = place;
+        h->list[0].since = MIN(h->list[0].since, last->at);
+    } else {
+        (void)add(h, (struct file_version){.at = last->at, .since = last->at, .size = it->attr.size, .mtime = it->time}, place);
+    }
+}
+
+static int add_rows(struct history *h, unsigned dir, struct row_cursor *last)
+{
+    const struct wire_str key = wire_str_of(h->paths[dir]);
+    struct version_list_req req = {.has_ctx = true, .prefix = key, .exact = true, .from_key = key, .after_id = last->id};
+    struct version_list_res res = {0};
+
+    while (!res.eof && !last->done) {
+        int r = h->source->ask(h->arg, dir, MSG_VERSION_LIST, &req, &res);
+
+        if (r)
+            return r;
+        for (uint32_t i = 0; i < res.items.n; i++)
+            add_row(h, dir, &res.items.items[i], last);
+        last->versioned_since = res.versioned_since;
+        req.from_seq = res.from_seq;
+        h->truncated = !res.eof && h->max && h->n >= h->max;
+        last->done = last->done || h->truncated;
+    }
+    return 0;
+}
+
+static int add_bucket(struct history *h)
+{
+    struct row_cursor last = {.at = VERSION_NOW};
+    int r = 0;
+
+    for (unsigned dir = 0; r == 0 && dir < h->n_dirs && (dir == 0 || last.versioned_since); dir++)
+        r = unless_absent(add_rows(h, dir, &last));
+    if (r == 0 && last.versioned_since && current_place(h) && !current_place(h)->has_row)
+        r = h->source->identify(h->arg, last.versioned_since, &current_place(h)->version_id);
+    return unless_absent(r);
+}
+
 /* ---- the list ---- */
 
 int history_collect(struct history *h)
@@ -124,7 +188,8 @@ int history_collect(struct history *h)
     r = add_file(h, 0, NULL); /* This comes first, because it makes another client commit a truncate that it has deferred. */
     for (unsigned dir = 0; r == 0 && dir < h->n_dirs; dir++)
         r = add_snapshots(h, dir);
-    return r ? r : add_trash(h);
+    r = r ? r : add_trash(h);
+    return r ? r : add_bucket(h);
 }
 
 void history_fini(struct history *h)
@@ -154,7 +219,7 @@ void history_fold(struct history *h)
 
 bool history_keeps_current(const struct history *h)
 {
-    if (h->n == 0 || h->list[0].at != VERSION_NOW || h->trash_keep_s)
+    if (!current_place(h) || current_place(h)->has_row || h->trash_keep_s)
         return true;
     for (size_t i = 1; i < h->n; i++) {
         if (versions_same(&h->list[0], &h->list[i]))
@@ -167,5 +232,7 @@ const char *version_where(const struct file_version *version)
 {
     if (version->at == VERSION_NOW)
         return "now";
+    if (version_place_of(version)->has_row)
+        return "bucket";
     return version_place_of(version)->snapshot ? "snapshot" : "trash";
 }

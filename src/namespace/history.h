@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Collects the versions of one file: the current one, and those in snapshots and in the trash. `tercet versions` reads them through a
- * mount and the gateway through its client, so all I/O goes through the functions of a struct history_source.
+ * Collects the versions of one file: the current one, and those in snapshots, the trash and a versioned bucket. `tercet versions` reads
+ * them through a mount and the gateway through its client, so all I/O goes through the functions of a struct history_source.
  *
  * The file is searched for from several directories, which are numbered upward. Directory 0 is the deepest one on its path that exists.
  */
@@ -15,6 +15,9 @@ struct version_place {
     unsigned dir;                   /* the directory from which it was found */
     struct version_place *next;     /* after history_fold(): the next older snapshot that has the same version */
     uint64_t trash_dir, trash_id;
+    uint64_t version_id;            /* as S3 knows it (version_id.h), or 0 */
+    bool has_row;                   /* The bucket keeps it when it is replaced. */
+    bool is_marker;
 };
 
 /* Each function returns 0, NODATA if the caller cannot learn anything there, or any other value, which ends the collection. */
@@ -23,6 +26,8 @@ struct history_source {
     int (*ask)(void *arg, unsigned dir, uint16_t type, void *req, void *res);
     /* Fills in the size, mtime, ctime and full inode number of the file in a @snapshot of @dir, or of the current file if that is NULL. */
     int (*examine)(void *arg, unsigned dir, const char *snapshot, struct file_version *ret);
+    /* Computes version_id_of() for the current file. */
+    int (*identify)(void *arg, uint64_t versioned_since, uint64_t *ret_id);
 };
 
 /* Set the first group of members and zero the rest. */
@@ -31,9 +36,11 @@ struct history {
     void *arg;
     const char *const *paths; /* of the file, relative to each directory */
     unsigned n_dirs;
+    size_t max; /* No further versions of a bucket are read once the list has this many; 0: no limit. */
 
     struct file_version *list; /* The snapshots of nearer directories come first. */
     size_t n;
+    bool truncated;
     uint64_t trash_keep_s;
     bool knows_trash; /* false if the caller may not read the trash of the file's directory */
     struct wire_arena places;

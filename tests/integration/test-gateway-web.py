@@ -370,6 +370,15 @@ def snapshots(page):
     page.submit()
     page.see('Restored “notes.txt”')
     assert ask(notes) == b'the first draft'
+    ask(notes, 'DELETE')
+    page.go('/files/', 'project')
+    page.b.type('#filter', 'project/notes.txt')
+    page.press('Show previous versions of “/project/notes.txt”')
+    page.see('in the trash', '“first”')
+    page.b.run(click, '[aria-label^=Restore]')
+    page.submit()
+    page.see('Show previous versions')
+    assert ask(notes) == b'the first draft'
 
     page.go('/snapshots/project/', 'No snapshots are scheduled')
     page.press('Delete second')

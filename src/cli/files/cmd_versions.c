@@ -4,6 +4,8 @@
  * --restore, it atomically replaces the file with the version from a given time or snapshot. It refuses if the current version would then
  * be neither in the trash nor in a snapshot, or if an SQLite journal of the current version would be applied to the restored one. The file
  * may have been deleted, and all requests go through the mount.
+ *
+ * In a versioned bucket, the list also has the versions and delete markers that S3 shows, and bucket_restore.c restores those.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,6 +19,7 @@
 #include "cli/files/trash.h"
 #include "cli/files/version_copy.h"
 #include "namespace/journal_rule.h"
+#include "namespace/version_id.h"
 
 static const char *wanted; /* the value of --restore, or NULL */
 
@@ -24,7 +27,7 @@ static const char *wanted; /* the value of --restore, or NULL */
 
 static void print_list(struct mount_history *v)
 {
-    char at[32], bytes[16];
+    char at[32], bytes[16], id[VERSION_ID_SIZE];
 
     printf("%-25s  %10s  %s\n", "TIME", "SIZE", "LOCATION");
     for (size_t i = 0; i < v->history.n; i++) {
@@ -32,9 +35,14 @@ static void print_list(struct mount_history *v)
         const struct version_place *it = one->it;
         uint32_t older = one->same - (one->at == VERSION_NOW && it->snapshot);
 
-        printf("%-25s  %10s  ", one->at == VERSION_NOW ? "now" : format_time(one->at, at), format_bytes(one->size, bytes));
+        printf("%-25s  %10s  ", one->at == VERSION_NOW ? "now" : format_time(one->at, at),
+               it->is_marker ? "-" : format_bytes(one->size, bytes));
         if (one->at == VERSION_NOW)
-            printf("current file%s", it->snapshot ? ", same as " : "");
+            printf("current file%s", it->version_id ? ", " : "");
+        if (it->version_id)
+            printf("%s %s", it->is_marker ? "delete marker" : "version", version_id_format(it->version_id, id));
+        if (one->at == VERSION_NOW && it->snapshot)
+            printf(", same as ");
         if (it->snapshot)
             fputs(cli_quote(mount_history_path(v, it)), stdout);
         else if (it->trash_id)
@@ -50,7 +58,11 @@ static json_t *version_json(struct mount_history *v, const struct file_version *
     const struct version_place *it = one->it;
     json_t *o = json_pack("{s:s, s:I, s:f, s:i}", "where", version_where(one), "bytes", (json_int_t)one->size, "mtime",
                           (double)one->mtime / 1e9, "same", (int)one->same);
+    char id[VERSION_ID_SIZE];
 
+    if (it->version_id)
+        json_object_update_new(o, json_pack("{s:s, s:b}", "version_id", version_id_format(it->version_id, id), "delete_marker",
+                                            it->is_marker));
     if (one->at != VERSION_NOW)
         json_object_set_new(o, "when", json_real((double)one->at / 1e9));
     if (it->snapshot)
@@ -91,21 +103,23 @@ static int read_when(const struct mount_history *v, uint64_t *ret)
 }
 
 /* Of several snapshots with the wanted name, that of the nearest directory was found first. */
-static const struct file_version *in_wanted_snapshot(const struct mount_history *v)
+static const struct file_version *find_by_name(const struct mount_history *v)
 {
+    const uint64_t id = v->is_snapshot ? 0 : version_id_parse(wanted);
+
     for (size_t i = 0; i < v->history.n; i++) {
         const struct version_place *it = v->history.list[i].it;
 
-        if (it->snapshot && strcmp(it->snapshot, wanted) == 0)
+        if (id ? it->version_id == id : it->snapshot && strcmp(it->snapshot, wanted) == 0)
             return &v->history.list[i];
     }
     return NULL;
 }
 
-/* Sorts the list, and finds the version that --restore names. The name of a snapshot is never taken for a time. */
+/* Sorts the list, and finds the version that --restore names. The name of a snapshot is never taken for an ID or a time. */
 static int choose(struct mount_history *v, const char *path, struct file_version *ret)
 {
-    const struct file_version *one = in_wanted_snapshot(v);
+    const struct file_version *one = find_by_name(v);
     const struct cli *cli = v->cli;
     uint64_t when, oldest;
     char at[32];
@@ -120,6 +134,8 @@ static int choose(struct mount_history *v, const char *path, struct file_version
     if (v->is_snapshot)
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: the snapshot %s does not contain this file, or you may not read it there",
                         cli_quote(path), cli_quote(wanted));
+    if (version_id_parse(wanted))
+        return cli_fail(cli, FAIL_NOT_FOUND, "%s has no version %s, or you may not read it", cli_quote(path), wanted);
     if (read_when(v, &when) != 0)
         return CLI_USAGE;
     one = versions_at(v->history.list, v->history.n, when);
@@ -217,6 +233,34 @@ static const char *active_journal(int dir, const char *path)
     return NULL;
 }
 
+static int restore_from_bucket(const struct mount_history *v, const char *path, const struct file_version *one, bool json)
+{
+    char at[32], text[VERSION_ID_SIZE];
+    uint64_t id = 0;
+    int r;
+
+    if (version_place_of(one)->is_marker)
+        return cli_fail(v->cli, FAIL_NOT_FOUND, "%s: that is the delete marker of %s; choose an earlier version", cli_quote(path),
+                        format_time(one->at, at));
+    r = bucket_restore(v, path, one->it, &id);
+    if (r == 0 && json)
+        json_print_line(json_pack("{s:f, s:s}", "restored", (double)one->at / 1e9, "version_id", version_id_format(id, text)));
+    else if (r == 0)
+        printf("Restored %s to its version of %s, as the new version %s\n", cli_quote(path), format_time(one->at, at),
+               version_id_format(id, text));
+    return r;
+}
+
+/* Says where the file that a restore has replaced is now. */
+static const char *fate_of_current(const struct history *h)
+{
+    const struct version_place *it = h->list[0].it;
+
+    if (it->has_row || it->version_id == VERSION_NULL)
+        return "; the bucket keeps the replaced version";
+    return h->trash_keep_s ? "; the replaced version is in the trash" : "";
+}
+
 static int restore(struct mount_history *v, const char *path, bool json)
 {
     const struct cli *cli = v->cli;
@@ -234,6 +278,12 @@ static int restore(struct mount_history *v, const char *path, bool json)
             printf("%s already matches that version; nothing was changed\n", cli_quote(path));
         return 0;
     }
+    journal = active_journal(v->fd, v->rest);
+    if (journal)
+        return cli_fail(cli, FAIL_REFUSED, "%s: SQLite would corrupt the restored version with the current %s file; close the database, or "
+                        "rename that file, and try again", cli_quote(path), journal);
+    if (version_place_of(one)->has_row)
+        return restore_from_bucket(v, path, one, json);
     if (strchr(v->rest, '/'))
         return cli_fail(cli, FAIL_NOT_FOUND, "%s: its directory does not exist; create it, or restore it with tercet trash restore",
                         cli_quote(path));
@@ -243,10 +293,6 @@ static int restore(struct mount_history *v, const char *path, bool json)
     if (!history_keeps_current(&v->history))
         return cli_fail(cli, FAIL_REFUSED, "%s: the current version would be lost, because the trash is disabled for %s; rename the file "
                         "first, or see tercet trash keep", cli_quote(path), cli_quote(v->dir));
-    journal = active_journal(v->fd, v->rest);
-    if (journal)
-        return cli_fail(cli, FAIL_REFUSED, "%s: SQLite would corrupt the restored version with the current %s file; close the database, or "
-                        "rename that file, and try again", cli_quote(path), journal);
     r = restore_limits_find(v->fd, v->rest, S_IFREG | 0777, &v->limits);
     if (r < 0)
         return cli_fail_on(cli, path, -r);
@@ -264,7 +310,7 @@ static int restore(struct mount_history *v, const char *path, bool json)
         json_print_line(json_pack("{s:f}", "restored", (double)ms / 1e3));
     } else if (r == 0) {
         printf("Restored %s to its version of %s%s\n", cli_quote(path), format_time(one->at, at),
-               there && v->history.trash_keep_s ? "; the replaced version is in the trash" : "");
+               there ? fate_of_current(&v->history) : "");
     }
     return r;
 }
@@ -300,16 +346,16 @@ static int run(struct context *c)
 }
 
 static const struct cli_option options[] = {
-    {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot", .string = &wanted},
+    {.name = "restore", .value = "WHEN", .text = "restore the version from a time or a snapshot, or with an ID", .string = &wanted},
     {0},
 };
 
 const struct family versions_command = {
     .name = "versions",
     .brief = "list and restore previous versions of a file",
-    .summary = "List the previous versions of a file that are in snapshots and in the trash, even if the file has been deleted.\n"
-               "--restore replaces the file atomically with one of them, and moves the current version to the trash.\n"
-               "WHEN is the name of a snapshot, or a time as shown in the list. A date or time without a zone is in UTC.",
+    .summary = "List the previous versions of a file in snapshots, the trash and a versioned bucket, even if it has been deleted.\n"
+               "--restore replaces the file atomically with one of them, and the trash or the bucket keeps the current version.\n"
+               "WHEN is the name of a snapshot, or a version ID or time as shown in the list. A time without a zone is in UTC.",
     .examples = "tercet versions report.odt\n"
                 "tercet versions --restore='2 hours ago' report.odt\n"
                 "tercet versions --restore='2026-12-18 14:00 +0100' report.odt",

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/files/trash.h"
+#include "cli/files/version_copy.h"
 
 /* Moves @text into the memory of @m. */
 static const char *keep(struct mount_history *m, char *text)
@@ -100,6 +101,10 @@ static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
     r = type == MSG_TRASH_LIST ? trash_ask_list(fd, req, res) : mount_request(fd, type, req, res);
     if (dir)
         close_fd(&fd);
+    if (type == MSG_VERSION_LIST && r == 1 && errno == EINVAL) {
+        cli_note(m->cli, "this mount runs an older release, which does not show the versions of S3 buckets");
+        return -TC_E_NODATA;
+    }
     return r == -TC_E_PERM || (dir && (r == -TC_E_ACCES || r == -TC_E_NOENT)) ? -TC_E_NODATA : r;
 }
 
@@ -121,9 +126,27 @@ static int examine(void *arg, unsigned dir, const char *snapshot, struct file_ve
     return 0;
 }
 
+static int identify(void *arg, uint64_t versioned_since, uint64_t *ret_id)
+{
+    const struct mount_history *m = arg;
+    int named = openat(m->fd, m->rest, O_PATH | O_NOFOLLOW | O_CLOEXEC), fd = -1, r;
+    uint64_t value = versioned_since;
+    char path[FD_PATH_MAX];
+    struct stat st;
+
+    if (named >= 0 && fstat(named, &st) == 0 && S_ISREG(st.st_mode))
+        fd = open(fd_path(named, path), O_RDONLY | O_CLOEXEC);
+    r = fd >= 0 && ioctl(fd, TERCET_IOC_VERSION_ID, &value) == 0 ? 0 : -TC_E_NODATA;
+    if (r == 0)
+        *ret_id = value;
+    close_fd(&fd);
+    close_fd(&named);
+    return r;
+}
+
 int mount_history_read(struct mount_history *m, const char *path)
 {
-    static const struct history_source source = {.ask = ask, .examine = examine};
+    static const struct history_source source = {.ask = ask, .examine = examine, .identify = identify};
     int r;
 
     m->fd = -1;

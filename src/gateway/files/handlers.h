@@ -12,7 +12,7 @@
 typedef int files_handler_fn(struct request *rq, const struct path *path);
 
 files_handler_fn files_download, files_upload, files_delete, files_mkcol, files_move, files_copy;
-files_handler_fn files_list_versions, files_restore_version, files_restore_deleted;
+files_handler_fn files_list_versions, files_restore_version, files_restore_bucket_version, files_restore_deleted;
 /* POST of a form with files. With @single, the response to a form with one file is an object instead of a list. */
 int files_upload_form(struct request *rq, const struct path *dir, bool single);
 

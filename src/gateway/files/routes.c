@@ -50,6 +50,8 @@ static int serve_post(struct request *rq)
 
     if (!path)
         return 0;
+    if (path->n && exchange_has_argument(rq->x, "version_id"))
+        return files_restore_bucket_version(rq, path);
     if (path->n && flag_is_set(rq->x, "restore"))
         return files_restore_deleted(rq, path);
     if (path->n && exchange_has_argument(rq->x, "version"))

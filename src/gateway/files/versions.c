@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * GET with ?versions: the distinct states that a file has in the snapshots of its directory, in the trash, and now. The snapshots are
- * looked at one after the other, because there are some dozens, and the client has most of the answers after the first time.
+ * looked at one after the other, because there are some dozens, and the client has most of the answers after the first time. In a
+ * versioned bucket, the list also has the versions that S3 shows, which a POST with ?version_id restores.
  */
 #include "gateway/files/versions.h"
 
@@ -15,11 +16,15 @@
 #include "namespace/history.h"
 #include "namespace/journal_rule.h"
 #include "pathfs/copy.h"
+#include "pathfs/versions.h"
+
+#define LISTED_MAX 5000U /* It bounds the memory of a request. `tercet versions` and S3 list the rest. */
 
 struct search {
     struct request *rq;
     const struct path *path;
     struct pathfs_path at;
+    struct node current;
     struct history history;
 };
 
@@ -33,7 +38,7 @@ const struct path *version_path(struct fiber *f, const struct path *path, const 
     return there;
 }
 
-/* A cluster that has no trash yet refuses to list it. */
+/* Older clusters refuse to list the trash. Only the snapshots of the file's own directory have URLs that restore it. */
 static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
 {
     const struct search *s = arg;
@@ -41,12 +46,20 @@ static int ask(void *arg, unsigned dir, uint16_t type, void *req, void *res)
     struct fiber *f = s->rq->f;
     int r;
 
-    if (type == MSG_SNAPSHOT_LIST)
+    if (type == MSG_SNAPSHOT_LIST && (dir > 0 || *s->at.rest))
+        return -TC_E_NODATA;
+    if (type == MSG_VERSION_LIST && tc_client_level(s->rq->files->fs.client) < LEVEL_BOUNDED)
+        return -TC_E_NODATA;
+    if (type == MSG_VERSION_LIST)
+        ((struct version_list_req *)req)->dir = node->ino;
+    else if (type == MSG_SNAPSHOT_LIST)
         ((struct snapshot_list_req *)req)->dir = node->ino;
     else
         ((struct trash_list_req *)req)->dir = node->ino;
     memset(res, 0, schema_of(type, WIRE_REPLY)->size);
     r = pathfs_decode_reply(f, PATHFS_CALL(f, tc_leader_request, type, req, pathfs_on_bytes), schema_of(type, WIRE_REPLY), res);
+    if (r == 0 && type == MSG_VERSION_LIST && !node->versioning)
+        versions_keep_below(res, node->btime);
     return r < 0 && type == MSG_TRASH_LIST && !failure_is_temporary(r) ? -TC_E_NODATA : r;
 }
 
@@ -60,8 +73,35 @@ static int examine(void *arg, unsigned dir TC_UNUSED, const char *snapshot, stru
     fiber_release(s->rq->f, mark);
     if (r < 0 || S_ISDIR(p.node.mode))
         return failure_is_temporary(r) ? r : -TC_E_NODATA;
+    if (!snapshot)
+        s->current = p.node;
     *ret = (struct file_version){.size = p.node.size, .mtime = p.node.mtime, .ctime = p.node.ctime, .ino = p.node.ino};
     return 0;
+}
+
+static int identify(void *arg, uint64_t versioned_since, uint64_t *ret_id)
+{
+    const struct search *s = arg;
+
+    if (!S_ISREG(s->current.mode))
+        return -TC_E_NODATA;
+    *ret_id = version_id_of(VERSION_IDENTITY(&s->current), versioned_since);
+    return 0;
+}
+
+/* Sets the file's path below each directory on the way. After a symbolic link, only the last one is known. */
+static void search_set_paths(struct search *s)
+{
+    struct fiber *f = s->rq->f;
+    const unsigned n = s->at.links ? 1 : s->at.depth;
+    const char **paths = fiber_alloc(f, n * sizeof *paths, NULL);
+    unsigned dir = 1;
+
+    paths[0] = fiber_own(f, tc_asprintf("%s%s%s", s->at.name, *s->at.rest ? "/" : "", s->at.rest));
+    for (; dir < n && strlen(paths[dir - 1]) < VERSION_KEY_MAX && !s->at.dirs[n - dir].versioning; dir++)
+        paths[dir] = fiber_own(f, tc_asprintf("%s/%s", s->path->names[n - 1 - dir], paths[dir - 1]));
+    s->history.paths = paths;
+    s->history.n_dirs = dir;
 }
 
 static void search_free(void *object)
@@ -72,13 +112,14 @@ static void search_free(void *object)
     free(s);
 }
 
-/* @at is @path as far as its directory. The result belongs to the fiber. */
+/* @at is @path as far as its deepest directory that exists. The result belongs to the fiber. */
 static struct search *search_new(struct request *rq, const struct path *path, const struct pathfs_path *at)
 {
-    static const struct history_source source = {.ask = ask, .examine = examine};
+    static const struct history_source source = {.ask = ask, .examine = examine, .identify = identify};
     struct search *s = tc_malloc(sizeof *s);
 
-    *s = (struct search){.rq = rq, .path = path, .at = *at, .history = {.source = &source, .arg = s, .paths = &s->at.name, .n_dirs = 1}};
+    *s = (struct search){.rq = rq, .path = path, .at = *at, .history = {.source = &source, .arg = s, .max = LISTED_MAX}};
+    search_set_paths(s);
     return fiber_hold(rq->f, search_free, s);
 }
 
@@ -109,6 +150,18 @@ static int has_active_journal(struct fiber *f, struct pathfs_name at, enum journ
     return n <= 0 ? (int)n : journal_is_active(head, (size_t)n);
 }
 
+static int check_journals(struct request *rq, struct pathfs_name at)
+{
+    int r = 0;
+
+    for (enum journal_kind kind = JOURNAL_ROLLBACK; r == 0 && kind < JOURNAL_SHM; kind++)
+        r = has_active_journal(rq->f, at, kind);
+    if (r > 0)
+        return exchange_error(rq->x, 409, "journal", "close the database, or rename its -journal or -wal file",
+                              "SQLite would corrupt the restored version with the current journal; nothing was restored");
+    return r;
+}
+
 /* Copies the file @at to NAME.replaced-NUMBER. The copy has no ACL, so only the owner may use it if the original may have one. */
 static int keep_beside(struct request *rq, struct pathfs_name at)
 {
@@ -135,11 +188,7 @@ int version_prepare_replacement(struct request *rq, const struct path *path)
 
     if (r < 0)
         return failure_is_temporary(r) ? r : 0; /* Without its directory, there is nothing to replace. */
-    for (enum journal_kind kind = JOURNAL_ROLLBACK; r == 0 && kind < JOURNAL_SHM; kind++)
-        r = has_active_journal(rq->f, pathfs_last(&p), kind);
-    if (r > 0)
-        return exchange_error(rq->x, 409, "journal", "close the database, or rename its -journal or -wal file",
-                              "SQLite would corrupt the restored version with the current journal; nothing was restored");
+    r = check_journals(rq, pathfs_last(&p));
     r = r < 0 ? r : is_kept(rq, path, &p);
     return r == 0 ? keep_beside(rq, pathfs_last(&p)) : MIN(r, 0);
 }
@@ -159,7 +208,11 @@ static json_t *version_json(const struct search *s, const struct file_version *v
     const char *where = version_where(version);
     json_t *j = json_pack("{s:s, s:I, s:i}", "where", where, "size", (json_int_t)version->size, "same", (int)version->same);
     struct fiber *f = s->rq->f;
+    char id[VERSION_ID_SIZE];
 
+    if (o->version_id)
+        json_object_update_new(j, json_pack("{s:s, s:b}", "version_id", version_id_format(o->version_id, id), "delete_marker",
+                                            o->is_marker));
     if (version->at != VERSION_NOW)
         json_object_set_new(j, "when", json_time(version->at));
     if (o->snapshot) {
@@ -172,12 +225,20 @@ static json_t *version_json(const struct search *s, const struct file_version *v
     return j;
 }
 
+/* S3 deletes the directories of a key together with its last file. */
+static int resolve_existing(struct request *rq, const struct path *path, struct pathfs_path *out)
+{
+    int r = files_resolve(rq, path, PATHFS_PARENT, out);
+
+    return r == -TC_E_NOENT && out->depth ? 0 : r;
+}
+
 int files_list_versions(struct request *rq, const struct path *path)
 {
     struct search *s;
     struct pathfs_path p;
     json_t *list;
-    int r = files_resolve(rq, path, PATHFS_PARENT, &p);
+    int r = resolve_existing(rq, path, &p);
 
     if (r < 0)
         return r;
@@ -192,6 +253,67 @@ int files_list_versions(struct request *rq, const struct path *path)
     list = json_array();
     for (size_t i = 0; i < s->history.n; i++)
         json_array_append_new(list, version_json(s, &s->history.list[i]));
-    exchange_json(rq->x, 200, json_pack("{s:o, s:o}", "path", files_path_json(path), "versions", list));
+    exchange_json(rq->x, 200, json_pack("{s:o, s:o, s:o*}", "path", files_path_json(path), "versions", list, "truncated",
+                                        s->history.truncated ? json_true() : NULL));
     return 0;
+}
+
+/* ---- restoring a version of a bucket ---- */
+
+/* Sets the bucket and the key of @req to the nearest directory that lists its version. */
+static int locate(struct search *s, struct versioning_req *req)
+{
+    for (unsigned dir = 0; dir < s->history.n_dirs; dir++) {
+        struct version_list_req find = {.prefix = wire_str_of(s->history.paths[dir]), .exact = true, .id = req->id, .max = 1};
+        struct version_list_res res = {0};
+        int r = ask(s, dir, MSG_VERSION_LIST, &find, &res);
+
+        req->bucket = find.dir;
+        req->key = find.prefix;
+        if (r < 0 || (res.items.n && res.items.items[0].has_attr))
+            return r;
+    }
+    return -TC_E_NODATA;
+}
+
+static int restore_located(struct request *rq, const struct path *path, struct versioning_req req)
+{
+    const struct pathfs_how how = {.flags = PATHFS_OPTIONAL, .create_max = HOME_CREATE_MAX};
+    struct versioning_res res;
+    struct pathfs_path p;
+    int r = home_resolve(rq->f, exchange_user(rq->x), path, how, &p);
+
+    r = r < 0 ? r : upload_check_target(rq->x, &p.node);
+    r = r < 0 ? r : check_journals(rq, pathfs_last(&p));
+    if (r < 0)
+        return r;
+    req.dir = pathfs_parent(&p)->ino;
+    req.name = wire_str_of(p.name);
+    req.expect = change_expects(rq->x, &p.node);
+    req.has_expect = expected_is_set(&req.expect);
+    req.no_replace = !p.node.ino;
+    r = pathfs_versioning(rq->f, req, files_user(rq), &res);
+    if (r == 0)
+        exchange_empty(rq->x, p.node.ino ? 204 : 201);
+    return r == -TC_E_EXIST ? -TC_E_CHANGED : r;
+}
+
+int files_restore_bucket_version(struct request *rq, const struct path *path)
+{
+    const char *id = exchange_argument(rq->x, "version_id"), *hint = "list the file's versions with ?versions";
+    struct versioning_req req = {.op = VERSIONING_RESTORE, .id = version_id_parse(id ? id : "")};
+    struct pathfs_path p;
+    int r;
+
+    if (!req.id || exchange_has_argument(rq->x, "version") || exchange_has_argument(rq->x, "restore"))
+        return exchange_error(rq->x, 400, "bad_version", hint, "expected one version, as ?version_id with 16 hexadecimal digits or null");
+    r = resolve_existing(rq, path, &p);
+    r = r < 0 ? r : locate(search_new(rq, path, &p), &req);
+    r = r < 0 ? r : restore_located(rq, path, req);
+    if (r == -TC_E_NODATA)
+        return exchange_error(rq->x, 404, "no_version", hint, "the file has no such previous version");
+    if (r == -TC_E_OPNOTSUPP || r == -TC_E_MLINK)
+        return exchange_error(rq->x, 409, "no_clone", "copy the version through S3 instead",
+                              "that version cannot be cloned, or the current file has other hard links");
+    return r;
 }

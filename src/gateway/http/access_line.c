@@ -15,7 +15,7 @@
 
 /* Only these parameters are logged. Any other may hold a secret, such as the key of a login link or a token sent by mistake. */
 static const char *const parameters[] = {"after",   "archive", "below",  "find",   "from", "name",    "over",    "recursive",
-                                         "removed", "restore", "select", "sha256", "span", "version", "versions",
+                                         "removed", "restore", "select", "sha256", "span", "version", "version_id", "versions",
                                          "delete",  "partNumber", "prefix", "uploadId", "uploads"};
 /* Whoever knows the ID of a job can read its result or stop it. */
 #define JOBS "/api/v1/jobs/"

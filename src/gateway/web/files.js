@@ -5,12 +5,12 @@ import {batch, isDirectory, makeDirectory, move, remove, rename} from './file-op
 import {number, plural, quoted, size} from './format.js';
 import {LIMIT, listing} from './listing.js';
 import {isOperator, may} from './login.js';
-import {ROOT, bare, inSnapshot, leaf, nameOf, parent, view} from './paths.js';
+import {ROOT, bare, encode, inSnapshot, leaf, nameOf, parent, view} from './paths.js';
 import {forgetPreview, preview} from './preview.js';
 import {loadReplicas, replicas} from './replicas.js';
 import {bar, cell, emptyPanel, fileIcon, h, icon, memoized, notice, timeTag, waiting} from './ui.js';
 import {acceptDrops, uploadButtons, uploadProgress} from './upload-controls.js';
-import {loadVersions, versions} from './versions.js';
+import {deletedVersions, loadVersions, versions} from './versions.js';
 
 const ROWS = 500; // rows that are rendered at a time
 const ARCHIVE_NAMES = 1000, ARCHIVE_URL = 60000; // the gateway's limits for one archive of selected entries
@@ -167,8 +167,9 @@ function contents(list, writable, health) {
     at.reveal = false;
     if (!rows.some(e => bare(e.href) === at.open)) queueMicrotask(() => setFilter(nameOf(at.open)));
   }
-  if (!found.length) return filter ? emptyPanel(`No name in this directory contains ${quoted(filter)}`)
-    : emptyPanel('This directory is empty', writable && 'Drop files or directories on this page to upload them.');
+  if (!found.length && filter) return [emptyPanel(`No name in this directory contains ${quoted(filter)}`),
+    !inSnapshot(here) && deletedVersions(here + filter.split('/').map(encode).join('/'))];
+  if (!found.length) return emptyPanel('This directory is empty', writable && 'Drop files or directories on this page to upload them.');
   return [
     extent(list, found.length, rows.length),
     memoized([found, at, at.shown, at.open, revision, writable, health.noData], 'table', 'names',

@@ -129,7 +129,10 @@ interface TrashEntry {name: string, href: string, id: number, type: string, size
   by?: string}
 type Trash = Page<TrashEntry> & {keep_seconds: number};
 /** The current version has no `when`. */
-interface Version {href: string, size: number, when?: string, id?: number, snapshot?: string, snapshots?: string[]}
+interface Version {
+  href: string, size: number, when?: string, id?: number, snapshot?: string, snapshots?: string[], version_id?: string,
+  delete_marker?: boolean,
+}
 interface Snapshot {
   name: string, href: string, created: string, expires?: string, own: boolean, scheduled: boolean, mirror?: string, lock?: string,
   locked_until?: string,
