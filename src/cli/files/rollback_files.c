@@ -324,11 +324,21 @@ struct slot {
     char step[VERSION_STEP_MAX];
 };
 
+/* The versions of a bucket cannot be exchanged, so the stray gets a spare name first. */
+static int slot_fill_in_two_steps(struct run *x, struct slot *s, int from_dir, const char *from_name)
+{
+    if (!stray_make_way(x, s->stray, s->name))
+        return -EINVAL;
+    keep_stray(x, TAKE(s->stray));
+    s->is = NULL;
+    return renameat(from_dir, from_name, here(x, LIVE), s->name) < 0 ? -errno : 0;
+}
+
 /* Renames @from_name in @from_dir, which is the place @from, to the slot. A stray that is in the slot gets the other name. */
 static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct place *from, const char *from_name, const char *from_path)
 {
     if (is_real(x) && renameat2(from_dir, from_name, here(x, LIVE), s->name, s->stray ? RENAME_EXCHANGE : 0) < 0)
-        return -errno;
+        return errno == EINVAL && s->stray ? slot_fill_in_two_steps(x, s, from_dir, from_name) : -errno;
     if (s->stray && is_real(x))
         locate(x, s->stray, from, from_name, from_path);
     if (s->stray)
@@ -398,7 +408,7 @@ static int replace_by_rename(struct run *x, struct slot *s, uint64_t *ret_ino)
         else
             (void)unlinkat(dir, temp, 0);
     }
-    if (r == 0 && stray) /* It has the temporary name now, which would keep it out of the trash. */
+    if (r == 0 && stray && is_at(x, stray, temp)) /* The temporary name would keep it out of the trash. */
         (void)stray_make_way(x, stray, s->name);
     free(temp);
     (void)close(from);
