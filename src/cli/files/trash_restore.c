@@ -170,6 +170,16 @@ static void print_outcome(const struct restoring *r, bool is_dir)
                report->journals, report->journals == 1 ? "file remains" : "files remain");
 }
 
+static void note_versions(const struct restoring *r)
+{
+    int dir = open(r->found.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    if (mount_is_versioned(dir < 0 && r->found.n_fds ? r->found.fds[r->found.n_fds - 1] : dir))
+        cli_note(r->t->cli, "%s is in a versioned bucket, whose deleted objects are not in the trash; restore those with tercet versions",
+                 cli_quote(r->path));
+    close_fd(&dir);
+}
+
 static void restore_path(struct restoring *r)
 {
     struct trash *t = r->t;
@@ -196,6 +206,8 @@ static void restore_path(struct restoring *r)
     }
     if (restored && !t->json)
         print_outcome(r, merges || S_ISDIR(r->entry->mode));
+    if (merges || !r->entry || S_ISDIR(r->entry->mode))
+        note_versions(r);
 }
 
 int trash_restore_paths(struct trash *t, int n, char **paths)
