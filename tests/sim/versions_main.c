@@ -30,6 +30,7 @@ static const char *const keys[KEYS] = {"a", "b", "d/a", "d/b"};
 
 struct upload {
     unsigned key;
+    unsigned content; /* its own number, unless it is a restored version */
     uint64_t id; /* 0 until it is acknowledged */
     bool held;
     enum { KEPT, IN_DOUBT, DELETED } fate;
@@ -126,7 +127,8 @@ static int upload(struct fiber *f, unsigned key, bool versioned)
     r = r != 0 ? r : pathfs_publish(f, temp, &p);
     cluster_log(w.c, "upload %u to %s: %s, version %" PRIx64, number, keys[key], tc_error_name(r), p.version_id);
     if (r == 0)
-        w.uploads[number] = (struct upload){.key = key, .id = versioned ? p.version_id : VERSION_NULL, .held = version.lock != 0};
+        w.uploads[number] = (struct upload){.key = key, .content = number, .id = versioned ? p.version_id : VERSION_NULL,
+                                            .held = version.lock != 0};
     w.acknowledged += r == 0;
     return r;
 }
@@ -154,6 +156,20 @@ static void drop(struct fiber *f, struct upload *u)
     }
 }
 
+static void restore(struct fiber *f, struct upload old)
+{
+    const struct pathfs_name at = place(f, old.key, &(struct node){0});
+    const struct versioning_req req = {.op = VERSIONING_RESTORE, .bucket = w.bucket, .key = wire_str_of(keys[old.key]), .dir = at.dir,
+                                       .name = wire_str_of(at.name), .id = old.id};
+    struct versioning_res res = {0};
+    const int r = pathfs_versioning(f, req, (struct pathfs_user){0}, &res);
+
+    cluster_log(w.c, "restore version %" PRIx64 " of %s: %s, version %" PRIx64, old.id, keys[old.key], tc_error_name(r), res.id);
+    ASSERT(w.n_uploads < UPLOADS_MAX);
+    if (r == 0 && res.id != old.id)
+        w.uploads[w.n_uploads++] = (struct upload){.key = old.key, .content = old.content, .id = res.id};
+}
+
 /* A file from before versioning has no row until it changes, so the path is examined first. NODATA: there is no such version. */
 static int locate(struct fiber *f, const struct upload *u, uint64_t since, struct node *out)
 {
@@ -173,7 +189,7 @@ static int verify(struct fiber *f, unsigned number)
     const struct upload *u = &w.uploads[number], before = *u;
     struct pathfs_reader *reader = NULL;
     uint8_t expected[SIZE_MAX_BYTES];
-    const size_t size = content(number, expected);
+    const size_t size = content(u->content, expected);
     struct node bucket, file;
     const char *data;
     ssize_t n;
@@ -200,7 +216,7 @@ static int verify(struct fiber *f, unsigned number)
 
 static void gateway_step(struct fiber *f)
 {
-    const unsigned key = draw(KEYS), what = draw(10), number = w.n_uploads - 1 - draw(draw(2) ? w.n_uploads : MIN(w.n_uploads, 4U));
+    const unsigned key = draw(KEYS), what = draw(11), number = w.n_uploads - 1 - draw(draw(2) ? w.n_uploads : MIN(w.n_uploads, 4U));
     struct version_item newest;
 
     if (what < 3)
@@ -211,6 +227,8 @@ static void gateway_step(struct fiber *f)
         drop(f, &w.uploads[number]);
     else if (what < 8)
         (void)verify(f, number);
+    else if (what < 9)
+        restore(f, w.uploads[number]);
     else if (pathfs_version_find(f, w.bucket, keys[key], 0, &newest) == 0 && !newest.has_attr)
         (void)erase(f, key, newest.id);
 }
