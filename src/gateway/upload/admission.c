@@ -93,6 +93,7 @@ int admission_enter(struct request *rq, uint64_t buffer_max)
     a->n_waiting++;
     r = await_turn(t);
     a->n_waiting--;
+    ASSERT(lane->waiting && (lane->waiting != t || t->next || t->prev == t));
     DL_DELETE(lane->waiting, t);
     wake_first(lane);
     if (r == -TC_E_BUSY) {
