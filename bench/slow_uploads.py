@@ -22,7 +22,13 @@ from s3 import Client, S3Gateway, make_key
 class Upload:
     def __init__(self, client: Client, number: int, args: argparse.Namespace) -> None:
         self.left = args.size << 10
-        self.socket = socket.create_connection(('127.0.0.1', client.gateway.s3_port))
+        connection = client.connect()
+        if args.reuse:
+            connection.request('HEAD', client.presign('HEAD', '/bench'))
+            connection.getresponse().read()
+        if not connection.sock:
+            connection.connect()
+        self.socket = connection.sock
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, args.rate << 10)  # The senders share the gateway's TCP memory.
         url = client.presign('PUT', f'/bench/{number}')
         self.socket.sendall(f'PUT {url} HTTP/1.1\r\nHost: {client.host}\r\nContent-Length: {self.left}\r\n\r\n'.encode())
@@ -81,6 +87,7 @@ def main() -> None:
     p.add_argument('--rate', type=int, default=8, metavar='KIB', help='KiB per second of each (default: %(default)s)')
     p.add_argument('--size', type=int, default=8192, metavar='KIB', help='size of each (default: %(default)s)')
     p.add_argument('--seconds', type=int, default=45, help='duration (default: %(default)s)')
+    p.add_argument('--reuse', action='store_true', help='first send another request on each connection')
     args = p.parse_args()
     keep_data_in(args.data)
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]

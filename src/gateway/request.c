@@ -72,8 +72,6 @@ static int serve(struct fiber *f, void *arg)
     rq.f = f;
     exchange_own(exchange_ref(rq.x), &ops, &rq);
     exchange_set_fiber(rq.x, f);
-    if (rq.files->admission.n_waiting > 0) /* An upload that waits on a reused connection would hold all of its buffer. */
-        exchange_add(rq.x, "Connection", "close");
     r = start->fn(&rq);
     if (r < 0 && !exchange_status(rq.x))
         exchange_failed(rq.x, r);

@@ -17,6 +17,9 @@
 #define SPARE_MIN 32u
 #define SPARE_SHARE 8 /* One spare connection is added for so many of the limit. */
 
+/* The HTTP library clears a connection's whole buffer for a second request, which makes it resident. This many take 256 MiB. */
+#define KEPT_MIN 2048u
+
 /* A client has stalled if it has kept its request waiting this long without transferring so many bytes, which no real network does. */
 #define STALL_NS (10 * NS_PER_S)
 #define STALL_BYTES (16u << 10)
@@ -52,9 +55,14 @@ unsigned connections_fitting(unsigned files)
     return (MAX(files, 2 * SPARE_MIN) - SPARE_MIN) / (SPARE_SHARE + 1) * SPARE_SHARE;
 }
 
-bool connections_crowded(const struct connections *all)
+static bool connections_crowded(const struct connections *all)
 {
     return all->load.connections >= all->load.max + spare(all->load.max) / 2;
+}
+
+bool connections_may_keep(const struct connections *all)
+{
+    return !connections_crowded(all) && all->load.connections <= MAX(KEPT_MIN, all->load.max / 2);
 }
 
 /* If the port is crowded, looks again when the oldest idle connection may be closed. */

@@ -37,8 +37,8 @@ void connections_fini(struct connections *all);
 
 /* Call this whenever the library may have read from its sockets. */
 void connections_after_reading(struct connections *all);
-/* Whether so many are open that none should be kept for a further request. */
-bool connections_crowded(const struct connections *all);
+/* Whether few enough are open that one may be kept for a further request. */
+bool connections_may_keep(const struct connections *all);
 /* Whether a request would be refused now. */
 bool connections_full(const struct connections *all);
 

@@ -378,7 +378,7 @@ static void answer(struct exchange *x, unsigned status, struct MHD_Response *res
     if (!x->http->config.signed_requests)
         exchange_add(x, "Cross-Origin-Resource-Policy", "same-origin");
     /* Clients that are never idle for long must also make room. */
-    if (connections_crowded(&x->http->connections) && !http_fields_find(&x->response_headers, "Connection"))
+    if (!connections_may_keep(&x->http->connections) && !http_fields_find(&x->response_headers, "Connection"))
         exchange_add(x, "Connection", "close");
     for (unsigned i = 0; i < x->response_headers.n; i++)
         (void)MHD_add_response_header(response, x->response_headers.items[i].name, x->response_headers.items[i].value);
