@@ -11,7 +11,6 @@
 #define SMALL_SHARE 4                       /* Small bodies get a quarter of the budget. */
 #define WAIT_NS (30 * NS_PER_S)             /* half of the time after which common clients and proxies give up */
 #define STALL_CHECK_NS NS_PER_S
-#define DISCARD_MAX (UINT64_C(1) << 20)     /* Reading a longer body only to refuse it would keep its connection's memory in use. */
 
 struct admission_ticket {
     struct admission_ticket *prev, *next;
@@ -98,7 +97,7 @@ int admission_enter(struct request *rq, uint64_t buffer_max)
     wake_first(lane);
     if (r == -TC_E_BUSY) {
         a->refused++;
-        exchange_discard_up_to(rq->x, DISCARD_MAX);
+        exchange_discard_up_to(rq->x, SMALL_MAX); /* Reading more only to refuse it would keep the memory of its connection in use. */
     }
     if (r < 0)
         return r;
