@@ -54,12 +54,12 @@ static struct {
 
 /* ---- The invariants ---- */
 
-// NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names
-typeof(fsm_apply) __real_fsm_apply, __wrap_fsm_apply;
+typeof(fsm_apply) real_apply __asm__("__real_fsm_apply");
+typeof(fsm_apply) checked_apply __asm__("__wrap_fsm_apply");
 
-int __wrap_fsm_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice entry, struct fsm_result *ret)
+int checked_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice entry, struct fsm_result *ret)
 {
-    const int r = __real_fsm_apply(f, index, term, entry, ret);
+    const int r = real_apply(f, index, term, entry, ret);
     const char *fault = r == 0 && index > w.checked ? fsm_versions_mismatch(f) : NULL;
 
     if (fault && fsm_store_error(f) == 0)
@@ -67,7 +67,6 @@ int __wrap_fsm_apply(struct fsm *f, uint64_t index, uint64_t term, struct slice 
     w.checked = MAX(w.checked, index);
     return r;
 }
-// NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
 
 /* ---- Files ---- */
 
