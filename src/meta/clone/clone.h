@@ -51,6 +51,9 @@ void clone_tree_end(struct fsm *f, const struct inode *root, uint32_t *left);
  * keep none. @by is the user who truncates, or NULL if unknown.
  */
 void version_before_truncate(struct fsm *f, struct inode *in, bool unkept, const struct deleter *by);
+/* For versioned directories: returns a nameless clone of @in, which has no write lease and has passed the check. */
+int version_clone_check(struct fsm *f, const struct inode *in);
+struct inode *version_clone(struct fsm *f, const struct inode *in);
 /* Replaces a file with a previous version from the trash or a snapshot. OPNOTSUPP means that the caller must restore and rename. */
 int version_restore(struct fsm *f, const struct trash_req *req, struct trash_res *res);
 

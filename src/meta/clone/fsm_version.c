@@ -61,6 +61,26 @@ static struct inode *version_new(struct fsm *f, const struct inode *in, struct i
     return old;
 }
 
+int version_clone_check(struct fsm *f, const struct inode *in)
+{
+    return in->size && (!fsm_clones_on(f) || state_refusal(f, in->ino, in, STATE_VERSION) != REFUSAL_NONE) ? -TC_E_OPNOTSUPP : 0;
+}
+
+struct inode *version_clone(struct fsm *f, const struct inode *in)
+{
+    struct inode *state = in->size ? state_keep(f, in->ino, in, STATE_VERSION, NULL, NULL) : NULL;
+    struct inode *clone = inode_new_like(f, in, in->ino);
+
+    ASSERT(!in->has_lease && (state || !in->size || f->io_error));
+    clone->btime = f->now; /* No snapshot contains it. */
+    if (state) {
+        clone->epoch++;
+        base_set(f, clone, state, in->size);
+        clone->base.blocks = in->blocks + in->base.blocks;
+    }
+    return clone;
+}
+
 /*
  * Which of @n versions, oldest first, is missed least: the one that was current for the shortest time, and the oldest among equals.
  * A burst of rewrites therefore displaces itself and not the content from before it, and steady rewriting is thinned out evenly.

@@ -6,28 +6,7 @@
  *
  * A file that predates versioning is the version "null", although it has no row yet. Before it changes, it gets one (is *adopted*).
  */
-#include "meta/clone/clone_int.h"
 #include "meta/versions/version_rows.h"
-
-int version_clone_check(struct fsm *f, const struct inode *in)
-{
-    return in->size && (!fsm_clones_on(f) || state_refusal(f, in->ino, in, STATE_VERSION) != REFUSAL_NONE) ? -TC_E_OPNOTSUPP : 0;
-}
-
-struct inode *version_clone(struct fsm *f, const struct inode *in)
-{
-    struct inode *state = in->size ? state_keep(f, in->ino, in, STATE_VERSION, NULL, NULL) : NULL;
-    struct inode *clone = inode_new_like(f, in, in->ino);
-
-    ASSERT(!in->has_lease && (state || !in->size || f->io_error));
-    clone->btime = f->now; /* No snapshot contains it. */
-    if (state) {
-        clone->epoch++;
-        base_set(f, clone, state, in->size);
-        clone->base.blocks = in->blocks + in->base.blocks;
-    }
-    return clone;
-}
 
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in)
 {

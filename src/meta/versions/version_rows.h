@@ -74,9 +74,6 @@ static inline struct fsm_below version_weight(const struct inode *in)
 }
 
 /* ---- fsm_version_keep.c ---- */
-/* Returns 0 if a row can get a clone of @in. */
-int version_clone_check(struct fsm *f, const struct inode *in);
-struct inode *version_clone(struct fsm *f, const struct inode *in);
 /* Gives the file at the key a row, under the ID that it has. If it has other names, the row gets a clone, and this name must go next. */
 void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in);
 
