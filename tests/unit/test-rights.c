@@ -273,6 +273,8 @@ static uint64_t *inode_named(const struct wire_schema *schema, void *msg, const 
         }
         if (f->kind == WIRE_LIST)
             found = inode_named(f->sub, ((struct wire_list *)m)->items, "items.", n, name);
+        if (f->kind == WIRE_SUB && (found = inode_named(f->sub, m, "", n, name)))
+            *((bool *)m + f->sub->size) = true; /* It is present. */
         if (found) {
             snprintf(name, 64, "%s.ino", f->name);
             return found;
