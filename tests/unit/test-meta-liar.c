@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/wire/retention.h"
+#include "meta/versions/versions.h"
 #include "unit/lies.h"
 #include "unit/meta-world.h"
 
@@ -382,6 +384,39 @@ static void fit_stream(struct liar *l, struct stream_req *req)
     }
 }
 
+/* The root stays unprotected, because the files that are uploaded come from outside. */
+static void fit_versioning(struct versioning_req *req)
+{
+    static uint64_t bucket;
+    struct versioning_req r = {.ctx = req->ctx, .op = VERSIONING_PUT + (uint32_t)roll(4), .bucket = bucket, .dir = bucket, .key = req->name,
+                               .name = req->name, .from_dir = req->from_dir, .from_name = req->from_name};
+    struct version_list_res rows;
+    uint32_t mode;
+
+    if (fsm_version_list(state(), &(struct version_list_req){.dir = bucket, .max = 20}, &lies_arena, &rows) < 0 || roll(20) == 0) {
+        r.bucket = bucket = req->dir == INO_ROOT ? bucket : req->dir;
+        r.op = VERSIONING_SET;
+        r.state = roll(4) ? VERSIONING_ENABLED : VERSIONING_SUSPENDED;
+    } else if (rows.items.n && r.op >= VERSIONING_DROP) {
+        const struct version_item *row = &rows.items.items[roll(rows.items.n)];
+
+        r.key = r.name = row->key;
+        r.id = row->id;
+        PICK(known) = row->has_attr ? row->attr.ino : bucket;
+    }
+    r.has_attrs = fsm_dentry(state(), r.from_dir, r.from_name, &r.attrs.ino, &mode) == 0;
+    *req = r;
+}
+
+static void fit_retention(struct retention_req *req)
+{
+    const uint32_t op = RETENTION_SET + (uint32_t)roll(RETENTION_WRITE_ONCE), keeps = roll(3) > 0;
+    const uint64_t ino = some_inode(op >= RETENTION_BUCKET);
+
+    *req = (struct retention_req){.ctx = req->ctx, .op = op, .ino = ino == INO_ROOT ? 0 : ino, .mode = keeps ? RETAIN_GOVERNANCE : 0,
+                                  .keep_s = keeps ? 5 : 0, .idle_s = 1, .bypass_governance = roll(2)};
+}
+
 static void *request_new(struct liar *l, uint16_t type)
 {
     const struct wire_schema *schema = schema_of(type, WIRE_REQUEST);
@@ -408,6 +443,10 @@ static void *request_new(struct liar *l, uint16_t type)
         fit_trash(req);
     } else if (type == MSG_CLONE_TREE) {
         fit_clone_tree(req);
+    } else if (type == MSG_VERSIONING) {
+        fit_versioning(req);
+    } else if (type == MSG_RETENTION) {
+        fit_retention(req);
     } else if (type == MSG_COMMIT) {
         fit_commit(l, req);
     } else if (type == MSG_STREAM) {
@@ -422,7 +461,7 @@ static uint16_t some_type(void)
 {
     static const uint16_t often[] = {MSG_MAKE, MSG_MAKE, MSG_MAKE, MSG_UNLINK, MSG_UNLINK, MSG_RENAME, MSG_TRASH, MSG_TRASH, MSG_TRASH,
                                      MSG_COMMIT, MSG_COMMIT, MSG_CLONE_TREE, MSG_CLONE, MSG_STREAM, MSG_LOOKUP, MSG_LEASE_GET_X,
-                                     MSG_LINK};
+                                     MSG_LINK, MSG_VERSIONING, MSG_VERSIONING, MSG_RETENTION};
 
     if (roll(4))
         return PICK(often);
@@ -512,7 +551,8 @@ START_TEST(liar)
         ck_assert_int_eq(fsm_store_error(meta_server_fsm(members[i].server)), 0);
         ck_assert_uint_eq(fsm_state_hash(meta_server_fsm(members[i].server)), fsm_state_hash(state()));
     }
-    ck_assert_msg(done[MSG_MAKE] && done[MSG_TRASH] && done[MSG_COMMIT], "too little was done to show anything");
+    ck_assert_pstr_eq(fsm_versions_mismatch(state()), NULL);
+    ck_assert_msg(done[MSG_MAKE] && done[MSG_VERSIONING] && done[MSG_TRASH] && done[MSG_COMMIT], "too little was done to show anything");
     teardown();
 }
 END_TEST
