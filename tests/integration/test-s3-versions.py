@@ -228,6 +228,23 @@ def races(r: VersionsRig) -> None:
             writing.result()
 
 
+def dates(r: VersionsRig) -> None:
+    """rclone finds the version of a given time by LastModified alone."""
+    top, path = r.versioned('dates'), '/dates/f'
+    write(top + '/f', 'from the future')
+    os.utime(top + '/f', (BEGAN + 86400,) * 2)
+    name = r.a.create_upload(path)
+    parts = {1: r.a.put_part(path, name, 1, bytes(5 << 20))}
+    os.mkdir(top + '/after-the-part')
+    r.a.delete_many('dates', ['f'] * 16)
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda i: upload(r.clients[i % 2], path, b'data'), range(8)))
+    r.a.complete(path, name, parts).expect()
+    times = [e.text for e in r.b.request('GET', '/dates', query={'versions': '', 'prefix': 'f'}).xml.iter('LastModified')]
+    assert times == sorted(set(times), reverse=True), times
+    assert os.stat(top + '/f').st_mtime_ns > os.stat(top + '/after-the-part').st_mtime_ns
+
+
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -394,7 +411,7 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
         for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     lock_settings, forms, governance, compliance):
+                     dates, lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

@@ -15,7 +15,7 @@ void version_adopt(struct fsm *f, const struct version_key *k, struct inode *in)
 
     if (!in->version)
         version_row_append(f, k, file_has_one_name(in) ? in : version_clone(f, in), version_id_of(file, since),
-                           version_time_of(file, since));
+                           MIN(version_time_of(file, since), in->ctime));
 }
 
 /* Returns the versioned directory that the file @in predates, or NULL. */

@@ -222,11 +222,17 @@ static void inode_bind(struct fsm *f, const struct version_key *k, struct inode 
     inode_touch(f, in);
 }
 
+/* S3 clients order a key's rows by their times, in milliseconds. A row from a clock that was ahead must not postdate all later ones. */
+static uint64_t time_after(const struct fsm *f, const struct version_row *last, uint64_t time)
+{
+    return last->seq && last->time < f->now + NS_PER_S ? MAX(time, last->time + NS_PER_MS) : time;
+}
+
 uint64_t version_row_append(struct fsm *f, const struct version_key *k, struct inode *in, uint64_t alias, uint64_t time)
 {
     struct version_row last = version_row_find(f, k, 0);
     /* Restores bump the counter of inode numbers, so no ID is issued twice (PROTOCOL 1.10). */
-    struct version_row row = {.seq = f->next_ino++, .ino = in ? in->ino : 0, .time = time, .older = last.seq};
+    struct version_row row = {.seq = f->next_ino++, .ino = in ? in->ino : 0, .time = time_after(f, &last, time), .older = last.seq};
 
     row.id = alias && !alias_get(f, k, alias) ? alias : row.seq;
     last.newer = row.seq;

@@ -2,6 +2,7 @@
 /* The conditions of a request are evaluated on its resolved key, and the rename fails unless the key still has that version. */
 #include "gateway/s3/objects/commit.h"
 
+#include "client/clock.h"
 #include "gateway/home.h"
 #include "gateway/http/types.h"
 #include "gateway/s3/body.h"
@@ -173,6 +174,8 @@ int s3_commit(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *
     int status = temp ? pathfs_getattr(r->f, temp->ino, &o->node) : 0;
 
     if (status == 0 && temp) {
+        if (s3_key_versioning(r->resolved)) /* The last part may have been written long before the version exists. */
+            o->node.mtime = tc_client_time(pathfs_of(r->f)->client);
         s3_record_stamp(&o->record, &o->node);
         status = s3_acl_prepare(r->f, temp->ino, r->acl, &o->record);
         status = status ? status : s3_record_store(r->f, temp->ino, &o->record);
