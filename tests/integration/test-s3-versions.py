@@ -245,6 +245,18 @@ def dates(r: VersionsRig) -> None:
     assert os.stat(top + '/f').st_mtime_ns > os.stat(top + '/after-the-part').st_mtime_ns
 
 
+def obstacles(r: VersionsRig) -> None:
+    """The versions of a/b cannot return while a exists, and need not if the same request deletes them."""
+    r.versioned('obstacles')
+    upload(r.a, '/obstacles/a/b')
+    mark_deleted(r.a, '/obstacles/a/b')
+    upload(r.a, '/obstacles/a')
+    kept, marker, version = list_versions(r.a, 'obstacles')
+    assert [e.findtext('Code') for e in delete_versions(r.b, 'obstacles', [marker])] == ['KeyConflict']
+    assert [e.tag for e in delete_versions(r.b, 'obstacles', [marker, version])] == ['Deleted'] * 2
+    assert list_versions(r.a, 'obstacles') == [kept]
+
+
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -411,7 +423,7 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
         for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     dates, lock_settings, forms, governance, compliance):
+                     dates, obstacles, lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

@@ -32,11 +32,15 @@ struct batch {
     struct s3_request *r;
     bool quiet;
     int unavailable; /* once the cluster has failed to respond, the remaining keys are not tried */
+    /* Versions whose predecessors cannot return to their paths. The rest of the batch may delete those, or what is in their way. */
+    const struct s3_xml **postponed;
+    unsigned n_postponed;
 };
 
 struct batch_key {
     struct batch *batch;
     const struct s3_xml *element;
+    bool may_postpone;
 };
 
 static void report(struct batch *b, const struct s3_xml *element, int status, struct s3_removal done)
@@ -84,7 +88,10 @@ static int remove_and_report(struct fiber *f, void *arg)
     struct s3_removal done = {0};
     int status = b->unavailable ? b->unavailable : remove_element(f, b->r, k->element, &done);
 
-    report(b, k->element, status, done);
+    if (status == S3_VERSION_OBSTRUCTED && k->may_postpone)
+        b->postponed[b->n_postponed++] = k->element;
+    else
+        report(b, k->element, status, done);
     if (failure_is_temporary(status))
         b->unavailable = status;
     return 0;
@@ -111,11 +118,15 @@ int s3_delete_objects(struct s3_request *r)
 
     if (!is_valid_batch(r->document))
         return s3_fail_because(r, S3_BAD_XML, "The body must be a Delete document with 1 to %d objects.", BATCH_MAX);
+    b.postponed = fiber_own(r->f, tc_calloc(BATCH_MAX, sizeof(const struct s3_xml *)));
     s3_xml_root(&r->out, "DeleteResult");
     for (const struct s3_xml *e = r->document->children; e; e = e->next) {
         if (strcmp(e->name, "Object") == 0)
-            (void)fiber_group_start(&keys, remove_and_report, &(struct batch_key){&b, e}, sizeof(struct batch_key));
+            (void)fiber_group_start(&keys, remove_and_report, &(struct batch_key){&b, e, true}, sizeof(struct batch_key));
     }
+    (void)fiber_group_wait(&keys, 0);
+    for (unsigned i = 0; i < b.n_postponed; i++)
+        (void)fiber_group_start(&keys, remove_and_report, &(struct batch_key){&b, b.postponed[i], false}, sizeof(struct batch_key));
     (void)fiber_group_wait(&keys, 0);
     return s3_respond_xml(r, "DeleteResult");
 }
