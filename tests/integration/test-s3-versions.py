@@ -257,6 +257,19 @@ def obstacles(r: VersionsRig) -> None:
     assert list_versions(r.a, 'obstacles') == [kept]
 
 
+def trash(r: VersionsRig) -> None:
+    """A version whose directories were pruned must not pass for an earlier content of another key."""
+    top = r.versioned('trash')
+    for key in 'x/y/f', 'x/' + 'ä' * 127:
+        version = upload(r.a, '/trash/' + key, b'deleted')
+        mark_deleted(r.a, '/trash/' + key)
+        on_version(r.b, 'DELETE', '/trash/' + key, version).expect(204)
+    assert r.cluster.tercet('trash', 'restore', top + '/f', check=False).returncode != 0
+    for name in 'x%2Fy%2Ff', 'x%2F' + 'ä' * 125:
+        r.cluster.tercet('trash', 'restore', f'{top}/{name}')
+        assert read(f'{top}/{name}') == 'deleted'
+
+
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -423,7 +436,7 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
         for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     dates, obstacles, lock_settings, forms, governance, compliance):
+                     dates, obstacles, trash, lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

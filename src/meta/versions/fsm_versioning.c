@@ -13,6 +13,7 @@ struct target {
     const struct versioning_req *req;
     struct version_key key;
     struct inode *dir;    /* the deepest directory that exists */
+    struct wire_str rest; /* the part of the key below it */
     struct wire_str name; /* the last component */
     int obstacle;         /* why no file can have the key now: NOENT, NOTDIR, ISDIR or 0 */
     struct inode *file;   /* the regular file that has it */
@@ -65,6 +66,8 @@ static int target_find(struct fsm *f, const struct versioning_req *req, struct t
         const char *name = req->key.p + at, *slash = memchr(name, '/', req->key.n - at);
 
         t->name = (struct wire_str){name, slash ? (uint32_t)(slash - name) : req->key.n - at};
+        if (!t->obstacle)
+            t->rest = (struct wire_str){name, req->key.n - at};
         r = path_step(f, t, !slash);
     }
     return r;
@@ -108,6 +111,24 @@ static void file_unlink(struct fsm *f, struct target *t)
     name_delete(f, t->dir, t->cookie, t->name, TAKE(t->file), &how);
 }
 
+/* Missing directories become part of the name, as in a%2Fb. Otherwise the version would pass for one of another key. */
+static struct wire_str name_in_trash(const struct target *t, char room[NAME_LEN_MAX])
+{
+    uint32_t n = 0, whole = 0;
+
+    for (uint32_t i = 0; i < t->rest.n; i++) {
+        const struct wire_str part = t->rest.p[i] == '/' ? wire_str_of("%2F") : (struct wire_str){t->rest.p + i, 1};
+
+        if (((uint8_t)part.p[0] & 0xc0) != 0x80) /* It starts a UTF-8 character. */
+            whole = n;
+        if (n + part.n > NAME_LEN_MAX)
+            return (struct wire_str){room, n - whole < 4 ? whole : n};
+        memcpy(room + n, part.p, part.n);
+        n += part.n;
+    }
+    return (struct wire_str){room, n};
+}
+
 /* Deletes the row, and sends its inode to the trash. */
 static void version_discard(struct fsm *f, struct target *t, const struct found *v)
 {
@@ -118,7 +139,9 @@ static void version_discard(struct fsm *f, struct target *t, const struct found 
     if (in && in == t->file) {
         file_unlink(f, t);
     } else if (in) {
-        trash_take(f, t->dir, t->name, in, &how);
+        char room[NAME_LEN_MAX];
+
+        trash_take(f, t->dir, name_in_trash(t, room), in, &how);
         if (!in->trash.names)
             orphan_add(f, in);
         effect_add(f, FSM_LINKS_CHANGED, in->ino, 0);
