@@ -270,6 +270,23 @@ def trash(r: VersionsRig) -> None:
         assert read(f'{top}/{name}') == 'deleted'
 
 
+def paging(r: VersionsRig) -> None:
+    """A client that keeps the first version of each key and deletes the others must not be shown that one again."""
+    top = r.bucket('paging')
+    upload(r.a, '/paging/f')
+    set_versioning(r.a, 'paging').expect()
+    mark_deleted(r.a, '/paging/f')
+    write(top + '/f', 'with a derived ID')
+    for key in 'fg':
+        upload(r.a, '/paging/' + key)
+    for _ in range(3):
+        items = list_versions(r.a, 'paging')
+        page = r.a.request('GET', '/paging', query={'versions': '', 'max-keys': 2}).xml
+        on_version(r.a, 'DELETE', '/paging/f', items[1].id).expect(204)
+        after = {'key-marker': page.findtext('NextKeyMarker'), 'version-id-marker': page.findtext('NextVersionIdMarker')}
+        assert list_versions(r.b, 'paging', **after) == items[2:]
+
+
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -436,7 +453,7 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
         for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     dates, obstacles, trash, lock_settings, forms, governance, compliance):
+                     dates, obstacles, trash, paging, lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

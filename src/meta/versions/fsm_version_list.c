@@ -163,8 +163,10 @@ static int list(struct lister *l)
         const struct version_row row = version_row_find(l->f, &l->prefix, req->id);
 
         l->from = l->prefix;
-        if (row.seq)
+        if (row.seq) {
             item_add(l, &row);
+            l->res->from_seq = row.seq - 1;
+        }
     } else {
         page_fill(l, max);
     }

@@ -28,6 +28,7 @@ struct s3_item {
     bool skipped;
 
     uint64_t version, time; /* only from versions/listing.h, where an item without an inode is a delete marker */
+    uint64_t position;      /* of the last item: what continues the listing instead of its version ID, or 0 */
     bool is_noncurrent;
 };
 

@@ -42,16 +42,17 @@ int s3_read_encoding(struct s3_request *r, bool *ret_url)
 
 /* ---- the response ---- */
 
-static void write_version_id(struct bytes *b, const char *name, const struct s3_item *item)
+static void write_version_id(struct bytes *b, const char *name, uint64_t version)
 {
     char id[VERSION_ID_SIZE];
 
-    s3_xml_text(b, name, version_id_format(item->version ? item->version : VERSION_NULL, id));
+    s3_xml_text(b, name, version_id_format(version ? version : VERSION_NULL, id));
 }
 
 static void write_markers(struct listing *l)
 {
-    char *last = l->scan->truncated ? s3_token_format(l->scan->items[l->scan->n - 1].key, &l->scan->seen) : NULL;
+    const struct s3_item *end = l->scan->truncated ? &l->scan->items[l->scan->n - 1] : NULL;
+    char *last = end ? s3_token_format(end->key, &l->scan->seen) : NULL;
     struct s3_request *r = l->r;
     struct bytes *b = &r->out;
 
@@ -67,8 +68,8 @@ static void write_markers(struct listing *l)
         s3_xml_key(b, "KeyMarker", s3_field_text(&r->message.query, "key-marker"), l->url);
         s3_xml_text(b, "VersionIdMarker", s3_field_text(&r->message.query, "version-id-marker"));
         s3_xml_key(b, "NextKeyMarker", last, l->url);
-        if (last)
-            write_version_id(b, "NextVersionIdMarker", &l->scan->items[l->scan->n - 1]);
+        if (end)
+            write_version_id(b, "NextVersionIdMarker", end->position ? end->position : end->version);
     }
     free(last);
 }
@@ -116,7 +117,7 @@ static void write_object(struct listing *l, const struct s3_item *item)
     s3_xml_open(b, element);
     s3_xml_key(b, "Key", item->key, l->url);
     if (l->kind == LIST_VERSIONS) {
-        write_version_id(b, "VersionId", item);
+        write_version_id(b, "VersionId", item->version);
         s3_xml_bool(b, "IsLatest", !item->is_noncurrent);
     }
     if (item->version) /* Clients sort versions and markers by their times, for which seconds are too coarse. */

@@ -167,6 +167,24 @@ static int check_first(const struct s3_resolved *dir, struct s3_scan *page)
     return status;
 }
 
+/* The client may delete the last row before it continues, and only a sequence number still tells then where that row was. */
+static int locate_last(const struct s3_resolved *dir, struct s3_item *last)
+{
+    const struct version_list_req req = {.dir = dir->steps[1].ino, .prefix = wire_str_of(last->key), .exact = true, .id = last->version,
+                                         .max = 1};
+    const bool is_row = !last->is_prefix && (!last->object.node.ino || last->object.node.version);
+    struct version_list_res res;
+    int r;
+
+    if (!is_row || !version_id_is_alias(last->version))
+        return 0;
+    r = pathfs_version_list(dir->f, &req, &res);
+    if (r < 0)
+        return pathfs_is_gone(r) || r == -TC_E_NODATA ? S3_NO_BUCKET : r;
+    last->position = res.from_seq + 1;
+    return res.items.n > 0 && res.items.items[0].time == last->time ? 0 : S3_CONTENDED;
+}
+
 struct unverified {
     const struct s3_scan *page;
     struct s3_object *object;
@@ -205,6 +223,8 @@ static int attempt(const struct s3_resolved *dir, struct s3_scan *s, uint64_t af
         return status;
     merge(&m);
     status = s->truncated && s->n == 0 ? S3_CONTENDED : check_first(dir, s);
+    if (status == 0 && s->truncated)
+        status = locate_last(dir, &s->items[s->n - 1]);
     return status ? status : verify_rows(dir->f, s);
 }
 
