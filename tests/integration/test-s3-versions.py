@@ -287,6 +287,17 @@ def paging(r: VersionsRig) -> None:
         assert list_versions(r.b, 'paging', **after) == items[2:]
 
 
+def reserved(r: VersionsRig) -> None:
+    """S3 could not delete the history of such a key, and nothing could then delete the bucket."""
+    top = r.bucket('reserved')
+    upload(r.a, '/reserved/d/f')
+    os.rename(top + '/d', top + '/.tercet')
+    set_versioning(r.a, 'reserved').expect()
+    os.unlink(top + '/.tercet/f')
+    os.rmdir(top + '/.tercet')
+    r.b.delete('/reserved')
+
+
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -453,7 +464,7 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
         for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     dates, obstacles, trash, paging, lock_settings, forms, governance, compliance):
+                     dates, obstacles, trash, paging, reserved, lock_settings, forms, governance, compliance):
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

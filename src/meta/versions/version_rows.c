@@ -29,9 +29,21 @@ struct slice long_key_of(enum versions_table table, const struct version_key *k,
     return slice_of(room->b, room->n);
 }
 
+/* S3 cannot change a key with such a component, so nothing could delete its rows. */
+static bool is_reserved(struct wire_str name)
+{
+    static const char *const names[] = {SNAPSHOTS_NAME, ".tercet"};
+
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        if (name.n == strlen(names[i]) && memcmp(name.p, names[i], name.n) == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool key_prepend(struct version_key *k, struct wire_str text)
 {
-    if (text.n > VERSION_KEY_MAX - k->n)
+    if (text.n > VERSION_KEY_MAX - k->n || is_reserved(text))
         return false;
     memmove(k->text + text.n, k->text, k->n);
     if (text.n)

@@ -48,7 +48,7 @@ struct slice long_key_of(enum versions_table table, const struct version_key *k,
 /* Decodes a row of VERSIONS_ROWS. *@ret_key points into @key. A corrupt row sets io_error, and the result is then zero. */
 struct version_row version_row_decode(struct fsm *f, struct slice key, struct slice value, struct wire_str *ret_key);
 
-/* Sets @out to the key of @name in @dir, which is at or below @root. Returns false if that is too long. @name may be empty. */
+/* Sets @out to the key of @name in @dir, which is at or below @root. Returns false if S3 cannot write it. @name may be empty. */
 bool version_key_at(struct fsm *f, struct inode *root, const struct inode *dir, struct wire_str name, struct version_key *out);
 /* The same for a file that has a row. It fails only together with the entry. */
 bool version_key_of(struct fsm *f, const struct inode *in, struct version_key *out);
