@@ -195,6 +195,10 @@ static void name_one(struct meta_server *s, struct meta_status *d, enum problem_
 
     p->cure = status_format(&d->pool, "if it is no longer needed: `tercet snapshot remove %sMOUNT%s %s`, where MOUNT is the mount point",
                             *name == '-' || name[1] == '-' ? "-- " : "", dir, name);
+    if (facts->lock == RETAIN_COMPLIANCE)
+        p->cure = "it is locked in compliance mode, so nobody can delete it before the time that `tercet snapshot list --all` shows";
+    else if (facts->lock)
+        p->cure = status_format(&d->pool, "%s. It is locked, so run `tercet snapshot unlock` on it first", p->cure);
     p->subject = (struct status_subject){.kind = SUBJECT_DIRECTORY, .name = survey_path(s, d, facts->dir)};
     free(dir);
     free(name);
