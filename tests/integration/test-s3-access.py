@@ -3,6 +3,7 @@
 """Tests that editing, copying and restoring files neither publishes S3 objects nor activates lifecycle rules."""
 import json
 import os
+import struct
 import subprocess
 import sys
 import time
@@ -18,6 +19,12 @@ RULES = '<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days
 
 def shell(directory: str, command: str) -> None:
     subprocess.run(['sh', '-ec', 'umask 022; ' + command], cwd=directory, check=True, timeout=120)
+
+
+def posix_acl(others: int) -> bytes:
+    """Lets the group and one named user read."""
+    entries = (1, 7, -1), (2, 5, 1000), (4, 5, -1), (16, 5, -1), (32, others, -1)
+    return struct.pack('<I', 2) + b''.join(struct.pack('<HHi', *entry) for entry in entries)
 
 
 def public(r: Rig, bucket: str) -> list[str]:
@@ -177,12 +184,33 @@ def previous_versions(r: Rig) -> None:
         check_restored(r, bucket)
 
 
+def default_acl(r: Rig) -> None:
+    top = r.bucket('team')
+    os.setxattr(top, 'system.posix_acl_default', posix_acl(0))
+    set_acl(r, '/team', 'public-read')
+    for key, acl in {'plain': '', 'chmod': '', 'private': 'private'}.items():
+        r.a.put('/team/d/' + key, x_amz_acl=acl)
+    shell(top, 'sed -i s/a/b/ d/private; chmod 600 d/chmod')
+    assert public(r, 'team') == ['d/plain']
+
+
+CASES = [
+    copied_buckets,
+    lost_attributes,
+    closed_bucket_directory,
+    released_settings,
+    rollback,
+    previous_versions,
+    default_acl,
+]
+
+
 def main() -> None:
     need_fuse()
     need_root('trusted extended attributes')
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = Rig(c.start(), PUBLIC_DIR)
-        for case in (copied_buckets, lost_attributes, closed_bucket_directory, released_settings, rollback, previous_versions):
+        for case in CASES:
             if case.__name__ in (sys.argv[1:] or [case.__name__]):
                 print(case.__name__, flush=True)
                 case(rig)

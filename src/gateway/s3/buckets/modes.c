@@ -6,6 +6,7 @@
 #include "gateway/s3/objects/acl.h"
 #include "gateway/s3/objects/record_cache.h"
 #include "gateway/s3/protocol/key.h"
+#include "namespace/acl.h"
 #include "pathfs/walk.h"
 
 #define DEPTH_MAX (S3_KEY_READ_MAX / 2) /* No key is deeper. */
@@ -20,13 +21,33 @@ static bool grant(const struct s3_resolved *t, const struct s3_object *o, uint32
     return !(wanted & ~o->node.mode & (S_IRGRP | S_IROTH));
 }
 
+/* The permissions that the bucket's directory passes on, by its mode and its default ACL. */
+static int inherited_mode(const struct s3_resolved *t, uint32_t *out)
+{
+    const struct node *dir = &t->steps[1];
+    struct wire_str text = {0};
+    int r = dir->xattrs ? pathfs_getxattr(t->f, dir->ino, ACL_DEFAULT, &text) : -TC_E_NODATA;
+    const struct wire_bin acl = {(const uint8_t *)text.p, text.n};
+
+    *out = dir->mode & (r == 0 && acl_check(acl) == 0 ? acl_to_mode(acl, &(bool){false}) : 0777);
+    return r == -TC_E_NODATA ? 0 : pathfs_is_gone(r) ? S3_NO_BUCKET : r;
+}
+
 /*
  * An upload gets its mode from the bucket's directory, which may exclude others. That mode is no sign of privacy, as long as the record
  * proves that the file has not lost its attributes.
  */
-bool s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o)
+int s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o, bool *out)
 {
-    return grant(t, o, S_IRWXO) || (o->record.n > 0 && grant(t, o, t->steps[1].mode));
+    uint32_t usual;
+    int status;
+
+    *out = grant(t, o, S_IRWXO);
+    if (*out || o->record.n == 0)
+        return 0;
+    status = inherited_mode(t, &usual);
+    *out = status == 0 && grant(t, o, usual);
+    return status;
 }
 
 int s3_modes_matter(const struct s3_resolved *t, bool *ret)

@@ -11,7 +11,7 @@
 #include "gateway/s3/objects/resolve.h"
 
 /* Whether the modes of @o, which has the key @t, and of the directories between it and the bucket let it follow the bucket's ACL. */
-bool s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o);
+int s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o, bool *out);
 /* Sets @ret to whether modes matter in the bucket of @t. They also do while its ACL is suspended. */
 int s3_modes_matter(const struct s3_resolved *t, bool *ret);
 /* Closes the existing object @ino in the bucket of @t, if modes matter there. */

@@ -89,8 +89,8 @@ int s3_public_by_acl(const struct s3_resolved *t, const struct s3_public *p, con
     enum s3_acl acl = S3_ACL_NONE;
     int status = o && (p->bucket_acl || p->object_acls) ? s3_acl_load(t->f, o, &acl) : 0;
 
-    *ret = acl == S3_ACL_NONE ? p->bucket_acl && (!o || s3_modes_allow(t, o)) : acl == S3_ACL_PUBLIC;
-    return status;
+    *ret = acl == S3_ACL_NONE ? p->bucket_acl : acl == S3_ACL_PUBLIC;
+    return status == 0 && o && acl == S3_ACL_NONE && p->bucket_acl ? s3_modes_allow(t, o, ret) : status;
 }
 
 /* ---- unsigned requests ---- */

@@ -135,9 +135,11 @@ int s3_source_keep_private(struct s3_request *r, const struct s3_source *s, enum
 {
     enum s3_acl own = S3_ACL_NONE;
     int status = *acl ? 0 : s3_acl_load(r->f, s->object, &own);
-    bool by_mode = false;
+    bool allowed = true, by_mode = false;
 
-    if (status == 0 && !*acl && !own && !s3_modes_allow(s->at, s->object)) {
+    if (status == 0 && !*acl && !own)
+        status = s3_modes_allow(s->at, s->object, &allowed);
+    if (status == 0 && !allowed) {
         status = s3_modes_matter(s->at, &by_mode);
         status = status || by_mode ? status : s3_modes_matter(r->resolved, &by_mode);
     }
