@@ -194,6 +194,17 @@ def default_acl(r: Rig) -> None:
     assert public(r, 'team') == ['d/plain']
 
 
+def restricted_later(r: Rig) -> None:
+    top = r.bucket('later')
+    for key in 'plain', 'chmod', 'itself', 'dir/f':
+        r.a.put('/later/' + key)
+    r.a.put('/later/itself', x_amz_copy_source='/later/itself', x_amz_metadata_directive='REPLACE')
+    set_acl(r, '/later', 'public-read')
+    shell(top, 'chmod go= chmod itself dir .')
+    r.a.put('/later/new')
+    assert public(r, 'later') == ['new', 'plain']
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -202,6 +213,7 @@ CASES = [
     rollback,
     previous_versions,
     default_acl,
+    restricted_later,
 ]
 
 

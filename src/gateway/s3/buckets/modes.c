@@ -10,6 +10,7 @@
 #include "pathfs/walk.h"
 
 #define DEPTH_MAX (S3_KEY_READ_MAX / 2) /* No key is deeper. */
+#define S3_BUCKET_MODE "bucket-mode"    /* a field of the record */
 
 /* Whether the directories have the search bits of @wanted, and the object has its read bits. */
 static bool grant(const struct s3_resolved *t, const struct s3_object *o, uint32_t wanted)
@@ -35,18 +36,28 @@ static int inherited_mode(const struct s3_resolved *t, uint32_t *out)
 
 /*
  * An upload gets its mode from the bucket's directory, which may exclude others. That mode is no sign of privacy, as long as the record
- * proves that the file has not lost its attributes.
+ * proves that the file has not lost its attributes. What the directory passed on at the upload counts too, because restricting it would
+ * otherwise publish the files that had been restricted before.
  */
 int s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o, bool *out)
 {
-    uint32_t usual;
+    uint32_t usual, at_upload = (uint32_t)strtoul(s3_field_text(&o->record, S3_BUCKET_MODE), NULL, 8);
     int status;
 
     *out = grant(t, o, S_IRWXO);
     if (*out || o->record.n == 0)
         return 0;
     status = inherited_mode(t, &usual);
-    *out = status == 0 && grant(t, o, usual);
+    *out = status == 0 && grant(t, o, usual | at_upload);
+    return status;
+}
+
+int s3_modes_record(const struct s3_resolved *t, struct s3_fields *record)
+{
+    uint32_t usual = 0;
+    int status = s3_resolved_has_bucket(t) ? inherited_mode(t, &usual) : S3_NO_BUCKET;
+
+    s3_fields_set(record, S3_BUCKET_MODE, fiber_own(t->f, tc_asprintf("%o", usual)));
     return status;
 }
 

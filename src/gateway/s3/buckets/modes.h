@@ -10,6 +10,8 @@
 
 #include "gateway/s3/objects/resolve.h"
 
+/* Notes in the @record of a new object which permissions the bucket of @t passes on. */
+int s3_modes_record(const struct s3_resolved *t, struct s3_fields *record);
 /* Whether the modes of @o, which has the key @t, and of the directories between it and the bucket let it follow the bucket's ACL. */
 int s3_modes_allow(const struct s3_resolved *t, const struct s3_object *o, bool *out);
 /* Sets @ret to whether modes matter in the bucket of @t. They also do while its ACL is suspended. */

@@ -178,6 +178,7 @@ int s3_commit(struct s3_request *r, struct pathfs_temp *temp, struct s3_object *
             o->node.mtime = tc_client_time(pathfs_of(r->f)->client);
         s3_record_stamp(&o->record, &o->node);
         status = s3_acl_prepare(r->f, temp->ino, r->acl, &o->record);
+        status = status ? status : s3_modes_record(r->resolved, &o->record);
         status = status ? status : s3_record_store(r->f, temp->ino, &o->record);
         status = status ? status : s3_tags_store(r->f, o, r->tags);
     } else if (status == 0) {

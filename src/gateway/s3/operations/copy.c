@@ -43,6 +43,7 @@ static int replace_record(struct s3_request *r, const struct s3_object *from, st
 
     if (status == 0 && r->acl == S3_ACL_PRIVATE)
         status = s3_modes_close(r->resolved, from->node.ino);
+    status = status ? status : s3_modes_record(r->resolved, &o->record);
     o->node = from->node;
     s3_record_add_content(&o->record, &from->record);
     s3_record_stamp(&o->record, &o->node);
