@@ -205,6 +205,28 @@ def restricted_later(r: Rig) -> None:
     assert public(r, 'later') == ['new', 'plain']
 
 
+def published_again(r: Rig) -> None:
+    """Users of a mount can read what everybody can download."""
+    def modes() -> list[int]:
+        return [os.stat(f'{top}/{key}').st_mode & 0o777 for key in keys]
+
+    top, keys = r.bucket('again'), ('acl', 'put', 'itself', 'chmod')
+    itself = {'x_amz_copy_source': '/again/itself', 'x_amz_metadata_directive': 'REPLACE'}
+    set_acl(r, '/again', 'public-read')
+    for key in keys:
+        r.a.put('/again/' + key, x_amz_acl='private')
+    os.chmod(top + '/chmod', 0o600)
+    for key in 'acl', 'chmod':
+        set_acl(r, '/again/' + key, 'public-read')
+    r.a.put('/again/put', x_amz_acl='public-read')
+    r.a.put('/again/itself', x_amz_acl='public-read', **itself)
+    assert modes() == [0o644, 0o644, 0o644, 0o600]
+    set_acl(r, '/again/acl', 'private')
+    r.a.put('/again/put')
+    r.a.put('/again/itself', **itself)
+    assert modes() == [0o640, 0o640, 0o640, 0o600]
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -214,6 +236,7 @@ CASES = [
     previous_versions,
     default_acl,
     restricted_later,
+    published_again,
 ]
 
 

@@ -91,6 +91,24 @@ int s3_modes_close(const struct s3_resolved *t, uint64_t ino)
     return matter ? close_file(t->f, ino) : status;
 }
 
+/* Closing leaves the group's permissions, so a file without them was restricted by its owner. */
+int s3_modes_reopen(const struct s3_resolved *t, uint64_t ino)
+{
+    struct node now = {0};
+    uint32_t usual = 0;
+    bool matter;
+    int r = s3_modes_matter(t, &matter);
+
+    r = matter ? pathfs_getattr(t->f, ino, &now) : r;
+    if (r == 0 && S_ISREG(now.mode) && (now.mode & (S_IRGRP | S_IROTH)) == S_IRGRP) {
+        r = pathfs_getxattr(t->f, ino, XATTR_S3_PRIVATE, &(struct wire_str){0});
+        r = r ? r : inherited_mode(t, &usual);
+    }
+    if (r == 0 && (usual & S_IROTH))
+        r = pathfs_setattr(t->f, &(struct setattr_req){.ino = ino, .mask = SET_MODE, .mode = (now.mode & 07777) | S_IROTH});
+    return r == -TC_E_NODATA || pathfs_is_gone(r) ? 0 : r;
+}
+
 static int visit(struct pathfs_walk *w, struct s3 *s3)
 {
     const struct pathfs_entry *e = w->entry;

@@ -130,6 +130,8 @@ static int publish_file(struct s3_request *r, struct pathfs_temp *temp, struct s
     }
     status = pathfs_publish(r->f, temp, &p);
     o->node.version = p.version_id;
+    if (status == 0 && p.replaced && r->acl == S3_ACL_PUBLIC)
+        return s3_modes_reopen(t, temp->ino);
     return p.version ? s3_lock_status(status) : status;
 }
 

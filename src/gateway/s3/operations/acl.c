@@ -68,7 +68,7 @@ static int set_object_acl(struct s3_request *r, uint64_t ino, enum s3_acl acl)
     int closed = acl == S3_ACL_PRIVATE ? s3_modes_close(r->resolved, ino) : 0;
     int changed = s3_acl_change(r->f, ino, acl);
 
-    return changed ? changed : closed;
+    return changed ? changed : acl == S3_ACL_PUBLIC ? s3_modes_reopen(r->resolved, ino) : closed;
 }
 
 static int set_bucket_acl(struct s3_request *r, enum s3_acl acl)

@@ -40,14 +40,17 @@ static int copy_data(struct s3_request *r, const struct s3_source *from, struct 
 static int replace_record(struct s3_request *r, const struct s3_object *from, struct s3_object *o)
 {
     int status = s3_acl_prepare(r->f, from->node.ino, r->acl, &o->record);
+    enum s3_acl acl = S3_ACL_NONE;
 
-    if (status == 0 && r->acl == S3_ACL_PRIVATE)
+    o->node = from->node;
+    status = status ? status : s3_acl_load(r->f, o, &acl); /* Without public-read, an earlier private counts again. */
+    if (status == 0 && (r->acl == S3_ACL_PRIVATE || acl == S3_ACL_PRIVATE))
         status = s3_modes_close(r->resolved, from->node.ino);
     status = status ? status : s3_modes_record(r->resolved, &o->record);
-    o->node = from->node;
     s3_record_add_content(&o->record, &from->record);
     s3_record_stamp(&o->record, &o->node);
-    return status ? status : s3_record_store(r->f, o->node.ino, &o->record);
+    status = status ? status : s3_record_store(r->f, o->node.ino, &o->record);
+    return status == 0 && r->acl == S3_ACL_PUBLIC ? s3_modes_reopen(r->resolved, o->node.ino) : status;
 }
 
 static bool replaces_tags(const struct s3_request *r)
