@@ -147,11 +147,10 @@ def rollback(r: Rig) -> None:
     put_setting(r.a, '/rolled', 'lifecycle', RULES)
     top = revoke(r, 'rolled')
     r.a.request('DELETE', '/rolled', query={'lifecycle': ''}).expect(204)
-    r.a.delete('/rolled/open')
     plan, first, second = (json.loads(r.cluster.tercet('snapshot', 'restore', '--json', *options, top, 'before').stdout)
                            for options in (['--dry-run'], [], []))
     assert plan['s3_notes'] == first['s3_notes'] and second['restored'] == 0, (plan, first, second)
-    assert {os.path.relpath(note['path'], top) for note in plan['s3_notes']} == {'.', 'by-acl', 'by-bucket', 'chmod', 'dir', 'open'}
+    assert {os.path.relpath(note['path'], top) for note in plan['s3_notes']} == {'.', 'by-acl', 'by-bucket', 'chmod', 'dir'}
     assert not has_rules(r.b, 'rolled')
     check_restored(r, 'rolled')
 
@@ -227,6 +226,20 @@ def published_again(r: Rig) -> None:
     assert modes() == [0o640, 0o640, 0o640, 0o600]
 
 
+def withdrawn_and_deleted(r: Rig) -> None:
+    top, keys = r.bucket('deleted'), ['d/rollback', 'http', 'versions']
+    for key in keys:
+        r.a.put('/deleted/' + key, b'old', x_amz_acl='public-read')
+    os.mkdir(top + '/.snapshots/before')
+    for key in keys:
+        set_acl(r, '/deleted/' + key, 'private')
+        r.a.delete('/deleted/' + key)
+    r.cluster.tercet('versions', top + '/versions', '--restore=before')
+    assert r.gateways[0].request('POST', '/files/s3/deleted/http?version=before')[0] == 201
+    assert 'd/rollback was deleted, and returns without' in r.cluster.tercet('snapshot', 'restore', top, 'before').stdout
+    assert r.b.keys('deleted') == keys and not public(r, 'deleted')
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -237,6 +250,7 @@ CASES = [
     default_acl,
     restricted_later,
     published_again,
+    withdrawn_and_deleted,
 ]
 
 

@@ -68,7 +68,7 @@ int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct res
     int is_private, in_bucket = 0;
     struct stat is;
 
-    *out = (struct restore_limits){.is_left_alone = S_ISDIR(saved_mode) ? xattr_is_s3_grant : NULL};
+    *out = (struct restore_limits){.object.not_public = true, .is_left_alone = S_ISDIR(saved_mode) ? xattr_is_s3_grant : NULL};
     if (dir < 0 || (!S_ISREG(saved_mode) && !S_ISDIR(saved_mode)))
         return 0;
     if (fstatat(dir, name, &is, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) < 0)
@@ -152,7 +152,9 @@ const char *restore_limits_note(const struct restore_limits *l, int saved, const
                            : "returns without its S3 policy, ACL and lifecycle rules; set them again if they still apply";
     if (was->st_mode & l->object.withheld)
         return "keeps its restricted mode, because the earlier one could make it public through S3";
+    if (was_public && !l->replaces)
+        return "was deleted, and returns without the S3 ACL public-read; set that again if it still applies";
     if (was_public ? l->object.not_public : l->object.is_private && has_xattr(path, XATTR_S3_PRIVATE) == 0)
         return "keeps its present S3 ACL, because the earlier one could make it public";
-    return was_public && !l->replaces ? "was deleted, and returns with the S3 ACL public-read" : NULL;
+    return NULL;
 }

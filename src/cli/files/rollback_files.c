@@ -472,7 +472,8 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
         run_problem(x, s->name, what, r);
         return;
     }
-    run_note_limits(x, s->name, s->was, &s->limits);
+    if (!m || s->limits.replaces) /* A further link has the ACL of the first. */
+        run_note_limits(x, s->name, s->was, &s->limits);
     matched(x, s->name, s->was, ino, true);
     run_changed(x, s->name, &x->r->restored);
 }

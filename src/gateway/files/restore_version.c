@@ -50,7 +50,7 @@ int files_restore_version(struct request *rq, const struct path *path)
     const char *name = exchange_argument(rq->x, "version"), *why;
     struct path *snapshot = files_own_path(rq->f, (struct path){0});
     struct pathfs_path version, current;
-    struct s3_limits limits = {0};
+    struct s3_limits limits = {.not_public = true}; /* for a deleted file */
     int r;
 
     if (!path_parse(name ? name : "", snapshot, &why) || snapshot->n != 1)
@@ -71,7 +71,7 @@ int files_restore_version(struct request *rq, const struct path *path)
     if (r < 0)
         return failure_is_temporary(r) ? r : replace_by_copy(rq, path, &version.node, &limits);
     r = upload_check_target(rq->x, &current.node);
-    r = r < 0 ? r : replacement_limits_find(rq, &current, &current.node, &limits);
+    r = r < 0 || !current.node.ino ? r : replacement_limits_find(rq, &current, &current.node, &limits);
     if (r < 0 || limits.is_private || (version.node.mode & limits.withheld) || !replace_in_place(rq, &current, &version.node))
         return r < 0 ? r : replace_by_copy(rq, path, &version.node, &limits);
     exchange_empty(rq->x, 204);
