@@ -15,6 +15,7 @@
 #include "fuse/snapshot_nodes.h"
 #include "fuse/write_origin.h"
 #include "fuse/xattr_limit.h"
+#include "namespace/s3_access.h"
 
 /* An entry with a reference counted by the kernel: given back if the reply does not arrive. @cacheable: its attributes. */
 void answer_entry(struct fop *op, int status, const struct tc_entry *e, bool cacheable)
@@ -490,6 +491,8 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
         cluster_info_reply(req, size);
         return;
     }
+    if (strcmp(name, XATTR_S3_BUCKET_ACL_ALIAS) == 0)
+        name = XATTR_S3_BUCKET_ACL;
     if (xattr_name_refused(req, name)) /* This includes LINEAGE_XATTR, which describes directories that the caller may not reach. */
         return;
     op = fop_new(req, ino);

@@ -9,6 +9,7 @@
 
 #define S3_SETTING_PREFIX "trusted.tercet.s3."
 #define XATTR_S3_BUCKET_ACL S3_SETTING_PREFIX "acl"
+#define XATTR_S3_BUCKET_ACL_ALIAS "system.tercet.s3.acl" /* Every user of a mount can read it by this name, which is never listed. */
 #define XATTR_S3_RECORD "user.tercet.s3"
 #define XATTR_S3_PRIVATE XATTR_S3_RECORD ".private"
 

@@ -3,12 +3,13 @@
 """Tests that editing, copying and restoring files neither publishes S3 objects nor activates lifecycle rules."""
 import json
 import os
+import shutil
 import struct
 import subprocess
 import sys
 import time
 
-from cluster import Cluster, need_fuse, need_root, wait_until
+from cluster import Cluster, need_fuse, need_root, program, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
 
@@ -240,6 +241,19 @@ def withdrawn_and_deleted(r: Rig) -> None:
     assert r.b.keys('deleted') == keys and not public(r, 'deleted')
 
 
+def restored_by_a_user(r: Rig) -> None:
+    os.chmod(r.cluster.dir, 0o755)
+    tercet = shutil.copy(program('tercet'), r.cluster.dir)
+    for acl, mode in ('public-read', 0o600), ('private', 0o644):
+        top = r.bucket('user-' + acl)
+        set_acl(r, '/user-' + acl, acl)
+        os.chown(top, 1000, 1000)
+        script = ('mkdir d; touch a d/b; mkdir .snapshots/s; echo new >a; chmod go= a d/b d; '
+                  '"$0" versions a --restore=s; "$0" snapshot restore . s')
+        subprocess.run(['sh', '-ec', script, tercet], cwd=top, user=1000, group=1000, umask=0o022, check=True, timeout=120)
+        assert {os.stat(f'{top}/{name}').st_mode & 0o666 for name in ('a', 'd', 'd/b')} == {mode}
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -251,6 +265,7 @@ CASES = [
     restricted_later,
     published_again,
     withdrawn_and_deleted,
+    restored_by_a_user,
 ]
 
 

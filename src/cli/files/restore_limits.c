@@ -33,6 +33,14 @@ static int has_xattr(const char *path, const char *name)
     return n >= 0 || errno == EOPNOTSUPP ? 0 : -errno;
 }
 
+/* Returns 1, 0 or an error. Root does not need the alias, which mounts of release 0.3.0 lack. */
+static int has_bucket_acl(const char *path)
+{
+    if (getxattr(path, geteuid() == 0 ? XATTR_S3_BUCKET_ACL : XATTR_S3_BUCKET_ACL_ALIAS, NULL, 0) >= 0)
+        return 1;
+    return errno == ENODATA || errno == EOPNOTSUPP ? 0 : -errno;
+}
+
 /* Returns 1 if the directory @start in @dir, or one above it on the device @dev, is a public bucket; otherwise 0 or an error. */
 static int in_public_bucket(int dir, const char *start, dev_t dev)
 {
@@ -43,10 +51,12 @@ static int in_public_bucket(int dir, const char *start, dev_t dev)
     for (ino_t below = 0; r == 0; below = st.st_ino) {
         int child = fd;
 
+        if (fd < 0 && errno == EACCES) /* The caller may not search the directories further up. */
+            break;
         r = fd < 0 || fstat(fd, &st) < 0 ? -EIO : 0;
         if (r < 0 || st.st_dev != dev || st.st_ino == below)
             break;
-        r = has_xattr(fd_path(fd, path), XATTR_S3_BUCKET_ACL);
+        r = has_bucket_acl(fd_path(fd, path));
         fd = openat(child, "..", O_PATH | O_CLOEXEC);
         (void)close(child);
     }
@@ -76,7 +86,7 @@ int restore_limits_find(int dir, const char *name, mode_t saved_mode, struct res
     if ((is.st_mode ^ saved_mode) & S_IFMT)
         return 0;
     is_private = has_xattr(entry_path(dir, name, path), XATTR_S3_PRIVATE);
-    if (geteuid() == 0 && (saved_mode & s3_limits_of(is.st_mode, false, false, true).withheld))
+    if (saved_mode & s3_limits_of(is.st_mode, false, false, true).withheld)
         in_bucket = in_public_bucket(dir, *name ? "." : "..", is.st_dev);
     *out = (struct restore_limits){.object = s3_limits_of(is.st_mode, has_public_read(path), is_private > 0, in_bucket > 0),
                                    .replaces = true, .is_left_alone = S_ISDIR(saved_mode) ? xattr_is_s3_setting : NULL};

@@ -2,8 +2,6 @@
 /*
  * Keeps a rollback or `tercet versions --restore` from bringing back S3 access that was revoked, or lifecycle rules that were deleted
  * (namespace/s3_access.h). The descriptors may be O_PATH ones, and errors are -errno.
- *
- * Only root can see that a directory is a public bucket. For other users, only the attribute of a private object protects its mode.
  */
 #pragma once
 
