@@ -254,6 +254,16 @@ def restored_by_a_user(r: Rig) -> None:
         assert {os.stat(f'{top}/{name}').st_mode & 0o666 for name in ('a', 'd', 'd/b')} == {mode}
 
 
+def moved_and_linked(r: Rig) -> None:
+    top = r.bucket('moved')
+    set_acl(r, '/moved', 'public-read')
+    shell(top, 'touch first moved plain; ln first link; mkdir .snapshots/before; mkdir -m 700 closed; mv moved closed')
+    for key in 'link', 'moved':
+        r.a.put('/moved/' + key, b'new', x_amz_acl='private')
+    r.cluster.tercet('snapshot', 'restore', top, 'before')
+    assert r.b.get('/moved/link') == r.b.get('/moved/moved') == b'' and public(r, 'moved') == ['plain']
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -266,6 +276,7 @@ CASES = [
     published_again,
     withdrawn_and_deleted,
     restored_by_a_user,
+    moved_and_linked,
 ]
 
 

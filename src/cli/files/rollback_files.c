@@ -347,6 +347,18 @@ static int slot_fill(struct run *x, struct slot *s, int from_dir, const struct p
     return 0;
 }
 
+/* If the file in the slot is private, so becomes the existing file @name in @dir that is about to take its place. */
+static int pass_on_privacy(struct run *x, const struct slot *s, int dir, const char *name)
+{
+    struct restore_limits limits;
+    int r = restore_limits_find(s->is && x->kind != PASS_PLAN ? here(x, LIVE) : -1, s->name, s->was->st_mode, &limits);
+
+    if (r < 0 || (!limits.object.is_private && !limits.object.withheld))
+        return r;
+    run_note_limits(x, s->name, s->was, &limits);
+    return is_real(x) ? restore_limits_apply(&limits, dir, name) : 0;
+}
+
 /* Moves the stray @t to the slot, if that is possible. Returns true if the slot then needs nothing else. */
 static bool move_back(struct run *x, struct slot *s, struct tracked *t)
 {
@@ -355,7 +367,8 @@ static bool move_back(struct run *x, struct slot *s, struct tracked *t)
     bool found = from >= 0 && fstatat(from, t->name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_ino == t->ino;
     bool same = found && is_unchanged(x, s->name, s->was, from, t->name, &st);
 
-    t->moved = found && caller_may_move(x, from, t->name, &st) && slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
+    t->moved = found && caller_may_move(x, from, t->name, &st) && pass_on_privacy(x, s, from, t->name) == 0 &&
+               slot_fill(x, s, from, t->dir, t->name, t->path) == 0;
     close_fd(&from);
     if (!t->moved)
         return false;
@@ -402,7 +415,8 @@ static int replace_by_rename(struct run *x, struct slot *s, uint64_t *ret_ino)
     (void)snprintf(s->step, sizeof(s->step), "hard link");
     r = m && m->name ? link_match(x, m, temp) : version_copy_fd(from, s->was, dir, temp, &s->limits, s->step);
     if (r == 0) {
-        r = fstatat(dir, temp, &made, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : slot_fill(x, s, dir, walk_here(&x->walk)->place, temp, NULL);
+        r = fstatat(dir, temp, &made, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : m ? pass_on_privacy(x, s, dir, temp) : 0;
+        r = r < 0 ? r : slot_fill(x, s, dir, walk_here(&x->walk)->place, temp, NULL);
         if (r == 0)
             *ret_ino = made.st_ino;
         else
@@ -472,7 +486,7 @@ static void slot_restore(struct run *x, struct slot *s, const struct match *m)
         run_problem(x, s->name, what, r);
         return;
     }
-    if (!m || s->limits.replaces) /* A further link has the ACL of the first. */
+    if (!m || s->limits.object.is_private || s->limits.object.withheld) /* Otherwise a further link has the ACL of the first. */
         run_note_limits(x, s->name, s->was, &s->limits);
     matched(x, s->name, s->was, ino, true);
     run_changed(x, s->name, &x->r->restored);
