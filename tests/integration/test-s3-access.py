@@ -126,6 +126,8 @@ def revoke(r: Rig, bucket: str) -> str:
     set_acl(r, '/' + bucket, 'public-read')
     for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'public-read', 'by-bucket': '', 'chmod': '', 'dir/f': ''}.items():
         r.a.put(f'/{bucket}/{key}', b'old', x_amz_acl=acl, content_type='text/x-old')
+    for name in 'chmod', 'dir':
+        os.setxattr(f'{top}/{name}', 'system.posix_acl_access', posix_acl(5))
     os.mkdir(top + '/.snapshots/before')
     for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'private', 'by-bucket': 'private', 'chmod': ''}.items():
         r.a.put(f'/{bucket}/{key}', b'newer', x_amz_acl=acl)

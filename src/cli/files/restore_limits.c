@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/files/version_copy.h"
+#include "namespace/acl.h"
 
 static char buffer[2][XATTR_SIZE_MAX];
 
@@ -102,6 +103,12 @@ ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, c
         return 1;
     }
     n = getxattr(path, name, value, XATTR_SIZE_MAX);
+    if (n > 0 && l->object.withheld && strcmp(name, ACL_ACCESS) == 0) { /* Setting it also sets the mode. */
+        const struct wire_bin acl = {(const uint8_t *)value, (uint32_t)n};
+
+        if (acl_check(acl) == 0)
+            acl_chmod((uint8_t *)value, (size_t)n, acl_to_mode(acl, &(bool){false}) & ~l->object.withheld);
+    }
     return n > 0 && l->object.not_public && strcmp(name, XATTR_S3_RECORD) == 0 ? (ssize_t)s3_record_withdraw(value, (size_t)n) : n;
 }
 
