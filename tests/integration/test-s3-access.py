@@ -266,6 +266,15 @@ def moved_and_linked(r: Rig) -> None:
     assert r.b.get('/moved/link') == r.b.get('/moved/moved') == b'' and public(r, 'moved') == ['plain']
 
 
+def published_after_the_snapshot(r: Rig) -> None:
+    top = r.bucket('opened')
+    shell(top, 'mkdir d; touch d/secret; mkdir .snapshots/outer d/.snapshots/inner; rm d/secret')
+    for acl in 'private', 'public-read':
+        set_acl(r, '/opened', acl)
+        for target in (top, 'outer'), (top + '/d', 'inner'):
+            assert r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout.count('can publish') == (acl != 'private')
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -279,6 +288,7 @@ CASES = [
     withdrawn_and_deleted,
     restored_by_a_user,
     moved_and_linked,
+    published_after_the_snapshot,
 ]
 
 

@@ -159,6 +159,18 @@ static bool leaves_setting(const struct restore_limits *l, const char *saved, in
     return false;
 }
 
+const char *restore_limits_exposure(int live, bool is_top)
+{
+    char path[FD_PATH_MAX];
+    struct stat st;
+
+    if (has_bucket_acl(fd_path(live, path)) > 0 || getxattr(path, S3_SETTING_PREFIX "policy", NULL, 0) >= 0)
+        return "keeps its present S3 bucket settings, whose ACL or policy can publish the deleted files that return";
+    if (is_top && fstat(live, &st) == 0 && in_public_bucket(live, "..", st.st_dev) > 0)
+        return "is in an S3 bucket whose ACL can publish the deleted files that return";
+    return NULL;
+}
+
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live)
 {
     char path[FD_PATH_MAX];

@@ -25,5 +25,7 @@ TC_MUST_CHECK int restore_limits_find(int dir, const char *name, mode_t saved_mo
 ssize_t restore_limits_xattr(const struct restore_limits *l, const char *path, const char *name, char *value);
 /* Imposes the limits on the file @name in @dir, which the metadata cluster has restored. */
 TC_MUST_CHECK int restore_limits_apply(const struct restore_limits *l, int dir, const char *name);
+/* A warning if the present directory @live is a public bucket or, with @is_top, lies in one. Otherwise NULL. */
+const char *restore_limits_exposure(int live, bool is_top);
 /* What the user should know about the S3 access of the restored @saved, or NULL. @live is the present directory, or -1. */
 const char *restore_limits_note(const struct restore_limits *l, int saved, const struct stat *was, int live);

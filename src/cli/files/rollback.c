@@ -88,10 +88,14 @@ void run_note_limits(struct run *x, const char *name, const struct stat *was, co
 {
     struct rollback *r = x->r;
     int saved = x->kind == PASS_PLAN ? -1 : openat(here(x, SAVED), name ? name : ".", O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    const char *note = saved < 0 ? NULL : restore_limits_note(limits, saved, was, name ? -1 : here(x, LIVE));
+    const char *note = NULL;
     struct rollback_note *entry;
     char *path;
 
+    if (saved >= 0 && !name && limits->replaces && !limits->object.withheld)
+        note = restore_limits_exposure(here(x, LIVE), walk_here(&x->walk) == x->walk.levels);
+    if (saved >= 0 && !note)
+        note = restore_limits_note(limits, saved, was, name ? -1 : here(x, LIVE));
     close_fd(&saved);
     if (!note)
         return;
