@@ -12,6 +12,7 @@ import time
 from cluster import Cluster, need_fuse, need_root, program, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
+from s3_versions import set_versioning, upload as upload_version
 
 FILES = ('open', 'plain', 'by-acl', 'by-bucket', 'chmod')
 SETTING = 'trusted.tercet.s3.'
@@ -275,6 +276,18 @@ def published_after_the_snapshot(r: Rig) -> None:
             assert r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout.count('can publish') == (acl != 'private')
 
 
+def deleted_repeatedly(r: Rig) -> None:
+    top = r.bucket('markers')
+    set_versioning(r.a, 'markers').expect()
+    for key, acl, markers in ('open', 'public-read', 2), ('twice', 'private', 2), ('often', 'private', 33):
+        first = upload_version(r.a, '/markers/' + key, b'old', x_amz_acl='public-read')
+        r.a.put('/markers/' + key, b'newer', x_amz_acl=acl)
+        for _ in range(markers):
+            r.a.delete('/markers/' + key)
+        r.cluster.tercet('versions', f'{top}/{key}', '--restore=' + first)
+    assert public(r, 'markers') == ['open']
+
+
 CASES = [
     copied_buckets,
     lost_attributes,
@@ -289,6 +302,7 @@ CASES = [
     restored_by_a_user,
     moved_and_linked,
     published_after_the_snapshot,
+    deleted_repeatedly,
 ]
 
 

@@ -7,6 +7,8 @@
 #include "namespace/s3_access.h"
 #include "namespace/versions.h"
 
+#define MARKERS_MAX 32 /* consecutive delete markers that a restore looks below */
+
 static bool may_replace(struct fsm *f, const struct versioning_req *req, const struct inode *dir, const struct inode *current)
 {
     const struct trash_user user = {.uid = req->uid, .groups = req->groups};
@@ -70,10 +72,11 @@ static bool withdraw_public(struct fsm *f, const struct inode *in, struct inode 
     return is_public;
 }
 
-/* The file API acts as root, so no copy gets a setuid bit or capabilities. */
+/* The file API acts as root, so no copy gets a setuid bit or capabilities. It is private if the @latest version is unknown. */
 static void limit_access(struct fsm *f, struct inode *copy, const struct inode *version, const struct inode *latest)
 {
-    const struct s3_limits limits = s3_limits_of(latest->mode, withdraw_public(f, latest, NULL), is_private(f, latest), true);
+    const struct s3_limits limits = latest ? s3_limits_of(latest->mode, withdraw_public(f, latest, NULL), is_private(f, latest), true)
+                                           : s3_limits_of(version->mode, false, true, false);
     const struct setattr_req chmod = {.ino = copy->ino, .mask = SET_MODE | SET_KILL_PRIV, .mode = copy->mode & 0777 & ~limits.withheld};
 
     if (limits.not_public)
@@ -84,13 +87,22 @@ static void limit_access(struct fsm *f, struct inode *copy, const struct inode *
         io_fail(f, -TC_E_DAMAGED);
 }
 
+/* The newest version that the delete markers hide, or NULL if there are too many of them. */
+static const struct inode *last_deleted(struct fsm *f, const struct version_key *k)
+{
+    struct version_row row = version_row_find(f, k, 0);
+
+    for (unsigned i = 0; i < MARKERS_MAX && !row.ino; i++)
+        row = version_row_get(f, k, row.older);
+    return row.ino ? fsm_inode_get(f, row.ino) : NULL;
+}
+
 struct inode *version_copy_make(struct fsm *f, const struct version_key *k, const struct inode *current, const struct inode *version)
 {
-    const uint64_t deleted = current ? 0 : version_row_get(f, k, version_row_find(f, k, 0).older).ino; /* what the marker hides */
-    const struct inode *latest = deleted ? fsm_inode_get(f, deleted) : current;
+    const struct inode *latest = current ? current : last_deleted(f, k);
     struct inode *copy = version_clone(f, version);
 
     copy->mtime = f->now; /* S3 clients order versions by it. */
-    limit_access(f, copy, version, latest ? latest : version);
+    limit_access(f, copy, version, latest);
     return copy;
 }
