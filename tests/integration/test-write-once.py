@@ -125,6 +125,16 @@ def idle_files(c: Cluster, a: str, b: str) -> None:
     assert 'in 3 files' in text and 'Locks expire' in text, text
 
 
+def whole_trees(c: Cluster, a: str) -> None:
+    """Both commands assemble the tree in the trash, and then give only its top a name."""
+    os.makedirs(a + '/tree/sub')
+    write(a + '/tree/sub/file', 'text')
+    c.tercet('clone', a + '/tree', a + '/logs/cloned')
+    shutil.rmtree(a + '/tree')
+    c.tercet('trash', 'restore', a + '/tree', '--to=' + a + '/logs/restored')
+    wait_until('the locks', lambda: all(is_locked(c, f'{a}/logs/{top}/sub/file') for top in ('cloned', 'restored')))
+
+
 def wrong_clocks_and_a_restore(c: Cluster, clocks: ServerClocks, mounts: list[Mount]) -> None:
     paths = [mount.path for mount in mounts]
     c.tercet('meta', 'dump', c.dir + '/dump')
@@ -174,6 +184,7 @@ def main() -> None:
         survives([a, b])
         rights(c, a)
         idle_files(c, a, b)
+        whole_trees(c, a)
         wrong_clocks_and_a_restore(c, clocks, [first, second])
     print('ok')
 

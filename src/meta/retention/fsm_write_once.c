@@ -58,6 +58,12 @@ static void enqueue(struct fsm *f, struct inode *in, uint64_t wait_ns)
         file_queue(f, in, wait_ns, QUEUED_FILE);
 }
 
+/* A tree that is restored or cloned gets its name before it leaves the trash, so only its parent shows where it is. */
+static const struct inode *tree_around(struct fsm *f, const struct inode *in)
+{
+    return S_ISDIR(in->mode) && in->trash.names ? protected_root(f, fsm_inode_get(f, in->parent)) : lock_tree_of(f, in);
+}
+
 void write_once_note(struct fsm *f, struct inode *in)
 {
     const struct inode *root;
@@ -65,7 +71,7 @@ void write_once_note(struct fsm *f, struct inode *in)
     if (in->version)
         return;
     lock_forget(f, in);
-    root = f->retention->write_once_used && !in->lock_queued ? if_locking(lock_tree_of(f, in)) : NULL;
+    root = f->retention->write_once_used && !in->lock_queued ? if_locking(tree_around(f, in)) : NULL;
     if (root) /* The margin spares a second visit to a file that is written right away. */
         enqueue(f, in, root->lock_idle * (NS_PER_S + NS_PER_S / 16));
 }
