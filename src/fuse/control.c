@@ -245,6 +245,8 @@ static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_messa
         op->call = tc_leader_request(c, MSG_RETENTION_GET, &(struct retention_get_req){.ino = op->ino}, trash_answered, op);
     } else if (wire_decode(slice_of(m->body, m->len), &retention_req_schema, &a, &change) < 0 || change.op == RETENTION_BUCKET) {
         trash_answered(op, -TC_E_INVAL, NULL, 0);
+    } else if (change.op != RETENTION_DEFAULT && !confine_reaches_root(req, node)) { /* The key's rights are those of the host. */
+        trash_answered(op, -TC_E_ACCES, NULL, 0);
     } else {
         change.ino = op->ino;
         change.uid = fuse_req_ctx(req)->uid;

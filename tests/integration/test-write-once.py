@@ -14,6 +14,7 @@ import sys
 from typing import Any
 
 import released
+from callers import run_as, tercet
 from clocks import ServerClocks
 from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, read, wait_until, write
 from file_changes import CHANGES, THROUGH_A_DESCRIPTOR
@@ -77,6 +78,14 @@ def commands_leave_it(c: Cluster, a: str) -> None:
     assert 'no longer locked' in c.tercet('lock', 'unset', a + '/vault').stdout
 
 
+def in_a_container(top: str) -> None:
+    """Its root does not inherit the rights of the host's key."""
+    os.chdir(top)
+    for args in ['release', 'own'], ['remove', '--bypass-governance', 'own'], ['./own', '--keep=9y'], ['hold', 'foreign'], ['unset', '.']:
+        assert 'outside a container' in tercet('lock', *args, status=1)
+    tercet('lock', './foreign')
+
+
 def rights(c: Cluster, a: str) -> None:
     def mounted(name: str, *options: str) -> Mount:
         text = subprocess.check_output([program('tercet'), '--config=' + c.conf, 'key', 'add', name, *options], text=True)
@@ -98,6 +107,7 @@ def rights(c: Cluster, a: str) -> None:
         assert as_user(command, 'lock', *args) == 1, args
     assert as_user('mv', '../inbox/foreign', 'moved') == 0 and os.stat(a + '/shared/moved').st_uid == USER
     c.tercet('lock', 'hold', plain.path + '/shared/own')
+    run_as(lambda: in_a_container(c.dir + '/container'), binds=[(a + '/shared', c.dir + '/container', 'rw')])
     for args in ['release'], ['remove', '--bypass-governance']:
         refused(c, '--governance', 'lock', *args, plain.path + '/shared/own')
         assert fails_with(errno.EPERM, os.unlink, governor.path + '/shared/own')

@@ -73,7 +73,7 @@ static const struct refusal {
     const char *text;
 } refusals[] = {
     {-TC_E_PERM, FAIL_REFUSED, "its retention can only be extended in the same mode; governance mode yields to --bypass-governance"},
-    {-TC_E_ACCES, FAIL_PERMISSION, "this needs root and, unless it only locks files, a mount whose key was added with --governance"},
+    {-TC_E_ACCES, FAIL_PERMISSION, "this needs root outside a container and, unless it only locks files, a key with --governance"},
     {-TC_E_NOLCK, FAIL_REFUSED, "it is not in a write-once directory or a bucket with object lock; see `tercet lock set`"},
     {-TC_E_NODATA, FAIL_REFUSED, "its directory has no default retention; give --keep or --until"},
     {-TC_E_OPNOTSUPP, FAIL_REFUSED, "compliance mode is off; an administrator can allow it with `tercet lock policy --max=DURATION`"},
@@ -275,8 +275,8 @@ const struct family lock_command = {
     .brief = "protect files against changes and deletion for a time",
     .summary = "A locked file cannot be changed, renamed or deleted, even by root. Files can be locked in write-once\n"
                "directories and in S3 buckets with object lock.",
-    .notes = "Users can lock their own files with the default retention. Other changes need root, and set, unset, release\n"
-             "and --bypass-governance also need a mount with the cluster key, or with a key that has --governance.\n"
+    .notes = "Users can lock their own files with the default retention. Other changes need root outside a container, and\n"
+             "set, unset, release and --bypass-governance also need a mount with the cluster key or a --governance key.\n"
              "The policy needs an admin key. The first use raises the feature level to 25, which ends the rollback to 0.3.0.",
     .examples = "tercet lock set /mnt/tercet/archive --keep=30d\n"
                 "tercet lock /mnt/tercet/archive/monday.tar     # without waiting for ten minutes\n"
