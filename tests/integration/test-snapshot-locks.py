@@ -107,6 +107,11 @@ def mirror(c: MirrorCluster, d: str) -> None:
     c.refuses('--retention', *add, copy, '--lock=31d', status=2)
     c.refuses('longer than', *add, copy, '--lock=3d', '--compliance')
     c.refuses('forced command', *add, 'host:' + copy, '--lock=1d', c.wrapper('forced', 'exec tercet mirror serve ' + copy))
+    vault = os.path.dirname(d) + '/vault'
+    os.mkdir(vault)
+    tercet('lock', 'set', vault, '--keep=1d')
+    c.refuses('write-once directory', *add, vault)
+    os.rmdir(vault)
     c.ask(*add, copy, '--lock=1d', '--compliance')
     c.run('m')
     [first] = listed(copy)

@@ -2,6 +2,7 @@
 /* Locks the snapshots that the receiver of a mirror takes on Tercet, and refuses a destination where that or a run cannot work. */
 #include "cli/mirror/destination.h"
 #include "cli/mount/snapshot_lock.h"
+#include "common/wire/retention.h"
 
 static struct snapshot_lock lock_of(const struct destination *d, const char *name)
 {
@@ -17,15 +18,26 @@ static int refused(const struct destination *d, int r)
     return mirror_fail_as(code, "cannot lock the snapshots of %s: %s", cli_quote(d->options.path), why);
 }
 
+/* Names the kind of protected tree that contains the directory @fd, or returns NULL. */
+static const char *protected_kind(int fd)
+{
+    const struct retention_get_req req = {.has_ctx = true};
+    struct retention_res res;
+
+    if (mount_is_versioned(fd))
+        return "versioned bucket";
+    return mount_request(fd, MSG_RETENTION_GET, &req, &res) == 0 && res.tree ? "write-once directory" : NULL;
+}
+
 int destination_check_protection(const struct destination *d)
 {
     const struct snapshot_lock lock = lock_of(d, "");
-    const char *path = cli_quote(d->options.path);
+    const char *path = cli_quote(d->options.path), *kind = d->sync == SYNC_TERCET ? protected_kind(d->root) : NULL;
     int r;
 
-    if (d->sync == SYNC_TERCET && mount_is_versioned(d->root))
-        return mirror_fail_as(FAIL_REFUSED, "%s is in a versioned bucket, where directories cannot be renamed; choose another directory, "
-                              "and protect its earlier copies with --lock", path);
+    if (kind)
+        return mirror_fail_as(FAIL_REFUSED, "%s is in a %s, where directories cannot be renamed; choose another directory, "
+                              "and protect its earlier copies with --lock", path, kind);
     if (!lock.keep_s)
         return 0;
     if (d->sync != SYNC_TERCET)
