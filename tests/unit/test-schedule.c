@@ -534,6 +534,19 @@ START_TEST(lock_is_only_extended)
 }
 END_TEST
 
+START_TEST(taken_name_delays_no_locked_snapshot)
+{
+    w.now = at("2026-12-18 13:30");
+    allow_locks(0);
+    ck_assert_int_eq(set_locked(1, GOVERNANCE(3)), 0);
+    by_hand("2026-12-18_1400");
+    w.now = at("2026-12-18 14:00");
+    look();
+    ck_assert_uint_eq(count(), 2);
+    ck_assert_int_eq(delete(strchr(names(), ' ') + 1), -TC_E_PERM);
+}
+END_TEST
+
 START_TEST(schedule_skips_locked)
 {
     struct cmd_schedule cmd;
@@ -623,6 +636,7 @@ int main(void)
     tcase_add_test(c, all_numbers_taken);
     tcase_add_test(c, lock_is_only_extended);
     tcase_add_test(c, schedule_skips_locked);
+    tcase_add_test(c, taken_name_delays_no_locked_snapshot);
     tcase_add_test(c, all_numbers_taken_and_locked);
     tcase_add_test(c, lock_survives_a_clock_leap);
     suite_add_tcase(suite, c);

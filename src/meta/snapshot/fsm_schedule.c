@@ -378,6 +378,8 @@ int op_schedule(struct fsm *f, const struct cmd_schedule *cmd)
     date_of(f->now / NS_PER_S / DAY, &year, &month, &day);
     snprintf(name, sizeof(name), "%04u-%02u-%02u_%02u%02u", (unsigned)year, month, day, (unsigned)(f->now / NS_PER_S / HOUR % 24),
              (unsigned)(f->now / NS_PER_S / 60 % 60));
+    if (d->s.lock && f->past && snapshot_find(f->past, cmd->dir, wire_str_of(name))) /* No user can take this name in advance. */
+        (void)snprintf(name + strlen(name), sizeof(name) - strlen(name), ".%011llu", (unsigned long long)(f->now % (60 * NS_PER_S)));
     r = snapshot_make(f, dir, wire_str_of(name), true, d->s.owner);
     if (r < 0)
         return r == -TC_E_MLINK ? make_room(f, cmd->dir) : r;
