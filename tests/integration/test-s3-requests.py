@@ -41,7 +41,7 @@ def leading_slash(r: Rig) -> None:
 def parameters(r: Rig) -> None:
     a = r.a
     r.bucket('query')
-    a.put('/query/f', b'kept', query={'x-user': '7'}, x_amz_checksum_algorithm='sha256')
+    a.put('/query/f', b'kept', query={'x-user': '7', 'x-id': ''}, x_amz_checksum_algorithm='sha256')
     for query in {'x-user': '7'}, {'versionId': ''}, {'1700000000': ''}:
         assert a.send('GET', a.presign('GET', '/query/f', query=query)).expect().body == b'kept'
     a.request('GET', '/', query={'bucket-region': 'us-east-1'}).expect()

@@ -143,6 +143,8 @@ static const char *unsupported_parameter(const struct s3_request *r, const struc
             continue;
         if (is_public_download && !s3_has_word("legal-hold retention torrent", p->name)) /* Web pages add any name to defeat caches. */
             continue;
+        if (strcmp(p->name, "x-id") == 0)
+            continue;
         if (s3_query_is_selector(p->name) || (!*p->value && !s3_query_is_header(p->name) && (!o || (o->flags & WRITES))))
             return p->name;
     }
