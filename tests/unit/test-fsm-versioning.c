@@ -367,6 +367,9 @@ START_TEST(history_counts_toward_the_quota)
     OK(mark("k"));
     OK(drop("k", first));
     OK(put("k", 40));
+    OK(world_apply(&w, CMD_QUOTA, &quota_req_schema, &(struct quota_req){.dir = bucket, .mask = QUOTA_FILES, .files = 1}));
+    OK(mark("k"));
+    FAILS(mark("other"), DQUOT);
 }
 
 START_TEST(listings_select_and_continue)

@@ -260,6 +260,8 @@ static int mark_deleted(struct fsm *f, struct target *t, struct versioning_res *
     struct found replaced = {0};
     int r = supersede_check(f, t, &replaced);
 
+    if (r == 0 && !t->file && !replaced.row.seq) /* It deletes nothing, and could be repeated without limit. */
+        r = quota_make(f, t->key.root);
     if (r < 0)
         return r;
     supersede(f, t, &replaced);

@@ -37,7 +37,7 @@ static int refusal(struct meta_server *s, const struct versioning_req *req)
         return -TC_E_VERSION;
     if (req->op == VERSIONING_RESTORE && !replica_has_room(s->replica, &other))
         return -TC_E_NOSPC;
-    /* Nothing else limits the markers of keys that do not exist. */
+    /* Without a quota, nothing else limits the markers of keys that do not exist. */
     if (req->op == VERSIONING_DELETE && !replica_has_room(s->replica, &other) && fsm_dentry(s->fsm, req->dir, req->name, &ino, &mode) < 0)
         return -TC_E_NOSPC;
     return 0;
