@@ -120,9 +120,9 @@
     E(OTHER_TREE, 409, "KeyConflict", "The directory has its own Tercet keys, and needs a gateway of its own.")                          \
     E(PRECONDITION, 412, "PreconditionFailed", "The object does not match the preconditions of the request.")                            \
     E(BAD_RANGE, 416, "InvalidRange", "The range is outside the object.")                                                                \
-    E(QUOTA, 403, "QuotaExceeded", "The quota of the directory is exceeded; delete objects or raise the quota.")                         \
+    E(QUOTA, 403, "QuotaExceeded", "The quota of the directory is exceeded; delete objects or old versions, or raise the quota.")        \
     E(NO_ROOM, 403, "QuotaExceeded", "The object is larger than the space that the quota or the cluster has left.")                      \
-    E(FULL, 507, "InsufficientStorage", "The cluster is out of space; delete files or add capacity.")                                    \
+    E(FULL, 507, "InsufficientStorage", "The cluster is out of space; delete files or old versions, or add capacity.")                   \
     E(CONTENDED, 503, "SlowDown", "Other clients changed the object or its directory during the request; try again.")                    \
     E(OVERLOADED, 503, "SlowDown", "The gateway's memory for uploads is taken by other uploads; try again.")                             \
     E(UNVERIFIED, 503, "SlowDown", "The ETag of the object is still being checked against its content; try again.")                      \
