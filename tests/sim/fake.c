@@ -640,6 +640,13 @@ struct tc_call *tc_trash(struct tc_client *c TC_UNUSED, const struct trash_req *
     return NULL;
 }
 
+struct tc_call *tc_leader_request(struct tc_client *c TC_UNUSED, uint16_t type TC_UNUSED, const void *req TC_UNUSED,
+                                  tc_bytes_fn *fn TC_UNUSED, void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload uses versions or locks here");
+    return NULL;
+}
+
 struct tc_call *tc_schedule(struct tc_client *c TC_UNUSED, uint64_t dir TC_UNUSED, uint32_t uid TC_UNUSED,
                             const struct schedule *schedule TC_UNUSED, tc_bytes_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
