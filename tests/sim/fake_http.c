@@ -13,6 +13,7 @@
 #include "sim/check_client.h"
 
 enum { PIECE = 48 << 10, HEADERS = 16 };
+enum { UPLOAD_BUDGET = 1280 << 10 }; /* so small that uploads have to wait */
 
 struct exchange {
     struct sim_gateway *g;
@@ -43,6 +44,7 @@ struct sim_gateway *sim_gateway_new(struct client *cl)
     struct env *env = sim_node_env(cl->node);
 
     *g = (struct sim_gateway){.cl = cl, .kills = cl->kills, .g = {.env = env, .files.fs = {.env = env, .client = cl->tc}}};
+    admission_init(&g->g.files.admission, UPLOAD_BUDGET);
     return g;
 }
 
@@ -271,6 +273,16 @@ unsigned exchange_arguments(const struct exchange *x TC_UNUSED, const char *name
 
 void exchange_log_target(struct exchange *x TC_UNUSED, const struct path *p TC_UNUSED)
 {
+}
+
+void exchange_discard_up_to(struct exchange *x TC_UNUSED, uint64_t bytes TC_UNUSED)
+{
+}
+
+/* A simulated client either keeps sending or leaves. */
+bool exchange_abort_if_stalled(struct exchange *x TC_UNUSED)
+{
+    return false;
 }
 
 bool exchange_has_argument(const struct exchange *x, const char *name)
