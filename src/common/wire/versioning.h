@@ -43,11 +43,11 @@ enum versioning_op {
     S(req_ctx, ctx, 1, true)                                                                   \
     F(u32, op, 2, true)                                                                        \
     F(ino, bucket, 3, true)                                                                    \
-    F(u32, state, 4, false)          /* SET; the others require this state unless it is 0 */   \
-    F(str, key, 5, false)                                                                      \
-    F(ino, dir, 6, false)            /* the key's parent directory, or 0 if that does not exist */ \
-    F(str, name, 7, false)           /* the key's last component */                            \
-    S(expected, expect, 8, false)    /* of the file at the key; for DROP, of the version */    \
+    F(str, key, 4, false)                                                                      \
+    F(ino, dir, 5, false)            /* the key's parent directory, or 0 if that does not exist */ \
+    F(str, name, 6, false)           /* the key's last component */                            \
+    S(expected, expect, 7, false)    /* of the file at the key; for DROP, of the version */    \
+    F(u32, state, 8, false)          /* SET; the others require this state unless it is 0 */   \
     S(deleter, deleter, 9, false)                                                              \
     F(ino, from_dir, 10, false)      /* PUT: the file to publish */                            \
     F(str, from_name, 11, false)                                                               \
