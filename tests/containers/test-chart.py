@@ -225,6 +225,15 @@ def check_values(k):
         assert 'csi-snapshotter' in render('--set', 'servers=m1', '--api-versions=snapshot.storage.k8s.io/v1').stdout
         examples = ['-fpackaging/helm/examples/%s.yaml' % name for name in ('claim', 'pods', 'restore', 'clone')]
         k.node.kubectl('apply', '--dry-run=server', '--validate=strict', '-f', '-', *examples, input=text)
+    with case('the API server accepts the values for replicas, priority, affinity, annotations, metrics and SELinux'):
+        term = {'matchExpressions': [{'key': 'storage', 'operator': 'Exists'}]}
+        pods = {'priorityClassName': '', 'podAnnotations': {'team': 'storage'},
+                'affinity': {'nodeAffinity': {'requiredDuringSchedulingIgnoredDuringExecution': {'nodeSelectorTerms': [term]}}}}
+        text = render('--set-json', 'node=%s,controller=%s' % (json.dumps(pods), json.dumps({**pods, 'replicas': 2})),
+                      '--set', 'servers=m1,sidecars.resizer.metricsPort=9811,sidecars.seLinuxOptions.type=spc_t').stdout
+        counts = {'replicas: 2': 1, '-critical': 0, 'nodeAffinity': 3, '"team"': 3, '--http-endpoint=:9811': 1, 'spc_t': 2}
+        assert {word: text.count(word) for word in counts} == counts, text
+        k.node.kubectl('apply', '--dry-run=server', '--validate=strict', '-f', '-', input=text)
 
 
 def check_volumes(k):

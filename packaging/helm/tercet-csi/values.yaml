@@ -58,28 +58,44 @@ kubeletDir: /var/lib/kubelet
 node:
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: [{operator: Exists}]
+  # These three apply to the mount pods too. Some clusters, such as GKE, admit the system-* priority classes only in a namespace with a
+  # ResourceQuota for them. Create one, or name another class here and for the controller. With "", the pods are evicted like any other.
+  priorityClassName: system-node-critical
+  affinity: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 10m, memory: 32Mi}
 
 # The pod that creates, expands and deletes volumes and snapshots. Existing volumes work without it.
 controller:
+  replicas: 1 # With more, one is active, and another takes over without waiting for Kubernetes to replace the pod of a failed node.
+  priorityClassName: system-cluster-critical
+  affinity: {}
+  podAnnotations: {}
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: []
   resources: # of the container that runs the driver and its private mount
     requests: {cpu: 10m, memory: 128Mi}
 
 # The Kubernetes project's sidecars, which turn claims and VolumeSnapshots into calls to the controller.
+# One with a metricsPort serves Prometheus metrics at /metrics, including the count, duration and result of its calls. The port is named
+# after the sidecar and has no authentication. With hostNetwork it is a port of the node, so each replica needs its own node.
 sidecars:
   provisioner:
     enabled: true
     image: registry.k8s.io/sig-storage/csi-provisioner:v6.3.0
+    metricsPort: 0
   resizer:
     enabled: true
     image: registry.k8s.io/sig-storage/csi-resizer:v2.2.1
+    metricsPort: 0
   # The snapshotter is left out unless the cluster has the VolumeSnapshot API. The chart installs neither its CRDs nor its controller.
   snapshotter:
     enabled: true
     image: registry.k8s.io/sig-storage/csi-snapshotter:v8.6.0
+    metricsPort: 0
+  # If SELinux denies the sidecars the socket of the privileged driver, give them its type: {type: spc_t}.
+  seLinuxOptions: {}
   resources: # of each sidecar
     requests: {cpu: 10m, memory: 32Mi}
 

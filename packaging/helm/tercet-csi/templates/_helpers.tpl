@@ -47,8 +47,23 @@ command:
   - | {{- print ($files.Get "scripts/common.sh") ($files.Get (printf "scripts/%s.sh" (last .))) | replace "$$" "$$$$" | trim | nindent 4 }}
 {{- end }}
 
+{{/*
+The next two take .Values.node or .Values.controller, and a default. After `helm upgrade --reuse-values`, the values that an earlier chart
+lacked are absent, so the templates repeat their defaults.
+*/}}
+{{- define "tercet.priority" -}}
+priorityClassName: {{ dig "priorityClassName" (last .) (first .) | quote }}
+{{- end }}
+
+{{- define "tercet.annotations" -}}
+annotations: {{ merge (dict) ((first .).podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" (last .)) | toJson }}
+{{- end }}
+
 {{/* Where pods run, from (list $ .Values.node) or (list $ .Values.controller). */}}
 {{- define "tercet.placement" -}}
+{{ with (last .).affinity -}}
+affinity: {{ toJson . }}
+{{ end -}}
 nodeSelector: {{ (last .).nodeSelector | default dict | toJson }}
 tolerations: {{ (last .).tolerations | default list | toJson }}
 imagePullSecrets: {{ (first .).Values.imagePullSecrets | toJson }}
@@ -91,10 +106,15 @@ dnsPolicy: {{ ternary "ClusterFirstWithHostNet" "ClusterFirst" .Values.hostNetwo
 {{/* A sidecar's container, from (list $ NAME FURTHER-ARGUMENT...). */}}
 {{- define "tercet.sidecar" -}}
 {{- $values := (first .).Values -}}
+{{- $args := concat (list "--csi-address=/csi/csi.sock" "--leader-election" "--timeout=60s") (slice . 2) -}}
 name: {{ index . 1 }}
+{{- with (get $values.sidecars (index . 1)).metricsPort }}
+{{- $args = append $args (printf "--http-endpoint=:%d" (int .)) }}
+ports: [{name: {{ index $ 1 }}, containerPort: {{ int . }}}]
+{{- end }}
 image: {{ (get $values.sidecars (index . 1)).image | quote }}
 imagePullPolicy: {{ $values.image.pullPolicy }}
-args: {{ concat (list "--csi-address=/csi/csi.sock" "--leader-election" "--timeout=60s") (slice . 2) | toJson }}
+args: {{ toJson $args }}
 resources: {{ $values.sidecars.resources | default dict | toJson }}
 securityContext:
   runAsUser: 0 # the owner of the socket
@@ -102,5 +122,8 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
   seccompProfile: {type: RuntimeDefault}
+  {{- with $values.sidecars.seLinuxOptions }}
+  seLinuxOptions: {{ toJson . }}
+  {{- end }}
 volumeMounts: [{name: socket, mountPath: /csi}]
 {{- end }}

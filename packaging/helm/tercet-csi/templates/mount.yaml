@@ -14,11 +14,12 @@ spec:
   template:
     metadata:
       labels: {{- include "tercet.selector" (list . "mount") | nindent 8 }}
+      {{- include "tercet.annotations" (list .Values.node "mount") | nindent 6 }}
     spec:
       {{- include "tercet.placement" (list . .Values.node) | nindent 6 }}
       {{- include "tercet.network" . | nindent 6 }}
       hostPID: true # The client looks up the processes that call it, to confine them to their volumes.
-      priorityClassName: system-node-critical
+      {{- include "tercet.priority" (list .Values.node "system-node-critical") | nindent 6 }}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 60
       containers:

@@ -12,11 +12,11 @@ spec:
   template:
     metadata:
       labels: {{- include "tercet.selector" (list . "node") | nindent 8 }}
-      annotations: {kubectl.kubernetes.io/default-container: driver}
+      {{- include "tercet.annotations" (list .Values.node "driver") | nindent 6 }}
     spec:
       {{- include "tercet.placement" (list . .Values.node) | nindent 6 }}
       hostPID: {{ eq .Values.mount.mode "pod" }} # to see which program serves the mount
-      priorityClassName: system-node-critical
+      {{- include "tercet.priority" (list .Values.node "system-node-critical") | nindent 6 }}
       automountServiceAccountToken: false
       containers:
         - name: driver
