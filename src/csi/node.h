@@ -7,3 +7,6 @@
 extern const struct service node_service;
 /* The kubelet's plugin registration, which has a socket of its own. */
 extern const struct service registration_service;
+
+/* The handler of NodeGetVolumeStats. */
+int node_get_volume_stats(struct call *call, const void *request);

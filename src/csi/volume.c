@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements volume.h. */
+#include "csi/volume.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "csi/ids.h"
+#include "csi/root.h"
+
+static int open_below(int dir, const char *path)
+{
+    struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
+
+    return (int)syscall(SYS_openat2, dir, path, &how, sizeof(how));
+}
+
+/* Explains errno after an attempt to open the directory at @path. */
+static int open_failed(struct call *call, const char *id, const char *path)
+{
+    if (errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EXDEV)
+        return call_fail(call, GRPC_NOT_FOUND, "volume %s does not exist: %s is not a directory on the Tercet mount", id, path);
+    return call_fail(call, GRPC_UNAVAILABLE, "cannot open volume %s: %s", id, strerror(errno));
+}
+
+int volume_open(struct call *call, const char *id, struct volume *out)
+{
+    int root = root_open(call);
+
+    *out = (struct volume){.id = id, .base = driver.root, .data = -1, .guard = -1};
+    if (root < 0)
+        return -1;
+    if (!id_is_valid(id))
+        return call_fail(call, GRPC_NOT_FOUND, "there is no volume with the ID '%s'", id);
+    out->guard = open_below(root, tc_asprintf("volumes/%s", id));
+    out->data = out->guard < 0 ? -1 : open_below(out->guard, "data");
+    return out->data < 0 ? open_failed(call, id, tc_asprintf("%s/volumes/%s/data", driver.root, id)) : 0;
+}
+
+/* The lock of a directory is local to its mount. */
+int volume_lock(struct call *call, const struct volume *v)
+{
+    return flock(v->guard, LOCK_EX) < 0 ? call_fail(call, GRPC_INTERNAL, "cannot lock volume %s: %s", v->id, strerror(errno)) : 0;
+}
