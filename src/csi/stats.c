@@ -12,7 +12,7 @@
 
 #define STATS_TIMEOUT_SHARE 6 /* The kubelet asks about every volume once a minute, and only a few calls run at a time. */
 
-static Csi__V1__VolumeUsage *usage_of(Csi__V1__VolumeUsage__Unit unit, uint64_t total, uint64_t available, uint64_t scale)
+static Csi__V1__VolumeUsage *usage_of(Csi__V1__VolumeUsage__Unit unit, uint64_t total, uint64_t unused, uint64_t available, uint64_t scale)
 {
     Csi__V1__VolumeUsage *u = tc_malloc(sizeof(*u));
     uint64_t max = INT64_MAX / MAX(scale, 1);
@@ -21,7 +21,7 @@ static Csi__V1__VolumeUsage *usage_of(Csi__V1__VolumeUsage__Unit unit, uint64_t 
     u->unit = unit;
     u->total = (int64_t)(MIN(total, max) * scale);
     u->available = MIN((int64_t)(MIN(available, max) * scale), u->total);
-    u->used = u->total - u->available;
+    u->used = (int64_t)(MIN(total - MIN(total, unused), max) * scale);
     return u;
 }
 
@@ -36,8 +36,8 @@ static int stats_reply(struct call *call, const struct statvfs *figures, const c
     condition.message = tc_strdup(message);
     response.volume_condition = &condition;
     if (figures) {
-        usage[0] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__BYTES, figures->f_blocks, figures->f_bavail, figures->f_frsize);
-        usage[1] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__INODES, figures->f_files, figures->f_favail, 1);
+        usage[0] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__BYTES, figures->f_blocks, figures->f_bfree, figures->f_bavail, figures->f_frsize);
+        usage[1] = usage_of(CSI__V1__VOLUME_USAGE__UNIT__INODES, figures->f_files, figures->f_ffree, figures->f_favail, 1);
         response.usage = usage;
         response.n_usage = figures->f_favail == TERCET_FILES_UNLIMITED ? 1 : 2; /* Without a limit, all of the cluster's files count. */
     }

@@ -414,7 +414,8 @@ static void reply_statfs(void *arg, int status, const struct statfs_res *res)
         struct statvfs st = {.f_bsize = BLOCK_SIZE,
                              .f_frsize = BLOCK_SIZE,
                              .f_blocks = res->bytes_total / BLOCK_SIZE,
-                             .f_bfree = res->bytes_free / BLOCK_SIZE,
+                             /* df derives the usage from f_bfree. Less is available if a quota exceeds the free space. */
+                             .f_bfree = (res->bytes_total - MIN(res->bytes_total, res->bytes_used)) / BLOCK_SIZE,
                              .f_bavail = res->bytes_free / BLOCK_SIZE,
                              .f_files = res->inodes + files_left,
                              .f_ffree = files_left,

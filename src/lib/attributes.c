@@ -49,7 +49,7 @@ int tercet_statfs(struct tercet *fs, const char *path, struct tercet_statfs *ret
     if (r < 0)
         return r;
     files_free = res.inodes_max ? res.inodes_max - MIN(res.inodes_max, res.inodes) : FILES_UNLIMITED;
-    *ret_statfs = (struct tercet_statfs){.bytes_total = res.bytes_total, .bytes_free = res.bytes_free,
+    *ret_statfs = (struct tercet_statfs){.bytes_total = res.bytes_total, .bytes_free = res.bytes_free, .bytes_used = res.bytes_used,
                                          .files_total = res.inodes + files_free, .files_free = files_free};
     return 0;
 }

@@ -83,7 +83,8 @@ struct tercet_stat {
 struct tercet_statfs {
     uint64_t bytes_total, bytes_free;
     uint64_t files_total, files_free;
-    uint64_t reserved[4];
+    uint64_t bytes_used; /* It is less than total minus free if a quota exceeds the cluster's free space. Before 0.4.0, it was 0. */
+    uint64_t reserved[3];
 };
 
 #define TERCET_NOFOLLOW 1u /* If the last component of the path is a symbolic link, act on the link itself. */

@@ -30,7 +30,8 @@ class Stat(ctypes.Structure):
 
 
 class Statfs(ctypes.Structure):
-    _fields_ = [(name, c_uint64) for name in ('bytes_total', 'bytes_free', 'files_total', 'files_free')] + [('reserved', c_uint64 * 4)]
+    _fields_ = [(name, c_uint64) for name in ('bytes_total', 'bytes_free', 'files_total', 'files_free', 'bytes_used')]
+    _fields_ += [('reserved', c_uint64 * 3)]
 
 
 class Dirent(ctypes.Structure):

@@ -227,6 +227,17 @@ def refusals(n):
         sh('umount -i ' + root)
 
 
+def usage(n):
+    """A volume is larger than the cluster."""
+    n.volume('vast', 1 << 50)
+    at = n.at('vast', 'vast')
+    write(n.publish(at) + '/file', bytes(MIB))
+    wait_until('the usage', lambda: [(u.total, u.used) for u in n.stats(at).usage] == [(1 << 50, MIB)])
+    assert 0 < n.stats(at).usage[0].available < 1 << 49
+    assert sh('df --output=used --block-size=1 ' + at['target_path']).split()[1] == str(MIB)
+    n.unpublish(at)
+
+
 def races(n):
     def outcomes(calls):
         return [call.code().name for call in calls]
@@ -448,7 +459,8 @@ def main():
         n = Node(c.start())
         try:
             with n.d:
-                for part in (registration, publishing, refusals, races, kills, isolation, survival, outages, dead_mount):
+                for part in (registration, publishing, refusals, usage, races, kills,
+                             isolation, survival, outages, dead_mount):
                     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
                         began = time.monotonic()
                         part(n)

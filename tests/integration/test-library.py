@@ -184,6 +184,10 @@ def test_features(c, fs, top):
     with fs.opened('project/big', CREATE) as fd:
         assert fs.pwrite(fd, bytes(3 * MIB), 0) == 2 * MIB and fails_with(errno.EDQUOT, fs.pwrite, fd, b'x', 2 * MIB)
     assert fs.statfs('project').bytes_total == 2 * MIB
+    fs.mkdir('vast', 0o777)
+    c.tercet('quota', 'set', top + '/vast', '--bytes=1000T')
+    fs.write_file('vast/file', bytes(MIB))
+    wait_until('the usage below a quota that exceeds the cluster', lambda: fs.statfs('vast').bytes_used == MIB)
     fs.unlink('project/big')
     assert 'big' in c.tercet('trash', 'list', top + '/project').stdout
 
