@@ -8,6 +8,7 @@
 #include "common/base/base.h"
 
 #define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
+#define CONTEXT "context="
 
 static const struct {
     const char *name;
@@ -16,33 +17,76 @@ static const struct {
     {"ro", MOUNT_ATTR_RDONLY},     {"rw", 0},                       {"nosuid", MOUNT_ATTR_NOSUID},         {"nodev", MOUNT_ATTR_NODEV},
     {"noexec", MOUNT_ATTR_NOEXEC}, {"noatime", MOUNT_ATTR_NOATIME}, {"nodiratime", MOUNT_ATTR_NODIRATIME},
     {"nosymfollow", MOUNT_ATTR_NOSYMFOLLOW},
+    /* Like rw, these name a default and lift no restriction. */
+    {"defaults", 0}, {"relatime", 0}, {"atime", 0}, {"diratime", 0}, {"exec", 0}, {"async", 0}, {"_netdev", 0},
 };
 
-bool mount_attributes_parse(const char *options, uint64_t *out)
+struct options {
+    uint64_t attributes;
+    const char *context;     /* the SELinux label of context=, or NULL */
+    const char *unsupported; /* the first such option, with those that follow it, or NULL */
+};
+
+/* Returns the length of context=LABEL or context="LABEL" at @text, or 0 if neither is there. Only a quoted label can contain commas. */
+static size_t context_parse(const char *text, struct options *out)
 {
-    bool supported = true;
+    const char *label, *end;
+    size_t len;
+    bool quoted;
 
-    while (*options) {
-        size_t len = strcspn(options, ","), i = 0;
-
-        while (i < ARRAY_SIZE(flags) && (strlen(flags[i].name) != len || strncmp(flags[i].name, options, len) != 0))
-            i++;
-        if (i < ARRAY_SIZE(flags))
-            *out |= flags[i].attribute;
-        else
-            supported = false;
-        options += len + (options[len] == ',');
-    }
-    return supported;
+    if (strncmp(text, CONTEXT, strlen(CONTEXT)) != 0 || out->context)
+        return 0;
+    quoted = text[strlen(CONTEXT)] == '"';
+    label = text + strlen(CONTEXT) + quoted;
+    len = strcspn(label, quoted ? "\"" : ",");
+    if (len == 0 || (quoted && !label[len]))
+        return 0;
+    end = label + len + quoted;
+    if (*end && *end != ',')
+        return 0;
+    out->context = tc_asprintf("%.*s", (int)len, label);
+    return (size_t)(end - text);
 }
 
-static bool flags_parse(const Csi__V1__VolumeCapability__MountVolume *mount, uint64_t *out)
+/* Returns the length of the option at @text. */
+static size_t flag_parse(const char *text, struct options *out)
 {
-    for (size_t i = 0; i < mount->n_mount_flags; i++) {
-        if (!mount_attributes_parse(mount->mount_flags[i], out))
-            return false;
+    size_t len = strcspn(text, ","), i = 0;
+
+    while (i < ARRAY_SIZE(flags) && (strlen(flags[i].name) != len || strncmp(flags[i].name, text, len) != 0))
+        i++;
+    if (i < ARRAY_SIZE(flags))
+        out->attributes |= flags[i].attribute;
+    else if (!out->unsupported)
+        out->unsupported = text;
+    return len;
+}
+
+static void options_parse(const char *text, struct options *out)
+{
+    while (*text) {
+        size_t len = context_parse(text, out);
+
+        text += len ? len : flag_parse(text, out);
+        text += *text == ',';
     }
-    return true;
+}
+
+static struct options options_of(const Csi__V1__VolumeCapability *c)
+{
+    struct options options = {0};
+
+    for (size_t i = 0; i < c->mount->n_mount_flags; i++)
+        options_parse(c->mount->mount_flags[i], &options);
+    return options;
+}
+
+uint64_t mount_attributes_parse(const char *text)
+{
+    struct options options = {0};
+
+    options_parse(text, &options);
+    return options.attributes;
 }
 
 bool capability_is_complete(const Csi__V1__VolumeCapability *c)
@@ -53,7 +97,7 @@ bool capability_is_complete(const Csi__V1__VolumeCapability *c)
 
 const char *capability_problem(const Csi__V1__VolumeCapability *c)
 {
-    uint64_t attributes = 0;
+    const char *option;
 
     if (!capability_is_complete(c))
         return "a volume capability with an access type and an access mode is required";
@@ -65,19 +109,24 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c)
         return "the filesystem type must be tercet or empty";
     if (*c->mount->volume_mount_group)
         return "a volume mount group is not supported; set gid in the StorageClass";
-    if (!flags_parse(c->mount, &attributes))
-        return "a mount option is not supported; a volume accepts ro, rw, nosuid, nodev, noexec, noatime, nodiratime and nosymfollow, "
-               "and Tercet's own options belong to the node's mount";
+    option = options_of(c).unsupported;
+    if (option)
+        return tc_asprintf("the mount option '%.*s' is not supported; a volume accepts ro, noexec, noatime, nodiratime, nosymfollow, "
+                           "defaults such as relatime, and one context=LABEL, whereas Tercet's own options belong to the node's mount",
+                           (int)strcspn(option, ",= "), option);
     return NULL;
 }
 
 uint64_t capability_attributes(const Csi__V1__VolumeCapability *c)
 {
     bool reads = c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == MODE(MULTI_NODE_READER_ONLY);
-    uint64_t attributes = reads ? MOUNT_ATTR_RDONLY : 0;
 
-    (void)flags_parse(c->mount, &attributes);
-    return attributes;
+    return options_of(c).attributes | (reads ? MOUNT_ATTR_RDONLY : 0);
+}
+
+const char *capability_context(const Csi__V1__VolumeCapability *c)
+{
+    return options_of(c).context;
 }
 
 bool capability_is_exclusive(const Csi__V1__VolumeCapability *c)

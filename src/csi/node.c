@@ -12,6 +12,7 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/base/log.h"
@@ -38,6 +39,20 @@ static bool reaches_kubelet(const struct target *t)
     return !driver.kubelet_endpoint || (mountinfo_of_fd(t->parent, &parent) && parent.shared);
 }
 
+/* A bind has the SELinux label of its mount. Without SELinux there is none, and context= has no effect, as with mount(8). */
+static int check_context(struct job *j, const struct volume *v)
+{
+    const char *wanted = capability_context(j->publish->volume_capability);
+    char label[PATH_MAX] = "";
+
+    if (wanted && fgetxattr(v->data, "security.selinux", label, sizeof(label) - 1) < 0 && errno != ENODATA && errno != EOPNOTSUPP)
+        return call_fail(j->call, GRPC_UNAVAILABLE, "cannot read the SELinux label of volume %s: %s", v->id, strerror(errno));
+    if (wanted && *label && strcmp(label, wanted) != 0)
+        return call_fail(j->call, GRPC_FAILED_PRECONDITION, "the mount option 'context' cannot change the label %s, which volume %s shares "
+                         "with the node's mount; remove the option, or give it to that mount too", label, v->id);
+    return 0;
+}
+
 /* The MOUNT_ATTR_ flags of the bind: those that the request asks for, and those that it inherits. */
 static int choose_attributes(struct job *j, const struct volume *v, uint64_t *out)
 {
@@ -50,8 +65,8 @@ static int choose_attributes(struct job *j, const struct volume *v, uint64_t *ou
     if (source.read_only && !(*out & MOUNT_ATTR_RDONLY))
         return call_fail(j->call, GRPC_FAILED_PRECONDITION, "cannot publish volume %s for writing: %s is mounted read-only", v->id,
                          v->base);
-    (void)mount_attributes_parse(source.options, out);
-    return 0;
+    *out |= mount_attributes_parse(source.options);
+    return check_context(j, v);
 }
 
 /* A stale bind is covered, so that the local directory below it never shows. The kernel refuses that if its directory was deleted. */
@@ -76,7 +91,7 @@ static int publish_job(struct job *j)
 {
     const Csi__V1__VolumeCapability *capability = j->publish->volume_capability;
     const char *path = j->target.path;
-    uint64_t wanted, present = 0;
+    uint64_t wanted;
     struct mountinfo now;
     enum target_use use;
     struct volume v;
@@ -87,8 +102,7 @@ static int publish_job(struct job *j)
     if (use == TARGET_OTHER_VOLUME || use == TARGET_FOREIGN)
         return call_fail(j->call, GRPC_ALREADY_EXISTS, "something other than volume %s is mounted at %s", v.id, path);
     if (use == TARGET_VOLUME && target_shows(&j->target, v.data, true)) {
-        (void)mount_attributes_parse(now.options, &present);
-        if (present != wanted)
+        if (mount_attributes_parse(now.options) != wanted)
             return call_fail(j->call, GRPC_ALREADY_EXISTS, "volume %s is published at %s with other mount options", v.id, path);
         return 0;
     }

@@ -238,6 +238,22 @@ def usage(n):
     n.unpublish(at)
 
 
+def options(n):
+    def publish(*flags):
+        return n.publish(at, volume_capability=capability(mount_flags=flags))
+    data, at, label = n.volume('options'), n.at('options', 'options'), 'system_u:object_r:container_file_t:s0:c1,c2'
+    for flags, name in ((['ro', 'noexec,wait=5s'], 'wait'), (['relatime,sync,dev'], 'sync'), (['context='], 'context'),
+                        (['context="a,ro'], 'context'), (['context="a"ro'], 'context'), (['context=a', 'context=b'], 'context')):
+        assert "'%s'" % name in fails('FAILED_PRECONDITION', publish, *flags)
+    for _ in range(2):
+        assert mounts(publish('defaults,relatime', 'context="%s",noexec' % label))[0][1] == {'rw', 'nosuid', 'nodev', 'noexec'}
+    n.unpublish(at)
+    os.setxattr(data, 'security.selinux', label.encode())
+    assert label in fails('FAILED_PRECONDITION', publish, 'context=system_u:object_r:nfs_t:s0')
+    publish('context="%s"' % label)
+    n.unpublish(at)
+
+
 def races(n):
     def outcomes(calls):
         return [call.code().name for call in calls]
@@ -459,7 +475,7 @@ def main():
         n = Node(c.start())
         try:
             with n.d:
-                for part in (registration, publishing, refusals, usage, races, kills,
+                for part in (registration, publishing, refusals, usage, options, races, kills,
                              isolation, survival, outages, dead_mount):
                     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
                         began = time.monotonic()
