@@ -24,6 +24,12 @@
 
 static int target_failed(struct call *call, const char *path, int r)
 {
+    const char *pods = strstr(path, "/pods/");
+    int len = pods ? (int)(pods - path) : 0;
+
+    if (r == -ENOENT && pods && access(tc_asprintf("%.*s/pods", len, path), F_OK) < 0)
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "the driver cannot see the kubelet's directory; upgrade the chart with "
+                         "--set kubeletDir=%.*s", len, path);
     if (r == -EINVAL || r == -ENAMETOOLONG || r == -ELOOP)
         return call_fail(call, GRPC_INVALID_ARGUMENT, "invalid target %s: expected an absolute path without symbolic links", path);
     return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot open the parent directory of %s: %s", path, strerror(-r));

@@ -178,7 +178,9 @@ def refusals(n):
                         capability(fs_type='ext4'), capability(volume_mount_group='5'), capability(mount_flags=['suid']),
                         capability(mount_flags=['ro', 'noexec,password=hidden'])):
         assert 'hidden' not in fails('FAILED_PRECONDITION', n.publish, at, volume_capability=unsupported)
-    fails('FAILED_PRECONDITION', n.publish, at, target_path=directory + '/missing/mount')
+    assert 'kubeletDir' not in fails('FAILED_PRECONDITION', n.publish, at, target_path=directory + '/missing/mount')
+    kubelet = n.c.dir + '/snap/kubelet'
+    assert fails('FAILED_PRECONDITION', n.publish, at, target_path=kubelet + '/pods/uid/mount').endswith('kubeletDir=' + kubelet)
     n.d.NodeUnpublishVolume(volume_id='good', target_path=directory + '/missing/mount')
     fails('INVALID_ARGUMENT', n.d.NodeUnpublishVolume, target_path=target)
     fails('INVALID_ARGUMENT', n.d.NodeGetVolumeStats, volume_id='good')

@@ -51,7 +51,7 @@ hostNetwork: true
 # The name under which Kubernetes knows the driver. A second installation needs its own name, root, mount.path and class names.
 driverName: csi.tercet
 
-# The kubelet's --root-dir, without symbolic links.
+# The kubelet's --root-dir, without symbolic links. MicroK8s needs /var/snap/microk8s/common/var/lib/kubelet.
 kubeletDir: /var/lib/kubelet
 
 # The driver's pods on the nodes. The selector and the tolerations also apply to the mount pods, so drain a node before excluding it.
