@@ -6,6 +6,7 @@
 #include <sys/mount.h>
 
 #include "common/base/base.h"
+#include "common/base/units.h"
 
 #define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
 #define CONTEXT "context="
@@ -107,8 +108,8 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c)
         return "this access mode is not supported; use ReadWriteMany, ReadOnlyMany, ReadWriteOnce or ReadWriteOncePod";
     if (*c->mount->fs_type && strcmp(c->mount->fs_type, "tercet") != 0 && strcmp(c->mount->fs_type, "fuse.tercet") != 0)
         return "the filesystem type must be tercet or empty";
-    if (*c->mount->volume_mount_group)
-        return "a volume mount group is not supported; set gid in the StorageClass";
+    if (*c->mount->volume_mount_group && !capability_group(c, &(gid_t){0}))
+        return "the volume mount group (fsGroup) must be a numeric group ID";
     option = options_of(c).unsupported;
     if (option)
         return tc_asprintf("the mount option '%.*s' is not supported; a volume accepts ro, noexec, noatime, nodiratime, nosymfollow, "
@@ -127,6 +128,14 @@ uint64_t capability_attributes(const Csi__V1__VolumeCapability *c)
 const char *capability_context(const Csi__V1__VolumeCapability *c)
 {
     return options_of(c).context;
+}
+
+bool capability_group(const Csi__V1__VolumeCapability *c, gid_t *out)
+{
+    struct parsed group = parse_number(c->mount->volume_mount_group);
+
+    *out = (gid_t)group.value;
+    return !group.error && group.value < UINT32_MAX;
 }
 
 bool capability_is_exclusive(const Csi__V1__VolumeCapability *c)

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "csi/csi.pb-c.h"
 
@@ -16,6 +17,8 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c);
 uint64_t capability_attributes(const Csi__V1__VolumeCapability *c);
 /* The SELinux label that the supported capability @c asks for with context=, or NULL. */
 const char *capability_context(const Csi__V1__VolumeCapability *c);
+/* Whether the supported capability @c carries a pod's fsGroup, which @out then receives. */
+bool capability_group(const Csi__V1__VolumeCapability *c, gid_t *out);
 /* Whether the supported capability @c allows only one target. */
 bool capability_is_exclusive(const Csi__V1__VolumeCapability *c);
 /* The MOUNT_ATTR_ flags for a comma-separated list of options from the mount table. Other options are skipped. */

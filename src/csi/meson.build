@@ -22,6 +22,7 @@ csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'controller/tree.c',
   'controller/volumes.c',
   'dispatch.c',
+  'group.c',
   'grpc.c',
   'identity.c',
   'ids.c',

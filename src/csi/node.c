@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "csi/capability.h"
+#include "csi/group.h"
 #include "csi/job.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
@@ -101,6 +102,7 @@ static int publish_job(struct job *j)
     struct mountinfo now;
     enum target_use use;
     struct volume v;
+    gid_t group;
 
     if (volume_open(j->call, j->volume_id, &v) < 0 || choose_attributes(j, &v, &wanted) < 0 || volume_lock(j->call, &v) < 0)
         return -1;
@@ -115,6 +117,10 @@ static int publish_job(struct job *j)
     if (capability_is_exclusive(capability) && volume_is_published(v.id, v.data))
         return call_fail(j->call, GRPC_FAILED_PRECONDITION, "volume %s is published at another path, and its access mode allows only one",
                          v.id);
+    /* Only the start of a pod changes the group. Otherwise, pods with different groups would take turns whenever they are republished. */
+    if (use == TARGET_FREE && !(wanted & MOUNT_ATTR_RDONLY) && capability_group(capability, &group) &&
+        group_apply(j->call, &v, group) < 0)
+        return -1;
     return bind_volume(j, &v, wanted);
 }
 
@@ -190,6 +196,7 @@ static int get_capabilities(struct call *call, const void *request TC_UNUSED)
         CSI__V1__NODE_SERVICE_CAPABILITY__RPC__TYPE__GET_VOLUME_STATS,
         CSI__V1__NODE_SERVICE_CAPABILITY__RPC__TYPE__VOLUME_CONDITION,
         CSI__V1__NODE_SERVICE_CAPABILITY__RPC__TYPE__SINGLE_NODE_MULTI_WRITER,
+        CSI__V1__NODE_SERVICE_CAPABILITY__RPC__TYPE__VOLUME_MOUNT_GROUP,
     };
     Csi__V1__NodeGetCapabilitiesResponse response = CSI__V1__NODE_GET_CAPABILITIES_RESPONSE__INIT;
     Csi__V1__NodeServiceCapability capabilities[ARRAY_SIZE(types)], *list[ARRAY_SIZE(types)];

@@ -74,7 +74,7 @@ class Node:
 
 def registration(n):
     assert n.d.NodeGetInfo().node_id == 'worker'
-    assert sorted(c.rpc.type for c in n.d.NodeGetCapabilities().capabilities) == [2, 4, 5]
+    assert sorted(c.rpc.type for c in n.d.NodeGetCapabilities().capabilities) == [2, 4, 5, 6]
     path = n.c.dir + '/registration.sock'
     for options in (['--registration=' + path], ['--registration=' + path, '--kubelet-endpoint=relative'], ['--mount-timeout=0']):
         assert subprocess.run(n.driver(*options, name='unused').args, stderr=subprocess.DEVNULL, timeout=60).returncode == 2
@@ -175,7 +175,8 @@ def refusals(n):
                    {'volume_capability': {'access_mode': {'mode': 1}}}):
         fails('INVALID_ARGUMENT', n.publish, at, **fields)
     for unsupported in ({'block': {}, 'access_mode': {'mode': 1}}, capability('MULTI_NODE_SINGLE_WRITER'), capability(99), capability(-1),
-                        capability(fs_type='ext4'), capability(volume_mount_group='5'), capability(mount_flags=['suid']),
+                        capability(fs_type='ext4'), capability(volume_mount_group='staff'), capability(mount_flags=['suid']),
+                        capability(volume_mount_group='-1'), capability(volume_mount_group='4294967295'),
                         capability(mount_flags=['ro', 'noexec,password=hidden'])):
         assert 'hidden' not in fails('FAILED_PRECONDITION', n.publish, at, volume_capability=unsupported)
     assert 'kubeletDir' not in fails('FAILED_PRECONDITION', n.publish, at, target_path=directory + '/missing/mount')
@@ -254,6 +255,38 @@ def options(n):
     assert label in fails('FAILED_PRECONDITION', publish, 'context=system_u:object_r:nfs_t:s0')
     publish('context="%s"' % label)
     n.unpublish(at)
+
+
+def group_and_mode(path):
+    st = os.stat(path)
+    return st.st_gid, st.st_mode & 0o7777
+
+
+def groups(n):
+    def publish(at, group, **fields):
+        return n.publish(at, volume_capability=capability(volume_mount_group=str(group)), **fields)
+    data, one, two = n.volume('group'), n.at('one', 'group'), n.at('two', 'group')
+    os.chmod(data, 0o700)
+    write(data + '/old', '')
+    assert group_and_mode(publish(one, 2000, readonly=True)) == (0, 0o700)
+    n.unpublish(one)
+    for user, at, command in ((1001, one, 'umask 007; mkdir d; echo a >d/f; umask 077; echo >key'), (1002, two, 'echo b >>d/f')):
+        subprocess.run(command, shell=True, check=True, cwd=publish(at, 2000), user=user, group=user, extra_groups=[2000])
+    assert [group_and_mode(data + name) for name in ('', '/d/f', '/key')] == [(2000, 0o2770), (2000, 0o660), (2000, 0o600)]
+    assert os.stat(data + '/old').st_gid == 0
+    n.unpublish(two)
+    publish(two, 3000)
+    assert group_and_mode(publish(one, 2000)) == (3000, 0o2770)  # Republishing changes nothing.
+    n.unpublish(one)
+    n.unpublish(two)
+
+    data, at = n.volume('database'), n.at('one', 'database')
+    for before, after in ((0o700, 0o2770), (0o700, 0o2700), (0o750, 0o2750), (0o755, 0o2775)):  # It is empty only at first.
+        os.chown(data, 999, 0)
+        os.chmod(data, before)
+        write(publish(at, 999) + '/PG_VERSION', '')
+        assert group_and_mode(data) == (999, after)
+        n.unpublish(at)
 
 
 def races(n):
@@ -477,7 +510,7 @@ def main():
         n = Node(c.start())
         try:
             with n.d:
-                for part in (registration, publishing, refusals, usage, options, races, kills,
+                for part in (registration, publishing, refusals, usage, options, groups, races, kills,
                              isolation, survival, outages, dead_mount):
                     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
                         began = time.monotonic()

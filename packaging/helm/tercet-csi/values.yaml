@@ -107,7 +107,7 @@ storageClass:
   default: false # whether claims that name no class get this one
   reclaimPolicy: Delete # or Retain
   # The owner and the mode of a new volume's top directory, and how long its deleted files stay in the trash (a duration, or "off").
-  # Quote mode and trash, or use --set-string. A pod's fsGroup does not change the ownership of a volume.
+  # Quote mode and trash, or use --set-string. A pod's fsGroup replaces the gid, and adds permissions for that group.
   parameters: {} # for example, {uid: 1000, gid: 1000, mode: "0770", trash: "1d"}
 
 # This class is created only together with the snapshotter.
