@@ -47,6 +47,7 @@ struct driver {
     const char *registration;     /* the path of the socket for the kubelet's plugin registration, or NULL */
     const char *kubelet_endpoint; /* the path of the CSI socket as the kubelet sees it; set together with @registration */
     uint64_t timeout_s;           /* how long the node service waits for the mount */
+    const char *static_mount;     /* the mount point below which static volumes lie, or NULL */
 };
 extern struct driver driver;
 

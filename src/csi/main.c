@@ -12,6 +12,7 @@
 #include "csi/identity.h"
 #include "csi/node.h"
 #include "csi/server.h"
+#include "csi/static.h"
 
 #define DEFAULT_NAME "csi.tercet"
 #define NODE_NAME_MAX 256 /* CSI's limit on the ID of a node */
@@ -58,6 +59,18 @@ static int check_options(const struct cli *cli, const char *endpoint)
 }
 
 /* Returns 0 or an exit status. */
+static int set_static_rules(const struct cli *cli, const char *rules)
+{
+    const char *problem = rules ? static_rules_parse(rules) : NULL;
+
+    if (!rules != !driver.static_mount || (rules && !driver.node))
+        return cli_usage_error(cli, "--static-mount and --static-dirs must be given together, and with --node");
+    if (rules && driver.static_mount[0] != '/')
+        return cli_usage_error(cli, "invalid --static-mount %s: expected an absolute path", cli_quote(driver.static_mount));
+    return problem ? cli_usage_error(cli, "invalid --static-dirs %s: %s", cli_quote(rules), problem) : 0;
+}
+
+/* Returns 0 or an exit status. */
 static int listen_on(const struct cli *cli, const char *path, const struct service *const *services)
 {
     int r = server_listen(path, services);
@@ -92,7 +105,7 @@ static int run(const struct cli *cli)
 
 int main(int argc, char **argv)
 {
-    const char *endpoint = getenv("CSI_ENDPOINT");
+    const char *endpoint = getenv("CSI_ENDPOINT"), *static_rules = NULL;
     const struct cli_option options[] = {
         {.name = "endpoint", .value = "SOCKET", .text = "listen on this Unix socket", .by_default = "$CSI_ENDPOINT", .string = &endpoint},
         {.name = "root", .value = "DIR", .text = "keep the volumes in this directory of a Tercet mount", .string = &driver.root},
@@ -102,6 +115,9 @@ int main(int argc, char **argv)
          .string = &driver.registration},
         {.name = "kubelet-endpoint", .value = "PATH", .text = "the path of the endpoint as the kubelet sees it",
          .string = &driver.kubelet_endpoint},
+        {.name = "static-mount", .value = "DIR", .text = "find static volumes on this Tercet mount", .string = &driver.static_mount},
+        {.name = "static-dirs", .value = "LIST", .text = "allow these static volumes, such as /datasets:ro,/projects:rw,/k8s:none",
+         .string = &static_rules},
         {.name = "mount-timeout", .value = "DURATION", .text = "how long a node waits for its mount", .by_default = "30s",
          .number = &driver.timeout_s, .unit_ns = NS_PER_S},
         {.name = "name", .value = "DRIVER", .text = "the name of the driver", .by_default = DEFAULT_NAME, .string = &driver.name},
@@ -123,5 +139,6 @@ int main(int argc, char **argv)
     if (!cli_parse(&cli, argc, argv, &status))
         return status;
     status = check_options(&cli, endpoint);
+    status = status != CLI_OK ? status : set_static_rules(&cli, static_rules);
     return status != CLI_OK ? status : run(&cli);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The CSI node service. It publishes a volume by binding ROOT/volumes/ID/data of the node's mount, so the driver runs no FUSE daemon and
+ * The CSI node service. It publishes a volume by binding its directory on the node's mount, so the driver runs no FUSE daemon and
  * its binds outlive it. Each call changes the mount table in single steps, and can therefore be killed and repeated at any point.
  *
  * A call locks its target rather than its volume, so that the pods of one volume start in parallel. Whatever may wait for the servers runs
@@ -19,7 +19,9 @@
 #include "common/config/cli.h"
 #include "csi/capability.h"
 #include "csi/group.h"
+#include "csi/ids.h"
 #include "csi/job.h"
+#include "csi/static.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
 
@@ -60,13 +62,16 @@ static int check_context(struct job *j, const struct volume *v)
     return 0;
 }
 
-/* The MOUNT_ATTR_ flags of the bind: those that the request asks for, and those that it inherits. */
-static int choose_attributes(struct job *j, const struct volume *v, uint64_t *out)
+/* Opens the volume if it can be published as requested. @out receives the bind's MOUNT_ATTR_ flags, including those that it inherits. */
+static int open_source(struct job *j, struct volume *v, uint64_t *out)
 {
+    const char *id = j->volume_id;
     struct mountinfo source;
 
     *out = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | capability_attributes(j->publish->volume_capability);
     *out |= j->publish->readonly ? MOUNT_ATTR_RDONLY : 0;
+    if ((id_is_static(id) ? static_open(j->call, id, !(*out & MOUNT_ATTR_RDONLY), v) : volume_open(j->call, id, v)) < 0)
+        return -1;
     if (!mountinfo_of_fd(v->data, &source))
         return call_fail(j->call, GRPC_UNAVAILABLE, "the root directory %s has been unmounted", v->base);
     if (source.read_only && !(*out & MOUNT_ATTR_RDONLY))
@@ -104,7 +109,7 @@ static int publish_job(struct job *j)
     struct volume v;
     gid_t group;
 
-    if (volume_open(j->call, j->volume_id, &v) < 0 || choose_attributes(j, &v, &wanted) < 0 || volume_lock(j->call, &v) < 0)
+    if (open_source(j, &v, &wanted) < 0 || volume_lock(j->call, &v) < 0)
         return -1;
     use = target_use(&j->target, v.id, &now);
     if (use == TARGET_OTHER_VOLUME || use == TARGET_FOREIGN)
@@ -118,7 +123,7 @@ static int publish_job(struct job *j)
         return call_fail(j->call, GRPC_FAILED_PRECONDITION, "volume %s is published at another path, and its access mode allows only one",
                          v.id);
     /* Only the start of a pod changes the group. Otherwise, pods with different groups would take turns whenever they are republished. */
-    if (use == TARGET_FREE && !(wanted & MOUNT_ATTR_RDONLY) && capability_group(capability, &group) &&
+    if (use == TARGET_FREE && !(wanted & MOUNT_ATTR_RDONLY) && !id_is_static(v.id) && capability_group(capability, &group) &&
         group_apply(j->call, &v, group) < 0)
         return -1;
     return bind_volume(j, &v, wanted);

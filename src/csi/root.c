@@ -10,33 +10,38 @@
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
 
-static int root_failed(struct call *call, int error)
+static int root_failed(struct call *call, const char *path, int error)
 {
     if (error == ENOTCONN || error == ECONNABORTED)
-        return call_fail(call, GRPC_UNAVAILABLE, "the Tercet mount of %s has lost its daemon; mount it again", driver.root);
+        return call_fail(call, GRPC_UNAVAILABLE, "the Tercet mount of %s has lost its daemon; mount it again", path);
     return call_fail(call, GRPC_UNAVAILABLE, "cannot open the root directory %s: %s; check that Tercet is mounted and has this directory",
-                     driver.root, strerror(error));
+                     path, strerror(error));
 }
 
-static int root_check(struct call *call, int fd)
+static int root_check(struct call *call, const char *path, int fd)
 {
     struct tercet_about about;
     struct mountinfo mount;
 
     if (!mountinfo_of_fd(fd, &mount) || strcmp(mount.type, "fuse.tercet") != 0)
-        return call_fail(call, GRPC_UNAVAILABLE, "the root directory %s is not on a Tercet mount; mount Tercet there", driver.root);
-    return ioctl(fd, TERCET_IOC_ABOUT, &about) < 0 ? root_failed(call, errno) : 0;
+        return call_fail(call, GRPC_UNAVAILABLE, "the root directory %s is not on a Tercet mount; mount Tercet there", path);
+    return ioctl(fd, TERCET_IOC_ABOUT, &about) < 0 ? root_failed(call, path, errno) : 0;
 }
 
-int root_open(struct call *call)
+int root_open_at(struct call *call, const char *path)
 {
-    int fd = open(driver.root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0)
-        return root_failed(call, errno);
-    if (root_check(call, fd) < 0) {
+        return root_failed(call, path, errno);
+    if (root_check(call, path, fd) < 0) {
         (void)close(fd);
         return -1;
     }
     return fd;
+}
+
+int root_open(struct call *call)
+{
+    return root_open_at(call, driver.root);
 }

@@ -9,3 +9,5 @@
  * UNAVAILABLE and returns -1. It blocks while the mount waits for its servers.
  */
 int root_open(struct call *call);
+/* The same for another directory that holds volumes. */
+int root_open_at(struct call *call, const char *path);

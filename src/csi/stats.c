@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "common/wire/schema.h"
+#include "csi/ids.h"
 #include "csi/job.h"
 #include "csi/node.h"
 #include "csi/volume.h"
@@ -25,14 +27,14 @@ static Csi__V1__VolumeUsage *usage_of(Csi__V1__VolumeUsage__Unit unit, uint64_t 
     return u;
 }
 
-/* Without @figures, the volume is abnormal. */
-static int stats_reply(struct call *call, const struct statvfs *figures, const char *message)
+/* @figures is NULL if they are unknown. */
+static int stats_reply(struct call *call, bool abnormal, const struct statvfs *figures, const char *message)
 {
     Csi__V1__NodeGetVolumeStatsResponse response = CSI__V1__NODE_GET_VOLUME_STATS_RESPONSE__INIT;
     Csi__V1__VolumeCondition condition = CSI__V1__VOLUME_CONDITION__INIT;
     Csi__V1__VolumeUsage *usage[2];
 
-    condition.abnormal = !figures;
+    condition.abnormal = abnormal;
     condition.message = tc_strdup(message);
     response.volume_condition = &condition;
     if (figures) {
@@ -42,6 +44,41 @@ static int stats_reply(struct call *call, const struct statvfs *figures, const c
         response.n_usage = figures->f_favail == TERCET_FILES_UNLIMITED ? 1 : 2; /* Without a limit, all of the cluster's files count. */
     }
     return call_reply(call, &response.base);
+}
+
+/* Asks for the sums of @dir, followed by the quotas that apply to it. Returns false if the leader does not have them. */
+static bool ask_usage(int dir, struct wire_arena *arena, struct usage_res *out)
+{
+    struct buf *request = wire_encode(&usage_req_schema, &(struct usage_req){.above = true});
+    static struct tercet_message m; /* The reply points into it. */
+
+    m = (struct tercet_message){.type = MSG_USAGE, .len = request->len};
+    memcpy(m.body, request->data, request->len);
+    buf_unref(request);
+    return ioctl(dir, TERCET_IOC_TRASH, &m) == 0 && m.status == 0 &&
+           wire_decode(slice_of(m.body, m.len), &usage_res_schema, arena, out) == 0 && !out->counting && out->items.n > 0 &&
+           out->items.items[0].status == 0;
+}
+
+/* Unless @dir has a limit of its own, statfs(2) also counts its neighbors. Its size is then what it holds plus what is available. */
+static bool narrow_to_directory(int dir, struct statvfs *figures)
+{
+    struct usage_item sums, own = {0};
+    struct wire_arena arena = {0};
+    struct usage_res res;
+
+    if (!ask_usage(dir, &arena, &res))
+        return false;
+    sums = res.items.items[0];
+    if (res.items.n > 1 && res.items.items[1].ino == sums.ino)
+        own = res.items.items[1];
+    if (!own.hard_bytes) {
+        figures->f_bfree = figures->f_bavail;
+        figures->f_blocks = figures->f_bavail + (sums.bytes + figures->f_frsize - 1) / figures->f_frsize;
+    }
+    if (!own.hard_files)
+        figures->f_files = figures->f_ffree + sums.files + sums.dirs;
+    return true;
 }
 
 /* During an outage, statfs(2) returns the last known figures. Only the lookup of the volume shows whether the servers answer. */
@@ -58,7 +95,9 @@ static int stats_job(struct job *j)
         return -1;
     if (!target_shows(&j->target, v.data, false))
         return call_fail(j->call, GRPC_NOT_FOUND, "the published directory has been deleted or replaced");
-    return stats_reply(j->call, &figures, "the volume is available");
+    if (id_is_static(v.id) && !narrow_to_directory(v.data, &figures))
+        return stats_reply(j->call, false, NULL, "the volume is available, but its usage is unknown; see tercet usage");
+    return stats_reply(j->call, false, &figures, "the volume is available");
 }
 
 int node_get_volume_stats(struct call *call, const void *request)
@@ -71,5 +110,5 @@ int node_get_volume_stats(struct call *call, const void *request)
         return call_fail(call, GRPC_INVALID_ARGUMENT, "a volume ID and a volume path are required");
     if (target_open(q->volume_path, &j.target) < 0 || target_use(&j.target, q->volume_id, &now) != TARGET_VOLUME)
         return call_fail(call, GRPC_NOT_FOUND, "volume %s is not published at %s", q->volume_id, q->volume_path);
-    return job_run(&j, stats_job, driver.timeout_s * 1000 / STATS_TIMEOUT_SHARE) < 0 ? stats_reply(call, NULL, call_error(call)) : 0;
+    return job_run(&j, stats_job, driver.timeout_s * 1000 / STATS_TIMEOUT_SHARE) < 0 ? stats_reply(call, true, NULL, call_error(call)) : 0;
 }

@@ -11,6 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "csi/ids.h"
+
 int target_open(const char *path, struct target *out)
 {
     struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
@@ -77,12 +79,20 @@ static bool volume_of(const struct mountinfo *m, char out[NAME_MAX + 1])
     return *out || cut_suffix(path, "/deleted");
 }
 
+/* Users can rename a static volume's directory while it is published, so its bind may show any path. */
+static bool may_be_static(const struct mountinfo *m)
+{
+    return strcmp(m->type, "fuse.tercet") == 0 && strcmp(m->root, "/") != 0;
+}
+
 enum target_use target_use(const struct target *t, const char *volume_id, struct mountinfo *out)
 {
     char id[NAME_MAX + 1];
 
     if (!mountinfo_find(t->path, out))
         return TARGET_FREE;
+    if (id_is_static(volume_id))
+        return may_be_static(out) ? TARGET_VOLUME : TARGET_FOREIGN;
     if (!volume_of(out, id))
         return TARGET_FOREIGN;
     return !*id || strcmp(id, volume_id) == 0 ? TARGET_VOLUME : TARGET_OTHER_VOLUME;
@@ -110,8 +120,11 @@ bool volume_is_published(const char *volume_id, int data)
     struct mountinfo m;
     bool found = false;
 
-    while (table && !found && mountinfo_next(table, &m))
-        found = volume_of(&m, id) && strcmp(id, volume_id) == 0 && path_shows(AT_FDCWD, m.dir, data, true);
+    while (table && !found && mountinfo_next(table, &m)) {
+        bool candidate = id_is_static(volume_id) ? may_be_static(&m) : volume_of(&m, id) && strcmp(id, volume_id) == 0;
+
+        found = candidate && path_shows(AT_FDCWD, m.dir, data, true);
+    }
     if (table)
         (void)fclose(table);
     return found;

@@ -16,7 +16,7 @@ struct target {
 
 enum target_use {
     TARGET_FREE,
-    TARGET_VOLUME,       /* the volume in question, or one that has been deleted and can no longer be told from it */
+    TARGET_VOLUME,       /* the volume in question, or one that cannot be told from it after a deletion or a rename */
     TARGET_OTHER_VOLUME,
     TARGET_FOREIGN,      /* a mount that the driver did not make */
 };

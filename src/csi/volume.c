@@ -23,12 +23,27 @@ static int open_below(int dir, const char *path)
 /* Explains errno after an attempt to open the directory at @path. */
 static int open_failed(struct call *call, const char *id, const char *path)
 {
-    if (errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EXDEV)
+    if (errno == ELOOP || errno == EXDEV)
+        return call_fail(call, GRPC_NOT_FOUND, "cannot open volume %s: %s leads through a symbolic link or another mount", id, path);
+    if (errno == ENOENT || errno == ENOTDIR)
         return call_fail(call, GRPC_NOT_FOUND, "volume %s does not exist: %s is not a directory on the Tercet mount", id, path);
     return call_fail(call, GRPC_UNAVAILABLE, "cannot open volume %s: %s", id, strerror(errno));
 }
 
-int volume_open(struct call *call, const char *id, struct volume *out)
+/* A pod may have any directory of the mount but its root, so all static volumes share that one as their guard. */
+static int open_static(struct call *call, const char *id, struct volume *out)
+{
+    *out = (struct volume){.id = id, .base = driver.static_mount, .data = -1, .guard = -1};
+    if (!driver.static_mount || !id_is_plain_path(id))
+        return call_fail(call, GRPC_NOT_FOUND, "there is no volume with the ID '%s'", id);
+    out->guard = root_open_at(call, driver.static_mount);
+    if (out->guard < 0)
+        return -1;
+    out->data = open_below(out->guard, id + 1);
+    return out->data < 0 ? open_failed(call, id, id) : 0;
+}
+
+static int open_provisioned(struct call *call, const char *id, struct volume *out)
 {
     int root = root_open(call);
 
@@ -40,6 +55,11 @@ int volume_open(struct call *call, const char *id, struct volume *out)
     out->guard = open_below(root, tc_asprintf("volumes/%s", id));
     out->data = out->guard < 0 ? -1 : open_below(out->guard, "data");
     return out->data < 0 ? open_failed(call, id, tc_asprintf("%s/volumes/%s/data", driver.root, id)) : 0;
+}
+
+int volume_open(struct call *call, const char *id, struct volume *out)
+{
+    return id_is_static(id) ? open_static(call, id, out) : open_provisioned(call, id, out);
 }
 
 /* The lock of a directory is local to its mount. */

@@ -14,7 +14,7 @@ struct volume {
     int guard;        /* a directory above it that no pod can reach, and therefore none can lock */
 };
 
-/* Follows neither symbolic links nor mounts. */
+/* Follows neither symbolic links nor mounts. It does not ask whether a static volume may be published (static.h). */
 TC_MUST_CHECK int volume_open(struct call *call, const char *id, struct volume *out);
 /* Excludes this node's other jobs for the volume until the process exits. */
 TC_MUST_CHECK int volume_lock(struct call *call, const struct volume *v);

@@ -65,6 +65,7 @@ default_tests = [
   'snapdir',
   'confinement',
   'csi-node',
+  'csi-static',
   'foreign-paths',
   'snapshot-admin',
   'schedule',
@@ -269,7 +270,7 @@ sanitized_tests += ['csi-node', 's3-versions']
 # These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
 ram_tests = [
   's3-reads', 's3-versions',
-  'csi-node', 'versions-kept',
+  'csi-node', 'csi-static', 'versions-kept',
   'locked-backups',
   'bucket-history', 'snapshot-locks',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',

@@ -129,6 +129,9 @@ int tree_need_volume(struct call *call, const char *id)
 {
     int r = tree_has_volume(call, id);
 
+    if (id_is_static(id))
+        return call_fail(call, GRPC_INVALID_ARGUMENT, "%s is a static volume, which the controller does not manage; use tercet quota, "
+                         "tercet snapshot or tercet clone on its directory", id);
     return r == 0 ? call_fail(call, GRPC_NOT_FOUND, "volume %s does not exist", id) : MIN(r, 0);
 }
 
