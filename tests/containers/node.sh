@@ -5,6 +5,8 @@
 #
 #   prepare_root    runs in the new root directory, before that becomes /
 #   node_boot       runs on the node, and starts its services
+#
+# A second node in the subdirectory "worker" is stopped together with the first.
 
 self=$(realpath "$0")
 source_tree=$(realpath -m "$self/../../..")
@@ -59,11 +61,18 @@ cmd_start() {
     stopped || die "the node in $dir is already running; run '$0 stop', or choose another with TERCET_NODE_DIR"
     cmd_stop
     rm -f "$root"/var/log/{containerd,coredns,etcd,kube*,podman}.log
+    trap cmd_stop EXIT
+    power_on
+    cmd_run one-node node-boot </dev/null
+    trap - EXIT
+}
+
+# Creates the cgroup and the namespaces, in which only init runs at first.
+power_on() {
     local hierarchy cgroup
     hierarchy=$(findmnt -fn -t cgroup2 -o TARGET) || die "cgroup2 is not mounted"
     cgroup=$(mktemp -d "$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/$kind.XXXXXX")
     echo "$cgroup" >"$dir/cgroup"
-    trap cmd_stop EXIT
     install "$self" "$root/usr/sbin/one-node"
     install -m 644 "${self%/*}/node.sh" "$root/usr/sbin/"
     : >"$root/var/log/init.log"
@@ -73,8 +82,6 @@ cmd_start() {
     ) </dev/null >"$root/var/log/init.log" 2>&1 &
     wait_for "the namespaces" grep -qx ready "$root/var/log/init.log"
     pgrep -P $! >"$dir/pid"
-    cmd_run one-node node-boot </dev/null
-    trap - EXIT
 }
 
 cmd_run() (
@@ -83,7 +90,7 @@ cmd_run() (
     exec nsenter --target "$(<"$dir/pid")" --mount --net --pid --uts --ipc --cgroup --wd "${node_env[@]}" "$@"
 )
 
-cmd_stop() {
+power_off() {
     if running; then
         echo 1 >"$(<"$dir/cgroup")/cgroup.kill"
         wait_for "the node's processes to end" stopped
@@ -91,8 +98,13 @@ cmd_stop() {
     if [ -s "$dir/cgroup" ] && [ -d "$(<"$dir/cgroup")" ]; then
         find "$(<"$dir/cgroup")" -depth -type d -delete
     fi
-    rm -rf --one-file-system "$dir"/{cgroup,pid} "$root"/var/lib/{cluster,cni,containerd,containers,kubelet,tercet*} \
-        "$root"/var/log/{pods,containers}
+    rm -f "$dir"/{cgroup,pid}
+}
+
+cmd_stop() {
+    [ ! -d "$dir/worker" ] || TERCET_NODE_DIR=$dir/worker "$self" stop
+    power_off
+    rm -rf --one-file-system "$root"/var/lib/{cluster,cni,containerd,containers,kubelet,tercet*} "$root"/var/log/{pods,containers}
 }
 
 # On the node
@@ -121,13 +133,13 @@ daemon() {
     echo $! >"/run/$1.pid"
 }
 
-# The first argument lists the script's own commands, each of which runs its function node_COMMAND on the node.
+# A command runs the function cmd_COMMAND on the machine. Those that the first argument lists run node_COMMAND on the node instead.
 main() {
     local own=" $1 " command=${2:-}
     shift
     [ $# -eq 0 ] || [ $EUID -eq 0 ] || die "the node needs root"
-    if [[ " install start run stop " == *" $command "* ]]; then
-        "cmd_$command" "${@:2}"
+    if declare -F "cmd_${command//-/_}" >/dev/null; then
+        "cmd_${command//-/_}" "${@:2}"
     elif [[ $own == *" $command "* ]]; then
         cmd_run one-node "node-$command" "${@:2}"
     elif [[ $command == node-init && $$ -eq 1 ]]; then
