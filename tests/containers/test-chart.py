@@ -2,55 +2,23 @@
 # SPDX-License-Identifier: Apache-2.0
 """Installs the Helm chart on a real Kubernetes node, and uses its volumes while everything around them is replaced or killed.
 
-Run it with `tools/test-containers chart`. The Tercet servers are ordinary processes in the node's network namespace. No package provides
-the sidecars, so this test does the provisioner's work: it calls the controller, and creates the PersistentVolumes.
+Run it with `tools/test-containers chart`.
 """
-import contextlib, glob, io, json, os, re, signal, tarfile, tempfile
+import contextlib, glob, io, os, re, signal, tarfile, tempfile
 
 from cases import SOURCE, case
-from cluster import BUILD, Cluster, read, sh, wait_until, write
-from csi import Client, capability
-from kubernetes_node import ADDRESS, BUSYBOX, Node
+from chart import CHART, MIB, MOUNT_POINT, NAMESPACE, ROOT, Installation, Servers, Writer, restarts
+from cluster import BUILD, read, sh, wait_until, write
+from kubernetes_node import Node
 
-CHART = 'packaging/helm/tercet-csi'
-NAMESPACE = 'tercet-csi'
 VERSION = re.search(r"\bversion: '(.*)'", read(SOURCE + '/meson.build'))[1]
-ROOT = '''/a b/it's "$(SERVERS)" $$ `false`; #{{x}}'''  # This must stay text for Helm, YAML, the kubelet and the shell.
-MOUNT_POINT = '/var/lib/tercet-csi/root'
-MIB = 1 << 20
-# Appends the numbers from 1 through a single open file, and calls fsync on it after each. Any error ends the pod.
-WRITER = '''exec 3>/data/$HOSTNAME; n=0
-until [ -e /tmp/stop ]; do
-    n=$((n + 1)); echo $n | dd conv=fsync status=none >&3; echo $n >/tmp/new; mv /tmp/new /tmp/count; sleep 0.2
-done
-exec 3>&-; touch /tmp/stopped; exec sleep 9999'''
 
 
-class Servers(Cluster):
-    def __init__(self, node):
-        self.network = node.path('').removesuffix('/root') + '/ns/net'
-        super().__init__(cluster_conf='pg_count=64')
-
-    def endpoint(self, name, port):
-        return 'tcp://%s:%d' % (ADDRESS, port)
-
-    def within(self, name):
-        return ['nsenter', '--net=' + self.network]
-
-    def addresses(self):
-        return re.findall(r'\[meta\.\d\]\nendpoint=tcp://(.*)', read(self.conf))
-
-    def new_key(self, *args):
-        return re.search(r'^tercet-client .*\n', self.tercet('key', 'add', *args).stdout, re.M)[0]
-
-
-class Installation:
+class Site(Installation):
     def __init__(self, node, servers, work):
-        self.node, self.servers, self.work, self.clients = node, servers, work, {}
-        self.node_key = servers.new_key('nodes')
-        node.kubectl('create', 'namespace', NAMESPACE)
-        for name, key in ('controller', servers.new_key('controller', '--admin')), ('node', self.node_key):
-            self.kubectl('create', 'secret', 'generic', 'tercet-csi-' + name, '--from-file=key=/dev/stdin', input=key)
+        super().__init__(node, servers, work)
+        self.clients = {}
+        self.create_secrets()
         self.import_images()
 
     def import_images(self):
@@ -76,41 +44,17 @@ class Installation:
                     t.addfile(link)
             self.node.import_image('tercet:' + tag, tar)
 
-    def kubectl(self, *args, **options):
-        return self.node.kubectl('-n', NAMESPACE, *args, **options)
-
-    def helm(self, verb, *args, chart=CHART):
-        values = {'servers': self.servers.addresses(), 'root': ROOT,
-                  'sidecars': {name: {'enabled': False} for name in ('provisioner', 'resizer', 'snapshotter')}}
-        return self.node.helm(verb, 'tercet-csi', chart, '-n', NAMESPACE, '--timeout=280s', '-f', '-', *args, input=json.dumps(values))
-
-    def pods(self, component):
-        return self.node.get('pods', '-n', NAMESPACE, '-l', 'app.kubernetes.io/component=' + component)['items']
-
-    def pod(self, component):
-        [pod] = self.pods(component)
-        return pod
-
-    def wait_ready(self, *components):
-        for component in components:
-            self.node.wait_ready('pod', '-n', NAMESPACE, '-l', 'app.kubernetes.io/component=' + component)
-
-    def replace(self, component):
-        self.kubectl('delete', 'pod', '-l', 'app.kubernetes.io/component=' + component)
-        self.wait_ready(component)
-
     def restarts(self, component):
-        return sum(c['restartCount'] for c in self.pod(component)['status']['containerStatuses'])
+        return restarts(self.pod(component))
 
     def processes(self, argument):
         """The IDs, as this process sees them, of the node's FUSE daemon and supervisor whose command line has @argument."""
-        cgroup = read(os.path.dirname(self.servers.network) + '/../cgroup').split('0::')[1].strip()
         found = []
-        for pid in filter(str.isdigit, os.listdir('/proc')):
+        for pid in self.node.processes():
             with contextlib.suppress(OSError, UnicodeError):
                 argv = read('/proc/%s/cmdline' % pid).split('\0')
-                if argv[0].endswith('tercet-fuse') and argument in argv and '0::' + cgroup in read('/proc/%s/cgroup' % pid):
-                    found.append(int(pid))
+                if argv[0].endswith('tercet-fuse') and argument in argv:
+                    found.append(pid)
         return found
 
     def kill_mount(self, mount_point):
@@ -132,79 +76,6 @@ class Installation:
         with open('/proc/%d/exe' % self.daemon(), 'rb') as f:
             running = f.read()
         return next(tag for tag, client in self.clients.items() if client == running)
-
-    def mounts(self):
-        """The mount points of Tercet on the node."""
-        return self.node.attempt('findmnt', '-rn', '-t', 'fuse.tercet', '-o', 'TARGET').stdout.split()
-
-    def controller(self):
-        link = self.work + '/socket'  # The real path is too long for a socket address.
-        with contextlib.suppress(FileNotFoundError):
-            os.unlink(link)
-        directory = '/var/lib/kubelet/pods/%s/volumes/kubernetes.io~empty-dir/socket' % self.pod('controller')['metadata']['uid']
-        os.symlink(self.node.path(directory), link)
-        return Client(link + '/csi.sock')
-
-    def claim(self, name, size, **parameters):
-        volume = self.controller().CreateVolume(name=name, capacity_range={'required_bytes': size}, volume_capabilities=[capability()],
-                                                parameters=parameters).volume
-        common = {'accessModes': ['ReadWriteMany'], 'storageClassName': 'tercet'}
-        source = {'driver': 'csi.tercet', 'volumeHandle': volume.volume_id, 'volumeAttributes': dict(volume.volume_context)}
-        self.node.apply(resource('PersistentVolume', name, capacity={'storage': size}, csi=source, **common),
-                        resource('PersistentVolumeClaim', name, volumeName=name, resources={'requests': {'storage': size}}, **common))
-        return volume.volume_id
-
-    def start(self, name, claim, script='exec sleep 9999', security=None, source=None, **mount):
-        container = {'name': 'main', 'image': BUSYBOX, 'command': ['sh', '-ec', script.replace('$', '$$')],
-                     'volumeMounts': [{'name': 'data', 'mountPath': '/data', **mount}]}
-        self.node.apply(resource('Pod', name, containers=[container], restartPolicy='Never', terminationGracePeriodSeconds=1,
-                                 securityContext=security or {},
-                                 volumes=[{'name': 'data', 'persistentVolumeClaim': {'claimName': claim, **(source or {})}}]))
-
-    def wait(self, *names):
-        self.node.wait_ready(*('pod/' + name for name in names))
-
-    def run(self, pod, script):
-        return self.node.kubectl('exec', pod, '--', 'sh', '-ec', script)
-
-    def refused(self, pod, script, message):
-        p = self.node.attempt('kubectl', 'exec', pod, '--', 'sh', '-ec', script)
-        assert p.returncode != 0 and message in p.stderr, (script, p)
-
-    def delete(self, *pods):
-        self.node.kubectl('delete', 'pod', *pods)
-
-    def wait_event(self, reason, pod, text=''):
-        selector = '--field-selector=reason=%s,involvedObject.name=%s' % (reason, pod)
-        wait_until('%s for %s' % (reason, pod), lambda: any(text in e['message'] for e in self.node.get('events', '-A', selector)['items']),
-                   180, 1)
-
-
-class Writer:
-    def __init__(self, k, name):
-        self.k, self.name = k, name
-        k.start(name, 'shared', WRITER)
-        k.wait(name)
-        wait_until('the first write', self.count, 120, 0.5)
-
-    def count(self):
-        return int(self.k.run(self.name, 'cat /tmp/count'))
-
-    def continues(self):
-        """The second write from now must have begun after whatever the test has just done."""
-        before = self.count()
-        wait_until('further writes', lambda: self.count() >= before + 2, 120, 0.5)
-
-    def finish(self):
-        """Compares the file through another mount."""
-        self.k.run(self.name, 'touch /tmp/stop; until [ -e /tmp/stopped ]; do sleep 0.1; done')
-        [path] = glob.glob('%s/volumes/*/data/%s' % (glob.escape(self.k.servers.mounts[0].path + ROOT), self.name))
-        assert read(path) == ''.join('%d\n' % n for n in range(1, self.count() + 1))
-        self.k.delete(self.name)
-
-
-def resource(kind, name, **spec):
-    return {'apiVersion': 'v1', 'kind': kind, 'metadata': {'name': name}, 'spec': spec}
 
 
 def check_values(k):
@@ -279,7 +150,7 @@ def check_volumes(k):
         k.run('any-user', 'touch /data/by-any-user')
     with case('deleting pods removes their mounts and keeps the data'):
         k.delete('--all')
-        assert k.mounts() == [MOUNT_POINT], k.mounts()
+        assert k.node.mounts() == [MOUNT_POINT], k.node.mounts()
         k.start('one', 'shared')
         k.wait('one')
         assert k.run('one', 'cat /data/file') == 'first\nsecond\n'
@@ -339,7 +210,7 @@ def check_writer(k):
     with case('replacing the mount pod of the drained node completes that upgrade'):
         k.replace('mount')
         k.wait_ready('node')
-        assert k.client_tag() == 'incompatible' and k.mounts() == [MOUNT_POINT]
+        assert k.client_tag() == 'incompatible' and k.node.mounts() == [MOUNT_POINT]
 
 
 def check_dead_mount(k):
@@ -353,7 +224,7 @@ def check_dead_mount(k):
         assert k.run('after', 'cat /data/file') == 'first\nsecond\n'
         k.refused('before', 'cat /data/file', 'not connected')
         k.delete('before', 'after')
-        assert k.mounts() == [MOUNT_POINT], k.mounts()
+        assert k.node.mounts() == [MOUNT_POINT], k.node.mounts()
 
 
 def check_host_mode(k):
@@ -362,7 +233,7 @@ def check_host_mode(k):
     with case('with the root unmounted, a pod does not start and nothing is written locally'):
         k.helm('upgrade', '--wait', '--set', 'mount.mode=host')
         k.kubectl('delete', 'daemonset', 'tercet-csi-mount', '--cascade=foreground')
-        assert k.mounts() == []
+        assert k.node.mounts() == []
         k.start('early', 'shared', 'touch /data/early; exec sleep 9999')
         k.wait_event('FailedMount', 'early', 'Tercet mount')
         assert k.node.get('pod', 'early')['status']['phase'] == 'Pending'
@@ -392,7 +263,7 @@ def check_host_mode(k):
 def main():
     with Node() as node, Servers(node) as servers, tempfile.TemporaryDirectory(prefix='tercet-chart-') as work:
         servers.start().mount()
-        k = Installation(node, servers, work)
+        k = Site(node, servers, work)
         check_values(k)
         with case('the chart installs, creates its root and starts each pod once'):
             k.helm('install', '--wait')
