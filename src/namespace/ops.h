@@ -18,6 +18,7 @@
  */
 #pragma once
 
+#include "common/wire/owners.h"
 #include "common/wire/retention.h"
 #include "common/wire/schema.h"
 #include "common/wire/versioning.h"
@@ -84,6 +85,7 @@ enum ns_barrier {
     X(CLONE,         clone_req,         clone,      (INODE(ino)), NS_AFTER_CLONE,   NS_PASS, clone_concerns, clone_waits, NS_GROWS) \
     X(CLONE_TREE,    clone_tree_req,    clone_tree, (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_GROWS | NS_KEEPS_REPLY) \
     X(SNAPSHOT,      snapshot_req,      snapshot,   (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, NS_KEEPS_REPLY) \
+    X(OWNER,         owner_req,         owner,      (NOTHING),    NS_AFTER_ALL,     NS_PASS, NULL, NULL, 0) \
     X(COMMIT,        commit_req,        commit,     (NOTHING),    NS_AFTER_COMMIT,  NS_PASS, NULL, NULL, NS_GRANTS) \
     X(LOCK,          lock_req,          lock,       (INODE(ino)), NS_AFTER_INODE,   NS_PASS, lock_concerns, wait_locks, 0) \
     X(LOCK_END,      lock_end_req,      lock_end,   (INODE(ino)), NS_AFTER_INODE,   NS_PASS, NULL, NULL, 0) \
@@ -102,6 +104,7 @@ enum ns_barrier {
     X(LISTXATTR,      listxattr_req,  ino,    NS_AFTER_INODE) \
     X(LEASE_GET_READ, lease_get_req,  ino,    NS_AFTER_INODE) \
     X(LOCK_LOOK,      lock_req,       ino,    NS_AFTER_INODE) \
+    X(OWNER_GET,      owner_get_req,  ino,    NS_AFTER_INODE) \
     X(TRASH_LIST,     trash_list_req, dir,    NS_AFTER_ALL)
 /* clang-format on */
 

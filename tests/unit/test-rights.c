@@ -23,6 +23,7 @@
 #include "common/wire/schedule.h"
 #include "common/wire/notify.h"
 #include "common/wire/poll_sizes.h"
+#include "common/wire/owners.h"
 #include "common/wire/retention.h"
 #include "common/wire/versioning.h"
 
@@ -75,7 +76,9 @@ static const struct {
     {MSG_VERSION_LIST, 'r'},   {MSG_RETENTION_GET, 'r'},  {MSG_RETENTION_POLICY, 'o'},
     {MSG_QUOTA, 'o'},          {MSG_SNAPSHOT_SURVEY, 'r'}, {MSG_SNAPSHOT_DIFF, 'r'},
     {MSG_REPLICATION, 'o'},
-    {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},    {MSG_WRITE, 's'},
+    {MSG_OWNER, 'w'},
+    {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},
+    {MSG_OWNER_GET, 'r'},      {MSG_OWNER_DRAIN, 'w'},    {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},
     {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
@@ -208,8 +211,11 @@ static const struct {
     {MSG_SNAPSHOT_SURVEY, "dir"},
     {MSG_SNAPSHOT_DIFF, "older newer"}, /* views, which are in no share */
     {MSG_REPLICATION, "-"},
+    {MSG_OWNER, "ino"},
     {MSG_STORE_REGISTER, "-"},
     {MSG_STORE_BEAT, "-"},
+    {MSG_OWNER_GET, "ino inodes.ino"},
+    {MSG_OWNER_DRAIN, "ino"},
     {MSG_WRITE, "items.ino"},
     {MSG_READ, "items.ino"},
     {MSG_MANIFEST, "-"},

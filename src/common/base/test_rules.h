@@ -208,6 +208,9 @@
     X(EVICT_REFUSES, "2.11: the leader refuses the changes of an evicted client (off: only the client does)") \
     X(EVICT_WINDOW, "2.11: an evicted session ends after its caching window (off: at once)") \
     X(EVICT_NODES, "2.11: an eviction waits for every replica of the unclean files (off: for none)") \
+    X(OWNER_REFUSES, "22.2: the state machine refuses the changes of a former owner (off: applies them)") \
+    X(OWNER_LEASES, "22.3: a claim waits until the former owner's write leases have ended (off: they stay)") \
+    X(OWNER_FORGETS, "22.3: a former owner fails its open files before it claims again (off: they work again)") \
     X(FENCED_DRAIN, "4.6: recovery and eviction wait for fenced writes that are queued for a disk (off: they do not)") \
     X(LOCKS_WAIT, "9.2: from building the end of L to its answer lock calls wait (off: go on)") \
     X(LOCKS_SAVE, "9.2: what an exclusive lock guarded is on W before another mount has the lock (off: later)") \

@@ -5,6 +5,7 @@
  */
 #include "common/wire/schema.h"
 
+#include "common/wire/owners.h"
 #include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
@@ -137,6 +138,12 @@ WIRE_DEFINE(retention_req, RETENTION_REQ)
 WIRE_DEFINE(retention_get_req, RETENTION_GET_REQ)
 WIRE_DEFINE(retention_res, RETENTION_RES)
 WIRE_DEFINE(retention_policy, RETENTION_POLICY)
+WIRE_DEFINE(owner_req, OWNER_REQ)
+WIRE_DEFINE(owner_inode, OWNER_INODE)
+WIRE_DEFINE(owner_get_req, OWNER_GET_REQ)
+WIRE_DEFINE(owner_res, OWNER_RES)
+WIRE_DEFINE(owner_drain_req, OWNER_DRAIN_REQ)
+WIRE_DEFINE(owner_row, OWNER_ROW)
 WIRE_DEFINE(cmd_write_once, CMD_WRITE_ONCE_FIELDS)
 WIRE_DEFINE(genesis, GENESIS)
 WIRE_DEFINE(meta_change_req, META_CHANGE_REQ)
@@ -321,8 +328,11 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_SNAPSHOT_SURVEY, "SNAPSHOT_SURVEY", ANY(snapshot_survey_req), ANY(snapshot_survey_res), NULL, RIGHT_READ},
     {MSG_SNAPSHOT_DIFF, "SNAPSHOT_DIFF", ANY(snapshot_diff_req), ANY(snapshot_diff_res), NULL, RIGHT_READ},
     {MSG_REPLICATION, "REPLICATION", ANY(replication_req), ANY(status_res), NULL, RIGHT_ADMIN},
+    {MSG_OWNER, "OWNER", ANY(owner_req), ANY(empty_msg), NULL, RIGHT_WRITE},
     {MSG_STORE_REGISTER, "STORE_REGISTER", ANY(store_register_req), ANY(store_register_res), NULL, RIGHT_SERVERS},
     {MSG_STORE_BEAT, "STORE_BEAT", ANY(store_beat_req), ANY(store_beat_res), NULL, RIGHT_SERVERS},
+    {MSG_OWNER_GET, "OWNER_GET", ANY(owner_get_req), ANY(owner_res), NULL, RIGHT_READ},
+    {MSG_OWNER_DRAIN, "OWNER_DRAIN", ANY(owner_drain_req), ANY(evict_progress), NULL, RIGHT_WRITE},
     {MSG_WRITE, "WRITE", ANY(write_req), ANY(write_res), NULL, RIGHT_WRITE},
     {MSG_READ, "READ", ANY(read_req), ANY(read_res), NULL, RIGHT_READ},
     {MSG_MANIFEST, "MANIFEST", ANY(manifest_req), ANY(manifest_res), NULL, RIGHT_SERVERS},
@@ -507,6 +517,12 @@ static const struct wire_schema *const schemas[] = {
     ANY(retention_get_req),
     ANY(retention_res),
     ANY(retention_policy),
+    ANY(owner_req),
+    ANY(owner_inode),
+    ANY(owner_get_req),
+    ANY(owner_res),
+    ANY(owner_drain_req),
+    ANY(owner_row),
     ANY(cmd_write_once),
     ANY(genesis),
     ANY(meta_change_req),

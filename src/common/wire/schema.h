@@ -756,7 +756,9 @@ WIRE_DECLARE(stream_req, STREAM_REQ)
     F(u64, change, 11, false) /* that all inodes have which it touched */                      \
     F(u64, gen_term, 12, false) F(u64, gen_n, 13, false) F(u64, recall, 14, false) /* as in `grant`; recall 0: no S was left. The \
                                                                                        leader's, not in a kept answer */ \
-    F(boolean, spent, 15, false) /* a credit was not renewed, so the session's delegations below quotas must end (PROTOCOL 15.5) */
+    F(boolean, spent, 15, false) /* a credit was not renewed, so the session's delegations below quotas must end (PROTOCOL 15.5) */ \
+    F(u32, passed, 16, false) /* After `done`, this many more operations were applied or skipped (PROTOCOL 22.2). */ \
+    F(bin, skipped, 17, false) /* a bit for each operation of the batch */
 WIRE_DECLARE(stream_res, STREAM_RES)
 
 /* How many snapshots of each kind are kept; 0: none are made. */

@@ -139,7 +139,7 @@ static const struct fsm_store *unconfirmed_node(struct meta_server *s, uint64_t 
 }
 
 /* Advances @p over the unclean files that no late write can reach. Nothing records who left a file unclean, so all of them count. */
-static int check_files(struct meta_server *s, struct evict_progress *p)
+static int check_files(struct meta_server *s, uint64_t dir, struct evict_progress *p)
 {
     struct fsm_unclean_cursor at = {.phase = p->at_phase, .session = p->at_session, .ino = p->at_file};
 
@@ -156,7 +156,7 @@ static int check_files(struct meta_server *s, struct evict_progress *p)
         r = fsm_getattr(s->fsm, 0, ino, &s->arena, &attr);
         if (r < 0)
             return r;
-        node = unconfirmed_node(s, p->barrier, &attr);
+        node = !dir || fsm_is_below(s->fsm, ino, dir) ? unconfirmed_node(s, p->barrier, &attr) : NULL;
         if (node) {
             p->node = node->node;
             recovery_hurry(s, ino); /* If the node is down, this takes it out of the file's placement groups. */
@@ -166,6 +166,14 @@ static int check_files(struct meta_server *s, struct evict_progress *p)
         p->at_session = at.session;
         p->at_file = at.ino;
     }
+    return 0;
+}
+
+int late_writes_fence(struct meta_server *s, uint64_t dir, struct evict_progress *p)
+{
+    if (unconfirmed_node(s, p->barrier, NULL) && TC_RULE(EVICT_NODES))
+        return check_files(s, dir, p);
+    p->stage = EVICT_DONE;
     return 0;
 }
 
@@ -179,10 +187,7 @@ static int advance(struct meta_server *s, struct evict_progress *p)
             return r == -TC_E_AGAIN ? 0 : r;
         *p = (struct evict_progress){.session = p->session, .stage = EVICT_NODES, .barrier = fsm_map_epoch(s->fsm)};
     }
-    if (unconfirmed_node(s, p->barrier, NULL) && TC_RULE(EVICT_NODES))
-        return check_files(s, p);
-    p->stage = EVICT_DONE;
-    return 0;
+    return late_writes_fence(s, 0, p);
 }
 
 void evict_progress_request(struct meta_server *s, const struct request *q)

@@ -77,7 +77,7 @@ static void forget_step(struct meta_server *s)
             break;
         }
         work_count(WORK_ITEMS, 1);
-        if (is_due(&v, &f, ended - cmd.sessions.n > ENDED_MANY) && !(f.evicted && f.id >= horizon)) {
+        if (is_due(&v, &f, ended - cmd.sessions.n > ENDED_MANY) && !(f.remembered && f.id >= horizon)) {
             due[cmd.sessions.n++] = (struct dead_session){f.id, f.incarnation};
             work_spend(&entry, WORK_ROWS, fsm_session_rows(s->fsm, f.id));
         } else {

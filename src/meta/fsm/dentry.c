@@ -10,6 +10,7 @@
  * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
@@ -72,6 +73,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
     if (!in->version)
         lock_forget(f, in);
     protected_tree_deleted(f, in);
+    owner_name_deleted(f, in, e->dir);
     preimage_before_move(f, in);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);

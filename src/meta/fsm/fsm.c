@@ -12,6 +12,7 @@
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/versions.h"
 #include "namespace/ops.h"
@@ -261,6 +262,8 @@ static void apply_mutation(struct fsm *f, const struct command *cmd,
     session_belongs(f, s);
     if (r == 0)
         r = fsm_stream_after(f, s->id, m.ctx.ctx.after);
+    if (r == 0)
+        r = owner_check(f, s, cmd->type, &m);
     f->res->status = r < 0 ? r : mutate(f, cmd->type, &m);
     /* A refusal changes nothing, except that a restore undoes its earlier steps when a quota refuses it (PROTOCOL 14.7). */
     ASSERT(f->res->status == 0 || (!f->res->body && (!f->dirty || (cmd->type == MSG_TRASH && f->res->status == -TC_E_DQUOT))));

@@ -344,6 +344,7 @@ struct fsm_session {
     bool sleeps;        /* its client knows what to do when something was taken from it */
     bool evicted;       /* Its client has been evicted (PROTOCOL 2.11). */
     bool read_only;     /* It was opened after that. */
+    bool remembered;    /* It stays until it falls below fsm_evict_horizon(). */
     uint64_t origin;    /* the first session of its client, as far as that is known */
     const char *client; /* borrowed until the next fsm_apply() */
 };

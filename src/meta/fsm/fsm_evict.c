@@ -8,9 +8,38 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 
-static uint64_t origin_of(const struct session *s)
+uint64_t origin_of(const struct session *s)
 {
     return s->origin ? s->origin : s->id;
+}
+
+bool session_is_remembered(const struct session *s)
+{
+    return s->evicted || (s->claimant && s->state == FSM_SESSION_EXPIRED);
+}
+
+uint64_t fsm_client_session_next(const struct fsm *f, uint64_t client, uint64_t after)
+{
+    for (const struct session *s = f->live; s; s = s->next) {
+        if (s->id > after && origin_of(s) == client && !s->read_only)
+            return s->id;
+    }
+    return 0;
+}
+
+static void mark_evicted(struct fsm *f, struct session *s)
+{
+    f->n_remembered += !session_is_remembered(s);
+    s->evicted = true;
+    session_save(f, s);
+}
+
+void evict_absent_client(struct fsm *f, uint64_t client)
+{
+    for (struct session *s = f->sessions; s; s = s->hh.next) {
+        if (!s->evicted && s->state == FSM_SESSION_EXPIRED && origin_of(s) == client)
+            mark_evicted(f, s);
+    }
 }
 
 /* A client names its previous session itself, so that claim does not tie it to the sessions of another key. */
@@ -41,21 +70,18 @@ int op_client_evict(struct fsm *f, const struct client_req *req)
             return -TC_E_BUSY;
     }
     for (struct session *s = f->sessions; s; s = s->hh.next) {
-        if (s->evicted || !same_client(s, named))
-            continue;
-        s->evicted = true;
-        f->n_evicted++;
-        session_save(f, s);
+        if (!s->evicted && same_client(s, named))
+            mark_evicted(f, s);
     }
     return 0;
 }
 
 uint64_t fsm_evict_horizon(const struct fsm *f)
 {
-    uint64_t n = f->n_evicted;
+    uint64_t n = f->n_remembered;
 
     for (const struct session *s = f->sessions; s && n >= EVICTED_KEPT; s = s->hh.next) {
-        if (s->evicted && n-- == EVICTED_KEPT)
+        if (session_is_remembered(s) && n-- == EVICTED_KEPT)
             return s->id;
     }
     return 0;
@@ -68,6 +94,7 @@ void evict_session_opened(const struct fsm *f, struct session *s, uint64_t previ
     if (fsm_level(f) < LEVEL_FENCING)
         return;
     s->origin = old ? origin_of(old) : s->id;
+    s->claimant = old && old->claimant;
     /* A session below the horizon may have been evicted before it was forgotten. */
     s->evicted = s->read_only = old ? old->evicted : previous && previous < fsm_evict_horizon(f);
 }

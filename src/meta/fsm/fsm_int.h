@@ -74,6 +74,7 @@ enum fsm_table {
     TAB_CREDIT = '~',  /* session, directory of a quota; 0, delegated directory (fsm_quota_credit.c) */
     TAB_VERSIONS = 0x7f, /* protected trees and their versions (versions/version_rows.h) */
     TAB_RETENTION = 0x80, /* locked files */
+    TAB_OWNERS = 0x81, /* 0, directory: its record; client, directory: the client holds it */
     TAB_END,           /* behind the last */
 };
 
@@ -160,7 +161,10 @@ struct dir_shortcut {
     X(12, held_files)     /* with a legal hold */ \
     X(13, retained_files) /* an upper bound on those whose retention is running */ \
     X(14, retained_until) /* the latest of their dates */ \
-    X(15, may_have_links) /* a versioned directory: it may contain files that are counted elsewhere */
+    X(15, may_have_links) /* a versioned directory: it may contain files that are counted elsewhere */ \
+    X(16, owner)          /* a directory: the client that has claimed it (owners/fsm_owners.c) */ \
+    X(17, owner_serial)   /* the change number of its record, if it has ever had an owner */ \
+    X(18, deleted_in)     /* the nearest such directory above the name that it lost last */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -245,6 +249,7 @@ struct session {
     bool evicted;    /* fsm_evict.c, like the next two */
     bool read_only;  /* It was opened after its client's eviction. */
     uint64_t origin; /* the first session of its client; 0 if it was opened below LEVEL_FENCING */
+    bool claimant;   /* Its client has claimed a directory (PROTOCOL 22). */
     uint64_t open_epoch; /* map epoch in the answer to its opening */
     uint64_t watermark;  /* not in the session's row: each kept reply bears it */
     uint64_t n_x;        /* counted from TAB_XHELD */
@@ -305,7 +310,7 @@ struct fsm {
     struct expiry_horizon expiry;
     struct session *sessions; /* in ascending order of ids */
     struct session *live;     /* those that have not ended, in the same order */
-    uint64_t n_live, n_evicted;
+    uint64_t n_live, n_remembered; /* session_is_remembered() */
     struct queue *queues;     /* fsm_queues.c */
     struct fsm_store *stores; /* in ascending order of ids */
     uint32_t n_stores;

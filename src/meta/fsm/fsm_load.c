@@ -15,7 +15,7 @@
 
 static bool table_is_loaded(uint8_t table)
 {
-    return (table && strchr("bdefiknopqrstuvwx{|}", table)) || table == TAB_VERSIONS || table == TAB_RETENTION;
+    return (table && strchr("bdefiknopqrstuvwx{|}", table)) || table == TAB_VERSIONS || table == TAB_RETENTION || table == TAB_OWNERS;
 }
 
 static bool table_is_of_snapshots(uint8_t table)

@@ -12,6 +12,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_locks.h"
+#include "meta/owners/owners.h"
 
 #define LOCK_BYTES 38u /* of one in a row */
 
@@ -47,17 +48,18 @@ static bool row_decode(struct lock_row *row, struct slice v)
     return true;
 }
 
-static bool is_live(const struct fsm *f, uint64_t session)
+/* The locks of a former owner are void too, so that the next owner gets them without expiring its session (PROTOCOL 22.2). */
+static bool is_live(struct fsm *f, uint64_t ino, uint64_t session)
 {
-    return fsm_session_live(f, session) || !TC_RULE(LOCKS_EXPIRE);
+    return (fsm_session_live(f, session) && !owner_fences(f, session_find(f, session), ino)) || !TC_RULE(LOCKS_EXPIRE);
 }
 
-static void drop_dead(const struct fsm *f, struct lock_row *row)
+static void drop_dead(struct fsm *f, uint64_t ino, struct lock_row *row)
 {
-    if (row->holder && !is_live(f, row->holder))
+    if (row->holder && !is_live(f, ino, row->holder))
         row->holder = 0;
     for (uint32_t i = 0; i < row->table.n;) {
-        if (is_live(f, row->table.locks[i].session))
+        if (is_live(f, ino, row->table.locks[i].session))
             i++;
         else
             locks_drop_session(&row->table, row->table.locks[i].session);
@@ -90,7 +92,7 @@ static int row_load(struct fsm *f, uint64_t ino, struct lock_row *ret)
 {
     int r = row_read(f, ino, ret);
 
-    drop_dead(f, ret);
+    drop_dead(f, ino, ret);
     return r;
 }
 

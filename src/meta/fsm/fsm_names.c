@@ -9,6 +9,7 @@
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
+#include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/versions/protected_tree.h"
 #include "meta/versions/versions.h"
@@ -479,6 +480,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         base_drop(f, in);
         reap_rows(f, in);
         locks_reap(f, in->ino);
+        owner_reap(f, in);
         inode_blocks_set(f, in, 0);
         f->n_inodes--;
         inode_remove(f, in);

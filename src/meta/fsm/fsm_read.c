@@ -4,6 +4,7 @@
  *
  * A read that fails in the kv is reported as IO; it does not make the state machine unusable.
  */
+#include "meta/fsm/fsm_evict.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
 
@@ -422,7 +423,8 @@ static void session_fill(const struct session *s, struct fsm_session *ret)
                                 .sleeps = s->sleeps,
                                 .evicted = s->evicted,
                                 .read_only = s->read_only,
-                                .origin = s->origin ? s->origin : s->id,
+                                .remembered = session_is_remembered(s),
+                                .origin = origin_of(s),
                                 .client = s->shown};
 }
 

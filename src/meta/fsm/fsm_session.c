@@ -64,6 +64,7 @@ uint64_t fsm_session_rows(const struct fsm *f, uint64_t session)
 #define ROW_SLEEPS 0x80u /* beside the state */
 #define ROW_EVICTED 0x40u
 #define ROW_READ_ONLY 0x20u
+#define ROW_CLAIMANT 0x10u
 
 void session_save(struct fsm *f, const struct session *s)
 {
@@ -72,7 +73,7 @@ void session_save(struct fsm *f, const struct session *s)
 
     put_u8(&b, FSM_FORMAT_VERSION);
     put_u8(&b, (uint8_t)(s->state | (s->sleeps ? ROW_SLEEPS : 0) | (s->evicted ? ROW_EVICTED : 0) |
-                         (s->read_only ? ROW_READ_ONLY : 0)));
+                         (s->read_only ? ROW_READ_ONLY : 0) | (s->claimant ? ROW_CLAIMANT : 0)));
     put_u32(&b, s->incarnation);
     put_u64(&b, s->root);
     put_u64(&b, s->nonce);
@@ -102,7 +103,7 @@ static struct session *session_new(struct fsm *f, uint64_t id)
 /* Adds the new session @s, whose fields are complete, to the list and the counters. */
 static void session_enter(struct fsm *f, struct session *s)
 {
-    f->n_evicted += s->evicted;
+    f->n_remembered += session_is_remembered(s);
     if (s->state != FSM_SESSION_LIVE)
         return;
     DL_APPEND(f->live, s);
@@ -135,7 +136,8 @@ static bool session_decode(struct session *s, struct slice row)
     s->sleeps = s->state & ROW_SLEEPS;
     s->evicted = s->state & ROW_EVICTED;
     s->read_only = s->state & ROW_READ_ONLY;
-    s->state &= ~(ROW_SLEEPS | ROW_EVICTED | ROW_READ_ONLY);
+    s->claimant = s->state & ROW_CLAIMANT;
+    s->state &= ~(ROW_SLEEPS | ROW_EVICTED | ROW_READ_ONLY | ROW_CLAIMANT);
     s->incarnation = get_u32(&g);
     s->root = get_u64(&g);
     s->nonce = get_u64(&g);
@@ -303,7 +305,7 @@ void session_unload(struct fsm *f)
         free(s);
     }
     f->live = NULL;
-    f->n_live = f->n_evicted = 0;
+    f->n_live = f->n_remembered = 0;
 }
 
 int session_load(struct fsm *f)
@@ -365,7 +367,9 @@ void session_end(struct fsm *f, struct session *s, enum fsm_session_state state)
         DL_DELETE(f->live, s);
         f->n_live--;
     }
+    f->n_remembered -= session_is_remembered(s);
     s->state = state;
+    f->n_remembered += session_is_remembered(s);
     s->ended = f->now;
     credits_session_ended(f, s->id);
     session_save(f, s);
@@ -504,7 +508,7 @@ int op_session_forget(struct fsm *f, const struct cmd_sessions *cmd)
     for (uint32_t i = 0; i < cmd->sessions.n; i++) {
         struct session *s = session_find(f, cmd->sessions.items[i].session);
 
-        if (!s || s->state == FSM_SESSION_LIVE || (s->evicted && s->id >= horizon))
+        if (!s || s->state == FSM_SESSION_LIVE || (session_is_remembered(s) && s->id >= horizon))
             continue;
         for (uint64_t seq = s->watermark + 1; seq <= s->watermark + FSM_SEQ_WINDOW; seq++) {
             if (reply_kept(s, seq))
@@ -513,7 +517,7 @@ int op_session_forget(struct fsm *f, const struct cmd_sessions *cmd)
         stream_forget(f, s);
         row_del(f, key_u64(TAB_NONCE, s->nonce));
         row_del(f, key_u64(TAB_SESSION, s->id));
-        f->n_evicted -= s->evicted;
+        f->n_remembered -= session_is_remembered(s);
         HASH_DEL(f->sessions, s);
         free(s);
     }

@@ -17,7 +17,10 @@
  */
 #include "common/base/test_rules.h"
 #include "meta/fsm/fsm_int.h"
+#include "meta/owners/owners.h"
 #include "namespace/ops.h"
+
+enum { SKIPPED = 1 };
 
 /* ---- preallocated inode numbers ---- */
 
@@ -177,6 +180,7 @@ static int do_end(struct fsm *f, struct session *s, const struct stream_op *op)
     return 0;
 }
 
+/* Returns SKIPPED for an operation of a former owner, which must not cost it those in other trees (PROTOCOL 22.2). */
 static int operate(struct fsm *f, struct session *s, const struct stream_op *op)
 {
     struct slice body = slice_of(op->body.p, op->body.n);
@@ -188,6 +192,8 @@ static int operate(struct fsm *f, struct session *s, const struct stream_op *op)
 \
         r = wire_decode(body, &request##_schema, &f->arena, &m); \
         m.ctx.session = s->id; \
+        if (r == 0 && owner_check(f, s, op->type, &m) < 0) \
+            return SKIPPED; \
         if (r == 0) \
             r = admit_##name(f, s, op, &m); \
         return r < 0 ? r : op_##name(f, &m, op); \
@@ -252,8 +258,8 @@ void stream_forget(struct fsm *f, const struct session *s)
         row_del(f, key_u64(TAB_STREAM, s->id));
 }
 
-/* Applies the operations up to the first that fails, and returns how many succeeded. */
-static uint32_t operate_all(struct fsm *f, struct session *s, const struct stream_req *req, int *ret_status)
+/* Applies the operations up to the first that fails, and returns how many succeeded or were marked in @skipped. */
+static uint32_t operate_all(struct fsm *f, struct session *s, const struct stream_req *req, uint8_t *skipped, int *ret_status)
 {
     uint32_t i;
 
@@ -268,6 +274,11 @@ static uint32_t operate_all(struct fsm *f, struct session *s, const struct strea
         if (f->io_error < 0)
             break;
         ASSERT(*ret_status == 0 || f->changes == changes); /* A failed operation leaves no changes. */
+        if (*ret_status == SKIPPED) {
+            skipped[i / 8] |= (uint8_t)(1U << i % 8);
+            *ret_status = -TC_E_ROFS;
+            continue;
+        }
         if (*ret_status < 0 && TC_RULE(STREAM_REST))
             break;
     }
@@ -319,6 +330,18 @@ static void settle(struct stream *t, const struct stream_req *req, uint32_t done
         t->settled = behind - 1;
 }
 
+/* `done` stops at the first skipped operation, so that a daemon which knows nothing of skipping never takes that for applied. */
+static void skips_report(struct stream_res *res, const uint8_t skipped[STREAM_OPS_MAX / 8])
+{
+    for (uint32_t i = 0; i < res->done; i++) {
+        if (!(skipped[i / 8] >> i % 8 & 1))
+            continue;
+        res->passed = res->done - i;
+        res->done = i;
+        res->skipped = (struct wire_bin){skipped, STREAM_OPS_MAX / 8};
+    }
+}
+
 int op_stream(struct fsm *f, const struct stream_req *req)
 {
     struct session *s = session_find(f, req->ctx.session);
@@ -330,17 +353,19 @@ int op_stream(struct fsm *f, const struct stream_req *req)
                              .barrier = f->map_epoch,
                              .reach = FSM_REACH_MIN,
                              .change = f->change_base + f->index};
+    uint8_t skipped[STREAM_OPS_MAX / 8] = {0};
     int status = 0;
 
     for (uint32_t i = 0; i < req->ops.n; i++)
         inode_cache_trim(f);
     pending_begin(f);
-    res.done = operate_all(f, s, req, &status);
+    res.done = operate_all(f, s, req, skipped, &status);
     pending_end(f);
     res.status = tc_error_to_wire(status);
     res.spent = credit_take_spent(f);
     t->n = req->n;
     settle(t, req, res.done);
+    skips_report(&res, skipped);
     if (req->want_inos)
         ino_give(f, t, &res);
     fsm_reply(f, &stream_res_schema, &res);

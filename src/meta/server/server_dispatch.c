@@ -6,6 +6,7 @@
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
  */
 #include "meta/server/server_expiry.h"
+#include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/server/server_internal.h"
 
@@ -252,6 +253,12 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_EVICT_PROGRESS:
         evict_progress_request(s, q);
+        break;
+    case MSG_OWNER_GET:
+        owner_get_request(s, q);
+        break;
+    case MSG_OWNER_DRAIN:
+        owner_drain_request(s, q);
         break;
     case MSG_TRASH_LIST:
         trash_list(s, q);

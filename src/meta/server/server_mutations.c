@@ -12,6 +12,7 @@
  */
 #include "meta/server/server_internal.h"
 #include "meta/jobs/job.h"
+#include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/sharing/server_handoff.h"
 #include "meta/sharing/server_preconditions.h"
@@ -304,7 +305,7 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
         return NULL;
     }
     if (delegation_refuses(s, q) || clone_refuses(s, q) || snapshot_refuses(s, q) || quota_refuses(s, q) || versioning_refuses(s, q) ||
-        retention_refuses(s, q))
+        retention_refuses(s, q) || owner_refuses(s, q))
         return NULL;
     op = op_new(s, OP_MUTATION, q);
     if (!op) {
