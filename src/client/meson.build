@@ -46,6 +46,7 @@ client_sources = files(
   'ops/lookup_confined.c',
   'ops/benchmark.c',
   'ops/namespace.c',
+  'ops/owner.c',
   'ops/size_reservation.c',
   'ops/read.c',
   'ops/readdir.c',

@@ -4,6 +4,7 @@
  * event of its own, so that an actor never runs inside the library.
  */
 #include "sim/actor.h"
+#include "client/owner.h"
 #include "sim/kernel.h"
 
 #include <stdio.h>
@@ -538,6 +539,12 @@ int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req)
 int a_leader_request(struct actor *a, uint16_t type, const void *req)
 {
     CALL(a, "leader request", tc_leader_request(a->cl->tc, type, req, on_trash, a));
+    return call_wait(a);
+}
+
+int a_owner_acquire(struct actor *a, const struct owner_req *req)
+{
+    CALL(a, "owner", tc_owner_acquire(a->cl->tc, req, on_status, a));
     return call_wait(a);
 }
 

@@ -81,6 +81,8 @@ int a_snapshot_lock(struct actor *a, uint64_t dir, const char *name, uint64_t ke
 int a_schedule(struct actor *a, uint64_t dir, const struct schedule *schedule);
 int a_snapshot_diff(struct actor *a, const struct snapshot_diff_req *req); /* data, len: the encoded reply */
 int a_leader_request(struct actor *a, uint16_t type, const void *req);     /* likewise */
+struct owner_req;
+int a_owner_acquire(struct actor *a, const struct owner_req *req);
 int a_block_versions(struct actor *a, uint64_t view, uint64_t count); /* data: a struct tc_block_versions */
 int a_list(struct actor *a, uint64_t ino); /* entries, n_entries: the whole directory */
 int a_open(struct actor *a, uint64_t ino, uint32_t flags, struct tc_file **ret_file);

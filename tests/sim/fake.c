@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "client/owner.h"
 #include "meta/fsm/fsm.h"
 #include "sim/fake.h"
 #include "sim/workload.h"
@@ -644,6 +645,13 @@ struct tc_call *tc_leader_request(struct tc_client *c TC_UNUSED, uint16_t type T
                                   tc_bytes_fn *fn TC_UNUSED, void *arg TC_UNUSED)
 {
     ASSERT(!"no workload uses versions or locks here");
+    return NULL;
+}
+
+struct tc_call *tc_owner_acquire(struct tc_client *c TC_UNUSED, const struct owner_req *req TC_UNUSED, tc_status_fn *fn TC_UNUSED,
+                                 void *arg TC_UNUSED)
+{
+    ASSERT(!"no workload claims directories here");
     return NULL;
 }
 

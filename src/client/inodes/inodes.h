@@ -338,6 +338,7 @@ struct inode {
     struct flight *flights, *tails; /* not yet at W; at W, not yet at N */
     unsigned n_flights, n_tails;
     int write_error;   /* why the last write of blocks failed, 0: it did not */
+    bool write_refused; /* The last request for its write lease was refused, because the client is a former owner (PROTOCOL 22.2). */
     int unheard;       /* an error that no caller was told yet: whoever opens the file hears of it, too */
     struct last_write last_write;
     enum rollback rollback;

@@ -214,7 +214,7 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
         if (!e->has_grant) { /* not now: a recall is under way */
             get_later(c, i, 10 * NS_PER_MS);
         } else {
-            if (session_reads_only(&c->link) && i->attr.data_state >= DATA_UNCLEAN)
+            if ((session_reads_only(&c->link) || i->write_refused) && i->attr.data_state >= DATA_UNCLEAN)
                 get_later(c, i, CLEAN_LOOK_NS);
             waitq_tick(&i->wq); /* before a recall in the same turn takes it away again */
         }
@@ -222,6 +222,9 @@ static void lease_get_done(struct rpc *r, int status, const void *res)
         waitq_wake(&i->wq); /* asked in a session that is over */
     } else if (i->saved) { /* others have written, or removed it */
         lost_lease_discard(c, i, status == -TC_E_STALE && !i->files ? 0 : status);
+    } else if (status == -TC_E_ROFS && !i->write_refused) { /* Readers can do without the lease, and writers ask once more. */
+        i->write_refused = true;
+        waitq_wake(&i->wq);
     } else {
         waitq_fail(&i->wq, status);
     }
@@ -383,6 +386,7 @@ bool lease_take_grant(struct tc_client *c, struct inode *i, const struct grant *
             lease_queue_release(c, i->ino, i->gterm, i->gcount, i->held, 0);
         if (i->x)
             lease_lost(c, i, -TC_E_IO); /* a newer epoch: what we held is over */
+        i->write_refused = false;
         rollback_check(c, i, a);
         lease_set_held(i, LEASE_GRANTED, LEASE_X);
         x_new(c, i, g, a);

@@ -278,7 +278,7 @@ static enum step read_enter(struct read_call *r)
             return STEP_OUT;
         }
     }
-    if (unclean && session_reads_only(&c->link)) {
+    if (unclean && (session_reads_only(&c->link) || i->write_refused)) {
         lease_wait_clean(call, i);
         return STEP_OUT;
     }

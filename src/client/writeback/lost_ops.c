@@ -2,7 +2,7 @@
 /*
  * Handles metadata operations that were acknowledged locally but will never be applied (PROTOCOL 11.9). That happens if a delegation was
  * revoked while the client was suspended, if the leader rejects a batch of the write-back log (writeback.h), or if the session has ended.
- * All later operations in the log are lost along with the first. The only entry point is writeback_lose().
+ * All later operations in the log are lost along with the first, unless the leader has only skipped that (22.2).
  *
  * The loss is never silent. It is logged, and the cached state of the affected inodes is dropped. Open files whose create was lost fail
  * permanently. Other affected open files report EIO at their next fsync, and each affected directory at its next change or fsync. The
@@ -66,6 +66,42 @@ static void unmake(struct tc_client *c, struct inode *i)
     waitq_wake(&i->io_wq);
 }
 
+static void record_lose(struct tc_client *c, const struct writeback_record *r)
+{
+    struct writeback *s = c->writeback;
+    bool changes = r->type != STREAM_OP_END;
+
+    for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
+        struct inode *i = inode_find(c, r->touched[k]);
+
+        ASSERT(i);
+        inode_pin(i);
+        forget(c, i);
+        if (changes)
+            tell(i);
+        if (r->type == MSG_SETATTR)
+            tell_directory(c, i);
+        if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
+            unmake(c, i);
+        if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */
+            lease_set_own(i, OWN_HELD);
+            s->n_own++;
+            DL_APPEND2(s->own, i, delegation.prev, delegation.next);
+        }
+        inode_unpin(c, i);
+    }
+}
+
+void writeback_skip(struct tc_client *c, const struct writeback_record *r)
+{
+    LOG_ERR("client", "an asynchronous metadata operation was lost, because another client has taken over its volume", "type=%s dir=%lu",
+            msg_name(r->type), (unsigned long)r->touched[0]);
+    c->writeback->losses++;
+    c->stats.errors++;
+    record_lose(c, r);
+    delegation_end_all(c);
+}
+
 void writeback_lose(struct tc_client *c, uint64_t from, int status)
 {
     struct writeback *s = c->writeback;
@@ -84,25 +120,7 @@ void writeback_lose(struct tc_client *c, uint64_t from, int status)
             s->losses++;
         }
         from += r->size;
-        for (unsigned k = 0; k < WRITEBACK_TOUCHED && r->touched[k]; k++) {
-            struct inode *i = inode_find(c, r->touched[k]);
-
-            ASSERT(i);
-            inode_pin(i);
-            forget(c, i);
-            if (changes)
-                tell(i);
-            if (r->type == MSG_SETATTR)
-                tell_directory(c, i);
-            if (i->making && r->type == MSG_MAKE && r->ino == i->ino)
-                unmake(c, i);
-            if (!changes && i->own == OWN_ENDED) { /* The END will be logged again. */
-                lease_set_own(i, OWN_HELD);
-                s->n_own++;
-                DL_APPEND2(s->own, i, delegation.prev, delegation.next);
-            }
-            inode_unpin(c, i);
-        }
+        record_lose(c, r);
     }
     c->link.settled = s->log->next - 1;
     if (!any)

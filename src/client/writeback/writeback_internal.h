@@ -85,6 +85,7 @@ void writeback_kick(struct tc_client *c);
 struct writeback_record *writeback_record_next(const struct writeback *s, uint64_t *at, uint64_t to);
 /* Reports the operations from the byte position @from onwards as lost (lost_ops.c). @status is the error of the first. */
 void writeback_lose(struct tc_client *c, uint64_t from, int status);
+void writeback_skip(struct tc_client *c, const struct writeback_record *r); /* The same for @r alone. */
 
 /* Finds or creates the log in the takeover state. If that is impossible, *@ret_kept is false and the caller must free the result. */
 struct writeback_log *writeback_log_open(struct tc_client *c, bool *ret_kept);

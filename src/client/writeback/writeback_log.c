@@ -436,10 +436,15 @@ static void batch_settle(struct tc_client *c, const struct stream_res *res)
     uint64_t at = s->log->from, to = s->log->sent;
     unsigned k = 0;
 
-    for (; k < res->done && (r = writeback_record_next(s, &at, to)); k++) {
+    for (; k < res->done + res->passed && (r = writeback_record_next(s, &at, to)); k++) {
+        bool skipped = k / 8 < res->skipped.n && (res->skipped.p[k / 8] >> k % 8 & 1);
+
+        if (skipped)
+            writeback_skip(c, r);
         c->link.settled = r->number;
         at += r->size;
-        record_settle(c, r, res);
+        if (!skipped)
+            record_settle(c, r, res);
     }
     if (writeback_record_next(s, &at, to)) { /* This operation was not applied, so no later one will be. */
         writeback_lose(c, at, tc_error_from_wire(res->status));
