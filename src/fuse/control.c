@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "client/owner.h"
 #include "common/base/build.h"
 #include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
@@ -141,7 +142,7 @@ static bool is_asked(uint32_t type)
 {
     return type == MSG_TRASH || type == MSG_TRASH_LIST || type == MSG_SNAPSHOT || type == MSG_SNAPSHOT_LIST || type == MSG_CLONE_TREE ||
            type == MSG_RETENTION || type == MSG_RETENTION_GET || type == MSG_VERSIONING || type == MSG_VERSION_LIST ||
-           type == MSG_USAGE || type == MSG_SNAPSHOT_DIFF;
+           type == MSG_USAGE || type == MSG_SNAPSHOT_DIFF || type == MSG_OWNER || type == MSG_OWNER_GET;
 }
 
 /* All groups of the caller. The list is empty for root, who needs none, and if they are not known for certain. */
@@ -255,6 +256,40 @@ static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_messa
     wire_arena_fini(&a);
 }
 
+static void acquired(void *arg, int status)
+{
+    trash_answered(arg, status, NULL, 0);
+}
+
+/* The whole mount is the owner, so only its administrator decides. A release names its directory, which may have lost its path. */
+static void ownership(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who)
+{
+    union {
+        struct owner_req change;
+        struct owner_get_req get;
+    } q;
+    struct wire_arena a = {0};
+    struct fop *op = fop_new(req, node);
+    int r = wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q);
+
+    if (!who->privileged || !confine_reaches_root(req, node)) {
+        acquired(op, -TC_E_PERM);
+    } else if (tc_owners_unsupported(op->m->client)) {
+        acquired(op, -TC_E_VERSION);
+    } else if (r == 0 && m->type == MSG_OWNER_GET) {
+        q.get.ino = op->ino;
+        op->call = tc_leader_request(op->m->client, MSG_OWNER_GET, &q.get, trash_answered, op);
+    } else if (r == 0 && q.change.op == OWNER_RELEASE) {
+        op->call = tc_leader_request(op->m->client, MSG_OWNER, &q.change, trash_answered, op);
+    } else if (r == 0 && (q.change.op == OWNER_CLAIM || q.change.op == OWNER_SHARE)) {
+        q.change.ino = op->ino;
+        op->call = tc_owner_acquire(op->m->client, &q.change, acquired, op);
+    } else {
+        acquired(op, -TC_E_INVAL);
+    }
+    wire_arena_fini(&a);
+}
+
 static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, size_t n_in, size_t n_out)
 {
     bool changes;
@@ -269,6 +304,8 @@ static void message(fuse_req_t req, fuse_ino_t node, const struct tercet_message
         fuse_reply_err(req, EROFS);
     else if (changes && confine_is_restricted(req, node))
         fuse_reply_err(req, EPERM);
+    else if (m->type == MSG_OWNER || m->type == MSG_OWNER_GET)
+        confine(req, node, m, false, ownership);
     else
         confine(req, node, m, changes, m->type == MSG_RETENTION || m->type == MSG_RETENTION_GET ? retention : trash);
 }
