@@ -270,6 +270,23 @@ def deletion(r):
     shutil.rmtree(r.root + '/recovered')
 
 
+def overtaken(r):
+    """A controller stalls in an expansion and loses its lock, and another one expands the volume further."""
+    create(r, 'a')
+    os.mkdir(r.dir + '/slow')
+    os.mkfifo(r.dir + '/gate')
+    write(r.dir + '/slow/tercet', '#!/bin/sh\n[ ! -e {0}/gate ] || read line <{0}/gate\nexec {1} "$@"\n'.format(r.dir, program('tercet')))
+    os.chmod(r.dir + '/slow/tercet', 0o755)
+    with Driver(r.dir, r.mount('stalled').path + '/k8s', '--controller', name='slow', within=['env', 'PATH=' + r.dir + '/slow']) as d:
+        late = d.ControllerExpandVolume.future(volume_id='a', capacity_range={'required_bytes': 9 * MIB})
+        with open(r.dir + '/gate', 'w'):
+            os.unlink(r.dir + '/gate')
+            os.unlink(r.root + '/locks')
+            r.d.ControllerExpandVolume(volume_id='a', capacity_range={'required_bytes': 10 * MIB})
+        assert late.result().capacity_bytes == 10 * MIB
+    assert r.volumes() == {'a': 10 * MIB} and r.is_tidy()
+
+
 def late_snapshot(r):
     """The servers finish a snapshot that waits for a pod's mount, even after its call was killed and a new driver has cleaned up."""
     write(r.path(create(r, 'a')) + '/file', 'text')
@@ -550,7 +567,7 @@ def main():
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
-                   wrong_mounts, command_failures, server_down, full_disks)
+                   wrong_mounts, overtaken, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

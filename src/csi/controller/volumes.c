@@ -193,7 +193,26 @@ int controller_delete_volume(struct call *call, const void *request)
     return call_reply(call, &res.base);
 }
 
-/* The quota is raised before the record, so a volume never has less space than the record promises. */
+/*
+ * Returns the new size, or -1 after failing the call. The quota is raised before the record, so that a volume has the space that the record
+ * promises. The command can stall for so long that another controller takes the lock and expands further, and then that size is restored.
+ */
+static int64_t grow(struct call *call, const char *id, int64_t size)
+{
+    char *dir = tc_asprintf("volumes/%s", id);
+    int64_t recorded = size;
+
+    do {
+        size = recorded;
+        if (set_quota(call, tree_data(id), size) < 0)
+            return -1;
+        recorded = tree_size(dir);
+    } while (recorded > size);
+    if (recorded < 0)
+        return tree_failed(call, "read the record of", dir);
+    return set_record(call, dir, RECORD_SIZE, tc_asprintf("%" PRId64, size)) < 0 ? -1 : size;
+}
+
 int controller_expand_volume(struct call *call, const void *request)
 {
     const Csi__V1__ControllerExpandVolumeRequest *req = request;
@@ -215,11 +234,8 @@ int controller_expand_volume(struct call *call, const void *request)
         return tree_failed(call, "read the record of", dir);
     if (size > range.max)
         return call_fail(call, GRPC_OUT_OF_RANGE, "volume %s has %" PRId64 " bytes, and cannot shrink", id, size);
-    if (size < range.min &&
-        (set_quota(call, tree_data(id), range.min) < 0 || set_record(call, dir, RECORD_SIZE, tc_asprintf("%" PRId64, range.min)) < 0))
-        return -1;
-    res.capacity_bytes = MAX(size, range.min);
-    return tree_sync(call) < 0 ? -1 : call_reply(call, &res.base);
+    res.capacity_bytes = size < range.min ? grow(call, id, range.min) : size;
+    return res.capacity_bytes < 0 || tree_sync(call) < 0 ? -1 : call_reply(call, &res.base);
 }
 
 /* Only capabilities are confirmed. The specification tells the caller to treat whatever the response omits as unchecked. */
