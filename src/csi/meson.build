@@ -32,6 +32,7 @@ csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'request.c',
   'root.c',
   'server.c',
+  'sharing.c',
   'static.c',
   'stats.c',
   'target.c',

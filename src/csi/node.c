@@ -21,6 +21,7 @@
 #include "csi/group.h"
 #include "csi/ids.h"
 #include "csi/job.h"
+#include "csi/sharing.h"
 #include "csi/static.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
@@ -142,6 +143,7 @@ static int publish(struct call *call, const void *request)
     if (problem)
         return call_fail(call, capability_is_complete(q->volume_capability) ? GRPC_FAILED_PRECONDITION : GRPC_INVALID_ARGUMENT, "%s",
                          problem);
+    sharing_apply(q);
     r = target_open(q->target_path, &j.target);
     if (r < 0)
         return target_failed(call, q->target_path, r);

@@ -270,6 +270,21 @@ def deletion(r):
     shutil.rmtree(r.root + '/recovered')
 
 
+def access_modes(r):
+    def context(*modes):
+        return dict(r.d.CreateVolume(**request('a', volume_capabilities=[capability(m) for m in modes])).volume.volume_context)
+    rwo, rox, rwx = 'SINGLE_NODE_MULTI_WRITER', 'MULTI_NODE_READER_ONLY', 'MULTI_NODE_MULTI_WRITER'
+    assert context(rwx) == context(rwo, rwx) == context(rox, rwo, rwx) == {'shared': 'true'}
+    assert context(rwo) == context(rox) == context(rwo, rox) == {}
+    assert 'first' in fails('INVALID_ARGUMENT', context, rox, rwo)
+    with Driver(r.dir, r.pods, '--node=n', name='publisher') as node:
+        for shared, readonly, writable in ('true', False, True), ('true', True, False), ('false', False, False):
+            target = {'volume_id': 'a', 'target_path': r.dir + '/target'}
+            node.NodePublishVolume(**target, volume_capability=capability(rox), readonly=readonly, volume_context={'shared': shared})
+            assert os.access(r.dir + '/target', os.W_OK) == writable
+            node.NodeUnpublishVolume(**target)
+
+
 def overtaken(r):
     """A controller stalls in an expansion and loses its lock, and another one expands the volume further."""
     create(r, 'a')
@@ -567,7 +582,7 @@ def main():
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
-                   wrong_mounts, overtaken, command_failures, server_down, full_disks)
+                   wrong_mounts, access_modes, overtaken, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -16,6 +16,7 @@
 #include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
 #include "csi/controller/tree.h"
+#include "csi/sharing.h"
 
 #define SIZE_DEFAULT (INT64_C(1) << 30)
 /* Empty files use no bytes, so their number is limited too. This is four times as many as ext4 allows by default. */
@@ -71,6 +72,7 @@ static int parse_creation(struct call *call, const Csi__V1__CreateVolumeRequest 
         return call_fail(call, GRPC_INVALID_ARGUMENT, "mutable parameters and topology are not supported");
     PARAMETERS_PARSE(req, &c->parameters, problem);
     problem = problem ? problem : capabilities_problem(req->volume_capabilities, req->n_volume_capabilities);
+    problem = problem ? problem : capabilities_order_problem(req->volume_capabilities, req->n_volume_capabilities);
     if (problem)
         return call_fail(call, GRPC_INVALID_ARGUMENT, "%s", problem);
     if (source && source->type_case == CSI__V1__VOLUME_CONTENT_SOURCE__TYPE_SNAPSHOT && *source->snapshot->snapshot_id)
@@ -153,6 +155,7 @@ int controller_create_volume(struct call *call, const void *request)
     const Csi__V1__CreateVolumeRequest *req = request;
     Csi__V1__CreateVolumeResponse res = CSI__V1__CREATE_VOLUME_RESPONSE__INIT;
     Csi__V1__Volume volume = CSI__V1__VOLUME__INIT;
+    Csi__V1__Volume__VolumeContextEntry shared = CSI__V1__VOLUME__VOLUME_CONTEXT_ENTRY__INIT, *context = &shared;
     struct creation c = {.id = id_of_name(req->name), .parameters = PARAMETERS_DEFAULT};
     int exists;
 
@@ -171,6 +174,10 @@ int controller_create_volume(struct call *call, const void *request)
     volume.volume_id = c.id;
     volume.capacity_bytes = c.size;
     volume.content_source = req->volume_content_source;
+    shared.key = tc_strdup(CONTEXT_SHARED);
+    shared.value = tc_strdup("true");
+    volume.volume_context = &context;
+    volume.n_volume_context = capabilities_are_shared(req->volume_capabilities, req->n_volume_capabilities);
     res.volume = &volume;
     return call_reply(call, &res.base);
 }

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Carries the access modes of a claim from the controller to the nodes (see sharing.h). */
+#include "csi/sharing.h"
+
+#include <string.h>
+
+#define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
+
+static bool only_reads(const Csi__V1__VolumeCapability *c)
+{
+    return c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == MODE(MULTI_NODE_READER_ONLY);
+}
+
+bool capabilities_are_shared(Csi__V1__VolumeCapability *const *capabilities, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (capabilities[i]->access_mode->mode == MODE(MULTI_NODE_MULTI_WRITER))
+            return true;
+    }
+    return false;
+}
+
+const char *capabilities_order_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n)
+{
+    if (capabilities_are_shared(capabilities, n))
+        return NULL;
+    for (size_t i = 1; i < n; i++) {
+        if (only_reads(capabilities[0]) && !only_reads(capabilities[i]))
+            return "the volume would be read-only, because the kubelet uses only the first access mode; list ReadWriteOnce first";
+    }
+    return NULL;
+}
+
+void sharing_apply(const Csi__V1__NodePublishVolumeRequest *req)
+{
+    for (size_t i = 0; i < req->n_volume_context; i++) {
+        if (strcmp(req->volume_context[i]->key, CONTEXT_SHARED) == 0 && strcmp(req->volume_context[i]->value, "true") == 0)
+            req->volume_capability->access_mode->mode = MODE(MULTI_NODE_MULTI_WRITER);
+    }
+}
