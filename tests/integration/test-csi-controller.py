@@ -270,6 +270,34 @@ def deletion(r):
     shutil.rmtree(r.root + '/recovered')
 
 
+def inventory(top):
+    paths = [top, *(os.path.join(parent, name) for parent, dirs, files in os.walk(top) for name in dirs + files)]
+    return {path[len(top):]: (st.st_mode, st.st_uid, st.st_nlink, st.st_size, st.st_mtime_ns, os.listxattr(path, follow_symlinks=False),
+                              os.path.isfile(path) and read(path)) for path in paths for st in [os.lstat(path)]}
+
+
+def populate(top):
+    sh('cd %s && mkdir -p db void %s && echo x >db/table && ln db/table hard && ln -s absent link && mkfifo fifo && chown 7 . db && '
+       'for n in 1 2 3 4 5 6; do for f in $n-journal $n-wal $n; do echo $f >db/$f; done; done && touch empty' % (top, 'd/' * 40))
+    os.setxattr(top + '/hard', 'user.note', b'text')
+
+
+def long_chain(r):
+    """A source that has reached the limit on clones of clones is copied."""
+    top = r.path(create(r, 'a'))
+    sh('cd %s/volumes/a/data && mkdir 0 && head -c 100000 /dev/zero >0/file' % r.root)
+    for n in range(16):
+        r.tercet('clone', '%s/%d' % (top, n), '%s/%d' % (top, n + 1))
+        sh('echo %d >>%s/%d/file' % (n, top, n + 1))
+    populate(top)
+    r.d.CreateSnapshot(name='s', source_volume_id='a')
+    for copy in create(r, 'restored', snapshot='s'), create(r, 'clone', volume='a'):
+        assert inventory(r.path(copy)) == inventory(top) and quota(r.path(copy)) == 8 * MIB
+    os.makedirs(top + '/db/.snapshots/stored')
+    assert '.snapshots' in fails('FAILED_PRECONDITION', r.d.CreateVolume, **request('refused', volume='a'))
+    r.settle()
+
+
 def access_modes(r):
     def context(*modes):
         return dict(r.d.CreateVolume(**request('a', volume_capabilities=[capability(m) for m in modes])).volume.volume_context)
@@ -582,7 +610,7 @@ def main():
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
-                   wrong_mounts, access_modes, overtaken, command_failures, server_down, full_disks)
+                   wrong_mounts, long_chain, access_modes, overtaken, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -11,16 +11,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/config/failure.h"
-
-/* The code for the JSON document in the file @output. A command that has crashed may have left none. */
-static enum grpc_code code_of(int output)
+/* The failure in the JSON document in the file @output. A command that has crashed may have left none. */
+static enum failure failure_in(int output)
 {
     json_t *doc = lseek(output, 0, SEEK_SET) == 0 ? json_loadfd(output, 0, NULL) : NULL;
     enum failure failure = failure_named(json_string_value(json_object_get(doc, "code")));
 
     json_decref(doc);
-    switch (failure) {
+    return failure;
+}
+
+static enum grpc_code code_of(int output)
+{
+    switch (failure_in(output)) {
     case FAIL_LIMIT:
     case FAIL_QUOTA:
     case FAIL_NO_SPACE:
@@ -70,11 +73,13 @@ static int run_into(struct call *call, int output, int errors, const char *const
 }
 
 /* The command writes to files in memory, which unlike pipes never block it, however much it prints. */
-int command_run(struct call *call, const char *const argv[])
+int command_run(struct call *call, const char *const argv[], enum failure *out)
 {
     int output = memfd_create("output", MFD_CLOEXEC), errors = memfd_create("errors", MFD_CLOEXEC);
     int r = run_into(call, output, errors, argv);
 
+    if (r < 0 && out)
+        *out = failure_in(output);
     if (output >= 0)
         (void)close(output);
     if (errors >= 0)

@@ -27,3 +27,8 @@ struct snapshot {
 bool snapshot_read_link(const char *link, struct snapshot *out);
 /* Returns 1 if the snapshot exists, 0 if it does not or @id is invalid, and -1 after failing the call. */
 TC_MUST_CHECK int snapshot_find(struct call *call, const char *id, struct snapshot *out);
+/* Takes the snapshot @path, after making the link durable that owns it. Returns 0, or -1 after failing the call. */
+TC_MUST_CHECK int snapshot_take_linked(struct call *call, const char *path);
+
+/* Creates @to like @from, which is the data of the locked @volume, or in a snapshot if that is NULL. Returns -1 after failing the call. */
+TC_MUST_CHECK int volume_copy(struct call *call, const char *volume, const char *from, const char *to);

@@ -87,6 +87,17 @@ static int lock_snapshot(struct call *call, const char *id)
     return tree_lock(call, tc_asprintf("snapshots/%s", id), F_WRLCK);
 }
 
+int snapshot_take_linked(struct call *call, const char *path)
+{
+    if (tree_sync(call) < 0)
+        return -1;
+    if (mkdir(path, 0700) == 0 || errno == EEXIST)
+        return 0;
+    if (errno == EMLINK)
+        return call_fail(call, GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit on snapshots; see tercet snapshot list --all");
+    return tree_failed(call, "take the snapshot", path);
+}
+
 /*
  * The servers may complete the mkdir of a killed call much later. The link is therefore made first and outlives a failure, and a repeated
  * call takes the snapshot to which the link in @old points. The time of the link is reported as that of the snapshot.
@@ -102,13 +113,7 @@ static int take(struct call *call, const char *id, const char *volume, const str
         return -1;
     if ((resumes ? utimensat(AT_FDCWD, link, NULL, AT_SYMLINK_NOFOLLOW) : symlink(tc_asprintf("../%s", path), link)) < 0)
         return tree_failed(call, "create", link);
-    if (tree_sync(call) < 0)
-        return -1;
-    if (mkdir(path, 0700) == 0 || errno == EEXIST)
-        return 0;
-    if (errno == EMLINK)
-        return call_fail(call, GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit on snapshots; see tercet snapshot list --all");
-    return tree_failed(call, "take the snapshot", path);
+    return snapshot_take_linked(call, path);
 }
 
 int controller_create_snapshot(struct call *call, const void *request)

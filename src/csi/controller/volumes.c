@@ -134,7 +134,7 @@ static int create(struct call *call, const struct creation *c)
     const struct parameters *p = &c->parameters;
     char *data = tree_unique(tc_asprintf("creating/%s", c->id)), *size = tc_asprintf("%" PRId64, c->size);
 
-    if (c->source && TERCET(call, "clone", c->source, data) < 0)
+    if (c->source && volume_copy(call, c->from_volume, c->source, data) < 0)
         return -1;
     if (!c->source && (mkdir(data, 0700) < 0 || chown(data, (uid_t)p->uid, (gid_t)p->gid) < 0 || chmod(data, (mode_t)p->mode) < 0))
         return tree_failed(call, "create", data);
