@@ -20,6 +20,7 @@ csi_lib = static_library('tc_csi', csi_messages[0], csi_messages[1], files(
   'controller/controller.c',
   'controller/copy.c',
   'controller/snapshots.c',
+  'controller/trash.c',
   'controller/tree.c',
   'controller/volumes.c',
   'controller/walk.c',

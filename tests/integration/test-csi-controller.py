@@ -139,7 +139,7 @@ def parameters(r):
     create(r, 'months', parameters={'trash': '6months'})
     found = {v: (st.st_uid, st.st_gid, st.st_mode & 0o7777, r.json('trash', 'keep', r.path(v))['keep_seconds'])
              for v in r.volumes() for st in [os.stat(r.path(v))]}
-    assert found == {'plain': (0, 0, 0o777, 86400), 'owned': (1234, 55, 0o2770, 43200), 'scratch': (0, 0, 0o777, 0),
+    assert found == {'plain': (0, 0, 0o777, 0), 'owned': (1234, 55, 0o2770, 43200), 'scratch': (0, 0, 0o777, 0),
                      'minutes': (0, 0, 0o777, 360), 'months': (0, 0, 0o777, 180 * 86400)}, found
     assert os.stat(r.pods + '/volumes').st_mode & 0o77 == 0
 
@@ -247,7 +247,7 @@ def deletion(r):
     os.makedirs(top + '/sub/.snapshots/stored')
     os.mkdir(top + '/closed', 0)
     fd = os.open(top, os.O_RDONLY)
-    for _ in range(100):
+    for _ in range(300):
         os.mkdir('d' * 200, dir_fd=fd)
         parent, fd = fd, os.open('d' * 200, os.O_RDONLY, dir_fd=fd)
         os.close(parent)
@@ -270,6 +270,21 @@ def deletion(r):
     shutil.rmtree(r.root + '/recovered')
 
 
+def claim(name, namespace='shop', **more):
+    return {'csi.storage.k8s.io/pvc/namespace': namespace, 'csi.storage.k8s.io/pvc/name': name, **more}
+
+
+def trash(r, path):
+    return sorted(e['path'] for e in r.json('trash', 'list', path)['removed'])
+
+
+def deleted_entry(r, volume):
+    r.d.DeleteVolume(volume_id=volume)
+    r.settle()
+    entry, = (name for name in trash(r, r.root + '/deleted') if name.startswith(volume + '~'))
+    return entry
+
+
 def inventory(top):
     paths = [top, *(os.path.join(parent, name) for parent, dirs, files in os.walk(top) for name in dirs + files)]
     return {path[len(top):]: (st.st_mode, st.st_uid, st.st_nlink, st.st_size, st.st_mtime_ns, os.listxattr(path, follow_symlinks=False),
@@ -280,6 +295,57 @@ def populate(top):
     sh('cd %s && mkdir -p db void %s && echo x >db/table && ln db/table hard && ln -s absent link && mkfifo fifo && chown 7 . db && '
        'for n in 1 2 3 4 5 6; do for f in $n-journal $n-wal $n; do echo $f >db/$f; done; done && touch empty' % (top, 'd/' * 40))
     os.setxattr(top + '/hard', 'user.note', b'text')
+
+
+def recovery(r):
+    """A deleted volume comes back as it was, and becomes the content of the next claim with the chosen name."""
+    for volume, more in ('usual', {}), ('hourly', {'trash': '1h'}):
+        top = r.path(create(r, volume, parameters=claim('db-0', **more)))
+        sh('cd %s && mkdir db gone && echo x | tee db/dropped gone/file label >db/table && rm -r db/dropped gone label' % top)
+        populate(top)
+        before = inventory(top)
+        entry = deleted_entry(r, volume)
+        assert entry.endswith('~shop~db-0'), entry
+        os.makedirs(r.root + '/import/shop', exist_ok=True)
+        r.tercet('trash', 'restore', r.root + '/deleted/' + entry, '--to=' + r.root + '/import/shop/db-0')
+        assert not os.listdir(r.path(create(r, 'stranger', parameters=claim('db-0', 'other'))))
+        assert not os.listdir(r.path(create(r, 'invalid', parameters=claim('../shop/db-0'))))
+        for _ in range(2):
+            top = r.path(create(r, 'new-' + volume, 9 * MIB, parameters=claim('db-0')))
+            assert inventory(top) == before, [(k, v, before.get(k)) for k, v in inventory(top).items() if v != before.get(k)]
+        assert quota(top) == 9 * MIB and not os.listdir(r.root + '/import/shop')
+
+    os.symlink('../../volumes/stranger/data', r.root + '/import/shop/link')
+    assert 'not a directory' in fails('FAILED_PRECONDITION', r.d.CreateVolume, **request('link', parameters=claim('link')))
+    os.mkdir(r.root + '/import/shop/small')
+    write(r.root + '/import/shop/small/file', 'x' * 9000)
+    assert os.listdir(r.path(create(r, 'small', 4096, snapshot='gone', parameters=claim('small')))) == ['file']
+    assert '~' + 'n' * 63 + '~ccc' in deleted_entry(r, create(r, 'v' * 127, parameters=claim('c' * 253, 'n' * 63)))
+    write(r.path(create(r, 'unkept', parameters=claim('scratch', trash='off'))) + '/file', 'text')
+    assert deleted_entry(r, 'unkept').endswith('~shop~scratch+inexact')
+
+    r.d.stop()  # An earlier release has deleted half of a volume, which must stay in the trash.
+    sh('cd %s/deleted && mkdir half~0 && echo x | tee half~0/a >half~0/b && rm half~0/a' % r.root)
+    r.d.start()
+    assert trash(r, r.root + '/deleted/' + deleted_entry(r, 'half')) == ['a', 'b']
+
+
+def trash_limits(r):
+    def churn(volume):
+        sh('cd %s && mkdir sub && cd sub && for n in 1 2 3 4 5 6; do head -c 30000 /dev/zero >$n; sync $n; rm $n; done' % r.path(volume))
+
+    def retention():
+        r.d.stop()
+        r.d.start()
+        wait_until('the cleanup', lambda: not r.d.children(), 120, 0.05)
+        return r.json('trash', 'keep', r.path('plain'))['keep_seconds']
+    churn(create(r, 'plain', 80000))
+    churn(create(r, 'retaining', 80000, parameters={'trash': '1h'}))
+    r.tercet('trash', 'keep', r.root + '/volumes', '2h')
+    assert retention() == 7200
+    assert trash(r, r.path('plain')) == [] and trash(r, r.path('retaining')) == ['sub/4', 'sub/5', 'sub/6']
+    r.tercet('trash', 'keep', r.root + '/volumes', 'inherit')  # as earlier releases left it
+    assert retention() == 0
 
 
 def long_chain(r):
@@ -466,6 +532,8 @@ def kills(r):
         r.empty()
         source()
         r.d.CreateSnapshot(**snapshot)
+    kept = [e for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if e['path'].startswith('source~')]
+    assert kept and all(e['files'] == 1 and '+' not in e['path'] for e in kept), kept
 
 
 def wrong_mounts(r):
@@ -610,7 +678,8 @@ def main():
     with Rig(cluster_conf='pg_count=64') as r:
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
-                   wrong_mounts, long_chain, access_modes, overtaken, command_failures, server_down, full_disks)
+                   access_modes, overtaken, long_chain, trash_limits, recovery,
+                   wrong_mounts, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -3,6 +3,7 @@
 #include "csi/controller/arguments.h"
 
 #include <sodium.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
@@ -50,7 +51,19 @@ const char *parameter_parse(struct parameters *out, const char *key, const char 
             LOG_WARN("csi", "a parameter may not be interpreted as intended", "note=\"%s\"", note);
         return accept_if(good, key, value, "off, or a duration of at most 366 days such as 30min, 12h or 6months");
     }
+    if (strcmp(key, METADATA_PREFIX "pvc/namespace") == 0)
+        out->claim_namespace = value;
+    if (strcmp(key, METADATA_PREFIX "pvc/name") == 0)
+        out->claim_name = value;
     return parameter_is_metadata(key) ? NULL : tc_asprintf("unknown parameter %s: expected uid, gid, mode or trash", key);
+}
+
+bool claim_is_valid(const char *claim)
+{
+    int name = 0, end = 0;
+
+    (void)sscanf(claim, "%*63[a-z0-9-]/%n%*253[a-z0-9.-]%n", &name, &end);
+    return end && !claim[end] && claim[name] != '.';
 }
 
 const char *capabilities_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n)

@@ -8,6 +8,7 @@
 struct parameters {
     uint64_t uid, gid, mode;
     uint64_t trash_s; /* the retention, or TRASH_INHERITED */
+    const char *claim_namespace, *claim_name; /* NULL unless the provisioner has added them */
 };
 #define TRASH_INHERITED UINT64_MAX
 #define PARAMETERS_DEFAULT {.mode = 0777, .trash_s = TRASH_INHERITED}
@@ -16,6 +17,9 @@ struct parameters {
 bool parameter_is_metadata(const char *key);
 /* Returns why the parameter is refused, or NULL. */
 const char *parameter_parse(struct parameters *out, const char *key, const char *value);
+
+/* Whether @claim is "NAMESPACE/NAME" with names that Kubernetes allows, which makes it safe in a path. */
+bool claim_is_valid(const char *claim);
 
 /* protobuf-c gives the entries of every map a type of their own. Sets @problem to why the parameters of @request are refused, or NULL. */
 #define PARAMETERS_PARSE(request, out, problem)                                                                 \

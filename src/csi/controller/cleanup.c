@@ -1,48 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The controller's background job: deletes the entries of deleted/, and those of creating/ that no call is using (see tree.h). Each entry
- * is the last thing to go, so an interrupted run leaves the rest to the next one.
+ * is the last thing to go, so an interrupted run leaves the rest to the next one. It also limits the trash of the other volumes.
  *
- * A pod chose the content of a volume and may still be changing it. The job therefore follows neither symbolic links nor "..", and its
- * memory and descriptors do not grow with the size or the depth of the tree.
+ * A volume is deleted file by file, which leaves it in the trash as one tree that uses no quota slot and expires like anything else there.
+ * For that tree to equal the volume, what its pods deleted earlier must go first. The name of the entry records the progress, because a
+ * rename works on full disks and succeeds for only one controller. With ENTRY for ID~RANDOM or ID~RANDOM~NAMESPACE~CLAIM:
+ *
+ *     intact+ENTRY ──count N files, empty the trash──► N+ENTRY ──delete the content──► ENTRY if the trash has N files ──► rmdir
+ *                                                                                      ENTRY+inexact otherwise
+ *
+ * Controllers of 0.3.0 ignore the first two forms, and their own entries start in the last.
  */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/wire/schema.h"
 #include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
+#include "csi/controller/trash.h"
 #include "csi/controller/tree.h"
+#include "csi/controller/walk.h"
 #include "csi/ids.h"
 
-/* A directory at this depth is moved to the top of its volume, and deleted from there. Each level costs a buffer of 32 KiB or more. */
-#define DEPTH_MAX 32
-
-static DIR *open_directory(int parent, const char *name)
-{
-    int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-
-    return fd < 0 ? NULL : fdopendir(fd);
-}
-
-static const char *next_name(DIR *dir)
-{
-    for (const struct dirent *entry; (entry = readdir(dir));) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            return entry->d_name;
-    }
-    return NULL;
-}
+#define ENTRY_INEXACT "+inexact"
+/* A file that seems older than this has outlived TRASH_SCRATCH_NS, even if the clocks differ a little. */
+#define YOUNG_S 5
 
 /* The listing includes the snapshots of ancestors, which cannot be deleted from here. */
 static void delete_own_snapshots(DIR *dir)
 {
-    DIR *snapshots = open_directory(dirfd(dir), ".snapshots");
+    DIR *snapshots = walk_open(dirfd(dir), ".snapshots");
 
-    for (const char *name; snapshots && (name = next_name(snapshots));)
+    for (const char *name; snapshots && (name = walk_next(snapshots));)
         (void)unlinkat(dirfd(snapshots), name, AT_REMOVEDIR);
     if (snapshots)
         (void)closedir(snapshots);
@@ -54,8 +48,39 @@ struct deletion {
     bool moved; /* A directory has been moved to the top since the last pass over it began. */
 };
 
+static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth);
+
+/* A restore leaves out an SQLite journal that was deleted before its database (PROTOCOL 14.4). */
+static bool is_journal(const char *name)
+{
+    const char *suffix = strrchr(name, '-');
+
+    return suffix && (strcmp(suffix, "-journal") == 0 || strcmp(suffix, "-wal") == 0 || strcmp(suffix, "-shm") == 0);
+}
+
+/* Returns 0, or the errno for an entry that remains. */
+static int delete_content(struct deletion *d, DIR *dir, unsigned depth) /* NOLINT(misc-no-recursion): WALK_DEPTH_MAX */
+{
+    int error = 0;
+
+    d->top = depth ? d->top : dirfd(dir);
+    for (bool first = true, postponed = false; first || postponed || (!depth && d->moved); first = false) {
+        d->moved = depth && d->moved;
+        postponed = false;
+        error = 0;
+        rewinddir(dir);
+        for (const char *child; (child = walk_next(dir));) {
+            if (first && is_journal(child))
+                postponed = true;
+            else if (!delete_tree(d, dirfd(dir), child, depth + 1))
+                error = errno;
+        }
+    }
+    return error;
+}
+
 /* Returns whether @name is gone. After a failure it continues with the other entries, and errno is that of the final rmdir. */
-static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth) /* NOLINT(misc-no-recursion): DEPTH_MAX */
+static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth) /* NOLINT(misc-no-recursion): WALK_DEPTH_MAX */
 {
     bool gone;
     DIR *dir;
@@ -64,7 +89,7 @@ static bool delete_tree(struct deletion *d, int parent, const char *name, unsign
         return true;
     if (errno != EISDIR)
         return false;
-    if (depth == DEPTH_MAX) {
+    if (depth == WALK_DEPTH_MAX) { /* It is moved to the top of its volume, and deleted from there. */
         char *unique = tree_unique("deep");
 
         gone = renameat2(parent, name, d->top, unique, RENAME_NOREPLACE) == 0;
@@ -72,16 +97,10 @@ static bool delete_tree(struct deletion *d, int parent, const char *name, unsign
         free(unique);
         return gone;
     }
-    dir = open_directory(parent, name);
+    dir = walk_open(parent, name);
     if (!dir)
         return errno == ENOENT;
-    d->top = depth ? d->top : dirfd(dir);
-    do {
-        d->moved = depth && d->moved;
-        rewinddir(dir);
-        for (const char *child; (child = next_name(dir));)
-            (void)delete_tree(d, dirfd(dir), child, depth + 1);
-    } while (!depth && d->moved);
+    (void)delete_content(d, dir, depth);
     if (!depth) /* Only 1000 directories can have a retention of their own, and one in the trash would still count. */
         (void)TERCET(d->call, "trash", "keep", name, "inherit");
     gone = unlinkat(parent, name, AT_REMOVEDIR) == 0;
@@ -135,22 +154,95 @@ static void take_over_entry(struct call *call, const char *id, const char *path)
     free(to);
 }
 
-static void for_each_entry(struct call *call, const char *parent, void (*visit)(struct call *call, const char *id, const char *path))
+/* The next two perform a step of the diagram for @entry, which is at @path. They return its next path, or NULL after failing the call. */
+static char *prepare_volume(struct call *call, const char *path, const char *entry)
 {
-    DIR *dir = open_directory(AT_FDCWD, parent);
+    const struct survey found = walk_survey(path); /* This also makes other mounts commit their deletions. */
+
+    if (trash_trim(call, path, (struct trash_amount){0}) < 0)
+        return NULL;
+    if (found.newest_empty > time(NULL) - YOUNG_S) /* The trash would not keep that file yet. */
+        (void)usleep(TRASH_SCRATCH_NS / 1000);
+    return tc_asprintf("deleted/%" PRIu64 "+%s", found.partial ? UINT64_MAX : found.files, entry);
+}
+
+static char *empty_volume(struct call *call, const char *path, const char *entry)
+{
+    uint64_t files = strtoull(path + strlen("deleted/"), NULL, 10);
+    DIR *dir = walk_open(AT_FDCWD, path);
+    int error = dir ? delete_content(&(struct deletion){.call = call}, dir, 0) : errno;
+    struct trash_amount kept = {0};
+
+    if (dir)
+        (void)closedir(dir);
+    errno = error;
+    if ((error ? tree_failed(call, "empty", path) : trash_measure(call, path, &kept)) < 0)
+        return NULL;
+    return tc_asprintf("deleted/%s%s", entry, kept.files == files ? "" : ENTRY_INEXACT);
+}
+
+/* Renames @path to @next, unless that is NULL, and takes over both strings. Returns @next, or NULL after a failure. */
+static char *advance(struct call *call, char *path, char *next)
+{
+    if (next && tree_commit(call, path, next) < 0)
+        free(TAKE(next));
+    free(path);
+    return next;
+}
+
+/* Returns the volume ID at the start of @entry, or NULL if the driver has not made that name. */
+static char *id_of_entry(const char *entry)
+{
+    char *id = tc_asprintf("%.*s", (int)strcspn(entry, "~"), entry);
+
+    if (!id_is_valid(id) || !strchr(entry, '~'))
+        free(TAKE(id));
+    return id;
+}
+
+/* The lock only keeps controllers from repeating each other's work. */
+static void visit_deleted(struct call *call, const char *name)
+{
+    size_t digits = strspn(name, "0123456789");
+    bool intact = strncmp(name, ENTRY_INTACT, strlen(ENTRY_INTACT)) == 0, counted = digits && name[digits] == '+';
+    const char *entry = intact || counted ? name + strcspn(name, "+") + 1 : name;
+    char *id = id_of_entry(entry), *path = tc_asprintf("deleted/%s", name);
+
+    if (id && tree_try_lock(entry, F_WRLCK)) {
+        if (intact)
+            path = advance(call, path, prepare_volume(call, path, entry));
+        if (path && entry != name)
+            path = advance(call, path, empty_volume(call, path, entry));
+        if (path)
+            delete_entry(call, id, path);
+        (void)tree_try_lock(entry, F_UNLCK);
+    } else if (id && errno != EAGAIN) {
+        (void)tree_failed(call, "lock", path);
+    }
+    free(path);
+    free(id);
+}
+
+static void visit_creating(struct call *call, const char *name)
+{
+    char *id = id_of_entry(name), *path = tc_asprintf("creating/%s", name);
+
+    if (id)
+        take_over_entry(call, id, path);
+    free(path);
+    free(id);
+}
+
+static void for_each_entry(struct call *call, const char *parent, void (*visit)(struct call *call, const char *name))
+{
+    DIR *dir = walk_open(AT_FDCWD, parent);
 
     if (!dir) {
         (void)tree_failed(call, "list", parent);
         return;
     }
-    for (const char *name; (name = next_name(dir));) {
-        char *id = tc_asprintf("%.*s", (int)strcspn(name, "~"), name), *path = tc_asprintf("%s/%s", parent, name);
-
-        if (id_is_valid(id) && strchr(name, '~'))
-            visit(call, id, path);
-        free(id);
-        free(path);
-    }
+    for (const char *name; (name = walk_next(dir));)
+        visit(call, name);
     (void)closedir(dir);
 }
 
@@ -158,7 +250,9 @@ int controller_clean_up(struct call *call)
 {
     if (tree_enter(call, true) < 0)
         return -1;
-    for_each_entry(call, "creating", take_over_entry);
-    for_each_entry(call, "deleted", delete_entry);
+    (void)trash_default_off(call);
+    for_each_entry(call, "volumes", volume_limit_trash);
+    for_each_entry(call, "creating", visit_creating);
+    for_each_entry(call, "deleted", visit_deleted);
     return 0;
 }

@@ -14,6 +14,8 @@ int controller_get_capacity(struct call *call, const void *request);
 int controller_create_snapshot(struct call *call, const void *request);
 int controller_delete_snapshot(struct call *call, const void *request);
 int controller_list_snapshots(struct call *call, const void *request);
+/* If the volume's parameters give it a trash, reduces that to the volume's size. */
+void volume_limit_trash(struct call *call, const char *id);
 /* The background job. */
 int controller_clean_up(struct call *call);
 

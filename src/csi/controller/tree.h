@@ -5,8 +5,9 @@
  *     volumes/ID            has the volume's record in extended attributes, and its CSI snapshots; pods cannot reach it
  *     volumes/ID/data       is published, and has the quota; the volume exists if and only if this does
  *     snapshots/NAME        a symbolic link to ../volumes/ID/.snapshots/NAME~RANDOM, which owns that snapshot even before it exists
- *     creating/ID~RANDOM    a data directory that is being prepared
- *     deleted/ID~RANDOM     a data directory or a link that awaits the cleanup job
+ *     creating/ID~RANDOM    a data directory that is being prepared, or the link of a temporary snapshot of volume ID
+ *     deleted/ID~RANDOM     a data directory or a link that awaits the cleanup job; cleanup.c describes the longer names
+ *     import/NAMESPACE/NAME a directory from an administrator, which becomes the data of the next volume for that claim
  *     locks                 an empty file with a byte-range lock for each volume and snapshot, so that controllers exclude each other
  *
  * One rename makes a finished volume exist, one mkdir a snapshot, and one rename deletes either, so a call can be killed at any step. A
@@ -21,6 +22,12 @@
 
 #define RECORD_SIZE "user.tercet.csi.size"       /* in bytes, as a decimal number */
 #define RECORD_REQUEST "user.tercet.csi.request" /* the source and the parameters, as text that is only compared */
+#define RECORD_CLAIM "user.tercet.csi.claim"     /* "NAMESPACE/NAME", or empty if that is unknown */
+
+/* An entry of deleted/ begins with this until the first of its files may be deleted. */
+#define ENTRY_INTACT "intact+"
+/* The length of an entry without its prefix or suffix, which must fit into a file name too. */
+#define ENTRY_MAX 230
 
 /* Also checks that the mount shows snapshots. Only a call that @changes something creates the layout. */
 TC_MUST_CHECK int tree_enter(struct call *call, bool changes);

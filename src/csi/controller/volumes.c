@@ -15,6 +15,7 @@
 #include "csi/controller/arguments.h"
 #include "csi/controller/command.h"
 #include "csi/controller/handlers.h"
+#include "csi/controller/trash.h"
 #include "csi/controller/tree.h"
 #include "csi/sharing.h"
 
@@ -29,6 +30,7 @@ struct creation {
     struct parameters parameters;
     const char *from_snapshot, *from_volume; /* at most one is not NULL */
     char *source;                            /* the directory to clone, or NULL */
+    char *import;                            /* the directory to use instead of a new one, or NULL */
     int64_t size;
 };
 
@@ -37,10 +39,15 @@ static int set_record(struct call *call, const char *dir, const char *attribute,
     return setxattr(dir, attribute, value, strlen(value), 0) < 0 ? tree_failed(call, "write the record of", dir) : 0;
 }
 
+static int64_t files_allowed(int64_t size)
+{
+    return MAX(size / BYTES_PER_FILE, FILES_MIN);
+}
+
 /* The leader changes one quota at a time and makes the other commands retry. Taking turns here is faster, and needs less memory. */
 static int set_quota(struct call *call, const char *data, int64_t size)
 {
-    int64_t files = MAX(size / BYTES_PER_FILE, FILES_MIN);
+    int64_t files = files_allowed(size);
     int turn = open("volumes", O_RDONLY | O_DIRECTORY | O_CLOEXEC), r;
 
     if (turn < 0 || flock(turn, LOCK_EX) < 0)
@@ -57,6 +64,26 @@ static char *request_text(const struct creation *c)
     return tc_asprintf("snapshot=%s volume=%s uid=%" PRIu64 " gid=%" PRIu64 " mode=%" PRIo64 " trash=%" PRId64,
                        c->from_snapshot ? c->from_snapshot : "", c->from_volume ? c->from_volume : "", p->uid, p->gid, p->mode,
                        (int64_t)p->trash_s);
+}
+
+void volume_limit_trash(struct call *call, const char *id)
+{
+    char *dir = tc_asprintf("volumes/%s", id), *data = tree_data(id), *request = tree_record(dir, RECORD_REQUEST);
+    const char *retention = request ? strstr(request, " trash=") : NULL;
+    int64_t size = retention && strtoll(retention + strlen(" trash="), NULL, 10) > 0 ? tree_size(dir) : 0;
+
+    if (size > 0 && tree_has_volume(call, id) > 0)
+        (void)trash_trim(call, data, (struct trash_amount){(uint64_t)size, (uint64_t)files_allowed(size)});
+    free(request);
+    free(data);
+    free(dir);
+}
+
+static const char *claim_of(const struct parameters *p)
+{
+    const char *claim = p->claim_namespace && p->claim_name ? tc_asprintf("%s/%s", p->claim_namespace, p->claim_name) : "";
+
+    return claim_is_valid(claim) ? claim : "";
 }
 
 static int parse_creation(struct call *call, const Csi__V1__CreateVolumeRequest *req, struct creation *c)
@@ -105,14 +132,32 @@ static int need_snapshot(struct call *call, const char *id, struct snapshot *out
     return found == 0 ? call_fail(call, GRPC_NOT_FOUND, "snapshot %s does not exist", id) : MIN(found, 0);
 }
 
+static int find_import(struct call *call, struct creation *c)
+{
+    const char *claim = claim_of(&c->parameters);
+    char *path = tc_asprintf("import/%s", claim);
+    struct stat st;
+
+    if (!*claim)
+        return 0;
+    if (lstat(path, &st) < 0)
+        return errno == ENOENT ? 0 : tree_failed(call, "examine", path);
+    if (!S_ISDIR(st.st_mode))
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot import %s/%s: it is not a directory", driver.root, path);
+    c->import = path;
+    return 0;
+}
+
 /* A source volume stays locked, because the cleanup job could otherwise begin to empty it. A snapshot disappears atomically. */
 static int choose_source_and_size(struct call *call, struct creation *c)
 {
     struct snapshot source = {0};
 
-    if (c->from_snapshot && need_snapshot(call, c->from_snapshot, &source) < 0)
+    if (find_import(call, c) < 0) /* It takes precedence, because a recovered claim may still name the source that it began with. */
         return -1;
-    if (c->from_volume) {
+    if (!c->import && c->from_snapshot && need_snapshot(call, c->from_snapshot, &source) < 0)
+        return -1;
+    if (!c->import && c->from_volume) {
         if (tree_lock(call, c->from_volume, F_RDLCK) < 0 || tree_need_volume(call, c->from_volume) < 0)
             return -1;
         source.path = tc_asprintf("volumes/%s", c->from_volume);
@@ -128,15 +173,16 @@ static int choose_source_and_size(struct call *call, struct creation *c)
     return 0;
 }
 
-/* A clone keeps the owner and the mode of its source. */
+/* A clone or an import keeps its owner and mode. An import stays out of creating/, where a failure would get it deleted. */
 static int create(struct call *call, const struct creation *c)
 {
     const struct parameters *p = &c->parameters;
-    char *data = tree_unique(tc_asprintf("creating/%s", c->id)), *size = tc_asprintf("%" PRId64, c->size);
+    char *data = c->import ? c->import : tree_unique(tc_asprintf("creating/%s", c->id)), *size = tc_asprintf("%" PRId64, c->size);
+    bool empty = !c->source && !c->import;
 
     if (c->source && volume_copy(call, c->from_volume, c->source, data) < 0)
         return -1;
-    if (!c->source && (mkdir(data, 0700) < 0 || chown(data, (uid_t)p->uid, (gid_t)p->gid) < 0 || chmod(data, (mode_t)p->mode) < 0))
+    if (empty && (mkdir(data, 0700) < 0 || chown(data, (uid_t)p->uid, (gid_t)p->gid) < 0 || chmod(data, (mode_t)p->mode) < 0))
         return tree_failed(call, "create", data);
     /* The command talks to the leader directly, so the directory must have arrived there. */
     if (tree_sync(call) < 0 || set_quota(call, data, c->size) < 0)
@@ -145,7 +191,8 @@ static int create(struct call *call, const struct creation *c)
         return -1;
     if (mkdir(c->dir, 0700) < 0 && errno != EEXIST)
         return tree_failed(call, "create", c->dir);
-    if (set_record(call, c->dir, RECORD_REQUEST, request_text(c)) < 0 || set_record(call, c->dir, RECORD_SIZE, size) < 0)
+    if (set_record(call, c->dir, RECORD_REQUEST, request_text(c)) < 0 || set_record(call, c->dir, RECORD_SIZE, size) < 0 ||
+        set_record(call, c->dir, RECORD_CLAIM, claim_of(p)) < 0)
         return -1;
     return tree_commit(call, data, tree_data(c->id));
 }
@@ -167,7 +214,7 @@ int controller_create_volume(struct call *call, const void *request)
         return -1;
     if (!exists && create(call, &c) < 0) {
         call_wake_background(call);
-        if (c.from_snapshot) /* If it has been deleted meanwhile, that is the better explanation. */
+        if (c.from_snapshot && c.source) /* If it has been deleted meanwhile, that is the better explanation. */
             (void)need_snapshot(call, c.from_snapshot, &(struct snapshot){0});
         return -1;
     }
@@ -180,6 +227,20 @@ int controller_create_volume(struct call *call, const void *request)
     volume.n_volume_context = capabilities_are_shared(req->volume_capabilities, req->n_volume_capabilities);
     res.volume = &volume;
     return call_reply(call, &res.base);
+}
+
+/* Hands the data to the cleanup job, under a name by which an administrator can find it in the trash. */
+static int retire(struct call *call, const char *id)
+{
+    char *dir = tc_asprintf("volumes/%s", id), *entry = tree_unique(id), *claim = tree_record(dir, RECORD_CLAIM);
+
+    if (!claim)
+        return tree_failed(call, "read the record of", dir);
+    if (claim_is_valid(claim)) {
+        claim[strcspn(claim, "/")] = '~';
+        entry = tc_asprintf("%s~%s", entry, claim);
+    }
+    return tree_commit(call, tree_data(id), tc_asprintf("deleted/" ENTRY_INTACT "%.*s", ENTRY_MAX, entry));
 }
 
 /* The quota goes with the directory, so it also binds a pod that is still writing on an unreachable node. */
@@ -195,7 +256,7 @@ int controller_delete_volume(struct call *call, const void *request)
         return -1;
     call_wake_background(call);
     exists = tree_has_volume(call, id);
-    if (exists < 0 || (exists ? tree_commit(call, tree_data(id), tree_unique(tc_asprintf("deleted/%s", id))) : tree_sync(call)) < 0)
+    if (exists < 0 || (exists ? retire(call, id) : tree_sync(call)) < 0)
         return -1;
     return call_reply(call, &res.base);
 }
