@@ -55,6 +55,11 @@ const char *call_error(const struct call *call)
     return call->error;
 }
 
+enum grpc_code call_code(const struct call *call)
+{
+    return call->code;
+}
+
 void call_wake_background(struct call *call)
 {
     call->wakes_background = true;

@@ -85,6 +85,7 @@ int call_reply(struct call *call, const ProtobufCMessage *response);
 int call_fail(struct call *call, enum grpc_code code, const char *fmt, ...) TC_PRINTF(3, 4);
 /* The message of the last call_fail(), or "". It may be an argument of the next one. */
 const char *call_error(const struct call *call);
+enum grpc_code call_code(const struct call *call); /* of that failure */
 /* Runs the service's background job once this call has ended. */
 void call_wake_background(struct call *call);
 /* Like fork(), but the new process is killed when its parent dies, even after it has executed another program. It may answer the call. */

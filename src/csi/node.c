@@ -21,10 +21,13 @@
 #include "csi/group.h"
 #include "csi/ids.h"
 #include "csi/job.h"
+#include "csi/ownership.h"
 #include "csi/sharing.h"
 #include "csi/static.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
+
+#define RELEASE_TIMEOUT_SHARE 6 /* A pod can be removed without the release, which the sweep then makes. */
 
 static int target_failed(struct call *call, const char *path, int r)
 {
@@ -115,6 +118,8 @@ static int publish_job(struct job *j)
     use = target_use(&j->target, v.id, &now);
     if (use == TARGET_OTHER_VOLUME || use == TARGET_FOREIGN)
         return call_fail(j->call, GRPC_ALREADY_EXISTS, "something other than volume %s is mounted at %s", v.id, path);
+    if (ownership_acquire(j->call, &v, j->publish, wanted & MOUNT_ATTR_RDONLY) < 0)
+        return -1;
     if (use == TARGET_VOLUME && target_shows(&j->target, v.data, true)) {
         if (mount_attributes_parse(now.options) != wanted)
             return call_fail(j->call, GRPC_ALREADY_EXISTS, "volume %s is published at %s with other mount options", v.id, path);
@@ -163,6 +168,11 @@ static int sync_job(struct job *j)
     return fd < 0 || ioctl(fd, TERCET_IOC_SYNC) < 0 ? call_fail(j->call, GRPC_UNAVAILABLE, "%s", strerror(errno)) : 0;
 }
 
+static int release_job(struct job *j)
+{
+    return ownership_release(j->call, j->volume_id);
+}
+
 static int unpublish(struct call *call, const void *request)
 {
     const Csi__V1__NodeUnpublishVolumeRequest *q = request;
@@ -189,6 +199,8 @@ static int unpublish(struct call *call, const void *request)
     }
     if (use == TARGET_FOREIGN)
         return call_fail(call, GRPC_FAILED_PRECONDITION, "the mount at %s is not a Tercet volume; unmount it by hand", q->target_path);
+    if (job_run(&j, release_job, driver.timeout_s * 1000 / RELEASE_TIMEOUT_SHARE) < 0)
+        call_wake_background(call);
     if (use == TARGET_FREE && unlinkat(j.target.parent, j.target.name, AT_REMOVEDIR) < 0 && errno != ENOENT && errno != ENOTDIR)
         return call_fail(call, errno == ENOTEMPTY ? GRPC_FAILED_PRECONDITION : GRPC_INTERNAL,
                          "cannot remove %s: %s; the volume is no longer mounted there", q->target_path, strerror(errno));
@@ -253,4 +265,4 @@ static const struct method methods[] = {
     {0},
 };
 
-const struct service node_service = {.methods = methods};
+const struct service node_service = {.methods = methods, .background = ownership_sweep, .background_period_s = OWNERSHIP_SWEEP_S};

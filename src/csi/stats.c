@@ -8,6 +8,8 @@
 #include "common/wire/schema.h"
 #include "csi/ids.h"
 #include "csi/job.h"
+#include "csi/message.h"
+#include "csi/ownership.h"
 #include "csi/node.h"
 #include "csi/volume.h"
 #include "fuse/control.h"
@@ -47,16 +49,9 @@ static int stats_reply(struct call *call, bool abnormal, const struct statvfs *f
 }
 
 /* Asks for the sums of @dir, followed by the quotas that apply to it. Returns false if the leader does not have them. */
-static bool ask_usage(int dir, struct wire_arena *arena, struct usage_res *out)
+static bool ask_usage(int dir, struct usage_res *out)
 {
-    struct buf *request = wire_encode(&usage_req_schema, &(struct usage_req){.above = true});
-    static struct tercet_message m; /* The reply points into it. */
-
-    m = (struct tercet_message){.type = MSG_USAGE, .len = request->len};
-    memcpy(m.body, request->data, request->len);
-    buf_unref(request);
-    return ioctl(dir, TERCET_IOC_TRASH, &m) == 0 && m.status == 0 &&
-           wire_decode(slice_of(m.body, m.len), &usage_res_schema, arena, out) == 0 && !out->counting && out->items.n > 0 &&
+    return message_send(dir, MSG_USAGE, &(struct usage_req){.above = true}, out) == 0 && !out->counting && out->items.n > 0 &&
            out->items.items[0].status == 0;
 }
 
@@ -64,10 +59,9 @@ static bool ask_usage(int dir, struct wire_arena *arena, struct usage_res *out)
 static bool narrow_to_directory(int dir, struct statvfs *figures)
 {
     struct usage_item sums, own = {0};
-    struct wire_arena arena = {0};
     struct usage_res res;
 
-    if (!ask_usage(dir, &arena, &res))
+    if (!ask_usage(dir, &res))
         return false;
     sums = res.items.items[0];
     if (res.items.n > 1 && res.items.items[1].ino == sums.ino)
@@ -95,6 +89,8 @@ static int stats_job(struct job *j)
         return -1;
     if (!target_shows(&j->target, v.data, false))
         return call_fail(j->call, GRPC_NOT_FOUND, "the published directory has been deleted or replaced");
+    if (!(figures.f_flag & ST_RDONLY) && ownership_check(j->call, &v) < 0)
+        return -1;
     if (id_is_static(v.id) && !narrow_to_directory(v.data, &figures))
         return stats_reply(j->call, false, NULL, "the volume is available, but its usage is unknown; see tercet usage");
     return stats_reply(j->call, false, &figures, "the volume is available");

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements ownership.h. A claim's note names the driver and the volume, so that the sweep needs no state on the node. */
+#include "csi/ownership.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "common/base/log.h"
+#include "common/config/cli.h"
+#include "common/wire/owners.h"
+#include "csi/ids.h"
+#include "csi/message.h"
+#include "csi/root.h"
+#include "csi/target.h"
+
+#define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
+#define SHARED_ATTRIBUTE "user.tercet.csi.shared"
+
+static char *text_of(struct wire_str s)
+{
+    return tc_asprintf("%.*s", (int)s.n, s.n ? s.p : "");
+}
+
+static int record_get(int dir, struct owner_res *out)
+{
+    return message_send(dir, MSG_OWNER_GET, &(struct owner_get_req){.has_ctx = true}, out);
+}
+
+/* Whether the error @r means that this node cannot own any volume. */
+static bool owns_nothing(int r)
+{
+    return r == -TC_E_VERSION || r == -TC_E_PERM;
+}
+
+static int request_failed(struct call *call, const char *id, int r)
+{
+    return call_fail(call, GRPC_UNAVAILABLE, "cannot read or change the owner of volume %s: %s", id, tc_error_name(r));
+}
+
+static int has_moved(struct call *call, const struct volume *v)
+{
+    return call_fail(call, GRPC_FAILED_PRECONDITION, "another node has taken over volume %s, so the pods that use it on node %s can no "
+                     "longer write to it; delete them", v->id, driver.node);
+}
+
+int ownership_check(struct call *call, const struct volume *v)
+{
+    struct owner_res now;
+    const int r = record_get(v->data, &now);
+
+    if (r < 0)
+        return owns_nothing(r) ? 0 : request_failed(call, v->id, r);
+    return now.fenced ? has_moved(call, v) : 0;
+}
+
+/* ---- publishing ---- */
+
+/* The kubelet passes only a claim's first access mode. The others are in the context or, since that is immutable, in an attribute. */
+static const char *shared_setting(const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q)
+{
+    char value[16] = "";
+
+    for (size_t i = 0; i < q->n_volume_context; i++) {
+        if (strcmp(q->volume_context[i]->key, "shared") == 0)
+            return q->volume_context[i]->value;
+    }
+    return !id_is_static(v->id) && fgetxattr(v->guard, SHARED_ATTRIBUTE, value, sizeof(value) - 1) > 0 ? tc_strdup(value) : "";
+}
+
+static bool is_shared(const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only)
+{
+    const Csi__V1__VolumeCapability__AccessMode__Mode mode = q->volume_capability->access_mode->mode;
+    const char *setting;
+
+    if (mode == MODE(MULTI_NODE_MULTI_WRITER) || mode == MODE(MULTI_NODE_READER_ONLY))
+        return true;
+    setting = shared_setting(v, q);
+    return strcmp(setting, "true") == 0 ||
+           (read_only && (mode == MODE(MULTI_NODE_SINGLE_WRITER) || id_is_static(v->id) || strcmp(setting, "readers") == 0));
+}
+
+static int acquire_failed(struct call *call, const struct volume *v, const struct owner_req *req, int r)
+{
+    struct owner_res now;
+
+    if (r == -TC_E_PERM)
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "the driver may not claim volume %s; it must run as root, have the whole Tercet "
+                         "mount in its container, and be visible in the PID namespace of tercet-fuse", v->id);
+    if (r == -TC_E_AGAIN)
+        return call_fail(call, GRPC_UNAVAILABLE, "the writes of the node that had volume %s are not fenced yet; if this persists, check "
+                         "the storage nodes with tercet status", v->id);
+    if ((r != -TC_E_BUSY && r != -TC_E_ROFS) || record_get(v->data, &now) < 0)
+        return request_failed(call, v->id, r);
+    if (r == -TC_E_BUSY)
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "volume %s is in use on node %s, and its access mode allows only one; it moves "
+                         "when the pods there have ended, or when that mount has been unresponsive for 11 s", v->id, text_of(now.name));
+    if (now.fenced && req->in_use)
+        return has_moved(call, v);
+    return call_fail(call, GRPC_FAILED_PRECONDITION, "node %s cannot write to volume %s: its client has been evicted or has a read-only "
+                     "key, or another node has taken over a directory above the volume", driver.node, v->id);
+}
+
+int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only)
+{
+    const bool shared = is_shared(v, q, read_only);
+    struct owner_req req = {.has_ctx = true, .op = shared ? OWNER_SHARE : OWNER_CLAIM, .name = wire_str_of(driver.node)};
+    int r;
+
+    if (shared && read_only)
+        return 0;
+    req.note = wire_str_of(tc_asprintf("%s %s", driver.name, v->id));
+    req.in_use = volume_is_published(v->id, v->data);
+    r = message_send(v->data, MSG_OWNER, &req, NULL);
+    if (shared && owns_nothing(r))
+        return 0;
+    if (r == -TC_E_VERSION)
+        LOG_WARN("csi", "ReadWriteOnce is not enforced; upgrade this node's client and the servers, and then run tercet meta upgrade",
+                 "volume=%s", cli_quote(v->id));
+    return r == 0 || r == -TC_E_VERSION || (r == -TC_E_ROFS && read_only) ? 0 : acquire_failed(call, v, &req, r);
+}
+
+/* ---- releasing ---- */
+
+/* If the record has changed since it was read, the volume has been claimed again, here or elsewhere. */
+static int release(struct call *call, int dir, const char *id, const struct owner_res *held)
+{
+    const struct owner_req req = {.has_ctx = true, .op = OWNER_RELEASE, .ino = held->ino, .serial = held->serial};
+    const int r = message_send(dir, MSG_OWNER, &req, NULL);
+
+    return r == 0 || r == -TC_E_CHANGED ? 0 : request_failed(call, id, r);
+}
+
+static int release_if_unused(struct call *call, const struct volume *v, struct owner_res *out)
+{
+    int r;
+
+    *out = (struct owner_res){0};
+    if (volume_lock(call, v) < 0)
+        return -1;
+    r = record_get(v->data, out);
+    if (r < 0)
+        return owns_nothing(r) ? 0 : request_failed(call, v->id, r);
+    return out->mine && out->state == OWNER_HELD && !volume_is_published(v->id, v->data) ? release(call, v->data, v->id, out) : 0;
+}
+
+int ownership_release(struct call *call, const char *id)
+{
+    struct volume v;
+
+    return volume_open(call, id, &v) < 0 ? -1 : release_if_unused(call, &v, &(struct owner_res){0});
+}
+
+/* A directory that is no longer the volume's is released too, because it may be recovered as another volume. */
+static int sweep_volume(struct call *call, int root, const char *id, const struct owner_res *held)
+{
+    struct owner_res now = {0};
+    struct volume v;
+
+    if (volume_open(call, id, &v) < 0 ? call_code(call) != GRPC_NOT_FOUND : release_if_unused(call, &v, &now) < 0)
+        return -1;
+    return now.ino == held->ino ? 0 : release(call, root, id, held);
+}
+
+/* Each volume gets a process, whose exit unlocks it. */
+static int sweep_mount(struct call *call, const char *path, bool of_static_volumes)
+{
+    const char *prefix = tc_asprintf("%s ", driver.name);
+    struct owner_get_req next = {.has_ctx = true, .next = true};
+    const int root = root_open_at(call, path);
+    struct owner_res held;
+    int r;
+
+    if (root < 0)
+        return -1;
+    for (; (r = message_send(root, MSG_OWNER_GET, &next, &held)) == 0; next.after = held.ino) {
+        const char *note = text_of(held.note);
+        pid_t pid;
+
+        if (strncmp(note, prefix, strlen(prefix)) != 0 || id_is_static(note + strlen(prefix)) != of_static_volumes)
+            continue;
+        pid = call_fork();
+        if (pid == 0)
+            _exit(sweep_volume(call, root, note + strlen(prefix), &held) < 0 ? EXIT_FAILURE : EXIT_SUCCESS);
+        if (pid < 0 || waitpid(pid, NULL, 0) < 0)
+            return call_fail(call, GRPC_UNAVAILABLE, "the driver cannot start a process: %s", strerror(errno));
+    }
+    if (r != -TC_E_NOENT && !owns_nothing(r))
+        return call_fail(call, GRPC_UNAVAILABLE, "cannot list the volumes that this node owns: %s", tc_error_name(r));
+    return 0;
+}
+
+int ownership_sweep(struct call *call)
+{
+    const int r = sweep_mount(call, driver.root, false);
+
+    return driver.static_mount && sweep_mount(call, driver.static_mount, true) < 0 ? -1 : r;
+}
