@@ -210,5 +210,5 @@ struct tc_call *tc_open(struct tc_client *c, uint64_t ino, uint32_t flags, struc
 struct tc_call *tc_open_as(struct tc_client *c, uint64_t ino, uint32_t flags, uint32_t uid, struct tc_file **ret_file, tc_entry_fn *fn,
                            void *arg)
 {
-    return open_start(c, ino, flags, &uid, ret_file, fn, arg);
+    return open_start(c, ino, flags, uid == UINT32_MAX ? NULL : &uid, ret_file, fn, arg);
 }

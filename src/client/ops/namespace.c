@@ -256,9 +256,10 @@ static struct author author_of(const struct deleter *by)
     return (struct author){.given = true, .uid = by->uid, .user = by->user.n ? tc_asprintf("%.*s", (int)by->user.n, by->user.p) : NULL};
 }
 
+/* The user UINT32_MAX is unknown, and is not recorded. */
 static struct author author_guarded(uint32_t uid, const struct guard *guard)
 {
-    return (struct author){.given = true, .uid = uid, .guarded = guard, .guard = guard ? *guard : (struct guard){0}};
+    return (struct author){.given = uid != UINT32_MAX, .uid = uid, .guarded = guard, .guard = guard ? *guard : (struct guard){0}};
 }
 
 static struct deleter author_wire(const struct author *a)
