@@ -11,13 +11,16 @@
 
 #include "client/activity.h"
 #include "common/base/steps.h"
+#include "fuse/caller.h"
 
 #define THREADS 256u
+#define NOBODY 65534u /* is charged for callers who cannot be identified */
 
 struct accounting {
     struct activity *activity;
     struct thread {
         int tid;
+        uint32_t uid; /* only if requests do not name it */
         uint64_t read_at;
         char program[PROGRAM_NAME_SIZE];
     } threads[THREADS];
@@ -89,7 +92,9 @@ void accounting_begin(struct tc_mount *m, struct pending_request *t)
     if (thread->tid != t->tid || t->counted_from - thread->read_at > NS_PER_S) {
         *thread = (struct thread){.tid = t->tid, .read_at = t->counted_from};
         read_program(t->tid, thread->program);
+        thread->uid = caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}).uid;
     }
+    t->uid = h.uid != ID_UNKNOWN ? h.uid : t->tid && thread->uid != ID_UNKNOWN ? thread->uid : NOBODY;
     memcpy(t->program, thread->program, sizeof t->program);
 }
 
@@ -133,7 +138,7 @@ void accounting_end(struct tc_mount *m, const struct pending_request *t, const s
     if (h.opcode == FUSE_WRITE && body.iov_len >= sizeof written)
         memcpy(&written, body.iov_base, sizeof written);
     activity_add(m->accounting->activity,
-                 &(struct activity_use){.uid = h.uid, .pid = h.pid, .program = t->program, .ino = ino_of(m, h.nodeid), .operations = 1,
+                 &(struct activity_use){.uid = t->uid, .pid = h.pid, .program = t->program, .ino = ino_of(m, h.nodeid), .operations = 1,
                                         .read = h.opcode == FUSE_READ && body.iov_len ? out->len - sizeof *out : 0,
                                         .written = written.size, .began = t->counted_from});
 }

@@ -61,6 +61,7 @@ static void listed(void *arg, int status, const void *data, size_t len)
         status = wire_decode(slice_of(data, len), &version_list_res_schema, &arena, &res);
     if (status == 0) {
         caller_identity(op->req, &who);
+        res.items.n = identity_suits_servers(&who) ? res.items.n : 0;
         versions_keep_below(&res, l->dir_btime);
         filter(&res, &who, !memchr(l->key, '/', l->req.prefix.n));
         reply = wire_encode(&version_list_res_schema, &res);
@@ -112,10 +113,10 @@ void bucket_versions_list(struct fop *op, const struct version_list_req *req, tc
     op->call = tc_getattr(op->m->client, op->ino, dir_examined, op);
 }
 
-void bucket_versions_restore(struct fop *op, const struct versioning_req *req, struct wire_u64s groups, tc_bytes_fn *answered)
+void bucket_versions_restore(struct fop *op, const struct versioning_req *req, uint32_t uid, struct wire_u64s groups, tc_bytes_fn *answered)
 {
     const struct versioning_req restore = {.op = VERSIONING_RESTORE, .bucket = req->bucket, .key = req->key, .dir = op->ino,
-                                           .name = req->name, .id = req->id, .uid = fuse_req_ctx(op->req)->uid, .groups = groups};
+                                           .name = req->name, .id = req->id, .uid = uid, .groups = groups};
 
     if (req->op == VERSIONING_RESTORE)
         op->call = tc_leader_request(op->m->client, MSG_VERSIONING, &restore, answered, op);

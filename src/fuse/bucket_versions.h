@@ -11,6 +11,7 @@
 /* These act on the directory op->ino, and pass @op and the encoded reply to @answered. */
 void bucket_versions_list(struct fop *op, const struct version_list_req *req, tc_bytes_fn *answered);
 /* confine.h has checked that the caller can reach req->bucket. */
-void bucket_versions_restore(struct fop *op, const struct versioning_req *req, struct wire_u64s groups, tc_bytes_fn *answered);
+void bucket_versions_restore(struct fop *op, const struct versioning_req *req, uint32_t uid, struct wire_u64s groups,
+                             tc_bytes_fn *answered);
 /* Answers TERCET_IOC_VERSION_ID. */
 void bucket_versions_identify(fuse_req_t req, fuse_ino_t node, const void *in, size_t n_in, size_t n_out);

@@ -15,115 +15,138 @@
 #include <unistd.h>
 
 #include "common/env/mountinfo.h"
+#include "fuse/credentials.h"
 
-#define STATUS_MAX (64u << 10) /* With more than about 5000 groups the rest is cut off, and the groups count as unknown. */
-#define ID_MAP_MAX (12u << 10) /* The kernel allows 340 lines of 33 bytes. */
-#define RESOLVE_TRIES 8        /* A lookup in the dentry cache fails if any mount on the machine changes meanwhile. */
+#define RESOLVE_TRIES 8 /* A lookup in the dentry cache fails if any mount on the machine changes meanwhile. */
 
 static int tid_of(fuse_req_t req)
 {
     return (int)fuse_req_ctx(req)->pid;
 }
 
-/* Whether the symbolic link @name in /proc has the same target for thread @tid as for this process. */
-static bool shares(int tid, const char *name)
-{
-    char path[64], theirs[64] = "", ours[64] = "";
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, name);
-    if (readlink(path, theirs, sizeof(theirs) - 1) <= 0)
-        return false;
-    (void)snprintf(path, sizeof(path), "/proc/self/%s", name);
-    return readlink(path, ours, sizeof(ours) - 1) > 0 && strcmp(theirs, ours) == 0;
-}
-
 /* ---- identity ---- */
 
-/* The last of the four numbers in the line @label of @status, which is the ID for filesystem access. */
-static bool fs_id_is(const char *status, const char *label, uint32_t id)
+#define RECENT_CALLERS 256u
+#define RECENT_NS (100 * NS_PER_MS)
+
+/* Finding a thread's mapping costs more than a local unlink, so the result is reused briefly while the thread's own IDs stay the same. */
+struct recent_caller {
+    int tid;
+    uint32_t local_uid, local_gid;
+    uint64_t until;
+    struct caller caller;
+};
+
+static struct recent_caller identify(struct tc_mount *m, const struct fuse_ctx *ctx)
 {
-    const char *at = strstr(status, label);
-    unsigned long value = 0;
-    char *end;
+    struct caller caller = {.uid = ctx->uid, .gid = ctx->gid};
+    struct credentials c;
 
-    if (!at)
-        return false;
-    at += strlen(label);
-    for (int i = 0; i < 4; i++, at = end)
-        value = strtoul(at, &end, 10);
-    return value == id;
-}
+    credentials_init(&c, m, ctx);
+    if (c.n) {
+        struct identity who = credentials_identity(&c, 0);
 
-static void read_groups(const char *list, struct identity *who)
-{
-    size_t len = strcspn(list, "\n");
-    const char *stop = list + len;
-    char *end;
-
-    who->groups = tc_calloc(len / 2 + 1, sizeof(*who->groups));
-    for (list += strspn(list, " \t"); list < stop && *list >= '0' && *list <= '9'; list = end + strspn(end, " \t"))
-        who->groups[who->n_groups++] = (uint32_t)strtoul(list, &end, 10);
-    who->groups_known = true;
-}
-
-/* Adds the caller's groups to @who and returns its effective capabilities. If /proc does not tell, who->groups_known stays false. */
-static uint64_t read_credentials(fuse_req_t req, struct identity *who)
-{
-    char *status = tc_malloc(STATUS_MAX);
-    const char *groups, *caps;
-    uint64_t effective = 0;
-
-    (void)caller_read(tid_of(req), "status", status, STATUS_MAX);
-    groups = strstr(status, "\nGroups:");
-    caps = strstr(status, "\nCapEff:");
-    /* The NFS server and overlayfs act with borrowed credentials, which /proc does not show. */
-    if (groups && caps && fs_id_is(status, "\nUid:", who->uid) && fs_id_is(status, "\nGid:", who->gid)) {
-        read_groups(groups + strlen("\nGroups:"), who);
-        effective = strtoull(caps + strlen("\nCapEff:"), NULL, 16);
+        caller = (struct caller){.uid = who.uid, .gid = who.gid, .unmapped = !c.mappings[0] && !c.assumed};
+        free(who.groups);
     }
-    free(status);
-    return effective;
+    credentials_fini(&c);
+    return (struct recent_caller){ctx->pid, c.local.uid, c.local.gid, env_now(m->env) + RECENT_NS, caller};
+}
+
+struct caller caller_of_context(struct tc_mount *m, const struct fuse_ctx *ctx)
+{
+    struct recent_caller *recent;
+
+    if (!m->idmap)
+        return (struct caller){.uid = ctx->uid, .gid = ctx->gid, .unmapped = true};
+    if (ctx->uid != ID_UNKNOWN)
+        return identify(m, ctx).caller;
+    if (!m->recent_callers)
+        m->recent_callers = tc_calloc(RECENT_CALLERS, sizeof(*m->recent_callers));
+    recent = &m->recent_callers[(unsigned)ctx->pid % RECENT_CALLERS];
+    if (recent->tid == ctx->pid && env_now(m->env) < recent->until) {
+        struct identity now = thread_ids(ctx->pid);
+
+        if (now.uid == recent->local_uid && now.gid == recent->local_gid)
+            return recent->caller;
+    }
+    *recent = identify(m, ctx);
+    return recent->caller;
 }
 
 void caller_identity(fuse_req_t req, struct identity *ret)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
     const uint64_t override = 1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH;
+    struct credentials c;
 
-    *ret = (struct identity){.uid = ctx->uid, .gid = ctx->gid, .privileged = ctx->uid == 0};
-    if (!ret->privileged)
-        ret->privileged = (read_credentials(req, ret) & override) && shares(tid_of(req), "ns/user");
+    credentials_init(&c, mount_of(req), fuse_req_ctx(req));
+    if (c.n == 0 || c.assumed) {
+        *ret = (struct identity){.uid = ID_UNKNOWN, .gid = ID_UNKNOWN};
+    } else if (!c.mappings[0] && c.local.uid == 0) {
+        *ret = (struct identity){.gid = c.local.gid, .privileged = true};
+    } else {
+        *ret = credentials_identity(&c, 0);
+        ret->privileged = !c.mappings[0] && (c.capabilities & override) && thread_shares(tid_of(req), "ns/user");
+    }
+    credentials_fini(&c);
 }
 
-/* Whether the user namespace of thread @tid has @id, according to its @map file. */
-static bool is_mapped(int tid, const char *map, uint32_t id)
+uint32_t caller_uid_for_servers(fuse_req_t req)
 {
-    char text[ID_MAP_MAX], *at = text;
-    unsigned long first, count;
+    struct identity who;
 
-    (void)caller_read(tid, map, text, sizeof(text));
-    do {
-        (void)strtoul(at, &at, 10);
-        first = strtoul(at, &at, 10);
-        count = strtoul(at, &at, 10);
-    } while (count && (id < first || id - first >= count));
-    return count > 0;
+    if (!mount_of(req)->idmap)
+        return fuse_req_ctx(req)->uid;
+    caller_identity(req, &who);
+    free(TAKE(who.groups));
+    return identity_suits_servers(&who) ? who.uid : ID_UNKNOWN;
 }
 
-/* The permission bits of @inode grant @want, or one of the capabilities @overrides applies to it. */
-static enum search decide(fuse_req_t req, const struct ancestor *inode, uint32_t want, uint64_t overrides)
+/* Whether the capabilities of thread @tid apply to an inode with these local IDs. */
+static bool capabilities_apply(int tid, uint32_t uid, uint32_t gid)
 {
-    struct identity who = {.uid = fuse_req_ctx(req)->uid, .gid = fuse_req_ctx(req)->gid};
-    uint64_t caps = read_credentials(req, &who);
+    struct id_mapping inside;
+
+    if (thread_shares(tid, "ns/user"))
+        return true;
+    idmap_of_user_namespace(tid, &inside);
+    return id_to_stored(&inside.uids, uid) != ID_UNKNOWN && id_to_stored(&inside.gids, gid) != ID_UNKNOWN;
+}
+
+static enum search decide_as(int tid, const struct credentials *c, uint32_t i, const struct ancestor *inode, uint32_t want,
+                             uint64_t overrides)
+{
+    const struct id_mapping *mapping = c->mappings[i];
+    uint32_t uid = mapping ? id_to_local(&mapping->uids, inode->uid) : inode->uid;
+    uint32_t gid = mapping ? id_to_local(&mapping->gids, inode->gid) : inode->gid;
+    struct identity who = credentials_identity(c, i);
     enum search verdict = ancestor_permits(inode, &who, want);
-    int tid = tid_of(req);
 
     free(who.groups);
+    if (mapping && (uid == ID_UNKNOWN || gid == ID_UNKNOWN)) /* The kernel lets nobody write to such an inode. */
+        return want & W_OK ? SEARCH_DENIED : verdict;
     if (verdict != SEARCH_ALLOWED && !who.groups_known)
-        return who.uid == 0 ? SEARCH_ALLOWED : SEARCH_UNKNOWN;
-    if ((caps & overrides) && (shares(tid, "ns/user") || (is_mapped(tid, "uid_map", inode->uid) && is_mapped(tid, "gid_map", inode->gid))))
-        return SEARCH_ALLOWED;
-    return verdict;
+        return who.uid == 0 && !mapping ? SEARCH_ALLOWED : SEARCH_UNKNOWN;
+    return (c->capabilities & overrides) && capabilities_apply(tid, uid, gid) ? SEARCH_ALLOWED : verdict;
+}
+
+/* The permission bits of @inode grant @want to one of the caller's identities, or one of the capabilities @overrides applies to it. */
+static enum search decide(fuse_req_t req, const struct ancestor *inode, uint32_t want, uint64_t overrides)
+{
+    struct credentials c;
+    enum search best;
+
+    credentials_init(&c, mount_of(req), fuse_req_ctx(req));
+    best = c.incomplete ? SEARCH_UNKNOWN : SEARCH_DENIED;
+    for (uint32_t i = 0; i < c.n && best != SEARCH_ALLOWED; i++) {
+        enum search verdict = decide_as(tid_of(req), &c, i, inode, want, overrides);
+
+        if (c.assumed && fuse_req_ctx(req)->uid != ID_UNKNOWN) /* The kernel has checked nothing on a file that a CREATE finds. */
+            verdict = SEARCH_UNKNOWN;
+        best = verdict == SEARCH_DENIED ? best : verdict;
+    }
+    credentials_fini(&c);
+    return best;
 }
 
 enum search caller_may(fuse_req_t req, const struct ancestor *inode, uint32_t want)
@@ -136,7 +159,33 @@ enum search caller_capable(fuse_req_t req, const struct attr *inode, unsigned ca
     return decide(req, &(struct ancestor){.uid = inode->uid, .gid = inode->gid}, W_OK, 1u << capability); /* Mode 0 grants nothing. */
 }
 
-bool caller_outside_group(fuse_req_t req, uint32_t gid)
+bool caller_is_user(fuse_req_t req, uint32_t uid)
+{
+    struct credentials c;
+    bool found = false;
+
+    if (!mount_of(req)->idmap)
+        return fuse_req_ctx(req)->uid == uid;
+    credentials_init(&c, mount_of(req), fuse_req_ctx(req));
+    for (uint32_t i = 0; i < c.n && !found; i++)
+        found = c.local.uid == (c.mappings[i] ? id_to_local(&c.mappings[i]->uids, uid) : uid);
+    credentials_fini(&c);
+    return found;
+}
+
+static bool outside_mapped_group(fuse_req_t req, uint32_t gid)
+{
+    struct credentials c;
+    bool outside = true;
+
+    credentials_init(&c, mount_of(req), fuse_req_ctx(req));
+    for (uint32_t i = 0; i < c.n && outside; i++)
+        outside = !identity_is_member(&c.local, c.mappings[i] ? id_to_local(&c.mappings[i]->gids, gid) : gid);
+    credentials_fini(&c);
+    return outside;
+}
+
+static bool outside_group(fuse_req_t req, uint32_t gid)
 {
     int room = fuse_req_ctx(req)->gid == gid ? -1 : fuse_req_getgroups(req, 0, NULL), n;
     bool outside;
@@ -151,6 +200,11 @@ bool caller_outside_group(fuse_req_t req, uint32_t gid)
         outside = groups[i] != gid;
     free(groups);
     return outside;
+}
+
+bool caller_outside_group(fuse_req_t req, uint32_t gid)
+{
+    return mount_of(req)->idmap ? outside_mapped_group(req, gid) : outside_group(req, gid);
 }
 
 void caller_program(fuse_req_t req, char ret[32])
@@ -253,7 +307,7 @@ void caller_roots(fuse_req_t req, struct caller_roots *ret, struct caller_roots 
         *ret_namespace = *ret;
     if (caller_read(visit.tid, "comm", comm, sizeof(comm)) <= 0)
         return;
-    if (shares(visit.tid, "ns/mnt") && shares(visit.tid, "root")) {
+    if (thread_shares(visit.tid, "ns/mnt") && thread_shares(visit.tid, "root")) {
         *ret = (struct caller_roots){.n = 1, .ino = {m->root}};
         return;
     }

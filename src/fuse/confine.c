@@ -8,6 +8,8 @@
 #include <sodium.h>
 #include <sys/stat.h>
 
+#include "common/wire/retention.h"
+#include "common/wire/schedule.h"
 #include "common/wire/versioning.h"
 #include "fuse/caller.h"
 
@@ -44,6 +46,7 @@ void confine_listed(const struct fop *op, const void *answer, size_t len)
     struct confinement *c = confinement_of(op->m);
     struct wire_arena a = {0};
     struct trash_list_res res;
+    uint32_t uid = caller_uid_for_servers(op->req);
     bool decoded = wire_decode(slice_of(answer, len), &trash_list_res_schema, &a, &res) == 0;
 
     for (uint32_t i = 0; decoded && i < res.items.n; i++) {
@@ -51,20 +54,20 @@ void confine_listed(const struct fop *op, const void *answer, size_t len)
 
         if (S_ISDIR(it->mode))
             c->listed[it->ino % LISTED_MAX] = (struct listed_dir){
-                .ino = it->ino, .from = it->dir, .until = env_now(op->m->env) + LISTED_NS, .uid = fuse_req_ctx(op->req)->uid};
+                .ino = it->ino, .from = it->dir, .until = env_now(op->m->env) + LISTED_NS, .uid = uid};
     }
     wire_arena_fini(&a);
 }
 
 /* The directory that @dir was deleted from, directly or with its ancestors, as far as this user has listed that. Otherwise @dir. */
-static uint64_t deleted_from(const struct fop *op, uint64_t dir)
+static uint64_t deleted_from(const struct fop *op, uint32_t uid, uint64_t dir)
 {
     const struct confinement *c = confinement_of(op->m);
 
     for (unsigned n = 0; n < LISTED_MAX; n++) {
         const struct listed_dir *l = &c->listed[dir % LISTED_MAX];
 
-        if (l->ino != dir || l->uid != fuse_req_ctx(op->req)->uid || env_now(op->m->env) >= l->until)
+        if (l->ino != dir || l->uid != uid || env_now(op->m->env) >= l->until)
             break;
         dir = l->from;
     }
@@ -75,7 +78,7 @@ static uint64_t deleted_from(const struct fop *op, uint64_t dir)
 
 static struct tercet_proof proof_of(fuse_req_t req, uint64_t ino)
 {
-    const uint64_t signed_part[] = {ino, fuse_req_ctx(req)->uid};
+    const uint64_t signed_part[] = {ino, caller_uid_for_servers(req)};
     struct tercet_proof proof = {.ino = ino};
 
     static_assert(sizeof(proof.mac) == crypto_auth_BYTES, "the proof holds one authentication tag");
@@ -173,13 +176,13 @@ static void collect(const struct fop *op, struct check *c)
         wire_decode(slice_of(m->body, m->len), schema_of(m->type, WIRE_REQUEST), &a, &q) < 0) {
         /* It names none, or the handler rejects it. */
     } else if (m->type == MSG_TRASH_LIST) {
-        add_dir(c, q.list.dir ? deleted_from(op, q.list.dir) : op->ino, false);
+        add_dir(c, q.list.dir ? deleted_from(op, c->who.uid, q.list.dir) : op->ino, false);
     } else if (m->type == MSG_CLONE_TREE) {
         add_dir(c, q.clone.id ? op->ino : q.clone.from, false); /* Later steps ignore the source. */
     } else if (m->type == MSG_VERSIONING) {
         add_dir(c, q.restore.bucket, false);
     } else if (q.change.op == TRASH_RESTORE) {
-        add_dir(c, deleted_from(op, q.change.dir), true);
+        add_dir(c, deleted_from(op, c->who.uid, q.change.dir), true);
         if (q.change.version_dir)
             add_dir(c, q.change.version_dir, false);
         if (ino_is_view(q.change.version) && !q.change.version_dir) /* the directory of the ioctl, as that snapshot has it */
@@ -187,7 +190,7 @@ static void collect(const struct fop *op, struct check *c)
     } else {
         c->skip_missing = true;
         for (uint32_t i = 0; i < q.change.drop.n; i += 2)
-            add_dir(c, deleted_from(op, q.change.drop.items[i]), true);
+            add_dir(c, deleted_from(op, c->who.uid, q.change.drop.items[i]), true);
     }
     wire_arena_fini(&a);
 }
@@ -286,6 +289,12 @@ static void check_next(struct fop *op)
     m->handling = before;
 }
 
+/* Whether the answer is the same for every user. */
+static bool is_public(uint32_t type)
+{
+    return type == MSG_USAGE || type == MSG_SNAPSHOT_LIST || type == MSG_RETENTION_GET;
+}
+
 void confine(fuse_req_t req, fuse_ino_t node, const struct tercet_message *message, bool changes, confined_fn *run)
 {
     struct fop *op = fop_new(req, node);
@@ -297,6 +306,10 @@ void confine(fuse_req_t req, fuse_ino_t node, const struct tercet_message *messa
     c->run = run;
     c->proven = proven_dir(req, message);
     caller_identity(req, &c->who);
+    if (!identity_suits_servers(&c->who) && !is_public(message->type)) {
+        reply_status(op, -TC_E_PERM);
+        return;
+    }
     if (changes)
         add_dir(c, op->ino, true);
     collect(op, c);

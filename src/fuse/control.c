@@ -16,6 +16,7 @@
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/schedule.h"
 #include "fuse/bucket_versions.h"
+#include "fuse/caller.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/location.h"
@@ -94,8 +95,9 @@ static void replace_tried(void *arg, bool passed)
 static void replace(fuse_req_t req, fuse_ino_t ino)
 {
     struct tc_mount *m = mount_of(req);
+    uint32_t uid = caller_uid_for_servers(req);
 
-    if ((fuse_req_ctx(req)->uid != 0 && fuse_req_ctx(req)->uid != geteuid()) || !confine_reaches_root(req, ino)) {
+    if ((uid != 0 && uid != geteuid()) || !confine_reaches_root(req, ino)) {
         fuse_reply_err(req, EPERM);
         return;
     }
@@ -160,7 +162,7 @@ static struct wire_u64s caller_groups(const struct identity *who, struct wire_ar
 /* Inode numbers that a request may choose freely must be checked in collect() of confine.c. */
 static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who)
 {
-    uint32_t uid = fuse_req_ctx(req)->uid;
+    uint32_t uid = who->uid;
     uint64_t ino = ino_of(mount_of(req), node);
     struct wire_arena a = {0};
     union {
@@ -214,7 +216,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
     } else if (m->type == MSG_VERSION_LIST) {
         bucket_versions_list(op, &q.versions, trash_answered);
     } else if (m->type == MSG_VERSIONING) {
-        bucket_versions_restore(op, &q.restore, caller_groups(who, &a), trash_answered);
+        bucket_versions_restore(op, &q.restore, uid, caller_groups(who, &a), trash_answered);
     } else if (m->type == MSG_USAGE) { /* A container does not learn about the directories above its own. */
         op->call = tc_usage(op->m->client, ino, q.usage.above && confine_reaches_root(req, node), trash_answered, op);
     } else if (m->type == MSG_SNAPSHOT_DIFF) { /* The answer shows names regardless of permissions. */
@@ -235,7 +237,7 @@ static void trash(fuse_req_t req, fuse_ino_t node, const struct tercet_message *
 }
 
 /* Both requests are about the file or directory of the ioctl. */
-static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who TC_UNUSED)
+static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_message *m, const struct identity *who)
 {
     struct retention_req change = {0};
     struct wire_arena a = {0};
@@ -250,7 +252,7 @@ static void retention(fuse_req_t req, fuse_ino_t node, const struct tercet_messa
         trash_answered(op, -TC_E_ACCES, NULL, 0);
     } else {
         change.ino = op->ino;
-        change.uid = fuse_req_ctx(req)->uid;
+        change.uid = who->uid;
         op->call = tc_leader_request(c, MSG_RETENTION, &change, trash_answered, op);
     }
     wire_arena_fini(&a);

@@ -330,7 +330,7 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off, of
     ours |= (mode & FALLOC_FL_KEEP_SIZE) ? TC_FALLOC_KEEP_SIZE : 0;
     ours |= (mode & FALLOC_FL_PUNCH_HOLE) ? TC_FALLOC_PUNCH : 0;
     ours |= (mode & FALLOC_FL_ZERO_RANGE) ? TC_FALLOC_ZERO : 0;
-    ours |= fuse_req_ctx(req)->uid != 0 ? TC_FALLOC_KILL_PRIV : 0; /* no flag says it here */
+    ours |= caller_is_root(caller_of(req)) ? 0 : TC_FALLOC_KILL_PRIV; /* no flag says it here */
     f = file_of(req, fi);
     if (!f)
         return;

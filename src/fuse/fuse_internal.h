@@ -82,6 +82,9 @@ struct tc_mount {
     bool own_locks;    /* locks=mount: the kernel keeps them, for this mount alone */
     bool no_symlinks;  /* nosymfollow */
     bool restrict_containers; /* containers=restricted */
+    bool wants_idmap;
+    struct idmap *idmap; /* idmap.c; NULL unless ID-mapped mounts are allowed */
+    struct recent_caller *recent_callers; /* caller.c */
     const char *snapdir; /* name of the snapshot directory; empty: there is none */
     char dev[32];        /* as in the mount table; empty if that cannot be read (location.h) */
     unsigned mount_id;

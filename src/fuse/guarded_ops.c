@@ -16,6 +16,7 @@
 
 struct guarded {
     struct guard guard;
+    bool unguarded;
     void (*send)(struct fop *op, const struct guard *guard);
     tc_entry_fn *entry_done; /* Exactly one of these two is set. */
     tc_status_fn *status_done;
@@ -91,16 +92,18 @@ static void attempt(struct fop *op)
 {
     struct guarded *g = op->state;
 
-    g->send(op, fuse_req_ctx(op->req)->uid == 0 ? NULL : &g->guard);
+    g->send(op, g->unguarded ? NULL : &g->guard);
 }
 
 static void begin(struct fop *op, const struct guarded *arguments)
 {
     struct guarded *g = op->state = tc_malloc(sizeof(*g));
+    struct caller caller = caller_of(op->req);
 
     op->free_state = guarded_free;
     *g = *arguments;
-    g->guard = (struct guard){.uid = fuse_req_ctx(op->req)->uid, .gid = fuse_req_ctx(op->req)->gid};
+    g->guard = (struct guard){.uid = caller.uid, .gid = caller.gid};
+    g->unguarded = caller_is_root(caller);
     g->told[0] = told_get(op->m->told_owners, op->ino);
     for (unsigned i = 0; i < g->n_names; i++)
         g->told[i] = told_get(op->m->told_names, name_key(g->dirs[i], g->names[i]));
@@ -157,7 +160,7 @@ static void name_found(void *arg, int status, const struct tc_entry *e)
     inode = guard_operand(&e->attr);
     *checked_inode(g) = e->ino;
     tc_forget(op->m->client, e->ino, 1);
-    if (sticky_protects(&g->dir, &inode, g->guard.uid))
+    if (sticky_protects(&g->dir, &inode, g->guard.uid) && !caller_is_user(op->req, g->dir.uid) && !caller_is_user(op->req, inode.uid))
         status = verdict_status(g, caller_capable(op->req, &e->attr, CAP_FOWNER), e->ino, -TC_E_PERM);
     if (status == 0 && S_ISDIR(inode.mode) && rename_reparents(g->dirs[0], g->dirs[g->n_names - 1], g->flags, g->at))
         access_check(op, &e->attr, W_OK, name_checked);
@@ -233,7 +236,7 @@ static int check_owner(const struct fop *op, const struct attr *a)
     const struct guarded *g = op->state;
     enum search verdict = SEARCH_ALLOWED;
 
-    if (a->uid != fuse_req_ctx(op->req)->uid)
+    if (!caller_is_user(op->req, a->uid))
         verdict = caller_capable(op->req, a, g->set.mask & (SET_UID | SET_GID) ? CAP_CHOWN : CAP_FOWNER);
     if (verdict == SEARCH_UNKNOWN && g->told[0] == NOT_TOLD)
         return -TC_E_CHANGED;
@@ -244,7 +247,7 @@ static int check_owner(const struct fop *op, const struct attr *a)
 static int check_setgid(const struct fop *op, const struct attr *a)
 {
     struct guarded *g = op->state;
-    enum search verdict = a->gid == fuse_req_ctx(op->req)->gid ? SEARCH_ALLOWED : caller_capable(op->req, a, CAP_FSETID);
+    enum search verdict = a->gid == caller_of(op->req).gid ? SEARCH_ALLOWED : caller_capable(op->req, a, CAP_FSETID);
 
     if (verdict == SEARCH_UNKNOWN && g->told[0] == NOT_TOLD)
         return -TC_E_CHANGED;

@@ -30,6 +30,7 @@
 #include "fuse/accounting.h"
 #include "fuse/server_probe.h"
 #include "fuse/host_setup.h"
+#include "fuse/idmap.h"
 #include "fuse/options.h"
 #include "fuse/supervise.h"
 #include "fuse/mount_record.h"
@@ -711,6 +712,8 @@ int main(int argc, char **argv)
     d.mount.strict_pages = d.opt.strict_pages;
     d.mount.own_locks = d.opt.own_locks;
     d.mount.restrict_containers = d.opt.restrict_containers;
+    d.mount.wants_idmap = d.opt.idmap == IDMAP_ON ||
+                          (d.opt.idmap == IDMAP_AUTO && d.opt.restrict_containers && !d.opt.snapdir[0] && idmap_sees_callers());
     d.mount.no_symlinks = d.opt.no_symlinks;
     if (status && d.follows)
         return DAEMON_REFUSES;

@@ -19,6 +19,7 @@
 #include "common/env/takeover_memory.h"
 #include "fuse/accounting.h"
 #include "fuse/guarded_ops.h"
+#include "fuse/idmap.h"
 #include "fuse/last_page.h"
 #include "fuse/location.h"
 #include "fuse/notify_gate.h"
@@ -145,6 +146,10 @@ static void patch_init(const struct tc_mount *m, struct fuse_init_out *out)
         out->flags |= FUSE_INIT_EXT;
         out->flags2 |= FUSE2_DIRECT_IO_ALLOW_MMAP;
     }
+    if (m->idmap) {
+        out->flags |= FUSE_INIT_EXT;
+        out->flags2 |= FUSE2_ALLOW_IDMAP;
+    }
 }
 
 /* Of a mount that is taken over nothing is sent: it has to agree with what was sent then. */
@@ -195,6 +200,7 @@ static void look_at_init(struct tc_mount *m, const struct buf *b)
     m->init_unique = h.unique;
     m->init_offered = in.flags;
     expire_init(m, &in);
+    idmap_init(m, &in);
     m->direct_reads = (in.flags & FUSE_INIT_EXT) && (in.flags2 & FUSE2_DIRECT_IO_ALLOW_MMAP);
 }
 
@@ -546,6 +552,8 @@ void mount_free(struct tc_mount *m)
         fuse_session_destroy(TAKE(m->se));
     invalidate_free(m);
     expire_free(m);
+    idmap_free(m);
+    free(TAKE(m->recent_callers));
     size_free(m);
     truncations_free(m);
 }

@@ -65,6 +65,11 @@ static struct fuse_init_out init_of(const uint8_t *reply, uint32_t len)
     return init;
 }
 
+uint32_t mount_record_flags2(const struct tc_mount *m)
+{
+    return init_of(m->kept->reply, m->kept->reply_len).flags2;
+}
+
 /* The minor version is libfuse's own, and the remaining fields are tuning: neither changes what the kernel sends. */
 bool mount_record_compatible(const struct tc_mount *m, const struct iovec *iov, int count)
 {

@@ -27,5 +27,7 @@ int mount_key_open(struct tc_mount *m);
 /* These record the kernel's INIT request and the reply to it. */
 void mount_record_init(struct tc_mount *m, const struct buf *b);
 void mount_record_reply(struct tc_mount *m, const struct iovec *iov, int count);
+/* The second word of feature flags in the recorded reply. */
+uint32_t mount_record_flags2(const struct tc_mount *m);
 /* Can a program with this answer to INIT serve the requests that the original answer allows? */
 bool mount_record_compatible(const struct tc_mount *m, const struct iovec *iov, int count);

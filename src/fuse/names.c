@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "fuse/caller.h"
 #include "fuse/confine.h"
 #include "fuse/control.h"
 #include "fuse/dentry_expiry.h"
@@ -165,8 +166,10 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
         set.mask |= SET_KILL_PRIV;
     op->file = fi && (set.mask & SET_SIZE) ? tc_file_of(op->m->client, fi->fh) : NULL;
     op->truncates = set.mask & SET_SIZE;
-    set.has_deleter = op->truncates && set.size == 0;
-    set.deleter.uid = fuse_req_ctx(req)->uid;
+    if (op->truncates && set.size == 0) {
+        set.deleter.uid = caller_of(req).uid;
+        set.has_deleter = set.deleter.uid != ID_UNKNOWN;
+    }
     if (set.mask == 0) /* only ctime: nothing of it is the caller's to set */
         op->call = tc_getattr(op->m->client, op->ino, reply_setattr, op);
     else if (op->file && (set.mask & ~(uint32_t)SET_KILL_PRIV) == SET_SIZE)
@@ -210,15 +213,16 @@ static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
+    uint32_t uid = tc_is_snapshots(parent) ? caller_uid_for_servers(req) : ID_UNKNOWN;
     struct fop *op;
 
-    if (tc_is_snapshots(parent) && (confine_is_restricted(req, parent) || view_mkdir_is_copy(req, name))) {
+    if (tc_is_snapshots(parent) && (uid == ID_UNKNOWN || confine_is_restricted(req, parent) || view_mkdir_is_copy(req, name))) {
         fuse_reply_err(req, EPERM);
         return;
     }
     if (tc_is_snapshots(parent)) {
         op = fop_new(req, parent);
-        op->call = tc_snapshot(op->m->client, op->ino, name, fuse_req_ctx(req)->uid, reply_entry, op);
+        op->call = tc_snapshot(op->m->client, op->ino, name, uid, reply_entry, op);
         return;
     }
     make(req, parent, name, (mode & ~(mode_t)S_IFMT) | S_IFDIR, 0, NULL);
@@ -236,15 +240,16 @@ static void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+    uint32_t uid = tc_is_snapshots(parent) ? caller_uid_for_servers(req) : ID_UNKNOWN;
     struct fop *op;
 
-    if (tc_is_snapshots(parent) && confine_is_restricted(req, parent)) {
+    if (tc_is_snapshots(parent) && (uid == ID_UNKNOWN || confine_is_restricted(req, parent))) {
         fuse_reply_err(req, EPERM);
         return;
     }
     op = fop_new(req, parent);
     if (tc_is_snapshots(parent))
-        op->call = tc_snapshot_remove(op->m->client, op->ino, name, fuse_req_ctx(req)->uid, reply_status, op);
+        op->call = tc_snapshot_remove(op->m->client, op->ino, name, uid, reply_status, op);
     else
         guarded_unlink(op, name, true);
 }
@@ -510,7 +515,7 @@ static void reply_list(void *arg, int status, const void *data, size_t len)
     char *shown;
     size_t n = 0;
 
-    if (status < 0 || len == 0 || fuse_req_ctx(op->req)->uid == 0) {
+    if (status < 0 || len == 0 || !memmem(data, len, "trusted.", 8) || caller_is_root(caller_of(op->req))) {
         reply_xattr(arg, status, data, len);
         return;
     }

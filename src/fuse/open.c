@@ -52,11 +52,12 @@ static void fill_open(struct fuse_file_info *fi, const struct fop *op)
 static void privileges_cleared(void *arg, int status, const struct tc_entry *e TC_UNUSED)
 {
     struct fop *op = arg;
+    uint32_t deleter = op->flags & O_TRUNC ? caller_of(op->req).uid : ID_UNKNOWN;
 
     if (status < 0)
         op->opened(op, status, NULL);
     else
-        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags), fuse_req_ctx(op->req)->uid, &op->file, op->opened, op);
+        op->call = tc_open_as(op->m->client, op->ino, open_flags((int)op->flags), deleter, &op->file, op->opened, op);
 }
 
 /* Opens op->ino. With @clear_privileges, the file first loses its setuid and setgid bits, because it is being truncated. */

@@ -125,6 +125,19 @@ static int parse_fence(const struct cli *c, const char *value, bool *ret_mount)
     return 0;
 }
 
+static int parse_idmap(const struct cli *c, const char *value, enum idmap_option *ret)
+{
+    static const char *const words[] = {[IDMAP_AUTO] = "auto", [IDMAP_ON] = "on", [IDMAP_OFF] = "off"};
+
+    for (unsigned i = 0; i < ARRAY_SIZE(words); i++) {
+        if (strcmp(value, words[i]) == 0) {
+            *ret = (enum idmap_option)i;
+            return 0;
+        }
+    }
+    return cli_usage_error(c, "invalid option idmap=%s: expected auto, on or off", value);
+}
+
 /* Nothing expands or unquotes the options in /etc/fstab. */
 static void warn_if_literal(const struct cli *c, const char *word)
 {
@@ -168,6 +181,8 @@ static int parse_word(const struct cli *c, const char *word, struct mount_option
     }
     if (strncmp(word, "fence=", 6) == 0)
         return parse_fence(c, word + 6, &o->fence_mount);
+    if (strncmp(word, "idmap=", 6) == 0)
+        return parse_idmap(c, word + 6, &o->idmap);
     if (strncmp(word, "names=", 6) == 0)
         return parse_names(c, word + 6, &o->names);
     if (strncmp(word, "snapdir=", 8) == 0)

@@ -8,6 +8,8 @@
 #include "common/config/cli.h"
 #include "common/config/config.h"
 
+enum idmap_option { IDMAP_AUTO, IDMAP_ON, IDMAP_OFF };
+
 struct mount_options {
     char *kernel;     /* comma list for libfuse */
     uint64_t wait_ms; /* UINT64_MAX: for ever */
@@ -17,6 +19,7 @@ struct mount_options {
     bool fence_mount; /* fence=mount */
     bool read_anywhere;
     bool restrict_containers; /* containers=restricted */
+    enum idmap_option idmap;
     enum tc_names names; /* dirsync and sync: TC_NAMES_SYNCED */
     char snapdir[NAME_MAX + 1]; /* empty: snapdir=none */
     char zone[CONFIG_ZONE_MAX + 1]; /* empty: none was given */

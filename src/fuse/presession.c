@@ -12,6 +12,7 @@
  * systemd are answered at once. They ask for attributes and statfs, and get made-up values for a directory. The reply has no cache timeout,
  * so any other process causes a new request, which waits.
  */
+#include "fuse/caller.h"
 #include "fuse/requests.h"
 #include "fuse/mount_record.h"
 
@@ -23,13 +24,13 @@
  * systemd examines mount points when it reloads and when it builds the sandbox of a service, and the cluster may need that service to
  * come up. Until it executes the service, its child is named "(name)". Only root qualifies, whom the made-up mode denies nothing.
  */
-static bool is_systemd(const struct pending_request *t, const char *name)
+static bool is_systemd(struct tc_mount *m, const struct pending_request *t, const char *name)
 {
     struct fuse_in_header h;
 
     memcpy(&h, t->b->data, sizeof(h));
-    return h.uid == 0 && h.nodeid == FUSE_ROOT_ID &&
-           (name[0] == '(' || strcmp(name, "systemd\n") == 0 || strcmp(name, "systemd-fstab-g\n") == 0);
+    return h.nodeid == FUSE_ROOT_ID && (name[0] == '(' || strcmp(name, "systemd\n") == 0 || strcmp(name, "systemd-fstab-g\n") == 0) &&
+           caller_is_root(caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}));
 }
 
 /* Answers @t if it must not wait, and returns true if it did. */
@@ -40,7 +41,7 @@ static bool answered(struct tc_mount *m, const struct pending_request *t)
     char name[32] = "";
     bool is_umount = caller_read(t->tid, "comm", name, sizeof(name)) > 0 && strcmp(name, "umount\n") == 0;
 
-    if (is_umount || ((t->q->opcode == FUSE_GETATTR || t->q->opcode == FUSE_STATFS) && is_systemd(t, name))) {
+    if (is_umount || ((t->q->opcode == FUSE_GETATTR || t->q->opcode == FUSE_STATFS) && is_systemd(m, t, name))) {
         if (t->q->opcode == FUSE_GETATTR)
             request_reply(m, t->unique, 0, &attr, sizeof(attr));
         else if (t->q->opcode == FUSE_STATFS)

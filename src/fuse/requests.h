@@ -36,6 +36,7 @@ struct pending_request {
     bool interrupted;
     bool restored; /* A previous daemon has read it, and may have answered it just before it died. */
     uint64_t counted_from; /* accounting.c: when it arrived, or 0 if it is not counted */
+    uint32_t uid;
     char program[PROGRAM_NAME_SIZE];
 };
 

@@ -92,13 +92,17 @@ static bool refresh_size(struct size_probe *p, int fd)
 static void probe_run(struct env_job *j)
 {
     struct size_probe *p = container_of(j, struct size_probe, job);
+    bool maybe_mapped;
     int fd;
 
     atomic_store(&p->tid, gettid());
     fd = location_open_name(p->m, p->name);
+    maybe_mapped = fd < 0 && p->m->idmap; /* A caller's mount may show other owners, which cannot be compared. */
     for (unsigned n = 0; fd < 0 && n < p->n_users; n++)
         fd = location_open_through(p->m, p->users[n], p->ino);
     p->error = fd < 0 ? ENOENT : refresh_size(p, fd) ? 0 : errno;
+    if (maybe_mapped)
+        p->st.stx_uid = p->st.stx_gid = OVERFLOW_ID;
     atomic_store(&p->tid, 0);
     if (fd >= 0)
         (void)close(fd);

@@ -212,8 +212,12 @@ static void check(struct fop *op, int status)
         return;
     }
     v->who = (struct identity){.uid = ctx->uid, .gid = ctx->gid, .privileged = ctx->uid == 0};
-    if (!lineage_open_to(&v->then, &v->who)) /* Otherwise /proc need not be read. */
+    if (op->m->idmap || !lineage_open_to(&v->then, &v->who)) /* Otherwise /proc need not be read. */
         caller_identity(op->req, &v->who);
+    if (v->who.uid == ID_UNKNOWN && !lineage_open_to(&v->then, NULL)) { /* An ACL may exclude this very user. */
+        answer(op, -TC_E_ACCES, false);
+        return;
+    }
     op->call = tc_lineage(op->m->client, ino_count(op->ino), 0,
                           TC_LINEAGE_CACHED | (lineage_open_to(&v->then, &v->who) ? 0 : TC_LINEAGE_ACLS), now_loaded, op);
 }

@@ -193,7 +193,7 @@ def main():
         run_as(lambda: commands(box, command), binds=[(m + '/guest', box, 'rw')])
         if not command:
             restricted(c.mount('restricted', 'containers=restricted').path, box)
-            blind = c.mount('blind').path
+            blind = c.mount('blind', 'idmap=auto').path
             theirs = fill(blind + '/third')
             fill(blind + '/unseen')
             assert run_as(lambda: attempts(box, theirs), binds=[(blind + '/unseen', box, 'rw')]) == []

@@ -148,7 +148,7 @@ class Rig(Cluster):
 
     def new_mount(self, name, key=None, wait=False):
         """Unless it has to @wait for the cluster, a client mounts after a few seconds without knowing what its key may do."""
-        options = ['key=%s/%s.key' % (self.dir, key)] * bool(key) + ['wait=%ds' % PATIENCE] * wait
+        options = ['key=%s/%s.key' % (self.dir, key)] * bool(key) + ['wait=%ds' % PATIENCE] * wait + ['idmap=on'] * (name == 'B')
         self.mounts.append(Mount(self, os.path.join(self.dir, name), ','.join(options)))
         return self.mounts[-1]
 

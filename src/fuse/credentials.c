@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements credentials.h with /proc/TID/status. Only a thread itself can change its credentials, so they are stable while it waits. */
+#include "fuse/credentials.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define STATUS_MAX (64U << 10) /* With more than about 5000 groups the rest is cut off, and the groups count as unknown. */
+
+/* This is struct pidfd_info of Linux 6.13, which always has the credentials. */
+struct thread_info {
+    uint64_t mask, cgroup;
+    uint32_t unused[9], fsuid, fsgid, spare;
+};
+#define GET_THREAD_INFO _IOWR(0xff, 11, struct thread_info)
+#define OPEN_THREAD O_EXCL /* PIDFD_THREAD */
+
+bool thread_shares(int tid, const char *name)
+{
+    char path[64], theirs[64] = "", ours[64] = "";
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/%s", tid, name);
+    if (readlink(path, theirs, sizeof(theirs) - 1) <= 0)
+        return false;
+    (void)snprintf(path, sizeof(path), "/proc/self/%s", name);
+    return readlink(path, ours, sizeof(ours) - 1) > 0 && strcmp(theirs, ours) == 0;
+}
+
+/* The last of the four numbers in the line @label of @status, which is the ID for filesystem access. */
+static uint32_t fs_id(const char *status, const char *label)
+{
+    const char *at = strstr(status, label);
+    unsigned long value = 0;
+    char *end;
+
+    if (!at)
+        return ID_UNKNOWN;
+    at += strlen(label);
+    for (int i = 0; i < 4; i++, at = end)
+        value = strtoul(at, &end, 10);
+    return (uint32_t)value;
+}
+
+struct identity thread_ids(int tid)
+{
+    int fd = (int)syscall(SYS_pidfd_open, tid, OPEN_THREAD);
+    struct thread_info info = {0};
+    bool answered = fd >= 0 && ioctl(fd, GET_THREAD_INFO, &info) == 0;
+    char status[1024];
+
+    if (fd >= 0)
+        (void)close(fd);
+    if (answered)
+        return (struct identity){.uid = info.fsuid, .gid = info.fsgid};
+    (void)caller_read(tid, "status", status, sizeof(status));
+    return (struct identity){.uid = fs_id(status, "\nUid:"), .gid = fs_id(status, "\nGid:")};
+}
+
+static void read_groups(const char *list, struct identity *who)
+{
+    size_t len = strcspn(list, "\n");
+    const char *stop = list + len;
+    char *end;
+
+    who->groups = tc_calloc(len / 2 + 1, sizeof(*who->groups));
+    for (list += strspn(list, " \t"); list < stop && *list >= '0' && *list <= '9'; list = end + strspn(end, " \t"))
+        who->groups[who->n_groups++] = (uint32_t)strtoul(list, &end, 10);
+    who->groups_known = true;
+}
+
+static void read_privileges(struct credentials *c, const char *status)
+{
+    const char *groups = strstr(status, "\nGroups:"), *caps = strstr(status, "\nCapEff:");
+
+    if (groups && caps) {
+        read_groups(groups + strlen("\nGroups:"), &c->local);
+        c->capabilities = strtoull(caps + strlen("\nCapEff:"), NULL, 16);
+    }
+}
+
+static struct identity mapped_ids(const struct identity *local, const struct id_mapping *mapping)
+{
+    return (struct identity){.uid = mapping ? id_to_stored(&mapping->uids, local->uid) : local->uid,
+                             .gid = mapping ? id_to_stored(&mapping->gids, local->gid) : local->gid};
+}
+
+/* A request that creates an inode has the mapped IDs, which rule out other identities. */
+static void add_identity(struct credentials *c, const struct fuse_ctx *ctx, const struct id_mapping *mapping)
+{
+    struct identity who = mapped_ids(&c->local, mapping);
+
+    if (ctx->uid != ID_UNKNOWN && (who.uid != ctx->uid || who.gid != ctx->gid))
+        return;
+    ASSERT(c->n < ARRAY_SIZE(c->mappings));
+    c->mappings[c->n++] = mapping;
+    if (mapped_ids(&c->local, c->mappings[0]).uid == ID_UNKNOWN) { /* That mapping is useful only with a capability. */
+        c->mappings[c->n - 1] = c->mappings[0];
+        c->mappings[0] = mapping;
+    }
+}
+
+static void find_identities(struct credentials *c, struct tc_mount *m, const struct fuse_ctx *ctx)
+{
+    const struct namespace_mappings *mounts = idmap_of_mounts(m, ctx->pid);
+
+    c->incomplete = mounts->incomplete;
+    c->assumed = !mounts->has_unmapped && mounts->n == 0;
+    /* A thread that has hidden its mounts keeps its own IDs, because the checks of an unknown caller are less exact. */
+    if (mounts->has_unmapped || (c->assumed && !c->incomplete))
+        add_identity(c, ctx, NULL);
+    for (uint32_t i = 0; i < mounts->n; i++)
+        add_identity(c, ctx, &mounts->items[i]);
+    if (c->assumed && c->incomplete && !thread_shares(ctx->pid, "ns/user") && idmap_assigned_by_root(ctx->pid)) {
+        c->of_user_namespace = tc_malloc(sizeof(*c->of_user_namespace)); /* Container runtimes give volumes this mapping. */
+        idmap_of_user_namespace(ctx->pid, c->of_user_namespace);
+        add_identity(c, ctx, c->of_user_namespace);
+    }
+}
+
+/* The NFS server and the workers of io_uring may appear as root while they act for someone else. */
+static bool is_worker(const char *status)
+{
+    return strstr(status, "\nKthread:\t1") || strncmp(status, "Name:\tiou-", strlen("Name:\tiou-")) == 0;
+}
+
+void credentials_init(struct credentials *c, struct tc_mount *m, const struct fuse_ctx *ctx)
+{
+    char *status = tc_malloc(STATUS_MAX);
+
+    (void)caller_read(ctx->pid, "status", status, STATUS_MAX);
+    *c = (struct credentials){.local = {.uid = fs_id(status, "\nUid:"), .gid = fs_id(status, "\nGid:")}};
+    if (!m->idmap) {
+        /* The NFS server and overlayfs act with borrowed credentials, which /proc does not show. */
+        if (c->local.uid == ctx->uid && c->local.gid == ctx->gid)
+            read_privileges(c, status);
+        c->local.uid = ctx->uid;
+        c->local.gid = ctx->gid;
+        c->n = 1;
+    } else if (c->local.uid != ID_UNKNOWN && !(c->local.uid == 0 && is_worker(status))) {
+        read_privileges(c, status);
+        find_identities(c, m, ctx);
+    }
+    c->incomplete = c->incomplete || c->n == 0;
+    free(status);
+}
+
+void credentials_fini(struct credentials *c)
+{
+    free(c->local.groups);
+    free(c->of_user_namespace);
+}
+
+struct identity credentials_identity(const struct credentials *c, uint32_t i)
+{
+    const struct id_mapping *mapping = c->mappings[i];
+    struct identity who = mapped_ids(&c->local, mapping);
+
+    ASSERT(i < c->n);
+    who.groups_known = c->local.groups_known;
+    who.groups = tc_calloc(c->local.n_groups + 1, sizeof(*who.groups));
+    for (uint32_t k = 0; k < c->local.n_groups; k++) {
+        uint32_t gid = mapping ? id_to_stored(&mapping->gids, c->local.groups[k]) : c->local.groups[k];
+
+        if (gid != ID_UNKNOWN)
+            who.groups[who.n_groups++] = gid;
+    }
+    return who;
+}
