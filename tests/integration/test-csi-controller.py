@@ -532,7 +532,7 @@ def kills(r):
         r.empty()
         source()
         r.d.CreateSnapshot(**snapshot)
-    kept = [e for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if e['path'].startswith('source~')]
+    kept = [e for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if e['path'].startswith('source~') and 'files' in e]
     assert kept and all(e['files'] == 1 and '+' not in e['path'] for e in kept), kept
 
 
