@@ -11,18 +11,25 @@ static bool only_reads(const Csi__V1__VolumeCapability *c)
     return c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == MODE(MULTI_NODE_READER_ONLY);
 }
 
-bool capabilities_are_shared(Csi__V1__VolumeCapability *const *capabilities, size_t n)
+static bool has_mode(Csi__V1__VolumeCapability *const *capabilities, size_t n, Csi__V1__VolumeCapability__AccessMode__Mode mode)
 {
     for (size_t i = 0; i < n; i++) {
-        if (capabilities[i]->access_mode->mode == MODE(MULTI_NODE_MULTI_WRITER))
+        if (capabilities[i]->access_mode->mode == mode)
             return true;
     }
     return false;
 }
 
+const char *capabilities_sharing(Csi__V1__VolumeCapability *const *capabilities, size_t n)
+{
+    if (has_mode(capabilities, n, MODE(MULTI_NODE_MULTI_WRITER)))
+        return "true";
+    return has_mode(capabilities, n, MODE(MULTI_NODE_READER_ONLY)) && !only_reads(capabilities[0]) ? "readers" : "";
+}
+
 const char *capabilities_order_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n)
 {
-    if (capabilities_are_shared(capabilities, n))
+    if (has_mode(capabilities, n, MODE(MULTI_NODE_MULTI_WRITER)))
         return NULL;
     for (size_t i = 1; i < n; i++) {
         if (only_reads(capabilities[0]) && !only_reads(capabilities[i]))

@@ -9,11 +9,11 @@
 
 #include "csi/csi.pb-c.h"
 
-/* The key in the volume's context. Its value is "true". */
+/* The key in the volume's context. Its value is "true" if several nodes may write, and "readers" if one may write while others read. */
 #define CONTEXT_SHARED "shared"
 
-/* Whether one of the supported capabilities lets several nodes write. */
-bool capabilities_are_shared(Csi__V1__VolumeCapability *const *capabilities, size_t n);
+/* Returns that value for the supported capabilities, or "" if they need none. */
+const char *capabilities_sharing(Csi__V1__VolumeCapability *const *capabilities, size_t n);
 /* Returns why a node could not honor the supported capabilities in this order, or NULL. */
 const char *capabilities_order_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n);
 /* If the context says that the volume is shared, changes the access mode of the request's supported capability to ReadWriteMany. */

@@ -222,9 +222,9 @@ int controller_create_volume(struct call *call, const void *request)
     volume.capacity_bytes = c.size;
     volume.content_source = req->volume_content_source;
     shared.key = tc_strdup(CONTEXT_SHARED);
-    shared.value = tc_strdup("true");
+    shared.value = tc_strdup(capabilities_sharing(req->volume_capabilities, req->n_volume_capabilities));
     volume.volume_context = &context;
-    volume.n_volume_context = capabilities_are_shared(req->volume_capabilities, req->n_volume_capabilities);
+    volume.n_volume_context = *shared.value != '\0';
     res.volume = &volume;
     return call_reply(call, &res.base);
 }
