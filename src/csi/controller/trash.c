@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -12,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/wire/schema.h"
 #include "csi/controller/tree.h"
-#include "fuse/control.h"
+#include "csi/message.h"
 
 #define PAGE_ITEMS 96U /* Fewer fit into a reply if their names are long. */
 #define DROP_ITEMS 64U /* A request is one log entry, in which the servers check each item's directory. */
@@ -31,20 +30,8 @@ struct items {
 /* Returns 0, or -1 with errno set. The lists in @out are valid until the next request. */
 static int ask(int dir, uint16_t type, const void *request, void *out)
 {
-    static struct tercet_message m;
-    static struct wire_arena arena;
-    struct buf *b = wire_encode(schema_of(type, WIRE_REQUEST), request);
-    int r;
+    int r = message_send(dir, type, request, out);
 
-    ASSERT(b->len <= sizeof m.body);
-    m = (struct tercet_message){.type = type, .len = b->len};
-    memcpy(m.body, b->data, b->len);
-    buf_unref(b);
-    if (ioctl(dir, TERCET_IOC_TRASH, &m) < 0)
-        return -1;
-    memset(out, 0, schema_of(type, WIRE_REPLY)->size);
-    wire_arena_reset(&arena);
-    r = m.status || !m.len ? m.status : wire_decode(slice_of(m.body, m.len), schema_of(type, WIRE_REPLY), &arena, out);
     if (r < 0)
         errno = r == -E2BIG ? E2BIG : abs(tc_error_to_errno(r));
     return r < 0 ? -1 : 0;
