@@ -37,7 +37,7 @@ static bool owns_nothing(int r)
 
 static int request_failed(struct call *call, const char *id, int r)
 {
-    return call_fail(call, GRPC_UNAVAILABLE, "cannot read or change the owner of volume %s: %s", id, tc_error_name(r));
+    return call_fail(call, GRPC_UNAVAILABLE, "cannot read or change the owner of volume %s: %s", id, tc_strerror(r));
 }
 
 static int has_moved(struct call *call, const struct volume *v)
@@ -78,8 +78,7 @@ static bool is_shared(const struct volume *v, const Csi__V1__NodePublishVolumeRe
     if (mode == MODE(MULTI_NODE_MULTI_WRITER) || mode == MODE(MULTI_NODE_READER_ONLY))
         return true;
     setting = shared_setting(v, q);
-    return strcmp(setting, "true") == 0 ||
-           (read_only && (mode == MODE(MULTI_NODE_SINGLE_WRITER) || id_is_static(v->id) || strcmp(setting, "readers") == 0));
+    return strcmp(setting, "true") == 0 || (read_only && (id_is_static(v->id) || strcmp(setting, "readers") == 0));
 }
 
 static int acquire_failed(struct call *call, const struct volume *v, const struct owner_req *req, int r)
@@ -188,7 +187,7 @@ static int sweep_mount(struct call *call, const char *path, bool of_static_volum
             return call_fail(call, GRPC_UNAVAILABLE, "the driver cannot start a process: %s", strerror(errno));
     }
     if (r != -TC_E_NOENT && !owns_nothing(r))
-        return call_fail(call, GRPC_UNAVAILABLE, "cannot list the volumes that this node owns: %s", tc_error_name(r));
+        return call_fail(call, GRPC_UNAVAILABLE, "cannot list the volumes that this node owns: %s", tc_strerror(r));
     return 0;
 }
 
