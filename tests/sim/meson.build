@@ -90,6 +90,12 @@ sim_versions = executable('sim-versions', 'versions_main.c', 'seed_runner.c', li
 test('sim versions', sim_versions, args: ['--runs=7', '--time=6'] + fewer_varied, suite: 'sim', timeout: 300,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
+# Volumes that move between their owners.
+sim_owners = executable('sim-owners', 'owners_main.c', 'seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
+  dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
+test('sim owners', sim_owners, args: ['--runs=5', '--time=15'] + fewer_varied, suite: 'sim', timeout: 300,
+  env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+
 # What status and ok-to-stop promise. Twenty seeds combine each layout with each group of faults.
 sim_verdict = executable('sim-verdict', 'verdict_main.c', 'seed_runner.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
