@@ -13,12 +13,11 @@ import sys
 import released
 from callers import run_as, tercet
 from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
+from mount_message import send
 
 TRASH_LIST, TRASH, CLONE_TREE = 24, 44, 47  # message types
 RESTORE, DROP = 1, 2
-BODY = 16300
 REFUSALS = errno.EROFS, errno.EINVAL
-IOC_MESSAGE = 3 << 30 | (12 + BODY) << 16 | ord('t') << 8 | 0xc3
 IOC_PROOF = 2 << 30 | 40 << 16 | ord('t') << 8 | 0xc7
 IOC_REPLACE = ord('t') << 8 | 0xc2
 USER = 2001
@@ -31,32 +30,13 @@ class Boxed(Cluster):
         return ['unshare', '--pid', '--fork', '--kill-child'] if name == 'blind' else []
 
 
-def pack(value):
-    """As much of MessagePack as the requests need."""
-    if isinstance(value, bool):
-        return b'\xc3' if value else b'\xc2'
-    if isinstance(value, int):
-        return bytes([value]) if value < 128 else b'\xcf' + struct.pack('>Q', value)
-    if isinstance(value, str):
-        return bytes([0xa0 + len(value)]) + value.encode()
-    if isinstance(value, list):
-        return bytes([0x90 + len(value)]) + b''.join(map(pack, value))
-    return bytes([0x80 + len(value)]) + b''.join(pack(k) + pack(v) for k, v in value.items())
-
-
 def accepted(path, kind, fields, proof=b'', refusals=REFUSALS):
     """Whether the mount carries out the request on the directory @path."""
-    body = pack({1: {1: 0, 2: 0}, **fields})
-    message = bytearray(struct.pack('IIi', kind, len(body), 0) + (body + proof).ljust(BODY, b'\0'))
-    fd = os.open(path, os.O_RDONLY)
     try:
-        fcntl.ioctl(fd, IOC_MESSAGE, message)
+        return send(path, kind, fields, proof)[0] == 0
     except OSError as e:
         assert e.errno in refusals, e
         return False
-    finally:
-        os.close(fd)
-    return struct.unpack_from('i', message, 8)[0] == 0
 
 
 def fill(volume):

@@ -14,7 +14,9 @@ import sys
 
 import grpc
 import released
+from callers import run_as
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, read_tree, sh, wait_until, write
+from mount_message import CLAIM, INVAL, PERM, SHARE, change_owner
 
 ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
 
@@ -72,6 +74,16 @@ def one_node_at_a_time(a, b):
     assert fails_with(errno.EROFS, os.write, left_open, b'late')
     os.close(left_open)
     assert read(target + '/file') == 'synced'
+
+
+def pods_and_users_cannot_claim(c, a):
+    a.create('guarded')
+    target, box = a.publish('guarded'), c.dir + '/box'
+    os.mkdir(box)
+    os.chmod(c.dir, 0o755)
+    assert run_as(lambda: change_owner(box, SHARE), binds=[(target, box, 'rw')]) == PERM
+    assert run_as(lambda: change_owner(target, CLAIM), uid=2001) == PERM
+    assert change_owner(target, 3) == INVAL
 
 
 def several_access_modes(a, b):
@@ -193,6 +205,7 @@ def main():
                     upgrade(c, a, b, build, programs)
                     return
                 one_node_at_a_time(a, b)
+                pods_and_users_cannot_claim(c, a)
                 several_access_modes(a, b)
                 driver_dies_before_the_release(a, b)
                 machine_freezes(c, a, b)
