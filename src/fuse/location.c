@@ -11,18 +11,6 @@
 #include "fuse/mount_record.h"
 #include "fuse/system_call.h"
 
-void location_init(struct tc_mount *m)
-{
-    struct mountinfo info;
-
-    if (!m->kept->mount_id && mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0) {
-        memcpy(m->kept->dev, info.dev, sizeof(m->kept->dev));
-        m->kept->mount_id = info.id;
-    }
-    memcpy(m->dev, m->kept->dev, sizeof(m->dev));
-    m->mount_id = m->kept->mount_id;
-}
-
 static bool find_entry(const struct tc_mount *m, bool or_bind, struct mountinfo *out)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
@@ -33,6 +21,21 @@ static bool find_entry(const struct tc_mount *m, bool or_bind, struct mountinfo 
     if (f)
         (void)fclose(f);
     return found;
+}
+
+void location_init(struct tc_mount *m)
+{
+    struct mountinfo info;
+
+    if (!m->kept->mount_id && mountinfo_find(m->mountpoint, &info) && strcmp(info.type, "fuse.tercet") == 0) {
+        memcpy(m->kept->dev, info.dev, sizeof(m->kept->dev));
+        m->kept->mount_id = info.id;
+    }
+    memcpy(m->dev, m->kept->dev, sizeof(m->dev));
+    m->mount_id = m->kept->mount_id;
+    /* In another mount namespace, the same mount has another ID. */
+    if (!find_entry(m, false, &info) && mountinfo_find(m->mountpoint, &info) && strcmp(info.dev, m->dev) == 0)
+        m->mount_id = m->kept->mount_id = info.id;
 }
 
 bool location_find(const struct tc_mount *m, struct mountinfo *out)

@@ -29,6 +29,7 @@
 #include "common/env/takeover_memory.h"
 #include "fuse/accounting.h"
 #include "fuse/server_probe.h"
+#include "fuse/holder.h"
 #include "fuse/host_setup.h"
 #include "fuse/idmap.h"
 #include "fuse/options.h"
@@ -608,8 +609,8 @@ static int open_memory(struct daemon *d)
     return 0;
 }
 
-/* From here on this is the daemon; whoever was started supervises it. */
-static void begin_supervised(struct daemon *d, const char *options, const char *spec)
+/* The command line of the daemons that take over. */
+static struct supervised describe_daemon(struct daemon *d, const char *options, const char *spec)
 {
     static const char *argv[7];
     static char program[PATH_MAX], config[PATH_MAX + 16];
@@ -631,19 +632,54 @@ static void begin_supervised(struct daemon *d, const char *options, const char *
         argv[n++] = spec;
     argv[n] = d->mount.mountpoint;
     d->mount.argv = argv;
+    return s;
+}
+
+/* From here on this is the daemon; whoever was started supervises it. */
+static void begin_supervised(struct daemon *d, const char *options, const char *spec)
+{
+    struct supervised s = describe_daemon(d, options, spec);
+
     supervise(&s, &d->keeper);
+}
+
+/* Returns an exit status, or 0 in a process that is to mount. Nothing here asks an existing mount, which may have no daemon. */
+static int begin_holding(struct daemon *d, const struct holder_options *holder, const char *options, const char *spec)
+{
+    const char *path = d->cli->args[d->cli->n_args - 1];
+    struct supervised s;
+
+    if (geteuid() != 0 || !takeover_mem_fits_file())
+        return cli_failed(d->cli, "--handover needs root, and no low limit on the file size (ulimit -f)");
+    d->mount.mountpoint = realpath(path, NULL);
+    if (!d->mount.mountpoint)
+        return cli_failed(d->cli, "mount point '%s': %s", path, tc_strerror(-errno));
+    d->config_path = realpath(d->cli->config_path, NULL);
+    s = describe_daemon(d, options, spec);
+    holder_run(d->cli, holder, &s, d->source);
+    free(TAKE(d->mount.mountpoint));
+    free(TAKE(d->config_path));
+    return 0;
 }
 
 int main(int argc, char **argv)
 {
     const char *options = "", *log_path = NULL, *pid_path = NULL;
     bool background = false;
+    struct holder_options holder = {0};
     const struct cli_option table[] = {
         {.name = "options", .letter = 'o', .value = "OPT,...", .text = "mount options; see mount.tercet(8)", .string = &options},
         {.name = "background", .text = "run in the background, and return once the mount is ready", .flag = &background},
         {.name = "log", .value = "FILE", .text = "append the log to FILE (without it, a background mount keeps no log)",
             .string = &log_path},
         {.name = "pid-file", .value = "FILE", .text = "write the process ID to FILE", .string = &pid_path},
+        {.name = "handover", .value = "FILE", .text = "share the mount with the processes that use this lock file, and take it over",
+            .string = &holder.lock_path},
+        {.name = "standby", .text = "with --handover, serve only when no other process does", .flag = &holder.standby},
+        {.name = "linger", .value = "DURATION", .text = "with --handover, how long to wait for a successor after SIGTERM",
+            .by_default = "60s", .number = &holder.linger_s, .unit_ns = NS_PER_S, .min = 1, .max = 86400},
+        {.name = "ready-file", .value = "FILE", .text = "with --handover, create FILE once this process has the mount",
+            .string = &holder.ready_path},
         {.name = NULL},
     };
     struct cli cli = {.program = "tercet-fuse",
@@ -664,6 +700,9 @@ int main(int argc, char **argv)
     spec = cli.n_args == 2 ? cli.args[0] : NULL;
     if (!cli.check_config && cli.n_args != 1 && cli.n_args != 2)
         return cli_usage_error(&cli, "expected a mount point");
+    if (holder.lock_path ? background || log_path || pid_path : holder.standby || holder.ready_path || holder.linger_s)
+        return cli_usage_error(&cli, "--standby, --linger and --ready-file need --handover, which excludes --background, --log and "
+                               "--pid-file");
     status = mount_options_parse(&cli, options, &d.opt);
     if (status)
         return d.follows ? DAEMON_REFUSES : status;
@@ -676,6 +715,8 @@ int main(int argc, char **argv)
         return status;
     status = 0;
     status = status ? status : find_members(&d, spec);
+    if (!status && holder.lock_path)
+        status = begin_holding(&d, &holder, options, spec);
     if (d.follows) /* to look at the mount point would be to ask ourselves */
         d.mount.mountpoint = tc_strdup(cli.args[cli.n_args - 1]);
     else

@@ -20,6 +20,8 @@ fuse_sources = files(
   'last_page.c',
   'location.c',
   'lookup.c',
+  'held_mount.c',
+  'holder.c',
   'host_setup.c',
   'mount.c',
   'names.c',

@@ -29,6 +29,7 @@
 #include "common/env/takeover_memory.h"
 #include "common/env/mountinfo.h"
 #include "fuse/control.h"
+#include "fuse/held_mount.h"
 
 #define FOLLOWS "TERCET_FOLLOWS" /* in the environment of a daemon that takes over */
 #define QUICK_MAX 10             /* consecutive crashes without a healthy daemon, after which the mount is aborted */
@@ -177,6 +178,10 @@ TC_NORETURN static void give_up(const struct supervisor *s, const char *why)
     char path[96];
     int fd = -1;
 
+    if (role_find(s->memory, ROLE_HOLDER, 0)) { /* The connection ends when the last holder has failed too. */
+        LOG_ERR("fuse", "leaving the mount to its other holders, if any", "mount=%s why=\"%s\"", s->s->mountpoint, why);
+        _exit(CLI_FAILED);
+    }
     LOG_ERR("fuse", "aborting the mount; mount it again to restore access", "mount=%s why=\"%s\"", s->s->mountpoint, why);
     /* Another mount may have taken the path, and also the device number once this connection has ended. */
     if (poll(&gone, 1, 0) == 0 && pread(s->record, &r, sizeof(r), 0) > 0 && strchr(r.dev, ':')) {
@@ -314,11 +319,13 @@ static void on_word(struct supervisor *s)
     } else if (word == SUPERVISOR_MOUNTED) {
         s->replacing = s->last_try = false;
         s->there = true;
+        role_announce(s->memory, ROLE_SERVING, getpid());
         if (m.msg_controllen >= CMSG_LEN(sizeof(int)) && s->fuse < 0)
             memcpy(&s->fuse, CMSG_DATA(&control.h), sizeof(int));
     } else if (word == 'w') {
         s->quick = 0;
     } else if (word == 'l') {
+        held_mount_end(s->memory);
         if (s->fuse >= 0)
             (void)close(s->fuse);
         s->fuse = -1;
@@ -349,21 +356,51 @@ TC_NORETURN static void run(struct supervisor *s)
     }
 }
 
+void supervise_block_signals(sigset_t *ret, sigset_t *ret_previous)
+{
+    (void)sigemptyset(ret);
+    (void)sigaddset(ret, SIGCHLD);
+    (void)sigaddset(ret, SIGTERM);
+    (void)sigaddset(ret, SIGINT);
+    (void)sigaddset(ret, SIGHUP);
+    (void)sigprocmask(SIG_BLOCK, ret, ret_previous);
+}
+
+int supervise_record_new(const char *dev, uint64_t mounted_ms)
+{
+    struct tercet_record r = {.mounted_ms = mounted_ms};
+    int fd = memfd_create(TERCET_RECORD, MFD_CLOEXEC);
+
+    (void)snprintf(r.dev, sizeof(r.dev), "%s", dev);
+    if (fd < 0 || pwrite(fd, &r, sizeof(r), 0) == sizeof(r))
+        return fd;
+    (void)close(fd);
+    return -1;
+}
+
+void supervise_adopted(const struct supervised *what, int fuse, int memory, const char *dev)
+{
+    struct supervisor s = {.s = what, .fuse = fuse, .memory = memory, .talk = -1, .record = supervise_record_new(dev, now_ms())};
+    sigset_t set;
+
+    supervise_block_signals(&set, NULL);
+    s.signals = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
+    if (s.signals < 0 || s.record < 0)
+        give_up(&s, strerror(errno));
+    start(&s, what->argv[0], 'd');
+    run(&s);
+}
+
 void supervise(const struct supervised *what, struct supervisor_link *ret)
 {
-    struct supervisor s = {.s = what, .fuse = -1, .memory = takeover_mem_fits_file() ? memfd_create("tercet-mount", MFD_CLOEXEC) : -1};
+    struct supervisor s = {.s = what, .fuse = -1, .memory = takeover_mem_fits_file() ? memfd_create(SUPERVISOR_MEMORY, MFD_CLOEXEC) : -1};
     sigset_t set, was;
     int pair[2];
 
     *ret = (struct supervisor_link){.memory = -1, .fuse = -1, .talk = -1, .record = -1};
     if (s.memory < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
         return; /* The daemon runs without a supervisor. */
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGCHLD);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGHUP);
-    (void)sigprocmask(SIG_BLOCK, &set, &was);
+    supervise_block_signals(&set, &was);
     s.signals = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
     s.record = memfd_create(TERCET_RECORD, MFD_CLOEXEC);
     s.started = now_ms();

@@ -11,12 +11,15 @@
  */
 #pragma once
 
+#include <signal.h>
+
 #include "common/config/cli.h"
 
 /* Exit statuses: the daemon asks to be replaced by the installed program, or it cannot take over the mount. */
 enum { DAEMON_REPLACE = 90, DAEMON_REFUSES = 91 };
 
 #define SUPERVISOR_MOUNTED 'm' /* what supervisor_mounted() sends */
+#define SUPERVISOR_MEMORY "tercet-mount" /* the name of the memfd with the takeover state */
 
 /* The descriptors and facts that a daemon receives from its supervisor. */
 struct supervisor_link {
@@ -39,6 +42,12 @@ struct supervised {
  * can be set up, this returns in the same process with ret->memory set to -1.
  */
 void supervise(const struct supervised *s, struct supervisor_link *ret);
+/* Becomes the supervisor of an existing mount with the device number @dev, which has no daemon (holder.h). */
+TC_NORETURN void supervise_adopted(const struct supervised *what, int fuse, int memory, const char *dev);
+/* Blocks the signals that a supervisor handles, and returns them in @ret. @ret_previous may be NULL. */
+void supervise_block_signals(sigset_t *ret, sigset_t *ret_previous);
+/* Returns the descriptor of a new TERCET_RECORD (control.h), or -1 with errno set. */
+int supervise_record_new(const char *dev, uint64_t mounted_ms);
 /*
  * Returns NAME=VALUE for the environment of a daemon that takes over, which the caller frees. @why is 'r' for an upgrade, 'b' for the
  * return to the previous version, and 'd' after a crash.

@@ -22,6 +22,7 @@
 
 #include "common/base/log.h"
 #include "common/env/takeover_memory.h"
+#include "fuse/fuse_internal.h"
 #include "fuse/supervise.h"
 
 #define TRIAL_MS 30000
@@ -124,16 +125,44 @@ static void command_make(struct trial *t, const char *const *argv)
     memcpy(t->envp + 1, environ, n * sizeof(*environ));
 }
 
-void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg)
+static struct trial *trial_new(const char *const *argv, struct takeover_mem *keep, void (*done)(void *arg, bool passed), void *arg)
 {
     struct trial *t = tc_malloc(sizeof(*t));
     int status;
 
     *t = (struct trial){.job = {.run = trial_run, .done = trial_done}, .fuse = {-1, -1}, .talk = {-1, -1}, .output = {-1, -1},
                         .done = done, .arg = arg};
-    status = stand_ins_open(t, m->keep);
+    status = stand_ins_open(t, keep);
     if (status < 0)
         (void)snprintf(t->said, sizeof(t->said), "cannot prepare the compatibility check: %s", tc_strerror(status));
-    command_make(t, m->argv);
-    env_job_submit(m->env, &m->pages_queue, &t->job); /* This queue gives each job its own thread. */
+    command_make(t, argv);
+    return t;
+}
+
+void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg)
+{
+    env_job_submit(m->env, &m->pages_queue, &trial_new(m->argv, m->keep, done, arg)->job); /* This queue gives each job its own thread. */
+}
+
+static void store_result(void *arg, bool passed)
+{
+    *(bool *)arg = passed;
+}
+
+bool upgrade_check_run(const char *const *argv, int memory)
+{
+    struct takeover_mem *keep;
+    int status = takeover_mem_view(memory, &keep);
+    bool passed = false;
+    struct trial *t;
+
+    if (status < 0) {
+        LOG_ERR("fuse", "this version cannot read the takeover state of the mount", "error=%s", tc_error_name(status));
+        return false;
+    }
+    t = trial_new(argv, keep, store_result, &passed);
+    takeover_mem_close(keep);
+    trial_run(&t->job);
+    trial_done(&t->job);
+    return passed;
 }

@@ -9,7 +9,11 @@
  */
 #pragma once
 
-#include "fuse/fuse_internal.h"
+#include <stdbool.h>
+
+struct tc_mount;
 
 /* Starts the check, and later calls @done from the event loop. If it fails, the log says why. The mount is served meanwhile. */
 void upgrade_check_start(struct tc_mount *m, void (*done)(void *arg, bool passed), void *arg);
+/* Checks the command @argv against the takeover state in @memory, which another process serves, and waits for the result. */
+bool upgrade_check_run(const char *const *argv, int memory);

@@ -277,7 +277,7 @@ static int head_find(int fd, struct head *ret)
     return 0;
 }
 
-int takeover_mem_open(int fd, struct takeover_mem **ret)
+static int map(int fd, bool writable, struct takeover_mem **ret)
 {
     struct head h = {0};
     struct takeover_mem *k;
@@ -286,7 +286,7 @@ int takeover_mem_open(int fd, struct takeover_mem **ret)
 
     if (r < 0)
         return r;
-    base = mmap(NULL, mapping_bytes(h.class_shift), PROT_READ | PROT_WRITE,
+    base = mmap(NULL, mapping_bytes(h.class_shift), PROT_READ | (writable ? PROT_WRITE : 0),
                 MAP_SHARED | MAP_NORESERVE | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0);
     if (base == MAP_FAILED)
         return tc_error_from_errno(errno);
@@ -298,11 +298,22 @@ int takeover_mem_open(int fd, struct takeover_mem **ret)
     k->resident_max = class_bytes(k) / 2;
     k->head = base;
     k->notes = (uint64_t *)(void *)(k->base + NOTES_AT);
-    if (!k->head->magic[0])
+    if (writable && !k->head->magic[0])
         *k->head = h;
-    take_over(k);
+    if (writable)
+        take_over(k);
     *ret = k;
     return 0;
+}
+
+int takeover_mem_open(int fd, struct takeover_mem **ret)
+{
+    return map(fd, true, ret);
+}
+
+int takeover_mem_view(int fd, struct takeover_mem **ret)
+{
+    return map(fd, false, ret);
 }
 
 void takeover_mem_need_version(struct takeover_mem *k, uint32_t version)

@@ -67,6 +67,8 @@ struct takeover_mem;
 TC_MUST_CHECK int takeover_mem_open(int fd, struct takeover_mem **ret);
 uint64_t takeover_mem_size_min(void); /* the size of the smallest mapping */
 bool takeover_mem_fits_file(void);    /* whether RLIMIT_FSIZE allows a memfd of that size */
+/* Maps memory that another process may be using, read-only, as a source for takeover_mem_copy(). Errors: those of takeover_mem_open(). */
+TC_MUST_CHECK int takeover_mem_view(int fd, struct takeover_mem **ret);
 /*
  * Creates new memory in @fd, with the version of @k and a copy of its records of these @kinds. Errors: NOMEM, and those of
  * takeover_mem_open().
