@@ -65,6 +65,11 @@ void call_wake_background(struct call *call)
     call->wakes_background = true;
 }
 
+void call_set_routine(struct call *call)
+{
+    call->is_routine = true;
+}
+
 pid_t call_fork(void)
 {
     pid_t parent = getpid(), pid = fork();

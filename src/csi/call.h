@@ -88,5 +88,7 @@ const char *call_error(const struct call *call);
 enum grpc_code call_code(const struct call *call); /* of that failure */
 /* Runs the service's background job once this call has ended. */
 void call_wake_background(struct call *call);
+/* Keeps the call out of the log if it succeeds, because it only confirms an earlier one. */
+void call_set_routine(struct call *call);
 /* Like fork(), but the new process is killed when its parent dies, even after it has executed another program. It may answer the call. */
 pid_t call_fork(void);

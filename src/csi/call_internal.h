@@ -8,6 +8,7 @@ struct call {
     bool answered;
     bool returned; /* the handler was not interrupted, so its answer is final */
     bool wakes_background;
+    bool is_routine;
     enum grpc_code code;
     char error[GRPC_STATUS_MAX];
     size_t response_len;

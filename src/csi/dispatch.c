@@ -106,7 +106,7 @@ static const char *escape(const char *text, const char *also, char out[static GR
     return out;
 }
 
-/* Successful calls are logged only if they took a lock, which leaves out the periodic queries. */
+/* Successful calls are logged only if they took a lock and are not routine, which leaves out the periodic ones. */
 static void log_outcome(const struct job *job, enum grpc_code code, const char *error)
 {
     const char *name = job->method ? strrchr(job->method->path, '/') + 1 : "background";
@@ -117,7 +117,7 @@ static void log_outcome(const struct job *job, enum grpc_code code, const char *
     if (code != GRPC_OK)
         LOG_WARN("csi", "call failed", "method=%s subject=\"%s\" ms=%" PRIu64 " code=%d error=\"%s\"", name, subject, ms, (int)code,
                  escape(error, "\"\\", why));
-    else if (job->lock)
+    else if (job->lock && !job->call->is_routine)
         LOG_INFO("csi", "call succeeded", "method=%s subject=\"%s\" ms=%" PRIu64, name, subject, ms);
 }
 

@@ -123,6 +123,7 @@ static int publish_job(struct job *j)
     if (use == TARGET_VOLUME && target_shows(&j->target, v.data, true)) {
         if (mount_attributes_parse(now.options) != wanted)
             return call_fail(j->call, GRPC_ALREADY_EXISTS, "volume %s is published at %s with other mount options", v.id, path);
+        call_set_routine(j->call);
         return 0;
     }
     if (capability_is_exclusive(capability) && volume_is_published(v.id, v.data))
@@ -132,6 +133,8 @@ static int publish_job(struct job *j)
     if (use == TARGET_FREE && !(wanted & MOUNT_ATTR_RDONLY) && !id_is_static(v.id) && capability_group(capability, &group) &&
         group_apply(j->call, &v, group) < 0)
         return -1;
+    if (use == TARGET_VOLUME)
+        target_unbind_subpaths(&j->target, now.dev);
     return bind_volume(j, &v, wanted);
 }
 

@@ -11,6 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/base/log.h"
+#include "common/config/cli.h"
 #include "csi/ids.h"
 
 int target_open(const char *path, struct target *out)
@@ -166,4 +168,24 @@ int target_unbind(const struct target *t)
 
     (void)snprintf(path, sizeof(path), "/proc/self/fd/%d/%s", t->parent, t->name);
     return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) < 0 ? -errno : 0;
+}
+
+/* The target is POD/volumes/kubernetes.io~csi/NAME/mount, and the binds are POD/volume-subpaths/NAME/CONTAINER/INDEX. */
+void target_unbind_subpaths(const struct target *t, const char *dev)
+{
+    static const char volumes[] = "/volumes/kubernetes.io~csi/";
+    const char *pod_end = strstr(t->path, volumes), *name = pod_end ? pod_end + strlen(volumes) : t->name;
+    FILE *table = name < t->name ? fopen("/proc/self/mountinfo", "re") : NULL;
+    struct mountinfo m;
+    char *prefix;
+
+    if (!table)
+        return;
+    prefix = tc_asprintf("%.*s/volume-subpaths/%.*s", (int)(pod_end - t->path), t->path, (int)(t->name - name), name);
+    while (mountinfo_next(table, &m)) {
+        if (strcmp(m.dev, dev) == 0 && strncmp(m.dir, prefix, strlen(prefix)) == 0 && umount2(m.dir, MNT_DETACH | UMOUNT_NOFOLLOW) < 0)
+            LOG_WARN("csi", "cannot remove a stale subPath mount; replace its pod", "path=%s errno=%d", cli_quote(m.dir), errno);
+    }
+    free(prefix);
+    (void)fclose(table);
 }

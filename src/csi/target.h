@@ -37,3 +37,8 @@ bool volume_is_published(const char *volume_id, int data);
 TC_MUST_CHECK int target_bind(const struct target *t, int source, uint64_t attributes);
 /* Detaches the topmost mount at @t, even if it is in use. */
 TC_MUST_CHECK int target_unbind(const struct target *t);
+/*
+ * Removes the binds of the mount @dev that the kubelet has made from this target for subPath. It cannot replace a dead one, but makes a
+ * missing one again when the container restarts. Running containers keep their own copies.
+ */
+void target_unbind_subpaths(const struct target *t, const char *dev);

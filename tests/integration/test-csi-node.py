@@ -503,6 +503,24 @@ def dead_mount(n):
         n.unpublish(at, d)
 
 
+def republishing(n):
+    """The kubelet repeats the call for as long as the pod runs, and makes the binds for subPath itself."""
+    os.mkdir(n.volume('again') + '/sub')
+    at, subpaths = n.at('uid/volumes/kubernetes.io~csi/pv', 'again'), n.pods + '/uid/volume-subpaths'
+    with n.driver(name='again') as d:
+        target = n.publish(at, d)
+        for name in 'pv', 'pv2':
+            sh('mkdir -p {1}/{2}/app/0 && mount -i --bind {0}/sub {1}/{2}/app/0'.format(target, subpaths, name))
+        n.publish(at, d)
+        assert read(d.log).count(target) == 1 and len(mounts(subpaths)) == 2
+        n.mount.abort()
+        n.mount.mount()
+        n.publish(at, d)
+        assert read(d.log).count(target) == 2 and [path for path, _ in mounts(subpaths)] == [subpaths + '/pv2/app/0']
+        sh('umount -icl %s/pv2/app/0' % subpaths)
+        n.unpublish(at, d)
+
+
 def main():
     need_fuse()
     isolate_mounts()
@@ -511,7 +529,7 @@ def main():
         try:
             with n.d:
                 for part in (registration, publishing, refusals, usage, options, groups, races, kills,
-                             isolation, survival, outages, dead_mount):
+                             isolation, survival, outages, dead_mount, republishing):
                     if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
                         began = time.monotonic()
                         part(n)
