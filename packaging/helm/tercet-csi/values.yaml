@@ -23,24 +23,22 @@ keys:
 
 # Each node has one mount of `root`, and every volume is a bind mount of a directory in it.
 mount:
-  # With "pod", a DaemonSet runs the client. Upgrading the chart upgrades the client in place, and never restarts these pods.
-  # Drain a node before you delete its mount pod, because the volumes of running pods fail with ENOTCONN until those are replaced.
+  # With "pod", a DaemonSet runs the client. Volumes keep working while its pods are deleted or replaced, because a standby in the
+  # driver's pod holds the mount too. This needs kernel.yama.ptrace_scope below 3. See "MOUNT PODS" in tercet-csi(8).
   #
   # With "host", you install the tercet package and a key on every node, and mount `root` yourself. Volumes then depend on no pod.
   # The line for /etc/fstab is:
   #   m1,m2,m3:/k8s  /var/lib/tercet-csi/root  tercet  _netdev,nofail,snapdir=none,containers=restricted  0 0
   mode: pod
   # The mount point on each node. The pods get its parent directory, which should hold nothing else.
-  # In pod mode, the client's program and state are kept in PATH.client, so that filesystem must not be mounted noexec.
+  # In pod mode, the client's state is kept in PATH.client.
   path: /var/lib/tercet-csi/root
   # Further mount options for pod mode, such as [wait=60s]. They follow snapdir=none and containers=restricted, which keep pods away
-  # from snapshots and the trash. A change takes effect on a node when its mount pod is replaced.
+  # from snapshots and the trash. An upgrade applies them, except for those that the kernel knows, which need a new mount.
   options: []
-  # New mount pods normally get the current image, and running ones keep theirs, with its libraries. Helm 4's --wait would wait until
-  # you have replaced them all, so upgrade with --wait=legacy, or set a fixed tag here and change it only when you replace the pods.
-  # The client is upgraded in place either way.
+  # This is accepted for compatibility. The client always has the version of image.tag.
   imageTag: ""
-  # The requests of the mount pods. They can have no limits, because a client that is killed breaks every volume on its node.
+  # The requests of the mount pods. They can have no limits, because a client that is throttled or killed stalls every volume on its node.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
@@ -58,6 +56,9 @@ kubeletDir: /var/lib/kubelet
 node:
   nodeSelector: {kubernetes.io/os: linux}
   tolerations: [{operator: Exists}]
+  # How many nodes an upgrade changes at once, as a number or a percentage. Nodes that are down count too, so the default lets an upgrade
+  # proceed while up to half of them are. Volumes in use keep working meanwhile.
+  maxUnavailable: 51%
   # These three apply to the mount pods too. Some clusters, such as GKE, admit the system-* priority classes only in a namespace with a
   # ResourceQuota for them. Create one, or name another class here and for the controller. With "", the pods are evicted like any other.
   priorityClassName: system-node-critical

@@ -3,7 +3,6 @@
 # The chart puts this file in front of each of the other scripts. Values reach them only through the environment.
 set -euo pipefail
 export LC_ALL=C
-client=/var/lib/tercet
 
 # Reads the mount table, because any access to the mount itself blocks during an outage.
 is_mounted() {
@@ -18,10 +17,4 @@ is_mounted() {
 create_root() {
     mkdir -p "/mnt${ROOT%/*}"
     mkdir -m 700 "/mnt$ROOT" 2>/dev/null || mkdir -p "/mnt$ROOT"
-}
-
-# Copies this image's client to the node. A running daemon keeps its old file, and executes the new one when it is upgraded.
-install_client() {
-    cp "$(command -v tercet-fuse)" "$client/tercet-fuse.$1"
-    mv "$client/tercet-fuse.$1" "$client/tercet-fuse"
 }

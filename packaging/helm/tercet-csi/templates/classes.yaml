@@ -7,6 +7,7 @@ metadata:
 spec:
   attachRequired: false
   fsGroupPolicy: None # Otherwise the kubelet would walk a shared volume whenever a pod starts.
+  requiresRepublish: true # This replaces the binds of a mount that has died, so that restarted containers get working volumes.
   volumeLifecycleModes: [Persistent]
 {{- with .Values.storageClass }}
 {{- if .create }}

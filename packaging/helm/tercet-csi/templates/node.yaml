@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The node service. It only makes bind mounts, which outlive it, so these pods can be replaced at any time.
+# The standby container holds the mount too, and serves it while the node has no mount pod.
 {{- $mountPoint := print "/host" .Values.mount.path }}
 {{- $plugin := printf "%s/plugins/%s" .Values.kubeletDir .Values.driverName }}
 {{- $pods := print .Values.kubeletDir "/pods" }}
@@ -7,6 +8,9 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "tercet.metadata" (list . "node") | nindent 2 }}
 spec:
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxUnavailable: {{ include "tercet.nodesAtOnce" . }}}
   selector:
     matchLabels: {{- include "tercet.selector" (list . "node") | nindent 6 }}
   template:
@@ -15,7 +19,9 @@ spec:
       {{- include "tercet.annotations" (list .Values.node "driver") | nindent 6 }}
     spec:
       {{- include "tercet.placement" (list . .Values.node) | nindent 6 }}
-      hostPID: {{ eq .Values.mount.mode "pod" }} # to see which program serves the mount
+      {{- if eq .Values.mount.mode "pod" }}
+      {{- include "tercet.clientPod" . | nindent 6 }}
+      {{- end }}
       {{- include "tercet.priority" (list .Values.node "system-node-critical") | nindent 6 }}
       automountServiceAccountToken: false
       containers:
@@ -39,21 +45,8 @@ spec:
             - {name: plugin, mountPath: /csi}
             - {name: registration, mountPath: /registration}
         {{- if eq .Values.mount.mode "pod" }}
-        - name: upgrade
-          {{- include "tercet.image" (list . "") | nindent 10 }}
-          {{- include "tercet.script" (list . "upgrade") | nindent 10 }}
-          env:
-            - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            - {name: MOUNT_POINT, value: {{ quote $mountPoint }}}
-          readinessProbe:
-            exec: {command: [bash, -c, 'status=$(</tmp/status); echo "$status"; [ "$status" = ok ]']}
-            periodSeconds: 5
-            timeoutSeconds: 5
-          resources: {{ .Values.node.resources | default dict | toJson }}
-          securityContext: {privileged: true, runAsUser: 0}
-          volumeMounts:
-            - {name: parent, mountPath: {{ dir $mountPoint | quote }}, mountPropagation: HostToContainer}
-            - {name: client, mountPath: /var/lib/tercet}
+        - name: standby
+          {{- include "tercet.standby" (list . "client") | nindent 10 }}
         {{- end }}
       volumes:
         - {{ include "tercet.parentVolume" . }}
@@ -62,4 +55,5 @@ spec:
         - {name: registration, hostPath: {path: {{ print .Values.kubeletDir "/plugins_registry" | quote }}, type: Directory}}
         {{- if eq .Values.mount.mode "pod" }}
         - {{ include "tercet.clientVolume" . }}
+        - {{ include "tercet.keyVolume" .Values.keys.nodeSecret }}
         {{- end }}
