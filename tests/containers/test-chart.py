@@ -86,7 +86,7 @@ def check_values(k):
         assert 'name the metadata servers' in render().stderr
         for value in ('servers=m1 m2', 'servers=-x', 'root=k8s', 'root=/', 'root=/a/../b', 'root=/a:/b', 'server=m1', 'mount.mode=fuse',
                       'mount.path=/mnt', 'mount.path=/var/lib/tercet', 'mount.resources.limits.memory=1Gi',
-                      'storageClass.parameters.mode=999'):
+                      'storageClass.parameters.mode=999', 'staticDirectories={/datasets}'):
             p = render('--set', 'servers=m1', '--set', value)
             assert p.returncode != 0 and re.split('[.=]', value)[0] in p.stderr, (value, p.stderr)
     with case('the API server accepts the chart with its sidecars, and the examples'):
@@ -227,12 +227,40 @@ def check_dead_mount(k):
         assert k.node.mounts() == [MOUNT_POINT], k.node.mounts()
 
 
+def check_static(k):
+    top = k.servers.mounts[0].path
+    with case('the example gives a pod an existing directory, which outlasts its mount pod and its volume'):
+        os.mkdir(top + '/datasets')
+        write(top + '/datasets/file', 'existing')
+        k.helm('upgrade', '--wait', staticDirectories=[{'path': '/datasets', 'access': 'ro'}])
+        k.node.kubectl('apply', '-fpackaging/helm/examples/static.yaml')
+        k.start('static', 'datasets', security={'fsGroup': 2000})
+        k.wait('static')
+        k.replace('static-mount')
+        assert k.run('static', 'cat /data/file') == 'existing'
+        k.refused('static', 'touch /data/new', 'Read-only')
+        k.delete('static')
+        k.node.kubectl('delete', '-fpackaging/helm/examples/static.yaml')
+        assert read(top + '/datasets/file') == 'existing' and os.stat(top + '/datasets').st_gid == 0
+
+
+def check_group(k):
+    with case('pods of different users share files through their fsGroup'):
+        k.claim('group', 64 * MIB, mode='0700')
+        for user in 1001, 1002:
+            k.start('user%d' % user, 'group', security={'runAsUser': user, 'runAsGroup': user, 'fsGroup': 2000})
+        k.wait('user1001', 'user1002')
+        k.run('user1001', 'umask 007; echo shared >/data/file')
+        assert k.run('user1002', 'cat /data/file') == 'shared\n'
+        k.delete('user1001', 'user1002')
+
+
 def check_host_mode(k):
     """The node has no package of Tercet, so its client runs in a chroot of the image that shares the parent of the mount point."""
     host = '/var/lib/tercet-host'
     with case('with the root unmounted, a pod does not start and nothing is written locally'):
         k.helm('upgrade', '--wait', '--set', 'mount.mode=host')
-        k.kubectl('delete', 'daemonset', 'tercet-csi-mount', '--cascade=foreground')
+        k.kubectl('delete', 'daemonset', 'tercet-csi-mount', 'tercet-csi-static-mount', '--cascade=foreground')
         assert k.node.mounts() == []
         k.start('early', 'shared', 'touch /data/early; exec sleep 9999')
         k.wait_event('FailedMount', 'early', 'Tercet mount')
@@ -272,6 +300,8 @@ def main():
         check_volumes(k)
         check_writer(k)
         check_dead_mount(k)
+        check_group(k)
+        check_static(k)
         check_host_mode(k)
 
 

@@ -42,6 +42,13 @@ mount:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
+# The existing directories that static PersistentVolumes may name, with those below them (see examples/static.yaml and tercet-csi(8)).
+# The access is ro, rw or none, and the nearest entry decides. No volume can overlap `root`; list that of another installation with none.
+# With any entry, each node has a second mount, of everything that its key can reach, at mount.path followed by ".static".
+# In pod mode, the DaemonSet static-mount provides it, and stays until you delete it. In host mode, add this line to /etc/fstab:
+#   m1,m2,m3:/  /var/lib/tercet-csi/root.static  tercet  _netdev,nofail,snapdir=none,containers=restricted  0 0
+staticDirectories: [] # for example, [{path: /datasets, access: ro}, {path: /projects, access: rw}]
+
 # Whether the mount pods and the controller use their node's network, with its addresses and /etc/hosts.
 # They can resolve the names of Services either way.
 hostNetwork: true

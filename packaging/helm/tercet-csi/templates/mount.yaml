@@ -1,21 +1,22 @@
 {{- if eq .Values.mount.mode "pod" -}}
+{{- $component := .Component | default "mount" -}}
 # SPDX-License-Identifier: Apache-2.0
 # The FUSE client of each node. A new pod takes the mount over before the old one is deleted, and the node pod's standby covers any gap.
 # Uninstalling the chart keeps this DaemonSet, because volumes may still be in use.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  {{- include "tercet.metadata" (list . "mount") | nindent 2 }}
+  {{- include "tercet.metadata" (list . $component) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: {{ include "tercet.nodesAtOnce" . }}}
   selector:
-    matchLabels: {{- include "tercet.selector" (list . "mount") | nindent 6 }}
+    matchLabels: {{- include "tercet.selector" (list . $component) | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "tercet.selector" (list . "mount") | nindent 8 }}
+      labels: {{- include "tercet.selector" (list . $component) | nindent 8 }}
       {{- include "tercet.annotations" (list .Values.node "mount") | nindent 6 }}
     spec:
       {{- include "tercet.placement" (list . .Values.node) | nindent 6 }}

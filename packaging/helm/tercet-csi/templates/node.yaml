@@ -4,6 +4,7 @@
 {{- $mountPoint := print "/host" .Values.mount.path }}
 {{- $plugin := printf "%s/plugins/%s" .Values.kubeletDir .Values.driverName }}
 {{- $pods := print .Values.kubeletDir "/pods" }}
+{{- $static := dict "Values" (include "tercet.staticValues" . | fromJson) "Release" .Release "Chart" .Chart "Files" .Files }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "tercet.metadata" (list . "node") | nindent 2 }}
@@ -35,6 +36,10 @@ spec:
             - {{ print "--root=" $mountPoint | quote }}
             - {{ printf "--registration=/registration/%s-reg.sock" .Values.driverName | quote }}
             - {{ printf "--kubelet-endpoint=%s/csi.sock" $plugin | quote }}
+            {{- if .Values.staticDirectories }}
+            - {{ print "--static-mount=/host" $static.Values.mount.path | quote }}
+            - {{ include "tercet.staticDirs" . | print "--static-dirs=" | include "tercet.text" }}
+            {{- end }}
           env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
           resources: {{ .Values.node.resources | default dict | toJson }}
           securityContext: {privileged: true, runAsUser: 0}
@@ -47,6 +52,10 @@ spec:
         {{- if eq .Values.mount.mode "pod" }}
         - name: standby
           {{- include "tercet.standby" (list . "client") | nindent 10 }}
+        {{- if .Values.staticDirectories }}
+        - name: static-standby
+          {{- include "tercet.standby" (list $static "static-client") | nindent 10 }}
+        {{- end }}
         {{- end }}
       volumes:
         - {{ include "tercet.parentVolume" . }}
@@ -55,5 +64,8 @@ spec:
         - {name: registration, hostPath: {path: {{ print .Values.kubeletDir "/plugins_registry" | quote }}, type: Directory}}
         {{- if eq .Values.mount.mode "pod" }}
         - {{ include "tercet.clientVolume" . }}
+        {{- if .Values.staticDirectories }}
+        - {{ set (include "tercet.clientVolume" $static | fromYaml) "name" "static-client" | toJson }}
+        {{- end }}
         - {{ include "tercet.keyVolume" .Values.keys.nodeSecret }}
         {{- end }}
