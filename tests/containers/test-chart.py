@@ -4,7 +4,7 @@
 
 Run it with `tools/test-containers chart`.
 """
-import contextlib, glob, io, os, re, signal, tarfile, tempfile
+import contextlib, glob, io, json, os, re, signal, tarfile, tempfile
 
 from cases import SOURCE, case
 from chart import CHART, MIB, MOUNT_POINT, NAMESPACE, ROOT, Installation, Servers, Writer, restarts
