@@ -63,6 +63,8 @@ static bool narrow_to_directory(int dir, struct statvfs *figures)
 
     if (!ask_usage(dir, &res))
         return false;
+    if (!res.above) /* Without the quotas, a limit of its own would go unnoticed. */
+        return false;
     sums = res.items.items[0];
     if (res.items.n > 1 && res.items.items[1].ino == sums.ino)
         own = res.items.items[1];
@@ -91,7 +93,7 @@ static int stats_job(struct job *j)
         return call_fail(j->call, GRPC_NOT_FOUND, "the published directory has been deleted or replaced");
     if (!(figures.f_flag & ST_RDONLY) && ownership_check(j->call, &v) < 0)
         return -1;
-    if (id_is_static(v.id) && !narrow_to_directory(v.data, &figures))
+    if (!narrow_to_directory(v.data, &figures) && id_is_static(v.id)) /* Other volumes normally have a quota. */
         return stats_reply(j->call, false, NULL, "the volume is available, but its usage is unknown; see tercet usage");
     return stats_reply(j->call, false, &figures, "the volume is available");
 }

@@ -231,13 +231,18 @@ def refusals(n):
 
 
 def usage(n):
-    """A volume is larger than the cluster."""
+    """A volume is larger than the cluster, and another has no quota."""
     n.volume('vast', 1 << 50)
     at = n.at('vast', 'vast')
     write(n.publish(at) + '/file', bytes(MIB))
     wait_until('the usage', lambda: [(u.total, u.used) for u in n.stats(at).usage] == [(1 << 50, MIB)])
     assert 0 < n.stats(at).usage[0].available < 1 << 49
     assert sh('df --output=used --block-size=1 ' + at['target_path']).split()[1] == str(MIB)
+    n.unpublish(at)
+    n.volume('unlimited')
+    at = n.at('vast', 'unlimited')
+    n.publish(at)
+    assert [u.used for u in n.stats(at).usage] == [0]
     n.unpublish(at)
 
 
