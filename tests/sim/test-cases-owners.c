@@ -156,6 +156,18 @@ static void only_new_files_work(struct actor *a)
     OK(a_fsync(a, it.volumes[STAYS].file));
 }
 
+static void claim_the_other(struct actor *a)
+{
+    OK(acquire(a, STAYS, false));
+}
+
+static void the_other_reports_its_loss(struct actor *a)
+{
+    FAILS(IO, a_fsync_dir(a, it.volumes[STAYS].dir));
+    OK(a_open(a, it.volumes[STAYS].ino, TC_OPEN_WRITE, &s.f));
+    FAILS(IO, a_fsync(a, s.f));
+}
+
 static void read_both(struct actor *a)
 {
     for (unsigned k = 0; k < VOLUMES; k++) {
@@ -280,6 +292,20 @@ START_TEST(the_volume_returns)
 }
 END_TEST
 
+START_TEST(only_one_of_two_volumes_returns)
+{
+    start();
+    scene_cut(&s, OLD, true, true, true);
+    run(OLD, write_both);
+    fail_over_after(create_in_both);
+    run(NEW, claim_the_other);
+    run(NEW, release);
+    reconnect();
+    run(OLD, claim);
+    run(OLD, the_other_reports_its_loss);
+}
+END_TEST
+
 /* The machine that fails is also a storage node, which has yet to receive the old client's last writes. */
 START_TEST(late_write_to_a_partitioned_node)
 {
@@ -330,7 +356,7 @@ int main(void)
 {
     const TTest *const tests[] = {a_live_owner_keeps_the_volume, a_release_loses_nothing, buffered_data_is_discarded,
                                   locks_in_other_volumes_survive, operations_in_other_volumes_survive, the_volume_returns,
-                                  late_write_to_a_partitioned_node, a_former_owner_can_read, disks_are_full};
+                                  only_one_of_two_volumes_returns, late_write_to_a_partitioned_node, a_former_owner_can_read, disks_are_full};
 
     return cases_run("owners", tests, ARRAY_SIZE(tests));
 }

@@ -48,6 +48,18 @@ int fsm_owner_fences(struct fsm *f, uint64_t session, uint64_t ino)
     return io_error_take(f, owner_fences(f, session_find(f, session), ino));
 }
 
+int fsm_owner_claim_frees(struct fsm *f, uint64_t session, uint64_t dir, uint64_t ino)
+{
+    const struct session *s = session_find(f, session);
+    const struct inode *in;
+
+    inode_cache_trim(f);
+    in = owner_fences(f, s, ino) ? fsm_inode_get(f, ino) : NULL;
+    while (in && in->ino != dir && !owner_is_former(f, in, origin_of(s)))
+        in = dir_skip(f, dir_above(f, in), dir);
+    return io_error_take(f, in && in->ino == dir);
+}
+
 /* The inode that @req changes apart from the directories of its names, or 0. Giving up a lock is no change. */
 static uint64_t subject_of(uint32_t type, const void *req, const struct ns_operands *o)
 {

@@ -35,6 +35,8 @@ TC_MUST_CHECK int fsm_owned_next(struct fsm *f, uint64_t session, uint64_t after
 bool owner_fences(struct fsm *f, const struct session *s, uint64_t ino);
 /* The same outside an entry. Returns 1, 0 or an error. */
 TC_MUST_CHECK int fsm_owner_fences(struct fsm *f, uint64_t session, uint64_t ino);
+/* The same, but returns 1 only if the session could change @ino again after claiming @dir. */
+TC_MUST_CHECK int fsm_owner_claim_frees(struct fsm *f, uint64_t session, uint64_t dir, uint64_t ino);
 /* Returns ROFS if the metadata operation @req would change such an inode, and otherwise 0. */
 TC_MUST_CHECK int owner_check(struct fsm *f, const struct session *s, uint32_t type, const void *req);
 void owner_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir); /* @in loses its name in @dir. */

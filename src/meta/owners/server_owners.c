@@ -73,7 +73,7 @@ void owner_get_request(struct meta_server *s, const struct request *q)
         r = fsm_owner(s->fsm, req->ctx.session, ino, &s->arena, &now);
     now.res.inodes.items = fenced;
     for (uint32_t i = 0; r >= 0 && i < req->inodes.n; i++) {
-        r = fsm_owner_fences(s->fsm, req->ctx.session, req->inodes.items[i].ino);
+        r = fsm_owner_claim_frees(s->fsm, req->ctx.session, ino, req->inodes.items[i].ino);
         if (r > 0)
             fenced[now.res.inodes.n++] = req->inodes.items[i];
     }
