@@ -165,6 +165,18 @@ START_TEST(nested_trees)
 }
 END_TEST
 
+START_TEST(a_released_inner_tree_is_no_exception)
+{
+    OK(change(FIRST, OWNER_CLAIM, deep));
+    OK(change(FIRST, OWNER_RELEASE, deep));
+    OK(modify(FIRST, file));
+    move_to(SECOND);
+    FAILS(ROFS, modify(FIRST, file));
+    OK(change(FIRST, OWNER_CLAIM, deep));
+    OK(modify(FIRST, file));
+}
+END_TEST
+
 START_TEST(the_record_ends_with_its_directory)
 {
     uint64_t empty = make(INO_ROOT, "empty", S_IFDIR);
@@ -224,7 +236,7 @@ int main(void)
 {
     const TTest *const tests[] = {every_change_is_refused, deleted_files_stay_in_the_tree, the_record_changes_in_order, nested_trees,
                                   the_record_ends_with_its_directory, later_sessions_inherit, no_former_owner_is_dropped_unfenced,
-                                  remembered_sessions_are_bounded};
+                                  remembered_sessions_are_bounded, a_released_inner_tree_is_no_exception};
     Suite *suite = suite_create("fsm-owners");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -92,7 +92,7 @@ static void looked(struct rpc *r, int status, const void *reply)
     else if (shares ? res->state == OWNER_NONE && !res->fenced && !o->has_revoked : res->mine && res->state == OWNER_HELD && o->req.in_use)
         call_finish(&o->call, 0);
     else if (res->mine) /* The new serial number voids a release that is still on its way. */
-        proceed(o, ACQUIRE);
+        proceed(o, res->fenced ? SETTLE : ACQUIRE);
     else
         proceed(o, res->state == OWNER_HELD || (res->state == OWNER_RELEASED && !shares) ? REVOKE : DRAIN);
 }

@@ -35,9 +35,14 @@ bool owner_fences(struct fsm *f, const struct session *s, uint64_t ino)
 {
     const struct inode *top = s && s->claimant && ino && !ino_is_view(ino) ? owned_top(f, fsm_inode_get(f, ino)) : NULL;
 
-    for (; top && top->owner != origin_of(s); top = owned_top(f, dir_above(f, top))) {
-        if (owner_is_former(f, top, origin_of(s)))
+    for (const struct inode *outer; top; top = outer) {
+        const bool mine = top->owner == origin_of(s);
+
+        if (!mine && owner_is_former(f, top, origin_of(s)))
             return true;
+        outer = owned_top(f, dir_above(f, top));
+        if (mine && outer && !owner_has_released(f, top))
+            break;
     }
     return false;
 }

@@ -81,6 +81,17 @@ void owner_reap(struct fsm *f, const struct inode *in)
         row_del(f, held_key(in->owner, in->ino));
 }
 
+bool owner_has_released(struct fsm *f, const struct inode *dir)
+{
+    struct record rec;
+    bool released;
+
+    record_load(f, dir, &rec);
+    released = rec.row.released;
+    record_free(&rec);
+    return released;
+}
+
 static int dir_find(struct fsm *f, uint64_t ino, struct inode **ret)
 {
     if (ino_is_view(ino))

@@ -18,6 +18,7 @@ struct session;
 int op_owner(struct fsm *f, const struct owner_req *req);
 /* Whether @client is a former owner of @dir itself. */
 bool owner_is_former(struct fsm *f, const struct inode *dir, uint64_t client);
+bool owner_has_released(struct fsm *f, const struct inode *dir);
 void owner_reap(struct fsm *f, const struct inode *in); /* @in is being reclaimed. */
 
 struct fsm_owner {
