@@ -126,7 +126,7 @@ static int publish_job(struct job *j)
         call_set_routine(j->call);
         return 0;
     }
-    if (capability_is_exclusive(capability) && volume_is_published(v.id, v.data))
+    if (capability_is_exclusive(capability) && volume_is_published(v.id, v.data, true))
         return call_fail(j->call, GRPC_FAILED_PRECONDITION, "volume %s is published at another path, and its access mode allows only one",
                          v.id);
     /* Only the start of a pod changes the group. Otherwise, pods with different groups would take turns whenever they are republished. */

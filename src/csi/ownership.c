@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements ownership.h. A claim's note names the driver and the volume, so that the sweep needs no state on the node. */
+/*
+ * Implements ownership.h. A claim's note is "DRIVER ID", so that a release needs no state on the node. It starts with NOTE_READERS if
+ * read-only pods need no owner, and therefore do not keep the volume on their node.
+ */
 #include "csi/ownership.h"
 
 #include <errno.h>
@@ -18,10 +21,16 @@
 
 #define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
 #define SHARED_ATTRIBUTE "user.tercet.csi.shared"
+#define NOTE_READERS "+"
 
 static char *text_of(struct wire_str s)
 {
     return tc_asprintf("%.*s", (int)s.n, s.n ? s.p : "");
+}
+
+static bool note_frees_readers(struct wire_str note)
+{
+    return note.n > 0 && note.p[0] == NOTE_READERS[0];
 }
 
 static int record_get(int dir, struct owner_res *out)
@@ -104,14 +113,14 @@ static int acquire_failed(struct call *call, const struct volume *v, const struc
 
 int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only)
 {
-    const bool shared = is_shared(v, q, read_only);
+    const bool shared = is_shared(v, q, read_only), frees_readers = is_shared(v, q, true);
     struct owner_req req = {.has_ctx = true, .op = shared ? OWNER_SHARE : OWNER_CLAIM, .name = wire_str_of(driver.node)};
     int r;
 
     if (shared && read_only)
         return 0;
-    req.note = wire_str_of(tc_asprintf("%s %s", driver.name, v->id));
-    req.in_use = volume_is_published(v->id, v->data);
+    req.note = wire_str_of(tc_asprintf("%s%s %s", frees_readers ? NOTE_READERS : "", driver.name, v->id));
+    req.in_use = volume_is_published(v->id, v->data, !frees_readers);
     r = message_send(v->data, MSG_OWNER, &req, NULL);
     if (shared && owns_nothing(r))
         return 0;
@@ -142,7 +151,9 @@ static int release_if_unused(struct call *call, const struct volume *v, struct o
     r = record_get(v->data, out);
     if (r < 0)
         return owns_nothing(r) ? 0 : request_failed(call, v->id, r);
-    return out->mine && out->state == OWNER_HELD && !volume_is_published(v->id, v->data) ? release(call, v->data, v->id, out) : 0;
+    if (!out->mine || out->state != OWNER_HELD || volume_is_published(v->id, v->data, !note_frees_readers(out->note)))
+        return 0;
+    return release(call, v->data, v->id, out);
 }
 
 int ownership_release(struct call *call, const char *id)
@@ -175,7 +186,7 @@ static int sweep_mount(struct call *call, const char *path, bool of_static_volum
     if (root < 0)
         return -1;
     for (; (r = message_send(root, MSG_OWNER_GET, &next, &held)) == 0; next.after = held.ino) {
-        const char *note = text_of(held.note);
+        const char *note = text_of(held.note) + note_frees_readers(held.note);
         pid_t pid;
 
         if (strncmp(note, prefix, strlen(prefix)) != 0 || id_is_static(note + strlen(prefix)) != of_static_volumes)

@@ -115,7 +115,7 @@ bool target_shows(const struct target *t, int data, bool same_mount)
 }
 
 /* The name alone proves nothing, because a pod can bind a directory of that name from inside its own volume. */
-bool volume_is_published(const char *volume_id, int data)
+bool volume_is_published(const char *volume_id, int data, bool readers)
 {
     FILE *table = fopen("/proc/self/mountinfo", "re");
     char id[NAME_MAX + 1];
@@ -125,7 +125,7 @@ bool volume_is_published(const char *volume_id, int data)
     while (table && !found && mountinfo_next(table, &m)) {
         bool candidate = id_is_static(volume_id) ? may_be_static(&m) : volume_of(&m, id) && strcmp(id, volume_id) == 0;
 
-        found = candidate && path_shows(AT_FDCWD, m.dir, data, true);
+        found = candidate && (readers || !m.read_only) && path_shows(AT_FDCWD, m.dir, data, true);
     }
     if (table)
         (void)fclose(table);

@@ -96,6 +96,21 @@ def several_access_modes(a, b):
         write(node.publish('modes') + '/file', 'shared')
 
 
+def readers_do_not_hold_the_volume(a, b):
+    a.create('read')
+    context = {'volume_context': {'shared': 'readers'}}
+    views = [node.publish('read', 'reader', readonly=True, **context) for node in (a, b)]
+    for node in a, b, a:
+        write(node.publish('read', **context) + '/file', node.pods)
+        node.unpublish('read')
+        assert [read(view + '/file') for view in views] == [node.pods] * 2
+    a.create('unshared')
+    a.publish('unshared', 'reader', readonly=True)
+    a.publish('unshared')
+    a.unpublish('unshared')
+    b.refused('unshared')
+
+
 def driver_dies_before_the_release(a, b):
     for volume in 'orphan', 'deleted', 'used':
         a.create(volume)
@@ -207,6 +222,7 @@ def main():
                 one_node_at_a_time(a, b)
                 pods_and_users_cannot_claim(c, a)
                 several_access_modes(a, b)
+                readers_do_not_hold_the_volume(a, b)
                 driver_dies_before_the_release(a, b)
                 machine_freezes(c, a, b)
         finally:
