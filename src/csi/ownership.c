@@ -6,6 +6,7 @@
 #include "csi/ownership.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -63,6 +64,26 @@ int ownership_check(struct call *call, const struct volume *v)
     if (r < 0)
         return owns_nothing(r) ? 0 : request_failed(call, v->id, r);
     return now.fenced ? has_moved(call, v) : 0;
+}
+
+/* If the record cannot be read, the deletion itself shows whether there is a problem. */
+int ownership_unfence_deleted(struct call *call, const char *path)
+{
+    const int dir = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct owner_req req = {.has_ctx = true, .op = OWNER_SHARE};
+    struct owner_res now;
+    int r = 0;
+
+    if (dir < 0)
+        return 0;
+    if (record_get(dir, &now) == 0 && now.fenced) {
+        req.in_use = volume_is_published("", dir, false);
+        r = message_send(dir, MSG_OWNER, &req, NULL);
+    }
+    (void)close(dir);
+    if (r == -TC_E_BUSY || (r == -TC_E_ROFS && req.in_use))
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot empty %s/%s yet, because a node still uses it", driver.root, path);
+    return r < 0 ? request_failed(call, path, r) : 0;
 }
 
 /* ---- publishing ---- */

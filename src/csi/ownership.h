@@ -13,6 +13,8 @@
 TC_MUST_CHECK int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only);
 /* Fails if the volume has been taken from this node. */
 TC_MUST_CHECK int ownership_check(struct call *call, const struct volume *v);
+/* Lets this mount change the deleted volume at @path even if it is a former owner, provided that its old pods are gone. */
+TC_MUST_CHECK int ownership_unfence_deleted(struct call *call, const char *path);
 /* Releases the volume if this node holds it and has not published it. It takes the volume's lock. */
 int ownership_release(struct call *call, const char *id);
 /* Does the same for all volumes, after calls that were killed or could not reach the servers. */

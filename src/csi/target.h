@@ -30,7 +30,7 @@ TC_MUST_CHECK int target_open(const char *path, struct target *out);
 enum target_use target_use(const struct target *t, const char *volume_id, struct mountinfo *out);
 /* Whether @t shows the open directory @data, and with @same_mount also through the same FUSE daemon. */
 bool target_shows(const struct target *t, int data, bool same_mount);
-/* Whether the volume's open directory @data is bound at any path. Read-only binds count only with @readers. */
+/* Whether the volume's open directory @data is bound anywhere. Read-only binds count only with @readers. A deleted volume's ID is "". */
 bool volume_is_published(const char *volume_id, int data, bool readers);
 
 /* Creates @t if necessary, and binds the directory @source there. The MOUNT_ATTR_ flags are set before the mount appears anywhere. */

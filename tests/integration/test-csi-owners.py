@@ -16,14 +16,14 @@ import grpc
 import released
 from callers import run_as
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, read_tree, sh, wait_until, write
-from mount_message import CLAIM, INVAL, PERM, SHARE, change_owner
+from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
 
 ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
 
 
 class Node:
-    def __init__(self, c, name):
-        self.pods, self.mount = f'{c.dir}/pods/{name}', c.mount(name, 'snapdir=none,containers=restricted')
+    def __init__(self, c, name, options='snapdir=none,containers=restricted'):
+        self.pods, self.mount = f'{c.dir}/pods/{name}', c.mount(name, options)
         self.driver = Driver(c.dir, self.mount.path, '--node=' + name, '--mount-timeout=10min', name='csi-' + name)
 
     def create(self, volume):
@@ -109,6 +109,22 @@ def readers_do_not_hold_the_volume(a, b):
     a.publish('unshared')
     a.unpublish('unshared')
     b.refused('unshared')
+
+
+def controller_on_a_former_owner(c, a, b):
+    b.create('retired')
+    old = b.publish('retired')
+    write(old + '/file', 'data')
+    assert change_owner(old, RELEASE) == 0
+    a.publish('retired')
+    a.unpublish('retired')
+    with Driver(c.dir, b.mount.path, '--controller', name='controller') as controller:
+        controller.DeleteVolume(volume_id='retired')
+        wait_until('the cleanup to wait for the old pod', lambda: controller.said('method=background'))
+        assert fails_with(errno.EROFS, write, old + '/file', 'late')
+        b.unpublish('retired')
+        controller.DeleteVolume(volume_id='retired')
+        wait_until('the deletion', lambda: not os.listdir(b.mount.path + '/deleted'))
 
 
 def driver_dies_before_the_release(a, b):
@@ -212,7 +228,7 @@ def main():
         programs = {name: list(d.args) for name, d in c.daemons.items() if build and name.startswith('meta')}
         for name in programs:
             released.with_programs_of(c.daemons[name], build)
-        a, b = Node(c.start(), 'a'), Node(c, 'b')
+        a, b = Node(c.start(), 'a'), Node(c, 'b', 'containers=restricted')
         sh(f'mkdir {c.dir}/pods && mount -t tmpfs tmpfs {c.dir}/pods')
         try:
             with a.driver, b.driver:
@@ -223,6 +239,7 @@ def main():
                 pods_and_users_cannot_claim(c, a)
                 several_access_modes(a, b)
                 readers_do_not_hold_the_volume(a, b)
+                controller_on_a_former_owner(c, a, b)
                 driver_dies_before_the_release(a, b)
                 machine_freezes(c, a, b)
         finally:

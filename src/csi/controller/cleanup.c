@@ -26,6 +26,7 @@
 #include "csi/controller/tree.h"
 #include "csi/controller/walk.h"
 #include "csi/ids.h"
+#include "csi/ownership.h"
 
 #define ENTRY_INEXACT "+inexact"
 /* A file that seems older than this has outlived TRASH_SCRATCH_NS, even if the clocks differ a little. */
@@ -209,7 +210,9 @@ static void visit_deleted(struct call *call, const char *name)
     char *id = id_of_entry(entry), *path = tc_asprintf("deleted/%s", name);
 
     if (id && tree_try_lock(entry, F_WRLCK)) {
-        if (intact)
+        if (ownership_unfence_deleted(call, path) < 0)
+            free(TAKE(path));
+        if (path && intact)
             path = advance(call, path, prepare_volume(call, path, entry));
         if (path && entry != name)
             path = advance(call, path, empty_volume(call, path, entry));
