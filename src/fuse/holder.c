@@ -243,11 +243,12 @@ TC_NORETURN static void finish(struct holder *h)
 {
     held_mount_close(&h->mount);
     (void)close(h->lock);
-    while (h->child) {
-        if (h->leave_at_ms)
-            (void)kill(h->child, SIGTERM);
+    while (h->child && !h->leave_at_ms)
         pause_for(h, OUTSIDE_MS);
-    }
+    if (h->child)
+        (void)kill(h->child, SIGTERM);
+    while (h->child)
+        pause_for(h, OUTSIDE_MS);
     _exit(CLI_OK);
 }
 
