@@ -9,6 +9,7 @@ metadata:
   {{- include "tercet.metadata" (list . $component) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
+  minReadySeconds: 20 # A client that keeps crashing gives up within this time, and the old pod then takes the mount back.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: {{ include "tercet.nodesAtOnce" . }}}
