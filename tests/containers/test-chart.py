@@ -22,33 +22,27 @@ class Site(Installation):
         self.import_images()
 
     def import_images(self):
-        """The client of the tag "next" is another file. That of "incompatible" also needs a library that the other images lack."""
+        """The client of the tag "next" is another file. That of "incompatible" cannot read the takeover state of the others."""
         tar = self.work + '/image.tar'
         sh('%s/packaging/container/make-rootfs %s >%s' % (SOURCE, BUILD, tar))
         with tarfile.open(tar) as t:
             program = t.getmember('./usr/bin/tercet-fuse')
             client = t.extractfile(program).read()
-            library = next(m for m in t if 'libfuse3.so.' in m.name)
         self.node.import_image('tercet:' + VERSION, tar)
         self.clients[VERSION] = client
-        soname = os.path.basename(library.name)
-        link = tarfile.TarInfo(library.name.replace('libfuse3', 'libfuseX'))
-        link.type, link.linkname = tarfile.SYMTYPE, soname
         self.clients['next'] = client + b'next'
-        self.clients['incompatible'] = client.replace(soname.encode(), os.path.basename(link.name).encode())
+        self.clients['incompatible'] = client.replace(b'tckeep\n', b'tcelse\n')
         for tag in 'next', 'incompatible':
             with tarfile.open(tar, 'a') as t:
                 program.size = len(self.clients[tag])
                 t.addfile(program, io.BytesIO(self.clients[tag]))
-                if tag == 'incompatible':
-                    t.addfile(link)
             self.node.import_image('tercet:' + tag, tar)
 
     def restarts(self, component):
         return restarts(self.pod(component))
 
     def processes(self, argument):
-        """The IDs, as this process sees them, of the node's FUSE daemon and supervisor whose command line has @argument."""
+        """The IDs, as this process sees them, of the node's tercet-fuse processes whose command line has @argument."""
         found = []
         for pid in self.node.processes():
             with contextlib.suppress(OSError, UnicodeError):
@@ -57,18 +51,19 @@ class Site(Installation):
                     found.append(pid)
         return found
 
-    def kill_mount(self, mount_point):
+    def kill_mount(self, mount_point, count):
         pids = self.processes(mount_point)
-        assert len(pids) == 2, pids
+        assert len(pids) == count, pids
         for number in signal.SIGSTOP, signal.SIGKILL:
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, number)
 
     def daemon(self):
-        """The process that serves the mount pod's mount, whose parent is the supervisor."""
+        """The process that serves the mount pod's mount, which is the grandchild of a holder."""
         pids = self.processes('/host' + MOUNT_POINT)
-        [daemon] = [pid for pid in pids if int(read('/proc/%d/stat' % pid).rpartition(')')[2].split()[1]) in pids]
+        parents = {pid: int(read('/proc/%d/stat' % pid).rpartition(')')[2].split()[1]) for pid in pids}
+        [daemon] = [pid for pid in pids if parents.get(parents[pid]) in pids]
         return daemon
 
     def client_tag(self):
@@ -86,7 +81,7 @@ def check_values(k):
         assert 'name the metadata servers' in render().stderr
         for value in ('servers=m1 m2', 'servers=-x', 'root=k8s', 'root=/', 'root=/a/../b', 'root=/a:/b', 'server=m1', 'mount.mode=fuse',
                       'mount.path=/mnt', 'mount.path=/var/lib/tercet', 'mount.resources.limits.memory=1Gi',
-                      'storageClass.parameters.mode=999', 'staticDirectories={/datasets}'):
+                      'storageClass.parameters.mode=999', 'staticDirectories={/datasets}', 'node.maxUnavailable=0'):
             p = render('--set', 'servers=m1', '--set', value)
             assert p.returncode != 0 and re.split('[.=]', value)[0] in p.stderr, (value, p.stderr)
     with case('the API server accepts the chart with its sidecars, and the examples'):
@@ -158,7 +153,6 @@ def check_volumes(k):
 
 
 def check_writer(k):
-    mount_pod = k.pod('mount')['metadata']['uid']
     with case('a writer continues while the driver is replaced'):
         writer = Writer(k, 'writer')
         k.replace('node')
@@ -166,8 +160,8 @@ def check_writer(k):
     with case('a writer continues while the chart and the client are upgraded'):
         assert k.client_tag() == VERSION
         k.node.helm('package', CHART, '--version=99.0.0', '--app-version=next', '--destination=/run')
-        k.helm('upgrade', '--wait=legacy', chart='/run/tercet-csi-99.0.0.tgz')
-        k.kubectl('rollout', 'status', 'daemonset/tercet-csi-node')
+        k.helm('upgrade', '--wait', chart='/run/tercet-csi-99.0.0.tgz')
+        k.kubectl('rollout', 'status', 'daemonset')
         assert k.client_tag() == 'next'
         writer.continues()
     with case('a writer continues while the kubelet restarts, and the driver registers again'):
@@ -183,15 +177,14 @@ def check_writer(k):
             daemon.start()
             k.servers.wait_healthy()
     with case('the controller recovers from the death of its mount'):
-        k.kill_mount('/mnt')
+        k.kill_mount('/mnt', 2)
         wait_until('a restart', lambda: k.restarts('controller') == 1, 120, 1)
         k.wait_ready('controller')
         k.claim('afterwards', MIB)
-    with case('a writer continues while the FUSE daemon crashes, and its successor is upgraded again'):
+    with case('a writer continues while the FUSE daemon crashes, and its successor has the same version'):
         os.kill(k.daemon(), signal.SIGKILL)
         writer.continues()
-        wait_until('the upgrade', lambda: k.client_tag() == 'next', 180, 1)
-        writer.continues()
+        assert k.client_tag() == 'next'
     with case('a writer continues while the chart is uninstalled and installed again'):
         k.node.helm('uninstall', 'tercet-csi', '-n', NAMESPACE)
         wait_until('the end of the driver', lambda: not k.pods('node') and not k.pods('controller'), 120, 1)
@@ -200,15 +193,15 @@ def check_writer(k):
         writer.continues()
     with case('a client that cannot take over is reported, and the old one continues'):
         k.helm('upgrade', '--set', 'image.tag=incompatible')
-        wait_until('the new driver', lambda: k.pod('node')['spec']['containers'][0]['image'] == 'tercet:incompatible', 120, 1)
-        k.wait_event('Unhealthy', k.pod('node')['metadata']['name'], 'drain node node')
+        wait_until('the refusal', lambda: 'failed its dry run' in json.dumps(k.pods('mount')), 120, 1)
         assert k.client_tag() == 'next'
         writer.continues()
-    with case('every synced write is in the file, and the mount pod was never restarted'):
+    with case('every synced write is in the file'):
         writer.finish()
-        assert k.pod('mount')['metadata']['uid'] == mount_pod and k.restarts('mount') == 0
-    with case('replacing the mount pod of the drained node completes that upgrade'):
-        k.replace('mount')
+    with case('unmounting the drained node completes that upgrade'):
+        k.node.run('umount', '--force', '--lazy', MOUNT_POINT)
+        k.kubectl('delete', 'pods', '-l', 'app.kubernetes.io/component in (mount, node)')
+        k.kubectl('rollout', 'status', 'daemonset')
         k.wait_ready('node')
         assert k.client_tag() == 'incompatible' and k.node.mounts() == [MOUNT_POINT]
 
@@ -217,8 +210,9 @@ def check_dead_mount(k):
     with case('a restarted mount pod replaces a dead mount'):
         k.start('before', 'shared')
         k.wait('before')
-        k.kill_mount('/host' + MOUNT_POINT)
-        wait_until('a restart', lambda: k.restarts('mount') == 1, 120, 1)
+        before = k.restarts('mount')
+        k.kill_mount('/host' + MOUNT_POINT, 4)
+        wait_until('a restart', lambda: k.restarts('mount') == before + 1, 120, 1)
         k.start('after', 'shared')
         k.wait('after')
         assert k.run('after', 'cat /data/file') == 'first\nsecond\n'
