@@ -63,7 +63,12 @@ int ownership_check(struct call *call, const struct volume *v)
 
     if (r < 0)
         return owns_nothing(r) ? 0 : request_failed(call, v->id, r);
-    return now.fenced ? has_moved(call, v) : 0;
+    if (now.fenced)
+        return has_moved(call, v);
+    if (now.state == OWNER_HELD && !now.mine) /* It was published here before it had an owner, so this node is not fenced. */
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "volume %s belongs to node %s, but pods on node %s can write to it too; delete "
+                         "them", v->id, text_of(now.name), driver.node);
+    return 0;
 }
 
 /* If the record cannot be read, the deletion itself shows whether there is a problem. */

@@ -11,7 +11,7 @@
 
 /* Makes sure that @q may publish the locked volume @v on this node. */
 TC_MUST_CHECK int ownership_acquire(struct call *call, const struct volume *v, const Csi__V1__NodePublishVolumeRequest *q, bool read_only);
-/* Fails if the volume has been taken from this node. */
+/* Fails if the volume has been taken from this node, or belongs to another. */
 TC_MUST_CHECK int ownership_check(struct call *call, const struct volume *v);
 /* Lets this mount change the deleted volume at @path even if it is a former owner, provided that its old pods are gone. */
 TC_MUST_CHECK int ownership_unfence_deleted(struct call *call, const char *path);

@@ -94,6 +94,10 @@ def several_access_modes(a, b):
     os.setxattr(b.mount.path + '/volumes/modes', 'user.tercet.csi.shared', b'true')
     for node in a, b, a:
         write(node.publish('modes') + '/file', 'shared')
+    assert not b.condition('modes').abnormal
+    os.removexattr(b.mount.path + '/volumes/modes', 'user.tercet.csi.shared')
+    a.publish('modes')
+    assert 'belongs to node a' in b.condition('modes').message and not a.condition('modes').abnormal
 
 
 def readers_do_not_hold_the_volume(a, b):
