@@ -20,7 +20,7 @@ from released import PREVIOUS, need_release
 
 ROUNDS = (1, 2, 3)
 NODES = ('node', 'worker')
-IN_USE = 'FailedPrecondition'
+IN_USE = 'is in use on node'
 Fault = Callable[[], contextlib.AbstractContextManager[None]]
 
 
@@ -201,10 +201,10 @@ def mount_pods(k: Site) -> None:
         check_exclusive(k, db.name, 'node')
 
 
-def check_exclusive(k: Site, claim: str, on: str) -> None:
+def check_exclusive(k: Site, claim: str, on: str, message: str = IN_USE) -> None:
     second = unique('second')
     k.start(second, claim, on=on)
-    k.wait_refused(second, IN_USE)
+    k.wait_refused(second, message)
     k.delete(second)
 
 
@@ -236,7 +236,7 @@ def access_modes(k: Site) -> None:
         writer.finish()
     with case('ReadWriteOncePod admits a second pod only after the first has ended'):
         writer, second = k.writer('once-pod', 'ReadWriteOncePod'), unique('second')
-        check_exclusive(k, writer.name, 'worker')
+        check_exclusive(k, writer.name, 'worker', 'ReadWriteOncePod access mode')  # The kubelet itself refuses this one.
         k.start(second, writer.name, on='node')
         k.wait_refused(second, IN_USE)
         writer.finish()
