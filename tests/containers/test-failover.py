@@ -212,19 +212,22 @@ def killed_node(k: Site) -> None:
     db = k.database
     for name, fault in ('every process of the node is killed', k.worker.kill_processes), ('the node loses power', k.worker.boot):
         with case('restarted containers get working volumes after ' + name), k.node.only_on('worker'):
-            pod = unique('restarted')
-            k.claim(pod, access='ReadWriteOncePod')
-            k.start(pod, pod, on='worker', restart='Always')
-            k.wait(pod)
-            k.run(pod, 'echo before | dd of=/data/file conv=fsync')
+            pods = {unique('restarted'): '', unique('sub-path'): 'sub/path'}
+            for pod, path in pods.items():
+                k.claim(pod, access='ReadWriteOncePod')
+                k.start(pod, pod, on='worker', restart='Always', subPath=path)
+            k.wait(*pods)
+            for pod in pods:
+                k.run(pod, 'echo before | dd of=/data/file conv=fsync')
             fault()
-            wait_until('a working volume', lambda: k.run(pod, 'touch /data/new; cat /data/file') == 'before\n', 240, 2)
-            assert restarts(k.node.get('pod', pod)) > 0
+            for pod in pods:
+                wait_until('the volume of ' + pod, lambda: k.run(pod, 'touch /data/new; cat /data/file') == 'before\n', 180, 2)
+                assert restarts(k.node.get('pod', pod)) > 0
             if db.other_pods():  # On a slow machine, the node was away for long enough to have the pod evicted.
                 db.wait_replaced('worker')
                 db.wait_alone()
             db.check()
-            k.delete(pod)
+            k.delete(*pods)
 
 
 def access_modes(k: Site) -> None:
@@ -289,6 +292,16 @@ def static_volumes(k: Site) -> None:
             assert read(top + path + '/file') == path
 
 
+def wait_republished(k: Site, writer: Writer) -> None:
+    """The kubelet rewrites this file before each NodePublishVolume, so a whole call lies between two changes."""
+    uid = k.node.get('pod', writer.name)['metadata']['uid']
+    path = k.worker.path('/var/lib/kubelet/pods/%s/volumes/kubernetes.io~csi/%s/vol_data.json' % (uid, writer.name))
+    for n in range(2):
+        before = os.stat(path).st_mtime_ns
+        k.node.kubectl('annotate', '--overwrite', 'pod', writer.name, 'sync=%d' % n)
+        wait_until('a repeated publication', lambda: os.stat(path).st_mtime_ns != before, 180, 1)
+
+
 def upgrade_from_release(k: Site) -> None:
     with case('writers continue through their open files while the chart and the client of the previous release are upgraded'):
         release, chart = os.path.dirname(need_release(PREVIOUS)), '/run/previous-chart'
@@ -302,7 +315,8 @@ def upgrade_from_release(k: Site) -> None:
             k.wait_upgraded('node', on, k.tag)
         for writer in writers:
             writer.continues()
-    with case('a ReadWriteOnce volume that the previous release published is exclusive, and its mount pod can be deleted'):
+    with case('a ReadWriteOnce volume that the previous release published becomes exclusive, and its mount pod can be deleted'):
+        wait_republished(k, writers[0])
         k.replace('mount', on='worker')
         check_exclusive(k, writers[0].name, 'node')
         for writer in writers:
