@@ -23,7 +23,7 @@ static bool has_mode(Csi__V1__VolumeCapability *const *capabilities, size_t n, C
 const char *capabilities_sharing(Csi__V1__VolumeCapability *const *capabilities, size_t n)
 {
     if (has_mode(capabilities, n, MODE(MULTI_NODE_MULTI_WRITER)))
-        return "true";
+        return has_mode(capabilities, 1, MODE(MULTI_NODE_MULTI_WRITER)) ? "" : "true";
     return has_mode(capabilities, n, MODE(MULTI_NODE_READER_ONLY)) && !only_reads(capabilities[0]) ? "readers" : "";
 }
 

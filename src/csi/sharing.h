@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A claim can have several access modes, but the kubelet passes only the first. The controller sees them all, so it notes in the volume's
- * context whether ReadWriteMany is among them, and the node service then uses that mode.
+ * context whether ReadWriteMany is among the others, and the node service then uses that mode. The context is immutable, and would override
+ * an administrator's change of the modes, so a volume has none if its first mode suffices.
  */
 #pragma once
 

@@ -368,7 +368,8 @@ def access_modes(r):
     def context(*modes):
         return dict(r.d.CreateVolume(**request('a', volume_capabilities=[capability(m) for m in modes])).volume.volume_context)
     rwo, rox, rwx = 'SINGLE_NODE_MULTI_WRITER', 'MULTI_NODE_READER_ONLY', 'MULTI_NODE_MULTI_WRITER'
-    assert context(rwx) == context(rwo, rwx) == context(rox, rwo, rwx) == {'shared': 'true'}
+    assert context(rwx) == context(rwx, rox) == {}  # The context would override a later change of the PersistentVolume to ReadOnlyMany.
+    assert context(rwo, rwx) == context(rox, rwo, rwx) == {'shared': 'true'}
     assert context(rwo) == context(rox) == {} and context(rwo, rox) == {'shared': 'readers'}
     assert 'first' in fails('INVALID_ARGUMENT', context, rox, rwo)
     with Driver(r.dir, r.pods, '--node=n', name='publisher') as node:
