@@ -317,6 +317,8 @@ def recovery(r):
 
     os.symlink('../../volumes/stranger/data', r.root + '/import/shop/link')
     assert 'not a directory' in fails('FAILED_PRECONDITION', r.d.CreateVolume, **request('link', parameters=claim('link')))
+    os.symlink('../volumes/stranger', r.root + '/import/linked')
+    assert 'symbolic link' in fails('FAILED_PRECONDITION', r.d.CreateVolume, **request('link', parameters=claim('data', 'linked')))
     os.mkdir(r.root + '/import/shop/small')
     write(r.root + '/import/shop/small/file', 'x' * 9000)
     assert os.listdir(r.path(create(r, 'small', 4096, snapshot='gone', parameters=claim('small')))) == ['file']

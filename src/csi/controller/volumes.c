@@ -144,6 +144,10 @@ static int find_import(struct call *call, struct creation *c)
         return errno == ENOENT ? 0 : tree_failed(call, "examine", path);
     if (!S_ISDIR(st.st_mode))
         return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot import %s/%s: it is not a directory", driver.root, path);
+    if (lstat(tc_asprintf("import/%s", c->parameters.claim_namespace), &st) < 0)
+        return tree_failed(call, "examine", path);
+    if (!S_ISDIR(st.st_mode)) /* The directory would be taken from wherever the link leads, and be deleted with the claim. */
+        return call_fail(call, GRPC_FAILED_PRECONDITION, "cannot import %s/%s: its parent is a symbolic link", driver.root, path);
     c->import = path;
     return 0;
 }
