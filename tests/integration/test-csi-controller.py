@@ -361,6 +361,10 @@ def long_chain(r):
     r.d.CreateSnapshot(name='s', source_volume_id='a')
     for copy in create(r, 'restored', snapshot='s'), create(r, 'clone', volume='a'):
         assert inventory(r.path(copy)) == inventory(top) and quota(r.path(copy)) == 8 * MIB
+    sh('cd {0} && mkdir -p upper/{1} lower/{1} && mv lower upper/{1}'.format(top, ('d' * 200 + '/') * 11))
+    fails('INTERNAL', r.d.CreateVolume, **request('failed', volume='a'))  # Kubernetes repeats this call for as long as the claim exists.
+    r.settle()
+    assert not any(e['bytes'] for e in r.json('trash', 'list', r.root + '/deleted')['removed'] if e['path'].startswith('failed~'))
     os.makedirs(top + '/db/.snapshots/stored')
     assert '.snapshots' in fails('FAILED_PRECONDITION', r.d.CreateVolume, **request('refused', volume='a'))
     r.settle()

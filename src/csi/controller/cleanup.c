@@ -17,6 +17,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/wire/schema.h"
@@ -143,15 +144,19 @@ static void delete_entry(struct call *call, const char *id, const char *path)
     free(s.path);
 }
 
+/* An unfinished volume skips the trash, because each attempt to copy a source would leave another copy there. */
 static void take_over_entry(struct call *call, const char *id, const char *path)
 {
     char *to = tc_asprintf("deleted%s", strchr(path, '/'));
+    struct stat st;
 
     if (tree_try_lock(id, F_WRLCK)) {
         if (rename(path, to) < 0 && errno != ENOENT)
             (void)tree_failed(call, "rename", path);
         (void)tree_try_lock(id, F_UNLCK);
     }
+    if (lstat(to, &st) == 0 && S_ISDIR(st.st_mode))
+        (void)TERCET(call, "trash", "keep", to, "off");
     free(to);
 }
 
