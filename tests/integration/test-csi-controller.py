@@ -294,6 +294,8 @@ def inventory(top):
 def populate(top):
     sh('cd %s && mkdir -p db void %s && echo x >db/table && ln db/table hard && ln -s absent link && mkfifo fifo && chown 7 . db && '
        'for n in 1 2 3 4 5 6; do for f in $n-journal $n-wal $n; do echo $f >db/$f; done; done && touch empty' % (top, 'd/' * 40))
+    for n in range(1, 7):
+        write('%s/db/%d-wal-journal' % (top, n), 'The name of its database looks like that of a journal.')
     os.setxattr(top + '/hard', 'user.note', b'text')
 
 

@@ -52,27 +52,38 @@ struct deletion {
 
 static bool delete_tree(struct deletion *d, int parent, const char *name, unsigned depth);
 
-/* A restore leaves out an SQLite journal that was deleted before its database (PROTOCOL 14.4). */
-static bool is_journal(const char *name)
+/*
+ * A restore leaves out an SQLite journal that was deleted before its database (PROTOCOL 14.4), whose own name may end like a journal's.
+ * Returns the number of such suffixes, which is the pass that deletes @name.
+ */
+static unsigned journal_suffixes(const char *name)
 {
-    const char *suffix = strrchr(name, '-');
+    char rest[NAME_MAX + 1], *suffix;
+    unsigned n = 0;
 
-    return suffix && (strcmp(suffix, "-journal") == 0 || strcmp(suffix, "-wal") == 0 || strcmp(suffix, "-shm") == 0);
+    (void)snprintf(rest, sizeof rest, "%s", name);
+    for (; (suffix = strrchr(rest, '-')); n++) {
+        if (strcmp(suffix, "-journal") != 0 && strcmp(suffix, "-wal") != 0 && strcmp(suffix, "-shm") != 0)
+            break;
+        *suffix = '\0';
+    }
+    return n;
 }
 
 /* Returns 0, or the errno for an entry that remains. */
 static int delete_content(struct deletion *d, DIR *dir, unsigned depth) /* NOLINT(misc-no-recursion): WALK_DEPTH_MAX */
 {
+    bool postponed = true;
     int error = 0;
 
     d->top = depth ? d->top : dirfd(dir);
-    for (bool first = true, postponed = false; first || postponed || (!depth && d->moved); first = false) {
+    for (unsigned pass = 0; postponed || (!depth && d->moved); pass++) {
         d->moved = depth && d->moved;
         postponed = false;
         error = 0;
         rewinddir(dir);
         for (const char *child; (child = walk_next(dir));) {
-            if (first && is_journal(child))
+            if (journal_suffixes(child) > pass)
                 postponed = true;
             else if (!delete_tree(d, dirfd(dir), child, depth + 1))
                 error = errno;
