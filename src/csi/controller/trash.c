@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -60,8 +61,11 @@ int trash_default_off(struct call *call)
     int dir = open_directory("volumes");
     bool done = dir >= 0 && fstat(dir, &st) == 0 && ask(dir, MSG_TRASH_LIST, &look, &now) == 0;
 
-    if (done && now.keep && now.from != st.st_ino)
+    if (done && now.keep && now.from != st.st_ino) {
+        LOG_INFO("csi", "turning off the trash that volumes inherit; to keep it, run tercet trash keep on this directory",
+                 "path=%s/volumes inherited_seconds=%" PRIu64, driver.root, now.keep);
         done = ask(dir, MSG_TRASH, &(struct trash_req){.has_ctx = true, .op = TRASH_KEEP}, &(struct trash_res){0}) == 0;
+    }
     return finish(call, dir, done, "turn off the trash of", "volumes");
 }
 
