@@ -345,8 +345,11 @@ def trash_limits(r):
         return r.json('trash', 'keep', r.path('plain'))['keep_seconds']
     churn(create(r, 'plain', 80000))
     churn(create(r, 'retaining', 80000, parameters={'trash': '1h'}))
+    sh('cd %s && for job in 1 2 3; do mkdir -p $job/out && for size in 25000 25000 1; do head -c $size /dev/zero >new && sync new && '
+       'mv new $job/out/state; done && rm -r $job; done' % r.path(create(r, 'jobs', 80000, parameters={'trash': '1h'})))
     r.tercet('trash', 'keep', r.root + '/volumes', '2h')
     assert retention() == 7200
+    assert trash(r, r.path('jobs')) == ['2', '3']  # The listed size of a directory omits the previous versions in it.
     assert trash(r, r.path('plain')) == [] and trash(r, r.path('retaining')) == ['sub/4', 'sub/5', 'sub/6']
     r.tercet('trash', 'keep', r.root + '/volumes', 'inherit')  # as earlier releases left it
     assert retention() == 0

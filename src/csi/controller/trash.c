@@ -19,7 +19,8 @@
 
 struct item {
     uint64_t dir, id;
-    struct trash_amount amount;
+    uint64_t holder;            /* the inode of a deleted directory that can have items of its own, or 0 */
+    struct trash_amount amount; /* what a restore would bring back, which omits the previous versions in a directory */
 };
 
 /* The cluster's limit of 10 million items bounds this. */
@@ -90,9 +91,10 @@ static void items_sort_unique(struct items *l)
     l->n = n;
 }
 
-static bool items_read(int dir, struct items *out)
+/* Appends the items of the deleted directory @holder, or if that is 0, those in and below @dir. */
+static bool items_append(int dir, uint64_t holder, struct items *out)
 {
-    struct trash_list_req req = {.has_ctx = true, .max = PAGE_ITEMS};
+    struct trash_list_req req = {.has_ctx = true, .dir = holder, .here = holder != 0, .max = PAGE_ITEMS};
     struct trash_list_res page = {0};
 
     while (!page.eof) {
@@ -106,25 +108,44 @@ static bool items_read(int dir, struct items *out)
         for (uint32_t i = 0; i < page.items.n; i++) {
             const struct trash_item *it = &page.items.items[i];
 
-            out->all[out->n++] = (struct item){it->dir, it->id, {it->bytes, S_ISDIR(it->mode) ? it->files : 1}};
+            out->all[out->n++] = (struct item){it->dir, it->id, S_ISDIR(it->mode) && !it->whole ? it->ino : 0,
+                                               {it->bytes, S_ISDIR(it->mode) ? it->files : 1}};
         }
         req.after = page.after;
         req.after_id = page.after_id;
     }
+    return true;
+}
+
+static bool items_read(int dir, struct items *out)
+{
+    if (!items_append(dir, 0, out))
+        return false;
     items_sort_unique(out);
     return true;
 }
 
-/* Adds up the newest items until they reach @limit, and returns their number. */
-static size_t items_sum(const struct items *l, struct trash_amount limit, struct trash_amount *out)
+static bool has_room(const struct trash_amount *room)
 {
-    size_t n = 0;
+    return room->bytes && room->files;
+}
 
-    for (*out = (struct trash_amount){0}; n < l->n && out->bytes < limit.bytes && out->files < limit.files; n++) {
-        out->bytes += l->all[n].amount.bytes;
-        out->files += l->all[n].amount.files;
+/* Subtracts all that @top occupies from @room, until that is used up. A directory counts as a file, as it does for a quota. */
+static bool item_subtract(int dir, struct item top, struct trash_amount *room)
+{
+    struct items stack = {tc_malloc(sizeof top), 1};
+    bool listed = true;
+
+    stack.all[0] = top;
+    while (listed && stack.n && has_room(room)) {
+        const struct item it = stack.all[--stack.n];
+
+        room->bytes -= it.holder ? 0 : MIN(room->bytes, it.amount.bytes);
+        room->files -= it.holder ? 1 : MIN(room->files, it.amount.files);
+        listed = !it.holder || items_append(dir, it.holder, &stack) || errno == ENOENT; /* It may have expired meanwhile. */
     }
-    return n;
+    free(stack.all);
+    return listed;
 }
 
 /* The oldest go first, so that an interruption leaves no version of a file without the newer ones. */
@@ -149,7 +170,11 @@ int trash_measure(struct call *call, const char *path, struct trash_amount *out)
     struct items l = {0};
     int dir = open_directory(path), r = finish(call, dir, dir >= 0 && items_read(dir, &l), "list the trash of", path);
 
-    (void)items_sum(&l, (struct trash_amount){UINT64_MAX, UINT64_MAX}, out);
+    *out = (struct trash_amount){0};
+    for (size_t i = 0; i < l.n; i++) {
+        out->bytes += l.all[i].amount.bytes;
+        out->files += l.all[i].amount.files;
+    }
     free(l.all);
     return r;
 }
@@ -167,11 +192,13 @@ static bool is_still_at(int dir, const char *path)
 int trash_trim(struct call *call, const char *path, struct trash_amount keep)
 {
     struct items l = {0};
-    int dir = open_directory(path);
+    int dir = open_directory(path), r;
     bool listed = dir >= 0 && items_read(dir, &l) && is_still_at(dir, path);
-    size_t kept = items_sum(&l, keep, &(struct trash_amount){0});
-    int r = finish(call, dir, listed && items_drop(dir, &l, kept), "reduce the trash of", path);
+    size_t kept = 0;
 
+    while (listed && kept < l.n && has_room(&keep))
+        listed = item_subtract(dir, l.all[kept++], &keep);
+    r = finish(call, dir, listed && items_drop(dir, &l, kept), "reduce the trash of", path);
     if (r == 0 && kept < l.n)
         LOG_INFO("csi", "dropped the oldest items of a volume's trash", "path=%s dropped=%zu kept=%zu", path, l.n - kept, kept);
     free(l.all);

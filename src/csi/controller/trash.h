@@ -10,7 +10,7 @@ struct trash_amount {
 
 /* Turns the trash off for volumes/, unless an administrator has given that directory a retention. */
 int trash_default_off(struct call *call);
-/* Adds up the trash in and below the directory @path. */
+/* Adds up what a restore would bring back from the trash in and below the directory @path. */
 TC_MUST_CHECK int trash_measure(struct call *call, const char *path, struct trash_amount *out);
 /*
  * Drops each item in and below @path whose newer items have reached one of the amounts in @keep. It never drops what was deleted after the
