@@ -90,9 +90,13 @@ void accounting_begin(struct tc_mount *m, struct pending_request *t)
     t->counted_from = env_now(m->env);
     thread = &m->accounting->threads[h.pid % THREADS];
     if (thread->tid != t->tid || t->counted_from - thread->read_at > NS_PER_S) {
-        *thread = (struct thread){.tid = t->tid, .read_at = t->counted_from};
+        /* A FLUSH may come from within execve(2), whose lock some kernels also take to show the thread's namespaces. */
+        const bool postpones = m->idmap && h.opcode == FUSE_FLUSH;
+        const uint32_t last_uid = thread->tid == t->tid ? thread->uid : ID_UNKNOWN;
+
+        *thread = (struct thread){.tid = t->tid, .read_at = postpones ? 0 : t->counted_from};
         read_program(t->tid, thread->program);
-        thread->uid = caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}).uid;
+        thread->uid = postpones ? last_uid : caller_of_context(m, &(struct fuse_ctx){.uid = h.uid, .gid = h.gid, .pid = t->tid}).uid;
     }
     t->uid = h.uid != ID_UNKNOWN ? h.uid : t->tid && thread->uid != ID_UNKNOWN ? thread->uid : NOBODY;
     memcpy(t->program, thread->program, sizeof t->program);

@@ -6,7 +6,7 @@
 #include "fuse/fuse_internal.h"
 
 #include "common/base/log.h"
-#include "fuse/caller.h"
+#include "fuse/credentials.h"
 
 #define SLOW_NS (10 * NS_PER_S)
 
@@ -29,7 +29,8 @@ static void report_slow(struct env_timer *t)
         op->slow_reports++;
         (void)tc_request_waits(m->client, op->request, &wait);
         LOG_WARN("fuse", "slow operation", "op=%s ino=%lu pid=%d uid=%u seconds=%lu waiting_for=\"%s\"", wait.operation,
-                 (unsigned long)op->ino, op->tid, caller_of(op->req).uid, seconds_waited(op), wait.reason);
+                 (unsigned long)op->ino, op->tid, m->idmap ? thread_ids(op->tid).uid : fuse_req_ctx(op->req)->uid, seconds_waited(op),
+                 wait.reason);
     }
     if (m->ops)
         env_timer_set(m->env, t, env_now(m->env) + NS_PER_S);
