@@ -238,6 +238,11 @@ static void on_look(struct env_timer *t)
 {
     struct daemon *d = container_of(t, struct daemon, look);
 
+    if (d->mounted) { /* After a takeover, failing would unmount and discard the buffered writes. */
+        if (!d->leaving)
+            LOG_WARN("fuse", "the mount waits for its servers", "why=\"%s\"", own_key_refusal() ? own_key_refusal() : "no answer yet");
+        return;
+    }
     /* Waiting cannot help if the key is refused, unless the refusal came from another cluster that has taken over an old address. */
     if (own_key_refusal() && !server_tracker_is_searching(d->tracker)) {
         fail_text(d, own_key_refusal());

@@ -181,6 +181,24 @@ def endings(n: Node) -> None:
     assert n.mounts() == 0 and read(n.other + '/last') == 'buffered' and fails_with(errno.ENOTCONN, os.write, fd, b'x')
 
 
+def refused_key(n: Node) -> None:
+    print('a successor whose key is refused keeps the mount until it gets another')
+    key = n.c.dir + '/node.key'
+    good, bad = (subprocess.check_output([program('tercet'), '--config=' + n.c.conf, 'key', 'add', name], text=True)
+                 for name in ('node', 'revoked'))
+    write(key, good)
+    os.chmod(key, 0o600)
+    pod, standby = (Pod(n, *args, OPTIONS='key=' + key).ready() for args in ([], ['--standby', '--linger=1s']))
+    n.c.tercet('key', 'revoke', 'revoked')
+    with writing(n):
+        write(key, bad)
+        pod.kill()
+        wait_until('the refusal', lambda: 'the mount waits' in read(standby.log) or standby.proc.poll() is not None, 90)
+        assert n.mounts() == 1
+        write(key, good)
+    standby.delete()
+
+
 def unfit_successor(n: Node) -> None:
     """The successor's program is replaced after it has started, so that its daemon would fail."""
     build, pod = n.c.dir + '/parent/unfit', Pod(n).ready()
@@ -220,7 +238,7 @@ def main() -> None:
     need_root('mount namespaces')
     isolate_mounts()
     with Cluster(metas=1) as c, contextlib.closing(Node(c.start())) as n:
-        for part in (from_previous,) if sys.argv[1:] == ['previous'] else (replacements, endings, unfit_successor):
+        for part in (from_previous,) if sys.argv[1:] == ['previous'] else (replacements, endings, refused_key, unfit_successor):
             part(n)
 
 
