@@ -155,18 +155,28 @@ static void take_over(struct holder *h)
     }
 }
 
+/* The last ":/" ends the servers, as in find_members(). The directory may contain other colons. */
+static const char *servers_end(const char *source)
+{
+    const char *end = NULL;
+
+    for (const char *at = source; (at = strstr(at, ":/")); at++)
+        end = at;
+    return end;
+}
+
 /* Whether two sources have the same directory and a server in common. Otherwise the mount may belong to another installation. */
 static bool same_filesystem(const char *a, const char *b)
 {
-    const char *dir_a = strstr(a, ":/"), *dir_b = strstr(b, ":/");
+    const char *dir_a = servers_end(a), *dir_b = servers_end(b);
     char *servers;
     bool found = false;
 
-    if (!dir_a || !dir_b || strcmp(strrchr(a, ':'), strrchr(b, ':')) != 0)
+    if (!dir_a || !dir_b || strcmp(dir_a, dir_b) != 0)
         return strcmp(a, b) == 0;
-    servers = tc_asprintf(",%.*s,", (int)(strrchr(b, ':') - b), b);
-    for (const char *at = a, *end = strrchr(a, ':'); at < end && !found; at += strcspn(at, ",") + 1) {
-        char *server = tc_asprintf(",%.*s,", (int)MIN(strcspn(at, ","), (size_t)(end - at)), at);
+    servers = tc_asprintf(",%.*s,", (int)(dir_b - b), b);
+    for (const char *at = a; at < dir_a && !found; at += strcspn(at, ",") + 1) {
+        char *server = tc_asprintf(",%.*s,", (int)MIN(strcspn(at, ","), (size_t)(dir_a - at)), at);
 
         found = strstr(servers, server);
         free(server);

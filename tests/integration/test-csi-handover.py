@@ -199,6 +199,14 @@ def refused_key(n: Node) -> None:
     standby.delete()
 
 
+def mismatches(n: Node) -> None:
+    print('a successor that does not match the mount changes nothing')
+    servers = n.server + ',' + n.server
+    pod = Pod(n, '--linger=1s', SERVERS=servers, ROOT='/a:x', OPTIONS='locks=mount').ready()
+    Pod(n, '--standby', SERVERS=servers, ROOT='/b:x').says('its source is')
+    pod.delete()
+
+
 def unfit_successor(n: Node) -> None:
     """The successor's program is replaced after it has started, so that its daemon would fail."""
     build, pod = n.c.dir + '/parent/unfit', Pod(n).ready()
@@ -238,7 +246,7 @@ def main() -> None:
     need_root('mount namespaces')
     isolate_mounts()
     with Cluster(metas=1) as c, contextlib.closing(Node(c.start())) as n:
-        for part in (from_previous,) if sys.argv[1:] == ['previous'] else (replacements, endings, refused_key, unfit_successor):
+        for part in (from_previous,) if sys.argv[1:] == ['previous'] else (replacements, endings, refused_key, mismatches, unfit_successor):
             part(n)
 
 
