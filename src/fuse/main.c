@@ -512,8 +512,13 @@ static bool requests_in_flight(void *arg)
 
 static void take_over(struct daemon *d)
 {
-    int status = mount_take_over(&d->mount, d->source, d->opt.kernel);
+    int status;
 
+    if (d->opt.fence_mount && d->mount.kept->want && !(d->mount.kept->want & FUSE_CAP_POSIX_LOCKS)) {
+        LOG_ERR("fuse", "option fence=mount needs a new mount, because this one was made with locks=mount");
+        _exit(DAEMON_REFUSES);
+    }
+    status = mount_take_over(&d->mount, d->source, d->opt.kernel);
     if (status < 0) {
         LOG_ERR("fuse", "this daemon cannot take over the mount", "mount=%s version=%s commit=%s error=%s", d->mount.mountpoint,
                 tc_version, tc_commit, tc_error_name(status));

@@ -204,6 +204,7 @@ def mismatches(n: Node) -> None:
     servers = n.server + ',' + n.server
     pod = Pod(n, '--linger=1s', SERVERS=servers, ROOT='/a:x', OPTIONS='locks=mount').ready()
     Pod(n, '--standby', SERVERS=servers, ROOT='/b:x').says('its source is')
+    Pod(n, '--standby', ROOT='/a:x', OPTIONS='fence=mount').says('needs a new mount')
     pod.delete()
 
 
