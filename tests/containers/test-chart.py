@@ -226,7 +226,7 @@ def check_static(k):
     with case('the example gives a pod an existing directory, which outlasts its mount pod and its volume'):
         os.mkdir(top + '/datasets')
         write(top + '/datasets/file', 'existing')
-        k.helm('upgrade', '--wait', staticDirectories=[{'path': '/datasets', 'access': 'ro'}])
+        k.helm('upgrade', '--wait', image={'tag': k.client_tag()}, staticDirectories=[{'path': '/datasets', 'access': 'ro'}])
         k.node.kubectl('apply', '-fpackaging/helm/examples/static.yaml')
         k.start('static', 'datasets', security={'fsGroup': 2000})
         k.wait('static')
