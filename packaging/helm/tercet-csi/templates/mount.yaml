@@ -9,7 +9,6 @@ metadata:
   {{- include "tercet.metadata" (list . $component) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
-  minReadySeconds: 20 # A client that keeps crashing gives up within this time, and the old pod then takes the mount back.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate: {maxUnavailable: 0, maxSurge: {{ include "tercet.nodesAtOnce" . }}}
@@ -28,8 +27,16 @@ spec:
         - name: mount
           {{- include "tercet.client" (list . "client") | nindent 10 }}
           args: [mount.sh, --ready-file=/tmp/ready]
+          # A client that keeps crashing gives up within 20 s, and the old pod then takes the mount back. The probe waits that long,
+          # because Kubernetes can miss the end of minReadySeconds during a surge, which stalls the rollout.
           readinessProbe:
-            exec: {command: [bash, -c, '[[ -e /tmp/ready && $(</proc/self/mountinfo) == *" $MOUNT_POINT "* ]]']}
+            exec:
+              command:
+                - bash
+                - -c
+                - |
+                  [[ -e /tmp/ready && $(</proc/self/mountinfo) == *" $MOUNT_POINT "* ]] || { echo "not mounted"; exit 1; }
+                  ((EPOCHSECONDS - $(stat -c %Y /tmp/ready) >= 20)) || { echo "mounted for less than 20 s"; exit 1; }
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ .Values.mount.resources | default dict | toJson }}
