@@ -136,7 +136,7 @@ def main():
         one, other = writer.mount().path, c.mount('other', options).path
         reads(c, other, user)
         ways_out(one, other, user)
-        waits_for_a_silent_node(c, other)
+        waits_for_a_silent_node(c, c.mount('fresh').path)  # The other mounts may have prefetched the file.
         assert unrepaired(c) > 0, json.dumps(c.status())
         c.tercet('snapshot', 'remove', one, 'before')
         wait_until('the damage is cleared', lambda: unrepaired(c) == 0, 120)
