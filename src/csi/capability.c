@@ -8,7 +8,6 @@
 #include "common/base/base.h"
 #include "common/base/units.h"
 
-#define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
 #define CONTEXT "context="
 
 static const struct {
@@ -93,7 +92,7 @@ uint64_t mount_attributes_parse(const char *text)
 bool capability_is_complete(const Csi__V1__VolumeCapability *c)
 {
     return c && c->access_type_case != CSI__V1__VOLUME_CAPABILITY__ACCESS_TYPE__NOT_SET && c->access_mode &&
-           c->access_mode->mode != MODE(UNKNOWN);
+           c->access_mode->mode != ACCESS_MODE(UNKNOWN);
 }
 
 const char *capability_problem(const Csi__V1__VolumeCapability *c)
@@ -104,7 +103,8 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c)
         return "a volume capability with an access type and an access mode is required";
     if (c->access_type_case != CSI__V1__VOLUME_CAPABILITY__ACCESS_TYPE_MOUNT)
         return "block volumes are not supported; use volumeMode: Filesystem";
-    if (c->access_mode->mode == MODE(MULTI_NODE_SINGLE_WRITER) || (unsigned)c->access_mode->mode > MODE(SINGLE_NODE_MULTI_WRITER))
+    if (c->access_mode->mode == ACCESS_MODE(MULTI_NODE_SINGLE_WRITER) ||
+        (unsigned)c->access_mode->mode > ACCESS_MODE(SINGLE_NODE_MULTI_WRITER))
         return "this access mode is not supported; use ReadWriteMany, ReadOnlyMany, ReadWriteOnce or ReadWriteOncePod";
     if (*c->mount->fs_type && strcmp(c->mount->fs_type, "tercet") != 0 && strcmp(c->mount->fs_type, "fuse.tercet") != 0)
         return "the filesystem type must be tercet or empty";
@@ -120,7 +120,8 @@ const char *capability_problem(const Csi__V1__VolumeCapability *c)
 
 uint64_t capability_attributes(const Csi__V1__VolumeCapability *c)
 {
-    bool reads = c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == MODE(MULTI_NODE_READER_ONLY);
+    bool reads = c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_READER_ONLY) ||
+        c->access_mode->mode == ACCESS_MODE(MULTI_NODE_READER_ONLY);
 
     return options_of(c).attributes | (reads ? MOUNT_ATTR_RDONLY : 0);
 }
@@ -140,6 +141,6 @@ bool capability_group(const Csi__V1__VolumeCapability *c, gid_t *out)
 
 bool capability_is_exclusive(const Csi__V1__VolumeCapability *c)
 {
-    return c->access_mode->mode == MODE(SINGLE_NODE_WRITER) || c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) ||
-           c->access_mode->mode == MODE(SINGLE_NODE_SINGLE_WRITER);
+    return c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_WRITER) || c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_READER_ONLY) ||
+           c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_SINGLE_WRITER);
 }

@@ -8,6 +8,8 @@
 
 #include "csi/csi.pb-c.h"
 
+#define ACCESS_MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
+
 /* Whether @c is not NULL and has an access type and an access mode. A request without them is invalid, rather than unsupported. */
 bool capability_is_complete(const Csi__V1__VolumeCapability *c);
 /* Returns NULL if @c is complete and supported, and otherwise a message. It never quotes the value of a mount flag, which may be secret. */

@@ -15,12 +15,13 @@
 #include "common/base/log.h"
 #include "common/config/cli.h"
 #include "common/wire/owners.h"
+#include "csi/capability.h"
 #include "csi/ids.h"
 #include "csi/message.h"
 #include "csi/root.h"
+#include "csi/sharing.h"
 #include "csi/target.h"
 
-#define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
 #define SHARED_ATTRIBUTE "user.tercet.csi.shared"
 #define NOTE_READERS "+"
 
@@ -99,7 +100,7 @@ static const char *shared_setting(const struct volume *v, const Csi__V1__NodePub
     char value[16] = "";
 
     for (size_t i = 0; i < q->n_volume_context; i++) {
-        if (strcmp(q->volume_context[i]->key, "shared") == 0)
+        if (strcmp(q->volume_context[i]->key, CONTEXT_SHARED) == 0)
             return q->volume_context[i]->value;
     }
     return !id_is_static(v->id) && fgetxattr(v->guard, SHARED_ATTRIBUTE, value, sizeof(value) - 1) > 0 ? tc_strdup(value) : "";
@@ -110,7 +111,7 @@ static bool is_shared(const struct volume *v, const Csi__V1__NodePublishVolumeRe
     const Csi__V1__VolumeCapability__AccessMode__Mode mode = q->volume_capability->access_mode->mode;
     const char *setting;
 
-    if (mode == MODE(MULTI_NODE_MULTI_WRITER) || mode == MODE(MULTI_NODE_READER_ONLY))
+    if (mode == ACCESS_MODE(MULTI_NODE_MULTI_WRITER) || mode == ACCESS_MODE(MULTI_NODE_READER_ONLY))
         return true;
     setting = shared_setting(v, q);
     return strcmp(setting, "true") == 0 || (read_only && (id_is_static(v->id) || strcmp(setting, "readers") == 0));

@@ -4,11 +4,11 @@
 
 #include <string.h>
 
-#define MODE(name) CSI__V1__VOLUME_CAPABILITY__ACCESS_MODE__MODE__##name
+#include "csi/capability.h"
 
 static bool only_reads(const Csi__V1__VolumeCapability *c)
 {
-    return c->access_mode->mode == MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == MODE(MULTI_NODE_READER_ONLY);
+    return c->access_mode->mode == ACCESS_MODE(SINGLE_NODE_READER_ONLY) || c->access_mode->mode == ACCESS_MODE(MULTI_NODE_READER_ONLY);
 }
 
 static bool has_mode(Csi__V1__VolumeCapability *const *capabilities, size_t n, Csi__V1__VolumeCapability__AccessMode__Mode mode)
@@ -22,14 +22,14 @@ static bool has_mode(Csi__V1__VolumeCapability *const *capabilities, size_t n, C
 
 const char *capabilities_sharing(Csi__V1__VolumeCapability *const *capabilities, size_t n)
 {
-    if (has_mode(capabilities, n, MODE(MULTI_NODE_MULTI_WRITER)))
-        return has_mode(capabilities, 1, MODE(MULTI_NODE_MULTI_WRITER)) ? "" : "true";
-    return has_mode(capabilities, n, MODE(MULTI_NODE_READER_ONLY)) && !only_reads(capabilities[0]) ? "readers" : "";
+    if (has_mode(capabilities, n, ACCESS_MODE(MULTI_NODE_MULTI_WRITER)))
+        return has_mode(capabilities, 1, ACCESS_MODE(MULTI_NODE_MULTI_WRITER)) ? "" : "true";
+    return has_mode(capabilities, n, ACCESS_MODE(MULTI_NODE_READER_ONLY)) && !only_reads(capabilities[0]) ? "readers" : "";
 }
 
 const char *capabilities_order_problem(Csi__V1__VolumeCapability *const *capabilities, size_t n)
 {
-    if (has_mode(capabilities, n, MODE(MULTI_NODE_MULTI_WRITER)))
+    if (has_mode(capabilities, n, ACCESS_MODE(MULTI_NODE_MULTI_WRITER)))
         return NULL;
     for (size_t i = 1; i < n; i++) {
         if (only_reads(capabilities[0]) && !only_reads(capabilities[i]))
@@ -42,6 +42,6 @@ void sharing_apply(const Csi__V1__NodePublishVolumeRequest *req)
 {
     for (size_t i = 0; i < req->n_volume_context; i++) {
         if (strcmp(req->volume_context[i]->key, CONTEXT_SHARED) == 0 && strcmp(req->volume_context[i]->value, "true") == 0)
-            req->volume_capability->access_mode->mode = MODE(MULTI_NODE_MULTI_WRITER);
+            req->volume_capability->access_mode->mode = ACCESS_MODE(MULTI_NODE_MULTI_WRITER);
     }
 }
