@@ -189,7 +189,8 @@ def machine_freezes(c, a, b):
         with contextlib.suppress(OSError):
             os.close(fd)
     mapping.close()
-    assert read_tree(back) == before
+    after = read_tree(back)
+    assert after == before, (before, after)
     for name in fds:
         os.close(synced_file(f'{back}/{name}'))
 
