@@ -1241,6 +1241,34 @@ START_TEST(session_rules)
 }
 END_TEST
 
+/* Sending is already scheduled when the write is fenced. Its requests would carry the next incarnation, which the nodes accept. */
+START_TEST(fenced_write_is_not_sent)
+{
+    const bool relayed = _i & 1, whole_session = _i & 2;
+    struct world *w = world_new(9);
+    struct op *o;
+
+    if (relayed)
+        quorum_relay_everything(w->q);
+    w->session = false;
+    o = op_write(w, 0, 1, 5, 1, 's');
+    settle(w, 100);
+    w->session = true;
+    quorum_session_changed(w->q, false);
+    if (whole_session)
+        quorum_session_changed(w->q, true);
+    else
+        quorum_fence(w->q, INO);
+    finish(o, 100);
+    ck_assert_int_eq(o->status, -TC_E_FENCED);
+    settle(w, 3000);
+    for (unsigned i = 0; i < STORES; i++)
+        ck_assert_uint_eq(w->stores[i].writes, 0);
+    op_free(o);
+    world_free(w);
+}
+END_TEST
+
 /* What is asked for in one turn goes to a store as one message. */
 START_TEST(one_message_a_turn)
 {
@@ -1357,6 +1385,7 @@ int main(void)
     tcase_add_test(t, vote_of_missed_epochs);
     tcase_add_test(t, another_at_the_address);
     tcase_add_test(t, session_rules);
+    tcase_add_loop_test(t, fenced_write_is_not_sent, 0, 4);
     tcase_add_test(t, outlives_many_maps);
     tcase_add_test(t, one_message_a_turn);
     tcase_add_loop_test(t, lossy, 0, 20);

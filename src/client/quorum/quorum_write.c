@@ -27,6 +27,7 @@ void qwrite_fill(struct qwrite_op *o, const struct qitem *it, struct write_item 
 {
     const struct qwrite *w = o->w;
 
+    ASSERT(o->done_status == 0);
     *ret = (struct write_item){
         .pg = o->op.pg,
         .pg_epoch = o->op.pg_epoch,
@@ -117,12 +118,15 @@ static void write_done_task(struct env_task *t)
         write_end(o);
 }
 
+/* A failed write leaves the queues at once, because sending may run before its callback, and under a new incarnation (PROTOCOL 2.9). */
 static void write_report(struct qwrite_op *o, int status)
 {
     if (o->done_task.queued)
         return;
     if (!o->reported)
         o->done_status = status;
+    for (unsigned i = 0; o->done_status < 0 && i < o->op.n_items; i++)
+        qitem_leave(&o->op.items[i]);
     env_defer(o->op.q->env, &o->done_task);
 }
 
@@ -315,7 +319,7 @@ void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_
 
 static void write_send(struct qwrite_op *o)
 {
-    unsigned n = qwrite_awaits_replicas(o) ? 0 : o->op.n_items;
+    unsigned n = o->done_status < 0 || qwrite_awaits_replicas(o) ? 0 : o->op.n_items;
 
     for (unsigned i = 0; i < n; i++) {
         struct qitem *it = &o->op.items[i];
