@@ -5,7 +5,8 @@
  *
  * A client writes a block and syncs it, then overwrites it on any of the replicas and is lost. It learns of each map late or never. The
  * leader may take any node for down at any time, and may cancel any transition. A node that is down or restarting simply takes no steps.
- * Replicas also copy from each other in the background, and store what they have fetched at any later time.
+ * Replicas also copy from each other in the background, and store what they have fetched at any later time. A reader that has seen
+ * the lost write sends it to the other replicas, any number of times and under any later map.
  *
  * Checked: a synced write is always on two members of the group, and after reconciliation every read quorum returns the same version, which
  * is what a snapshot shows. An older program asks more replicas than a narrowed group requires, so its reads are among those checked.
@@ -20,7 +21,7 @@ enum { OLD, SYNCED, LOST }; /* versions of the block; a purged replica counts as
 enum phase { WHOLE, NARROWING, NARROWED, WIDENING };
 enum file { WRITING, OVERWRITING, UNCLEAN, RECONCILED };
 
-enum { OFF_MEMBERS = 1 << 0, OFF_COPY = 1 << 1, OFF_FENCE = 1 << 2, OFF_PURGE = 1 << 3, OFF_LATE = 1 << 4 };
+enum { OFF_MEMBERS = 1 << 0, OFF_COPY = 1 << 1, OFF_FENCE = 1 << 2, OFF_PURGE = 1 << 3, OFF_LATE = 1 << 4, OFF_REPAIR = 1 << 5 };
 
 static const struct model_rule rules[] = {
     {"every-member", "reconciliation needs every member of the group, so a node that is down has to leave it first"},
@@ -28,6 +29,7 @@ static const struct model_rule rules[] = {
     {"fence", "the sources of a copy refuse earlier epochs from then on"},
     {"purge", "a node that returns first purges what differs from a read quorum"},
     {"late-copy", "a node does not store what it fetched from one that has left the group since"},
+    {"late-repair", "a reader abandons its repair when no member of the group is known to have that version"},
 };
 
 struct state {
@@ -38,6 +40,7 @@ struct state {
     uint8_t file, shown;
     uint8_t known_epoch, known_phase, known_out, acks; /* the writer's map, and the nodes that have acknowledged */
     uint8_t late, late_from, late_to;                  /* a version that was fetched in the background, and is not stored yet */
+    uint8_t repair_epoch, repair_to, repair_holders;   /* the reader's map, and the nodes known to have the lost write; 0: no repair */
 };
 
 static unsigned first_set(unsigned phase, unsigned out)
@@ -109,6 +112,7 @@ static void copy(const struct state *s, unsigned node, unsigned off, struct expl
             n.fence[i] = sources & 1 << i ? s->epoch : n.fence[i];
         if (s->phase == WIDENING && !s->purged) {
             n.purged = 1;
+            n.fence[node] = s->repair_holders ? s->epoch : n.fence[node];
             if (s->version[node] != newest(s, sources) && !(off & OFF_PURGE))
                 n.version[node] = OLD;
             model_emit(x, &n, "node %u purges what differs from the nodes %#x", node, sources);
@@ -197,6 +201,38 @@ static void background(const struct state *s, struct explorer *x)
     }
 }
 
+/* A node refuses a repair under an epoch before the one in which it has reconciled or purged. */
+static void reader(const struct state *s, unsigned off, struct explorer *x)
+{
+    const unsigned members = first_set(s->phase, s->out), accepting = s->repair_epoch == s->epoch ? serving(s) : s->repair_to;
+    struct state n;
+
+    for (unsigned i = 0; i < NODES; i++) {
+        n = *s;
+        n.repair_holders |= 1 << i;
+        if (!s->repair_holders && s->file == UNCLEAN && members & holders(s, LOST) & 1 << i) {
+            n.repair_epoch = s->epoch;
+            n.repair_to = replicas(s->phase, s->out);
+            model_emit(x, &n, "a reader finds the lost write on node %u", i);
+        } else if (accepting & s->repair_to & 1 << i && s->repair_epoch >= s->fence[i]) {
+            n.version[i] = LOST;
+            model_emit(x, &n, "node %u stores the reader's repair", i);
+        }
+    }
+    if (!s->repair_holders)
+        return;
+    n = *s;
+    n.repair_epoch = s->epoch;
+    n.repair_to = replicas(s->phase, s->out);
+    memset(n.fence, 0, sizeof(n.fence));
+    if (!(off & OFF_REPAIR)) {
+        n.repair_holders &= s->epoch > s->repair_epoch + 1 ? 0 : n.repair_to; /* 6.5 */
+        if (!(n.repair_holders & members))
+            n.repair_holders = n.repair_to = n.repair_epoch = 0;
+    }
+    model_emit(x, &n, "the reader gets the current map");
+}
+
 /* quorum.c has the steps of a reconciliation. Here it is one step, and only who takes part matters. */
 static void reconcile(const struct state *s, unsigned off, struct explorer *x)
 {
@@ -207,8 +243,10 @@ static void reconcile(const struct state *s, unsigned off, struct explorer *x)
             continue;
         n.file = RECONCILED;
         n.shown = newest(s, set);
-        for (unsigned i = 0; i < NODES; i++)
+        for (unsigned i = 0; i < NODES; i++) {
             n.version[i] = set & 1 << i ? n.shown : n.version[i];
+            n.fence[i] = set & 1 << i && s->repair_holders ? s->epoch : n.fence[i];
+        }
         model_emit(x, &n, "the nodes %#x reconcile, and a snapshot is taken", set);
     }
 }
@@ -225,6 +263,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     }
     placement(s, off, x);
     background(s, x);
+    reader(s, off, x);
     if (s->file == UNCLEAN)
         reconcile(s, off, x);
     else if (s->file != RECONCILED)
