@@ -13,9 +13,10 @@
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
-enum { OLD, NEW };
+enum { OLD, NEW, THIRD };
 enum { MOVES, STAYS, VOLUMES };
 enum { SILENT_MS = 2500, LATE_MS = 30000 };
+enum { SPAN = 64 * BLOCK_SIZE, MIDDLE = 8 * BLOCK_SIZE };
 
 #define OK(call) ck_assert_int_eq(call, 0)
 #define FAILS(error, call) ck_assert_int_eq(call, -TC_E_##error)
@@ -32,6 +33,7 @@ static struct {
     char seen[VOLUMES + 1];
     actor_fn *step;
     uint32_t faults;
+    unsigned span_reads;
 } it;
 
 /* ---- the clients ---- */
@@ -176,6 +178,33 @@ static void read_both(struct actor *a)
         it.seen[k] = (char)(a->len ? a->data[a->len - 1] : '-');
         tc_release(a->cl->tc, s.f);
     }
+}
+
+static void write_span(struct actor *a)
+{
+    static char data[SPAN];
+
+    OK(a_write(a, it.volumes[MOVES].file, memset(data, 'a', SPAN), SPAN, 0, false));
+    OK(a_fsync(a, it.volumes[MOVES].file));
+}
+
+static void write_middle_in_vain(struct actor *a)
+{
+    char data[BLOCK_SIZE];
+
+    OK(a_write(a, it.volumes[MOVES].file, memset(data, 'b', sizeof data), sizeof data, MIDDLE, false));
+    ck_assert_int_lt(a_fsync(a, it.volumes[MOVES].file), 0);
+}
+
+static void read_span(struct actor *a)
+{
+    struct tc_file *f;
+
+    OK(a_open(a, it.volumes[MOVES].ino, TC_OPEN_READ, &f));
+    OK(a_read(a, f, 0, SPAN));
+    it.seen[MOVES] = (char)a->data[MIDDLE];
+    it.span_reads++;
+    tc_release(a->cl->tc, f);
 }
 
 /* ---- the script ---- */
@@ -328,6 +357,53 @@ START_TEST(late_write_to_a_partitioned_node)
 }
 END_TEST
 
+/* A write reaches only one node, where @reader finds it. Both stall before the repair arrives, and the reader resumes after the move. */
+static void late_repair_by(unsigned reader)
+{
+    s = (struct scene){.behind = true};
+    ck_assert(scene_start(&s, 3, NULL));
+    run(OLD, prepare);
+    run(OLD, write_span);
+    run(NEW, read_span);
+    for (unsigned k = 1; k < 3; k++)
+        s.holds[k] = (struct hold){MSG_WRITE, WIRE_REQUEST, s.c->stores[k].node, UINT64_MAX, UINT32_MAX};
+    actor_new(&s.c->clients[OLD], write_middle_in_vain, NULL);
+    scene_run(&s, 200);
+    if (reader != OLD)
+        sim_node_pause(s.c->clients[OLD].node, true);
+    s.holds[0] = (struct hold){MSG_READ, WIRE_REQUEST, s.c->stores[2].node, UINT64_MAX, UINT32_MAX};
+    s.holds[3] = (struct hold){MSG_RECONCILE, WIRE_REQUEST, NULL, UINT64_MAX, UINT32_MAX};
+    actor_new(&s.c->clients[reader], read_span, NULL);
+    scene_run(&s, reader == OLD ? 200 : 8000);
+    sim_node_pause(s.c->clients[reader].node, true);
+    sim_node_pause(s.c->stores[0].node, true);
+    memset(s.holds, 0, sizeof s.holds);
+    scene_run(&s, SILENT_MS);
+    run(NEW, claim);
+    if (reader != OLD)
+        run(NEW, read_both); /* Reading other blocks revokes the reader's lease. */
+    scene_run(&s, 90000);
+    run(NEW, read_span);
+    ck_assert_int_eq(it.seen[MOVES], 'a');
+    sim_node_pause(s.c->clients[reader].node, false);
+    scene_run(&s, 15000);
+    ck_assert_uint_eq(it.span_reads, 3);
+    run(NEW, read_span);
+    ck_assert_int_eq(it.seen[MOVES], 'a');
+}
+
+START_TEST(late_repair_by_the_former_owner)
+{
+    late_repair_by(OLD);
+}
+END_TEST
+
+START_TEST(late_repair_by_another_reader)
+{
+    late_repair_by(THIRD);
+}
+END_TEST
+
 /* The reader of an unclean file normally takes the write lease. */
 START_TEST(a_former_owner_can_read)
 {
@@ -356,7 +432,8 @@ int main(void)
 {
     const TTest *const tests[] = {a_live_owner_keeps_the_volume, a_release_loses_nothing, buffered_data_is_discarded,
                                   locks_in_other_volumes_survive, operations_in_other_volumes_survive, the_volume_returns,
-                                  only_one_of_two_volumes_returns, late_write_to_a_partitioned_node, a_former_owner_can_read, disks_are_full};
+                                  only_one_of_two_volumes_returns, late_write_to_a_partitioned_node, late_repair_by_the_former_owner,
+                                  late_repair_by_another_reader, a_former_owner_can_read, disks_are_full};
 
     return cases_run("owners", tests, ARRAY_SIZE(tests));
 }

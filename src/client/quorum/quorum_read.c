@@ -575,6 +575,11 @@ static void back_written(void *arg, int status)
         qread_free(o);
         return;
     }
+    if (o->repair_status == -TC_E_STALE_EPOCH) { /* Its source has left the group, so the blocks are read again. */
+        o->repair_status = 0;
+        qread_on_map(o);
+        return;
+    }
     read_report(o, o->repair_status);
 }
 

@@ -385,6 +385,9 @@ void qwrite_on_map(struct qwrite_op *o)
             it->state = QITEM_IDLE;
         }
     }
+    /* No replica is known to have this version any more, so the file may have been reconciled without it (PROTOCOL 6.11). */
+    if (o->repair && !o->reported && count_acks(o, QSET_C1) == 0)
+        write_report(o, -TC_E_STALE_EPOCH);
     if (!o->reported && !o->done_task.queued)
         write_send(o);
     write_check(o);
