@@ -62,3 +62,17 @@ bool all_zeros(const uint8_t *data, size_t n);
 struct iovec;
 /* Concatenates the pieces in @buffer and returns their total length, which must not exceed @size. */
 size_t iov_gather(void *buffer, size_t size, const struct iovec *iov, int n_iov);
+
+/* Binary search: the first index @i below @n for which the expression @is_before is false, or @n. */
+#define LOWER_BOUND(i, n, is_before)                \
+    ({                                              \
+        uint32_t low_ = 0, high_ = (n);             \
+        while (low_ < high_) {                      \
+            uint32_t i = low_ + (high_ - low_) / 2; \
+            if (is_before)                          \
+                low_ = i + 1;                       \
+            else                                    \
+                high_ = i;                          \
+        }                                           \
+        low_;                                       \
+    })

@@ -78,20 +78,6 @@ enum fsm_table {
     TAB_END,           /* behind the last */
 };
 
-/* Binary search: the first index @i below @n for which the expression @is_before is false, or @n. */
-#define LOWER_BOUND(i, n, is_before)                \
-    ({                                              \
-        uint32_t low_ = 0, high_ = (n);             \
-        while (low_ < high_) {                      \
-            uint32_t i = low_ + (high_ - low_) / 2; \
-            if (is_before)                          \
-                low_ = i + 1;                       \
-            else                                    \
-                high_ = i;                          \
-        }                                           \
-        low_;                                       \
-    })
-
 struct key {
     uint8_t b[288];
     size_t n;
