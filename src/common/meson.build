@@ -83,6 +83,7 @@ common_sources = files(
   'wire/devices.c',
   'wire/map.c',
   'wire/map_sets.c',
+  'wire/classes.c',
   'wire/schema.c',
   'wire/wire.c',
   'wire/wire_decode.c',

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/auth/rights.h"
+#include "common/wire/class_admin.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
@@ -78,7 +79,9 @@ static const struct {
     {MSG_REPLICATION, 'o'},
     {MSG_OWNER, 'w'},
     {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},
-    {MSG_OWNER_GET, 'r'},      {MSG_OWNER_DRAIN, 'w'},    {MSG_WRITE, 's'},
+    {MSG_OWNER_GET, 'r'},      {MSG_OWNER_DRAIN, 'w'},
+    {MSG_CLASS, 'o'},
+    {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},
     {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
@@ -216,6 +219,7 @@ static const struct {
     {MSG_STORE_BEAT, "-"},
     {MSG_OWNER_GET, "ino inodes.ino"},
     {MSG_OWNER_DRAIN, "ino"},
+    {MSG_CLASS, "ino"},
     {MSG_WRITE, "items.ino"},
     {MSG_READ, "items.ino"},
     {MSG_MANIFEST, "-"},

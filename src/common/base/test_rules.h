@@ -167,6 +167,8 @@
     X(CUT_FIRST, "5.6: blocks written behind a cut leave after it (off: before)") \
     X(MOVE_EPOCH, "6.3: a transition names the epoch it starts from (off: any will do)") \
     X(BOTH_QUORUMS, "6.9: a write needs each set's own write quorum (off: that of C1 in both)") \
+    X(OWN_POSITION, "23.3: a holder keeps its position in a transition (off: it may take another)") \
+    X(ADOPT_TABLES, "23.6: a restore takes classes and layouts from the nodes' map (off: it keeps its own)") \
     X(EVERYONE_COPIES, "6.9: when the quorums change, every member of C2 copies (off: only new replicas)") \
     X(FRESH_REPLIES, "6.9: replies to a read do not count under other quorums (off: they do)") \
     X(FRESH_SIZES, "6.9: size recovery asks again for a group that has changed (off: earlier replies count)") \

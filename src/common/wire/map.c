@@ -7,6 +7,7 @@
 
 #include "common/base/le.h"
 #include "common/base/test_rules.h"
+#include "common/wire/classes.h"
 #include "common/wire/map_sets.h"
 #include "common/wire/narrowed_sets.h"
 
@@ -40,6 +41,7 @@ struct map *map_free(struct map *m)
     keylist_fini(&m->keys);
     free(m->snapshots.live.items);
     free(m->pgs);
+    classes_free(m->classes);
     free(m->dead);
     free(m->survivors.items);
     free(m);
@@ -134,7 +136,9 @@ static void copy_snapshots(struct map *m, const struct cluster_map *msg)
 int map_apply(struct map *m, const struct cluster_map *msg)
 {
     struct map_store *stores;
+    struct classes *classes;
     int64_t rows;
+    int r;
 
     if (msg->epoch <= m->epoch)
         return 0;
@@ -143,13 +147,17 @@ int map_apply(struct map *m, const struct cluster_map *msg)
     rows = rows_of(msg);
     if (rows < 0 || (msg->from && msg->pg_count != m->pg_count) || (msg->has_keys && !keylist_ok(&msg->keys)))
         return -TC_E_BAD_MESSAGE;
-    if (rows && !m->pgs) {
-        if (rows != msg->pg_count)
-            return -TC_E_STALE_MAP; /* a delta on a table that is not here */
-        m->pgs = tc_calloc(msg->pg_count, sizeof(*m->pgs));
-    } else if (m->pgs && msg->pg_count != m->pg_count) {
+    if (rows && !m->pgs && rows != msg->pg_count)
+        return -TC_E_STALE_MAP; /* a delta on a table that is not here */
+    if (m->pgs && msg->pg_count != m->pg_count)
         return -TC_E_BAD_MESSAGE;
-    }
+    r = classes_decode(msg->classes, m->classes, &classes);
+    if (r < 0)
+        return r;
+    classes_free(m->classes);
+    m->classes = classes;
+    if (rows && !m->pgs)
+        m->pgs = tc_calloc(msg->pg_count, sizeof(*m->pgs));
     for (int64_t i = 0; i < rows; i++) {
         uint64_t pg = msg->from ? msg->pg_ids.items[i] : (uint64_t)i;
         uint64_t set = get_le(msg->pg_set_of.p + 2 * i, 2);
@@ -237,6 +245,7 @@ void map_to_msg(const struct map *m, struct wire_arena *a, struct cluster_map *m
     msg->keys = m->keys.list;
     msg->has_snapshots = m->has_snapshots;
     msg->snapshots = m->snapshots;
+    msg->classes = classes_encode(m->classes, 0, a);
     stores_to_msg(m, a, msg);
     if (!m->pgs)
         return;

@@ -50,6 +50,7 @@ struct map {
     bool has_keys; /* false: of a program that knows none */
     struct snapshot_set snapshots; /* owns its list */
     bool has_snapshots;
+    struct classes *classes; /* classes.h; NULL if there has never been a class, and in a client's map */
 };
 
 /* When the metadata is restored, the epoch leaps by so much, or a multiple (PROTOCOL 1.10). */

@@ -10,6 +10,7 @@
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
 #include "common/wire/activity.h"
+#include "common/wire/class_admin.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/damage.h"
@@ -112,6 +113,15 @@ WIRE_DEFINE(member_info, MEMBER_INFO)
 WIRE_DEFINE(store_info, STORE_INFO)
 WIRE_DEFINE(replication, REPLICATION)
 WIRE_DEFINE(replication_req, REPLICATION_REQ)
+WIRE_DEFINE(layout_shape, LAYOUT_SHAPE)
+WIRE_DEFINE(class_info, CLASS_INFO)
+WIRE_DEFINE(layout_table, LAYOUT_TABLE)
+WIRE_DEFINE(node_kind, NODE_KIND)
+WIRE_DEFINE(class_map, CLASS_MAP)
+WIRE_DEFINE(class_req, CLASS_REQ)
+WIRE_DEFINE(cmd_class, CMD_CLASS_FIELDS)
+WIRE_DEFINE(empty_layout, EMPTY_LAYOUT)
+WIRE_DEFINE(cmd_layouts, CMD_LAYOUTS_FIELDS)
 WIRE_DEFINE(secrets_req, SECRETS_REQ)
 WIRE_DEFINE(secret_info, SECRET_INFO)
 WIRE_DEFINE(secrets_res, SECRETS_RES)
@@ -333,6 +343,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_STORE_BEAT, "STORE_BEAT", ANY(store_beat_req), ANY(store_beat_res), NULL, RIGHT_SERVERS},
     {MSG_OWNER_GET, "OWNER_GET", ANY(owner_get_req), ANY(owner_res), NULL, RIGHT_READ},
     {MSG_OWNER_DRAIN, "OWNER_DRAIN", ANY(owner_drain_req), ANY(evict_progress), NULL, RIGHT_WRITE},
+    {MSG_CLASS, "CLASS", ANY(class_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_WRITE, "WRITE", ANY(write_req), ANY(write_res), NULL, RIGHT_WRITE},
     {MSG_READ, "READ", ANY(read_req), ANY(read_res), NULL, RIGHT_READ},
     {MSG_MANIFEST, "MANIFEST", ANY(manifest_req), ANY(manifest_res), NULL, RIGHT_SERVERS},
@@ -392,6 +403,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {CMD_SALVAGE, "CMD_SALVAGE", ANY(cmd_salvage), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLIENT_EVICT, "CMD_CLIENT_EVICT", ANY(client_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_MEMBERS, "CMD_MEMBERS", ANY(cmd_members), NULL, NULL, RIGHT_SERVERS},
+    {CMD_CLASS, "CMD_CLASS", ANY(cmd_class), NULL, NULL, RIGHT_SERVERS},
+    {CMD_LAYOUTS, "CMD_LAYOUTS", ANY(cmd_layouts), NULL, NULL, RIGHT_SERVERS},
     {CMD_CLOCK, "CMD_CLOCK", ANY(clock_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LOAD, "CMD_LOAD", ANY(load_req), NULL, NULL, RIGHT_SERVERS},
     {CMD_LEVEL, "CMD_LEVEL", ANY(cmd_level), NULL, NULL, RIGHT_SERVERS},
@@ -629,6 +642,15 @@ static const struct wire_schema *const schemas[] = {
     ANY(recovery_row),
     ANY(replication),
     ANY(replication_req),
+    ANY(layout_shape),
+    ANY(class_info),
+    ANY(layout_table),
+    ANY(node_kind),
+    ANY(class_map),
+    ANY(class_req),
+    ANY(cmd_class),
+    ANY(empty_layout),
+    ANY(cmd_layouts),
     ANY(salvage_accept_req),
     ANY(survey_cursor),
     ANY(chunk_survey_req),

@@ -1001,7 +1001,8 @@ WIRE_DECLARE(snapshot_set, SNAPSHOT_SET)
     F(u32, names, 17, false) /* enum cluster_names */                                          \
     S(snapshot_set, snapshots, 20, false) /* for servers alone */                              \
     S(replication, target, 21, false) /* during a change; n, w and r are then 0, so that older programs reject the map (PROTOCOL 6.9) */ \
-    F(u64s, survivors, 22, false) /* the live sessions below dead_below, ascending (PROTOCOL 2.4) */
+    F(u64s, survivors, 22, false) /* the live sessions below dead_below, ascending (PROTOCOL 2.4) */ \
+    F(bin, classes, 23, false) /* an encoded class_map (classes.h), for servers alone; empty if there has never been a class */
 WIRE_DECLARE(cluster_map, CLUSTER_MAP)
 
 /* When a change of a name is durable, on mounts that do not say it themselves (PROTOCOL 11). 0 is that of clusters formatted before there
@@ -1331,7 +1332,8 @@ WIRE_DECLARE(status_res, STATUS_RES)
     F(u64, map_epoch, 59, false) /* This and the next two are as in a heartbeat (PROTOCOL 17.7). */ \
     S(backup_info, backup, 60, false)                                                          \
     S(shipped_log, log, 61, false)                                                             \
-    F(boolean, corrupt, 68, false) /* with empty: the node's corrupt files are still in place (PROTOCOL 4.15) */
+    F(boolean, corrupt, 68, false) /* with empty: the node's corrupt files are still in place (PROTOCOL 4.15) */ \
+    F(u32, level, 70, false) /* of the program; absent before 0.4.0 */
 WIRE_DECLARE(store_register_req, STORE_REGISTER_REQ)
 
 /* Why a store is not let in now (PROTOCOL 6.1), with BUSY. It asks again. */
@@ -1439,7 +1441,9 @@ WIRE_DECLARE(stall, STALL)
     F(u64, debt, 71, false) /* the shortage that users' writes have caused (PROTOCOL 6.13) */  \
     F(u64, shortfall, 72, false) /* of a node that refuses writes: what it needs freed */      \
     F(u32, notes, 73, false) /* enum store_notes */                                            \
-    F(str, device, 80, false) F(str, fast_device, 81, false) L(disk_report, disks, 82, false) /* see devices.h */
+    F(str, device, 80, false) F(str, fast_device, 81, false) L(disk_report, disks, 82, false) /* see devices.h */ \
+    F(u32, disk_kind, 83, false) /* enum disk_kind */ \
+    F(u64s, empty_layouts, 84, false) /* the closed layouts in its map of which it has no fragment (PROTOCOL 23.2) */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {
@@ -1486,7 +1490,8 @@ WIRE_DECLARE(store_beat_res, STORE_BEAT_RES)
 
 #define INO_CHECK_REQ(F, S, L)                                                                 \
     F(u64s, inos, 1, true)                                                                     \
-    F(u64, map_epoch, 10, false) /* durable at a store that will delete what the answer allows (PROTOCOL 17.5); 0: not stated */
+    F(u64, map_epoch, 10, false) /* durable at a store that will delete what the answer allows (PROTOCOL 17.5); 0: not stated */ \
+    F(boolean, classes, 11, false) /* Asks for the storage classes too. */
 WIRE_DECLARE(ino_check_req, INO_CHECK_REQ)
 #define INO_TRIM(F, S, L)                                                                      \
     F(u32, at, 1, true) /* which of the inodes asked for */                                    \
@@ -1509,7 +1514,8 @@ WIRE_DECLARE(ino_facts, INO_FACTS) /* what the repair of a chunk needs to know a
     L(ino_trim, trims, 3, false)                                                               \
     L(ino_kept, kept, 4, false)                                                                \
     F(u32, made, 5, false) /* so many snapshots had been made */                               \
-    L(ino_facts, facts, 10, false) /* one item, if the request names a single inode and that is alive */
+    L(ino_facts, facts, 10, false) /* one item, if the request names a single inode and that is alive */ \
+    F(u64s, classes, 11, false) /* of the first inodes, as many as the work budget allows (PROTOCOL 23.5) */
 WIRE_DECLARE(ino_check_res, INO_CHECK_RES)
 
 /* ---- data: anyone -> store -------------------------------------------------------------------------------------- */

@@ -83,6 +83,8 @@ void map_hide_keys(const struct request *q, struct cluster_map *map)
     env_sender(q->s->port, q->peer, &who);
     map->has_keys = map->has_keys && who.kind != SENDER_CLIENT;
     map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
+    if (who.kind == SENDER_CLIENT)
+        map->classes = (struct wire_bin){0};
 }
 
 void keys_map_changed(struct storage_server *s)

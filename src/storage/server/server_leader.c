@@ -526,6 +526,7 @@ static void send_register(struct storage_server *s)
     req.has_snapshots = s->map && s->map->has_snapshots;
     if (req.has_snapshots)
         req.snapshots = s->map->snapshots;
+    req.level = LEVEL_NOW;
     req.map_epoch = s->map ? s->map->epoch : 0;
     req.has_backup = backups_held(s)->n > 0;
     req.backup = backups_held(s)->items[0];

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests and log entries that change storage classes (PROTOCOL 23). They require LEVEL_BOUNDED. */
+#pragma once
+
+#include "common/wire/classes.h"
+
+enum { MSG_CLASS = 64, CMD_CLASS = 221, CMD_LAYOUTS = 222 }; /* of enum msg_type */
+
+enum class_op {
+    CLASS_ADD = 1,    /* EXIST: the name is taken by a class with other settings. */
+    CLASS_EDIT = 2,   /* Replaces all settings. The default class has only shape.disks. */
+    CLASS_REMOVE = 3, /* Its directories pass to the class `into`. */
+    CLASS_SET = 4,    /* Gives the class to the directory `ino`. Without a name, that inherits its class again. */
+};
+
+/*
+ * Errors: OPNOTSUPP unless the leader was started for a test, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot hold
+ * the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
+ */
+#define CLASS_REQ(F, S, L) \
+    F(u32, op, 1, true) \
+    F(str, name, 2, false) \
+    S(layout_shape, shape, 3, false) \
+    F(u64, after_s, 4, false) \
+    F(str, into, 5, false) \
+    F(ino, ino, 6, false)
+WIRE_DECLARE(class_req, CLASS_REQ)
+
+#define CMD_CLASS_FIELDS(F, S, L) \
+    S(class_req, req, 1, true) \
+    F(u64s, holders, 2, false)    /* the table of a new layout, with k + m nodes for each group */ \
+    L(node_kind, kinds, 3, false) /* on which that table is based */
+WIRE_DECLARE(cmd_class, CMD_CLASS_FIELDS)
+
+#define EMPTY_LAYOUT(F, S, L) \
+    F(u64, id, 1, true) \
+    F(u64, changed, 2, true) /* It is removed only if it has not changed since this map epoch. */
+WIRE_DECLARE(empty_layout, EMPTY_LAYOUT)
+
+/* What the leader has learnt from heartbeats. */
+#define CMD_LAYOUTS_FIELDS(F, S, L) \
+    L(node_kind, kinds, 1, false) \
+    L(empty_layout, empty, 2, false)
+WIRE_DECLARE(cmd_layouts, CMD_LAYOUTS_FIELDS)
