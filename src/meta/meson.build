@@ -53,6 +53,8 @@ meta_fsm_sources = files(
   'quota/fsm_quota_credit.c',
   'quota/fsm_usage.c',
   'quota/fsm_usage_check.c',
+  'class/fsm_class.c',
+  'class/fsm_class_rows.c',
   'owners/fsm_owner_fence.c',
   'owners/fsm_owners.c',
   'retention/fsm_locked_file.c',

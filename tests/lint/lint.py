@@ -39,7 +39,7 @@ PRIVATE = re.compile(r'_(int|internal|impl)\.h$')
 # Repair is work of the storage server, on its state.
 PRIVATE_TOO = {'src/storage/repair': {'storage/server/server_int.h'}, 'src/client/takeover': {'client/link/link_internal.h'}}
 # Each feature of the metadata server extends both the state machine and the server.
-for feature in 'clone', 'events', 'keys', 'owners', 'quota', 'retention', 'snapshot', 'trash', 'versions':
+for feature in 'class', 'clone', 'events', 'keys', 'owners', 'quota', 'retention', 'snapshot', 'trash', 'versions':
     PRIVATE_TOO['src/meta/' + feature] = {'meta/fsm/fsm_int.h', 'meta/server/server_internal.h'}
 # These folders hold one subject of the metadata server each, and work on its state.
 for subject in 'backup', 'clients', 'jobs', 'nodes', 'sharing', 'status':

@@ -3,6 +3,7 @@
  * Applying an entry: decode, exactly once, operate, one batch (fsm.h, fsm_int.h).
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_evict.h"
 
 #include "common/base/steps.h"
@@ -304,6 +305,8 @@ static int op_level(struct fsm *f, const struct cmd_level *cmd)
     X(CMD_ABANDON_NODES,  abandon_nodes,      op_abandon_nodes) \
     X(CMD_SALVAGE,        cmd_salvage,        op_salvage) \
     X(CMD_REPLICATION,    replication_req,    op_replication) \
+    X(CMD_CLASS,          cmd_class,          op_class) \
+    X(CMD_LAYOUTS,        cmd_layouts,        op_layouts) \
     X(CMD_STORE_ADMIN,    node_admin_req,     op_store_admin) \
     X(CMD_LOAD,           load_req,           op_load) \
     X(CMD_LEVEL,          cmd_level,          op_level) \

@@ -21,7 +21,7 @@
 #pragma once
 
 #include "common/store/kv.h"
-#include "common/wire/schema.h"
+#include "common/wire/groups.h"
 
 #define FSM_SESSION_TTL_MS 10000u /* unless SESSION_OPEN's command.expected names another */
 #define FSM_SEQ_WINDOW 256u /* kept replies per session: watermark < seq <= watermark + window */
@@ -373,6 +373,9 @@ uint64_t fsm_bump_ino(struct fsm *f);
 /* The map as a delta from @have (0: whole). have == fsm_map_epoch(): epoch alone. Memory from @a.
  */
 void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map);
+/* The placement table and the layouts, valid until the next entry. */
+struct groups fsm_groups(const struct fsm *f);
+bool fsm_store_holds_groups(const struct fsm *f, uint64_t store);
 
 struct fsm_store {
     uint64_t store;
@@ -395,7 +398,6 @@ const struct fsm_store *fsm_stores(const struct fsm *f, uint32_t *ret_n);
 const struct fsm_store *fsm_store(const struct fsm *f, uint64_t store); /* NULL: unknown */
 /* One placement group (map.h). Borrowed until the next fsm_apply(); NULL: no table, or no such
  * group. */
-struct map_pg;
 const struct map_pg *fsm_pg(const struct fsm *f, uint32_t pg);
 
 /* ---- work lists of the leader ---------------------------------------------------------------- */

@@ -3,9 +3,9 @@
  * Keeps the cost of a walk towards the root independent of the depth of the tree. Nearly every operation asks which quota or retention
  * applies to a directory, or whether it is in the trash, and most of its ancestors have nothing to contribute to the answer.
  *
- * A directory is *plain* if it has a name in its parent, is counted there (PROTOCOL 15.1), has no quota, retention or snapshots of its own,
- * is not the top of a protected tree, has never had an owner, and has never moved while a snapshot saw it. dir_skip() passes over a run of
- * plain directories, and leaves a shortcut to the end of the run in each of their cached inodes.
+ * A directory is *plain* if it has a name in its parent, is counted there (PROTOCOL 15.1), has no quota, retention, storage class or
+ * snapshots of its own, is not the top of a protected tree, has never had an owner, and has never moved while a snapshot saw it. dir_skip()
+ * passes over a run of plain directories, and leaves a shortcut to the end of the run in each of their cached inodes.
  *
  * Shortcuts are not replicated and never change a result. One becomes wrong only if a directory that it passes over stops being plain,
  * which includes every move, and dir_skips_end() must be called then. If the directory at its end becomes plain, the walk just continues.
@@ -17,7 +17,7 @@ bool dir_is_plain(struct fsm *f, const struct inode *dir)
 {
     return dir && S_ISDIR(dir->mode) && dir->home && dir->home == dir->parent && dir->nlink && !dir->trash.names && !dir->moved &&
            !ino_is_view(dir->ino) && !quota_limits_of(f, dir->ino) && !trash_own_retention(f, dir->ino, &(uint64_t){0}) &&
-           !fsm_has_snapshots(f, dir->ino) && !dir->versioning && !dir->lock && !dir->owner_serial;
+           !fsm_has_snapshots(f, dir->ino) && !dir->versioning && !dir->lock && !dir->owner_serial && !dir->class_id;
 }
 
 static struct inode *next_above(struct fsm *f, const struct inode *dir, uint64_t stop)

@@ -6,6 +6,7 @@
  * changed last, so a delta from any earlier epoch can be made without keeping deltas.
  */
 #include "meta/fsm/fsm_int.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_salvage.h"
 
 #include "common/base/work.h"
@@ -35,6 +36,7 @@ void map_finish(struct fsm *f)
         return;
     f->map_dirty = false;
     pg_pages_flush(f);
+    classes_flush(f);
     f->dead_below = MAX(bounded ? f->dead_below : 0, f->live ? f->live->id : f->next_session);
     for (uint32_t i = 0; i < f->n_dead; i++) {
         if (f->dead[i].session < f->dead_below && (!bounded || work_left(&budget)) && !fsm_session_live(f, f->dead[i].session)) {
@@ -168,6 +170,7 @@ void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_
     ret_map->keys = *fsm_keys(f); /* until the next entry */
     map_stores(f, a, ret_map);
     snapshots_to_map(f, a, ret_map);
+    ret_map->classes = classes_encode(f->classes, have, a);
     if (f->pgs)
         map_groups(f, have, a, ret_map);
 }
@@ -336,7 +339,9 @@ int cluster_load(struct fsm *f)
     if (r == 0)
         r = genesis_take(f, value_slice(&v));
     kv_value_free(&v);
-    return r < 0 ? r : cluster_load_rows(f);
+    if (r == 0)
+        r = cluster_load_rows(f);
+    return r < 0 || f->loading ? r : classes_load(f); /* During a load, some of their rows may be missing. */
 }
 
 int cluster_load_rows(struct fsm *f)
@@ -365,6 +370,7 @@ void cluster_unload(struct fsm *f)
     members_unload(f);
     free(f->stores);
     free(f->pgs);
+    f->classes = classes_free(f->classes);
     free(f->pg_changed);
     free(f->pg_page_dirty);
     free(f->dead);

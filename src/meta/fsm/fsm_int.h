@@ -75,6 +75,7 @@ enum fsm_table {
     TAB_VERSIONS = 0x7f, /* protected trees and their versions (versions/version_rows.h) */
     TAB_RETENTION = 0x80, /* locked files */
     TAB_OWNERS = 0x81, /* 0, directory: its record; client, directory: the client holds it */
+    TAB_CLASS = 0x82, /* storage classes and layouts (class/fsm_class_rows.c) */
     TAB_END,           /* behind the last */
 };
 
@@ -150,7 +151,8 @@ struct dir_shortcut {
     X(15, may_have_links) /* a versioned directory: it may contain files that are counted elsewhere */ \
     X(16, owner)          /* a directory: the client that has claimed it (owners/fsm_owners.c) */ \
     X(17, owner_serial)   /* the change number of its record, if it has ever had an owner */ \
-    X(18, deleted_in)     /* the nearest such directory above the name that it lost last */
+    X(18, deleted_in)     /* the nearest such directory above the name that it lost last */ \
+    X(19, class_id)       /* the storage class that a directory was given */
 #define INODE_EXTENSION_MEMBER(tag, member) uint64_t member;
 
 struct inode {
@@ -308,6 +310,8 @@ struct fsm {
 
     /* the features (feature.h) */
     struct keylist *keys;
+    struct classes *classes;
+    bool classes_dirty;
     struct quota_state *quota;
     struct trash_state *trash;
     struct retention_state *retention;
@@ -612,6 +616,8 @@ void store_save(struct fsm *f, const struct fsm_store *st);
 void stores_take(struct fsm *f, const struct map *m); /* stores and groups as in @m, which has a table. The caller saves them */
 void pg_table_new(struct fsm *f);
 void pg_save(struct fsm *f, uint32_t i);
+/* Replaces the placement or holder group @id, and saves it. This may be called inside FOR_EACH_GROUP(). */
+void group_put(struct fsm *f, uint64_t id, const struct map_pg *group);
 void pg_pages_flush(struct fsm *f); /* at the end of an entry that has changed the map */
 bool store_decode(struct fsm_store *st, struct slice row);
 int pg_row_load(struct fsm *f, uint64_t id, struct slice value);

@@ -7,6 +7,7 @@
  * Rows of the log itself (`a`), of genesis and members, and garbage (whose ids the stores have passed) are not loaded as such.
  * Snapshots (`h`, `j`, `z`) are loaded only on request, and then leap as they do in op_recover() (PROTOCOL 17.5).
  */
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
@@ -15,7 +16,8 @@
 
 static bool table_is_loaded(uint8_t table)
 {
-    return (table && strchr("bdefiknopqrstuvwx{|}", table)) || table == TAB_VERSIONS || table == TAB_RETENTION || table == TAB_OWNERS;
+    return (table && strchr("bdefiknopqrstuvwx{|}", table)) || table == TAB_VERSIONS || table == TAB_RETENTION || table == TAB_OWNERS ||
+           table == TAB_CLASS;
 }
 
 static bool table_is_of_snapshots(uint8_t table)
@@ -136,6 +138,8 @@ static int load_end(struct fsm *f, const struct load_req *req)
         expiry_account(f, old.clock, 0);
     if (r == 0)
         r = cluster_load_rows(f);
+    if (r == 0)
+        r = classes_load(f);
     if (r == 0)
         r = session_load(f);
     if (r == 0)

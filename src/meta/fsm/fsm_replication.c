@@ -7,6 +7,7 @@
  */
 #include "meta/fsm/fsm_replication.h"
 
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
 
 static struct replication of_genesis(const struct genesis *g)
@@ -98,7 +99,7 @@ void narrowing_forget(struct fsm *f)
 
 int op_replication(struct fsm *f, const struct replication_req *cmd)
 {
-    if (fsm_level(f) < LEVEL_REPLICATION || !replication_valid(cmd->to) || cmd->dry_run)
+    if (fsm_level(f) < LEVEL_REPLICATION || !replication_valid(cmd->to) || cmd->dry_run || fsm_layout_exceeding(f, cmd->to.n))
         return -TC_E_INVAL;
     replication_set(f, cmd->to);
     return 0;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/test_rules.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 
@@ -99,10 +100,10 @@ static bool set_has(const uint64_t *set, uint32_t n, uint64_t store)
     return false;
 }
 
-static bool store_named(const struct fsm *f, uint64_t id)
+bool fsm_store_holds_groups(const struct fsm *f, uint64_t store)
 {
-    for (uint32_t pg = 0; f->pgs && pg < f->genesis.pg_count; pg++) {
-        if (set_has(f->pgs[pg].voters, f->pgs[pg].n, id) || set_has(f->pgs[pg].next, f->pgs[pg].n_next, id))
+    FOR_EACH_GROUP(it, fsm_groups(f)) {
+        if (map_is_voter(it.group, store))
             return true;
     }
     return false;
@@ -114,7 +115,7 @@ void stores_prune(struct fsm *f)
     for (uint32_t i = f->n_stores; i-- > 0;) {
         uint64_t id = f->stores[i].store;
 
-        if (f->stores[i].state != STORE_REPLACED || store_named(f, id))
+        if (f->stores[i].state != STORE_REPLACED || fsm_store_holds_groups(f, id))
             continue;
         row_del(f, key_u64(TAB_STORE, id));
         memmove(&f->stores[i], &f->stores[i + 1], (f->n_stores - i - 1) * sizeof(*f->stores));
@@ -134,6 +135,23 @@ const struct map_pg *fsm_pg(const struct fsm *f, uint32_t pg)
     return f->pgs && pg < f->genesis.pg_count ? &f->pgs[pg] : NULL;
 }
 
+struct groups fsm_groups(const struct fsm *f)
+{
+    return (struct groups){f->pgs, f->pgs ? f->genesis.pg_count : 0, f->classes};
+}
+
+void group_put(struct fsm *f, uint64_t id, const struct map_pg *group)
+{
+    ASSERT(groups_find(fsm_groups(f), id));
+    if (group_layout(id)) {
+        ASSERT(holders_keep_positions(group, group->n_next ? group->next : group->voters, group->n_next ? group->n_next : group->n));
+        layout_change(f, group_layout(id))->groups[group_number(id)] = *group;
+    } else {
+        f->pgs[id] = *group;
+        pg_save(f, (uint32_t)id);
+    }
+}
+
 static bool all_in(const uint64_t *a, uint32_t n_a, const uint64_t *b, uint32_t n_b)
 {
     uint32_t same = 0;
@@ -148,8 +166,8 @@ static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
 {
     old->state = STORE_REPLACED;
     store_save(f, old);
-    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++) {
-        struct map_pg *pg = &f->pgs[i];
+    FOR_EACH_GROUP(it, fsm_groups(f)) {
+        struct map_pg moved = *it.group, *pg = &moved;
         uint8_t n = pg->n_next ? pg->n_next : pg->n;
         const uint64_t *base = pg->n_next ? pg->next : pg->voters;
 
@@ -160,12 +178,13 @@ static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
         if (!pg->n_next)
             pg->next_quorums = pg->quorums;
         pg->n_next = n;
-        if (n == pg->n && !map_pg_converts(pg) && all_in(pg->next, n, pg->voters, n)) {
+        if ((n == pg->n && !map_pg_converts(pg) && all_in(pg->next, n, pg->voters, n)) ||
+            (it.layout && !holders_keep_positions(pg, pg->next, n))) { /* A holder that returns has a position already. */
             memset(pg->next, 0, sizeof(pg->next));
             pg->n_next = 0;
         }
         pg->epoch++;
-        pg_save(f, i);
+        group_put(f, it.id, pg);
     }
 }
 
@@ -218,6 +237,8 @@ static int register_check(const struct fsm *f, const struct store_register_req *
         return -TC_E_WRONG_CLUSTER;
     if (st && st->node != req->node)
         return -TC_E_CONFIG;
+    if (f->classes && req->level < LEVEL_BOUNDED) /* It would drop the layouts from its map. */
+        return -TC_E_VERSION;
     return !st && f->n_stores >= STORES_MAX ? -TC_E_LIMIT : 0;
 }
 
@@ -340,14 +361,16 @@ int op_store_state(struct fsm *f, const struct store_info *cmd)
 
 /* ---- what operators want ---------------------------------------------------------------------- */
 
-/* Stores that may hold copies for good, but for @but. */
-static uint32_t stores_lasting(const struct fsm *f, const struct fsm_store *but)
+/* Whether the nodes that may hold data for good are enough without @leaving. */
+static bool others_suffice(const struct fsm *f, const struct fsm_store *leaving)
 {
-    uint32_t n = 0;
+    uint32_t others[DISK_KINDS] = {0};
 
-    for (uint32_t i = 0; i < f->n_stores; i++)
-        n += &f->stores[i] != but && f->stores[i].state != STORE_REPLACED && f->stores[i].admin != STORE_DRAIN;
-    return n;
+    for (const struct fsm_store *st = f->stores; st < f->stores + f->n_stores; st++) {
+        if (st != leaving && st->state != STORE_REPLACED && st->admin != STORE_DRAIN)
+            fsm_count_kind(f, st->store, others);
+    }
+    return fsm_tables_fit_without(f, leaving->store, others);
 }
 
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
@@ -362,10 +385,10 @@ int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)
         return -TC_E_NOENT;
     if (cmd->admin > STORE_REMOVE)
         return -TC_E_INVAL;
-    if ((cmd->admin == STORE_DRAIN || cmd->admin == STORE_REMOVE) && stores_lasting(f, st) < f->genesis.n)
+    if ((cmd->admin == STORE_DRAIN || cmd->admin == STORE_REMOVE) && !others_suffice(f, st))
         return -TC_E_QUORUM_LOST;
     if (cmd->admin == STORE_REMOVE) {
-        if (store_named(f, st->store))
+        if (fsm_store_holds_groups(f, st->store))
             return -TC_E_BUSY;
         st->state = STORE_REPLACED;
         map_touch(f);
@@ -407,14 +430,16 @@ static bool move_narrows(const struct fsm *f, const struct map_pg *pg, const str
 }
 
 /* The moves of PROTOCOL 6.3: begin or change a transition, call it off, or end it. */
-static bool move_allowed(const struct fsm *f, const struct map_pg *pg, const struct pg_move *m)
+static bool move_allowed(const struct fsm *f, const struct map_pg *pg, const struct pg_move *m, bool holders)
 {
+    if (holders && m->next.n)
+        return set_equal(&m->voters, pg->voters, pg->n) && holders_keep_positions(pg, m->next.items, m->next.n);
     if (set_equal(&m->voters, pg->voters, pg->n))
         return m->next.n == 0 || fsm_may_move_to(f, pg, m->next.n) || move_narrows(f, pg, m);
     return m->next.n == 0 && pg->n_next > 0 && set_equal(&m->voters, pg->next, pg->n_next);
 }
 
-static void pg_set_to(const struct fsm *f, struct map_pg *pg, const struct pg_move *m, bool completes)
+static void quorums_move(const struct fsm *f, struct map_pg *pg, const struct pg_move *m, bool completes)
 {
     if (!pg->n)
         pg->quorums = fsm_replication(f);
@@ -423,6 +448,10 @@ static void pg_set_to(const struct fsm *f, struct map_pg *pg, const struct pg_mo
     pg->next_quorums = fsm_replication(f);
     if (move_narrows(f, pg, m))
         pg->next_quorums.r = m->next.n - pg->next_quorums.w + 1;
+}
+
+static void members_move(struct map_pg *pg, const struct pg_move *m)
+{
     pg->n = (uint8_t)m->voters.n;
     pg->n_next = (uint8_t)m->next.n;
     memset(pg->voters, 0, sizeof(pg->voters));
@@ -460,18 +489,22 @@ static int table_make(struct fsm *f, const struct cmd_pg_update *cmd)
 static void move_apply(struct fsm *f, const struct pg_move *m, bool first, bool completes)
 {
     for (uint32_t j = 0; j < m->pgs.n; j++) {
-        uint64_t i = m->pgs.items[j];
+        const uint64_t id = m->pgs.items[j];
+        const struct map_pg *pg = groups_find(fsm_groups(f), id);
+        const bool holders = group_layout(id) != 0;
+        struct map_pg moved;
 
-        if (i >= f->genesis.pg_count)
+        if (!pg || (first && pg->n))
             continue;
         if (!first &&
-            (!move_allowed(f, &f->pgs[i], m) ||
-             (m->expected.n && (j >= m->expected.n || (m->expected.items[j] != f->pgs[i].epoch && TC_RULE(MOVE_EPOCH))))))
+            (!move_allowed(f, pg, m, holders) ||
+             (m->expected.n && (j >= m->expected.n || (m->expected.items[j] != pg->epoch && TC_RULE(MOVE_EPOCH))))))
             continue;
-        if (first && f->pgs[i].n)
-            continue;
-        pg_set_to(f, &f->pgs[i], m, completes);
-        pg_save(f, (uint32_t)i);
+        moved = *pg;
+        if (!holders)
+            quorums_move(f, &moved, m, completes);
+        members_move(&moved, m);
+        group_put(f, id, &moved);
     }
 }
 

@@ -90,6 +90,8 @@ struct placement_task {
     const uint8_t *outdated; /* per group: PLACEMENT_C1_OUTDATED and PLACEMENT_C2_OUTDATED; may be NULL */
     uint32_t moving_max;    /* groups that nothing endangers move so many at once */
     bool spread;            /* an undersized group grows only into zones that it does not use yet */
+    uint32_t parity;        /* m if these are the holder groups of a layout, whose members keep their positions; otherwise 0 */
+    uint64_t layout;        /* for the caller */
 };
 
 struct placement_move {

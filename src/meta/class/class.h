@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Storage classes and their layouts on the metadata servers (PROTOCOL 23). The state is a struct classes (common/wire/classes.h), which
+ * exists from the first class command on. Holder groups move by the same entries as placement groups (fsm_stores.c).
+ */
+#pragma once
+
+#include "common/wire/class_admin.h"
+#include "meta/feature.h"
+
+/* ---- fsm_class_rows.c ---- */
+
+/* NULL if there has never been a class. It is valid until the next entry. */
+const struct classes *fsm_classes(const struct fsm *f);
+/* These return the state for a change, which is saved at the end of the entry. */
+struct classes *classes_change(struct fsm *f);
+struct layout *layout_change(struct fsm *f, uint64_t id);
+void layout_remove(struct fsm *f, uint64_t id);
+void classes_flush(struct fsm *f);
+TC_MUST_CHECK int classes_load(struct fsm *f);
+/* Records the class that takes the place of a removed one, in the directories that still name it. */
+void class_forward(struct fsm *f, uint64_t removed, uint64_t into);
+/* Follows those records to a class that exists, which may be CLASS_DEFAULT. */
+uint64_t class_resolve(struct fsm *f, uint64_t id);
+
+/* ---- fsm_class.c ---- */
+
+/* Returns the error with which the entry would fail whatever the nodes are, or 1 if it needs a new layout, and otherwise 0. */
+int fsm_class_check(const struct fsm *f, const struct class_req *req);
+int op_class(struct fsm *f, const struct cmd_class *cmd);
+int op_layouts(struct fsm *f, const struct cmd_layouts *cmd);
+/* Returns a layout that has as many parity fragments as @replicas or more, or NULL. */
+const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas);
+/*
+ * Whether every table that may use the node @store has enough others. @others counts them by their kind, and its element DISK_ANY counts
+ * all of them.
+ */
+bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS]);
+void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KINDS]);
+/* The class of a file or directory, which it inherits through its home. */
+uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
+

@@ -1,0 +1,273 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The entries that add, edit, assign and remove storage classes (PROTOCOL 23.2 and 23.5).
+ *
+ *   add or edit ──► open layout ── edit or remove ──► closed layout ── all nodes report it empty ──► removed
+ */
+#include "meta/class/class.h"
+#include "meta/fsm/fsm_int.h"
+#include "meta/fsm/fsm_recovery.h"
+#include "meta/fsm/fsm_replication.h"
+
+/* Returns the number of the class with that name, or 0. */
+static uint64_t class_number(const struct fsm *f, struct wire_str name)
+{
+    const struct storage_class *c = class_by_name(f->classes, name);
+
+    if (name.n == strlen(CLASS_DEFAULT_NAME) && memcmp(name.p, CLASS_DEFAULT_NAME, name.n) == 0)
+        return CLASS_DEFAULT;
+    return c ? c->id : 0;
+}
+
+static bool has_shape(const struct fsm *f, uint64_t class_id, struct layout_shape shape)
+{
+    const struct layout *l = layout_of_class(f->classes, class_id);
+
+    return l && l->shape.k == shape.k && l->shape.m == shape.m && l->shape.disks == shape.disks;
+}
+
+static int new_layout_check(const struct fsm *f, struct layout_shape shape)
+{
+    if (!shape_valid(shape) || shape.m >= MIN(f->genesis.n, fsm_fewest_replicas(f)))
+        return -TC_E_INVAL;
+    return layout_count(f->classes) == LAYOUTS_MAX ? -TC_E_LIMIT : 1;
+}
+
+int fsm_class_check(const struct fsm *f, const struct class_req *req)
+{
+    const uint64_t id = class_number(f, req->name), into = class_number(f, req->into);
+
+    if (!fsm_has_table(f))
+        return -TC_E_AGAIN;
+    switch (req->op) {
+    case CLASS_ADD:
+        if (id)
+            return has_shape(f, id, req->shape) && class_by_id(f->classes, id)->after_s == req->after_s ? 0 : -TC_E_EXIST;
+        if (!class_name_valid(req->name))
+            return -TC_E_INVAL;
+        return f->classes && f->classes->n == CLASSES_MAX ? -TC_E_LIMIT : new_layout_check(f, req->shape);
+    case CLASS_EDIT:
+        if (id == CLASS_DEFAULT)
+            return req->shape.k || req->shape.m || req->after_s || req->shape.disks >= DISK_KINDS ? -TC_E_INVAL : 0;
+        return !id ? -TC_E_NOENT : has_shape(f, id, req->shape) ? 0 : new_layout_check(f, req->shape);
+    case CLASS_REMOVE:
+        return !id || !into ? -TC_E_NOENT : id == CLASS_DEFAULT || id == into ? -TC_E_INVAL : 0;
+    case CLASS_SET:
+        return req->name.n && !id ? -TC_E_NOENT : 0;
+    default:
+        return -TC_E_INVAL;
+    }
+}
+
+/* ---- Disk kinds ---- */
+
+static void kinds_record(struct fsm *f, const struct node_kind *kinds, uint32_t n)
+{
+    for (const struct node_kind *k = kinds; n > 0; k++, n--) {
+        struct classes *c;
+        uint32_t at;
+
+        if (!store_find(f, k->store) || k->kind >= DISK_KINDS || classes_kind_of(f->classes, k->store) == k->kind)
+            continue;
+        c = classes_change(f);
+        at = LOWER_BOUND(i, c->n_kinds, c->kinds[i].store < k->store);
+        if (at == c->n_kinds || c->kinds[at].store != k->store) {
+            c->kinds = tc_realloc(c->kinds, (c->n_kinds + 1) * sizeof(*c->kinds));
+            memmove(&c->kinds[at + 1], &c->kinds[at], (c->n_kinds++ - at) * sizeof(*c->kinds));
+        }
+        c->kinds[at] = *k;
+    }
+}
+
+void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KINDS])
+{
+    const enum disk_kind kind = classes_kind_of(f->classes, store);
+
+    counts[DISK_ANY]++;
+    counts[kind] += kind != DISK_ANY;
+}
+
+bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS])
+{
+    const struct classes *c = f->classes;
+    const enum disk_kind kind = classes_kind_of(c, store);
+
+    if (c && disk_kind_fits(kind, c->default_disks) && others[c->default_disks] < f->genesis.n)
+        return false;
+    for (uint32_t i = 0; i < layout_count(c); i++) {
+        const struct layout_shape shape = c->layouts[i].shape;
+
+        if (others[disk_kind_fits(kind, shape.disks) ? shape.disks : DISK_ANY] < shape_width(shape))
+            return false;
+    }
+    return others[DISK_ANY] >= f->genesis.n;
+}
+
+/* ---- Layouts ---- */
+
+const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas)
+{
+    for (uint32_t i = 0; i < layout_count(f->classes); i++) {
+        if (f->classes->layouts[i].shape.m >= replicas)
+            return &f->classes->layouts[i];
+    }
+    return NULL;
+}
+
+/* Makes the first table from the entry. AGAIN: the cluster has changed since that was planned. */
+static int layout_make(const struct fsm *f, const struct cmd_class *cmd, struct layout *ret)
+{
+    const uint32_t width = shape_width(cmd->req.shape);
+    struct layout l = {.shape = cmd->req.shape, .n_groups = MIN(f->genesis.pg_count, (uint32_t)LAYOUT_GROUPS_MAX)};
+
+    if (cmd->holders.n != l.n_groups * width)
+        return -TC_E_AGAIN;
+    for (uint32_t i = 0; i < cmd->holders.n; i++) {
+        const struct fsm_store *st = store_find(f, cmd->holders.items[i]);
+
+        if (!st || st->state == STORE_REPLACED || st->admin == STORE_DRAIN)
+            return -TC_E_AGAIN;
+    }
+    l.groups = tc_calloc(l.n_groups, sizeof(*l.groups));
+    for (uint32_t i = 0; i < l.n_groups; i++) {
+        struct map_pg *g = &l.groups[i];
+
+        *g = (struct map_pg){.epoch = 1, .n = (uint8_t)width, .quorums = shape_quorums(l.shape), .next_quorums = shape_quorums(l.shape)};
+        memcpy(g->voters, cmd->holders.items + (size_t)i * width, width * sizeof(*g->voters));
+        if (!holders_keep_positions(g, g->voters, width)) {
+            free(l.groups);
+            return -TC_E_INVAL;
+        }
+    }
+    *ret = l;
+    return 0;
+}
+
+static void layout_open(struct fsm *f, uint64_t class_id, struct layout l)
+{
+    struct classes *c = classes_change(f);
+
+    ASSERT(c->n_layouts < LAYOUTS_MAX && (!c->n_layouts || c->layouts[c->n_layouts - 1].id < f->map_epoch));
+    l.id = l.changed = f->map_epoch;
+    l.class_id = class_id;
+    c->layouts[c->n_layouts++] = l;
+}
+
+/* The new epochs fence the encoders that still take the layout for open. */
+static void layout_close(struct fsm *f, uint64_t class_id)
+{
+    struct layout *l = layout_change(f, layout_of_class(f->classes, class_id)->id);
+
+    l->closed = true;
+    for (uint32_t i = 0; i < l->n_groups; i++)
+        l->groups[i].epoch++;
+}
+
+int op_layouts(struct fsm *f, const struct cmd_layouts *cmd)
+{
+    if (!f->classes)
+        return -TC_E_INVAL;
+    kinds_record(f, cmd->kinds.items, cmd->kinds.n);
+    for (uint32_t i = 0; i < cmd->empty.n; i++) {
+        const struct layout *l = layout_by_id(f->classes, cmd->empty.items[i].id);
+
+        if (l && l->closed && l->changed == cmd->empty.items[i].changed && !f->classes->paused)
+            layout_remove(f, l->id);
+    }
+    if (f->classes_dirty)
+        stores_prune(f);
+    return 0;
+}
+
+/* ---- Classes ---- */
+
+static struct storage_class *class_change(struct fsm *f, uint64_t id)
+{
+    return (struct storage_class *)class_by_id(classes_change(f), id);
+}
+
+static uint64_t class_insert(struct fsm *f, struct wire_str name)
+{
+    struct classes *c = classes_change(f);
+    struct storage_class *added = &c->items[c->n++];
+
+    ASSERT(c->n <= CLASSES_MAX && f->map_epoch > CLASS_DEFAULT);
+    *added = (struct storage_class){.id = f->map_epoch};
+    memcpy(added->name, name.p, name.n);
+    return added->id;
+}
+
+/* Adds the class if @id is 0, and otherwise edits it. */
+static int class_define(struct fsm *f, uint64_t id, const struct cmd_class *cmd, bool new_layout)
+{
+    if (new_layout) {
+        struct layout l;
+        int r = layout_make(f, cmd, &l);
+
+        if (r < 0)
+            return r;
+        if (id)
+            layout_close(f, id);
+        else
+            id = class_insert(f, cmd->req.name);
+        layout_open(f, id, l);
+    }
+    if (id == CLASS_DEFAULT)
+        classes_change(f)->default_disks = cmd->req.shape.disks;
+    else
+        class_change(f, id)->after_s = cmd->req.after_s;
+    kinds_record(f, cmd->kinds.items, cmd->kinds.n);
+    return 0;
+}
+
+static int class_remove(struct fsm *f, uint64_t id, uint64_t into)
+{
+    struct storage_class *c = class_change(f, id);
+    const struct storage_class *last = &f->classes->items[--f->classes->n];
+
+    memmove(c, c + 1, (size_t)(last - c) * sizeof(*c));
+    layout_close(f, id);
+    class_forward(f, id, into);
+    return 0;
+}
+
+/* Clients do not see a directory's class, so this changes nothing that they may have cached. */
+static int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
+{
+    struct inode *dir = ino_is_view(ino) ? NULL : fsm_inode_get(f, ino);
+
+    if (!dir || !dir->nlink)
+        return ino_is_view(ino) ? -TC_E_ROFS : -TC_E_NOENT;
+    if (!S_ISDIR(dir->mode))
+        return -TC_E_NOTDIR;
+    dir_skips_end(f, dir);
+    dir->class_id = id;
+    inode_dirty(f, dir);
+    return 0;
+}
+
+int op_class(struct fsm *f, const struct cmd_class *cmd)
+{
+    const uint64_t id = class_number(f, cmd->req.name);
+    const int r = fsm_level(f) < LEVEL_BOUNDED ? -TC_E_VERSION : fsm_class_check(f, &cmd->req);
+
+    if (r < 0)
+        return r;
+    if (cmd->req.op == CLASS_SET)
+        return class_assign(f, cmd->req.ino, id);
+    if (cmd->req.op == CLASS_REMOVE)
+        return class_remove(f, id, class_number(f, cmd->req.into));
+    return class_define(f, id, cmd, r > 0);
+}
+
+uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
+{
+    struct inode room;
+    const struct inode *at = f->classes && !ino_is_view(ino) ? inode_peek(f, ino, &room) : NULL;
+
+    while (at && !at->class_id && at->home && at->ino != INO_ROOT)
+        at = dir_skip(f, fsm_inode_get(f, at->home), 0);
+    if (!at || !at->class_id)
+        at = fsm_inode_get(f, INO_ROOT);
+    return class_resolve(f, at ? at->class_id : 0);
+}
