@@ -9,6 +9,7 @@
 #include "common/wire/clock.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
+#include "sim/classes.h"
 #include "sim/keyring.h"
 
 struct operator {
@@ -16,6 +17,8 @@ struct operator {
     struct env *env;
     struct net_port *ports[MEMBERS_MAX];
     uint64_t id;
+    uint64_t class_first_id; /* of the requests of the latest class command */
+    int class_status;
     struct eviction {
         uint64_t first_id; /* Replies to earlier requests belong to another eviction. */
         bool recorded;
@@ -26,7 +29,8 @@ struct operator {
 
 static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *payload)
 {
-    struct eviction *e = &((struct operator *)arg)->eviction;
+    struct operator *o = arg;
+    struct eviction *e = &o->eviction;
     struct wire_arena arena = {0};
     struct wire_header h;
     struct slice body;
@@ -37,6 +41,8 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
     if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0 || h.id < e->first_id)
         return;
     status = tc_error_from_wire(h.status);
+    if (h.type == MSG_CLASS && h.id >= o->class_first_id && o->class_status == -TC_E_AGAIN && status != -TC_E_NOT_LEADER)
+        o->class_status = status;
     if (h.type == MSG_CLIENT_EVICT && status == 0)
         e->recorded = true;
     else if (h.type == MSG_CLIENT_EVICT && (status == -TC_E_NOENT || status == -TC_E_BUSY))
@@ -112,6 +118,24 @@ void cluster_say_abandon(struct cluster *c, struct wire_u64s stores)
 void cluster_say_replication(struct cluster *c, struct replication to)
 {
     say(c, MSG_REPLICATION, &(struct replication_req){.to = to, .has_to = true});
+}
+
+void cluster_say_class(struct cluster *c, const struct class_req *req)
+{
+    say(c, MSG_CLASS, req);
+}
+
+int cluster_class(struct cluster *c, const struct class_req *req)
+{
+    if (!c->operator)
+        c->operator = operator_new(c);
+    c->operator->class_first_id = c->operator->id + 1;
+    c->operator->class_status = -TC_E_AGAIN;
+    for (unsigned i = 0; i < 100 && c->operator->class_status == -TC_E_AGAIN; i++) {
+        cluster_say_class(c, req);
+        cluster_run_until(c, sim_now(c->s) + 200 * NS_PER_MS);
+    }
+    return c->operator->class_status;
 }
 
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)

@@ -40,3 +40,22 @@ void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KI
 /* The class of a file or directory, which it inherits through its home. */
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
 
+/* ---- server_class.c ---- */
+
+void class_request(struct meta_server *s, const struct request *q);
+void class_lead_end(struct lead *l);
+
+/* ---- server_layouts.c ---- */
+
+struct meta_store;
+struct placement_store;
+
+/* The kind that the node has last reported to this leader, or else the recorded one. */
+enum disk_kind node_disk_kind(struct meta_server *s, uint64_t store);
+/* Changes the roles of the @n nodes for a table whose groups have @width members on @disks. */
+void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint32_t n, uint32_t disks, uint32_t width);
+/* The kind to which the placement table is restricted. */
+uint32_t default_disks(struct meta_server *s);
+void layouts_beat(struct meta_store *h, const struct store_beat_req *req);
+/* Records changed kinds, and removes the closed layouts that are empty. */
+void layouts_tick(struct meta_server *s);

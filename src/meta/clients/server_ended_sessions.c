@@ -30,7 +30,7 @@ static bool nodes_know_survivors(struct meta_server *s)
     for (uint32_t i = 0; i < n; i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
 
-        if (st[i].state != STORE_REPLACED && (h && h->heard_at ? h->level < LEVEL_BOUNDED : store_holds_groups(s, st[i].store)))
+        if (st[i].state != STORE_REPLACED && (h && h->heard_at ? h->level < LEVEL_BOUNDED : fsm_store_holds_groups(s->fsm, st[i].store)))
             return false;
     }
     return true;

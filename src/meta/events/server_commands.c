@@ -12,6 +12,7 @@
 #include "common/base/text.h"
 #include "common/base/timestamp.h"
 #include "common/base/units.h"
+#include "common/wire/class_admin.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/recovery.h"
@@ -103,6 +104,22 @@ static char *describe_replication(const struct replication_req *req)
                        req->to.w, req->to.r);
 }
 
+static char *describe_class(const struct class_req *req)
+{
+    switch (req->op) {
+    case CLASS_ADD:
+        return with_name("add the storage class", req->name);
+    case CLASS_EDIT:
+        return with_name("edit the storage class", req->name);
+    case CLASS_REMOVE:
+        return with_name("remove the storage class", req->name);
+    case CLASS_SET:
+        return tc_asprintf("set the storage class of directory inode %" PRIu64, req->ino);
+    default:
+        return NULL;
+    }
+}
+
 static char *describe_clock(struct meta_server *s, const struct clock_req *req)
 {
     char from[TIME_TEXT], to[TIME_TEXT];
@@ -156,6 +173,8 @@ static char *describe(struct meta_server *s, const struct request *q)
         return describe_lock_policy(q->msg);
     case MSG_ABANDON_NODES:
         return describe_abandon(q->msg);
+    case MSG_CLASS:
+        return describe_class(q->msg);
     case MSG_REPLICATION:
         return describe_replication(q->msg);
     case MSG_SALVAGE_ACCEPT:

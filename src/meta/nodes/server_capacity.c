@@ -7,6 +7,7 @@
 
 #include <math.h>
 
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/server/server_internal.h"
@@ -19,7 +20,7 @@
 #define CROWDED_DIVISOR 4u /* A node that can use less of its disk than this part is nearly full even at FILL_TARGET. */
 
 /* With @cleaned, quarantined files count as free space. */
-static struct space space_measured(struct meta_server *s, bool cleaned)
+static struct space space_of_all_kinds(struct meta_server *s, bool cleaned)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
     struct space space = {.n = g->n, .pgs = fsm_pg(s->fsm, 0), .pg_count = fsm_has_table(s->fsm) ? g->pg_count : 0};
@@ -38,6 +39,15 @@ static struct space space_measured(struct meta_server *s, bool cleaned)
             space.nodes[i].free = MIN(space.nodes[i].free + h->aside_bytes, MAX(space.nodes[i].free, space.nodes[i].total));
     }
     space_measure(&space);
+    return space;
+}
+
+/* The space of the default class, to which nodes of another kind do not contribute. */
+static struct space space_measured(struct meta_server *s, bool cleaned)
+{
+    struct space space = space_of_all_kinds(s, cleaned);
+
+    layout_restrict(s, space.stores, space.n_stores, default_disks(s), space.n);
     if (fsm_unconverted(s->fsm)) { /* The table does not show the replicas that are still to come. */
         struct space_outlook o = space_outlook(&space, true);
 
@@ -73,14 +83,24 @@ static bool is_off(const struct space *space, uint32_t i, uint64_t weight)
     return MAX(size, weight) - MIN(size, weight) > MAX(tolerance, size / 64);
 }
 
+/* The nodes' shares of the placement table. The caller frees the array. */
+static struct placement_seat *default_seats(struct meta_server *s)
+{
+    struct space space = space_now(s);
+    struct placement_seat *seats = placement_seats(space.stores, space.n_stores, space.n);
+
+    space_fini(&space);
+    return seats;
+}
+
 /* A new leader does not know its predecessor's weights. It takes those that the table implies unless one is off, so that nothing moves. */
 static void weigh(struct meta_server *s, const struct space *space, bool from_table)
 {
-    struct placement_seat *seats = placement_seats(space->stores, space->n_stores, space->n);
+    struct placement_seat *seats = default_seats(s);
     uint64_t *implied = tc_calloc(space->n_stores + 1, sizeof(*implied));
 
     for (uint32_t i = 0; i < space->n_stores && from_table; i++) {
-        if (!is_weighed(space, i))
+        if (!is_weighed(space, i) || seats[i].share == 0)
             continue;
         implied[i] = (uint64_t)fmin((double)space->stores[i].capacity * space->nodes[i].held / seats[i].share, 0x1p62);
         from_table = space->nodes[i].coming == 0 && !is_off(space, i, implied[i]);
@@ -122,7 +142,7 @@ static void update_weights(struct meta_server *s, const struct space *space)
 
 struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n)
 {
-    struct space space = space_now(s);
+    struct space space = space_of_all_kinds(s, false);
 
     update_weights(s, &space);
     for (uint32_t i = 0; i < space.n_stores; i++) {

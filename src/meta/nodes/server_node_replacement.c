@@ -74,9 +74,9 @@ static bool copy_good(struct meta_server *s, uint64_t store, bool whole, uint64_
 static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole, uint64_t since, uint64_t *ret_groups)
 {
     uint64_t lacking = 0, groups = 0;
-    const struct map_pg *pg;
 
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
+        const struct map_pg *pg = it.group;
         uint32_t others = 0;
         bool of_it = map_is_c1(pg, store);
 
@@ -92,15 +92,15 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
 
 static uint64_t groups_stuck(struct meta_server *s, uint64_t since)
 {
-    const struct map_pg *pg;
     uint64_t stuck = 0;
 
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
+        const struct map_pg *pg = it.group;
         uint32_t up = 0;
 
         for (unsigned v = 0; v < pg->n; v++)
             up += copy_good(s, pg->voters[v], false, since);
-        stuck += up < MAX(pg->quorums.w, pg->quorums.r);
+        stuck += up < (it.layout ? pg->quorums.r : MAX(pg->quorums.w, pg->quorums.r)); /* No client writes to holders. */
     }
     return stuck;
 }

@@ -12,6 +12,7 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "meta/class/class.h"
 #include "meta/nodes/server_capacity.h"
 
 #define FILL_MAX 0.9 /* of the resulting capacity; the rest allows for uneven placement and for writes during the change */
@@ -56,7 +57,7 @@ static struct survey survey_take(struct meta_server *s)
     const struct map_pg *pg;
 
     for (uint32_t i = 0; i < n; i++) {
-        if (st[i].state != STORE_REPLACED && !node_obstacle(s, &st[i]))
+        if (st[i].state != STORE_REPLACED && !node_obstacle(s, &st[i]) && disk_kind_fits(node_disk_kind(s, st[i].store), default_disks(s)))
             survey_add(&v, v.nodes[i]);
     }
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
@@ -125,6 +126,16 @@ static void check_zones(const struct survey *v, uint32_t n, struct replication_p
                v->zones, v->zones == 1 ? "has" : "have");
 }
 
+/* The replicas keep the versions of coded blocks, so they must survive as many failures as the fragments do. */
+static void check_layouts(struct meta_server *s, uint32_t n, struct replication_plan *plan)
+{
+    const struct layout *l = fsm_layout_exceeding(s->fsm, n);
+
+    if (l)
+        refuse(plan, "classes", "a storage class has data in the code %" PRIu32 "+%" PRIu32 ", which needs at least %" PRIu32 " replicas; "
+               "change its code first", l->shape.k, l->shape.m, l->shape.m + 1);
+}
+
 /* The reply to a dry run. */
 static void assess(struct meta_server *s, const struct survey *v, struct replication to, struct replication_plan *plan)
 {
@@ -140,6 +151,7 @@ static void assess(struct meta_server *s, const struct survey *v, struct replica
     }
     if (!replication_equal(to, fsm_replication(s->fsm))) {
         check_versions(s, plan);
+        check_layouts(s, to.n, plan);
         if (!plan->refusals.n)
             check_zones(v, to.n, plan);
         if (to.n > fsm_replication(s->fsm).n && added && v->n_nodes >= to.n && (double)data > FILL_MAX * (double)capacity)

@@ -54,7 +54,7 @@ struct space_need shortage_need(struct meta_server *s)
             h->needs_after = bytes ? last + 1 : 0;
         if (first <= last && (next < MIN(h->needs_after, last + 1) || next + GC_BATCH <= last))
             continue;
-        if (bytes > most.bytes && store_holds_groups(s, h->id))
+        if (bytes > most.bytes && fsm_store_holds_groups(s->fsm, h->id))
             most = (struct space_need){bytes, st->node};
     }
     return most;

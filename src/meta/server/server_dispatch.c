@@ -6,6 +6,7 @@
  * unsure, are held and dispatched when it is ready; they are redirected when it stops to lead.
  */
 #include "meta/server/server_expiry.h"
+#include "meta/class/class.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
 #include "meta/server/server_internal.h"
@@ -211,6 +212,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
         break;
     case MSG_RETENTION_POLICY:
         retention_policy_request(s, q);
+        break;
+    case MSG_CLASS:
+        class_request(s, q);
         break;
     case MSG_REPLICATION:
         replication_request(s, q);

@@ -184,11 +184,11 @@ struct lead {
     uint64_t sweep_at;
     uint32_t sweeps; /* that have ended */
     uint64_t unclean_seen, unclean_count;
-    struct proposal pg_update, gc_trim, first_table;
+    struct proposal pg_update, gc_trim, first_table, layouts;
     uint64_t table_wait_since;
     /* server_placement.c */
-    uint8_t *plan_why;     /* per group: enum placement_reason */
-    uint64_t *plan_former; /* per group: store that left it last */
+    struct table_plan *plans; /* server_table_plans.c */
+    struct class_command *class_command; /* server_class.c */
     struct abandon *abandon; /* server_abandon.c */
     struct salvage *salvage; /* server_salvage.c */
     struct plan_job *plan_job; /* server_plan_job.c */
@@ -294,6 +294,8 @@ struct meta_store {
     struct seen seen;
     uint32_t held_groups; /* as in its heartbeats (PROTOCOL 6.12) */
     uint64_t kept_chunks;
+    uint32_t disk_kind; /* as in its last heartbeat */
+    uint64_t empty_layouts[LAYOUTS_MAX]; /* likewise */
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */
     struct clock_state clock; /* as its last beat said ... */
     bool has_clock;           /* ... if it did */
@@ -681,7 +683,6 @@ struct rpc_link *store_link(struct meta_server *s, uint64_t id); /* NULL: it is 
 /* Some store that lives has little room: what is written behind may meet a full disk. */
 bool stores_tight(struct meta_server *s);
 uint64_t stores_tight_capacity(struct meta_server *s); /* of the smallest storage node below store_relieved_at(); 0: there is none */
-bool store_holds_groups(struct meta_server *s, uint64_t store);
 /* How many placement groups the node may still hold data of that has not been verified elsewhere. 0 for a node that is down. */
 uint32_t store_held_groups(struct meta_server *s, const struct fsm_store *st);
 bool stores_unheard(struct meta_server *s); /* this leader is new, and some store that may be up has not spoken to it yet */

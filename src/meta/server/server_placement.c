@@ -12,28 +12,34 @@
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "common/wire/map_sets.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_queues.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
 #include "meta/nodes/server_abandon.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
+#include "meta/nodes/server_table_plans.h"
 #include "meta/server/server_narrow.h"
 
 #define TABLE_WAIT_NS (3 * NS_PER_S) /* for the rest of the configured stores, and for members, once n stores are up */
 #define MOVING_MAX 512               /* groups that move for balance or a drain at once */
 #define ENTRY_GROUPS_MAX 4096u       /* that one entry changes in an existing table; the others follow when it has been applied */
 
-/* Every replica that has to copy has all chunks at this very epoch. */
-static bool pg_complete(struct meta_server *s, uint32_t i, const struct map_pg *pg)
+static bool replica_is_ready(struct meta_server *s, const struct group_iter *it, unsigned v)
 {
-    for (unsigned v = 0; v < pg->n_next; v++) {
-        const struct meta_store *h;
+    const struct meta_store *h = store_find_health(s, it->group->next[v]);
 
-        if (!map_must_copy(pg, pg->next[v]))
-            continue;
-        h = store_find_health(s, pg->next[v]);
-        if (!h || i >= h->n_ready || (TC_RULE(JOIN_EPOCH) ? h->ready[i] != pg->epoch : h->ready[i] == 0))
+    return h && it->id < h->n_ready && (TC_RULE(JOIN_EPOCH) ? h->ready[it->id] == it->group->epoch : h->ready[it->id] != 0);
+}
+
+/* Every member that has to copy has all its data at this very epoch. */
+static bool group_complete(struct meta_server *s, const struct group_iter *it)
+{
+    const struct map_pg *pg = it->group;
+
+    for (unsigned v = 0; v < pg->n_next; v++) {
+        if (map_must_copy(pg, pg->next[v]) && !(it->layout ? holder_is_ready(s, it, v) : replica_is_ready(s, it, v)))
             return !TC_RULE(NEWCOMER_READY);
     }
     return pg->n_next > 0;
@@ -192,7 +198,7 @@ static void table_tick(struct meta_server *s, uint64_t now)
 /* ---- the ends of transitions ---- */
 
 /* Who leaves, and may still have the chunks if it is wanted again. */
-static void remember_former(struct lead *l, uint32_t i, const struct map_pg *pg)
+static void remember_former(struct meta_server *s, uint64_t id, const struct map_pg *pg)
 {
     for (unsigned v = 0; v < pg->n; v++) {
         bool stays = false;
@@ -200,7 +206,7 @@ static void remember_former(struct lead *l, uint32_t i, const struct map_pg *pg)
         for (unsigned k = 0; k < pg->n_next; k++)
             stays = stays || pg->next[k] == pg->voters[v];
         if (!stays)
-            l->plan_former[i] = pg->voters[v];
+            table_plan_of(s, group_layout(id))->former[group_number(id)] = pg->voters[v];
     }
 }
 
@@ -208,14 +214,15 @@ static void remember_former(struct lead *l, uint32_t i, const struct map_pg *pg)
 static bool transitions_end(struct meta_server *s)
 {
     struct moves m = {.completes = true};
-    const struct map_pg *pg;
 
-    count_table_pass(fsm_genesis(s->fsm)->pg_count, 0); /* Most groups are not moving. */
-    for (uint32_t i = 0; m.groups < ENTRY_GROUPS_MAX && (pg = fsm_pg(s->fsm, i)); i++) {
-        if (!pg->n_next || !pg_complete(s, i, pg))
+    count_table_pass(groups_count(fsm_groups(s->fsm)), 0); /* Most groups are not moving. */
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
+        if (!it.group->n_next || !group_complete(s, &it))
             continue;
-        remember_former(s->lead, i, pg);
-        move_add(&m, pg->next, pg->n_next, NULL, 0, i, pg->epoch);
+        remember_former(s, it.id, it.group);
+        move_add(&m, it.group->next, it.group->n_next, NULL, 0, it.id, it.group->epoch);
+        if (m.groups == ENTRY_GROUPS_MAX)
+            break;
     }
     moves_propose(s, &m);
     return s->lead->pg_update.in_flight;
@@ -285,7 +292,7 @@ static bool plan_is_final(struct meta_server *s, const struct plan_job *job)
     for (uint32_t i = 0; i < job->task.n_stores; i++) {
         struct meta_store *h = store_find_health(s, job->task.stores[i].store);
 
-        if (h)
+        if (h && !job->task.layout)
             h->quota = job->plan.quota[i];
         final = final && !arrives(s, h);
     }
@@ -297,28 +304,34 @@ static void plan_take(struct meta_server *s, const struct plan_job *job)
     const struct placement_plan *p = &job->plan;
     struct lead *l = s->lead;
     struct moves m = {0};
+    const uint64_t layout = job->task.layout;
+    struct table_plan *table;
     uint32_t refused = 0;
 
+    if (layout && !layout_by_id(fsm_classes(s->fsm), layout))
+        return;
+    table = table_plan_of(s, layout);
     for (uint32_t i = 0; i < p->n_moves && m.groups < ENTRY_GROUPS_MAX; i++) {
         const struct placement_move *mv = &p->moves[i];
         const struct map_pg *pg = &job->task.pgs[mv->pg];
-        bool allowed = !mv->n_next || fsm_may_move_to(s->fsm, pg, mv->n_next);
+        bool allowed = !mv->n_next || (layout ? holders_keep_positions(pg, mv->next, mv->n_next) : fsm_may_move_to(s->fsm, pg, mv->n_next));
 
         refused += !allowed;
-        l->plan_why[mv->pg] = mv->reason;
+        table->why[mv->pg] = mv->reason;
         if (allowed || pg->n_next) /* Without enough nodes for a write quorum, the group stays as it is. */
-            move_add(&m, pg->voters, pg->n, mv->next, allowed ? mv->n_next : 0, mv->pg, pg->epoch);
+            move_add(&m, pg->voters, pg->n, mv->next, allowed ? mv->n_next : 0, group_id(layout, mv->pg), pg->epoch);
     }
-    l->plan_waiting = p->waiting;
-    l->plan_stuck = MAX(p->stuck, refused);
-    l->plan_stalled = p->stalled;
+    table->waiting = p->waiting;
+    table->stuck = MAX(p->stuck, refused);
+    table->stalled = p->stalled;
     if (m.n || p->moving > p->stalled)
         l->space.moved_at = env_now(s->env);
     /* Without a time for the next plan, something has changed since this one began. */
-    l->plan_idle = plan_is_final(s, job) && l->plan_at && p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
+    table->idle = plan_is_final(s, job) && l->plan_at && p->n_moves == 0 && p->moving == 0 && p->waiting == 0;
+    table_plans_total(l);
     if (m.n)
-        LOG_INFO("meta", "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", m.groups, p->moving,
-                 p->waiting, p->stuck);
+        LOG_INFO("meta", layout ? "moving holder groups" : "moving placement groups", "begun=%u moving=%u waiting=%u stuck=%u", m.groups,
+                 p->moving, p->waiting, p->stuck);
     moves_propose(s, &m);
 }
 
@@ -342,17 +355,27 @@ static uint8_t *describe_quorums(struct meta_server *s, struct placement_task *t
     return quorums;
 }
 
-static void plan_make(struct meta_server *s)
+static void plan_make(struct meta_server *s, const struct table_plan *table)
 {
     const struct genesis *g = fsm_genesis(s->fsm);
-    struct lead *l = s->lead;
+    const struct layout *l = layout_by_id(fsm_classes(s->fsm), table->layout);
     struct placement_store *ps;
-    struct placement_task t = {.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
-                               .why = l->plan_why, .former = l->plan_former, .moving_max = MOVING_MAX, .spread = abandon_spreads(s)};
-    uint8_t *quorums = describe_quorums(s, &t);
+    struct placement_task t;
+    uint8_t *quorums = NULL;
 
-    ps = capacity_stores(s, &t.n_stores);
-    t.stores = ps;
+    if (l) {
+        t = (struct placement_task){.n = shape_width(l->shape), .quorum = l->shape.k, .pgs = l->groups, .pg_count = l->n_groups,
+                                    .parity = l->shape.m, .layout = l->id};
+    } else {
+        t = (struct placement_task){.n = g->n, .quorum = MAX(g->r, 1), .pgs = fsm_pg(s->fsm, 0), .pg_count = g->pg_count,
+                                    .spread = abandon_spreads(s)};
+        quorums = describe_quorums(s, &t);
+    }
+    t.why = table->why;
+    t.former = table->former;
+    t.moving_max = MOVING_MAX;
+    t.stores = ps = capacity_stores(s, &t.n_stores);
+    layout_restrict(s, ps, t.n_stores, l ? l->shape.disks : default_disks(s), t.n);
     plan_job_start(s, &t, plan_take);
     free(quorums);
     free(ps);
@@ -366,7 +389,7 @@ void placement_soon(struct meta_server *s)
 
 void placement_ready(struct meta_server *s)
 {
-    if (s->lead->plan_why && !s->lead->pg_update.in_flight)
+    if (fsm_has_table(s->fsm) && !s->lead->pg_update.in_flight)
         (void)transitions_end(s);
 }
 
@@ -374,27 +397,30 @@ void placement_tick(struct meta_server *s)
 {
     struct lead *l = s->lead;
     uint64_t now = env_now(s->env);
+    const struct table_plan *table;
 
     table_tick(s, now);
     abandon_tick(s);
-    if (!fsm_has_table(s->fsm) || l->pg_update.in_flight || l->plan_job || now < l->plan_at)
+    if (!fsm_has_table(s->fsm) || l->pg_update.in_flight || l->plan_job)
         return;
-    if (!l->plan_why) {
-        l->plan_why = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof(*l->plan_why));
-        l->plan_former = tc_calloc(fsm_genesis(s->fsm)->pg_count, sizeof(*l->plan_former));
+    if (now >= l->plan_at) {
+        if (now - l->began >= s->cfg.store_suspect_ms * NS_PER_MS)
+            table_plans_due(s, !l->plan_at && !l->plan_idle);
+        l->plan_at = now + s->cfg.sweep_ms * NS_PER_MS;
+        if (transitions_end(s))
+            return;
     }
-    l->plan_at = now + s->cfg.sweep_ms * NS_PER_MS;
-    if (transitions_end(s) || now - l->began < s->cfg.store_suspect_ms * NS_PER_MS)
-        return;
-    plan_make(s);
+    table = table_plans_next(s);
+    if (table)
+        plan_make(s, table);
 }
 
 void placement_end(struct lead *l)
 {
     abandon_end(l);
     plan_job_abandon(l);
-    free(l->plan_why);
-    free(l->plan_former);
+    table_plans_free(l);
+    class_lead_end(l);
     free(l->newcomers);
 }
 
@@ -429,7 +455,7 @@ bool placement_narrow(struct meta_server *s, uint64_t ino, uint32_t chunks, uint
     struct moves m = {0};
     uint8_t *seen;
 
-    if (!s->lead->plan_why || !TC_RULE(NARROW))
+    if (!fsm_has_table(s->fsm) || !TC_RULE(NARROW))
         return false;
     seen = tc_calloc(table.pg_count, 1);
     for (uint32_t k = 0; k < MIN(chunks, table.pg_count) && m.groups < ENTRY_GROUPS_MAX; k++) {
@@ -466,16 +492,21 @@ static void admin_applied(struct meta_server *s, int status TC_UNUSED)
 static bool drain_fits(struct meta_server *s, uint32_t node)
 {
     const struct fsm_store *st;
-    uint32_t n, takers = 0;
+    uint32_t n, takers[DISK_KINDS] = {0};
+    uint64_t leaving = 0;
 
     st = fsm_stores(s->fsm, &n);
     for (uint32_t i = 0; i < n; i++) {
         const struct meta_store *h = store_find_health(s, st[i].store);
 
-        takers += st[i].state != STORE_REPLACED && st[i].admin == STORE_IN && st[i].node != node &&
-                  store_up(s, st[i].store) && !(h->flags & (STORE_FULL | STORE_NEARLY_FULL | STORE_DISK_ERROR));
+        if (st[i].state == STORE_REPLACED)
+            continue;
+        if (st[i].node == node)
+            leaving = st[i].store;
+        else if (st[i].admin == STORE_IN && store_up(s, st[i].store) && !(h->flags & (STORE_FULL | STORE_NEARLY_FULL | STORE_DISK_ERROR)))
+            fsm_count_kind(s->fsm, st[i].store, takers);
     }
-    return takers >= fsm_genesis(s->fsm)->n;
+    return fsm_tables_fit_without(s->fsm, leaving, takers);
 }
 
 /* A node that this leader has not heard yet may have anything. */

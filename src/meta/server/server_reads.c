@@ -8,6 +8,7 @@
  */
 #include "common/wire/accept.h"
 #include "meta/server/server_internal.h"
+#include "meta/class/class.h"
 #include "meta/nodes/server_salvage.h"
 
 #include "common/base/test_rules.h"
@@ -386,6 +387,16 @@ static void fate(struct meta_server *s, struct request *q)
 
 #define INO_TRIMS_MAX 1024 /* of one answer */
 
+static void classes_of_inos(struct meta_server *s, const struct ino_check_req *req, struct ino_check_res *res)
+{
+    const struct work_budget budget = work_budget();
+    struct wire_u64s *classes = &res->classes;
+
+    classes->items = wire_arena_alloc(&s->arena, (req->inos.n + 1) * sizeof(*classes->items));
+    for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++)
+        classes->items[classes->n] = fsm_class_of(s->fsm, req->inos.items[classes->n]);
+}
+
 static void ino_check(struct meta_server *s, struct request *q)
 {
     const struct ino_check_req *req = q->msg;
@@ -427,6 +438,8 @@ static void ino_check(struct meta_server *s, struct request *q)
     }
     snapshots_of_inos(s, req, states, held, &res);
     salvage_of_inos(s, req, states, held, &res);
+    if (req->classes)
+        classes_of_inos(s, req, &res);
     read_done(s, q, 0, &ino_check_res_schema, &res);
 }
 

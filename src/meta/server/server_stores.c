@@ -4,6 +4,7 @@
  * entry. Where their groups go: server_placement.c.
  */
 #include "meta/server/server_internal.h"
+#include "meta/class/class.h"
 #include "meta/status/server_activity.h"
 
 #include "common/base/test_rules.h"
@@ -12,6 +13,7 @@
 #include "meta/jobs/job.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_shortage.h"
+#include "meta/nodes/server_table_plans.h"
 
 /* A nearly full node takes groups again once this part of its disk is free. The margin keeps a cancelled move from restarting. */
 #define RELIEVED_DIVISOR 16u
@@ -189,6 +191,8 @@ static void ready_take(struct meta_server *s, struct meta_store *h, const struct
     for (uint32_t i = 0; i < req->ready.n; i++) {
         if (req->ready.items[i].pg < h->n_ready)
             h->ready[req->ready.items[i].pg] = req->ready.items[i].epoch;
+        else
+            holder_report_take(s, h->id, &req->ready.items[i]);
     }
 }
 
@@ -274,7 +278,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     struct meta_store *h;
     bool turned;
 
-    if (!st || st->state == STORE_REPLACED || st->start != req->start) {
+    if (!st || st->state == STORE_REPLACED || st->start != req->start || (fsm_classes(s->fsm) && req->level < LEVEL_BOUNDED)) {
         res.unknown = true;
         server_reply(s, q->peer, q->id, q->type, 0, &store_beat_res_schema, &res);
         return;
@@ -327,6 +331,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     build_take(h->version, h->commit, h->level, req->version, req->commit);
     (void)machine_name_take(h->machine, req->machine);
     devices_from_beat(req, &h->devices);
+    layouts_beat(h, req);
     h->gc_done = req->gc_done;
     h->held_groups = req->held_groups;
     h->kept_chunks = req->kept_chunks;
@@ -351,17 +356,6 @@ void store_beat(struct meta_server *s, const struct request *q)
 }
 
 /* ---- gc ---- */
-
-bool store_holds_groups(struct meta_server *s, uint64_t store)
-{
-    const struct map_pg *pg;
-
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
-        if (map_is_voter(pg, store))
-            return true;
-    }
-    return false;
-}
 
 static void gc_tick(struct meta_server *s);
 
@@ -390,7 +384,7 @@ static void gc_tick(struct meta_server *s)
         const struct meta_store *h = store_find_health(s, st[i].store);
         uint64_t done = h && h->heard_at ? h->gc_done : st[i].gc_cursor;
 
-        if (st[i].state == STORE_REPLACED || (!store_up(s, st[i].store) && !store_holds_groups(s, st[i].store)))
+        if (st[i].state == STORE_REPLACED || (!store_up(s, st[i].store) && !fsm_store_holds_groups(s->fsm, st[i].store)))
             continue;
         upto = TC_RULE(GC_ALL) || upto == UINT64_MAX ? MIN(upto, done) : MAX(upto, done);
         if (cmd.cursors.n < ARRAY_SIZE(cursors))
@@ -428,6 +422,7 @@ void stores_tick(struct meta_server *s)
     if (now - s->stores_swept >= s->cfg.sweep_ms * NS_PER_MS) {
         s->stores_swept = now;
         gc_tick(s);
+        layouts_tick(s);
     }
 }
 

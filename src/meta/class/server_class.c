@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The leader's part in a class command (PROTOCOL 23.2). It checks what only heartbeats show, has the planner make the table of a new
+ * layout, and proposes one entry. The entry takes the planner's turn, so that no plan is applied under other settings than it was made for.
+ */
+#include "meta/class/class.h"
+#include "meta/nodes/server_capacity.h"
+#include "meta/nodes/server_plan_job.h"
+#include "meta/server/server_internal.h"
+
+/* The command whose layout is being planned. */
+struct class_command {
+    struct waiter waiter;
+    struct class_req req;
+    char name[CLASS_NAME_MAX];
+};
+
+static void command_applied(struct meta_server *s, int status TC_UNUSED)
+{
+    s->lead->plan_idle = false;
+    placement_soon(s);
+}
+
+/* Unless this fails, @waiter is answered when the entry has been applied. */
+static int command_propose(struct meta_server *s, struct waiter waiter, const struct class_req *req, struct wire_u64s holders)
+{
+    struct cmd_class cmd = {.req = *req, .has_req = true, .holders = holders};
+    const struct fsm_store *st = fsm_stores(s->fsm, &cmd.kinds.n);
+    struct proposal *turn = &s->lead->pg_update;
+    int r;
+
+    cmd.kinds.items = tc_calloc(cmd.kinds.n, sizeof(*cmd.kinds.items));
+    for (uint32_t i = 0; i < cmd.kinds.n; i++)
+        cmd.kinds.items[i] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};
+    r = proposal_submit(s, turn, CMD_CLASS, &cmd_class_schema, &cmd, command_applied);
+    free(cmd.kinds.items);
+    if (r == 0) {
+        turn->waiter = waiter;
+        turn->reply_type = MSG_CLASS;
+    }
+    return r;
+}
+
+static void table_planned(struct meta_server *s, const struct plan_job *job)
+{
+    struct class_command *c = TAKE(s->lead->class_command);
+    const struct wire_u64s holders = {job->voters, job->task.pg_count * job->task.n};
+    int r = job->voters ? command_propose(s, c->waiter, &c->req, holders) : -TC_E_QUORUM_LOST;
+
+    if (r < 0)
+        server_reply(s, c->waiter.peer, c->waiter.id, MSG_CLASS, r, NULL, NULL);
+    free(c);
+}
+
+static void table_plan(struct meta_server *s, const struct request *q, const struct placement_store *nodes, uint32_t n)
+{
+    const struct class_req *req = q->msg;
+    const struct placement_task task = {.stores = nodes, .n_stores = n, .n = shape_width(req->shape), .parity = req->shape.m,
+                                        .pg_count = MIN(fsm_genesis(s->fsm)->pg_count, (uint32_t)LAYOUT_GROUPS_MAX)};
+    struct class_command *c;
+
+    class_lead_end(s->lead); /* A plan is discarded if it ends while the leader has no lease. That sender asks again. */
+    c = s->lead->class_command = tc_calloc(1, sizeof(*c));
+    ASSERT(req->name.n <= sizeof(c->name));
+    c->waiter = (struct waiter){q->peer, q->id};
+    c->req = *req;
+    c->req.name.p = memcpy(c->name, req->name.p, req->name.n);
+    c->req.into = (struct wire_str){0};
+    plan_job_start(s, &task, table_planned);
+}
+
+void class_lead_end(struct lead *l)
+{
+    free(TAKE(l->class_command));
+}
+
+/* Returns the nodes of that kind that a new table may use. Full ones count, because coding frees space. The caller frees the array. */
+static struct placement_store *candidates(struct meta_server *s, uint32_t disks, uint32_t *ret_n)
+{
+    uint32_t all, n = 0;
+    struct placement_store *nodes = capacity_stores(s, &all);
+
+    for (uint32_t i = 0; i < all; i++) {
+        if (nodes[i].role != PLACEMENT_OUT && store_up(s, nodes[i].store) && store_reached(store_find_health(s, nodes[i].store)) &&
+            disk_kind_fits(node_disk_kind(s, nodes[i].store), disks))
+            nodes[n++] = nodes[i];
+    }
+    *ret_n = n;
+    return nodes;
+}
+
+/* Whether a group of @width can have at most @per_zone members in each zone. */
+static bool zones_suffice(const struct placement_store *nodes, uint32_t n, uint32_t width, uint32_t per_zone)
+{
+    const struct placement_store *chosen[PG_VOTERS_MAX];
+    uint32_t n_chosen = 0;
+
+    for (uint32_t i = 0; i < n && n_chosen < width; i++) {
+        uint32_t beside = 0;
+
+        for (uint32_t k = 0; k < n_chosen; k++)
+            beside += placement_overlap(chosen[k], &nodes[i]) > 0;
+        if (beside < per_zone)
+            chosen[n_chosen++] = &nodes[i];
+    }
+    return n_chosen == width;
+}
+
+/* Older nodes cannot register once there is a class, so before the first one every node must have shown that it is new enough. */
+static bool nodes_support_classes(struct meta_server *s)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n && !fsm_classes(s->fsm); i++) {
+        if (st[i].state != STORE_REPLACED && (!store_up(s, st[i].store) || store_find_health(s, st[i].store)->level < LEVEL_BOUNDED))
+            return false;
+    }
+    return true;
+}
+
+/* The level is raised last, so that a refused command leaves the way back to the previous release open. */
+static int command_start(struct meta_server *s, const struct request *q, bool new_layout)
+{
+    const struct class_req *req = q->msg;
+    const bool restricts = req->op == CLASS_EDIT && !class_by_name(fsm_classes(s->fsm), req->name) && req->shape.disks != DISK_ANY;
+    struct placement_store *nodes;
+    uint32_t n;
+    int r;
+
+    if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job)
+        return -TC_E_AGAIN;
+    if (!nodes_support_classes(s))
+        return -TC_E_VERSION;
+    nodes = candidates(s, req->shape.disks, &n);
+    if ((new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m)) ||
+        (restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1)))
+        r = -TC_E_QUORUM_LOST;
+    else
+        r = level_ask(s, LEVEL_BOUNDED);
+    if (r == 0 && new_layout)
+        table_plan(s, q, nodes, n);
+    else if (r == 0)
+        r = command_propose(s, (struct waiter){q->peer, q->id}, req, (struct wire_u64s){0});
+    free(nodes);
+    return r;
+}
+
+void class_request(struct meta_server *s, const struct request *q)
+{
+    int r = s->cfg.test_classes ? fsm_class_check(s->fsm, q->msg) : -TC_E_OPNOTSUPP;
+
+    if (r >= 0)
+        r = command_start(s, q, r > 0);
+    if (r < 0)
+        server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+}

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the leader derives from heartbeats for the layouts: which nodes each may use, and when a closed one can be removed. */
+#include "common/wire/map_work.h"
+#include "meta/class/class.h"
+#include "meta/fsm/placement.h"
+#include "meta/server/server_internal.h"
+
+/* Returns NULL if the node has not reported in this term. What it said in an earlier one may have been superseded. */
+static const struct meta_store *heard(struct meta_server *s, uint64_t store)
+{
+    const struct meta_store *h = store_find_health(s, store);
+
+    return h && h->heard_at >= s->lead->began ? h : NULL;
+}
+
+enum disk_kind node_disk_kind(struct meta_server *s, uint64_t store)
+{
+    const struct meta_store *h = heard(s, store);
+
+    return h && h->disk_kind != DISK_ANY ? h->disk_kind : classes_kind_of(fsm_classes(s->fsm), store);
+}
+
+uint32_t default_disks(struct meta_server *s)
+{
+    return fsm_classes(s->fsm) ? fsm_classes(s->fsm)->default_disks : DISK_ANY;
+}
+
+/*
+ * A node of another kind is drained, unless there are too few of the right kind. It then keeps what it has, so that a disk which was
+ * replaced by one of the wrong kind is still rebuilt. So does a node that has only just registered, until it reports its kind.
+ */
+void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint32_t n, uint32_t disks, uint32_t width)
+{
+    uint32_t fitting = 0;
+
+    if (disks == DISK_ANY)
+        return;
+    for (uint32_t i = 0; i < n; i++)
+        fitting += nodes[i].role != PLACEMENT_OUT && node_disk_kind(s, nodes[i].store) == disks;
+    for (uint32_t i = 0; i < n; i++) {
+        const enum disk_kind kind = node_disk_kind(s, nodes[i].store);
+
+        if (kind != disks && nodes[i].role != PLACEMENT_OUT)
+            nodes[i].role = fitting < width || (kind == DISK_ANY && !heard(s, nodes[i].store)) ? PLACEMENT_KEEP : PLACEMENT_OUT;
+    }
+}
+
+void layouts_beat(struct meta_store *h, const struct store_beat_req *req)
+{
+    h->disk_kind = req->disk_kind < DISK_KINDS ? req->disk_kind : DISK_ANY;
+    for (uint32_t i = 0; i < LAYOUTS_MAX; i++)
+        h->empty_layouts[i] = i < req->empty_layouts.n ? req->empty_layouts.items[i] : 0;
+}
+
+/* Whether the node has found the layout empty under the present epochs of all its groups. */
+static bool reports_empty(struct meta_server *s, uint64_t store, const struct layout *l)
+{
+    const struct meta_store *h = heard(s, store);
+
+    for (uint32_t i = 0; h && h->map_epoch >= l->changed && i < LAYOUTS_MAX; i++) {
+        if (h->empty_layouts[i] == l->id)
+            return true;
+    }
+    return false;
+}
+
+/* Former holders are asked too, because a node keeps the fragments of a layout that its map no longer has. */
+static bool is_empty(struct meta_server *s, const struct layout *l)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (st[i].state != STORE_REPLACED && store_may_live(s, st[i].store) && !reports_empty(s, st[i].store, l))
+            return false;
+    }
+    count_table_pass(l->n_groups, shape_width(l->shape));
+    for (const struct map_pg *g = l->groups; g < l->groups + l->n_groups; g++) {
+        for (unsigned v = 0; v < g->n; v++) {
+            if (g->n_next || !reports_empty(s, g->voters[v], l))
+                return false;
+        }
+    }
+    return true;
+}
+
+static void layouts_applied(struct meta_server *s, int status TC_UNUSED)
+{
+    s->lead->plan_idle = false;
+    placement_soon(s);
+}
+
+void layouts_tick(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    struct empty_layout empty[LAYOUTS_MAX];
+    struct cmd_layouts cmd = {.empty.items = empty};
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    if (!c || s->lead->layouts.in_flight)
+        return;
+    cmd.kinds.items = tc_calloc(n, sizeof(*cmd.kinds.items));
+    for (uint32_t i = 0; i < n; i++) {
+        if (node_disk_kind(s, st[i].store) != classes_kind_of(c, st[i].store))
+            cmd.kinds.items[cmd.kinds.n++] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};
+    }
+    for (const struct layout *l = c->layouts; l < c->layouts + c->n_layouts; l++) {
+        if (l->closed && !c->paused && is_empty(s, l))
+            empty[cmd.empty.n++] = (struct empty_layout){l->id, l->changed};
+    }
+    if (cmd.kinds.n || cmd.empty.n)
+        (void)proposal_submit(s, &s->lead->layouts, CMD_LAYOUTS, &cmd_layouts_schema, &cmd, layouts_applied);
+    free(cmd.kinds.items);
+}
