@@ -46,6 +46,7 @@ storage_lib = static_library('tc_storage', files(
   'repair/recovery.c',
   'repair/recovery_former.c',
   'repair/recovery_group.c',
+  'repair/recovery_holders.c',
   'repair/refill.c',
   'repair/refill_files.c',
   'repair/quarantine_blocks.c',

@@ -423,6 +423,7 @@ void recovery_map_changed(struct storage_server *s)
     }
     retry_without_quorum(r);
     survey(r);
+    holders_survey(r);
     recovery_run(r);
 }
 
@@ -462,17 +463,18 @@ uint64_t recovery_behind(const struct storage_server *s)
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max)
 {
     struct recovery *r = s->recovery;
+    const uint32_t for_pgs = max - MIN(r->holders.n_joining, max / 2); /* Neither kind of group can crowd out the other. */
     uint32_t n = 0;
 
     count_table_pass(r->n_copying ? r->n_pgs : 0, 0);
-    for (uint32_t looked = 0; looked < r->n_pgs && n < MIN(max, r->n_copying); looked++) {
+    for (uint32_t looked = 0; looked < r->n_pgs && n < MIN(for_pgs, r->n_copying); looked++) {
         uint64_t pg = r->ready_cursor++ % r->n_pgs;
         const struct map_pg *p = &s->map->pgs[pg];
 
         if (r->pgs[pg].ready == p->epoch && map_must_copy(p, s->id.store))
             to[n++] = (struct pg_ready){pg, p->epoch};
     }
-    return n;
+    return n + holders_ready(&r->holders, to + n, max - n);
 }
 
 bool recovery_has_verified(const struct storage_server *s, const struct chunk_key *key)
@@ -511,6 +513,7 @@ void recovery_close(struct storage_server *s)
     env_timer_cancel(s->env, &r->timer);
     round_cancel(r);
     groups_free(r);
+    free(r->holders.joining);
     free(r->pgs);
     free(r);
     s->recovery = NULL;

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "common/wire/classes.h"
 #include "storage/repair/compare.h"
 #include "storage/repair/retire.h"
 #include "storage/repair/verify.h"
@@ -54,6 +55,13 @@ struct pg_state {
     struct verified_range verified;
 };
 
+struct holders {
+    struct pg_ready *joining;    /* the holder groups whose transition waits for this node, in ascending order */
+    uint32_t n_joining, cursor;  /* The next heartbeat continues at the cursor. */
+    uint32_t n_member;           /* holder groups that have this node in either set */
+    uint64_t empty[LAYOUTS_MAX]; /* The heartbeat borrows this list. */
+};
+
 struct recovery {
     struct storage_server *s;
     struct pg_state *pgs;
@@ -84,6 +92,7 @@ struct recovery {
     uint32_t look_cursor;   /* the group at which that search continues */
     unsigned scan_from;     /* enum priority: no more urgent group was ready to start at the last scan */
     struct pg_work *works;
+    struct holders holders;
     struct digest_round round; /* It is under way while it has groups. */
     struct env_timer timer;
     uint64_t full_at, quick_at; /* the next periodic comparisons */
@@ -117,6 +126,11 @@ void former_rejoined(struct recovery *r, uint64_t pg); /* The node is a member a
 /* Takes the result of a WORK_DROP or WORK_SHED in the current epoch. Returns @status, or an error if chunks were kept. */
 int former_pass_end(struct recovery *r, uint64_t pg, enum group_work kind, int status);
 uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that has failed */
+
+/* recovery_holders.c */
+void holders_survey(struct recovery *r); /* after a map has become durable */
+uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max);
+void holders_beat(struct recovery *r, struct store_beat_req *req);
 
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
