@@ -295,6 +295,7 @@ executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
 executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
 executable('liar', 'liar.c', dependencies: [admin_dep])
+executable('class-driver', 'class-driver.c', dependencies: [admin_dep])
 if have_csi
   executable('csi-driver', 'csi-driver.c', dependencies: [csi_dep])
 endif
