@@ -2,6 +2,7 @@
 # One target per parser: 'name': dependencies.
 fuzz_targets = {
   'sntp': [common_dep],
+  'classes': [common_dep],
   'wire': [common_dep],
   'kv': [common_dep],
   'link': [common_dep],

@@ -202,6 +202,7 @@ CASES = {
     'COMMIT_REACH': ('unit/test-fsm', 'test_commit'),
     'HORIZON_MAX16': ('unit/test-fsm', 'test_truncate_horizon'),
     'MOVE_EPOCH': ('unit/test-fsm', 'test_stores'),
+    'OWN_POSITION': ('unit/test-fsm-classes', 'holders_stay_at_their_positions'),
     'CLEAN_BEFORE': ('unit/test-fsm', 'test_get_x'),
     'IDS_ONCE': ('unit/test-fsm', 'test_numbers_once'),
     'CONFLICT_EXPIRY': ('unit/test-meta-server', 'silent_holder'),

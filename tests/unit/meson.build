@@ -162,6 +162,10 @@ test('test-fsm-retention',
   executable('test-fsm-retention', 'test-fsm-retention.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-classes',
+  executable('test-fsm-classes', 'test-fsm-classes.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
+    dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-fsm-owners',
   executable('test-fsm-owners', 'test-fsm-owners.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
