@@ -82,12 +82,8 @@ bool cluster_store_holds(struct cluster *c, uint64_t store)
 {
     struct member *m = cluster_leader(c);
     struct fsm *f = m ? meta_server_fsm(m->server) : NULL;
-    const struct map_pg *pg;
 
-    for (uint32_t i = 0; f && (pg = fsm_pg(f, i)); i++)
-        if (map_is_voter(pg, store))
-            return true;
-    return !f;
+    return !f || fsm_store_holds_groups(f, store);
 }
 
 /* Does the leader take a store for the one that was at its node before? */
@@ -123,10 +119,13 @@ bool cluster_placed(struct cluster *c)
         if (stores[i].state == STORE_UP && mistaken(c, &stores[i]))
             return false;
     }
-    for (uint32_t i = 0; i < c->opt.pg_count; i++) {
-        const struct map_pg *pg = fsm_pg(f, i);
+    FOR_EACH_GROUP(it, fsm_groups(f)) {
+        const struct replication wanted = it.layout ? shape_quorums(it.layout->shape) : (struct replication){c->opt.n, c->opt.w, c->opt.r};
+        const struct map_pg *pg = it.group;
 
-        if (pg->n != c->opt.n || pg->n_next || !replication_equal(pg->quorums, (struct replication){c->opt.n, c->opt.w, c->opt.r}))
+        if (it.layout && it.layout->closed && !it.all.classes->paused)
+            return false;
+        if (pg->n != wanted.n || pg->n_next || !replication_equal(pg->quorums, wanted))
             return false;
         for (unsigned k = 0; k < pg->n; k++)
             if (!fsm_store(f, pg->voters[k]) || fsm_store(f, pg->voters[k])->state == STORE_REPLACED)

@@ -9,6 +9,7 @@ sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc,
 cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
   'nemesis_evict.c',
+  'nemesis_classes.c',
   'nemesis_sync.c', 'kernel.c', 'nemesis_host.c', 'nemesis_move.c', 'nemesis_replicas.c', 'operator.c', 'registers.c', 'restore.c',
   'rules.c', 'workload_scans.c', 'workload_snapshots.c', 'workload_trash.c', 'workload_walks.c', 'turns.c', 'workload.c')
 cluster_lib = static_library('tc_cluster', cluster_sources, include_directories: tests_inc,
@@ -144,6 +145,8 @@ test('sim distant', sim_exe, suite: 'sim', timeout: 300,
 test('sim moves', sim_exe, args: ['--runs=1', '--time=8', '--stores=5', '--faults=move'], suite: ['sim', 'full'], timeout: 300)
 test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
+test('sim classes', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--runs=2', '--time=10', '--stores=7', '--clients=1', '--faults=classes,move,nodes,net,kill-store,kill-meta'] + fewer)
 test('sim replicas', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=6', '--stores=5', '--faults=replicas,net,partition,power,kill-store,kill-client,kill-meta'] + fewer)
 test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],

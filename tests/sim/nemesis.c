@@ -25,6 +25,7 @@ struct nemesis *nemesis_new(struct cluster *c)
     n->sync.rng = sim_stream(c->opt.seed, 0xfa09, 0);
     n->mounts.rng = sim_stream(c->opt.seed, 0xfa0a, 0);
     n->replicas_rng = sim_stream(c->opt.seed, 0xfa0b, 0);
+    n->classes_rng = sim_stream(c->opt.seed, 0xc1a5, 0);
     n->evict.rng = sim_stream(c->opt.seed, 0xfa17, 0);
     n->host.rng = sim_stream(c->opt.seed, 0xfa10, 0);
     n->hurt.data = (c->opt.faults & FAULT_ROT) || sim_below(&n->hurt.rng, 2);
@@ -459,6 +460,7 @@ static void nemesis_tick(void *arg)
     evict_tick(n);
     move_tick(n);
     replicas_tick(n);
+    classes_tick(n);
     rot_tick(n);
     sync_tick(n);
     nodes_tick(n);

@@ -32,6 +32,7 @@ enum fault {
     FAULT_REPLICAS = 1 << 22,   /* the replication factor and the quorums change */
     FAULT_HOST = 1 << 23,       /* a client dies together with the only storage node that has its last writes */
     FAULT_EVICT = 1 << 24,      /* a working client is evicted, and later mounted again */
+    FAULT_CLASSES = 1 << 25,    /* storage classes are added, recoded and removed */
     FAULTS_DRAWN = 12,
     FAULT_ALL = (1 << FAULTS_DRAWN) - 1,
 };

@@ -77,7 +77,7 @@ struct evict { /* nemesis_evict.c */
 
 struct nemesis {
     struct cluster *c;
-    struct sim_rng rng, move_rng, rot_rng, replicas_rng;
+    struct sim_rng rng, move_rng, rot_rng, replicas_rng, classes_rng;
     struct hurt hurt;
     struct group group;
     struct nodes nodes;
@@ -120,5 +120,8 @@ void mounts_tick(struct nemesis *n);
 void move_tick(struct nemesis *n);
 void nodes_tick(struct nemesis *n);
 void replicas_tick(struct nemesis *n);
+
+/* nemesis_classes.c */
+void classes_tick(struct nemesis *n);
 void sync_tick(struct nemesis *n);
 void sync_heal(struct nemesis *n);

@@ -131,7 +131,7 @@ static bool await_redundancy(struct cluster *c)
         cluster_fail(c, "the group is never whole again");
     if (opt.faults & (FAULT_NODES | FAULT_MOVE | FAULT_REPLICAS)) /* the last words about stores */
         cluster_run_until(c, sim_now(c->s) + 12 * NS_PER_S);
-    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS)) && opt.n_store > opt.w &&
+    if ((opt.faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_CLASSES)) && opt.n_store > opt.w &&
         !cluster_run(c, until, cluster_placed))
         cluster_fail(c, "not all copies are there again");
     return !c->failed;
