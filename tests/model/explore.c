@@ -25,6 +25,7 @@ struct explorer {
     uint32_t *table; /* number + 1, or 0 */
     uint32_t table_size;
     uint32_t current;
+    uint32_t goals; /* a bit for each that was reached */
     uint8_t *scratch;
     char bad[160]; /* the violation, or "" */
     /* While a trace is made: the state looked for, and the label of the step that leads to it. */
@@ -113,6 +114,12 @@ void model_violation(struct explorer *x, const char *fmt, ...)
     va_end(ap);
 }
 
+void model_goal(struct explorer *x, unsigned goal)
+{
+    ASSERT(goal < x->m->n_goals && goal < 32);
+    x->goals |= 1U << goal;
+}
+
 static void trace_print(struct explorer *x, uint32_t last)
 {
     uint32_t path[512];
@@ -133,7 +140,7 @@ static void trace_print(struct explorer *x, uint32_t last)
     free(copy);
 }
 
-/* Searches with the rules @off. Returns whether a violation was found; prints a summary line. */
+/* Searches with the rules @off. Returns whether a violation was found or, with all rules on, a goal missed; prints a summary line. */
 static bool search(const struct model *m, unsigned off, bool verbose, bool *ret_too_large)
 {
     struct explorer x = {.m = m, .off = off};
@@ -154,6 +161,10 @@ static bool search(const struct model *m, unsigned off, bool verbose, bool *ret_
     printf("# %u states%s%s\n", x.n, found ? "; violation: " : "", x.bad);
     if (found && verbose)
         trace_print(&x, i - 1);
+    if (!off && !found && model_bits(x.goals) < m->n_goals) {
+        printf("# goal %d is never reached\n", __builtin_ctz(~x.goals));
+        found = true;
+    }
     free(copy);
     free(x.scratch);
     free(x.states);

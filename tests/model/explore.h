@@ -33,6 +33,7 @@ struct model {
     void (*expand)(const void *state, unsigned off, struct explorer *x);
     /* Makes equivalent states equal (symmetry). NULL: none. A trace names things after it. */
     void (*canon)(void *state);
+    unsigned n_goals; /* With all rules on, the search must reach each of them, because rules that forbid everything are safe too. */
 };
 
 /* From expand(): @next is one step away. The text says which step; it is formatted for traces only.
@@ -43,6 +44,9 @@ void model_emit(struct explorer *x, const void *next, const char *fmt, ...)
 /* From expand(): the step that the text describes breaks what must hold. */
 void model_violation(struct explorer *x, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
+
+/* From expand(): the present state reaches the goal with that number, which is below n_goals and 32. */
+void model_goal(struct explorer *x, unsigned goal);
 
 /*
  * main() of a model. Without arguments: TAP, one test with all rules on and one per rule switched
