@@ -8,7 +8,9 @@ foreach name : ['backup', 'shipping', 'rebuild', 'survivor', 'digests', 'relay',
                 'quorum', 'leader-lease', 'handoff', 'horizon', 'caching', 'outside', 'dentries', 'suspend', 'clocks',
                 'early-write', 'exclusive-rename', 'lock-turns', 'deadlock', 'name-log', 'replace', 'writeback', 'quota', 'credit',
                 'snapshots', 'snapshot-barrier', 'mirror', 'clones', 'size', 'expect', 'addresses', 'salvage', 'journal', 'evict', 'lost',
-                'index-gap', 'unclean-repair', 'versions', 'retention', 'owner']
+                'index-gap', 'unclean-repair', 'versions', 'retention', 'owner',
+                'stripe-holders', 'stripe-collect', 'stripe-recode', 'fragment-corruption', 'fragment-gaps', 'layout-removal',
+                'layout-restore']
   test('model-' + name,
     executable('model-' + name, name + '.c', link_with: explore_lib,
       include_directories: include_directories('..'),

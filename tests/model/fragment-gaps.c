@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Model: when a member's lack of a fragment proves that the stripe is not needed (PROTOCOL 23.8).
+ *
+ * A full or narrow stripe is written to a 2+1 group, whose members are replaced any number of times. A transition is one step here, because
+ * stripe-holders.c covers its races. Fragments become unreadable and readable again, and index rows are lost, without limit. Once, either
+ * a row of a complete stripe is lost together with its file, or up to two members are abandoned and empty nodes take their positions.
+ *
+ * Checked: no new holder skips a complete stripe that the members could supply, and no former holder deletes a fragment of one as garbage.
+ */
+#include "model/steps.h"
+
+enum { K = 2, WIDTH = 3, ALL = 7 };
+enum { GOAL_SKIPPED, GOAL_RECORDED, GOAL_COLLECTED, GOAL_REPAIRED, GOALS };
+enum { ROW_STAYS, ROW_STAYS_LOST, GAP, GAP_TRACE, GAP_QUORUM, GAP_UNFILLED, RESUME_ALL };
+
+static const struct model_rule rules[] = {
+    [ROW_STAYS] = {"row-stays", "a corrupt fragment keeps its row"},
+    [ROW_STAYS_LOST] = {"row-stays-lost", "a new holder records a placeholder for a fragment that it cannot rebuild"},
+    [GAP] = {"gap", "the listing of a member with a gap does not count"},
+    [GAP_TRACE] = {"gap-trace", "a fragment file without a row gets a placeholder"},
+    [GAP_QUORUM] = {"gap-quorum", "a gap closes only after k members without one, or all, were listed"},
+    [GAP_UNFILLED] = {"gap-unfilled", "a node that became a member without copying has a gap"},
+    [RESUME_ALL] = {"resume-all", "the pause ends only after the stripes of former holders were listed too"},
+};
+
+static const uint8_t shapes[] = {0x7, 0x3};
+
+struct state {
+    /* These are sets of positions. A row without a readable fragment is a placeholder. */
+    uint8_t used, acks, rows, files, readable, gaps;
+    uint8_t former; /* A former holder still has the fragment. */
+    uint8_t complete, wiped, paused;
+};
+
+static void store(struct state *s, unsigned p)
+{
+    s->rows |= bit(p);
+    s->files |= bit(p);
+    s->readable |= bit(p);
+}
+
+static void erase(struct state *s, unsigned positions)
+{
+    s->rows &= ~positions;
+    s->files &= ~positions;
+    s->readable &= ~positions;
+}
+
+static bool obtainable(const struct state *s, unsigned p, unsigned from)
+{
+    return has(s->readable & from, p) || model_bits(s->readable & from) >= model_bits(s->used) - 1;
+}
+
+static unsigned witnesses(const struct state *s, unsigned listed, unsigned off)
+{
+    return ON(GAP) ? listed & ~s->gaps : listed;
+}
+
+static void faults(const struct state *s, unsigned p, unsigned off, struct explorer *x)
+{
+    if (!has(s->files, p))
+        return;
+    STEP(n.readable ^= bit(p), "fragment %u becomes %s", p, has(n.readable, p) ? "readable again" : "unreadable");
+    if (!has(s->readable, p) && !ON(ROW_STAYS))
+        STEP(erase(&n, bit(p)), "member %u deletes its corrupt fragment", p);
+    STEP((n.gaps |= bit(p), n.readable &= ~bit(p), erase(&n, ON(GAP_TRACE) ? 0 : bit(p))), "member %u loses its row", p);
+    if (s->complete && !s->wiped)
+        STEP((n.gaps |= bit(p), n.wiped = true, erase(&n, bit(p))), "member %u loses its row and its file", p);
+}
+
+static void transition(const struct state *s, unsigned p, unsigned listed, unsigned off, struct explorer *x)
+{
+    struct state n = *s;
+
+    n.former |= s->files & bit(p);
+    n.gaps &= ~bit(p);
+    n.acks = 0;
+    erase(&n, bit(p));
+    if (!has(s->used, p)) {
+        model_emit(x, &n, "a new holder takes the unused position %u", p);
+    } else if (obtainable(s, p, listed)) {
+        store(&n, p);
+        model_emit(x, &n, "a new holder rebuilds fragment %u", p);
+    } else if (!subset(witnesses(s, listed, off) & s->used, s->rows)) {
+        if (s->complete && obtainable(s, p, ALL))
+            model_violation(x, "the new holder of position %u lists members %#x and skips a complete stripe", p, listed);
+        if (s->rows & listed && listed != ALL)
+            model_goal(x, GOAL_SKIPPED);
+        model_emit(x, &n, "the new holder of position %u skips the stripe", p);
+    } else if (listed == ALL) {
+        n.rows |= ON(ROW_STAYS_LOST) ? bit(p) : 0;
+        model_goal(x, GOAL_RECORDED);
+        model_emit(x, &n, "a new holder takes position %u, whose fragment is lost", p);
+    }
+}
+
+static void repair(const struct state *s, unsigned p, unsigned off, struct explorer *x)
+{
+    if (has(s->rows & ~s->readable, p) && (obtainable(s, p, ALL) || has(s->former, p))) {
+        STEP(store(&n, p), "fragment %u is rebuilt or handed over", p);
+        if (s->paused && s->complete && !has(s->files, p))
+            model_goal(x, GOAL_REPAIRED);
+    }
+    if (!has(s->former, p) || s->paused)
+        return;
+    if (has(s->readable, p))
+        STEP(n.former &= ~bit(p), "a former holder deletes fragment %u, which its successor has read", p);
+    if (!s->rows && witnesses(s, ALL, off) == ALL) {
+        if (s->complete)
+            model_violation(x, "a former holder deletes fragment %u of a complete stripe that no member knows", p);
+        model_goal(x, GOAL_COLLECTED);
+        STEP(n.former &= ~bit(p), "a former holder deletes fragment %u, whose stripe no member knows", p);
+    }
+}
+
+static void listings(const struct state *s, unsigned p, unsigned off, struct explorer *x)
+{
+    for (unsigned listed = 1; listed <= ALL; listed++) {
+        const unsigned count = model_bits(witnesses(s, listed, off));
+
+        if (count >= K)
+            transition(s, p, listed, off, x);
+        if (has(s->gaps, p) && (listed == ALL || count >= (ON(GAP_QUORUM) ? K : K - 1)))
+            STEP((n.gaps &= ~bit(p), n.rows |= s->rows & listed ? s->used & bit(p) : 0), "member %u lists %#x and closes its gap", p,
+                 listed);
+    }
+}
+
+static void expand(const void *state, unsigned off, struct explorer *x)
+{
+    const struct state *s = state;
+
+    if (!s->used) {
+        for (unsigned i = 0; i < ARRAY_SIZE(shapes); i++)
+            STEP(n.used = shapes[i], "the stripe uses positions %#x", n.used);
+        return;
+    }
+    for (unsigned p = 0; p < WIDTH; p++) {
+        if (has(s->used, p) && !s->complete)
+            STEP((store(&n, p), n.acks |= bit(p)), "member %u acknowledges a PUT", p);
+        faults(s, p, off, x);
+        repair(s, p, off, x);
+        listings(s, p, off, x);
+    }
+    if (s->acks == s->used)
+        STEP((n.complete = true, n.acks = 0), "the stripe is complete");
+    for (unsigned lost = 1; lost < ALL && !s->wiped; lost++)
+        STEP((erase(&n, lost), n.gaps |= ON(GAP_UNFILLED) ? lost : 0, n.wiped = n.paused = true, n.acks = 0), "members %#x are abandoned",
+             lost);
+    if (s->paused)
+        STEP((n.paused = false, n.rows |= s->rows || (s->former && ON(RESUME_ALL)) ? s->used : 0), "the operator ends the pause");
+}
+
+int main(int argc, char **argv)
+{
+    return STEPS_MAIN(argc, argv, "fragment-gaps", GOALS);
+}
