@@ -20,6 +20,7 @@ unit_tests = {
   'test-map': [common_dep],
   'test-placement': [meta_dep],
   'test-layouts': [meta_dep],
+  'test-holders': [meta_dep],
   'test-pace': [storage_dep],
   'test-rights': [common_dep],
   'test-direct-io': [storage_dep],

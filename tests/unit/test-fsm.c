@@ -1288,7 +1288,7 @@ static void make_table(uint64_t *stores)
     struct pg_move moves[8];
     uint64_t voters[24], pgs[8];
 
-    ck_assert_int_eq(placement_compute(ps, 3, 3, 8, voters), 0);
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = ps, .n_stores = 3, .n = 3, .pg_count = 8}, voters), 0);
     for (uint64_t i = 0; i < 8; i++) {
         pgs[i] = i;
         moves[i] = (struct pg_move){.pgs = {&pgs[i], 1}, .voters = {&voters[3 * i], 3}};
@@ -1509,8 +1509,8 @@ START_TEST(test_placement)
     uint64_t voters[256 * 3];
     uint32_t count[7] = {0}, first[7] = {0};
 
-    ck_assert_int_eq(placement_compute(s, 2, 3, 256, voters), -TC_E_INVAL);
-    ck_assert_int_eq(placement_compute(s, 6, 3, 256, voters), 0);
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = s, .n_stores = 2, .n = 3, .pg_count = 256}, voters), -TC_E_INVAL);
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = s, .n_stores = 6, .n = 3, .pg_count = 256}, voters), 0);
     for (int pg = 0; pg < 256; pg++) {
         uint32_t zones = 0;
 
@@ -1526,7 +1526,7 @@ START_TEST(test_placement)
     ck_assert(count[6] >= 168 && count[6] <= 172 && count[5] + count[6] == 256);
     for (int i = 1; i <= 6; i++)
         ck_assert(first[i] >= 30 && first[i] <= 60);
-    ck_assert_int_eq(placement_compute(s, 3, 3, 8, voters),
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = s, .n_stores = 3, .n = 3, .pg_count = 8}, voters),
                      0); /* two zones only: still three stores */
     for (int pg = 0; pg < 8; pg++)
         ck_assert_uint_eq(voters[3 * pg] + voters[3 * pg + 1] + voters[3 * pg + 2], 6);

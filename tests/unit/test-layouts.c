@@ -60,7 +60,8 @@ static void first_table(void)
 {
     static uint64_t voters[PGS * PG_VOTERS_MAX];
 
-    ck_assert_int_eq(placement_compute(disks, n_disks, replicas, PGS, voters), 0);
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = disks, .n_stores = n_disks, .n = replicas, .pg_count = PGS},
+                                       voters), 0);
     for (size_t i = 0; i < PGS; i++) {
         pgs[i] = (struct map_pg){.epoch = 1, .n = (uint8_t)replicas, .quorums.w = replicas / 2 + 1};
         memcpy(pgs[i].voters, voters + i * replicas, replicas * sizeof(*voters));

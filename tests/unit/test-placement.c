@@ -31,7 +31,7 @@ static void table(uint32_t n)
 {
     uint64_t voters[PGS * 3];
 
-    ck_assert_int_eq(placement_compute(s, n, 3, PGS, voters), 0);
+    ck_assert_int_eq(placement_compute(&(struct placement_task){.stores = s, .n_stores = n, .n = 3, .pg_count = PGS}, voters), 0);
     memset(why, 0, sizeof why);
     memset(former, 0, sizeof former);
     for (uint32_t i = 0; i < PGS; i++) {

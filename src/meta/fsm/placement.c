@@ -1,20 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Placement: groups are dealt one by one, each place to the store that has least for its weight
- * among those in zones not yet used by the group.
- */
-#include "meta/fsm/placement.h"
+/* Makes a first table. Each place of each group goes to the least loaded node among those that overlap least with the group so far. */
+#include "meta/fsm/placement_int.h"
 
 #include <string.h>
 
 #include "common/env/resolver.h"
-
-struct seat {
-    uint32_t at;     /* in the caller's array */
-    uint64_t weight;
-    uint32_t groups; /* dealt so far */
-    uint32_t firsts; /* of them, where it is in the first place */
-};
 
 uint32_t placement_overlap(const struct placement_store *a, const struct placement_store *b)
 {
@@ -23,89 +13,47 @@ uint32_t placement_overlap(const struct placement_store *a, const struct placeme
     return a->endpoint && b->endpoint && endpoint_same_host(a->endpoint, b->endpoint) ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
 }
 
-/* a before b: less for its weight; then the lower id. */
-static bool better(const struct placement_store *s, const struct seat *a, const struct seat *b)
-{
-    uint64_t x = ((uint64_t)a->groups + 1) * b->weight, y = ((uint64_t)b->groups + 1) * a->weight;
-
-    return x != y ? x < y : s[a->at].store < s[b->at].store;
-}
-
-/* The best seat for the next place of a group that has @n_taken; zones as different as can be. */
-static uint32_t pick(const struct placement_store *s, const struct seat *seats, uint32_t n_seats,
-                     const uint32_t *taken, uint32_t n_taken)
-{
-    uint32_t best = UINT32_MAX, best_shared = UINT32_MAX;
-
-    for (uint32_t i = 0; i < n_seats; i++) {
-        uint32_t shared = 0;
-        bool used = false;
-
-        for (uint32_t t = 0; t < n_taken; t++) {
-            used |= taken[t] == i;
-            shared += placement_overlap(&s[seats[taken[t]].at], &s[seats[i].at]);
-        }
-        if (used)
-            continue;
-        if (best == UINT32_MAX || shared < best_shared ||
-            (shared == best_shared && better(s, &seats[i], &seats[best]))) {
-            best = i;
-            best_shared = shared;
-        }
-    }
-    return best;
-}
-
-/* The member that leads fewest groups takes the first place. */
-static void rotate(struct seat *seats, uint32_t *taken, uint32_t n)
-{
-    uint32_t first = 0, t;
-
-    for (uint32_t i = 1; i < n; i++) {
-        if (seats[taken[i]].firsts < seats[taken[first]].firsts)
-            first = i;
-    }
-    t = taken[0];
-    taken[0] = taken[first];
-    taken[first] = t;
-    seats[taken[0]].firsts++;
-}
-
 uint64_t placement_weight(uint64_t capacity)
 {
     return MAX(MIN(capacity >> 20, UINT32_MAX), 1u);
 }
 
-static void weigh(const struct placement_store *s, uint32_t n_stores, uint32_t n, struct seat *seats)
+/* The member that leads fewest groups takes the first place. */
+static void rotate(uint32_t *firsts, uint32_t *taken, uint32_t n)
 {
-    struct placement_seat *ideal = placement_seats(s, n_stores, n);
+    uint32_t first = 0, t;
 
-    for (uint32_t i = 0; i < n_stores; i++)
-        seats[i] = (struct seat){.at = i, .weight = (uint64_t)(ideal[i].share * 0x1p32)};
-    free(ideal);
+    for (uint32_t i = 1; i < n; i++) {
+        if (firsts[taken[i]] < firsts[taken[first]])
+            first = i;
+    }
+    t = taken[0];
+    taken[0] = taken[first];
+    taken[first] = t;
+    firsts[taken[0]]++;
 }
 
-int placement_compute(const struct placement_store *stores, uint32_t n_stores, uint32_t n,
-                      uint32_t pg_count, uint64_t *ret_voters)
+int placement_compute(const struct placement_task *t, uint64_t *ret_voters)
 {
-    struct seat *seats;
-    uint32_t *taken;
+    struct planner p = {.t = t};
+    uint32_t *firsts, taken[PG_VOTERS_MAX];
 
-    if (n == 0 || n_stores < n)
+    if (t->n == 0 || t->n > PG_VOTERS_MAX || t->n_stores < t->n)
         return -TC_E_INVAL;
-    seats = tc_calloc(n_stores, sizeof(*seats));
-    taken = tc_calloc(n, sizeof(*taken));
-    weigh(stores, n_stores, n, seats);
-    for (uint32_t pg = 0; pg < pg_count; pg++) {
-        for (uint32_t i = 0; i < n; i++)
-            taken[i] = pick(stores, seats, n_stores, taken, i);
-        for (uint32_t i = 0; i < n; i++)
-            seats[taken[i]].groups++;
-        rotate(seats, taken, n);
-        for (uint32_t i = 0; i < n; i++)
-            ret_voters[(size_t)pg * n + i] = stores[seats[taken[i]].at].store;
+    p.seats = placement_holder_seats(t->stores, t->n_stores, t->n, t->parity, &p.limits);
+    firsts = tc_calloc(t->n_stores, sizeof(*firsts));
+    for (uint32_t pg = 0; pg < t->pg_count; pg++) {
+        for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
+            taken[i] = NOBODY;
+        for (uint32_t i = 0; i < t->n; i++) {
+            taken[i] = planner_pick_among(&p, ANY_ROLE, taken, i);
+            p.seats[taken[i]].groups++;
+        }
+        rotate(firsts, taken, t->n);
+        for (uint32_t i = 0; i < t->n; i++)
+            ret_voters[(size_t)pg * t->n + i] = t->stores[taken[i]].store;
     }
-    free(taken);
-    free(seats);
+    free(firsts);
+    free(p.seats);
     return 0;
 }

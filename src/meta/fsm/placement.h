@@ -63,14 +63,17 @@ struct placement_seat *placement_seats(const struct placement_store *stores, uin
 /* The bytes of files that fit at @n replicas if every node holds its share, or 0 if fewer than @n nodes are not PLACEMENT_OUT. */
 uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n);
 
+/* The most members that a holder group should have in one zone, and on one machine (PROTOCOL 23.4). */
+struct placement_limits {
+    uint32_t zone, machine;
+};
+
 /*
- * Voters of @pg_count groups of @n, from at least @n stores: @ret_voters[pg * n + i]. Voters of a
- * group lie in different zones if there are that many, else in as many as there are and on different machines of each,
- * and always on different stores. Groups per store follow capacity; the first place rotates. The same input gives
- * the same output. INVAL: fewer than n stores.
+ * As placement_seats(), for groups that survive the loss of @parity of their @n members. The limits are 0, and the shares are those of
+ * replicas, if @parity is 0 or some zone needs more members than that.
  */
-TC_MUST_CHECK int placement_compute(const struct placement_store *stores, uint32_t n_stores,
-                                    uint32_t n, uint32_t pg_count, uint64_t *ret_voters);
+struct placement_seat *placement_holder_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n, uint32_t parity,
+                                              struct placement_limits *ret_limits);
 
 /* Why a group is in transition. What a leader before this one began is UNKNOWN and is left to end. */
 enum placement_reason { PLACEMENT_UNKNOWN, PLACEMENT_REPAIR, PLACEMENT_BALANCE };
@@ -93,6 +96,13 @@ struct placement_task {
     uint32_t parity;        /* m if these are the holder groups of a layout, whose members keep their positions; otherwise 0 */
     uint64_t layout;        /* for the caller */
 };
+
+/*
+ * Makes a first table, @ret_voters[pg * n + i], from the stores, n, parity and pg_count of @t. The members of a group are different nodes.
+ * Replicas are in as many zones, and on as many machines, as possible, while holders only stay within their limits. Each node gets groups
+ * according to its share, and the first place rotates. The same input gives the same output. INVAL: there are fewer than n nodes.
+ */
+TC_MUST_CHECK int placement_compute(const struct placement_task *t, uint64_t *ret_voters);
 
 struct placement_move {
     uint32_t pg;

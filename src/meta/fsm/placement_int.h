@@ -9,11 +9,13 @@
 #include "meta/fsm/placement.h"
 
 #define NOBODY UINT32_MAX
+#define ANY_ROLE UINT32_MAX
 
 struct planner {
     const struct placement_task *t;
     struct placement_plan *plan;
     struct placement_seat *seats;
+    struct placement_limits limits;
     uint32_t *target; /* n seats for each group, or NOBODY for a vacant place */
     uint8_t *busy;    /* for each group: it is in transition, or this call has moved it */
     uint32_t budget;  /* how many more paced transitions may start */
@@ -21,6 +23,8 @@ struct planner {
 
 /* Returns the best live seat for @place of @set, or NOBODY. */
 uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t place);
+/* The same among the seats with @role, which is an enum placement_role or ANY_ROLE. */
+uint32_t planner_pick_among(const struct planner *p, uint32_t role, const uint32_t *set, uint32_t place);
 /* Adds a transition to @set to the plan, or cancels the group's transition if @set is NULL. */
 void planner_move(struct planner *p, uint32_t pg, enum placement_reason why, const uint32_t *set);
 /* Spends the budget on separating replicas that share a zone, and then on bringing each seat to its share. */
@@ -53,14 +57,28 @@ static inline uint32_t overlap(const struct planner *p, uint32_t a, uint32_t b)
     return p->seats[a].machine == p->seats[b].machine ? PLACEMENT_SAME_MACHINE : PLACEMENT_SAME_ZONE;
 }
 
-/* How much @seat overlaps with @set, except for place @but; 0 if none of them is in its zone. */
+/* By how much one more member would exceed @limit. */
+static inline uint32_t excess(uint32_t members, uint32_t limit)
+{
+    return members < limit ? 0 : members + 1 - limit;
+}
+
+/*
+ * How much @seat overlaps with @set, except for place @but; 0 if none of them is in its zone. In a holder group, only what exceeds the
+ * limits counts, and a zone whose loss would lose data outweighs everything else.
+ */
 static inline uint32_t shared(const struct planner *p, const uint32_t *set, uint32_t but, uint32_t seat)
 {
-    uint32_t n = 0;
+    uint32_t n = 0, on_machine, in_zone;
 
     for (uint32_t i = 0; i < p->t->n; i++)
         n += i != but ? overlap(p, set[i], seat) : 0;
-    return n;
+    if (!n || !p->limits.zone)
+        return n;
+    on_machine = n / PLACEMENT_SAME_MACHINE;
+    in_zone = on_machine + n % PLACEMENT_SAME_MACHINE;
+    return (excess(in_zone, p->t->parity) * PLACEMENT_SAME_MACHINE + excess(on_machine, p->limits.machine)) * PLACEMENT_SAME_MACHINE +
+           excess(in_zone, p->limits.zone);
 }
 
 /* Whether @a would be less loaded than @b after taking one more group. */

@@ -13,14 +13,16 @@
 
 #include "common/wire/narrowed_sets.h"
 
-static uint32_t pick_among(const struct planner *p, enum placement_role role, const uint32_t *set, uint32_t place)
+uint32_t planner_pick_among(const struct planner *p, uint32_t role, const uint32_t *set, uint32_t place)
 {
     uint32_t best = NOBODY, best_shared = 0;
 
     for (uint32_t i = 0; i < p->t->n_stores; i++) {
         uint32_t sh;
 
-        if (p->t->stores[i].role != role || has(set, p->t->n, i))
+        if (best != NOBODY && best_shared == 0 && !better(p, i, best)) /* This rules out most seats cheaply. */
+            continue;
+        if ((role != ANY_ROLE && p->t->stores[i].role != role) || has(set, p->t->n, i))
             continue;
         sh = shared(p, set, place, i);
         if (best == NOBODY || sh < best_shared || (sh == best_shared && better(p, i, best))) {
@@ -33,7 +35,7 @@ static uint32_t pick_among(const struct planner *p, enum placement_role role, co
 
 uint32_t planner_pick(const struct planner *p, const uint32_t *set, uint32_t place)
 {
-    return pick_among(p, PLACEMENT_LIVE, set, place);
+    return planner_pick_among(p, PLACEMENT_LIVE, set, place);
 }
 
 /* ---- narrowed groups (PROTOCOL 6.11) ------------------------------------------------------------ */
@@ -77,7 +79,7 @@ static uint32_t pick_to_widen(const struct planner *p, uint32_t pg, const uint32
 
     if (!has(set, p->t->n, former) && (role_of(p, former) == PLACEMENT_LIVE || (use_full && role_of(p, former) == PLACEMENT_FULL)))
         return former;
-    full = use_full ? pick_among(p, PLACEMENT_FULL, set, place) : NOBODY;
+    full = use_full ? planner_pick_among(p, PLACEMENT_FULL, set, place) : NOBODY;
     return live == NOBODY || (full != NOBODY && shared(p, set, place, full) < shared(p, set, place, live)) ? full : live;
 }
 
@@ -142,14 +144,14 @@ static bool same(const struct planner *p, const uint32_t *a, const uint32_t *b)
     return !memcmp(a, b, p->t->n * sizeof(*a));
 }
 
-/* What of a transition's newcomers can be used in the place of voters that do not last. */
+/* What of a transition's newcomers can be used in the place of voters that do not last. Fragments are useful at only one place. */
 static void take_newcomers(const struct planner *p, const uint32_t *c2, uint32_t *to)
 {
     for (uint32_t i = 0; i < p->t->n; i++) {
         if (to[i] != NOBODY)
             continue;
         for (uint32_t k = 0; k < p->t->n && to[i] == NOBODY; k++) {
-            if (role_of(p, c2[k]) != PLACEMENT_OUT && !has(to, p->t->n, c2[k]))
+            if ((k == i || !p->t->parity) && role_of(p, c2[k]) != PLACEMENT_OUT && !has(to, p->t->n, c2[k]))
                 to[i] = c2[k];
         }
     }
@@ -447,7 +449,7 @@ void placement_plan(const struct placement_task *t, struct placement_plan *ret_p
 
     *ret_plan = (struct placement_plan){.moves = tc_calloc(t->pg_count, sizeof(*ret_plan->moves)),
                                         .quota = tc_calloc(t->n_stores + 1, sizeof(*ret_plan->quota))};
-    p.seats = placement_seats(t->stores, t->n_stores, t->n);
+    p.seats = placement_holder_seats(t->stores, t->n_stores, t->n, t->parity, &p.limits);
     p.target = tc_calloc((size_t)t->pg_count * t->n, sizeof(*p.target));
     p.busy = tc_calloc(t->pg_count, 1);
     if (repair(&p))

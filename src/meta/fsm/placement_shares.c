@@ -4,7 +4,7 @@
  *
  * Zones, machines and nodes form a tree of failure domains. Keeping a group's replicas as far apart as possible gives each domain a lower
  * and an upper bound on the replicas that it has of any group. Within those bounds, a domain's share is divided among its children so that
- * they fill at the same rate.
+ * they fill at the same rate. The holder groups of a layout have only upper bounds, their *limits*.
  *
  * placement_seats() returns that fraction, the *share*, for each node, weighted by its capacity. placement_capacity() returns the bytes of
  * files that fit before the first node is full. Both are pure functions.
@@ -88,6 +88,37 @@ static void set_bounds(struct domain *cluster, uint32_t replicas)
     }
 }
 
+/* Makes @limits the upper bounds, and returns how many members a group can have within them. */
+static uint32_t set_limits(struct domain *cluster, struct placement_limits limits)
+{
+    uint32_t members = 0;
+
+    for (struct domain *zone = cluster->children; zone; zone = zone->next) {
+        zone->most = 0;
+        for (struct domain *machine = zone->children; machine; machine = machine->next) {
+            machine->most = MIN(machine->nodes, limits.machine);
+            zone->most = MIN(zone->most + machine->most, limits.zone);
+        }
+        members += zone->most;
+    }
+    return members;
+}
+
+/* Sets the loosest limits under which a group survives the loss of the most zones, and then of the most machines. */
+static struct placement_limits choose_limits(struct domain *cluster, uint32_t n, uint32_t parity)
+{
+    for (uint32_t zones = parity; zones > 0; zones--) {
+        for (uint32_t machines = parity; machines >= zones; machines--) {
+            const struct placement_limits limits = {parity / zones, parity / machines};
+
+            if (set_limits(cluster, limits) >= n)
+                return limits;
+        }
+    }
+    (void)set_limits(cluster, (struct placement_limits){0});
+    return (struct placement_limits){0};
+}
+
 /* Gives each child of @d the share that it takes at @rate per unit of weight, and returns their sum. */
 static double offer(struct domain *d, double rate)
 {
@@ -127,7 +158,8 @@ static uint64_t average_weight(const struct placement_store *stores, uint32_t n_
     return known ? sum / known : 1;
 }
 
-struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
+struct placement_seat *placement_holder_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n, uint32_t parity,
+                                              struct placement_limits *ret_limits)
 {
     struct placement_seat *seats = tc_calloc(n_stores + 1, sizeof(*seats));
     struct domain *zones = tc_calloc(3 * (size_t)n_stores + 1, sizeof(*zones)), *machines = zones + n_stores, *nodes = machines + n_stores;
@@ -146,12 +178,19 @@ struct placement_seat *placement_seats(const struct placement_store *stores, uin
         cluster.nodes++;
     }
     cluster.share = MIN(n, cluster.nodes);
-    set_bounds(&cluster, MIN(n, cluster.nodes));
+    *ret_limits = choose_limits(&cluster, n, parity);
+    if (!ret_limits->zone)
+        set_bounds(&cluster, MIN(n, cluster.nodes));
     divide(&cluster);
     for (uint32_t i = 0; i < n_stores; i++) /* Rounding makes equal shares compare as equal. */
         seats[i].share = nodes[i].nodes ? fmax(round(nodes[i].share * 0x1p24), 1) / 0x1p24 : 0;
     free(zones);
     return seats;
+}
+
+struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
+{
+    return placement_holder_seats(stores, n_stores, n, 0, &(struct placement_limits){0});
 }
 
 uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n)

@@ -10,7 +10,10 @@
 #include "common/wire/map_work.h"
 #include "meta/server/server_internal.h"
 
-/* Up to these sizes, planning fits into a step, and a failure is answered without the delay of a thread. */
+/*
+ * Up to these sizes, planning fits into a step, and a failure is answered without the delay of a thread. The groups of a layout are wider
+ * but fewer, and take about as long.
+ */
 #define SMALL_GROUPS 4096u
 #define SMALL_NODES 64u
 
@@ -66,7 +69,7 @@ static void plan_run(struct env_job *job)
         return;
     }
     j->voters = tc_calloc((size_t)t->pg_count * t->n, sizeof(*j->voters));
-    if (placement_compute(t->stores, t->n_stores, t->n, t->pg_count, j->voters) < 0)
+    if (placement_compute(t, j->voters) < 0)
         free(TAKE(j->voters));
 }
 
