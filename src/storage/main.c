@@ -155,6 +155,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
     cfg.zone = node->zone;
     cfg.dir = node->data;
     look_where(&cfg);
+    cfg.disk_kind = disk_kind_detect(node->data);
     cfg.listen = listen;
     cfg.advertise = node->endpoint;
     cfg.metas = metas;

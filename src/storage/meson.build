@@ -62,6 +62,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_clock.c',
   'server/server_damaged_chunks.c',
   'server/server_digests.c',
+  'server/server_disk_kind.c',
   'server/server_failing.c',
   'server/server_fast_device.c',
   'server/server_gc.c',

@@ -292,6 +292,7 @@ void store_boot(struct store *s)
         if (c->members[i].in)
             metas[cfg.n_metas++] = c->members[i].endpoint;
     cfg.zone = s->zone[0] ? s->zone : NULL;
+    cfg.disk_kind = s->disk_kind;
     s->fatal = false;
     env = server_env(c, s->node, cfg.dir, s->disk_bytes);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)

@@ -79,6 +79,7 @@ struct store {
     char endpoint[64];
     bool fatal; /* it asked to be closed */
     char zone[8];
+    uint32_t disk_kind;  /* enum disk_kind: what it detects when it starts; its directory keeps the first one that is known */
     uint64_t disk_bytes; /* with FAULT_FULL */
     bool not_needed; /* and said that its files may go */
     bool down;  /* not to be started by the nemesis */

@@ -232,6 +232,10 @@ test('test-storage-fast',
   executable('test-storage-fast', 'test-storage-fast.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 300, env: sim_env)
+test('test-storage-kind',
+  executable('test-storage-kind', 'test-storage-kind.c', link_with: [storage_world_lib],
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-relay',
   executable('test-storage-relay', 'test-storage-relay.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),

@@ -79,6 +79,7 @@ static void on_beat(struct fake_leader *f, uint64_t peer, const struct wire_head
         f->gc_done[i] = req->gc_done;
         f->behind[i] = req->behind;
         f->flags[i] = req->flags;
+        f->kinds[i] = req->disk_kind;
         f->aside_of[i] = req->aside;
         f->aside_bytes_of[i] = req->aside_bytes;
         for (uint32_t k = 0; k < req->ready.n; k++)
@@ -237,6 +238,7 @@ int world_try_start(struct world *w, int node)
 
     snprintf(ep, sizeof ep, "tcp://s%d:1", node);
     cfg.kv_arg = node == 1 ? w : NULL;
+    cfg.disk_kind = w->disk_kind;
     w->fatal[node] = false;
     if (w->arm)
         w->arm(sim_node_disk(w->s[node]), w->arm_arg);

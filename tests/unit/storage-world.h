@@ -45,6 +45,7 @@ struct fake_leader { /* runs on any env */
     struct ino_facts facts; /* said of a single inode, unless the epoch is 0 */
     uint32_t beats;
     uint64_t flags[STORES + 1]; /* of the last beat */
+    uint32_t kinds[STORES + 1]; /* likewise */
     uint64_t found; /* damaged blocks, the most that a beat told */
     uint64_t aside, aside_bytes; /* directories put aside, of all stores ... */
     uint64_t aside_of[STORES + 1], aside_bytes_of[STORES + 1]; /* ... as the last beat of each said */
@@ -64,6 +65,7 @@ struct world {
     struct rpc_link *link[STORES + 1];
     uint64_t cluster_tag;
     bool fatal[STORES + 1];
+    uint32_t disk_kind; /* that nodes detect from now on */
     struct map *map; /* as the leader's, for placing */
     uint64_t listings; /* the memory share of nodes that start from now on; 0: so little that listings have many pages */
     void (*arm)(struct sim_disk *d, void *arg); /* called before each start: a fault for it */

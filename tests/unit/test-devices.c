@@ -15,19 +15,21 @@ static const char layout[] =
     "device sda 8:0; partition sda/sda1 8:1; partition sda/sda2 8:2; device sdb 8:16; device sdc 8:32; device sdd 8:48\n"
     "device dm-0 253:0 sda/sda1 sda/sda2; mkdir dm-0/dm; echo vg-data >dm-0/dm/name\n"
     "device md0 9:0 sda/sda2 sdb; partition md0/md0p1 259:0; device dm-1 253:1 md0/md0p1\n"
+    "for d in sda sdb sdd md0 dm-1; do mkdir $d/queue; echo 0 >$d/queue/rotational; done; echo 1 >sdb/queue/rotational\n"
     "ln -s $top/dm-0 $top/sdc fs/btrfs/one/devices; ln -s $top/sdd fs/btrfs/two/devices\n";
 static const struct {
     const char *dev, *type, *source, *expected;
+    enum disk_kind kind;
 } mounts[] = {
-    {"8:16", "xfs", "/dev/sdb", "/dev/sdb: /dev/sdb"},
-    {"8:2", "ext4", "/dev/root", "/dev/sda2: /dev/sda"},
-    {"253:0", "ext4", "/dev/mapper/vg-data", "/dev/mapper/vg-data: /dev/sda"},
-    {"253:1", "ext4", "/dev/mapper/on-raid", "/dev/mapper/on-raid: /dev/sda /dev/sdb"},
-    {"0:40", "btrfs", "/dev/sdc", "/dev/sdc: /dev/sda /dev/sdc"},
-    {"0:40", "btrfs", "/dev/mapper/vg-data", "/dev/mapper/vg-data: /dev/sda /dev/sdc"},
-    {"0:41", "btrfs", "/dev/sdd", "/dev/sdd: /dev/sdd"},
-    {"0:42", "zfs", "tank/data", "tank/data:"},
-    {"0:43", "tmpfs", "tmpfs", "-:"},
+    {"8:16", "xfs", "/dev/sdb", "/dev/sdb: /dev/sdb", DISK_HDD},
+    {"8:2", "ext4", "/dev/root", "/dev/sda2: /dev/sda", DISK_SSD},
+    {"253:0", "ext4", "/dev/mapper/vg-data", "/dev/mapper/vg-data: /dev/sda", DISK_SSD},
+    {"253:1", "ext4", "/dev/mapper/on-raid", "/dev/mapper/on-raid: /dev/sda /dev/sdb", DISK_HDD},
+    {"0:40", "btrfs", "/dev/sdc", "/dev/sdc: /dev/sda /dev/sdc", DISK_ANY},
+    {"0:40", "btrfs", "/dev/mapper/vg-data", "/dev/mapper/vg-data: /dev/sda /dev/sdc", DISK_ANY},
+    {"0:41", "btrfs", "/dev/sdd", "/dev/sdd: /dev/sdd", DISK_SSD},
+    {"0:42", "zfs", "tank/data", "tank/data:", DISK_ANY},
+    {"0:43", "tmpfs", "tmpfs", "-:", DISK_ANY},
 };
 static char top[] = "/tmp/tercet-test-XXXXXX";
 
@@ -59,6 +61,7 @@ START_TEST(finds_disks)
     for (size_t i = 0; i < s.n_disks; i++)
         n += snprintf(text + n, sizeof text - (size_t)n, " %s", s.disks[i]);
     ck_assert_str_eq(text, mounts[_i].expected);
+    ck_assert_int_eq(disk_kind_of_stack(top, &s), mounts[_i].kind);
     block_stack_fini(&s);
 }
 END_TEST

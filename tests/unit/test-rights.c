@@ -15,6 +15,7 @@
 #include "common/wire/accept.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
+#include "common/wire/disk_kind.h"
 #include "common/wire/events.h"
 #include "common/wire/recovery.h"
 #include "common/wire/replication.h"
@@ -83,7 +84,7 @@ static const struct {
     {MSG_CLASS, 'o'},
     {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
-    {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_SCRUB, 'r'},
+    {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_DISK_KIND, 'o'},     {MSG_SCRUB, 'r'},
     {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
     {MSG_BACKUP, 'o'},         {MSG_BACKUP_PUT, 's'},     {MSG_BACKUP_LIST, 's'},   {MSG_BACKUP_GET, 's'},
     {MSG_EVENTS, 's'},
@@ -227,6 +228,7 @@ static const struct {
     {MSG_RECONCILE, "-"},
     {MSG_STORE_STATUS, "-"},
     {MSG_CHUNK_SEEK, "ino"},
+    {MSG_DISK_KIND, "-"},
     {MSG_SCRUB, "-"},
     {MSG_RISK_SCAN, "-"},
     {MSG_ABANDON_NODES, "-"},

@@ -2,7 +2,7 @@
 /*
  * tercet node: storage nodes as operators see them. list shows them; add, drain, replace, remove and maintenance are a word to
  * the metadata leader (one log entry), which does the rest by itself: this command only watches, and may be stopped.
- * The subcommand fast works on this host instead (setup/node_fast.c).
+ * The subcommand fast works on this host instead (setup/node_fast.c), and kind asks the node itself.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,8 +11,11 @@
 #include "admin/status_documents.h"
 #include "admin/node_admin.h"
 #include "cli/setup/setup.h"
+#include "common/wire/classes.h"
+#include "common/wire/disk_kind.h"
 
 #define POLL_MS 250
+#define KIND_TIMEOUT_MS 15000
 #define BAR_WIDTH 30
 #define STUCK_POLLS 12
 #define WAITING_POLLS (30000 / POLL_MS)
@@ -40,17 +43,17 @@ static void list_human(const struct meta_status *leader)
         width = report_widen(width, n->endpoint);
         zone_width = report_widen(zone_width, n->zone);
     }
-    printf("%-5s %-*s %-12s %-*s %10s %10s %6s %7s  %s\n", "NODE", width, "ADDRESS", "STATE", zone_width, "ZONE", "CAPACITY", "USED",
-           "PGS", "MOVING", "HEARTBEAT");
+    printf("%-5s %-*s %-12s %-*s %10s %10s %6s %7s  %-4s  %s\n", "NODE", width, "ADDRESS", "STATE", zone_width, "ZONE", "CAPACITY", "USED",
+           "PGS", "MOVING", "KIND", "HEARTBEAT");
     STATUS_FOREACH(n, leader->stores) {
         char capacity[16], used[16], moving[32], heard[32] = "-";
 
         snprintf(moving, sizeof moving, "+%" PRIu64 "-%" PRIu64, n->coming, n->leaving);
         if (node_has_reported(n))
             snprintf(heard, sizeof heard, "%.1f s ago", (double)n->silent_ms / 1000);
-        printf("%-5u %-*s %-12s %-*s %10s %10s %6" PRIu64 " %7s  %s\n", n->node, width, n->endpoint, node_state(n), zone_width,
+        printf("%-5u %-*s %-12s %-*s %10s %10s %6" PRIu64 " %7s  %-4s  %s\n", n->node, width, n->endpoint, node_state(n), zone_width,
                *n->zone ? cli_quote(n->zone) : "-", format_bytes(n->capacity, capacity),
-               node_has_reported(n) ? format_bytes(n->used, used) : "-", n->pgs, moving, heard);
+               node_has_reported(n) ? format_bytes(n->used, used) : "-", n->pgs, moving, *n->kind ? cli_printable(n->kind) : "-", heard);
     }
     report_print_devices(leader);
     json_decref(report_same_address(&same));
@@ -183,6 +186,50 @@ static int change(struct context *context)
     return tell(&c, status);
 }
 
+static int kind_failed(struct context *c, const struct status_node *n, int err)
+{
+    switch (-err) {
+    case TC_E_BAD_MESSAGE:
+        return cli_fail(c->cli, FAIL_TOO_OLD, "storage node %u runs an older version, which has no disk kinds; upgrade it first", n->node);
+    case TC_E_NOSPC:
+        return cli_fail(c->cli, FAIL_NO_SPACE, "storage node %u cannot record its kind, because its disk is full; free up space, then run "
+                        "this command again", n->node);
+    case TC_E_UNREACHABLE:
+    case TC_E_DEADLINE:
+    case TC_E_WRONG_STORE:
+        return cli_fail(c->cli, FAIL_UNREACHABLE, "storage node %u (%s) %s; the kind is recorded on its disk, so run this command again "
+                        "once it is back", n->node, n->endpoint, n->state == NODE_DOWN ? "is down" : "does not respond");
+    default:
+        return cli_fail(c->cli, refusal_failure(err), "cannot set the kind of storage node %u: %s", n->node, tc_strerror(err));
+    }
+}
+
+static int send_kind(struct context *c, enum disk_kind kind)
+{
+    const struct status_node *n = status_find_node(context_leader(c), c->daemon.id);
+    const struct disk_kind_req body = {.store = n ? n->store : 0, .kind = kind};
+    const struct rpc_request req = {.type = MSG_DISK_KIND, .body = &body, .stores = &body.store, .timeout_ms = KIND_TIMEOUT_MS};
+    int err;
+
+    if (!n)
+        return cli_fail(c->cli, FAIL_NOT_FOUND, "there is no storage node %u; `tercet node list` shows the registered nodes", c->daemon.id);
+    err = n->state == NODE_DOWN ? -TC_E_UNREACHABLE : rpc_ask_one(c->f, n->endpoint, &req, NULL);
+    if (err < 0)
+        return kind_failed(c, n, err);
+    if (!c->json)
+        printf("storage node %u now has the disk kind %s\n", n->node, disk_kind_name(kind));
+    return 0;
+}
+
+static int set_kind(struct context *c)
+{
+    int status = context_find_leader(c);
+
+    if (status == 0)
+        status = send_kind(c, strcmp(c->cli->args[1], "ssd") == 0 ? DISK_SSD : DISK_HDD);
+    return tell(&(struct node_cmd){.x = c, .node = c->daemon.id}, status);
+}
+
 static int move_journal(struct context *c)
 {
     setup.fast_option = strcmp(c->cli->args[1], "none") == 0 ? NULL : c->cli->args[1];
@@ -214,6 +261,8 @@ static const struct subcommand subcommands[] = {
      CHANGE(NODE_REMOVE)},
     {"maintenance", "NODE on|off", "while on, the node's replicas are not rebuilt elsewhere if it goes down", .tolerates = "no-wait",
      CHANGE(NODE_MAINTENANCE)},
+    {"kind", "NODE ssd|hdd", "override the kind of disk that a node has detected", .needs = NEEDS_CLUSTER, .changes = true,
+     .run = set_kind},
     {"fast", "NODE DIR|none", "on the node's server, move its journal and index to DIR on an SSD, or back",
      "rebuild force dry-run allow-system-disk allow-hidden-dir no-systemd state", .needs = NEEDS_FILES, .changes = true,
      .run = move_journal},

@@ -215,6 +215,14 @@ static void tell_unreplicated(const struct join *j)
     fflush(stdout);
 }
 
+/* Returns NULL if the kind is not known. */
+static const char *kind_of(const struct join *j, const struct disk *d)
+{
+    const struct status_node *n = status_find_node(&j->doc, d->node);
+
+    return n && *n->kind ? cli_printable(n->kind) : NULL;
+}
+
 static void tell_json(const struct join *j, uint64_t missing, const struct tolerance *verdict)
 {
     bool ready = !missing && verdict->level >= TOLERANCE_NOT_REDUNDANT;
@@ -226,8 +234,8 @@ static void tell_json(const struct join *j, uint64_t missing, const struct toler
     if (j->meta)
         json_object_set_new(o, "member", json_integer(j->meta));
     for (unsigned i = 0; i < j->n_disks; i++)
-        json_array_append_new(disks, json_pack("{s:I,s:s,s:o}", "node", (json_int_t)j->disks[i].node, "endpoint", j->disks[i].endpoint,
-                                               "dir", json_name(j->disks[i].dir)));
+        json_array_append_new(disks, json_pack("{s:I,s:s,s:o,s:s*}", "node", (json_int_t)j->disks[i].node, "endpoint", j->disks[i].endpoint,
+                                               "dir", json_name(j->disks[i].dir), "kind", kind_of(j, &j->disks[i])));
     json_object_set_new(o, "storage", disks);
     json_print(o);
 }
@@ -292,8 +300,12 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
     printf("This host is part of cluster %s%s", cli_quote(j->doc.name), j->meta || j->n_disks ? ":" : "");
     if (j->meta)
         printf(" metadata server %" PRIu32 "%s", j->meta, j->n_disks ? "," : "");
-    for (unsigned i = 0; i < j->n_disks; i++)
-        printf(" storage node %" PRIu32 " (%s)%s", j->disks[i].node, cli_quote(j->disks[i].dir), i + 1 < j->n_disks ? "," : "");
+    for (unsigned i = 0; i < j->n_disks; i++) {
+        const char *kind = kind_of(j, &j->disks[i]);
+
+        printf(" storage node %" PRIu32 " (%s%s%s)%s", j->disks[i].node, cli_quote(j->disks[i].dir), kind ? ", " : "", kind ? kind : "",
+               i + 1 < j->n_disks ? "," : "");
+    }
     printf(".\n");
     tell_ports(j);
     tell_zones(j, verdict);

@@ -3,6 +3,7 @@
 #include "common/status/disk_monitor.h"
 
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -10,7 +11,6 @@
 
 #include "common/base/json_any.h"
 #include "common/config/config_text.h"
-#include "common/env/block_device.h"
 #include "common/env/mountinfo.h"
 #include "common/env/subprocess.h"
 
@@ -103,8 +103,7 @@ static struct watched_disk *find(struct watched_disk *disks, size_t n, const cha
     return NULL;
 }
 
-/* Names the device of @dir, and appends its disks to those of @m, with what @old knows about them. */
-static void discover_dir(struct disk_monitor *m, const char *dir, bool fast, struct watched_disk *old, size_t n_old)
+static struct block_stack stack_of_dir(const char *dir)
 {
     struct mountinfo *mount = tc_calloc(1, sizeof *mount);
     int fd = open(dir, O_PATH | O_CLOEXEC);
@@ -112,6 +111,48 @@ static void discover_dir(struct disk_monitor *m, const char *dir, bool fast, str
 
     if (fd >= 0 && mountinfo_of_fd(fd, mount))
         block_stack_of_mount("/sys", mount, &stack);
+    if (fd >= 0)
+        (void)close(fd);
+    free(mount);
+    return stack;
+}
+
+enum disk_kind disk_kind_of_stack(const char *sysfs, const struct block_stack *stack)
+{
+    size_t rotating = 0, solid = 0;
+
+    for (size_t i = 0; i < stack->n_disks; i++) {
+        char *path = tc_asprintf("%s/class/block%s/queue/rotational", sysfs, strrchr(stack->disks[i], '/'));
+        FILE *f = fopen(path, "re");
+        const int digit = f ? fgetc(f) : EOF;
+
+        rotating += digit == '1';
+        solid += digit == '0';
+        if (f)
+            (void)fclose(f);
+        free(path);
+    }
+    if (rotating)
+        return DISK_HDD;
+    return solid && solid == stack->n_disks ? DISK_SSD : DISK_ANY;
+}
+
+enum disk_kind disk_kind_detect(const char *dir)
+{
+    char *copy = tc_strdup(dir);
+    struct block_stack stack = stack_of_dir(access(dir, F_OK) == 0 ? dir : dirname(copy));
+    const enum disk_kind kind = disk_kind_of_stack("/sys", &stack);
+
+    block_stack_fini(&stack);
+    free(copy);
+    return kind;
+}
+
+/* Names the device of @dir, and appends its disks to those of @m, with what @old knows about them. */
+static void discover_dir(struct disk_monitor *m, const char *dir, bool fast, struct watched_disk *old, size_t n_old)
+{
+    struct block_stack stack = stack_of_dir(dir);
+
     device_text_take(fast ? m->found.fast_device : m->found.device, DEVICE_PATH_SIZE, wire_str_of(stack.device ? stack.device : ""));
     for (size_t i = 0; i < stack.n_disks; i++) {
         struct watched_disk w = {0};
@@ -127,9 +168,6 @@ static void discover_dir(struct disk_monitor *m, const char *dir, bool fast, str
         m->disks[m->n++] = w;
     }
     block_stack_fini(&stack);
-    if (fd >= 0)
-        (void)close(fd);
-    free(mount);
 }
 
 /* An array may gain and lose disks while it is mounted. */

@@ -8,13 +8,20 @@
  */
 #pragma once
 
+#include "common/env/block_device.h"
 #include "common/env/env.h"
+#include "common/wire/classes.h"
 #include "common/wire/devices.h"
 
 #define SMART_SAVED_DIR "/run/tercet-smart"
 
 /* Returns the latest findings, which the loop keeps up to date for as long as the process lasts. @fast may be NULL. */
 const struct node_devices *disk_monitor_start(struct env *env, const char *data, const char *fast);
+
+/* One rotational disk makes the whole stack DISK_HDD. It is DISK_SSD only if all are known not to rotate. */
+enum disk_kind disk_kind_of_stack(const char *sysfs, const struct block_stack *stack);
+/* The kind of the disks below @dir, or below its parent if it does not exist yet. This runs in the caller's thread. */
+enum disk_kind disk_kind_detect(const char *dir);
 
 /*
  * Updates @disk from the output of `smartctl --json`, which may be NULL or malformed. Without a verdict, a disk that was failing stays so,

@@ -110,7 +110,7 @@ STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
     F(ALWAYS, object, scrub, status_node_scrub) F(ALWAYS, u64, map_epoch) F(OPTIONAL, text, machine) \
     F(OPTIONAL, object, seen, status_seen) F(OPTIONAL, object, time, status_time) F(OPTIONAL, u64, behind_groups) \
     F(OPTIONAL, text, device) F(OPTIONAL, text, fast_device) F(OPTIONAL, state, smart, smart_verdict) \
-    F(OPTIONAL, list, disks, status_node_disk) \
+    F(OPTIONAL, list, disks, status_node_disk) F(OPTIONAL, text, kind) F(OPTIONAL, u64, holder_groups) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
     F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) F(OPTIONAL, u64, kept_chunks) \
     F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded)
@@ -138,6 +138,15 @@ struct status_set {
     uint64_t pgs;
     struct status_replicas current, next;
 };
+
+/* `disks` is absent if any kind will do, and `name`, which is that of its class, if that was removed. */
+#define STATUS_LAYOUT(F) \
+    F(ALWAYS, u64, id) F(OPTIONAL, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(ALWAYS, flag, closed)
+STATUS_DECLARE(status_layout, STATUS_LAYOUT)
+
+/* The members of the holder groups, with one of `tables` for each of `layouts` (holder_sets.h). */
+#define STATUS_HOLDER_SETS(F) F(ALWAYS, numbers, nodes) F(ALWAYS, texts, tables)
+STATUS_DECLARE(status_holder_sets, STATUS_HOLDER_SETS)
 
 #define STATUS_REPLICATION(F) \
     F(ALWAYS, flag, changing) F(ALWAYS, u64, pgs_left) F(OPTIONAL, text, obstacle) F(OPTIONAL, u32, suggested) \
@@ -306,6 +315,8 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(LEADER, list, newcomers, status_problem) F(LEADER, list, unreachable, status_problem) \
     F(LEADER, raw, replica_sets) F(SERVING, object, placement, status_placement) F(LEADER, object, pgs, status_pg_counts) \
     F(LEADER, object, replication, status_replication) \
+    F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
+    F(OPTIONAL, object, holder_sets, status_holder_sets) \
     /* Its files and clients. */ \
     F(LEADER, u64, inodes) F(LEADER, u64, bytes) F(LEADER, object, trash, status_trash) F(LEADER, object, capacity, status_capacity) \
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \

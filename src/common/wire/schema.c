@@ -15,6 +15,7 @@
 #include "common/wire/clock.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
+#include "common/wire/disk_kind.h"
 #include "common/wire/events.h"
 #include "common/wire/lock_notice.h"
 #include "common/wire/notify.h"
@@ -263,6 +264,7 @@ WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
 WIRE_DEFINE(chunk_id, CHUNK_ID)
 WIRE_DEFINE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
 WIRE_DEFINE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
+WIRE_DEFINE(disk_kind_req, DISK_KIND_REQ)
 WIRE_DEFINE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 WIRE_DEFINE(files_cursor, FILES_CURSOR)
 WIRE_DEFINE(files_of_req, FILES_OF_REQ)
@@ -351,6 +353,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_RECONCILE, "RECONCILE", ANY(reconcile_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_STORE_STATUS, "STORE_STATUS", ANY(status_req), ANY(status_res), NULL, RIGHT_READ},
     {MSG_CHUNK_SEEK, "CHUNK_SEEK", ANY(chunk_seek_req), ANY(chunk_seek_res), NULL, RIGHT_READ},
+    {MSG_DISK_KIND, "DISK_KIND", ANY(disk_kind_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_SCRUB, "SCRUB", ANY(scrub_req), ANY(status_res), NULL, RIGHT_READ},
     {MSG_RISK_SCAN, "RISK_SCAN", ANY(risk_scan_req), ANY(risk_scan_res), NULL, RIGHT_SERVERS},
     {MSG_ABANDON_NODES, "ABANDON_NODES", ANY(abandon_nodes), ANY(empty_msg), NULL, RIGHT_SERVERS},
@@ -647,6 +650,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(layout_table),
     ANY(node_kind),
     ANY(class_map),
+    ANY(disk_kind_req),
     ANY(class_req),
     ANY(cmd_class),
     ANY(empty_layout),
@@ -744,6 +748,8 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct chunk_seek_req *)body)->store;
     case MSG_RECONCILE:
         return &((struct reconcile_req *)body)->store;
+    case MSG_DISK_KIND:
+        return &((struct disk_kind_req *)body)->store;
     case MSG_SCRUB:
         return &((struct scrub_req *)body)->store;
     case MSG_BACKUP_PUT:

@@ -693,6 +693,7 @@ void store_capacity(struct meta_server *s, uint64_t *ret_total, uint64_t *ret_fr
 /* Groups that a store holds, those of them that it will hold no more, and those it is being filled with. */
 struct group_counts {
     uint64_t pgs, leaving, coming; /* the placement groups that a storage node holds, is giving up and is receiving */
+    uint64_t holder_groups;        /* Those figures include holder groups, and this is their part of `pgs`. */
 };
 /* The `replica_sets` of the status document. Adds to @counts, which has an element for each of fsm_stores(). */
 struct json_t *replica_sets_json(struct meta_server *s, struct group_counts *counts);

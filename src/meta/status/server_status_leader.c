@@ -12,6 +12,7 @@
 
 #include "common/base/text.h"
 #include "common/wire/map_work.h"
+#include "meta/class/class.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_capacity.h"
@@ -186,10 +187,11 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
 {
     const struct meta_store *h = store_find_health(s, st->store);
     struct status_node *n = STATUS_APPEND(&d->pool, d->stores);
+    const enum disk_kind kind = s->lead ? node_disk_kind(s, st->store) : DISK_ANY;
 
     *n = (struct status_node){.node = st->node, .store = st->store, .endpoint = st->endpoint, .zone = st->zone, .silent_ms = INT64_MAX,
                               .capacity = st->capacity, .seen = uptime_of_store(s, h), .pgs = c->pgs, .leaving = c->leaving,
-                              .coming = c->coming};
+                              .coming = c->coming, .kind = kind == DISK_ANY ? NULL : disk_kind_name(kind)};
     n->admin = st->admin == STORE_DRAIN ? ADMIN_DRAIN : st->admin == STORE_MAINTENANCE ? ADMIN_MAINTENANCE : ADMIN_IN;
     if (st->admin == STORE_DRAIN) /* A drain also waits for the former replicas, whichever release is watching it (PROTOCOL 6.12). */
         n->pgs = MAX(n->pgs + n->coming, (uint64_t)store_held_groups(s, st)) - n->coming;

@@ -232,6 +232,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_CHUNK_SURVEY:
     case MSG_DAMAGED_CHUNKS:
     case MSG_DIGESTS:
+    case MSG_DISK_KIND:
     case MSG_RECENT_CHUNKS:
     case MSG_RELAY:
     case MSG_BACKUP_PUT:
@@ -506,6 +507,7 @@ static int open_all(struct storage_server *s)
         r = open_corrupt(s);
     if (r < 0)
         return r;
+    disk_kind_open(s);
     r = env_listen(s->env, s->listen, on_msg, s, &s->port);
     if (r < 0) {
         LOG_ERR("storage", "cannot listen", "endpoint=%s err=%s", s->listen, tc_error_name(r));
@@ -590,6 +592,7 @@ void storage_server_close(struct storage_server *s)
     map_free(s->map_new);
     buf_unref(s->map_bytes);
     buf_unref(s->map_new_bytes);
+    durable_fini(&s->kind.file);
     durable_fini(&s->id_file);
     durable_fini(&s->map_file);
     durable_fini(&s->joined_file);

@@ -34,6 +34,7 @@ struct storage_config {
     uint32_t files_max;      /* chunk files kept open; 0: the default */
     bool mounted;            /* @dir is itself where a disk is mounted */
     bool system_disk;        /* @dir is on the filesystem of / */
+    uint32_t disk_kind;      /* enum disk_kind, as detected; a kind that @dir has recorded takes precedence */
     uint64_t reserve_bytes;  /* of the disk, never given to data; 0: the default (chunk_store.c space_set) */
     struct storage_budget memory; /* shares that are 0 are those of the default limit */
     uint32_t beat_ms;        /* 0: default 200 */

@@ -22,9 +22,11 @@
 #define MARK DAMAGED_MARK
 #define STANDBY "standby"
 
+/* The files that describe the disk itself stay. */
 static bool goes(const void *arg TC_UNUSED, const char *name)
 {
-    return strncmp(name, MARK "-", strlen(MARK "-")) && strcmp(name, "lock") && strcmp(name, MARK) && strcmp(name, DISK_ERROR_MARK);
+    return strncmp(name, MARK "-", strlen(MARK "-")) && strcmp(name, "lock") && strcmp(name, MARK) && strcmp(name, DISK_ERROR_MARK) &&
+           strncmp(name, DISK_KIND_FILE ".", strlen(DISK_KIND_FILE "."));
 }
 
 /* The number in the mark: 0 if it has none yet, -NOENT without a mark. */

@@ -521,6 +521,9 @@ void handle_data(struct request *q)
     case MSG_SECRETS:
         handle_secrets(q);
         return;
+    case MSG_DISK_KIND:
+        handle_disk_kind(q);
+        return;
     case MSG_SCRUB:
         handle_scrub(q);
         return;

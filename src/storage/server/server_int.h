@@ -35,6 +35,7 @@
 #include "common/wire/accept.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
+#include "common/wire/disk_kind.h"
 #include "common/wire/salvage.h"
 #include "common/wire/map.h"
 #include "common/wire/verify.h"
@@ -92,6 +93,7 @@ struct request {
         union store_request u;
         struct secrets_req secrets;
         struct digests_req digests;
+        struct disk_kind_req disk_kind;
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
         struct accept_chunks_req accept_chunks;
@@ -208,6 +210,13 @@ struct storage_server {
         uint64_t looked, beat_sent;
     } clock;
 
+    struct { /* server_disk_kind.c */
+        uint32_t current; /* enum disk_kind */
+        struct durable file;
+        struct env_job job;
+        struct request *request; /* which the job is recording */
+    } kind;
+
     struct { /* server_relay.c */
         struct relay_half *parked, *claims; /* oldest first */
         uint32_t n_parked, n_claims;
@@ -289,6 +298,11 @@ void log_receiver_close(struct storage_server *s);
 struct shipped_log log_receiver_report(struct storage_server *s);
 uint64_t log_receiver_bytes(const struct storage_server *s); /* of all its segments */
 void handle_log(struct request *q);
+
+/* server_disk_kind.c */
+#define DISK_KIND_FILE "disk-kind"
+void disk_kind_open(struct storage_server *s); /* blocking */
+void handle_disk_kind(struct request *q);
 
 /* server_failing.c */
 #define DISK_ERROR_MARK "disk-error" /* name of a file in the directory */

@@ -636,6 +636,7 @@ static void send_beat(struct storage_server *s)
     if (st.fast_limits)
         req.flags |= STORE_FAST_LIMITS | STORE_NEARLY_FULL;
     req.disk = st.disk;
+    req.disk_kind = s->kind.current;
     if (st.disk_error || s->failing)
         req.flags |= STORE_DISK_ERROR;
     if (st.fast_error || s->failing_fast)
