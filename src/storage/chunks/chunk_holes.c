@@ -41,9 +41,7 @@ void holes_note(struct chunk_store *cs, struct chunk *c)
 
 static bool is_empty_block(const struct chunk *c, uint32_t b)
 {
-    uint8_t kind = chunk_block_get(c, b).kind;
-
-    return kind == RUN_NONE || kind == RUN_ZERO;
+    return !block_needs_space(chunk_block_get(c, b));
 }
 
 void holes_look(struct chunk_store *cs, struct chunk *c, uint64_t file_bytes)

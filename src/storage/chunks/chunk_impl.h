@@ -378,7 +378,6 @@ void chunk_key_put(uint8_t *p, char table, const struct chunk_key *k);
 void chunk_key_get(const uint8_t *p, struct chunk_key *k);
 /* Fill @c, whose key is set, from its row; false: the row does not check. */
 bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p, size_t n);
-uint32_t chunk_data_blocks(const struct chunk *c);
 bool chunk_any_in_file(const struct chunk *c);
 /* Put the chunk's row (or its removal) in the batch; packed data that is pending too if @data. */
 void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data);

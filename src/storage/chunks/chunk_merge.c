@@ -82,7 +82,7 @@ static bool wants_file(const struct chunk *c)
     if (c->file)
         return true;
     for (uint32_t b = PACKED_BLOCKS; b < c->n; b++) {
-        if (c->blocks[b].kind == RUN_DATA)
+        if (block_is_stored(c->blocks[b]))
             return true;
     }
     return false;

@@ -57,6 +57,34 @@ static bool has_bytes(const struct chunk *c, uint32_t b)
     tc_assert_fail("a known place", __FILE__, __LINE__, __func__);
 }
 
+bool block_needs_space(struct block blk)
+{
+    switch ((enum place)blk.place) {
+    case PLACE_NONE:
+        return blk.kind != RUN_NONE && blk.kind != RUN_ZERO;
+    case PLACE_JOURNAL:
+    case PLACE_KV:
+    case PLACE_FILE:
+    case PLACE_LENT:
+        break;
+    }
+    return true;
+}
+
+bool block_is_stored(struct block blk)
+{
+    return blk.kind == RUN_DATA && block_needs_space(blk);
+}
+
+uint32_t chunk_data_blocks(const struct chunk *c)
+{
+    uint32_t n = 0;
+
+    for (uint32_t b = 0; b < c->n; b++)
+        n += block_is_stored(c->blocks[b]);
+    return n;
+}
+
 bool block_is_suspect(const struct chunk *c, uint32_t b)
 {
     return chunk_block_get(c, b).kind == RUN_UNKNOWN && has_bytes(c, b);
@@ -134,10 +162,10 @@ bool block_would_be_lent(const struct block *v)
 void block_store(struct chunk_store *cs, struct chunk *c, uint32_t b, struct block v)
 {
     struct block *blk = chunk_block_at(cs, c, b);
-    uint64_t gained = (uint64_t)(v.kind == RUN_DATA) - (blk->kind == RUN_DATA); /* modulo 2^64 */
+    uint64_t gained = (uint64_t)block_is_stored(v) - block_is_stored(*blk); /* modulo 2^64 */
 
     ASSERT(block_is_valid(c, &v));
-    if (blk->place != PLACE_NONE && (v.kind == RUN_NONE || v.kind == RUN_ZERO))
+    if (blk->place != PLACE_NONE && !block_needs_space(v))
         holes_note(cs, c);
     chunk_pend_drop(cs, c, b);
     cs->n_blocks += gained;

@@ -23,6 +23,12 @@ struct block {
     uint8_t place; /* enum place */
 };
 
+/* Whether this node keeps space for the block, as it does for a corrupt one. Otherwise its part of the chunk's file can be freed. */
+bool block_needs_space(struct block blk);
+/* Whether the block is intact data whose bytes this node stores. The totals count these blocks. */
+bool block_is_stored(struct block blk);
+uint32_t chunk_data_blocks(const struct chunk *c); /* the number of those */
+
 /* How to read a block's bytes. */
 enum source {
     SOURCE_NONE,      /* It has none, or they are gone. */

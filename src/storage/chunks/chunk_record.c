@@ -121,7 +121,7 @@ static bool file_is_unused(const struct chunk *c)
     if (!c->file || c->direct_n || history_has_lent(c))
         return false;
     for (uint32_t b = 0; b < c->n; b++) {
-        if (c->blocks[b].kind == RUN_DATA || block_in_own_file(c, b))
+        if (block_is_stored(c->blocks[b]) || block_in_own_file(c, b))
             return false;
     }
     return true;

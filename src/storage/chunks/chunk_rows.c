@@ -66,15 +66,6 @@ static bool has_sum(uint8_t kind)
     return kind == RUN_DATA || kind == RUN_UNKNOWN;
 }
 
-uint32_t chunk_data_blocks(const struct chunk *c)
-{
-    uint32_t n = 0;
-
-    for (uint32_t b = 0; b < c->n; b++)
-        n += c->blocks[b].kind == RUN_DATA;
-    return n;
-}
-
 bool chunk_any_in_file(const struct chunk *c)
 {
     for (uint32_t b = 0; b < c->n; b++) {
@@ -237,7 +228,7 @@ static bool row_count(struct slice row, bool *ret_any, uint32_t *ret_blocks)
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
 
         *ret_any = *ret_any || q[2] != RUN_NONE;
-        *ret_blocks += q[2] == RUN_DATA ? (uint32_t)(q[0] | q[1] << 8) : 0;
+        *ret_blocks += block_is_stored((struct block){.kind = q[2], .place = q[3]}) ? (uint32_t)(q[0] | q[1] << 8) : 0;
     }
     return true;
 }
