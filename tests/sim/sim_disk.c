@@ -277,10 +277,24 @@ static void inode_mark_dirty(struct inode *f, uint64_t i, uint8_t sectors)
 }
 
 /* One page's share of a write. */
+static void inode_change_page(struct inode *f, uint64_t i, uint32_t off, uint32_t len, const uint8_t *data)
+{
+    struct page *p = &f->pages[i];
+    uint8_t sectors = 0;
+
+    if (!p->lost && memcmp(bytes_or_zeros(p->now) + off, data, len) == 0)
+        return; /* the same bytes: nothing that could be lost */
+    for (uint32_t s = off / SECTOR; s <= (off + len - 1) / SECTOR; s++)
+        sectors |= (uint8_t)(1u << s);
+    inode_mark_dirty(f, i, sectors);
+    if (!p->now)
+        p->now = tc_calloc(1, PAGE);
+    memcpy(p->now + off, data, len);
+}
+
 static int inode_write_page(struct inode *f, uint64_t i, uint32_t off, uint32_t len, const uint8_t *data)
 {
     struct page *p;
-    uint8_t sectors = 0;
 
     inode_grow(f, i + 1);
     p = &f->pages[i];
@@ -290,14 +304,7 @@ static int inode_write_page(struct inode *f, uint64_t i, uint32_t off, uint32_t 
         p->used = true;
         f->d->used += PAGE;
     }
-    if (!p->lost && memcmp(bytes_or_zeros(p->now) + off, data, len) == 0)
-        return 0; /* the same bytes: nothing that could be lost */
-    for (uint32_t s = off / SECTOR; s <= (off + len - 1) / SECTOR; s++)
-        sectors |= (uint8_t)(1u << s);
-    inode_mark_dirty(f, i, sectors);
-    if (!p->now)
-        p->now = tc_calloc(1, PAGE);
-    memcpy(p->now + off, data, len);
+    inode_change_page(f, i, off, len, data);
     return 0;
 }
 
@@ -771,10 +778,8 @@ static int sim_punch(struct vfs_file *vf, uint64_t off, uint64_t len)
         i = off / PAGE;
         if (i >= f->ino->n_pages)
             break;
-        if (f->ino->pages[i].now) {
-            r = inode_write_page(f->ino, i, (uint32_t)(off % PAGE), (uint32_t)n, zero_page);
-            ASSERT(r == 0); /* the page is there */
-        }
+        if (f->ino->pages[i].now) /* It may be a hole already, which must not take space again. */
+            inode_change_page(f->ino, i, (uint32_t)(off % PAGE), (uint32_t)n, zero_page);
         if (n == PAGE && f->ino->pages[i].used) {
             f->ino->pages[i].used = false;
             f->ino->d->used -= PAGE;

@@ -259,6 +259,26 @@ START_TEST(peers_die)
 }
 END_TEST
 
+START_TEST(punching_needs_no_space)
+{
+    static const uint8_t data[4096] = {1};
+    struct sim *s = sim_new(1);
+    struct sim_node *n = sim_node_new(s, "a");
+    struct vfs_file *f = NULL;
+
+    ck_assert_int_eq(vfs_open(env_vfs(sim_node_boot(n)), "f", VFS_RDWR | VFS_CREATE, &f), 0);
+    ck_assert_int_eq(vfs_pwrite(f, data, sizeof data, 0), 0);
+    ck_assert_int_eq(vfs_punch(f, 0, sizeof data), 0);
+    sim_disk_set_limit(sim_node_disk(n), 1);
+    ck_assert_int_eq(vfs_punch(f, 0, sizeof data), 0);
+    ck_assert_int_eq(vfs_punch(f, 0, 100), 0);
+    ck_assert_uint_eq(sim_disk_used(sim_node_disk(n)), 0);
+    vfs_close(f);
+    sim_node_kill(n);
+    sim_free(s);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("sim");
@@ -271,6 +291,7 @@ int main(void)
     tcase_add_test(tc, pause_delays);
     tcase_add_test(tc, cut_is_one_way);
     tcase_add_test(tc, peers_die);
+    tcase_add_test(tc, punching_needs_no_space);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     failed = srunner_ntests_failed(sr);
