@@ -17,17 +17,20 @@ enum { ROWS = 3000, SPARSE = 20, VALUE_BYTES = 200, BLOCK_ROWS = 4096 / VALUE_BY
 
 static char top[64], old_path[80], new_path[80], tables[2][128];
 
+static uint32_t rows_per_prefix; /* Unless this is 0, the keys are long, and so many of them differ only at their ends. */
+
 struct key {
-    uint8_t bytes[5];
+    uint8_t bytes[40];
 };
 
 static struct slice key_of(uint32_t row, struct key *room)
 {
-    uint32_t number = htobe32(row * 7);
+    uint32_t number = htobe32(row / MAX(rows_per_prefix, 1U) * 7), suffix = htobe32(row);
 
-    room->bytes[0] = 'c';
+    *room = (struct key){{'c'}};
     memcpy(room->bytes + 1, &number, sizeof number);
-    return slice_of(room->bytes, sizeof room->bytes);
+    memcpy(room->bytes + sizeof room->bytes - sizeof suffix, &suffix, sizeof suffix);
+    return slice_of(room->bytes, rows_per_prefix ? sizeof room->bytes : 1 + sizeof number);
 }
 
 static void value_of(uint32_t row, uint32_t version, uint8_t value[VALUE_BYTES])
@@ -85,6 +88,7 @@ static void make_store(void)
 
 static void remove_store(void)
 {
+    rows_per_prefix = 0;
     ck_assert_int_eq(vfs_tree_remove(vfs_posix(), top), 0);
 }
 
@@ -187,6 +191,23 @@ START_TEST(one_bit_costs_one_block)
     ck_assert_uint_eq(o.gaps, 1);
     ck_assert_uint_gt(o.lost, 0);
     ck_assert_uint_le(o.lost, _i / 2 == DENSE_TABLE ? BLOCK_ROWS : 2 * BLOCK_ROWS);
+}
+END_TEST
+
+/* In the second round, the rows of one prefix exceed a step. */
+START_TEST(long_keys)
+{
+    struct outcome o;
+
+    remove_store();
+    rows_per_prefix = _i ? ROWS / 2 : 4;
+    make_store();
+    flip(tables[DENSE_TABLE], 500000);
+    o = salvage(-1, 0);
+    ck_assert_int_eq(o.status, 0);
+    ck_assert_uint_eq(o.gaps, 1);
+    ck_assert_uint_gt(o.lost, 0);
+    ck_assert_uint_le(o.lost, BLOCK_ROWS + rows_per_prefix);
 }
 END_TEST
 
@@ -294,6 +315,7 @@ int main(void)
     log_set_sink(no_log, NULL);
     tcase_add_checked_fixture(tc, make_store, remove_store);
     tcase_add_loop_test(tc, one_bit_costs_one_block, 0, 4);
+    tcase_add_loop_test(tc, long_keys, 0, 2);
     tcase_add_test(tc, rows_between_two_blocks_survive);
     tcase_add_loop_test(tc, a_whole_table_is_lost, 0, 6);
     tcase_add_test(tc, an_error_that_passes_costs_nothing);

@@ -76,7 +76,7 @@ int kv_salvage_save(struct kv_salvage *s)
     return r < 0 ? r : kv_flush(s->target);
 }
 
-/* Releases the stretches between the gaps. Each of them ends with a zero byte behind the last key that was copied, or at s->end. */
+/* Releases the stretches between the gaps. Each of them ends at a cursor that copy_row() has set, or at s->end. */
 static void release_copied(struct kv_salvage *s)
 {
     for (uint32_t i = 0; i <= s->n_gaps && s->source->release; i++) {
@@ -183,15 +183,20 @@ static int skip_gap(struct kv_salvage *s)
 
 /* ---- copying ---- */
 
+/* The cursor moves past a short key, but only up to the prefix of a long one, whose row the next scan copies again. */
 static int copy_row(void *arg, struct slice key, struct slice value)
 {
     struct kv_salvage *s = arg;
-    int r = key.len < PROBE_BYTES ? put(s, key, value) : -TC_E_LIMIT;
+    struct kv_bound next = kv_bound_of(slice_of(key.data, MIN(key.len, (size_t)PROBE_BYTES)));
+    int r = put(s, key, value);
 
     if (r < 0)
         return r == -TC_E_DAMAGED ? -TC_E_IO : r; /* The target's trouble must not be taken for a gap. */
-    s->cursor = kv_bound_of(key);
-    s->cursor.len++;
+    if (key.len < PROBE_BYTES)
+        next.len++;
+    if (!memcmp(&next, &s->cursor, sizeof next)) /* A step that ended here could be repeated for ever. */
+        return 0;
+    s->cursor = next;
     return s->unsaved_bytes < s->step_bytes ? 0 : STOP;
 }
 
@@ -253,13 +258,18 @@ static int gap_cmp(const void *key, const void *element)
     return slice_cmp(*(const struct slice *)key, kv_bound_key(&gap->to)) >= 0;
 }
 
+bool kv_salvage_in_gap(const struct kv_salvage *s, struct slice key)
+{
+    return s->n_gaps && bsearch(&key, s->gaps, s->n_gaps, sizeof *s->gaps, gap_cmp);
+}
+
 /* Outside the gaps, files may have been released, so a lookup could find an old value. */
 int kv_salvage_rescue(struct kv_salvage *s, struct slice key)
 {
     struct kv_value v = {0};
     int r;
 
-    if (!s->n_gaps || !bsearch(&key, s->gaps, s->n_gaps, sizeof *s->gaps, gap_cmp))
+    if (!kv_salvage_in_gap(s, key))
         return 0;
     r = kv_get(s->target, key, &v);
     kv_value_free(&v);

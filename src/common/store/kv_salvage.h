@@ -15,7 +15,7 @@
 
 struct kv_bound {
     uint8_t len;
-    uint8_t bytes[31]; /* Stores with longer keys cannot be salvaged. */
+    uint8_t bytes[31]; /* A long key is represented by its prefix, so a gap includes all keys that share that. */
 };
 
 struct kv_gap {
@@ -72,6 +72,7 @@ TC_MUST_CHECK int kv_salvage_resume(struct kv_salvage *s);
 TC_MUST_CHECK int kv_salvage_save(struct kv_salvage *s);
 /* An I/O error makes no gap: it is returned, and the copy can be resumed. */
 TC_MUST_CHECK int kv_salvage_run(struct kv_salvage *s);
+bool kv_salvage_in_gap(const struct kv_salvage *s, struct slice key);
 /*
  * A gap may hide intact rows between two corrupt blocks. If @key is in a gap and can be looked up, this copies its row, after
  * kv_salvage_run(). The target has the row at once.
