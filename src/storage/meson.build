@@ -42,6 +42,7 @@ storage_lib = static_library('tc_storage', files(
   'repair/heal_move.c',
   'repair/ino_check.c',
   'repair/joined.c',
+  'repair/look.c',
   'repair/pace.c',
   'repair/recovery.c',
   'repair/recovery_former.c',

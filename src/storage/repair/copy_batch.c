@@ -59,7 +59,7 @@ static void take_results(struct copy_batch *b, const struct read_res *res, const
 
         if (r->status)
             continue;
-        if (!heal_result_blocks(r, item->blocks, blocks))
+        if (!read_result_blocks(r, item->blocks, blocks))
             return;
         for (uint32_t k = 0; k < item->blocks; k++)
             data_blocks += blocks[k].kind == RUN_DATA;

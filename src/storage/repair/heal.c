@@ -17,8 +17,6 @@
  * heal_judge.c decides what to copy. Lost blocks that this node has to know of are recorded after WRITE, in the state RECORD. A block
  * that cannot be decided yet is left, and fails the chunk when all others are done.
  */
-#include <endian.h>
-
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "storage/repair/heal_int.h"
@@ -48,6 +46,7 @@ static void work_free(struct heal_work *w)
     for (uint32_t i = 0; i < w->n; i++) {
         struct party *p = &w->parties[i];
 
+        look_cancel(w->s, &p->look);
         rpc_cancel(&p->call);
         if (p->self) {
             env_defer_cancel(w->s->env, &p->read.task);
@@ -76,7 +75,7 @@ static void look_hurry(struct heal_work *w)
     for (uint32_t i = 0; i < w->n; i++)
         ok += w->parties[i].source && !w->parties[i].asked && w->parties[i].status == 0;
     for (uint32_t i = 0; i < w->n && ok >= w->need; i++)
-        rpc_hurry(&w->parties[i].call, HURRY_NS);
+        rpc_hurry(&w->parties[i].look.call, HURRY_NS);
 }
 
 /* Sources that were heard suffice: those that were not are left alone. */
@@ -108,69 +107,9 @@ void heal_party_done(struct party *p, int status)
 
 /* ---- looking -------------------------------------------------------------------------------------------------- */
 
-static void self_looked(struct chunk_read_op *op)
+static void looked(struct look *l, int status)
 {
-    struct party *p = container_of(op, struct party, read);
-    int status = p->reads[0].status;
-
-    if (status == 0) {
-        memcpy(p->blocks, p->reads[0].blocks, sizeof p->blocks);
-        p->pair = p->reads[0].pair;
-        p->older = p->reads[0].older;
-    }
-    chunk_read_op_fini(op);
-    heal_party_done(p, status);
-}
-
-/* Blocks and sums of a read result into @to; false: it does not make sense. */
-bool heal_result_blocks(const struct read_result *r, uint32_t count, struct chunk_block *to)
-{
-    uint32_t at = 0, sums = 0;
-
-    for (uint32_t i = 0; i < r->runs.n; i++) {
-        const struct version_run *run = &r->runs.items[i];
-
-        if (run->count > count - at || run->kind > RUN_UNKNOWN)
-            return false;
-        for (uint32_t k = 0; k < run->count; k++, at++) {
-            to[at] = (struct chunk_block){run->vepoch, run->vseq, 0, (uint8_t)run->kind};
-            if (run->kind != RUN_DATA)
-                continue;
-            if (sums + 8 > r->sums.n)
-                return false;
-            memcpy(&to[at].sum, r->sums.p + sums, 8);
-            to[at].sum = le64toh(to[at].sum);
-            sums += 8;
-        }
-    }
-    return at == count;
-}
-
-static void peer_looked(struct rpc_call *c, const struct rpc_reply *reply)
-{
-    struct party *p = container_of(c, struct party, call);
-    struct wire_arena a = {0};
-    struct read_res res;
-    int status = reply->status;
-
-    if (status == 0)
-        status = wire_decode(reply->body, &read_res_schema, &a, &res);
-    if (status == 0 && res.items.n != 1)
-        status = -TC_E_BAD_MESSAGE;
-    if (status == 0)
-        status = tc_error_from_wire(res.items.items[0].status);
-    if (status == 0 && !heal_result_blocks(&res.items.items[0], BLOCKS_PER_CHUNK, p->blocks))
-        status = -TC_E_BAD_MESSAGE;
-    for (uint32_t b = 0; status == 0 && p->w->below && b < BLOCKS_PER_CHUNK; b++)
-        status = epoch_gen(p->blocks[b].vepoch) < p->w->below ? 0 : -TC_E_BAD_MESSAGE;
-    if (status == 0) {
-        const struct read_result *r = &res.items.items[0];
-
-        p->pair = (struct chunk_pair){r->pair_epoch, r->pair_seq, r->size, r->mtime};
-        p->older = !p->w->below || r->older < p->w->below ? r->older : 0;
-    }
-    wire_arena_fini(&a);
-    heal_party_done(p, status);
+    heal_party_done(container_of(l, struct party, look), status);
 }
 
 struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_t count, bool data)
@@ -184,26 +123,16 @@ struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_
 static void look_one(struct party *p, bool enough)
 {
     struct heal_work *w = p->w;
-    struct read_item it = heal_item_of(w, 0, BLOCKS_PER_CHUNK, false);
-    struct read_req req = {.barrier = w->barrier, .items = {&it, 1}, .store = p->store};
-    struct rpc_link *l;
+    const struct look_query q = {.key = w->h->key, .pg_epoch = w->pg_epoch, .barrier = w->barrier, .below = w->below};
+    const struct rpc_link *dispensable = enough && !p->self ? server_peer(w->s, p->store) : NULL;
+    int r;
 
     w->left++;
     p->asked = true;
-    if (p->self) {
-        p->reads = tc_calloc(1, sizeof(*p->reads));
-        p->reads[0] = (struct chunk_read){.key = w->h->key, .count = BLOCKS_PER_CHUNK, .below = w->below};
-        p->read = (struct chunk_read_op){.items = p->reads, .n = 1, .done = self_looked};
-        chunk_store_read(w->s->cs, &p->read);
-        return;
-    }
-    l = server_peer(w->s, p->store);
-    if (!l || (enough && rpc_silent(l))) {
-        heal_party_done(p, -TC_E_UNREACHABLE);
-        return;
-    }
-    p->call.done = peer_looked;
-    rpc_call(l, &p->call, MSG_READ, &read_req_schema, &req, NULL, HEAL_CALL_NS);
+    p->look.done = looked;
+    r = dispensable && rpc_silent(dispensable) ? -TC_E_UNREACHABLE : look_start(w->s, &p->look, p->store, &q);
+    if (r < 0)
+        heal_party_done(p, r);
 }
 
 static void look(struct heal_work *w)
@@ -231,12 +160,12 @@ static uint32_t hidden_below(const struct heal_work *w)
     uint32_t next = 0;
 
     for (uint32_t i = 0; i < w->n; i++)
-        next = w->parties[i].status == 0 ? MAX(next, w->parties[i].older) : next;
+        next = w->parties[i].status == 0 ? MAX(next, w->parties[i].look.older) : next;
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK && TC_RULE(WHEREVER); b++) {
         uint32_t low = UINT32_MAX, high = 0;
 
         for (uint32_t i = 0; i < w->n; i++) {
-            const struct chunk_block *v = &w->parties[i].blocks[b];
+            const struct chunk_block *v = &w->parties[i].look.blocks[b];
 
             if (w->parties[i].status < 0 || !v->vepoch)
                 continue;

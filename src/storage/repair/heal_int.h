@@ -2,7 +2,7 @@
 /* One chunk being brought up to date, as heal.c (looks), heal_judge.c (decides) and heal_move.c (fetches, writes) share it. */
 #pragma once
 
-#include "storage/server/server_int.h"
+#include "storage/repair/look.h"
 
 #define HEAL_CALL_NS (5 * NS_PER_S)
 
@@ -14,9 +14,7 @@ struct party { /* this store, or a peer */
     bool self, source, target, asked;
     bool votes; /* It is a member of C1. A new replica may have a block, but its lack of one proves nothing. */
     int status;
-    struct chunk_block blocks[BLOCKS_PER_CHUNK];
-    struct chunk_pair pair;
-    uint32_t older; /* below it more is hidden under these versions */
+    struct look look;
     bool lacks[BLOCKS_PER_CHUNK];
     bool gives[BLOCKS_PER_CHUNK];
     bool lacks_any, gives_any;
@@ -69,7 +67,6 @@ static inline int version_cmp(const struct chunk_block *a, const struct chunk_bl
 
 /* heal.c */
 void heal_party_done(struct party *p, int status); /* it has answered, or will not; of the last, the task goes on */
-bool heal_result_blocks(const struct read_result *r, uint32_t count, struct chunk_block *to); /* false: not of @count */
 struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_t count, bool data);
 
 /* heal_judge.c */

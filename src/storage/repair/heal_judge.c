@@ -27,7 +27,7 @@ static bool is_bare(const struct chunk_block *v)
 /* What @p has of block @b, or NULL if it cannot tell. */
 static const struct chunk_block *answer_of(const struct party *p, uint32_t b)
 {
-    return p->source && p->status == 0 && !is_bare(&p->blocks[b]) ? &p->blocks[b] : NULL;
+    return p->source && p->status == 0 && !is_bare(&p->look.blocks[b]) ? &p->look.blocks[b] : NULL;
 }
 
 /* A node that has been replaced never answers. */
@@ -85,8 +85,8 @@ static struct party *holder_of(struct heal_work *w, uint32_t b)
     for (uint32_t i = 0; i < w->n; i++) { /* self comes first */
         struct party *p = &w->parties[i];
 
-        if (p->status == 0 && p->blocks[b].kind == w->newest[b].kind && version_cmp(&p->blocks[b], &w->newest[b]) == 0 &&
-            p->blocks[b].sum == w->newest[b].sum)
+        if (p->status == 0 && p->look.blocks[b].kind == w->newest[b].kind && version_cmp(&p->look.blocks[b], &w->newest[b]) == 0 &&
+            p->look.blocks[b].sum == w->newest[b].sum)
             return p;
     }
     return NULL;
@@ -109,7 +109,7 @@ static void lack_pair(struct heal_work *w, struct party *t)
 {
     int pick = -1;
 
-    if (t->lacks_any || !pair_newer(&w->pair, &t->pair) || w->pair.vepoch < w->h->from_epoch)
+    if (t->lacks_any || !pair_newer(&w->pair, &t->look.pair) || w->pair.vepoch < w->h->from_epoch)
         return;
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         if (!w->skipped[b] && (w->newest[b].kind == RUN_ZERO || (w->newest[b].kind == RUN_DATA && pick < 0)))
@@ -126,7 +126,7 @@ static void lack_pair(struct heal_work *w, struct party *t)
 static bool may_be_retained(const struct heal_work *w, const struct party *holder, const struct chunk_block *v)
 {
     for (uint32_t i = 0; i < w->n && !w->below; i++) {
-        if (&w->parties[i] != holder && w->parties[i].status == 0 && w->parties[i].older > epoch_gen(v->vepoch))
+        if (&w->parties[i] != holder && w->parties[i].status == 0 && w->parties[i].look.older > epoch_gen(v->vepoch))
             return true;
     }
     return false;
@@ -134,8 +134,8 @@ static bool may_be_retained(const struct heal_work *w, const struct party *holde
 
 static void refute(struct heal_work *w, const struct party *self, uint32_t b)
 {
-    ASSERT(w->h->idle && self->self && self->blocks[b].kind == RUN_UNKNOWN && self->blocks[b].vepoch);
-    w->refuted[b] = self->blocks[b];
+    ASSERT(w->h->idle && self->self && self->look.blocks[b].kind == RUN_UNKNOWN && self->look.blocks[b].vepoch);
+    w->refuted[b] = self->look.blocks[b];
     w->refutes = true;
 }
 
@@ -152,7 +152,7 @@ static void plan_found(struct heal_work *w, uint32_t b)
     w->absent[b] = found->kind == RUN_NONE && !w->h->unsettled;
     for (uint32_t i = 0; i < w->n; i++) {
         struct party *p = &w->parties[i];
-        const struct chunk_block *has = &p->blocks[b];
+        const struct chunk_block *has = &p->look.blocks[b];
         int cmp = version_cmp(has, found);
         bool unacknowledged = has->kind == RUN_UNKNOWN && cmp > 0;
 
@@ -192,7 +192,7 @@ static void record(struct heal_work *w, uint32_t b)
  */
 static void plan_lost(struct heal_work *w, struct party *self, uint32_t b)
 {
-    const struct chunk_block *lost = &w->newest[b], *has = self ? &self->blocks[b] : NULL;
+    const struct chunk_block *lost = &w->newest[b], *has = self ? &self->look.blocks[b] : NULL;
 
     w->h->lost = true;
     if (!has || w->h->mode == HEAL_ALL) {
@@ -237,8 +237,8 @@ static int plan_begin(struct heal_work *w)
         else if (p->status < 0 && (p->target || w->h->mode == HEAL_ALL))
             return w->h->mode == HEAL_ALL ? -TC_E_QUORUM_LOST : p->status;
         answered += p->source && p->status == 0;
-        if (p->source && p->status == 0 && pair_newer(&p->pair, &w->pair))
-            w->pair = p->pair;
+        if (p->source && p->status == 0 && pair_newer(&p->look.pair, &w->pair))
+            w->pair = p->look.pair;
     }
     return answered < w->need ? -TC_E_QUORUM_LOST : 0;
 }
@@ -256,8 +256,8 @@ int heal_judge(struct heal_work *w)
 
         if (w->skipped[b] && w->below && verdict == LOST)
             continue;
-        if (verdict != FOUND && !TC_RULE(KEEP_VERSION) && w->h->idle && self && self->blocks[b].kind == RUN_UNKNOWN &&
-            self->blocks[b].vepoch)
+        if (verdict != FOUND && !TC_RULE(KEEP_VERSION) && w->h->idle && self && self->look.blocks[b].kind == RUN_UNKNOWN &&
+            self->look.blocks[b].vepoch)
             refute(w, self, b);
         switch (verdict) {
         case FOUND:

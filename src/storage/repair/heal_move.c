@@ -75,7 +75,7 @@ static void peer_fetched(struct rpc_call *c, const struct rpc_reply *reply)
         p->payload = buf_ref(reply->payload);
     for (uint32_t i = 0; i < n && status == 0; i++) {
         status = tc_error_from_wire(res.items.items[i].status);
-        if (status == 0 && (!heal_result_blocks(&res.items.items[i], count[i], blocks) ||
+        if (status == 0 && (!read_result_blocks(&res.items.items[i], count[i], blocks) ||
                             !take_range(p->w, p, first[i], count[i], blocks, &off)))
             status = -TC_E_AGAIN;
     }

@@ -168,18 +168,10 @@ static int take_answer(struct member *m, const struct read_res *res)
 
     if (res->items.n != 2)
         return -TC_E_BAD_MESSAGE;
-    for (uint32_t i = 0; i < res->items.n; i++) {
-        if (res->items.items[i].status)
-            return tc_error_from_wire(res->items.items[i].status);
-    }
-    if (!heal_result_blocks(&res->items.items[1], w->count, m->blocks + w->first))
-        return -TC_E_BAD_MESSAGE;
-    for (uint32_t b = w->first; b < w->first + w->count; b++) {
-        if (epoch_gen(m->blocks[b].vepoch) > w->generation)
-            return -TC_E_BAD_MESSAGE;
-    }
+    if (newest->status)
+        return tc_error_from_wire(newest->status);
     m->pair = (struct chunk_pair){newest->pair_epoch, newest->pair_seq, newest->size, newest->mtime};
-    return 0;
+    return look_decode(&res->items.items[1], w->count, w->generation + 1, m->blocks + w->first);
 }
 
 static void on_answer(struct rpc_call *call, const struct rpc_reply *reply)

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks the replicas of a chunk for the versions and checksums of its blocks. The node that asks need not be one of them. */
+#pragma once
+
+#include "storage/server/server_int.h"
+
+struct look_query {
+    struct chunk_key key;
+    uint64_t pg_epoch, barrier;
+    uint32_t below; /* It asks for the newest versions of the generations below this one, or of all if it is 0. */
+};
+
+/* ---- one replica ---- */
+
+struct look {
+    void (*done)(struct look *l, int status);
+    /* These are the answer, if the status is 0. */
+    struct chunk_block blocks[BLOCKS_PER_CHUNK];
+    struct chunk_pair pair;
+    uint32_t older; /* A look below this generation finds versions that these hide; 0 if there are none. */
+    /* The rest is private, except that the caller may hurry the call. */
+    struct chunk_read item;
+    struct chunk_read_op read;
+    struct rpc_call call;
+};
+
+/* @store may be this node. Returns UNREACHABLE if the map has no address for it. Otherwise done() follows, in a later callback. */
+TC_MUST_CHECK int look_start(struct storage_server *s, struct look *l, uint64_t store, const struct look_query *q);
+/* No done() follows. While @l is under way, this is allowed only if the server is closing. */
+void look_cancel(struct storage_server *s, struct look *l);
+/* Decodes one item of a reply to READ or VERIFY. Returns its status, or BAD_MESSAGE unless it has @count blocks that respect @below. */
+TC_MUST_CHECK int look_decode(const struct read_result *r, uint32_t count, uint32_t below, struct chunk_block *out);
+/* The same, without regard to the status and the generations. */
+bool read_result_blocks(const struct read_result *r, uint32_t count, struct chunk_block *out);
+
+/* ---- all replicas, from a fiber ---- */
+
+struct replica_answer {
+    uint64_t store;
+    int status;
+    struct look look;
+    struct replica_answers *all;
+};
+
+struct replica_answers {
+    struct map_pg group; /* the epoch, the sets and the quorums under which all answers were given */
+    struct storage_server *s;
+    struct fiber *fiber;
+    uint32_t n, outstanding;
+    struct replica_answer of[]; /* the members of C1, and then those that are only in C2 */
+};
+
+/*
+ * Waits until every member of both sets has answered or timed out, even if the fiber is cancelled meanwhile. A member's failure is only its
+ * own status, so the caller decides which answers it needs. The result belongs to the fiber. Errors: NO_MAP, CANCELLED, and STALE_EPOCH if
+ * this node or a member has seen a later epoch of the group.
+ */
+TC_MUST_CHECK int look_at_replicas(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, uint32_t below,
+                                   const struct replica_answers **ret_answers);
