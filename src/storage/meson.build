@@ -6,6 +6,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_fast_space.c',
   'chunks/chunk_file.c',
   'chunks/chunk_find.c',
+  'chunks/chunk_fragments.c',
   'chunks/chunk_holes.c',
   'chunks/chunk_doubt.c',
   'chunks/chunk_gaps.c',

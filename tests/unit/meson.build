@@ -228,6 +228,10 @@ test('test-storage-salvage',
   executable('test-storage-salvage', 'test-storage-salvage.c', '../sim/kv_faults.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-storage-holders',
+  executable('test-storage-holders', 'test-storage-holders.c', link_with: [storage_world_lib],
+    dependencies: [check_dep, storage_dep, sim_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
 test('test-storage-fast',
   executable('test-storage-fast', 'test-storage-fast.c', link_with: [storage_world_lib],
     dependencies: [check_dep, storage_dep, sim_dep]),

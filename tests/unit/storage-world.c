@@ -82,8 +82,12 @@ static void on_beat(struct fake_leader *f, uint64_t peer, const struct wire_head
         f->kinds[i] = req->disk_kind;
         f->aside_of[i] = req->aside;
         f->aside_bytes_of[i] = req->aside_bytes;
-        for (uint32_t k = 0; k < req->ready.n; k++)
-            f->ready[i][req->ready.items[k].pg] = req->ready.items[k].epoch;
+        for (uint32_t k = 0; k < req->ready.n; k++) {
+            if (req->ready.items[k].pg < PGS)
+                f->ready[i][req->ready.items[k].pg] = req->ready.items[k].epoch;
+        }
+        if (f->on_beat)
+            f->on_beat(i, req);
     }
     f->aside = f->aside_bytes = 0;
     for (int i = 1; i <= STORES; i++) {
@@ -131,6 +135,7 @@ static void on_msg(void *arg, uint64_t peer, struct buf *head, struct buf *paylo
         ASSERT(wire_decode(body, &map_get_req_schema, &a, &u) == 0);
         leader_map(f, m);
         map_to_msg(m, &a, &msg);
+        msg.classes = f->classes;
         leader_answer(f, peer, &h, 0, &cluster_map_schema, &msg);
         map_free(m);
         break;

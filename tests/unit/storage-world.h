@@ -44,6 +44,8 @@ struct fake_leader { /* runs on any env */
     uint32_t n_kept, made;
     struct ino_facts facts; /* said of a single inode, unless the epoch is 0 */
     uint32_t beats;
+    struct wire_bin classes; /* encoded, and borrowed */
+    void (*on_beat)(int node, const struct store_beat_req *req); /* may be NULL */
     uint64_t flags[STORES + 1]; /* of the last beat */
     uint32_t kinds[STORES + 1]; /* likewise */
     uint64_t found; /* damaged blocks, the most that a beat told */

@@ -372,6 +372,10 @@ void chunk_pend_drop(struct chunk_store *cs, struct chunk *c, uint32_t b);
 
 /* chunk_rows.c */
 
+/* The fields of keys have @n bytes, and are big-endian. */
+void key_field_put(uint8_t *p, uint64_t v, unsigned n);
+uint64_t key_field_get(const uint8_t *p, unsigned n);
+
 #define CHUNK_KEY_BYTES 19
 /* The key of @k in @table ('c', 'd'); @p has CHUNK_KEY_BYTES. And back. */
 void chunk_key_put(uint8_t *p, char table, const struct chunk_key *k);

@@ -24,13 +24,13 @@
 
 static const char meta_key[] = "m", older_key[] = "mo";
 
-static void be_put(uint8_t *p, uint64_t v, unsigned n)
+void key_field_put(uint8_t *p, uint64_t v, unsigned n)
 {
     for (unsigned i = 0; i < n; i++)
         p[i] = (uint8_t)(v >> (8 * (n - 1 - i)));
 }
 
-static uint64_t be_get(const uint8_t *p, unsigned n)
+uint64_t key_field_get(const uint8_t *p, unsigned n)
 {
     uint64_t v = 0;
 
@@ -42,16 +42,16 @@ static uint64_t be_get(const uint8_t *p, unsigned n)
 void chunk_key_put(uint8_t *p, char table, const struct chunk_key *k)
 {
     p[0] = (uint8_t)table;
-    be_put(p + 1, k->pg, 2);
-    be_put(p + 3, k->ino, 8);
-    be_put(p + 11, k->index, 4);
-    be_put(p + 15, k->gen, 4);
+    key_field_put(p + 1, k->pg, 2);
+    key_field_put(p + 3, k->ino, 8);
+    key_field_put(p + 11, k->index, 4);
+    key_field_put(p + 15, k->gen, 4);
 }
 
 void chunk_key_get(const uint8_t *p, struct chunk_key *k)
 {
-    *k = (struct chunk_key){be_get(p + 1, 2), be_get(p + 3, 8), (uint32_t)be_get(p + 11, 4),
-                            (uint32_t)be_get(p + 15, 4)};
+    *k = (struct chunk_key){key_field_get(p + 1, 2), key_field_get(p + 3, 8), (uint32_t)key_field_get(p + 11, 4),
+                            (uint32_t)key_field_get(p + 15, 4)};
 }
 
 /* ---- rows ---------------------------------------------------------------------------------------------- */

@@ -11,6 +11,8 @@
  * has a trace but no row gets a placeholder, which keeps it unknown and protects its file from the sweep, whatever other replicas say.
  * Its row is looked up in the old index first, and so is the packed data of each row, because a gap may include intact rows.
  * A file that is newer than the old index is no trace, because no lost row can have named it.
+ *
+ * The file of a fragment in a gap likewise gets a placeholder, which is all that records the loss (chunk_fragments.h).
  */
 #include "storage/chunks/chunk_salvage.h"
 
@@ -19,6 +21,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/aside.h"
 #include "common/store/kv_salvage.h"
+#include "storage/chunks/chunk_fragments.h"
 
 #define REQUEST_MARK "CORRUPT"
 #define PARTIAL_MARK "PARTIAL" /* Tables of this index may have been deleted, so a salvage must never start over from it. */
@@ -148,6 +151,31 @@ static int trace(struct tracer *t, struct chunk_key key)
     return r;
 }
 
+static int trace_fragment(struct tracer *t, const char *name)
+{
+    uint8_t bytes[FRAGMENT_KEY_BYTES];
+    struct fragment_key fragment;
+    struct kv_value v = {0};
+    struct slice key;
+    uint64_t file;
+    int r;
+
+    if (!fragment_file_name_parse(name, &fragment, &file))
+        return 0;
+    t->cs->file_last = MAX(t->cs->file_last, file);
+    key = fragment_key_encode(&fragment, bytes);
+    if (!kv_salvage_in_gap(t->salvage, key))
+        return 0;
+    r = kv_salvage_rescue(t->salvage, key);
+    if (r == 0)
+        r = kv_get(t->cs->kv, key, &v);
+    kv_value_free(&v);
+    if (r != -TC_E_NOENT)
+        return r;
+    kv_batch_put(t->cs->batch, key, slice_of("", 0));
+    return kv_write(t->cs->kv, t->cs->batch);
+}
+
 static int trace_file(void *arg, const char *name)
 {
     struct tracer *t = arg;
@@ -156,7 +184,7 @@ static int trace_file(void *arg, const char *name)
     uint64_t file;
 
     if (!chunk_file_name_parse(name, &key, &file))
-        return 0;
+        return trace_fragment(t, name);
     t->cs->file_last = MAX(t->cs->file_last, file);
     if (file <= t->file_last)
         return trace(t, key);

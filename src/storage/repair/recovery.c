@@ -367,6 +367,7 @@ static void tick(struct env_timer *t)
         compare_all(r, env_now(s->env) >= r->full_at ? FULL : QUICK);
     }
     look_for_endangered(r);
+    holders_tick(r);
     r->scan_from = 0;
     recovery_run(r);
     env_timer_set(s->env, t, env_now(s->env) + 50 * NS_PER_MS);
@@ -495,6 +496,7 @@ int recovery_open(struct storage_server *s)
     r->page = group_page_size(s->cfg.memory.listings);
     r->round = (struct digest_round){.s = s, .done = round_done};
     r->timer.fn = tick;
+    env_queue_init(s->env, &r->holders.queue, true);
     s->recovery = r;
     env_timer_set(s->env, &r->timer, env_now(s->env) + 50 * NS_PER_MS);
     if (s->map) {
@@ -513,7 +515,7 @@ void recovery_close(struct storage_server *s)
     env_timer_cancel(s->env, &r->timer);
     round_cancel(r);
     groups_free(r);
-    free(r->holders.joining);
+    holders_fini(&r->holders);
     free(r->pgs);
     free(r);
     s->recovery = NULL;

@@ -121,7 +121,7 @@ void recovery_beat(const struct storage_server *s, struct store_beat_req *req)
 {
     req->held_groups = s->recovery->n_held;
     req->kept_chunks = s->recovery->n_kept;
-    holders_beat(s->recovery, req);
+    holders_beat(&s->recovery->holders, req);
 }
 
 /* A node that is being drained will not be wanted again, and an operator is waiting for it. */

@@ -2,11 +2,72 @@
 /*
  * This node's part in the holder groups (PROTOCOL 23.3): which of them it belongs to, which it is joining, and what it tells the leader.
  *
- * Everything here is derived from the durable map. A report is repeated until the map shows its effect, so each new leader receives it.
+ * Everything here is derived from the durable map and from a census of the fragment table. A census counts for a layout only if it began
+ * under the layout's present epochs. Reports are repeated until the map shows their effect, so each new leader receives them.
  */
 #include "common/wire/groups.h"
 #include "common/wire/map_work.h"
 #include "storage/repair/recovery_int.h"
+
+#define CENSUS_PAUSE_NS (500 * NS_PER_MS)
+#define CENSUS_PAUSE_FACTOR 10 /* The pause is also this many times as long as the census, which takes a seek for each group. */
+
+/* Fragments of a layout that the map lacks are kept, but do not count: nothing would move them, so a drain would never end. */
+static void judge_stored(struct recovery *r)
+{
+    const struct map *m = r->s->map;
+    struct holders *h = &r->holders;
+    uint32_t at = 0;
+
+    h->n_former = h->n_empty = 0;
+    h->uncounted = h->emptying = false;
+    count_table_pass(h->stored.n, 1);
+    for (uint32_t i = 0; i < layout_count(m->classes); i++) {
+        const struct layout *l = &m->classes->layouts[i];
+        const bool counted = h->stored_epoch && h->stored_epoch >= l->changed;
+        bool any = false;
+
+        for (; at < h->stored.n && group_layout(h->stored.items[at]) <= l->id; at++) {
+            const uint32_t number = group_number(h->stored.items[at]);
+
+            if (group_layout(h->stored.items[at]) != l->id)
+                continue;
+            any = true;
+            h->n_former += number >= l->n_groups || !map_is_voter(&l->groups[number], r->s->id.store);
+        }
+        if (l->closed && counted && !any)
+            h->empty[h->n_empty++] = l->id;
+        h->uncounted = h->uncounted || !counted;
+        h->emptying = h->emptying || h->n_former || (l->closed && any);
+    }
+}
+
+static void census_done(struct fragment_census *census, int status)
+{
+    struct recovery *r = container_of(census, struct recovery, holders.census);
+    struct holders *h = &r->holders;
+    const uint64_t now = env_now(r->s->env);
+
+    free(h->stored.items);
+    h->stored = (struct wire_u64s){.items = TAKE(census->groups), .n = census->n};
+    h->stored_epoch = status == 0 ? h->census_epoch : 0;
+    h->census_due = now + MAX(CENSUS_PAUSE_NS, CENSUS_PAUSE_FACTOR * (now - h->census_began));
+    judge_stored(r);
+}
+
+void holders_tick(struct recovery *r)
+{
+    struct storage_server *s = r->s;
+    struct holders *h = &r->holders;
+
+    if (!(h->uncounted || h->emptying) || env_now(s->env) < h->census_due)
+        return;
+    h->census_epoch = s->map->epoch;
+    h->census_began = env_now(s->env);
+    h->census.done = census_done;
+    if (fragment_census_start(s->cs, &h->queue, &h->census) == 0)
+        h->census_due = UINT64_MAX;
+}
 
 void holders_survey(struct recovery *r)
 {
@@ -27,6 +88,7 @@ void holders_survey(struct recovery *r)
         }
         h->joining[h->n_joining++] = (struct pg_ready){it.id, it.group->epoch};
     }
+    judge_stored(r);
 }
 
 /* No node writes stripes, so a new holder has nothing to copy and is complete as soon as it has persisted the epoch. */
@@ -42,16 +104,17 @@ uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max)
     return n;
 }
 
-void holders_beat(struct recovery *r, struct store_beat_req *req)
+void holders_beat(struct holders *h, struct store_beat_req *req)
 {
-    const struct classes *c = r->s->map ? r->s->map->classes : NULL;
-    struct holders *h = &r->holders;
-    uint32_t n = 0;
+    req->held_groups += h->n_member + h->n_former;
+    if (h->uncounted && !req->held_groups)
+        req->held_groups = 1;
+    req->empty_layouts = (struct wire_u64s){.items = h->empty, .n = h->n_empty};
+}
 
-    req->held_groups += h->n_member;
-    for (uint32_t i = 0; i < layout_count(c); i++) {
-        if (c->layouts[i].closed)
-            h->empty[n++] = c->layouts[i].id;
-    }
-    req->empty_layouts = (struct wire_u64s){.items = h->empty, .n = n};
+void holders_fini(struct holders *h)
+{
+    fragment_census_fini(&h->census);
+    free(h->stored.items);
+    free(h->joining);
 }

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "common/wire/classes.h"
+#include "storage/chunks/chunk_fragments.h"
 #include "storage/repair/compare.h"
 #include "storage/repair/retire.h"
 #include "storage/repair/verify.h"
@@ -59,7 +60,16 @@ struct holders {
     struct pg_ready *joining;    /* the holder groups whose transition waits for this node, in ascending order */
     uint32_t n_joining, cursor;  /* The next heartbeat continues at the cursor. */
     uint32_t n_member;           /* holder groups that have this node in either set */
-    uint64_t empty[LAYOUTS_MAX]; /* The heartbeat borrows this list. */
+    uint32_t n_former;           /* other groups of the map's layouts, of which it still has fragments */
+    uint32_t n_empty;
+    uint64_t empty[LAYOUTS_MAX]; /* the closed layouts of which it has none */
+    bool uncounted;              /* A layout has changed since the last census began, or that has failed. */
+    bool emptying;               /* It has fragments of a closed layout or of a former group. */
+    struct wire_u64s stored;     /* the groups that the last census found ... */
+    uint64_t stored_epoch;       /* ... and the map epoch at its start; 0 if there is no result */
+    struct fragment_census census;
+    struct env_queue queue;
+    uint64_t census_epoch, census_began, census_due;
 };
 
 struct recovery {
@@ -129,8 +139,10 @@ uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that h
 
 /* recovery_holders.c */
 void holders_survey(struct recovery *r); /* after a map has become durable */
+void holders_tick(struct recovery *r);
+void holders_fini(struct holders *h);
 uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max);
-void holders_beat(struct recovery *r, struct store_beat_req *req);
+void holders_beat(struct holders *h, struct store_beat_req *req);
 
 /* recovery_group.c */
 uint32_t group_page_size(uint64_t memory_bytes);
