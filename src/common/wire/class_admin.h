@@ -14,8 +14,8 @@ enum class_op {
 };
 
 /*
- * Errors: OPNOTSUPP unless the leader was started for a test, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot hold
- * the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
+ * Errors: OPNOTSUPP unless the leader was started for a test, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot
+ * hold the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
  */
 #define CLASS_REQ(F, S, L) \
     F(u32, op, 1, true) \

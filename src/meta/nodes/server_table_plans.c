@@ -55,11 +55,13 @@ void table_plans_due(struct meta_server *s, bool outdated)
 
 struct table_plan *table_plans_next(struct meta_server *s)
 {
-    struct table_plan *t, *following;
+    struct table_plan *t;
 
-    DL_FOREACH_SAFE(s->lead->plans, t, following) {
-        if (t->layout && !layout_by_id(fsm_classes(s->fsm), t->layout))
+    DL_FOREACH(s->lead->plans, t) {
+        if (t->layout && !layout_by_id(fsm_classes(s->fsm), t->layout)) {
             plan_free(s->lead, t);
+            return NULL;
+        }
     }
     DL_SEARCH_SCALAR(s->lead->plans, t, due, true);
     if (t) {

@@ -27,7 +27,7 @@ struct table_plan {
 struct table_plan *table_plan_of(struct meta_server *s, uint64_t layout);
 /* Makes every table due for a plan. With @outdated, none counts as idle until it has had one. */
 void table_plans_due(struct meta_server *s, bool outdated);
-/* Returns the due table that has waited longest, which is then no longer due, or NULL. */
+/* Returns the due table that has waited longest, which is then no longer due, or NULL. Forgetting a removed layout takes a turn. */
 struct table_plan *table_plans_next(struct meta_server *s);
 /* Sums up the tables in the leader's plan_idle, plan_waiting, plan_stuck and plan_stalled. */
 void table_plans_total(struct lead *l);
