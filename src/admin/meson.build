@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 admin_lib = static_library('tc_admin', files(
   'ask.c',
+  'class_needs.c',
   'damaged.c',
   'events.c',
   'explain.c',

@@ -2,6 +2,9 @@
 /* Sends administrative actions on storage nodes to the leader, words their outcome, and tracks their progress (see node_admin.h). */
 #include "admin/node_admin.h"
 
+#include <inttypes.h>
+
+#include "admin/class_needs.h"
 #include "admin/leader.h"
 
 #define NEWCOMER_MS 2500 /* how long an empty replacement node needs to contact a new leader */
@@ -51,6 +54,31 @@ static struct node_admin_result refuse(uint32_t node, enum node_action verb, int
 
     return (struct node_admin_result){.refused = true, .err = err, .error = text ? NULL : tc_error_name(err),
                                       .text = text ? text : refusal(node, err)};
+}
+
+static bool is_node(const struct status_node *n, const void *node)
+{
+    return n == node;
+}
+
+/* The message for a BUSY or QUORUM_LOST that is due to a storage class, or NULL. */
+static char *class_refusal(const struct meta_status *leader, const struct status_node *n, enum node_action verb, int err)
+{
+    char *need, *text;
+
+    if (verb == NODE_REPLACE && err == -TC_E_QUORUM_LOST && n->holder_groups)
+        return tc_asprintf("refused: some %s groups cannot be rebuilt without the data of storage node %u. Start the other storage "
+                           "nodes first, and keep the old disk", n->pgs > n->holder_groups ? "placement or holder" : "holder", n->node);
+    if (verb == NODE_REMOVE && err == -TC_E_BUSY && n->holder_groups)
+        return tc_asprintf("refused: storage node %u is still in %" PRIu64 " holder groups of storage classes; drain it first", n->node,
+                           n->holder_groups);
+    if (verb == NODE_REPLACE || err != -TC_E_QUORUM_LOST)
+        return NULL;
+    need = class_needs(leader, &(struct departure){.leaves = is_node, .arg = n});
+    text = need ? tc_asprintf("refused: %s without storage node %u; add a node first (nodes that are down, drained, in maintenance, "
+                              "failing or nearly full do not count)", need, n->node) : NULL;
+    free(need);
+    return text;
 }
 
 static char *said(uint32_t node, enum node_action verb)
@@ -119,6 +147,21 @@ static struct node_admin_result check(struct fiber *f, struct tool_members *m, c
     return result;
 }
 
+/* The leader's refusal is only an error code, so its status must tell whether a storage class is the reason. */
+static void explain(struct fiber *f, struct tool_members *m, const struct leader_search *search, uint32_t id, enum node_action verb,
+                    struct node_admin_result *result)
+{
+    struct tool_status s;
+    const struct status_node *node = leader_find(f, m, search, &s) ? status_find_node(tool_leader(&s), id) : NULL;
+    char *text = node ? class_refusal(tool_leader(&s), node, verb, result->err) : NULL;
+
+    if (text) {
+        free(result->text);
+        result->text = text;
+    }
+    tool_status_fini(&s);
+}
+
 struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_members *m, uint32_t node, enum node_action verb)
 {
     const struct leader_search search = {.limits.until = leader_deadline(f->env, m)};
@@ -130,6 +173,8 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
         result = check(f, &own, &search, node, verb);
     if (!result.text)
         result = say(f, &own, &search, node, verb);
+    if (result.err == -TC_E_QUORUM_LOST || result.err == -TC_E_BUSY)
+        explain(f, &own, &search, node, verb, &result);
     tool_members_fini(&own);
     return result;
 }
@@ -158,10 +203,12 @@ static void look_drain(struct node_progress *p, const struct meta_status *leader
 
 static void look_add(struct node_progress *p, const struct meta_status *leader, const struct status_node *n)
 {
+    const uint64_t share = n->share + n->holder_groups; /* The leader gives no target for holder groups. */
+
     p->end = leader->placement.idle;
     p->begun = p->fresh = true;
-    p->done = p->end ? MAX(n->pgs, n->share) : MIN(n->pgs, n->share);
-    p->of = MAX(n->share, p->end ? n->pgs : 0);
+    p->done = p->end ? MAX(n->pgs, share) : MIN(n->pgs, share);
+    p->of = MAX(share, p->end ? n->pgs : leader->layouts.n ? n->pgs + n->coming : 0);
     p->moving = n->coming;
 }
 

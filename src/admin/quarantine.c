@@ -8,6 +8,8 @@ const char *quarantine_needed_because(const struct meta_status *leader, uint32_t
         return "the state of the storage nodes is not known yet";
     if (leader->pgs.unavailable)
         return "some placement groups have no quorum";
+    if (leader->holder_groups.unavailable)
+        return "some holder groups have too few nodes up";
     STATUS_FOREACH(n, leader->nodes) {
         if (n->state == NODE_REPLACED)
             continue;

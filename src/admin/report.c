@@ -182,6 +182,7 @@ json_t *report_members_json(const struct report *r)
         json_t *status = json_copy(r->s.servers[i].json);
 
         json_object_del(status, "replica_sets"); /* thousands of lines in a large cluster */
+        json_object_del(status, "holder_sets");
         json_array_append_new(members, json_pack("{s:I, s:s, s:b, s:o*, s:s*}", "id", (json_int_t)report_member_id(r, i), "endpoint",
                                                  r->m.endpoints[i], "answers", status != NULL, "status", status, "error",
                                                  status ? NULL : tc_strerror(r->s.answers[i].status)));

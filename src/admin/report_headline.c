@@ -39,7 +39,7 @@ static char *daemons_down(const struct report *r)
 
 char *report_headline(const struct report *r)
 {
-    const struct status_pg_counts *pgs = &r->leader->pgs;
+    const struct status_pg_counts *pgs = &r->leader->pgs, *holders = &r->leader->holder_groups;
     bool catching_up = false;
     char *down, *line;
 
@@ -56,9 +56,9 @@ char *report_headline(const struct report *r)
     STATUS_FOREACH(n, r->leader->nodes)
         catching_up = catching_up || n->behind;
     down = daemons_down(r);
-    if (pgs->unavailable && pgs->unavailable == pgs->undersized && !down)
+    if (pgs->unavailable && pgs->unavailable == pgs->undersized && !down && !holders->unavailable)
         line = tc_strdup("Data can be read, but writes are blocked: the cluster has too few storage nodes");
-    else if (pgs->unavailable)
+    else if (pgs->unavailable || holders->unavailable)
         line = tc_asprintf("%s is unavailable: %s", pgs->unavailable == pgs->total ? "Data" : "Some data",
                            down ? down : "too few storage nodes respond");
     else if (pgs->full && !down)

@@ -97,8 +97,8 @@ static void check_admin(struct report *r, const struct status_node *n)
         p->cure = report_text(r, "remove it with `tercet node remove %u`, or return it to service with `tercet node add %u`", n->node,
                               n->node);
     } else if (n->admin == ADMIN_DRAIN) {
-        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " placement groups left%s", n->node,
-                        left, stuck ? ", some of which have no node to move to" : "");
+        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "storage node %u is being drained: %" PRIu64 " %sgroups left%s", n->node, left,
+                        n->holder_groups ? "" : "placement ", stuck ? ", some of which have no node to move to" : "");
         p->cure = report_text(r, "%sfollow the progress with `tercet node drain %u`, or add --cancel to stop the drain",
                               stuck ? "add a storage node, or restore one that is down, full or in maintenance; " : "", n->node);
         p->severity = stuck ? SEVERITY_WARNING : SEVERITY_INFO;
@@ -241,6 +241,24 @@ static void check_pgs(struct report *r, bool nodes_absent)
     }
 }
 
+static void check_holders(struct report *r, bool nodes_absent)
+{
+    const struct status_pg_counts *c = &r->leader->holder_groups;
+    struct status_problem *p;
+
+    if (c->unavailable)
+        problem_add(r, PROBLEM_HOLDERS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " holder groups have too few nodes up to be read",
+                    c->unavailable, c->total);
+    if (c->degraded) {
+        p = problem_add(r, PROBLEM_HOLDERS_DEGRADED, 0, "%" PRIu64 " of %" PRIu64 " holder groups are degraded (missing a node)",
+                        c->degraded, c->total);
+        if (!nodes_absent)
+            p->cure = "add disks of the kind that their class uses with `tercet join`";
+    }
+    if (c->moving)
+        problem_add(r, PROBLEM_HOLDERS_MOVING, 0, "%" PRIu64 " holder groups are moving to other storage nodes", c->moving);
+}
+
 void report_storage(struct report *r)
 {
     const struct meta_status *leader = r->leader;
@@ -265,6 +283,7 @@ void report_storage(struct report *r)
     report_relay(r, &leader->newcomers);
     report_relay(r, &leader->unreachable);
     check_pgs(r, absent);
+    check_holders(r, absent);
     if (leader->unclean)
         problem_add(r, PROBLEM_FILES_UNCLEAN, 0, "%" PRIu64 " files are unclean: a client disconnected while writing to them",
                     leader->unclean);

@@ -49,6 +49,7 @@ json_t *doc_nodes(const struct meta_status *leader)
     json_t *o = json_pack("{s:o, s:o, s:O*, s:O*}", "same_address", report_same_address(&r), "nodes", doc_stores(leader), "placement",
                           leader->placement.json, "pgs", leader->pgs.json);
 
+    STATUS_PASS_ON(o, leader, holder_groups);
     report_fini(&r);
     return o;
 }

@@ -43,6 +43,7 @@ struct critical {
     const char *names[MACHINES_NAMED];
     uint32_t n, machines;
     bool metadata, data;
+    bool replicas; /* Placement groups are affected, and not only holder groups. */
     bool divided; /* the links between the followers are a reason */
 };
 
@@ -62,11 +63,12 @@ static struct critical find_critical(struct topology *t, bool metadata, bool dat
             continue;
         c.machines++;
         o = topology_outage(t);
-        if (!(metadata && o.stops_metadata) && !(data && o.pgs))
+        if (!(metadata && o.stops_metadata) && !(data && o.stops_data))
             continue;
         c.metadata = c.metadata || (metadata && o.stops_metadata);
         c.divided = c.divided || (metadata && o.divided);
-        c.data = c.data || (data && o.pgs);
+        c.data = c.data || (data && o.stops_data);
+        c.replicas = c.replicas || (data && o.pgs);
         if (c.n < MACHINES_NAMED)
             c.names[c.n] = t->daemons[i].machine;
         c.n++;
@@ -102,6 +104,19 @@ static uint32_t storage_machines(const struct topology *t)
     return n;
 }
 
+static void describe_holders(const struct topology *t, struct tolerance *v)
+{
+    v->settling = t->leader->holder_groups.moving > 0;
+    if (v->settling) {
+        append(v, "holder groups are being rebuilt or moved");
+        v->action = "do not stop any machine until that has finished";
+        return;
+    }
+    append(v, "some holder groups %s", t->holder_missing ? "have lost a node" : "have more nodes on one machine than their code can lose");
+    v->action = "add disks of the kind that their class uses to the servers that have the fewest, and give the storage nodes of each "
+                "server the same `zone`";
+}
+
 /* Adds the cause: preferably a daemon that needs attention, then one that is catching up, and otherwise the layout. */
 static void describe_cause(const struct topology *t, const struct critical *c, struct tolerance *v)
 {
@@ -132,6 +147,8 @@ static void describe_cause(const struct topology *t, const struct critical *c, s
     } else if (c->metadata) {
         append(v, "too many metadata servers run on the same machine");
         v->action = "move the metadata servers to separate machines with `tercet meta add`, `promote` and `remove`";
+    } else if (!c->replicas) {
+        describe_holders(t, v);
     } else if (t->replaced && !moving && storage_machines(t) < t->n) {
         append(v, "replicas are missing, and too few servers have a storage node");
         v->action = "run `tercet join HOST DIR` on a server that has no storage node";
@@ -180,12 +197,12 @@ static void judge_zones(struct topology *t, struct tolerance *v)
             continue;
         any = true;
         o = topology_outage(t);
-        if (!o.stops_metadata && !o.pgs)
+        if (!o.stops_metadata && !o.stops_data)
             continue;
         v->zone_at_risk = true;
         quoted = text_quote(zone, strlen(zone));
         append(v, ", but the failure of zone %s could leave %s without a quorum", quoted,
-               o.stops_metadata ? "the metadata cluster" : "some placement groups");
+               o.stops_metadata ? "the metadata cluster" : o.pgs ? "some placement groups" : "some holder groups");
         free(quoted);
         return;
     }

@@ -51,8 +51,11 @@ static void explain_outage(const struct topology *t, struct stop_answer *answer)
     else if (o.pgs)
         add_reason(answer, "%" PRIu64 " of %" PRIu64 " placement groups would be left without a quorum of up-to-date replicas", o.pgs,
                    t->leader->pgs.total);
+    if (o.holders)
+        add_reason(answer, "%" PRIu64 " of %" PRIu64 " holder groups would be left with too few nodes to be read", o.holders,
+                   t->leader->holder_groups.total);
     for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
-        if (d->fault && !d->stopped && (d->node ? o.pgs && d->votes : o.stops_metadata))
+        if (d->fault && !d->stopped && (d->node ? o.stops_data && d->votes : o.stops_metadata))
             add_reason(answer, "%s %u (%s) %s", daemon_kind(d), d->id, d->machine, d->fault);
     }
 }
@@ -67,7 +70,7 @@ static void check_design(struct topology *t, struct stop_answer *answer)
         d->fault = NULL;
     t->ignore_links = true;
     o = topology_outage(t);
-    answer->permanent = v.level == TOLERANCE_NOT_REDUNDANT && (o.stops_metadata || o.pgs);
+    answer->permanent = v.level == TOLERANCE_NOT_REDUNDANT && (o.stops_metadata || o.stops_data);
     if (answer->permanent)
         add_reason(answer, "waiting will not help, because %s", v.text);
 }
@@ -145,6 +148,19 @@ static bool is_being_rebuilt(const struct topology *t, uint32_t daemon)
     return false;
 }
 
+/* The same for a holder group, which may need all its members to tolerate the failure of a machine. */
+static bool rebuilds_fragments(const struct topology *t, uint32_t daemon)
+{
+    for (size_t i = 0; i < t->n_holders; i++) {
+        struct replicas all = t->holders[i].current;
+
+        all.quorum = all.n;
+        if (holds(&t->holders[i].next, daemon) && !holds(&all, daemon) && !topology_has_quorum(t, &all))
+            return true;
+    }
+    return false;
+}
+
 static const char *fault_of(struct topology *t, const struct daemon *d)
 {
     if (d->node && !d->votes && d->drained && d->node->state == NODE_UP)
@@ -155,6 +171,8 @@ static const char *fault_of(struct topology *t, const struct daemon *d)
         return weakens_election(t, d) ? "has not confirmed that it can reach the other metadata servers" : NULL;
     if (!t->leader->pgs.total)
         return "is waiting for the other storage nodes";
+    if (rebuilds_fragments(t, (uint32_t)(d - t->daemons)))
+        return "is needed to rebuild missing fragments";
     return is_being_rebuilt(t, (uint32_t)(d - t->daemons)) ? "is needed to rebuild missing replicas" : NULL;
 }
 

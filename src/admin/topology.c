@@ -8,6 +8,7 @@
 
 #include "admin/report.h"
 #include "common/env/resolver.h"
+#include "common/status/holder_sets.h"
 
 #define SERVER_SILENT_MS 1000 /* or two election timeouts, if that is longer */
 #define SERVER_BEHIND_MS 3000 /* that an entry has been waiting for a follower's disk */
@@ -106,6 +107,8 @@ const char *topology_gap(const struct meta_status *leader)
         gap = gap ? gap : d->node ? node_gap(leader, d->node) : member_gap(leader, d->member);
     STATUS_FOREACH(set, leader->sets)
         in_sets += set->pgs;
+    if (!gap && !holder_sets_valid(leader))
+        return "holder_sets";
     return !gap && leader->has.replica_sets && in_sets != leader->pgs.total ? "replica_sets" : gap;
 }
 
@@ -117,7 +120,9 @@ const char *topology_unavailable(const struct meta_status *leader)
         return "a metadata dump is being loaded";
     if (!leader->pgs.total)
         return "the cluster is waiting for storage nodes";
-    return leader->pgs.unavailable ? "some placement groups have no quorum" : NULL;
+    if (leader->pgs.unavailable)
+        return "some placement groups have no quorum";
+    return leader->holder_groups.unavailable ? "some holder groups have too few nodes up to be read" : NULL;
 }
 
 /* ---- daemons ---- */
@@ -205,18 +210,45 @@ static int by_id(const void *a, const void *b)
     return (x->id > y->id) - (x->id < y->id);
 }
 
+static uint32_t daemon_of(const struct topology *t, uint64_t node)
+{
+    struct daemon key = {.id = (uint32_t)node};
+    const struct daemon *d = bsearch(&key, t->daemons + t->n_servers, t->n_daemons - t->n_servers, sizeof key, by_id);
+
+    return d ? (uint32_t)(d - t->daemons) : NOBODY;
+}
+
 static struct replicas read_set(const struct topology *t, const struct status_replicas *from)
 {
     struct replicas set = {.n = (uint32_t)from->nodes.n, .quorum = MAX(from->w, from->r)};
 
     ASSERT(set.n <= PG_VOTERS_MAX);
-    for (uint32_t k = 0; k < set.n; k++) {
-        struct daemon key = {.id = (uint32_t)from->nodes.items[k]};
-        const struct daemon *d = bsearch(&key, t->daemons + t->n_servers, t->n_daemons - t->n_servers, sizeof key, by_id);
-
-        set.daemons[k] = d ? (uint32_t)(d - t->daemons) : NOBODY;
-    }
+    for (uint32_t k = 0; k < set.n; k++)
+        set.daemons[k] = daemon_of(t, from->nodes.items[k]);
     return set;
+}
+
+static void read_holders(struct topology *t, const struct status_layout *layout, const char *text)
+{
+    struct holder_set from;
+    size_t n = t->n_holders + 1;
+
+    for (const char *c = text; *c; c++)
+        n += *c == ';';
+    t->holders = tc_realloc(t->holders, n * sizeof *t->holders);
+    while (holder_set_read(&text, t->leader, layout, &from)) {
+        struct set *set = &t->holders[t->n_holders++];
+
+        *set = (struct set){0};
+        for (uint32_t i = 0; i < from.n; i++) {
+            struct replicas *to = i < layout->k + layout->m ? &set->current : &set->next;
+            const uint32_t daemon = daemon_of(t, t->leader->holder_sets.nodes.items[from.members[i]]);
+
+            to->quorum = layout->k;
+            to->daemons[to->n++] = daemon;
+            t->holder_missing = t->holder_missing || daemon == NOBODY;
+        }
+    }
 }
 
 void topology_init(struct topology *t, const struct meta_status *leader, const struct tool_status *answers, uint64_t heard_within_ms)
@@ -235,7 +267,9 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
         tolerance_machine_of(leader, from->endpoint, from->machine, d->machine);
     }
     STATUS_FOREACH(n, leader->stores)
-        t->replaced += n->state == NODE_REPLACED && n->pgs + n->coming > 0;
+        t->replaced += n->state == NODE_REPLACED && n->pgs + n->coming > n->holder_groups;
+    for (size_t i = 0; i < MIN(leader->layouts.n, leader->holder_sets.tables.n); i++)
+        read_holders(t, &leader->layouts.items[i], leader->holder_sets.tables.items[i]);
     if (leader->has.replica_sets)
         t->sets = tc_calloc(leader->sets.n + 1, sizeof *t->sets);
     ASSERT(t->sets || leader->sets.n == 0);
@@ -252,6 +286,7 @@ void topology_fini(struct topology *t)
 {
     free(t->daemons);
     free(t->sets);
+    free(t->holders);
 }
 
 bool topology_on_one_machine(const struct topology *t, uint32_t first, uint32_t end)
@@ -369,7 +404,7 @@ static uint32_t worst_loss(const struct topology *t)
     return t->replaced + (spread && zones >= t->n ? zones_lost : nodes_lost);
 }
 
-/* During a transition, a write needs a quorum of both sets. */
+/* During a transition, a write needs a quorum of both sets. A holder group needs k of both, because it may switch at any moment. */
 struct outage topology_outage(const struct topology *t)
 {
     struct outage o = {0};
@@ -386,5 +421,8 @@ struct outage topology_outage(const struct topology *t)
         if (!topology_has_quorum(t, &t->sets[i].current) || !topology_has_quorum(t, &t->sets[i].next))
             o.pgs += t->sets[i].pgs;
     }
+    for (size_t i = 0; i < t->n_holders; i++)
+        o.holders += !topology_has_quorum(t, &t->holders[i].current) || !topology_has_quorum(t, &t->holders[i].next);
+    o.stops_data = o.pgs || o.holders;
     return o;
 }

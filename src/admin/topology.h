@@ -15,7 +15,7 @@ struct daemon {
     const char *endpoint;
     const char *fault; /* why it does not count towards a quorum, or NULL */
     uint32_t id;
-    bool votes; /* it votes in Raft, or holds replicas */
+    bool votes; /* it votes in Raft, or is in a placement or holder group */
     bool stopped;
     bool drained; /* or being drained */
     char machine[MACHINE_NAME_SIZE];
@@ -36,6 +36,9 @@ struct topology {
         struct replicas current, next;
     } *sets; /* NULL if the leader is of a release that does not list them */
     size_t n_sets;
+    struct set *holders; /* one for each holder group, whose quorum is k */
+    size_t n_holders;
+    bool holder_missing; /* Some position of theirs has lost its node. */
     uint64_t heard_within_ms;
     bool ignore_links;
     uint32_t replaced; /* replaced nodes that placement groups still name; with sets, only whether a replica is missing */
@@ -44,6 +47,8 @@ struct topology {
 struct outage {
     unsigned voters, voters_left;
     uint64_t pgs;        /* that would lack a quorum; without `sets`, this is the worst case */
+    uint64_t holders;    /* holder groups that would have fewer than k members */
+    bool stops_data;     /* for either reason */
     bool divided;        /* a majority is left, but it has no leader and lacks the links to elect one */
     bool stops_metadata; /* for that reason, or because no majority is left */
 };

@@ -209,6 +209,7 @@ meta_server_sources = files(
   'status/server_notify.c',
   'status/server_protection.c',
   'status/server_stats.c',
+  'status/server_status_holders.c',
   'status/server_status_leader.c',
   'status/server_uptime.c',
   'trash/server_trash.c',

@@ -40,6 +40,7 @@ default_tests = [
   'smart',
   'extremes',
   'nodes',
+  'holders',
   'replicas',
   'replicas corrupt',
   'lost-disk',

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests which daemons `tercet ready` blames for each fault that a leader can report. */
+/* Tests which daemons `tercet ready` blames for each fault that a leader can report, and how holder groups are judged. */
 #include <check.h>
 #include <string.h>
 
+#include "admin/class_needs.h"
 #include "admin/tolerance.h"
+#include "common/status/holder_sets.h"
+#include "common/wire/classes.h"
 
 /* Three metadata servers, of which the first leads, and four storage nodes, of which the last holds nothing. */
 #define SERVER "'endpoint':'tcp://m1:7101', 'learner':false, 'match':9, 'silent_ms':0, 'state':'replicate', 'behind_ms':0"
@@ -113,6 +116,104 @@ START_TEST(blames_the_machine)
 }
 END_TEST
 
+/* Node N is on machine N modulo @machines. The first three have the placement groups, and the others are spinning disks. */
+static void with_layouts(unsigned machines, unsigned nodes, unsigned layouts, const char *table, struct meta_status *out)
+{
+    json_t *leader = parse(healthy), *stores = json_array(), *numbers = json_pack("[i]", 0), *tables = json_array(), *list = json_array();
+    unsigned groups = 0;
+
+    for (const char *c = table; *c; c++)
+        groups += *c == ';' ? layouts : 0;
+    for (unsigned i = 1; i <= nodes; i++) {
+        json_t *node = parse("{'pgs':8, " NODE "}"), *machine = json_sprintf("tcp://m%u:7201", i % machines);
+
+        json_object_set(json_array_get(json_object_get(leader, "members"), i - 1), "endpoint", machine);
+        json_object_update_new(node, json_pack("{s:i, s:o, s:s}", "node", i, "endpoint", machine, "kind", i <= 3 ? "ssd" : "hdd"));
+        json_array_append_new(stores, node);
+        json_array_append_new(numbers, json_integer(i));
+    }
+    for (unsigned i = 0; i < layouts; i++) {
+        json_array_append_new(list, parse("{'name':'archive', 'k':4, 'm':2, 'disks':'hdd'}"));
+        json_array_append_new(tables, json_string(table));
+    }
+    json_object_update_new(leader, json_pack("{s:o, s:o, s:{s:i}, s:{s:o, s:o}}", "stores", stores, "layouts", list, "holder_groups",
+                                             "total", groups, "holder_sets", "nodes", numbers, "tables", tables));
+    meta_status_parse(leader, out);
+}
+
+static const struct {
+    const char *table, *verdict;
+    bool ready; /* of node 10 */
+} holder_cases[] = {
+    {"040506070809;0a0506070809;", "any one machine can fail", true},
+    {"0405060708090a0506070809;", "any one machine can fail", true},
+    {"040506070809;04050607080a;", "failure of m1 could block reads and writes, because some holder groups have more nodes", true},
+    {"04050607080904050607080a;", "failure of m1 could", true},
+    {"000506070809;", "failure of m2 or m0 could block reads and writes, because some holder groups have lost a node", true},
+    {"0005060708090a0506070809;", "failure of m2 or m0 could", false},
+    {"0405060708;", "no valid `holder_sets`", false},
+    {"04050607080b;", "no valid `holder_sets`", false},
+    {"040506070809;0", "no valid `holder_sets`", false},
+    {"040506070809040506070809040506070809;", "no valid `holder_sets`", false},
+};
+
+START_TEST(judges_holder_groups)
+{
+    struct meta_status status;
+    struct tolerance v;
+
+    with_layouts(3, 10, 1, holder_cases[_i].table, &status);
+    v = tolerance_of(&status, NULL);
+    ck_assert_msg(strstr(v.text, holder_cases[_i].verdict), "%s", v.text);
+    ck_assert_int_eq(!tolerance_fault(&status, true, 10, 500), holder_cases[_i].ready);
+    status_fini(&status);
+}
+END_TEST
+
+START_TEST(finds_one_crowded_group_among_all)
+{
+    static char table[LAYOUT_GROUPS_MAX * HOLDER_SET_TEXT_MAX];
+    char *end = table;
+    struct meta_status status;
+    struct tolerance v;
+
+    for (unsigned g = 1; g < LAYOUT_GROUPS_MAX; g++) {
+        struct holder_set set = {.n = 6};
+
+        for (unsigned i = 0; i < set.n; i++)
+            set.members[i] = (uint16_t)(4 + (g + 7 * i) % 500);
+        end = holder_set_write(end, &set);
+    }
+    (void)holder_set_write(end, &(struct holder_set){6, {4, 5, 6, 49, 99, 599}});
+    with_layouts(50, 600, LAYOUTS_MAX, table, &status);
+    v = tolerance_of(&status, NULL);
+    ck_assert_msg(strstr(v.text, "the failure of m49 could"), "%s", v.text);
+    status_fini(&status);
+}
+END_TEST
+
+static bool is_on(const struct status_node *n, const void *host)
+{
+    return strstr(n->endpoint, host) != NULL;
+}
+
+START_TEST(a_server_leaves_only_if_the_classes_fit)
+{
+    static const struct {
+        unsigned machines, nodes;
+        const char *need;
+    } clusters[] = {{4, 11, NULL}, {4, 10, "archive needs 6 hdd nodes, and only 5"}, {3, 12, "at most 2 on each server"}};
+    struct meta_status status;
+    char *need;
+
+    with_layouts(clusters[_i].machines, clusters[_i].nodes, 1, "040506070809;", &status);
+    need = class_needs(&status, &(struct departure){.leaves = is_on, .arg = "m0", .spread = true});
+    ck_assert_msg(clusters[_i].need ? need && strstr(need, clusters[_i].need) : !need, "%s", need ? need : "it may leave");
+    free(need);
+    status_fini(&status);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("tolerance");
@@ -121,6 +222,10 @@ int main(void)
 
     tcase_add_loop_test(tc, blames, 0, (int)ARRAY_SIZE(cases));
     tcase_add_test(tc, blames_the_machine);
+    tcase_add_loop_test(tc, judges_holder_groups, 0, (int)ARRAY_SIZE(holder_cases));
+    tcase_add_test(tc, finds_one_crowded_group_among_all);
+    tcase_add_loop_test(tc, a_server_leaves_only_if_the_classes_fit, 0, 3);
+    tcase_set_timeout(tc, 60);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);
     srunner_free(sr);

@@ -93,6 +93,11 @@ static int say(struct node_cmd *c, enum node_action verb, const struct node_prog
 
 /* ---- watching ---------------------------------------------------------------------------------------- */
 
+static const char *groups_name(const struct node_cmd *c)
+{
+    return context_leader(c->x)->layouts.n ? "placement and holder groups" : "placement groups";
+}
+
 static void show(struct node_cmd *c, const struct node_progress *p)
 {
     unsigned full = p->of ? (unsigned)(p->done * BAR_WIDTH / p->of) : BAR_WIDTH;
@@ -103,9 +108,9 @@ static void show(struct node_cmd *c, const struct node_progress *p)
     }
     if (!isatty(STDOUT_FILENO) && !p->end)
         return;
-    printf("%s[%.*s%*s] %3u %%  %" PRIu64 " of %" PRIu64 " placement groups, %" PRIu64 " moving   ", c->drawn ? "\r" : "",
+    printf("%s[%.*s%*s] %3u %%  %" PRIu64 " of %" PRIu64 " %s, %" PRIu64 " moving   ", c->drawn ? "\r" : "",
            (int)full, "##############################", (int)(BAR_WIDTH - full), "",
-           p->of ? (unsigned)(p->done * 100 / p->of) : 100, p->done, p->of, p->moving);
+           p->of ? (unsigned)(p->done * 100 / p->of) : 100, p->done, p->of, groups_name(c), p->moving);
     c->drawn = true;
     if (p->end)
         putchar('\n');
@@ -131,9 +136,9 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
         return *ret_status != 0;
     }
     if (p->stuck_for == STUCK_POLLS)
-        fprintf(stderr, "%stercet node: %" PRIu64 " placement groups have no node to move to: every other node is down, in maintenance, "
+        fprintf(stderr, "%stercet node: %" PRIu64 " %s have no node to move to: every other node is down, in maintenance, "
                 "failing, nearly full or already holds a replica. The move resumes once a node is available; see `tercet status`\n",
-                c->drawn ? "\n" : "", p->stuck);
+                c->drawn ? "\n" : "", p->stuck, groups_name(c));
     if (p->waiting_for == WAITING_POLLS && !p->stuck)
         fprintf(stderr, "%stercet node: storage node %u keeps its data until every node that now holds a replica has verified it. If the "
                 "drain does not advance, see `tercet status`\n", c->drawn ? "\n" : "", c->node);

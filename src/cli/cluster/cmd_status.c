@@ -121,9 +121,14 @@ static void print_capacity(const struct status_capacity *c)
     putchar('\n');
 }
 
+static void print_groups(const char *label, const struct status_pg_counts *c)
+{
+    printf("  %-18s %" PRIu64 " (%" PRIu64 " healthy, %" PRIu64 " degraded, %" PRIu64 " moving, %" PRIu64 " unavailable)\n", label,
+           c->total, c->healthy, c->degraded, c->moving, c->unavailable);
+}
+
 static void print_cluster(const struct meta_status *leader, const struct tolerance *tolerance)
 {
-    const struct status_pg_counts *pgs = &leader->pgs;
     char size[16], count[32];
 
     printf("\nCluster %s (%s)\n", cli_quote(leader->name), leader->cluster);
@@ -131,8 +136,9 @@ static void print_cluster(const struct meta_status *leader, const struct toleran
     printf("  Replication:       %u replica%s, write quorum %u, read quorum %u%s\n", leader->n, plural(leader->n), leader->w, leader->r,
            leader->n == 1 ? " (no redundancy)" : "");
     printf("  Metadata writes:   %s\n", leader->names == METADATA_ASYNCHRONOUS ? "asynchronous" : "synchronous");
-    printf("  Placement groups:  %" PRIu64 " (%" PRIu64 " healthy, %" PRIu64 " degraded, %" PRIu64 " moving, %" PRIu64 " unavailable)\n",
-           pgs->total, pgs->healthy, pgs->degraded, pgs->moving, pgs->unavailable);
+    print_groups("Placement groups:", &leader->pgs);
+    if (leader->holder_groups.total)
+        print_groups("Holder groups:", &leader->holder_groups);
     print_capacity(&leader->capacity);
     printf("  Data:              %s in %s inode%s\n", format_bytes(leader->bytes, size), format_count(leader->inodes, count),
            plural(leader->inodes));

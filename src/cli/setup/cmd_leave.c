@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "admin/class_needs.h"
 #include "admin/status_documents.h"
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
@@ -76,7 +77,20 @@ static bool has_data(const struct leave *l)
     return l->doc.pgs.total > 0 || !l->doc.has.inodes || l->doc.inodes > 1;
 }
 
-/* Fails unless enough other hosts remain for the replication factor. */
+static bool is_local(const struct status_node *st, const void *arg TC_UNUSED)
+{
+    return setup_endpoint_local(st->endpoint);
+}
+
+/* Without this check, the drain of one disk might be refused only after another has been removed. */
+static int check_classes(const struct leave *l)
+{
+    const char *need = cli_keep(class_needs(&l->doc, &(struct departure){.leaves = is_local, .spread = true}));
+
+    return need ? cli_fail(l->s.cli, FAIL_REFUSED, "%s; nothing was changed. Join another server first", need) : 0;
+}
+
+/* Fails unless enough other hosts remain for the replication factor and the storage classes. */
 static int check_others(const struct leave *l)
 {
     uint64_t n = l->doc.n;
@@ -88,8 +102,10 @@ static int check_others(const struct leave *l)
         own += here;
         up += !here && takes_data(st) && !host_counted(l, st);
     }
-    if (!own || up >= n || !has_data(l))
+    if (!own || !has_data(l))
         return 0;
+    if (up >= n)
+        return check_classes(l);
     if (is_last(l))
         return cli_fail(l->s.cli, FAIL_REFUSED, "this is the cluster's only server and holds the only replica of all files; nothing was "
                         "changed. To dismantle the cluster, copy the files elsewhere first, then stop the daemons and delete %s",

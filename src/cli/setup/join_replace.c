@@ -180,11 +180,11 @@ int replace_check(struct join *j)
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
     }
-    unavailable = j->doc.pgs.unavailable;
+    unavailable = j->doc.pgs.unavailable ? j->doc.pgs.unavailable : j->doc.holder_groups.unavailable;
     if (unavailable && join_adds_empty_disk(j))
-        return cli_fail(j->s.cli, FAIL_REFUSED, "%" PRIu64 " placement groups have no quorum, so their data cannot be rebuilt; nothing was "
+        return cli_fail(j->s.cli, FAIL_REFUSED, "%" PRIu64 " %s groups have no quorum, so their data cannot be rebuilt; nothing was "
                         "changed. Keep the old disks, and start the other servers that are down. If those are lost too, see `tercet "
-                        "recover --help`", unavailable);
+                        "recover --help`", unavailable, j->doc.pgs.unavailable ? "placement" : "holder");
     return 0;
 }
 
@@ -285,7 +285,7 @@ static struct rebuild advance(struct join *j)
         r = (struct rebuild){.moving = m->silent_ms < SETUP_SILENT_MS};
     STATUS_FOREACH(st, j->doc.nodes)
         advance_node(j, st, &r);
-    r.moving = r.moving && j->doc.pgs.unavailable == 0;
+    r.moving = r.moving && j->doc.pgs.unavailable == 0 && j->doc.holder_groups.unavailable == 0;
     return r;
 }
 

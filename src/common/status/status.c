@@ -107,7 +107,8 @@ static bool parse_sets(struct meta_status *s)
             end = parse_replicas(s, row, end, &set.next);
         if (pgs <= 0 || end != json_array_size(row))
             return false;
-        *STATUS_APPEND(&s->pool, s->sets) = set;
+        if (set.current.nodes.n || set.pgs != s->holder_groups.total) /* That row is only for older commands (PROTOCOL 23.12). */
+            *STATUS_APPEND(&s->pool, s->sets) = set;
     }
     return !s->replica_sets || json_is_array(s->replica_sets);
 }

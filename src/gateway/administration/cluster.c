@@ -127,7 +127,8 @@ static int serve_health(struct request *rq)
 
     if (!r)
         return -TC_E_CANCELLED;
-    serves = r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && !r->leader->refuses_new;
+    serves = r->leader->pgs.total > 0 && r->leader->pgs.unavailable == 0 && r->leader->holder_groups.unavailable == 0 &&
+             !r->leader->refuses_new;
     say_serves(rq->x, serves && g->files.fs.client && !files_evicted(&g->files), r->tolerance.level == TOLERANCE_ONE_MACHINE,
                full_port(g, s3_only));
     return 0;

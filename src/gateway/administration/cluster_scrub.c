@@ -84,7 +84,8 @@ static json_t *recovery_json(const struct scrub_servers *s)
     json_int_t moving = (json_int_t)leader->pgs.moving, lacking = (json_int_t)leader->pgs.degraded,
                unavailable = (json_int_t)leader->pgs.unavailable, unclean = (json_int_t)leader->unclean;
 
-    json_object_set_new(o, "recovering", json_boolean(b.chunks || moving || lacking || unavailable || unclean));
+    json_object_set_new(o, "recovering", json_boolean(b.chunks || moving || lacking || unavailable || unclean ||
+                                                      leader->holder_groups.healthy < leader->holder_groups.total));
     json_object_set_new(o, "groups", json_pack("{s:I, s:I, s:I, s:I}", "total", (json_int_t)leader->pgs.total, "moving", moving,
                                                "lacking_a_copy", lacking, "without_quorum", unavailable));
     json_object_set_new(o, "unclean_files", json_integer(unclean));

@@ -12,12 +12,14 @@ export const nodesOf = leader => (leader?.stores || []).filter(s => s.state !== 
 const are = (n, what, how) => `${plural(n, what)} ${n === 1 ? 'is' : 'are'} ${how}`;
 /** @param {number} n @param {string} what */
 const areDown = (n, what) => n > 0 && are(n, what, 'down');
+/** @param {StorageNode} s */
+const replicasOn = s => s.pgs - (s.holder_groups ?? 0);
 /** @param {Leader} leader */
-const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && s.pgs > 0);
+const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && replicasOn(s) > 0);
 
 // The number of placement groups that lack a replica. The leader counts those being rebuilt as moving rather than as degraded.
 /** @param {Leader} leader */
-const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(s => s.pgs));
+const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(replicasOn));
 /** @param {Leader} leader */
 const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0).length;
 
@@ -69,6 +71,8 @@ function withLeader(status, leader) {
   if (pgs.unavailable) return unavailable(nodesDown || 'too few replicas are online', pgs.unavailable === pgs.total
     ? 'Files can be listed, but their contents cannot be read or written.'
     : `${percent(pgs.unavailable / pgs.total)} of the data cannot be read or written. Files can still be listed.`, {noData: true});
+  if (leader.holder_groups?.unavailable)
+    return unavailable(nodesDown || 'too few fragments are online', 'Some data in storage classes cannot be read.', {noData: true});
   if (leader.refuses_new) return {kind: 'error', badge: 'Full', title: 'Files cannot be created: the metadata servers are out of space',
     detail: 'Existing files can still be read and deleted.'};
   if (pgs.full ?? full > leader.n - leader.w)

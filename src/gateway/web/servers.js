@@ -86,7 +86,7 @@ function node(s, chosen, status, leader) {
     cell('Disk', !known ? DASH : h('div', {class: 'disk'}, bar(full, `${percent(full)} full`, full > 0.9 ? 'warning' : ''),
       h('span', null, `${size(s.free)} free`)), s.device && h('small', null, s.device),
     s.smart === 'failing' && state('error', 'SMART failing')),
-    cell('Data', known ? size(s.used) : DASH, h('small', null, plural(s.pgs, 'placement group'))),
+    cell('Data', known ? size(s.used) : DASH, h('small', null, plural(s.pgs, s.holder_groups ? 'group' : 'placement group'))),
     pending.length ? cell('Pending', pending.join(', ')) : emptyCell('Pending', known ? 'None' : DASH),
     scrub ? cell('Last scrub', scrub) : emptyCell('Last scrub', known ? 'Never' : DASH),
     h('td', {class: 'last'}, h('a', {class: 'button quiet', ...toggle, 'aria-label': `Details of node ${s.node}`}, icon('more')))),

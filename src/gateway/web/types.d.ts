@@ -62,7 +62,7 @@ interface Leader {
   name?: string, n: number, w: number, r: number, bytes: number, inodes: number, sessions: number, unclean: number,
   history?: string, stores_unheard?: number, refuses_new?: boolean, stores: StorageNode[], newcomers: {node: number}[],
   members: {id: number, lag: number}[], capacity: Capacity, snapshots?: {mirrors?: Mirror[]},
-  pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number},
+  pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number}, holder_groups?: {unavailable: number},
   backup?: {copies: number, time: number, current: boolean, interval_s: number},
 }
 interface Capacity {total: number, usable?: number, available: number, stranded: number, percent_full: number, to_relieve?: number}
@@ -71,7 +71,7 @@ interface Mirror {name: string, directory: string, copied: number, lag_s: number
 interface StorageNode {
   node: number, store: string, endpoint: string, zone: string, state: string, admin: string, flags: string[], version?: string,
   build_commit?: string, capacity: number, free: number, used: number, silent_ms: number,
-  pgs: number, coming: number, leaving: number, behind: number, behind_groups?: number,
+  pgs: number, coming: number, holder_groups?: number, leaving: number, behind: number, behind_groups?: number,
   device?: string, fast_device?: string, smart?: string,
   disks?: {device: string, fast: boolean, smart?: string, model?: string, serial?: string}[],
   drain?: {of: number, since_ms: number}, seen?: {at_least: boolean, since_ms: number, failures: number},

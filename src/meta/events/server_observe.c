@@ -12,6 +12,7 @@
 
 #include "common/base/text.h"
 #include "common/base/units.h"
+#include "common/wire/groups.h"
 #include "common/wire/narrowed_sets.h"
 #include "meta/events/events_int.h"
 
@@ -147,10 +148,11 @@ static void observe_movement(struct meta_server *s)
     uint64_t was = event_state(s, from);
     uint32_t moving = 0, failed = 0;
     bool grows = false;
-    const struct map_pg *pg;
 
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++) {
-        if (map_pg_narrows(pg)) /* That recreates no replica. */
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
+        const struct map_pg *pg = it.group;
+
+        if (!it.layout && map_pg_narrows(pg)) /* That recreates no replica. */
             continue;
         moving += pg->n_next > 0;
         grows = grows || (pg->n_next > pg->n && pg->n < pg->quorums.n);

@@ -19,6 +19,7 @@
 #include "meta/nodes/server_replication.h"
 #include "meta/nodes/server_salvage.h"
 #include "meta/nodes/server_shortage.h"
+#include "meta/status/server_status_holders.h"
 
 #define ORPHANS_COUNTED 256
 
@@ -191,7 +192,8 @@ static void add_node(struct meta_server *s, struct meta_status *d, const struct 
 
     *n = (struct status_node){.node = st->node, .store = st->store, .endpoint = st->endpoint, .zone = st->zone, .silent_ms = INT64_MAX,
                               .capacity = st->capacity, .seen = uptime_of_store(s, h), .pgs = c->pgs, .leaving = c->leaving,
-                              .coming = c->coming, .kind = kind == DISK_ANY ? NULL : disk_kind_name(kind)};
+                              .coming = c->coming, .holder_groups = c->holder_groups};
+    n->kind = kind == DISK_ANY ? NULL : disk_kind_name(kind);
     n->admin = st->admin == STORE_DRAIN ? ADMIN_DRAIN : st->admin == STORE_MAINTENANCE ? ADMIN_MAINTENANCE : ADMIN_IN;
     if (st->admin == STORE_DRAIN) /* A drain also waits for the former replicas, whichever release is watching it (PROTOCOL 6.12). */
         n->pgs = MAX(n->pgs + n->coming, (uint64_t)store_held_groups(s, st)) - n->coming;
@@ -212,6 +214,7 @@ static void add_nodes(struct meta_server *s, struct meta_status *d)
     size_t first;
 
     d->replica_sets = replica_sets_json(s, counts);
+    holders_status(s, d, counts);
     for (uint32_t i = 0; i < n; i++) {
         up += st[i].state != STORE_REPLACED && store_up(s, st[i].store);
         add_node(s, d, &st[i], &counts[i]);

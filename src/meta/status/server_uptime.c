@@ -14,6 +14,8 @@
 
 #include <jansson.h>
 
+#include "common/wire/groups.h"
+
 #define LOOK_NS (200 * NS_PER_MS)
 #define NAMED_CLIENTS_MAX 20 /* for each build, in every status document */
 #define HOUR_NS (3600 * NS_PER_S)
@@ -77,7 +79,6 @@ static void members_forget(struct meta_server *s, const struct replica_status *r
 static void look_drain(struct meta_server *s, struct meta_store *h)
 {
     const struct fsm_store *st = fsm_store(s->fsm, h->id);
-    const struct map_pg *pg;
 
     if (!st || st->admin != STORE_DRAIN) {
         h->drain_of = 0;
@@ -85,8 +86,8 @@ static void look_drain(struct meta_server *s, struct meta_store *h)
     }
     if (h->drain_of)
         return;
-    for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
-        h->drain_of += map_is_voter(pg, h->id);
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm))
+        h->drain_of += map_is_voter(it.group, h->id);
     h->drain_at = env_now(s->env);
 }
 

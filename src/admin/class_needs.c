@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements class_needs.h by counting the nodes as the leader does for a drain (PROTOCOL 23.3). */
+#include "admin/class_needs.h"
+
+#include "common/env/resolver.h"
+#include "common/wire/classes.h"
+
+static bool fits(const struct status_node *n, const char *disks)
+{
+    return !*disks || strcmp(n->kind, disks) == 0;
+}
+
+static bool remains(const struct status_node *n, const struct departure *d, const char *disks)
+{
+    const unsigned unfit = STATUS_BIT(NODE_FULL) | STATUS_BIT(NODE_NEARLY_FULL) | STATUS_BIT(NODE_DISK_ERROR);
+
+    return n->state == NODE_UP && n->admin == ADMIN_IN && !(n->flags & unfit) && fits(n, disks) && !d->leaves(n, d->arg);
+}
+
+/* Counts the nodes that remain for @disks, but at most @per_host on each server. */
+static uint32_t count_remaining(const struct meta_status *leader, const struct departure *d, const char *disks, uint32_t per_host)
+{
+    uint32_t count = 0;
+
+    STATUS_FOREACH(n, leader->nodes) {
+        uint32_t before = 0;
+
+        for (const struct status_node *other = leader->nodes.items; per_host != UINT32_MAX && other < n; other++)
+            before += endpoint_same_host(other->endpoint, n->endpoint) && remains(other, d, disks);
+        count += before < per_host && remains(n, d, disks);
+    }
+    return count;
+}
+
+static char *table_needs(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, uint32_t per_host)
+{
+    const char *whose = l->closed ? "an earlier layout of " : "", *owner = *l->name ? "the class " : "a removed class", *disks = "";
+    const uint32_t width = l->k + l->m;
+    uint32_t left;
+
+    STATUS_FOREACH(n, leader->nodes) {
+        if (fits(n, l->disks) && d->leaves(n, d->arg))
+            disks = l->disks;
+    }
+    left = count_remaining(leader, d, disks, UINT32_MAX);
+    if (left < width)
+        return tc_asprintf("%s%s%s needs %u %s nodes, and only %u would remain", whose, owner, l->name, width, *disks ? disks : "storage",
+                           left);
+    if (d->spread && count_remaining(leader, d, disks, per_host) < width)
+        return tc_asprintf("%s%s%s needs %u %s nodes with at most %u on each server, and too few servers would remain", whose, owner,
+                           l->name, width, *disks ? disks : "storage", per_host);
+    return NULL;
+}
+
+char *class_needs(const struct meta_status *leader, const struct departure *d)
+{
+    const struct status_layout replicas = {.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
+    char *reason = *replicas.disks ? table_needs(leader, d, &replicas, 1) : NULL;
+
+    STATUS_FOREACH(l, leader->layouts)
+        reason = reason ? reason : table_needs(leader, d, l, l->m);
+    return reason;
+}
