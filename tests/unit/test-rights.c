@@ -220,7 +220,7 @@ static const struct {
     {MSG_STORE_BEAT, "-"},
     {MSG_OWNER_GET, "ino inodes.ino"},
     {MSG_OWNER_DRAIN, "ino"},
-    {MSG_CLASS, "ino"},
+    {MSG_CLASS, "-"},
     {MSG_WRITE, "items.ino"},
     {MSG_READ, "items.ino"},
     {MSG_MANIFEST, "-"},
