@@ -13,6 +13,7 @@
 #include "meta/events/events.h"
 #include "meta/fsm/fsm.h"
 #include "sim/check_backups.h"
+#include "sim/classes.h"
 #include "sim/nemesis.h"
 #include "sim/scene.h"
 
@@ -197,6 +198,32 @@ static void set_clocks_ahead(struct story *t, uint64_t ns)
 }
 
 /* ---- shortages that users have not caused ---- */
+
+/* Node 5 is the only one that could take over the holder groups of node 4, and neither has a placement group. */
+START_TEST(a_paused_rebuild_of_holders_is_reported)
+{
+    const struct class_req commands[] = {class_command(CLASS_EDIT, "default", (struct layout_shape){.disks = DISK_SSD}),
+                                         class_command(CLASS_ADD, "archive", (struct layout_shape){.k = 2, .m = 2})};
+    struct story t = {.s.stores = 5};
+
+    start(&t, 8, 8);
+    for (unsigned i = 0; i < 3; i++) {
+        store_kill(&t.s.c->stores[i]);
+        t.s.c->stores[i].disk_kind = DISK_SSD;
+        store_boot(&t.s.c->stores[i]);
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+        scene_run(&t.s, 5000);
+        ck_assert_int_eq(cluster_class(t.s.c, &commands[i]), 0);
+    }
+    scene_run(&t.s, 5000);
+    sim_disk_others_take(node_disk(&t, 4), DISK_BYTES / 2);
+    scene_run(&t.s, 5000);
+    ck_assert_int_eq(severity_of(&t, PROBLEM_REBUILD_PAUSED), SEVERITY_UNKNOWN);
+    store_kill(&t.s.c->stores[3]);
+    await_problem(&t, PROBLEM_REBUILD_PAUSED, SEVERITY_WARNING, 30);
+}
+END_TEST
 
 START_TEST(rebuild_pauses_for_the_trash)
 {
@@ -443,7 +470,7 @@ int main(void)
 {
     const TTest *const tests[] = {rebuild_pauses_for_the_trash, others_fill_the_disks, others_fill_the_metadata_disks,
                                   new_files_displace_the_trash, writes_displace_the_trash, a_write_waits_for_the_trash,
-                                  log_on_a_full_cluster, reserve_is_missed, scrub_is_missed};
+                                  log_on_a_full_cluster, reserve_is_missed, scrub_is_missed, a_paused_rebuild_of_holders_is_reported};
 
     return cases_run("retention", tests, ARRAY_SIZE(tests));
 }

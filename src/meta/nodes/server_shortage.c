@@ -12,6 +12,7 @@
 #include "common/store/space_marks.h"
 #include "common/wire/narrowed_sets.h"
 #include "common/wire/schedule.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
 
@@ -146,7 +147,7 @@ void shortage_beat(struct meta_server *s, struct meta_store *h, const struct sto
     res->reclaims = s->lead->shortage.writes_fail && env_now(s->env) < s->lead->shortage.reclaims_until;
 }
 
-static bool needs_replica(struct meta_server *s, const struct map_pg *pg)
+static bool has_lost_member(struct meta_server *s, const struct map_pg *pg)
 {
     for (unsigned v = 0; v < pg->n; v++) {
         const struct fsm_store *st = fsm_store(s->fsm, pg->voters[v]);
@@ -154,7 +155,7 @@ static bool needs_replica(struct meta_server *s, const struct map_pg *pg)
         if (!st || placement_rebuilds(s, st))
             return true;
     }
-    return pg->n < fsm_genesis(s->fsm)->n;
+    return false;
 }
 
 static bool spares_for(struct meta_server *s, uint64_t store, const struct map_pg *pg)
@@ -165,24 +166,45 @@ static bool spares_for(struct meta_server *s, uint64_t store, const struct map_p
     return st && st->state != STORE_REPLACED && st->admin == STORE_IN && store_up(s, store);
 }
 
-uint32_t shortage_paused_by(struct meta_server *s)
+/* Finds some of the nodes that a table on @disks could use, if they were not sparing their space. No group has all of so many nodes. */
+static unsigned find_sparing(struct meta_server *s, uint32_t disks, uint64_t out[PG_VOTERS_MAX + 1])
 {
-    uint64_t sparing[PG_VOTERS_MAX + 1]; /* No group has all of so many nodes. */
-    bool stuck = s->lead->plan_stuck || fsm_unconverted(s->fsm);
-    const struct map_pg *pg;
     unsigned n = 0;
 
-    for (const struct meta_store *h = s->stores; h && n < ARRAY_SIZE(sparing); h = h->hh.next) {
-        if (spares_for(s, h->id, &(struct map_pg){0}))
-            sparing[n++] = h->id;
+    for (const struct meta_store *h = s->stores; h && n <= PG_VOTERS_MAX; h = h->hh.next) {
+        if (spares_for(s, h->id, &(struct map_pg){0}) && disk_kind_fits(node_disk_kind(s, h->id), disks))
+            out[n++] = h->id;
     }
-    for (uint32_t i = 0; n && stuck && (pg = fsm_pg(s->fsm, i)); i++) {
-        const uint64_t *takers = pg->n_next ? pg->next : sparing;
-        unsigned n_takers = pg->n_next ? pg->n_next : n;
+    return n;
+}
 
-        if (!needs_replica(s, pg) || (pg->n_next && (pg->n < pg->quorums.w || replication_narrowed(pg->quorums))))
+static bool waits_for_space(struct meta_server *s, const struct group_iter *it)
+{
+    const struct map_pg *pg = it->group;
+
+    if (it->layout)
+        return has_lost_member(s, pg);
+    if (pg->n_next && (pg->n < pg->quorums.w || replication_narrowed(pg->quorums)))
+        return false;
+    return has_lost_member(s, pg) || pg->n < fsm_genesis(s->fsm)->n;
+}
+
+uint32_t shortage_paused_by(struct meta_server *s)
+{
+    uint64_t sparing[PG_VOTERS_MAX + 1];
+    unsigned n = find_sparing(s, DISK_ANY, sparing);
+
+    if (!n || !(s->lead->plan_stuck || fsm_unconverted(s->fsm)))
+        return 0;
+    FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
+        const struct map_pg *pg = it.group;
+        const uint64_t *takers = pg->n_next ? pg->next : sparing;
+
+        if (group_number(it.id) == 0)
+            n = find_sparing(s, it.layout ? it.layout->shape.disks : default_disks(s), sparing);
+        if (!waits_for_space(s, &it))
             continue;
-        for (unsigned k = 0; k < n_takers; k++) {
+        for (unsigned k = 0; k < (pg->n_next ? pg->n_next : n); k++) {
             if (spares_for(s, takers[k], pg))
                 return fsm_store(s->fsm, takers[k])->node;
         }
