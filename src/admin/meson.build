@@ -2,6 +2,7 @@
 admin_lib = static_library('tc_admin', files(
   'ask.c',
   'class_needs.c',
+  'class_outlook.c',
   'damaged.c',
   'events.c',
   'explain.c',

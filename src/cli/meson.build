@@ -3,6 +3,7 @@
 cli_sources = files(
   'cluster_select.c',
   'cluster_known_servers.c',
+  'cluster/cmd_class.c',
   'cluster/cmd_clean.c',
   'cluster/cmd_client.c',
   'cluster/cmd_clock.c',

@@ -13,7 +13,7 @@ extern const struct family snapshot_command, mirror_command, trash_command, vers
 extern const struct family status_command, ok_to_stop_command, ready_command, events_command, top_command, stats_command, metrics_command,
     tradeoffs_command, notify_command;
 extern const struct family node_command, meta_command, client_command, recover_command, salvage_command, replicas_command, names_command,
-    clock_command, key_command, gateway_command;
+    class_command, clock_command, key_command, gateway_command;
 extern const struct family scrub_command, damaged_command, verify_command, locate_command, explain_command, clean_command;
 
 #define FAMILIES(...) ((const struct family *const[]){__VA_ARGS__, NULL})
@@ -26,7 +26,7 @@ const struct chapter chapters[] = {
     {"Monitoring", FAMILIES(&status_command, &ok_to_stop_command, &ready_command, &events_command, &notify_command, &top_command,
                             &stats_command, &metrics_command, &tradeoffs_command)},
     {"Cluster administration", FAMILIES(&node_command, &meta_command, &client_command, &recover_command, &salvage_command,
-                                        &replicas_command, &names_command, &clock_command, &key_command, &gateway_command)},
+                                        &replicas_command, &class_command, &names_command, &clock_command, &key_command, &gateway_command)},
     {"Data integrity", FAMILIES(&scrub_command, &damaged_command, &verify_command, &locate_command, &explain_command, &clean_command)},
     {0},
 };

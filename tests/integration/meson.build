@@ -43,6 +43,7 @@ default_tests = [
   'holders',
   'replicas',
   'replicas corrupt',
+  'class-preview',
   'lost-disk',
   'scrub',
   'damaged',

@@ -33,7 +33,7 @@ MACHINES = {'init': 4, 'join': 4, 'leave': 3, 'set-address': 3}
 # Values for options, by the name of the option or else of its value.
 VALUES = {'servers': 'm2', 'since': '1h', 'until': 'now', 'type': 'node', 'severity': 'info', 'mount': '/mnt/t', 'url': 'http://m1',
           'users': '/etc/tercet/users', 'placement': 'own', 'timeout-ms': '2000', 'state': '/var/lib/tercet', 'DIR': '/srv/disk2',
-          'SECONDS': '1', 'TIME': '1h', 'ADDRESS': '10.202.0.5'}
+          'SECONDS': '1', 'TIME': '1h', 'ADDRESS': '10.202.0.5', 'replicas': '3', 'K+M': '2+2'}
 
 FILES = '''find /etc/tercet /etc/fstab /etc/systemd/system /var/lib/tercet /srv /mnt /run -xdev \\( -path '/var/lib/tercet/meta*/*' \\
     -o -path '/srv/disk1/*' -o -name '*.log' \\) -prune -o -type f -printf '%p %m %s %T@\\n' -o -printf '%p %m\\n' 2>/dev/null | sort

@@ -83,6 +83,8 @@ def data() -> None:
         c.start(format=False)
         if RELEASE == PREVIOUS:  # The CSI driver finds the server through the mount, which reports the recorded port.
             wait_until('the new address', lambda: c.tercet('meta', 'move', '1'), 60)
+            wait_until('a preview of a class', lambda: c.tercet('class', 'add', 'a', '--dry-run'), 60)
+            assert c.status_of('meta-1')['level'] <= LEVELS[RELEASE], 'a preview has raised the feature level'
         m.mount()
         features_work(c, BUILD, m.path + '/logged')
         if RELEASE != SECOND:
@@ -204,6 +206,7 @@ def upgrade() -> None:
             run_linked_programs(c, build, BUILD, old.path, 'new-library')
         if RELEASE == PREVIOUS:
             grow_to_three_replicas(c, BUILD)
+            assert 'without storage classes' in c.tercet('class', 'add', 'a', '--dry-run', check=False).stdout
             settings = start_settings(c, BUILD, old.path, 'settings')
             volume = start_volume(c, BUILD, clients['new'][1].path, 'by-new')
         print('ok: new clients, old servers')

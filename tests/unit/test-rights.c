@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "common/auth/rights.h"
-#include "common/wire/class_admin.h"
+#include "common/wire/class_preview.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
@@ -81,7 +81,7 @@ static const struct {
     {MSG_OWNER, 'w'},
     {MSG_STORE_REGISTER, 's'}, {MSG_STORE_BEAT, 's'},
     {MSG_OWNER_GET, 'r'},      {MSG_OWNER_DRAIN, 'w'},
-    {MSG_CLASS, 'o'},
+    {MSG_CLASS, 'o'},          {MSG_CLASS_PREVIEW, 'o'},
     {MSG_WRITE, 's'},
     {MSG_READ, 'r'},           {MSG_MANIFEST, 's'},       {MSG_SIZE_QUERY, 's'},    {MSG_RECONCILE, 's'},
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_DISK_KIND, 'o'},     {MSG_SCRUB, 'r'},
@@ -221,6 +221,7 @@ static const struct {
     {MSG_OWNER_GET, "ino inodes.ino"},
     {MSG_OWNER_DRAIN, "ino"},
     {MSG_CLASS, "-"},
+    {MSG_CLASS_PREVIEW, "-"},
     {MSG_WRITE, "items.ino"},
     {MSG_READ, "items.ino"},
     {MSG_MANIFEST, "-"},

@@ -11,6 +11,7 @@
 #include "common/wire/accept.h"
 #include "common/wire/activity.h"
 #include "common/wire/class_admin.h"
+#include "common/wire/class_preview.h"
 #include "common/wire/clients.h"
 #include "common/wire/clock.h"
 #include "common/wire/damage.h"
@@ -120,6 +121,8 @@ WIRE_DEFINE(layout_table, LAYOUT_TABLE)
 WIRE_DEFINE(node_kind, NODE_KIND)
 WIRE_DEFINE(class_map, CLASS_MAP)
 WIRE_DEFINE(class_req, CLASS_REQ)
+WIRE_DEFINE(class_candidate, CLASS_CANDIDATE)
+WIRE_DEFINE(class_preview_res, CLASS_PREVIEW_RES)
 WIRE_DEFINE(cmd_class, CMD_CLASS_FIELDS)
 WIRE_DEFINE(empty_layout, EMPTY_LAYOUT)
 WIRE_DEFINE(cmd_layouts, CMD_LAYOUTS_FIELDS)
@@ -346,6 +349,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_OWNER_GET, "OWNER_GET", ANY(owner_get_req), ANY(owner_res), NULL, RIGHT_READ},
     {MSG_OWNER_DRAIN, "OWNER_DRAIN", ANY(owner_drain_req), ANY(evict_progress), NULL, RIGHT_WRITE},
     {MSG_CLASS, "CLASS", ANY(class_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
+    {MSG_CLASS_PREVIEW, "CLASS_PREVIEW", ANY(class_req), ANY(class_preview_res), NULL, RIGHT_ADMIN},
     {MSG_WRITE, "WRITE", ANY(write_req), ANY(write_res), NULL, RIGHT_WRITE},
     {MSG_READ, "READ", ANY(read_req), ANY(read_res), NULL, RIGHT_READ},
     {MSG_MANIFEST, "MANIFEST", ANY(manifest_req), ANY(manifest_res), NULL, RIGHT_SERVERS},
@@ -652,6 +656,8 @@ static const struct wire_schema *const schemas[] = {
     ANY(class_map),
     ANY(disk_kind_req),
     ANY(class_req),
+    ANY(class_candidate),
+    ANY(class_preview_res),
     ANY(cmd_class),
     ANY(empty_layout),
     ANY(cmd_layouts),

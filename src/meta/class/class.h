@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/wire/class_admin.h"
+#include "common/wire/class_preview.h"
 #include "meta/feature.h"
 
 /* ---- fsm_class_rows.c ---- */
@@ -43,6 +43,7 @@ uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
 /* ---- server_class.c ---- */
 
 void class_request(struct meta_server *s, const struct request *q);
+void class_preview_request(struct meta_server *s, const struct request *q);
 void class_lead_end(struct lead *l);
 
 /* ---- server_layouts.c ---- */

@@ -4,6 +4,7 @@
  * layout, and proposes one entry. The entry takes the planner's turn, so that no plan is applied under other settings than it was made for.
  */
 #include "meta/class/class.h"
+#include "meta/fsm/fsm_replication.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
 #include "meta/server/server_internal.h"
@@ -75,10 +76,10 @@ void class_lead_end(struct lead *l)
 }
 
 /* Returns the nodes of that kind that a new table may use. Full ones count, because coding frees space. The caller frees the array. */
-static struct placement_store *candidates(struct meta_server *s, uint32_t disks, uint32_t *ret_n)
+static struct placement_store *candidates(struct meta_server *s, uint32_t disks, bool preview, uint32_t *ret_n)
 {
     uint32_t all, n = 0;
-    struct placement_store *nodes = capacity_stores(s, &all);
+    struct placement_store *nodes = preview ? capacity_stores_now(s, &all) : capacity_stores(s, &all);
 
     for (uint32_t i = 0; i < all; i++) {
         if (nodes[i].role != PLACEMENT_OUT && store_up(s, nodes[i].store) && store_reached(store_find_health(s, nodes[i].store)) &&
@@ -119,24 +120,32 @@ static bool nodes_support_classes(struct meta_server *s)
     return true;
 }
 
+/* Returns the error with which the state of the nodes refuses the command, or 0. @nodes are its candidates. */
+static int nodes_refusal(struct meta_server *s, const struct class_req *req, bool new_layout, const struct placement_store *nodes,
+                         uint32_t n)
+{
+    const bool restricts = req->op == CLASS_EDIT && !class_by_name(fsm_classes(s->fsm), req->name) && req->shape.disks != DISK_ANY;
+
+    if (!nodes_support_classes(s))
+        return -TC_E_VERSION;
+    if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m))
+        return -TC_E_QUORUM_LOST;
+    return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1) ? -TC_E_QUORUM_LOST : 0;
+}
+
 /* The level is raised last, so that a refused command leaves the way back to the previous release open. */
 static int command_start(struct meta_server *s, const struct request *q, bool new_layout)
 {
     const struct class_req *req = q->msg;
-    const bool restricts = req->op == CLASS_EDIT && !class_by_name(fsm_classes(s->fsm), req->name) && req->shape.disks != DISK_ANY;
     struct placement_store *nodes;
     uint32_t n;
     int r;
 
     if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job)
         return -TC_E_AGAIN;
-    if (!nodes_support_classes(s))
-        return -TC_E_VERSION;
-    nodes = candidates(s, req->shape.disks, &n);
-    if ((new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m)) ||
-        (restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1)))
-        r = -TC_E_QUORUM_LOST;
-    else
+    nodes = candidates(s, req->shape.disks, false, &n);
+    r = nodes_refusal(s, req, new_layout, nodes, n);
+    if (r == 0)
         r = level_ask(s, LEVEL_BOUNDED);
     if (r == 0 && new_layout)
         table_plan(s, q, nodes, n);
@@ -154,4 +163,51 @@ void class_request(struct meta_server *s, const struct request *q)
         r = command_start(s, q, r > 0);
     if (r < 0)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+}
+
+/* ---- Previews ---- */
+
+/* Adds what the planner would make of @nodes, which are as many as out->nodes. The caller frees the items of that list. */
+static void preview_layout(struct meta_server *s, struct layout_shape shape, const struct placement_store *nodes,
+                           struct class_preview_res *out)
+{
+    struct placement_limits limits;
+    struct placement_seat *seats = placement_holder_seats(nodes, out->nodes.n, shape_width(shape), shape.m, &limits);
+    double usable = 0x1p62;
+
+    out->nodes.items = tc_calloc(out->nodes.n + 1, sizeof(*out->nodes.items));
+    for (uint32_t i = 0; i < out->nodes.n; i++) {
+        out->nodes.items[i] = (struct class_candidate){.store = nodes[i].store, .zone = seats[i].zone, .machine = seats[i].machine,
+                                                       .disk = store_find_health(s, nodes[i].store)->disk};
+        usable = MIN(usable, (double)(placement_weight(nodes[i].capacity) << 20) * shape.k / seats[i].share);
+    }
+    out->per_zone = limits.zone;
+    out->per_machine = limits.machine;
+    out->usable = limits.zone ? (uint64_t)usable : 0;
+    free(seats);
+}
+
+void class_preview_request(struct meta_server *s, const struct request *q)
+{
+    const struct class_req *req = q->msg;
+    const bool valid = req->op == CLASS_ADD && shape_valid(req->shape);
+    struct class_preview_res res = {.preview_only = !s->cfg.test_classes};
+    struct placement_store *nodes;
+    int r = fsm_class_check(s->fsm, req);
+
+    if (!valid || r == -TC_E_AGAIN || stores_unheard(s)) {
+        server_reply(s, q->peer, q->id, q->type, valid ? -TC_E_AGAIN : -TC_E_INVAL, NULL, NULL);
+        return;
+    }
+    nodes = candidates(s, req->shape.disks, true, &res.nodes.n);
+    if (r >= 0)
+        r = nodes_refusal(s, req, r > 0, nodes, res.nodes.n);
+    if (r == 0 && level_lacked_by(s, LEVEL_BOUNDED))
+        r = -TC_E_VERSION;
+    res.refusal = tc_error_to_wire(r);
+    res.replicas = MIN(fsm_genesis(s->fsm)->n, fsm_fewest_replicas(s->fsm));
+    preview_layout(s, req->shape, nodes, &res);
+    server_reply(s, q->peer, q->id, q->type, 0, &class_preview_res_schema, &res);
+    free(res.nodes.items);
+    free(nodes);
 }

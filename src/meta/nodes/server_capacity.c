@@ -154,6 +154,15 @@ struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n)
     return space.stores;
 }
 
+struct placement_store *capacity_stores_now(struct meta_server *s, uint32_t *ret_n)
+{
+    struct space space = space_of_all_kinds(s, false);
+
+    free(space.nodes);
+    *ret_n = space.n_stores;
+    return space.stores;
+}
+
 /* ---- stored and available bytes ---- */
 
 static bool has_leftovers(const struct meta_server *s)

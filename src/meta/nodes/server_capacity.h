@@ -15,6 +15,8 @@ struct meta_server;
 
 /* Returns the planner's input for each of fsm_stores(), with its usable size as its capacity. The caller frees the array. */
 struct placement_store *capacity_stores(struct meta_server *s, uint32_t *ret_n);
+/* The same with the present usable sizes, as the status shows them, instead of the weights, which lag behind. */
+struct placement_store *capacity_stores_now(struct meta_server *s, uint32_t *ret_n);
 /* The bytes of files that can be written with full redundancy, and that can be written at all. */
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable);
 /* An estimate of the space that one replica of all data takes, comparable with those sizes. */

@@ -216,6 +216,9 @@ static void dispatch_leader(struct meta_server *s, struct request *q)
     case MSG_CLASS:
         class_request(s, q);
         break;
+    case MSG_CLASS_PREVIEW:
+        class_preview_request(s, q);
+        break;
     case MSG_REPLICATION:
         replication_request(s, q);
         break;

@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements class_outlook.h. */
+#include "admin/class_outlook.h"
+
+#include "admin/status_documents.h"
+#include "admin/tolerance.h"
+
+const struct layout_shape class_codes[CLASS_CODES] = {{.k = 4, .m = 2}, {.k = 3, .m = 2}, {.k = 2, .m = 2}, {.k = 2, .m = 1}};
+
+struct candidate {
+    const struct class_candidate *planned;
+    struct status_node_disk_list disks;
+    const char *fast_device;
+    char machine[MACHINE_NAME_SIZE];
+    uint32_t domain; /* the index of one node of the failure domain that is being considered */
+};
+
+typedef bool fail_together_fn(const struct candidate *a, const struct candidate *b);
+
+static bool same_zone(const struct candidate *a, const struct candidate *b)
+{
+    return a->planned->zone == b->planned->zone;
+}
+
+static bool same_machine(const struct candidate *a, const struct candidate *b)
+{
+    return strcmp(a->machine, b->machine) == 0;
+}
+
+static bool same_name(const char *a, const char *b)
+{
+    return a && b && *a && strcmp(a, b) == 0;
+}
+
+static bool share_a_device(const struct candidate *a, const struct candidate *b)
+{
+    if (a->planned->disk && a->planned->disk == b->planned->disk)
+        return true;
+    if (!same_machine(a, b))
+        return false;
+    STATUS_FOREACH(x, a->disks) {
+        STATUS_FOREACH(y, b->disks) {
+            if (same_name(x->device, y->device))
+                return true;
+        }
+    }
+    return same_name(a->fast_device, b->fast_device);
+}
+
+static void find_domains(struct candidate *nodes, uint32_t n, fail_together_fn *together)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        nodes[i].domain = i;
+        for (uint32_t other = 0; other < i; other++) {
+            const uint32_t merged = nodes[other].domain;
+
+            if (merged == i || !together(&nodes[i], &nodes[other]))
+                continue;
+            for (uint32_t k = 0; k < i; k++)
+                nodes[k].domain = nodes[k].domain == merged ? i : nodes[k].domain;
+        }
+    }
+}
+
+/* The most holders of one group that the planner may put into @domain. */
+static uint32_t most_holders(const struct candidate *nodes, const struct class_preview_res *preview, uint32_t domain)
+{
+    const struct class_candidate *chosen[PG_VOTERS_MAX];
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < preview->nodes.n && n < PG_VOTERS_MAX; i++) {
+        uint32_t in_zone = 0, on_machine = 0;
+
+        if (nodes[i].domain != domain)
+            continue;
+        for (uint32_t k = 0; k < n; k++) {
+            in_zone += chosen[k]->zone == nodes[i].planned->zone;
+            on_machine += chosen[k]->machine == nodes[i].planned->machine;
+        }
+        if (!preview->per_zone || (in_zone < preview->per_zone && on_machine < preview->per_machine))
+            chosen[n++] = nodes[i].planned;
+    }
+    return n;
+}
+
+/* Lets the domains with the most holders fail first, until @parity fragments are lost. */
+static struct failure_domains judge(struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity,
+                                    fail_together_fn *together)
+{
+    uint32_t with_holders[PG_VOTERS_MAX + 1] = {0}, lost = 0;
+    struct failure_domains domains = {0};
+
+    find_domains(nodes, preview->nodes.n, together);
+    for (uint32_t i = 0; i < preview->nodes.n; i++)
+        with_holders[most_holders(nodes, preview, i)]++;
+    for (uint32_t holders = PG_VOTERS_MAX; holders > 0; holders--) {
+        for (uint32_t i = 0; i < with_holders[holders]; i++) {
+            lost += holders;
+            domains.count++;
+            domains.survived += lost <= parity;
+        }
+    }
+    return domains;
+}
+
+static bool has_several_nodes_each(const struct candidate *nodes, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        uint32_t beside = 0;
+
+        for (uint32_t other = 0; other < n; other++)
+            beside += same_machine(&nodes[i], &nodes[other]);
+        if (beside < 2)
+            return false;
+    }
+    return true;
+}
+
+struct class_outlook class_outlook_of(struct layout_shape shape, const struct class_preview_res *preview, const struct meta_status *leader)
+{
+    struct class_outlook o = {.shape = shape, .refusal = tc_error_from_wire(preview->refusal), .usable = preview->usable,
+                              .nodes = preview->nodes.n, .replicas = preview->replicas};
+    const uint32_t spare_replicas = leader->n - MAX(leader->w, leader->r), spare_voters = (MAX(leader_voters(leader), 1U) - 1) / 2;
+    struct candidate *nodes = tc_calloc(o.nodes + 1, sizeof(*nodes));
+
+    for (uint32_t i = 0; i < o.nodes; i++) {
+        const struct status_node *node = status_find_store(leader, preview->nodes.items[i].store);
+
+        nodes[i].planned = &preview->nodes.items[i];
+        if (!node) { /* It has registered since the status was fetched. */
+            o.refusal = -TC_E_AGAIN;
+            continue;
+        }
+        nodes[i].disks = node->disks;
+        nodes[i].fast_device = node->fast_device;
+        tolerance_machine_of(leader, node->endpoint, node->machine, nodes[i].machine);
+    }
+    o.zones = judge(nodes, preview, shape.m, same_zone);
+    o.machines = judge(nodes, preview, shape.m, same_machine);
+    o.disks = judge(nodes, preview, shape.m, share_a_device);
+    o.machines_down = MIN(o.machines.survived, MIN(spare_replicas, spare_voters));
+    o.several_nodes_each = has_several_nodes_each(nodes, o.nodes);
+    o.weaker_than_replicas = o.machines.survived + 1 < MIN(o.replicas, o.machines.count);
+    o.needs_confirmation = o.disks.survived < 2;
+    free(nodes);
+    return o;
+}
+
+/* Where every machine has several disks, capacity decides. Otherwise the code that survives the loss of the most machines is preferred. */
+const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES])
+{
+    const struct class_outlook *best = outlooks;
+
+    for (const struct class_outlook *o = outlooks + 1; o < outlooks + CLASS_CODES; o++) {
+        const bool suffices = best->several_nodes_each && best->machines.survived > 0;
+
+        if (best->refusal || (!o->refusal && !suffices && o->machines.survived > best->machines.survived))
+            best = o;
+    }
+    return best;
+}

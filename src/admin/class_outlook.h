@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which failures a proposed storage class would survive, and which code to suggest. The functions are pure. They assume the worst group
+ * that the planner's limits allow, because rebalancing may produce any such group.
+ */
+#pragma once
+
+#include "common/status/status.h"
+#include "common/wire/class_preview.h"
+
+struct failure_domains {
+    uint32_t count;
+    uint32_t survived; /* Any so many of them can be lost without losing data. */
+};
+
+struct class_outlook {
+    struct layout_shape shape;
+    int refusal;     /* 0, or the error with which the leader would refuse the class */
+    uint64_t usable; /* bytes; 0 if unknown */
+    uint32_t nodes, replicas;
+    struct failure_domains zones, machines;
+    struct failure_domains disks; /* Nodes that share a disk or a fast device count as one. */
+    uint32_t machines_down;       /* Files stay available with at most so many machines down. */
+    bool several_nodes_each;      /* Every machine has at least two of the nodes. */
+    bool weaker_than_replicas;    /* Replicas on the same machines would survive the loss of more of them. */
+    bool needs_confirmation;      /* The loss of two disks may lose data. */
+};
+
+/* The codes that may be suggested, in the order of preference. */
+enum { CLASS_CODES = 4 };
+extern const struct layout_shape class_codes[CLASS_CODES];
+
+struct class_outlook class_outlook_of(struct layout_shape shape, const struct class_preview_res *preview, const struct meta_status *leader);
+/* Chooses among the outlooks of class_codes. If all are refused, it returns the last, which needs the least. */
+const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES]);

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks the leader what a class_req with CLASS_ADD would do (PROTOCOL 23.4). It changes nothing, and needs no feature level. */
+#pragma once
+
+#include "common/wire/class_admin.h"
+
+enum { MSG_CLASS_PREVIEW = 65 }; /* of enum msg_type */
+
+/* A node that the layout could use. Its zone and its machine, as the planner sees them, are the index of their first node in the list. */
+#define CLASS_CANDIDATE(F, S, L) \
+    F(u64, store, 1, true) \
+    F(u32, zone, 2, false) \
+    F(u32, machine, 3, false) \
+    F(u64, disk, 4, false) /* as in its heartbeats */
+WIRE_DECLARE(class_candidate, CLASS_CANDIDATE)
+
+/* Errors: INVAL for another operation or an invalid shape, and AGAIN while the leader cannot decide. */
+#define CLASS_PREVIEW_RES(F, S, L) \
+    F(u32, refusal, 1, false)          /* the status that MSG_CLASS would have, as from tc_error_to_wire() */ \
+    F(boolean, preview_only, 2, false) /* This leader refuses MSG_CLASS in any case. */ \
+    F(u32, replicas, 3, false)         /* m must be below this. */ \
+    F(u32, per_zone, 4, false)         /* the most holders of a group in one zone; 0 if that would exceed m */ \
+    F(u32, per_machine, 5, false) \
+    F(u64, usable, 6, false)           /* the bytes of files that fit if the nodes hold nothing else */ \
+    L(class_candidate, nodes, 7, false)
+WIRE_DECLARE(class_preview_res, CLASS_PREVIEW_RES)
