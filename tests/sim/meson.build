@@ -35,7 +35,7 @@ foreach cases : ['test-cases-classes',
   'test-cases-gaps', 'test-cases-jobs',
   'test-cases-lost', 'test-cases-prefetch',
   'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
-  'test-cases-saves',
+  'test-cases-saves', 'test-cases-class-restore',
   'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',
   'test-cases-truncate', 'test-cases-writeback', 'test-cases-dentries', 'test-cases-snapshots', 'test-cases-clones', 'test-cases',
   'test-cases-caching', 'test-cases-clocks', 'test-cases-expiry', 'test-cases-write-once',
@@ -162,6 +162,8 @@ test('sim mounts', sim_exe, args: ['--runs=1', '--time=12', '--faults=mounts,kil
 test('sim restores', sim_exe, args: ['--restores', '--behind', '--runs=3', '--time=12'] + fewer, suite: 'sim', timeout: 300)
 test('sim restores and moves', sim_exe, args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=move,net,kill-store'],
   suite: ['sim', 'full'], timeout: 300)
+test('sim restores and classes', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--restores', '--runs=1', '--time=12', '--stores=5', '--faults=classes,move,kill-store'])
 test('sim restores and replicas', sim_exe, args: ['--restores', '--runs=2', '--time=12', '--stores=5', '--faults=replicas,net,kill-store'],
   suite: ['sim', 'full'], timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)

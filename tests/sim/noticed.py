@@ -240,6 +240,7 @@ CASES = {
     'FRESH_REPLIES': ('sim/test-cases-replicas', 'read_across_the_change'),
     'FRESH_SIZES': ('sim/test-cases-replicas', 'size_recovery_across_the_change'),
     'ADOPT_QUORUMS': ('sim/test-cases-replicas', 'dump_from_before'),
+    'ADOPT_TABLES': ('sim/test-cases-class-restore', 'tables_adopted'),
     'MISSED_EPOCH': ('unit/test-quorum', 'missed_epoch'),
     'GONE_UNKNOWN': ('unit/test-storage-recovery', 'unknown_is_kept'),
     'CORRUPT_VOTES': ('unit/test-quorum', 'one_intact_replica_suffices'),

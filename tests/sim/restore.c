@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "common/base/le.h"
+#include "common/wire/groups.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/replica/replica.h"
@@ -22,6 +24,7 @@ struct restorer {
     struct buf *body; /* of the last answer */
     struct wire_arena arena;
     bool has_map[STORES_MAX];
+    struct map *adopted; /* the nodes' map, if it was newer than the state of the last restore */
 };
 
 struct restorer *restorer_new(struct cluster *c)
@@ -36,6 +39,7 @@ struct restorer *restorer_new(struct cluster *c)
 
 void restorer_free(struct restorer *r)
 {
+    map_free(r->adopted);
     buf_unref(r->body);
     wire_arena_fini(&r->arena);
     free(r);
@@ -309,7 +313,7 @@ static void recover(struct restorer *r, const struct restore_point *p, const str
     r->done = false;
     r->status = replica_open(sim_node_boot(m->node), &config, why, sizeof why, &replica);
     if (r->status == 0) {
-        replica_recover(replica, LEVEL_SAFEGUARDS, &cmd, on_recovered, r);
+        replica_recover(replica, MAX((uint32_t)LEVEL_SAFEGUARDS, fsm_adoption_level(NULL, cmd.stores_map)), &cmd, on_recovered, r);
         await_done(r, PATIENCE_NS);
     }
     sim_node_kill(m->node);
@@ -340,8 +344,33 @@ enum restore_refusal restore_run(struct restorer *r, const struct restore_point 
         (p->behind ? recover : load)(r, p, map);
         buf_unref(map);
     }
-    map_free(newest);
+    map_free(r->adopted);
+    r->adopted = newest->epoch > state.map_epoch ? newest : map_free(newest);
     return plan.refusal;
+}
+
+/*
+ * Every layout of the nodes' map exists under higher epochs, and deletions are paused. The planner may have moved a group since, but each
+ * transition takes two epochs, and it is the only way to other members.
+ */
+static void layouts_check(struct cluster *c, const struct classes *before)
+{
+    struct fsm *f = meta_server_fsm(cluster_leader(c)->server);
+    const struct classes *now = fsm_classes(f);
+
+    if (before && !(now && now->paused))
+        cluster_fail(c, "the restore has lost the classes, or has not paused deletions");
+    FOR_EACH_HOLDER_GROUP(it, before) {
+        const struct map_pg *was = it.group, *is = groups_find((struct groups){.classes = now}, it.id);
+        bool good = is && is->epoch >= was->epoch + MAP_LEAP;
+
+        if (good && (is->epoch - was->epoch) % MAP_LEAP < (was->n_next ? 1 : 2))
+            good = memcmp(is->voters, was->voters, sizeof(is->voters)) == 0;
+        for (unsigned v = 0; good && v < is->n; v++)
+            good = fsm_store(f, is->voters[v]) != NULL;
+        if (!good && !c->failed)
+            cluster_fail(c, "the restore has lost holder group %llx, its epoch or one of its nodes", (unsigned long long)it.id);
+    }
 }
 
 void restore_redundancy(struct restorer *r)
@@ -362,6 +391,8 @@ void restore_redundancy(struct restorer *r)
     }
     if (!cluster_run(c, sim_now(c->s) + PATIENCE_NS, cluster_group_whole))
         cluster_fail(c, "the metadata cluster is not complete after the restore");
+    else if (r->adopted && !c->failed)
+        layouts_check(c, r->adopted->classes);
 }
 
 void restore_accept(struct restorer *r)

@@ -35,7 +35,7 @@ void restore_point_fini(struct restore_point *p);
 void restore_disaster(struct restorer *r, const struct restore_point *p);
 /* Loads or recovers @p, unless the command would refuse. It counts cluster.restores up before the restored servers can serve. */
 enum restore_refusal restore_run(struct restorer *r, const struct restore_point *p, enum placement placement);
-/* Adds the lost servers back after a recovery, and waits until all of them vote. */
+/* Adds the lost servers back after a recovery, and waits until all of them vote. Then it checks that the layouts have survived. */
 void restore_redundancy(struct restorer *r);
 /* Takes the step of `tercet salvage --accept`, which includes waiting for the comparison. */
 void restore_accept(struct restorer *r);

@@ -367,8 +367,8 @@ bool options_parse(int argc, char **argv, struct run_options *ret)
         return false;
     }
     if (b->restores && (b->swarm || b->keys || !b->n_client ||
-                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS)))) {
-        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move, cut and replicas, "
+                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES)))) {
+        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move, cut, replicas and classes, "
                         "without --swarm or --keys\n");
         ret->status = 2;
         return false;

@@ -125,6 +125,10 @@ test('test-fsm-load',
   executable('test-fsm-load', 'test-fsm-load.c', link_with: [fsm_world_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, meta_fsm_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60, env: unit_env)
+test('test-fsm-class-restore',
+  executable('test-fsm-class-restore', 'test-fsm-class-restore.c', link_with: [fsm_world_lib], include_directories: tests_inc,
+    override_options: cold_code, dependencies: [check_dep, meta_fsm_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 # batches of a write-back log
 op_batch_lib = static_library('op_batch', 'op-batch.c', include_directories: tests_inc, dependencies: [meta_fsm_dep])
 test('test-fsm-writeback',

@@ -11,6 +11,7 @@ enum class_op {
     CLASS_EDIT = 2,   /* Replaces all settings. The default class has only shape.disks. */
     CLASS_REMOVE = 3, /* Its directories pass to the class `into`. */
     CLASS_SET = 4,    /* Gives the class to the directory `ino`. Without a name, that inherits its class again. */
+    CLASS_RESUME = 5, /* Ends the pause that follows a restore or an abandonment. NOENT: there has never been a class. */
 };
 
 /*
@@ -40,5 +41,6 @@ WIRE_DECLARE(empty_layout, EMPTY_LAYOUT)
 /* What the leader has learnt from heartbeats. */
 #define CMD_LAYOUTS_FIELDS(F, S, L) \
     L(node_kind, kinds, 1, false) \
-    L(empty_layout, empty, 2, false)
+    L(empty_layout, empty, 2, false) \
+    F(u64s, takers, 3, false) /* the nodes that may fill the vacancies of groups with fewer than k members (PROTOCOL 23.6) */
 WIRE_DECLARE(cmd_layouts, CMD_LAYOUTS_FIELDS)

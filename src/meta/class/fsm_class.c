@@ -4,7 +4,7 @@
  *
  *   add or edit ──► open layout ── edit or remove ──► closed layout ── all nodes report it empty ──► removed
  */
-#include "meta/class/class.h"
+#include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
@@ -54,6 +54,8 @@ int fsm_class_check(const struct fsm *f, const struct class_req *req)
         return !id || !into ? -TC_E_NOENT : id == CLASS_DEFAULT || id == into ? -TC_E_INVAL : 0;
     case CLASS_SET:
         return req->name.n && !id ? -TC_E_NOENT : 0;
+    case CLASS_RESUME:
+        return f->classes ? 0 : -TC_E_NOENT;
     default:
         return -TC_E_INVAL;
     }
@@ -168,6 +170,8 @@ int op_layouts(struct fsm *f, const struct cmd_layouts *cmd)
     if (!f->classes)
         return -TC_E_INVAL;
     kinds_record(f, cmd->kinds.items, cmd->kinds.n);
+    if (cmd->takers.n)
+        vacancies_fill(f, cmd->takers);
     for (uint32_t i = 0; i < cmd->empty.n; i++) {
         const struct layout *l = layout_by_id(f->classes, cmd->empty.items[i].id);
 
@@ -253,6 +257,8 @@ int op_class(struct fsm *f, const struct cmd_class *cmd)
 
     if (r < 0)
         return r;
+    if (cmd->req.op == CLASS_RESUME)
+        return classes_resume(f);
     if (cmd->req.op == CLASS_SET)
         return class_assign(f, cmd->req.ino, id);
     if (cmd->req.op == CLASS_REMOVE)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader derives from heartbeats for the layouts: which nodes each may use, and when a closed one can be removed. */
 #include "common/wire/map_work.h"
-#include "meta/class/class.h"
+#include "meta/class/class_restore.h"
 #include "meta/fsm/placement.h"
 #include "meta/server/server_internal.h"
 
@@ -45,6 +45,33 @@ void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint3
     }
 }
 
+struct placement_store *vacancies_append(struct placement_store *nodes, uint32_t *n)
+{
+    nodes = tc_realloc(nodes, (*n + PG_VOTERS_MAX) * sizeof(*nodes));
+    for (unsigned v = 0; v < PG_VOTERS_MAX; v++)
+        nodes[(*n)++] = (struct placement_store){.store = vacancy_at(v), .zone = "", .endpoint = "", .role = PLACEMENT_OUT};
+    return nodes;
+}
+
+/* Returns the nodes that take new groups, or none if no vacancy needs them. The caller frees the items. */
+static struct wire_u64s vacancy_takers(struct meta_server *s)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    struct wire_u64s takers = {tc_calloc(n, sizeof(uint64_t)), 0};
+
+    for (uint32_t i = 0; i < n; i++) {
+        struct placement_store node;
+
+        placement_describe(s, &st[i], &node);
+        if (node.role == PLACEMENT_LIVE)
+            takers.items[takers.n++] = node.store;
+    }
+    if (!fsm_vacancies_can_fill(s->fsm, takers))
+        takers.n = 0;
+    return takers;
+}
+
 void layouts_beat(struct meta_store *h, const struct store_beat_req *req)
 {
     h->disk_kind = req->disk_kind < DISK_KINDS ? req->disk_kind : DISK_ANY;
@@ -77,7 +104,7 @@ static bool is_empty(struct meta_server *s, const struct layout *l)
     count_table_pass(l->n_groups, shape_width(l->shape));
     for (const struct map_pg *g = l->groups; g < l->groups + l->n_groups; g++) {
         for (unsigned v = 0; v < g->n; v++) {
-            if (g->n_next || !reports_empty(s, g->voters[v], l))
+            if (g->n_next || (!is_vacancy(g->voters[v]) && !reports_empty(s, g->voters[v], l)))
                 return false;
         }
     }
@@ -109,7 +136,9 @@ void layouts_tick(struct meta_server *s)
         if (l->closed && !c->paused && is_empty(s, l))
             empty[cmd.empty.n++] = (struct empty_layout){l->id, l->changed};
     }
-    if (cmd.kinds.n || cmd.empty.n)
+    cmd.takers = vacancy_takers(s);
+    if (cmd.kinds.n || cmd.empty.n || cmd.takers.n)
         (void)proposal_submit(s, &s->lead->layouts, CMD_LAYOUTS, &cmd_layouts_schema, &cmd, layouts_applied);
     free(cmd.kinds.items);
+    free(cmd.takers.items);
 }

@@ -4,11 +4,12 @@
  *
  * Abandoned storage nodes are taken out of every placement group and forgotten, so none of them is ever readmitted, and all client sessions
  * are expired. The groups are left undersized, and the placement planner grows them again. A group without a surviving replica starts over
- * on one of the remaining nodes.
+ * on one of the remaining nodes. In holder groups, the nodes leave vacancies (class_restore.h).
  *
  * For abandoned metadata servers, a row records their addresses and the time of the recovery, so that the leader can tell them to stop if
  * they reappear.
  */
+#include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
 
@@ -155,6 +156,7 @@ int op_abandon_nodes(struct fsm *f, const struct abandon_nodes *cmd)
         f->stores[i].state = STORE_REPLACED;
         effect_add(f, FSM_STORE_CHANGED, 0, f->stores[i].store);
     }
+    holders_abandon(f);
     stores_prune(f);
     mirrors_recovered(f);
     map_touch(f);

@@ -13,6 +13,7 @@
  * if it has one, is adopted. The callers are the end of a load in fsm_load.c and op_recover() below, which applies the whole recovery from
  * one server, and also records the previous metadata servers as abandoned.
  */
+#include "meta/class/class_restore.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_replication.h"
@@ -69,10 +70,12 @@ void bump_cluster(struct fsm *f, const struct map *newer, uint32_t times)
 {
     salvage_begin(f);
     map_touch(f);
+    if (!newer || !newer->pgs)
+        narrowing_forget(f);
+    classes_adopt(f, newer); /* This comes first, so that the replaced nodes which only its layouts name are kept. */
     if (newer && newer->pgs)
         stores_take(f, newer);
-    else
-        narrowing_forget(f);
+    classes_bump(f, times * LEAP_SMALL);
     if (newer && newer->has_snapshots)
         snapshots_reconcile(f, &newer->snapshots);
     mirrors_recovered(f);

@@ -57,11 +57,12 @@ uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
 {
     struct wire_arena arena = {0};
     struct cluster_map msg;
-    bool differs = wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &arena, &msg) == 0 && msg.sets.n &&
-                   (!g || msg.has_target || !replication_equal((struct replication){msg.n, msg.w, msg.r}, of_genesis(g)));
+    const bool valid = wire_decode(slice_of(stores_map.p, stores_map.n), &cluster_map_schema, &arena, &msg) == 0;
+    const bool differs = valid && msg.sets.n &&
+                         (!g || msg.has_target || !replication_equal((struct replication){msg.n, msg.w, msg.r}, of_genesis(g)));
 
     wire_arena_fini(&arena);
-    return differs ? LEVEL_REPLICATION : LEVEL_RELEASED;
+    return valid && msg.classes.n ? LEVEL_BOUNDED : differs ? LEVEL_REPLICATION : LEVEL_RELEASED;
 }
 
 void replication_set(struct fsm *f, struct replication to)
@@ -77,9 +78,6 @@ void replication_set(struct fsm *f, struct replication to)
     row_put(f, key_table(TAB_GENESIS), row->data, row->len);
     buf_unref(row);
     map_touch(f);
-    /* A row that was written below LEVEL_REPLICATION has no quorums, and would be loaded with the new ones. */
-    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++)
-        pg_save(f, i);
 }
 
 /* The groups may have grown again since, so a write may have missed a member. They become undersized ones, with a full read quorum. */
@@ -101,6 +99,11 @@ int op_replication(struct fsm *f, const struct replication_req *cmd)
 {
     if (fsm_level(f) < LEVEL_REPLICATION || !replication_valid(cmd->to) || cmd->dry_run || fsm_layout_exceeding(f, cmd->to.n))
         return -TC_E_INVAL;
+    if (replication_equal(cmd->to, fsm_replication(f)))
+        return 0;
     replication_set(f, cmd->to);
+    /* A row that was written below LEVEL_REPLICATION has no quorums, and would be loaded with the new ones. */
+    for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++)
+        pg_save(f, i);
     return 0;
 }

@@ -35,4 +35,4 @@ uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
 int op_replication(struct fsm *f, const struct replication_req *cmd);
 /* Turns the narrowed groups (PROTOCOL 6.11) of a restored table into ordinary undersized ones. The caller saves the groups. */
 void narrowing_forget(struct fsm *f);
-void replication_set(struct fsm *f, struct replication to);
+void replication_set(struct fsm *f, struct replication to); /* The caller saves the groups. */

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "common/base/test_rules.h"
-#include "meta/class/class.h"
+#include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_recovery.h"
 #include "meta/fsm/fsm_replication.h"
 
@@ -161,30 +161,60 @@ static bool all_in(const uint64_t *a, uint32_t n_a, const uint64_t *b, uint32_t 
     return same == n_a;
 }
 
-/* One transition for all groups of @old: @fresh takes its place. One that votes there still is called off: nothing is to be copied. */
+/* Starts a transition in which @fresh takes the place of @old, or cancels one if it is still a member. Returns whether @pg changed. */
+static bool member_replace(struct map_pg *pg, bool holders, uint64_t old, uint64_t fresh)
+{
+    uint8_t n = pg->n_next ? pg->n_next : pg->n;
+    const uint64_t *base = pg->n_next ? pg->next : pg->voters;
+
+    if (!set_has(base, n, old) || set_has(base, n, fresh))
+        return false;
+    for (uint8_t v = 0; v < n; v++)
+        pg->next[v] = base[v] == old ? fresh : base[v];
+    if (!pg->n_next)
+        pg->next_quorums = pg->quorums;
+    pg->n_next = n;
+    if ((n == pg->n && !map_pg_converts(pg) && all_in(pg->next, n, pg->voters, n)) ||
+        (holders && !holders_keep_positions(pg, pg->next, n))) { /* A holder that returns has a position already. */
+        memset(pg->next, 0, sizeof(pg->next));
+        pg->n_next = 0;
+    }
+    pg->epoch++;
+    return true;
+}
+
 static void store_replace(struct fsm *f, struct fsm_store *old, uint64_t fresh)
 {
     old->state = STORE_REPLACED;
     store_save(f, old);
     FOR_EACH_GROUP(it, fsm_groups(f)) {
-        struct map_pg moved = *it.group, *pg = &moved;
-        uint8_t n = pg->n_next ? pg->n_next : pg->n;
-        const uint64_t *base = pg->n_next ? pg->next : pg->voters;
+        struct map_pg moved = *it.group;
 
-        if (!set_has(base, n, old->store) || set_has(base, n, fresh))
+        if (member_replace(&moved, it.layout != NULL, old->store, fresh))
+            group_put(f, it.id, &moved);
+    }
+}
+
+static void store_take(struct fsm *f, const struct map_store *from)
+{
+    struct fsm_store *st = store_find(f, from->store);
+
+    st = st ? st : store_insert(f, from->store); /* its start is not known: any counts */
+    st->node = from->node;
+    st->state = from->state == STORE_REPLACED ? STORE_REPLACED : STORE_UP;
+    snprintf(st->endpoint, sizeof(st->endpoint), "%s", from->endpoint);
+    snprintf(st->zone, sizeof(st->zone), "%s", from->zone ? from->zone : "");
+}
+
+void store_adopt(struct fsm *f, const struct map_store *from)
+{
+    store_take(f, from);
+    for (struct fsm_store *st = f->stores; from->state != STORE_REPLACED && st < f->stores + f->n_stores; st++) {
+        if (st->node != from->node || st->store == from->store)
             continue;
-        for (uint8_t v = 0; v < n; v++)
-            pg->next[v] = base[v] == old->store ? fresh : base[v];
-        if (!pg->n_next)
-            pg->next_quorums = pg->quorums;
-        pg->n_next = n;
-        if ((n == pg->n && !map_pg_converts(pg) && all_in(pg->next, n, pg->voters, n)) ||
-            (it.layout && !holders_keep_positions(pg, pg->next, n))) { /* A holder that returns has a position already. */
-            memset(pg->next, 0, sizeof(pg->next));
-            pg->n_next = 0;
-        }
-        pg->epoch++;
-        group_put(f, it.id, pg);
+        st->state = STORE_REPLACED;
+        for (uint32_t i = 0; f->pgs && i < f->genesis.pg_count; i++)
+            (void)member_replace(&f->pgs[i], false, st->store, from->store);
     }
 }
 
@@ -192,16 +222,8 @@ void stores_take(struct fsm *f, const struct map *m)
 {
     for (uint32_t i = 0; i < f->n_stores; i++)
         f->stores[i].state = STORE_REPLACED; /* unless it is still there */
-    for (uint32_t i = 0; i < m->n_stores; i++) {
-        const struct map_store *from = &m->stores[i];
-        struct fsm_store *st = store_find(f, from->store);
-
-        st = st ? st : store_insert(f, from->store); /* its start is not known: any counts */
-        st->node = from->node;
-        st->state = from->state == STORE_REPLACED ? STORE_REPLACED : STORE_UP;
-        snprintf(st->endpoint, sizeof(st->endpoint), "%s", from->endpoint);
-        snprintf(st->zone, sizeof(st->zone), "%s", from->zone ? from->zone : "");
-    }
+    for (uint32_t i = 0; i < m->n_stores; i++)
+        store_take(f, &m->stores[i]);
     if (!f->pgs)
         pg_table_new(f);
     memcpy(f->pgs, m->pgs, m->pg_count * sizeof(*f->pgs));
@@ -237,6 +259,8 @@ static int register_check(const struct fsm *f, const struct store_register_req *
         return -TC_E_WRONG_CLUSTER;
     if (st && st->node != req->node)
         return -TC_E_CONFIG;
+    if (f->classes && is_vacancy(req->store))
+        return -TC_E_INVAL;
     if (f->classes && req->level < LEVEL_BOUNDED) /* It would drop the layouts from its map. */
         return -TC_E_VERSION;
     return !st && f->n_stores >= STORES_MAX ? -TC_E_LIMIT : 0;
@@ -413,7 +437,7 @@ static bool set_valid(const struct fsm *f, const struct wire_u64s *set)
         set->n < (f->pgs && fsm_level(f) >= LEVEL_REBUILD ? 1 : f->genesis.n))
         return false;
     for (uint32_t i = 0; i < set->n; i++) {
-        if (!store_find(f, set->items[i]) || set_has(set->items, i, set->items[i]))
+        if ((!store_find(f, set->items[i]) && !(f->classes && set->items[i] == vacancy_at(i))) || set_has(set->items, i, set->items[i]))
             return false;
     }
     return true;

@@ -6,6 +6,7 @@
  */
 #include "meta/fsm/restore_plan.h"
 
+#include "common/wire/groups.h"
 #include "common/wire/narrowed_sets.h"
 
 /* A silent node of @voters, if so many are silent that a write quorum of them could know a newer map; otherwise 0. */
@@ -40,6 +41,61 @@ static uint32_t silent_node(const struct older_state *o, const struct nodes_answ
         if (o->stores[i].state != STORE_REPLACED && !a->has_map(a->arg, o->stores[i].endpoint))
             node = o->stores[i].node;
     }
+    return node;
+}
+
+/* Counts the members of @set that are @absent, and stores one of them in *@ret. */
+static uint32_t count_absent(const uint64_t *set, unsigned n, struct wire_u64s absent, uint64_t *ret)
+{
+    uint32_t count = 0;
+
+    for (unsigned v = 0; v < n; v++) {
+        for (uint32_t i = 0; i < absent.n; i++) {
+            if (absent.items[i] == set[v]) {
+                *ret = set[v];
+                count++;
+            }
+        }
+    }
+    return count;
+}
+
+struct holder_losses holder_losses(const struct map *m, struct wire_u64s absent)
+{
+    struct holder_losses losses = {0};
+
+    FOR_EACH_HOLDER_GROUP(it, m->classes) {
+        const struct map_pg *g = it.group;
+        const struct layout_shape shape = it.layout->shape;
+        const uint32_t doubt_from = MIN(shape.k, shape.m + 1); /* Any k members can complete a transition without the others. */
+        uint64_t one = 0;
+        uint32_t missing = count_absent(g->voters, g->n, absent, &one), members = 0;
+
+        for (unsigned v = 0; missing && v < g->n; v++)
+            members += map_store_there(m, g->voters[v]) != NULL;
+        losses.total++;
+        losses.without_quorum += missing && members - missing < shape.k;
+        if (missing >= doubt_from || count_absent(g->next, g->n_next, absent, &one) >= doubt_from) {
+            losses.in_doubt++;
+            losses.node = map_store(m, one)->node;
+        }
+    }
+    return losses;
+}
+
+/* A silent node that may know a newer table of some layout, or 0. */
+static uint32_t silent_holder(const struct nodes_answer *a)
+{
+    const struct map *m = a->newest;
+    struct wire_u64s silent = {tc_calloc(m->n_stores, sizeof(uint64_t)), 0};
+    uint32_t node;
+
+    for (uint32_t i = 0; i < m->n_stores; i++) {
+        if (m->stores[i].state != STORE_REPLACED && !a->has_map(a->arg, m->stores[i].endpoint))
+            silent.items[silent.n++] = m->stores[i].store;
+    }
+    node = holder_losses(m, silent).node;
+    free(silent.items);
     return node;
 }
 
@@ -82,6 +138,9 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
         return (struct restore_plan){.refusal = RESTORE_NO_NODES};
     if (o->placement == PLACEMENT_NODES)
         return (struct restore_plan){.placement = PLACEMENT_NODES};
+    silent = silent_holder(a);
+    if (silent)
+        return (struct restore_plan){.refusal = RESTORE_TOO_FEW_NODES, .node = silent};
     silent = silent_node(o, a);
     missing = missing_node(o, m);
     if (silent && !all_hold_everything(o, m))
@@ -93,7 +152,7 @@ struct restore_plan restore_plan(const struct older_state *o, const struct nodes
     return (struct restore_plan){.placement = silent ? PLACEMENT_OWN : PLACEMENT_NODES, .node = silent};
 }
 
-/* Without a table, only the map's epoch and its list of snapshots count. */
+/* Without a table, only the map's epoch, its list of snapshots, and its classes with their nodes count. */
 struct buf *restore_map_encode(const struct map *newest, enum placement placement)
 {
     struct wire_arena arena = {0};

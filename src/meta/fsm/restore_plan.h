@@ -46,6 +46,16 @@ struct restore_plan {
     enum placement placement; /* If it is allowed, this is not AUTO. */
 };
 
+/* What the absence of some nodes means for the holder groups (PROTOCOL 23.6). */
+struct holder_losses {
+    uint32_t total;
+    uint32_t without_quorum; /* They have fewer than k members left, and not only because of an earlier abandonment. */
+    uint32_t in_doubt;       /* The absent nodes may know a newer table for them. */
+    uint32_t node;           /* one of those nodes, or 0 */
+};
+
+/* @absent are nodes of @m that have not been replaced. */
+struct holder_losses holder_losses(const struct map *m, struct wire_u64s absent);
 struct restore_plan restore_plan(const struct older_state *o, const struct nodes_answer *a);
 /* The stores_map field of the entry, which is empty if no node has a map. The caller drops it. */
 struct buf *restore_map_encode(const struct map *newest, enum placement placement);

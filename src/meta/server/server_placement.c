@@ -12,7 +12,7 @@
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "common/wire/map_sets.h"
-#include "meta/class/class.h"
+#include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_queues.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement.h"
@@ -376,6 +376,8 @@ static void plan_make(struct meta_server *s, const struct table_plan *table)
     t.moving_max = MOVING_MAX;
     t.stores = ps = capacity_stores(s, &t.n_stores);
     layout_restrict(s, ps, t.n_stores, l ? l->shape.disks : default_disks(s), t.n);
+    if (l)
+        t.stores = ps = vacancies_append(ps, &t.n_stores);
     plan_job_start(s, &t, plan_take);
     free(quorums);
     free(ps);
