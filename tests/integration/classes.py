@@ -8,7 +8,7 @@ from cluster import BUILD
 
 DRIVER = os.path.join(BUILD, 'tests', 'integration', 'class-driver')
 DISKS = ('any', 'ssd', 'hdd')
-ADD, EDIT, REMOVE, SET = range(1, 5)
+ADD, EDIT, REMOVE, SET, RESUME = range(1, 6)
 
 
 def allow_classes():
@@ -46,6 +46,9 @@ class Classes:
             subprocess.run(['sync', directory], check=True)
             directory = os.stat(directory).st_ino
         self.change(expect, op=SET, name=name, ino=directory)
+
+    def resume(self, expect='OK'):
+        self.change(expect, op=RESUME)
 
     def dump(self):
         """Returns classes (by name), layouts, nodes, default_disks and paused. Each group has epoch, holders and next (node numbers)."""

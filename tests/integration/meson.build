@@ -162,6 +162,7 @@ full_tests = [
   'drill-clients replaced',
   'drill-clients repair',
   'drill-keys',
+  'drill-classes',
   'drill-rebuild moved',
   'drill-rebuild missing',
   'drill-rebuild single',

@@ -38,6 +38,7 @@ struct recover {
     struct wire_u64s lost; /* the storage nodes that do not respond */
     uint8_t *risks;        /* an enum pg_risk for each placement group */
     uint32_t without_quorum, without_replica;
+    struct holder_losses holders;
     uint64_t saved_until; /* the time of the newest metadata on the storage nodes */
     json_t *metadata; /* the report's account of the metadata recovery, or NULL if there is none */
 };
@@ -260,6 +261,12 @@ static bool is_lost(const struct recover *r, uint64_t store)
     return false;
 }
 
+/* Nodes are abandoned only if some group has no quorum without them. Otherwise the ordinary rebuild loses nothing. */
+static bool must_abandon(const struct recover *r)
+{
+    return r->without_quorum || r->holders.without_quorum;
+}
+
 /* The operator must have named exactly the nodes that do not respond, so that none is abandoned that failed after the plan was shown. */
 static int named_check(const struct recover *r)
 {
@@ -277,13 +284,13 @@ static int named_check(const struct recover *r)
         if (named && !lost)
             return cli_fail(cli, FAIL_REFUSED, "storage node %" PRIu32 " still responds at %s, so it cannot be abandoned; run `tercet "
                             "recover` without --lost to see what is needed now", st->node, st->endpoint);
-        if (lost && !named && r->without_quorum && (r->sure || r->n_named))
+        if (lost && !named && must_abandon(r) && (r->sure || r->n_named))
             return cli_fail(cli, FAIL_UNREACHABLE, "storage node %" PRIu32 " at %s does not respond; start it, or add it to --lost if it "
                             "is permanently lost", st->node, st->endpoint);
     }
     if (!up)
         return cli_fail(cli, FAIL_UNREACHABLE, "no storage node responds; start the surviving ones, then run this command again");
-    if (found < r->n_named && r->without_quorum)
+    if (found < r->n_named && must_abandon(r))
         return cli_fail(cli, FAIL_NOT_FOUND, "--lost names a storage node that is not in the cluster; run `tercet recover` without it to "
                         "see their IDs");
     return 0;
@@ -318,17 +325,20 @@ static int assess(struct recover *r)
         r->without_quorum += r->risks[i] != PG_SAFE;
         r->without_replica += r->risks[i] == PG_NO_REPLICA;
     }
+    r->holders = holder_losses(r->map, r->lost);
+    if (!r->has_leader && r->holders.in_doubt && !must_abandon(r))
+        cli_note(r->c->cli, "storage node %" PRIu32 " does not respond, and may be the only one to know where the data of a storage class "
+                 "has moved; if possible, start it before the recovery", r->holders.node);
     return named_check(r);
 }
 
 /* ---- the report ---- */
 
-/* Nodes are abandoned only if some placement group has no quorum without them. Otherwise the ordinary rebuild loses nothing. */
 static json_t *lost_nodes_json(const struct recover *r)
 {
     json_t *nodes = json_array();
 
-    for (uint32_t i = 0; i < r->lost.n && r->without_quorum; i++) {
+    for (uint32_t i = 0; i < r->lost.n && must_abandon(r); i++) {
         const struct map_store *st = map_store(r->map, r->lost.items[i]);
         json_t *node = server_json(st->node, st->endpoint);
         size_t at = 0;
@@ -371,6 +381,7 @@ static int report_make(struct recover *r, json_t **report)
                         "metadata", r->metadata, "lost_nodes", nodes, "placement_groups", "total", (json_int_t)r->map->pg_count,
                         "without_quorum", (json_int_t)r->without_quorum, "without_replica", (json_int_t)r->without_replica, "write_quorum",
                         (json_int_t)r->map->w);
+    recover_add_holders(*report, r->holders);
     status = recover_list_files(r->c, r->endpoint, (struct risk_scan_req){.pgs = {r->risks, r->map->pg_count}}, *report);
     if (!r->has_leader) {
         json_t *own = json_object_get(*report, "known_until"), *saved = json_time(r->saved_until);
@@ -464,7 +475,7 @@ static int carry_out(struct recover *r, json_t **report)
         if (status == 0)
             status = report_renew(r, report);
     }
-    if (status == 0 && r->without_quorum)
+    if (status == 0 && must_abandon(r))
         status = abandon_nodes(r);
     if (status == 0)
         json_object_set_new(*report, "salvage", salvage_report(r->c));
@@ -510,7 +521,7 @@ static int drop_outdated(struct recover *r, json_t **report)
     bool applied = report_applied(r, *report);
     int status = 0;
 
-    if (applied ? !r->without_quorum : report_recovered_metadata(r, *report))
+    if (applied ? !must_abandon(r) : report_recovered_metadata(r, *report))
         return 0;
     if (applied && r->sure) /* This is another failure, and only a complete report is kept beside the next one. */
         status = report_complete(r, *report);
@@ -533,7 +544,7 @@ static int run(struct recover *r)
         status = assess(r);
     if (status == 0)
         status = drop_outdated(r, &report);
-    if (status == 0 && r->has_leader && !r->without_quorum && !report)
+    if (status == 0 && r->has_leader && !must_abandon(r) && !report)
         tell_unneeded(r, earlier);
     else if (status == 0)
         status = proceed(r, &report);

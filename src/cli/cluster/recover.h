@@ -30,6 +30,8 @@ int recover_list_files(const struct context *c, const char *endpoint, struct ris
 json_t *recover_report_load(const char *dir); /* NULL: there is none */
 /* Replaces the report in @dir durably. The report of an earlier recovery that was completed is kept under another name. */
 int recover_report_save(const struct cli *cli, const char *dir, const json_t *report);
+/* Adds "holder_groups" to @report, if the cluster has any. */
+void recover_add_holders(json_t *report, struct holder_losses holders);
 void recover_print_plan(const json_t *report);
 void recover_print_result(const json_t *report, const char *dir);
 void salvage_print(const json_t *report); /* from salvage_report() */

@@ -16,6 +16,13 @@
 #include "cli/cluster/recover.h"
 #include "common/config/daemon.h"
 
+void recover_add_holders(json_t *report, struct holder_losses holders)
+{
+    if (holders.total)
+        json_object_set_new(report, "holder_groups", json_pack("{s:I,s:I}", "total", (json_int_t)holders.total, "without_quorum",
+                                                               (json_int_t)holders.without_quorum));
+}
+
 /* ---- on disk ---- */
 
 static const char *path_in(const char *dir)
@@ -97,6 +104,7 @@ static size_t print_group(const json_t *report, const char *reason, const char *
 
 static void print_files(const json_t *report)
 {
+    const json_t *holders = json_object_get(report, "holder_groups");
     uint64_t deleted = json_u64(report, "deleted_files", 0);
     size_t n = print_group(report, "no_replica",
                            "Files with data that has no surviving replica, and that reads as zeros after the recovery");
@@ -107,6 +115,9 @@ static void print_files(const json_t *report)
     if (deleted)
         printf(", and %" PRIu64 " more in deleted directories", deleted);
     printf(". Snapshots and the trash are not examined.\n");
+    if (json_u64(holders, "without_quorum", 0))
+        printf("In the storage classes, %" PRIu64 " of %" PRIu64 " holder groups have too few surviving nodes to be rebuilt. They continue "
+               "with empty nodes.\n", json_u64(holders, "without_quorum", 0), json_u64(holders, "total", 0));
 }
 
 static void print_findings(const json_t *report)

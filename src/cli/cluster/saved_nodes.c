@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cli/cluster/saved_metadata.h"
+#include "common/wire/recovery.h"
 #include "common/config/daemon.h"
 
 #define PIECE_MS 30000
@@ -53,7 +54,7 @@ void saved_add_node(struct saved_metadata *s, const char *endpoint, const char *
 int saved_ask_node(struct saved_metadata *s, const char *endpoint)
 {
     struct backup_list_res list = {0};
-    int err = ask(s, endpoint, MSG_BACKUP_LIST, &(struct empty_msg){0}, &list);
+    int err = ask(s, endpoint, MSG_BACKUP_LIST, &(struct backup_list_req){LEVEL_NOW}, &list);
 
     if (err == 0)
         saved_add_node(s, endpoint, endpoint, &list);

@@ -171,16 +171,18 @@ static void tell_end(struct rebuild *r, const struct dump_input *in, const struc
                                    (json_int_t)copy->info.bytes);
         json_t *restored = json_pack("{s:I,s:I}", "time", (json_int_t)MAX(in->head.time, copy->info.time), "index",
                                      (json_int_t)in->head.index);
+        json_t *report = json_pack("{s:s,s:o,s:o,s:I,s:O,s:b,s:O*}", "state", r->yes ? "rebuilt" : "planned", "backup", backup,
+                                   "restored", restored, "disks", (json_int_t)r->n_nodes, "missing_nodes", missing, "snapshots",
+                                   in->snapshots, "salvage", salvage);
 
-        json_print(json_pack("{s:s,s:o,s:o,s:I,s:O,s:b,s:O*}", "state", r->yes ? "rebuilt" : "planned", "backup", backup,
-                             "restored", restored, "disks", (json_int_t)r->n_nodes, "missing_nodes", missing, "snapshots", in->snapshots,
-                             "salvage", salvage));
+        recover_add_holders(report, rebuild_holder_losses(r));
+        json_print(report);
     } else if (!r->yes) {
         printf("Nothing has been restored yet. To rebuild the cluster, run this command again with --yes.\n");
     } else {
         printf("The cluster has been rebuilt. Check `tercet status` and `tercet key list`.\n"
                "If the servers' addresses have changed, run `tercet mount %s DIR` on each client.\n", cli_quote(r->hosts[0].name));
-        if (rebuild_groups_in_doubt(r))
+        if (rebuild_groups_in_doubt(r) || rebuild_holder_losses(r).without_quorum)
             printf("Some data stays unavailable until the missing disks are back, or you run `tercet recover`.\n");
         else if (json_array_size(missing) > 0)
             printf("Until the missing disks are back or replaced, the cluster is degraded.\n");
@@ -251,9 +253,17 @@ static int copies_check(const struct rebuild *r)
     return 0;
 }
 
+static int refuse_doubt(const struct rebuild *r, uint32_t groups, uint32_t total, const char *kind)
+{
+    return cli_fail(r->s.cli, FAIL_UNCONFIRMED, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " %s groups have too few of "
+                    "their disks here to tell where their data is. Add the hosts with the missing disks to the list. If those disks are "
+                    "permanently lost, add --without-quorum", groups, total, kind);
+}
+
 static int restore(struct rebuild *r)
 {
     uint32_t in_doubt = rebuild_groups_in_doubt(r);
+    const struct holder_losses holders = rebuild_holder_losses(r);
     const struct saved_backup *copy = NULL;
     struct dump_input in = {0};
     json_t *missing;
@@ -262,9 +272,9 @@ static int restore(struct rebuild *r)
     if (copies_check(r) != 0)
         return CLI_FAILED;
     if (in_doubt && !r->without_quorum)
-        return cli_fail(r->s.cli, FAIL_UNCONFIRMED, "the rebuild has not started, because %" PRIu32 " of %" PRIu32 " placement groups have "
-                        "too few of their disks here to tell where their data is. Add the hosts with the missing disks to the list. If "
-                        "those disks are permanently lost, add --without-quorum", in_doubt, r->newest->pg_count);
+        return refuse_doubt(r, in_doubt, r->newest->pg_count, "placement");
+    if (holders.in_doubt && !r->without_quorum)
+        return refuse_doubt(r, holders.in_doubt, holders.total, "holder");
     status = saved_fetch_backup(&r->saved, r->s.state, &in, &copy);
     if (status == 0 && copy)
         status = saved_continue(&r->saved, r->s.state, &in);
@@ -280,6 +290,9 @@ static int restore(struct rebuild *r)
         tell_plan(r, &in, copy, missing);
     if (in_doubt)
         cli_note(r->s.cli, "%" PRIu32 " placement groups will have no quorum until you run `tercet recover`", in_doubt);
+    if (holders.without_quorum)
+        cli_note(r->s.cli, "%" PRIu32 " holder groups of the storage classes have too few disks to be rebuilt, and will wait until you run "
+                 "`tercet recover`", holders.without_quorum);
     status = r->yes ? load(r, &in) : 0;
     if (status == 0)
         tell_end(r, &in, copy, missing);

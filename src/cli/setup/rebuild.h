@@ -70,5 +70,6 @@ void rebuild_survey_fini(struct rebuild *r);
 bool rebuild_found(const struct rebuild *r, uint64_t store);
 /* The placement groups of which so many replicas are missing that they may have known a newer placement (PROTOCOL 1.10). */
 uint32_t rebuild_groups_in_doubt(const struct rebuild *r);
+struct holder_losses rebuild_holder_losses(const struct rebuild *r);
 /* The first bytes of any backup on the hosts, or NULL. The caller drops them. */
 struct buf *rebuild_fetch_head(struct rebuild *r);

@@ -9,6 +9,7 @@
  */
 #include "cli/setup/rebuild.h"
 #include "common/wire/narrowed_sets.h"
+#include "common/wire/recovery.h"
 
 #define MAP_MS 30000
 
@@ -52,7 +53,7 @@ static bool node_add(struct rebuild *r, const struct rebuild_host *host, const c
 /* Tries @port on the @n hosts whose indexes are in @hosts. Those that answer stay in the list, and their number is returned. */
 static uint32_t port_try(struct rebuild *r, int port, uint32_t *hosts, uint32_t n)
 {
-    struct rpc_request req = {.type = MSG_BACKUP_LIST, .cluster = r->saved.cluster, .body = &(struct empty_msg){0},
+    struct rpc_request req = {.type = MSG_BACKUP_LIST, .cluster = r->saved.cluster, .body = &(struct backup_list_req){LEVEL_NOW},
                               .timeout_ms = REBUILD_ASK_MS};
     struct rpc_answer *answers = tc_calloc(n, sizeof(*answers));
     char **endpoints = tc_calloc(n, sizeof(*endpoints));
@@ -136,6 +137,20 @@ uint32_t rebuild_groups_in_doubt(const struct rebuild *r)
              set_in_doubt(r, pg->next, pg->n_next, pg->next_quorums.w);
     }
     return n;
+}
+
+struct holder_losses rebuild_holder_losses(const struct rebuild *r)
+{
+    struct wire_u64s missing = {tc_calloc(r->newest->n_stores, sizeof(uint64_t)), 0};
+    struct holder_losses losses;
+
+    for (uint32_t i = 0; i < r->newest->n_stores; i++) {
+        if (r->newest->stores[i].state != STORE_REPLACED && !rebuild_found(r, r->newest->stores[i].store))
+            missing.items[missing.n++] = r->newest->stores[i].store;
+    }
+    losses = holder_losses(r->newest, missing);
+    free(missing.items);
+    return losses;
 }
 
 struct buf *rebuild_fetch_head(struct rebuild *r)

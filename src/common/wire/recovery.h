@@ -65,6 +65,10 @@ WIRE_DECLARE(risk_scan_res, RISK_SCAN_RES)
 #define ABANDON_NODES(F, S, L) F(u64s, stores, 1, true)
 WIRE_DECLARE(abandon_nodes, ABANDON_NODES)
 
+/* VERSION: the node's map has classes, which a restore by this sender would lose (PROTOCOL 23.6). */
+#define BACKUP_LIST_REQ(F, S, L) F(u32, level, 1, false)
+WIRE_DECLARE(backup_list_req, BACKUP_LIST_REQ)
+
 /* A one-way message between metadata servers. With @up_to it says who was abandoned, and without it the sender asks whether it was. */
 #define ABANDONED_MSG(F, S, L)                                                                 \
     F(u64, term, 1, false)  /* of the server that asks */                                      \

@@ -280,6 +280,7 @@ WIRE_DEFINE(risk_scan_req, RISK_SCAN_REQ)
 WIRE_DEFINE(risk_item, RISK_ITEM)
 WIRE_DEFINE(risk_scan_res, RISK_SCAN_RES)
 WIRE_DEFINE(abandon_nodes, ABANDON_NODES)
+WIRE_DEFINE(backup_list_req, BACKUP_LIST_REQ)
 WIRE_DEFINE(abandoned_msg, ABANDONED_MSG)
 WIRE_DEFINE(recovery_row, RECOVERY_ROW)
 
@@ -364,7 +365,7 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_ABANDONED, "ABANDONED", NULL, NULL, ANY(abandoned_msg), RIGHT_SERVERS},
     {MSG_BACKUP, "BACKUP", ANY(backup_req), ANY(backup_res), NULL, RIGHT_ADMIN},
     {MSG_BACKUP_PUT, "BACKUP_PUT", ANY(backup_put_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
-    {MSG_BACKUP_LIST, "BACKUP_LIST", ANY(empty_msg), ANY(backup_list_res), NULL, RIGHT_SERVERS},
+    {MSG_BACKUP_LIST, "BACKUP_LIST", ANY(backup_list_req), ANY(backup_list_res), NULL, RIGHT_SERVERS},
     {MSG_BACKUP_GET, "BACKUP_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
     {MSG_EVENTS, "EVENTS", ANY(cmd_events), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_RAFT, "RAFT", NULL, NULL, NULL, RIGHT_SERVERS}, /* the raft directory has its own tables */
@@ -645,6 +646,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(risk_item),
     ANY(risk_scan_res),
     ANY(abandon_nodes),
+    ANY(backup_list_req),
     ANY(abandoned_msg),
     ANY(recovery_row),
     ANY(replication),

@@ -38,6 +38,7 @@
 #include "common/wire/disk_kind.h"
 #include "common/wire/salvage.h"
 #include "common/wire/map.h"
+#include "common/wire/recovery.h"
 #include "common/wire/verify.h"
 #include "common/base/stats.h"
 #include "common/auth/secrets.h"
@@ -91,6 +92,7 @@ struct request {
     bool writing, fenced; /* a client's WRITE that is queued for the disk; it counts in fenced_writes */
     union {
         union store_request u;
+        struct backup_list_req backup_list;
         struct secrets_req secrets;
         struct digests_req digests;
         struct disk_kind_req disk_kind;
