@@ -218,7 +218,7 @@ static bool client_tick(struct keyring *k, unsigned i, const struct cluster_keys
 
     snprintf(name, 16, "c%u", i);
     key = keyring_find(l, name);
-    *req = (struct key_admin_req){.op = KEY_ADD, .name = wire_str_of(name), .flags = KEY_WRITE};
+    *req = (struct key_admin_req){.op = KEY_ADD, .name = wire_str_of(name), .flags = KEY_WRITE | KEY_GOVERNANCE};
     if (!key)
         return true;
     if (k->shown[i] < key->newest && !k->switch_at[i])
