@@ -25,7 +25,7 @@ static struct { /* by the leader, from HOLDER */
     uint64_t ready[LAYOUTS_MAX][LAYOUT_GROUPS_MAX];
     uint32_t held, pgs_ready, holders_ready, empty; /* in the last heartbeat; `empty` has a bit for each layout */
     uint32_t ever_empty;
-    bool ever_idle;
+    bool ever_idle, ever_held;
 } heard;
 
 static void on_beat(int node, const struct store_beat_req *req)
@@ -48,6 +48,7 @@ static void on_beat(int node, const struct store_beat_req *req)
     heard.held = req->held_groups;
     heard.ever_empty |= heard.empty;
     heard.ever_idle = heard.ever_idle || !heard.held;
+    heard.ever_held = heard.ever_held || heard.held;
 }
 
 static void setup(void)
@@ -129,6 +130,19 @@ START_TEST(a_node_without_placement_groups_joins_and_leaves)
 }
 END_TEST
 
+START_TEST(a_drained_node_stays_empty_while_others_move)
+{
+    publish(1, PGS, 2, 0);
+    heard.ever_held = false;
+    for (unsigned i = 0; i < 10; i++) {
+        classes.layouts[0].changed = ++w->leader.epoch;
+        w->leader.classes = classes_encode(&classes, 0, &arena);
+        world_run(w, 250);
+    }
+    ck_assert(!heard.ever_held);
+}
+END_TEST
+
 /* ---- the fragment table ---- */
 
 static struct chunk_store *store(void)
@@ -198,6 +212,7 @@ START_TEST(reports_follow_the_table)
 {
     const struct fragment_key keys[] = {fragment(0, 3, 1), fragment(2, 0, 1), fragment(2, 0, 2), fragment(2, 1, 1)};
 
+    publish(1, PGS, 2, 0);
     publish(1, PGS, HOLDER, 0); /* The census under this map finds nothing, and must not count for the next. */
     for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
         set_row(keys[i], true);
@@ -348,6 +363,7 @@ int main(void)
         const TTest *test;
         int loops;
     } tests[] = {{every_transition_is_reported_repeatedly, 1}, {a_node_without_placement_groups_joins_and_leaves, 1}, {keys_and_names, 1},
+                 {a_drained_node_stays_empty_while_others_move, 1},
                  {reports_follow_the_table, 1}, {an_index_that_cannot_tell_is_not_empty, 2},
                  {fragments_outlast_a_salvage_and_all_cleaning, 1}, {any_node_can_look_at_both_sets, 2}, {a_look_spans_no_epochs, 2}};
     const char *only = getenv("TC_CASE");

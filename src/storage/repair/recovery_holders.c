@@ -40,6 +40,7 @@ static void judge_stored(struct recovery *r)
         h->uncounted = h->uncounted || !counted;
         h->emptying = h->emptying || h->n_former || (l->closed && any);
     }
+    h->vacated = (h->vacated || (layout_count(m->classes) && !h->uncounted)) && !h->n_member && !h->stored.n;
 }
 
 static void census_done(struct fragment_census *census, int status)
@@ -107,7 +108,7 @@ uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max)
 void holders_beat(struct holders *h, struct store_beat_req *req)
 {
     req->held_groups += h->n_member + h->n_former;
-    if (h->uncounted && !req->held_groups)
+    if (h->uncounted && !h->vacated && !req->held_groups)
         req->held_groups = 1;
     req->empty_layouts = (struct wire_u64s){.items = h->empty, .n = h->n_empty};
 }

@@ -64,6 +64,7 @@ struct holders {
     uint32_t n_empty;
     uint64_t empty[LAYOUTS_MAX]; /* the closed layouts of which it has none */
     bool uncounted;              /* A layout has changed since the last census began, or that has failed. */
+    bool vacated;                /* A census found no fragment, and the node has not been a holder since that began. */
     bool emptying;               /* It has fragments of a closed layout or of a former group. */
     struct wire_u64s stored;     /* the groups that the last census found ... */
     uint64_t stored_epoch;       /* ... and the map epoch at its start; 0 if there is no result */
