@@ -9,3 +9,6 @@ test('test-linters', find_program('test-new.py'), suite: ['lint', 'full'], timeo
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap')
+test('group iterator', find_program('python3'),
+  args: [files('groups.py'), meson.project_source_root()],
+  suite: 'lint', protocol: 'tap', timeout: 60)
