@@ -82,8 +82,8 @@ static void bits_print(FILE *f, const char *option, uint32_t bits, const struct 
     const char *sep = "";
 
     fprintf(f, "%s", option);
-    for (size_t i = 0; i + 2 < n; i++) /* without "all" and "none" */
-        if (bits & t[i].bit) {
+    for (size_t i = 0; i < n; i++)
+        if ((bits & t[i].bit) && strcmp(t[i].name, "all") != 0) {
             fprintf(f, "%s%s", sep, t[i].name);
             sep = ",";
         }
