@@ -84,13 +84,11 @@ static uint32_t most_holders(const struct candidate *nodes, const struct class_p
 }
 
 /* Lets the domains with the most holders fail first, until @parity fragments are lost. */
-static struct failure_domains judge(struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity,
-                                    fail_together_fn *together)
+static struct failure_domains count_losses(const struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity)
 {
     uint32_t with_holders[PG_VOTERS_MAX + 1] = {0}, lost = 0;
     struct failure_domains domains = {0};
 
-    find_domains(nodes, preview->nodes.n, together);
     for (uint32_t i = 0; i < preview->nodes.n; i++)
         with_holders[most_holders(nodes, preview, i)]++;
     for (uint32_t holders = PG_VOTERS_MAX; holders > 0; holders--) {
@@ -100,6 +98,20 @@ static struct failure_domains judge(struct candidate *nodes, const struct class_
             domains.survived += lost <= parity;
         }
     }
+    return domains;
+}
+
+static struct failure_domains judge(struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity,
+                                    fail_together_fn *together)
+{
+    struct class_preview_res if_equal = *preview;
+    struct failure_domains domains;
+
+    if_equal.per_zone = preview->tightest_per_zone;
+    if_equal.per_machine = preview->tightest_per_machine;
+    find_domains(nodes, preview->nodes.n, together);
+    domains = count_losses(nodes, preview, parity);
+    domains.survived_if_equal = MAX(domains.survived, count_losses(nodes, &if_equal, parity).survived);
     return domains;
 }
 

@@ -10,7 +10,8 @@
 
 struct failure_domains {
     uint32_t count;
-    uint32_t survived; /* Any so many of them can be lost without losing data. */
+    uint32_t survived;          /* Any so many of them can be lost without losing data. */
+    uint32_t survived_if_equal; /* This is more if their unequal sizes keep the planner from spreading the groups further. */
 };
 
 struct class_outlook {

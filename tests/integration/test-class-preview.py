@@ -36,8 +36,9 @@ def bad_input(c):
 def previews(c):
     doc = add_json(c, 'a --dry-run --after=7d')
     assert (doc['k'], doc['m'], doc['after_s']) == (4, 2, 7 * 86400) and doc['suggested'] and doc['preview_only'], doc
-    assert doc['machines'] == {'count': 3, 'losses_survived': 1}, doc
-    assert doc['disks'] == {'count': 1, 'losses_survived': 0} and doc['needs_confirmation'], doc  # All nodes share a filesystem.
+    assert doc['machines'] == {'count': 3, 'losses_survived': 1, 'losses_survived_if_equal': 1}, doc
+    assert doc['disks'] == {'count': 1, 'losses_survived': 0, 'losses_survived_if_equal': 0}, doc  # All nodes share a filesystem.
+    assert doc['needs_confirmation'], doc
 
     def doubles():
         now = add_json(c, 'a --dry-run --code=4+2')

@@ -39,8 +39,10 @@ static struct class_outlook suggested(void)
     struct class_outlook all[CLASS_CODES];
 
     for (int c = 0; c < CLASS_CODES; c++) {
-        struct placement_limits limits;
-        struct placement_seat *seats = placement_holder_seats(stores, res.nodes.n, shape_width(class_codes[c]), class_codes[c].m, &limits);
+        const struct placement_task task = {.stores = stores, .n_stores = res.nodes.n, .n = shape_width(class_codes[c]),
+                                            .parity = class_codes[c].m};
+        struct placement_limits limits, tightest;
+        struct placement_seat *seats = placement_holder_seats(&task, &limits, &tightest);
 
         for (uint32_t i = 0; i < res.nodes.n; i++) {
             candidates[i].zone = seats[i].zone;
@@ -49,6 +51,8 @@ static struct class_outlook suggested(void)
         free(seats);
         res.per_zone = limits.zone;
         res.per_machine = limits.machine;
+        res.tightest_per_zone = tightest.zone;
+        res.tightest_per_machine = tightest.machine;
         res.refusal = limits.zone ? 0 : tc_error_to_wire(-TC_E_QUORUM_LOST);
         all[c] = class_outlook_of(class_codes[c], &res, &leader);
     }
@@ -61,7 +65,8 @@ static const char *summary(void)
     static char text[128];
     const struct class_outlook o = suggested();
 
-    (void)snprintf(text, sizeof(text), "%u+%u: %u %u %u%s%s", o.shape.k, o.shape.m, o.zones.survived, o.machines.survived, o.disks.survived,
+    (void)snprintf(text, sizeof(text), "%u+%u: %u %u %u%s%s%s", o.shape.k, o.shape.m, o.zones.survived, o.machines.survived,
+                   o.disks.survived, o.machines.survived < o.machines.survived_if_equal ? " unequal" : "",
                    o.weaker_than_replicas ? " weaker" : "", o.needs_confirmation ? " confirm" : "");
     return o.refusal ? "refused" : text;
 }
@@ -81,7 +86,9 @@ START_TEST(suggestions)
         {"aabbccdd", NULL, "4+2: 1 1 2 weaker"},
         {"abcd", NULL, "2+2: 2 2 2"},
         {"abcde", NULL, "3+2: 2 2 2"},
-        {"aabcde", NULL, "3+2: 2 2 2"},
+        {"aabcde", NULL, "4+2: 1 1 2 weaker"},
+        {"aabbccddeef", NULL, "3+2: 2 2 2"},
+        {"aaabbccddeeff", NULL, "4+2: 1 1 2 unequal weaker"},
         {"abcdef", NULL, "4+2: 2 2 2"},
         {"aabbccddeeffgg", NULL, "4+2: 2 2 2"},
         {"aabbccddeeff", "xxxxyyyyzzzz", "4+2: 1 2 2"},
@@ -109,9 +116,9 @@ START_TEST(shared_devices)
     candidates[4].disk = candidates[5].disk = 7;
     ck_assert_str_eq(summary(), "4+2: 1 1 1 weaker confirm");
 
-    cluster_of("aabcdef", "aabcdef");
+    cluster_of("aabbccddeeff", "aabbccddeeff");
     nodes[0].fast_device = nodes[1].fast_device = "/dev/md0";
-    ck_assert_uint_eq(suggested().disks.count, 6);
+    ck_assert_uint_eq(suggested().disks.count, 11);
     ck_assert_str_eq(summary(), "4+2: 2 2 2"); /* No group has both nodes. */
 }
 END_TEST

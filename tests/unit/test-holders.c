@@ -24,6 +24,7 @@ enum { GROUPS = LAYOUT_GROUPS_MAX, NODES_MAX = 128, MACHINES_MAX = 20, EVENTS = 
 
 static struct placement_store nodes[NODES_MAX]; /* The ID of a node is its index plus one. */
 static uint32_t machine_of[NODES_MAX], zone_of[MACHINES_MAX], n_nodes, n_machines, n_racks, width, parity, history;
+static uint32_t moved; /* positions that have got another holder */
 static struct map_pg groups[GROUPS];
 static uint8_t why[GROUPS];
 static uint64_t former[GROUPS], random_state;
@@ -83,8 +84,9 @@ static void check_set(const struct map_pg *g, const uint64_t *set)
 static void first_table(void)
 {
     static uint64_t holders[GROUPS * PG_VOTERS_MAX];
-    const struct placement_task t = task();
+    struct placement_task t = task();
 
+    t.pgs = NULL;
     EXPECT(placement_compute(&t, holders) == 0);
     for (size_t i = 0; i < GROUPS; i++) {
         groups[i] = (struct map_pg){.n = (uint8_t)width, .quorums = {width, width, t.quorum}};
@@ -127,6 +129,7 @@ static void complete(uint32_t percent)
         for (uint32_t i = 0; ready && i < width; i++) {
             if (g->next[i] != g->voters[i])
                 former[g - groups] = g->voters[i];
+            moved += g->next[i] != g->voters[i];
             g->voters[i] = g->next[i];
             g->n_next = 0;
         }
@@ -179,16 +182,32 @@ static double optimum(struct limits most)
     return low;
 }
 
-/* The tightest limits that are possible, relaxed for as long as the same number of failures is survived. */
+static bool costs_at_most(double fraction, uint32_t per_zone, uint32_t per_machine)
+{
+    return optimum((struct limits){per_zone, per_machine}) >= (1 - fraction) * optimum((struct limits){parity, parity});
+}
+
+/* The limits that survive the most failures for at most 2% of the capacity. */
 static struct limits required(void)
 {
     struct limits most = {1, 1};
 
-    while (!possible(most.zone, width) || parity / (most.zone + 1) == parity / most.zone)
+    while (!costs_at_most(0.02, most.zone, width) || parity / (most.zone + 1) == parity / most.zone)
         most.zone++;
-    while (!possible(most.zone, most.machine) || parity / (most.machine + 1) == parity / most.machine)
+    while (!costs_at_most(0.02, most.zone, most.machine) || parity / (most.machine + 1) == parity / most.machine)
         most.machine++;
     return most;
+}
+
+/* The limits that a preview reports. */
+static struct limits previewed(void)
+{
+    struct placement_task t = task();
+    struct placement_limits limits;
+
+    t.pgs = NULL;
+    free(placement_holder_seats(&t, &limits, NULL));
+    return (struct limits){limits.zone, limits.machine};
 }
 
 /* Checks that the table is within the limits, and returns the bytes that each position holds when the first node is full. */
@@ -282,6 +301,7 @@ static void random_history(void)
     random_cluster();
     first_table();
     (void)capacity_within(required());
+    EXPECT(previewed().zone == required().zone && previewed().machine == required().machine);
     for (int i = 0; i < EVENTS; i++) {
         random_event();
         (void)plan();
@@ -302,8 +322,7 @@ START_TEST(random_histories)
 {
     const char *asked = getenv("TC_LAYOUTS");
     const uint64_t count = asked ? strtoul(asked, NULL, 10) : 1000;
-    double worst = 1, worst_of_loosest = 1;
-    uint32_t costly = 0;
+    double worst = 1;
 
     for (history = 1; history <= count; history++) {
         double fits, ratio;
@@ -311,16 +330,12 @@ START_TEST(random_histories)
         random_history();
         EXPECT(required().zone <= parity);
         fits = capacity_within(required());
-        ratio = fits / optimum(required());
+        ratio = fits / optimum((struct limits){parity, parity});
         ck_assert_msg(ratio >= 0.95 && ratio < 1.0001, "history %u has %.4f of the optimal capacity", history, ratio);
         worst = fmin(worst, ratio);
-        ratio = fits / optimum((struct limits){parity, parity});
-        worst_of_loosest = fmin(worst_of_loosest, ratio);
-        costly += ratio < 0.95;
     }
     if (getenv("TC_VERBOSE"))
-        (void)fprintf(stderr, "worst capacity: %.4f; surviving several failures cost over 5%% in %u histories, and left at least %.4f\n",
-                      worst, costly, worst_of_loosest);
+        (void)fprintf(stderr, "worst capacity: %.4f\n", worst);
 }
 END_TEST
 
@@ -339,15 +354,56 @@ START_TEST(small_machine_adds_capacity)
 }
 END_TEST
 
-START_TEST(six_machines_survive_two)
+/* Five machines with two disks of 1000 GiB each are joined by one with two disks of @gib. */
+static void add_sixth_machine(uint64_t gib)
 {
     begin(4, 2);
     for (uint32_t i = 0; i < 10; i++)
         add_node(i / 2, 1000);
     first_table();
-    add_node(5, 1000);
+    add_node(5, gib);
+    add_node(5, gib);
     settle();
-    ck_assert_double_eq_tol(capacity_within((struct limits){1, 1}), 1000.0 * GIB, 1);
+}
+
+START_TEST(six_machines_survive_two)
+{
+    for (uint64_t gib = 980; gib <= 1100; gib += 20) {
+        add_sixth_machine(gib);
+        ck_assert_double_gt(capacity_within((struct limits){1, 1}), 1940.0 * GIB);
+    }
+}
+END_TEST
+
+START_TEST(small_sixth_machine_adds_capacity)
+{
+    add_sixth_machine(200);
+    ck_assert_double_gt(capacity_within((struct limits){2, 2}), 10000.0 / 6 * GIB);
+}
+END_TEST
+
+/* Returns the fraction of the data that moves when the sixth machine's disks change to @gib. */
+static double drift_to(uint64_t gib)
+{
+    nodes[10].capacity = nodes[11].capacity = gib * GIB;
+    moved = 0;
+    settle();
+    if (getenv("TC_VERBOSE"))
+        (void)fprintf(stderr, "drift to %u GiB: %u of %u positions moved\n", (unsigned)gib, moved, GROUPS * width);
+    return (double)moved / (GROUPS * width);
+}
+
+/* One holder per machine costs 2% of the capacity at 976 GiB, and 3% at 964 GiB. */
+START_TEST(drifting_weights_move_little)
+{
+    add_sixth_machine(970);
+    (void)drift_to(980); /* The groups are spread once. */
+    for (int i = 0; i < 3; i++) {
+        EXPECT(drift_to(966) == 0 && drift_to(980) == 0);
+        (void)capacity_within((struct limits){1, 1});
+        EXPECT(drift_to(945) < 0.01);
+        EXPECT(drift_to(966) < 0.01 && drift_to(945) < 0.01 && drift_to(980) < 0.01);
+    }
 }
 END_TEST
 
@@ -383,6 +439,8 @@ int main(void)
     tcase_add_test(tc, random_histories);
     tcase_add_test(tc, small_machine_adds_capacity);
     tcase_add_test(tc, six_machines_survive_two);
+    tcase_add_test(tc, small_sixth_machine_adds_capacity);
+    tcase_add_test(tc, drifting_weights_move_little);
     tcase_add_test(tc, new_holder_keeps_its_position);
     suite_add_tcase(suite, tc);
     srunner_run_all(runner, CK_ENV);

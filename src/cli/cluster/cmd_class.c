@@ -26,8 +26,18 @@ static void print_domains(const char *kind, struct failure_domains d)
     printf("  %-20s %u of %u\n", kind, d.survived, d.count);
 }
 
+static void print_unequal(const char *kind, struct failure_domains d)
+{
+    if (d.survived < d.survived_if_equal)
+        printf("The %s are unequal in size, so some hold several fragments of the same data to use their space.\n"
+               "With %s of equal size, the data would survive the loss of %u.\n", kind, kind, d.survived_if_equal);
+}
+
 static void print_warnings(const struct class_outlook *o)
 {
+    if (o->zones.count < o->machines.count)
+        print_unequal("zones", o->zones);
+    print_unequal("machines", o->machines);
     if (o->disks.count < o->nodes)
         printf("Storage nodes that share a disk or a fast device fail together, so they count as one disk.\n");
     if (!o->machines.survived)
@@ -78,7 +88,8 @@ static json_t *bytes_json(uint64_t bytes)
 
 static json_t *domains_json(struct failure_domains d)
 {
-    return json_pack("{s:i,s:i}", "count", (int)d.count, "losses_survived", (int)d.survived);
+    return json_pack("{s:i,s:i,s:i}", "count", (int)d.count, "losses_survived", (int)d.survived,
+                     "losses_survived_if_equal", (int)d.survived_if_equal);
 }
 
 static json_t *outlook_json(const char *name, const struct class_outlook *o, const struct meta_status *leader)

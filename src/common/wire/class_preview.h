@@ -22,5 +22,7 @@ WIRE_DECLARE(class_candidate, CLASS_CANDIDATE)
     F(u32, per_zone, 4, false)         /* the most holders of a group in one zone; 0 if that would exceed m */ \
     F(u32, per_machine, 5, false) \
     F(u64, usable, 6, false)           /* the bytes of files that fit if the nodes hold nothing else */ \
-    L(class_candidate, nodes, 7, false)
+    L(class_candidate, nodes, 7, false) \
+    F(u32, tightest_per_zone, 8, false) /* the limits if capacity did not matter */ \
+    F(u32, tightest_per_machine, 9, false)
 WIRE_DECLARE(class_preview_res, CLASS_PREVIEW_RES)

@@ -76,10 +76,10 @@ void class_lead_end(struct lead *l)
 }
 
 /* Returns the nodes of that kind that a new table may use. Full ones count, because coding frees space. The caller frees the array. */
-static struct placement_store *candidates(struct meta_server *s, uint32_t disks, bool preview, uint32_t *ret_n)
+static struct placement_store *candidates(struct meta_server *s, uint32_t disks, uint32_t *ret_n)
 {
     uint32_t all, n = 0;
-    struct placement_store *nodes = preview ? capacity_stores_now(s, &all) : capacity_stores(s, &all);
+    struct placement_store *nodes = capacity_stores(s, &all);
 
     for (uint32_t i = 0; i < all; i++) {
         if (nodes[i].role != PLACEMENT_OUT && store_up(s, nodes[i].store) && store_reached(store_find_health(s, nodes[i].store)) &&
@@ -143,7 +143,7 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
 
     if (stores_unheard(s) || s->lead->pg_update.in_flight || s->lead->plan_job)
         return -TC_E_AGAIN;
-    nodes = candidates(s, req->shape.disks, false, &n);
+    nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);
     if (r == 0)
         r = level_ask(s, LEVEL_BOUNDED);
@@ -171,19 +171,27 @@ void class_request(struct meta_server *s, const struct request *q)
 static void preview_layout(struct meta_server *s, struct layout_shape shape, const struct placement_store *nodes,
                            struct class_preview_res *out)
 {
-    struct placement_limits limits;
-    struct placement_seat *seats = placement_holder_seats(nodes, out->nodes.n, shape_width(shape), shape.m, &limits);
+    const struct placement_task task = {.stores = nodes, .n_stores = out->nodes.n, .n = shape_width(shape), .parity = shape.m};
+    struct placement_limits limits, tightest;
+    struct placement_seat *seats = placement_holder_seats(&task, &limits, &tightest);
+    uint32_t all;
+    struct placement_store *measured = capacity_stores_now(s, &all); /* The planner's weights lag behind these sizes. */
     double usable = 0x1p62;
 
     out->nodes.items = tc_calloc(out->nodes.n + 1, sizeof(*out->nodes.items));
     for (uint32_t i = 0; i < out->nodes.n; i++) {
+        const uint64_t size = measured[placement_find(measured, all, nodes[i].store)].capacity;
+
         out->nodes.items[i] = (struct class_candidate){.store = nodes[i].store, .zone = seats[i].zone, .machine = seats[i].machine,
                                                        .disk = store_find_health(s, nodes[i].store)->disk};
-        usable = MIN(usable, (double)(placement_weight(nodes[i].capacity) << 20) * shape.k / seats[i].share);
+        usable = MIN(usable, (double)(placement_weight(size) << 20) * shape.k / seats[i].share);
     }
     out->per_zone = limits.zone;
     out->per_machine = limits.machine;
+    out->tightest_per_zone = tightest.zone;
+    out->tightest_per_machine = tightest.machine;
     out->usable = limits.zone ? (uint64_t)usable : 0;
+    free(measured);
     free(seats);
 }
 
@@ -199,7 +207,7 @@ void class_preview_request(struct meta_server *s, const struct request *q)
         server_reply(s, q->peer, q->id, q->type, valid ? -TC_E_AGAIN : -TC_E_INVAL, NULL, NULL);
         return;
     }
-    nodes = candidates(s, req->shape.disks, true, &res.nodes.n);
+    nodes = candidates(s, req->shape.disks, &res.nodes.n);
     if (r >= 0)
         r = nodes_refusal(s, req, r > 0, nodes, res.nodes.n);
     if (r == 0 && level_lacked_by(s, LEVEL_BOUNDED))

@@ -40,7 +40,7 @@ int placement_compute(const struct placement_task *t, uint64_t *ret_voters)
 
     if (t->n == 0 || t->n > PG_VOTERS_MAX || t->n_stores < t->n)
         return -TC_E_INVAL;
-    p.seats = placement_holder_seats(t->stores, t->n_stores, t->n, t->parity, &p.limits);
+    p.seats = placement_holder_seats(t, &p.limits, NULL);
     firsts = tc_calloc(t->n_stores, sizeof(*firsts));
     for (uint32_t pg = 0; pg < t->pg_count; pg++) {
         for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)

@@ -68,13 +68,6 @@ struct placement_limits {
     uint32_t zone, machine;
 };
 
-/*
- * As placement_seats(), for groups that survive the loss of @parity of their @n members. The limits are 0, and the shares are those of
- * replicas, if @parity is 0 or some zone needs more members than that.
- */
-struct placement_seat *placement_holder_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n, uint32_t parity,
-                                              struct placement_limits *ret_limits);
-
 /* Why a group is in transition. What a leader before this one began is UNKNOWN and is left to end. */
 enum placement_reason { PLACEMENT_UNKNOWN, PLACEMENT_REPAIR, PLACEMENT_BALANCE };
 
@@ -96,6 +89,14 @@ struct placement_task {
     uint32_t parity;        /* m if these are the holder groups of a layout, whose members keep their positions; otherwise 0 */
     uint64_t layout;        /* for the caller */
 };
+
+/*
+ * As placement_seats(), for the stores, n and parity of @t, and its table if it has one. The limits are 0, and the shares are those of
+ * replicas, if the parity is 0 or some zone needs more members than that. @ret_tightest, which may be NULL, gets the limits that would
+ * apply if capacity did not matter.
+ */
+struct placement_seat *placement_holder_seats(const struct placement_task *t, struct placement_limits *ret_limits,
+                                              struct placement_limits *ret_tightest);
 
 /*
  * Makes a first table, @ret_voters[pg * n + i], from the stores, n, parity and pg_count of @t. The members of a group are different nodes.

@@ -449,7 +449,7 @@ void placement_plan(const struct placement_task *t, struct placement_plan *ret_p
 
     *ret_plan = (struct placement_plan){.moves = tc_calloc(t->pg_count, sizeof(*ret_plan->moves)),
                                         .quota = tc_calloc(t->n_stores + 1, sizeof(*ret_plan->quota))};
-    p.seats = placement_holder_seats(t->stores, t->n_stores, t->n, t->parity, &p.limits);
+    p.seats = placement_holder_seats(t, &p.limits, NULL);
     p.target = tc_calloc((size_t)t->pg_count * t->n, sizeof(*p.target));
     p.busy = tc_calloc(t->pg_count, 1);
     if (repair(&p))

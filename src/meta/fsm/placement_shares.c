@@ -15,6 +15,10 @@
 
 #define BISECTIONS 36 /* of a logarithmic range, which gives nine significant digits */
 
+/* The fraction of a layout's capacity that tighter limits may cost. The gap keeps drifting weights from changing them back and forth. */
+#define COST_TO_TIGHTEN 0.02
+#define COST_TO_KEEP 0.03
+
 struct domain {
     struct domain *children, *next;
     double weight; /* of a node */
@@ -104,21 +108,6 @@ static uint32_t set_limits(struct domain *cluster, struct placement_limits limit
     return members;
 }
 
-/* Sets the loosest limits under which a group survives the loss of the most zones, and then of the most machines. */
-static struct placement_limits choose_limits(struct domain *cluster, uint32_t n, uint32_t parity)
-{
-    for (uint32_t zones = parity; zones > 0; zones--) {
-        for (uint32_t machines = parity; machines >= zones; machines--) {
-            const struct placement_limits limits = {parity / zones, parity / machines};
-
-            if (set_limits(cluster, limits) >= n)
-                return limits;
-        }
-    }
-    (void)set_limits(cluster, (struct placement_limits){0});
-    return (struct placement_limits){0};
-}
-
 /* Gives each child of @d the share that it takes at @rate per unit of weight, and returns their sum. */
 static double offer(struct domain *d, double rate)
 {
@@ -131,20 +120,75 @@ static double offer(struct domain *d, double rate)
     return sum;
 }
 
-static void divide(struct domain *d)
+/* The lowest rate at which the children of @d take its whole share. The capacity is inversely proportional to it. */
+static double lowest_rate(struct domain *d)
 {
     double low = 0x1p-64, high = 1;
 
-    if (!d->children)
-        return;
     for (int i = 0; i < BISECTIONS; i++) {
         double rate = sqrt(low * high);
 
         *(offer(d, rate) < d->share ? &low : &high) = rate;
     }
-    (void)offer(d, high);
+    return high;
+}
+
+static void divide(struct domain *d)
+{
+    if (!d->children)
+        return;
+    (void)offer(d, lowest_rate(d));
     for (struct domain *c = d->children; c; c = c->next)
         divide(c);
+}
+
+/* Whether there is a table, and all its groups are within @limits once their transitions end. */
+static bool table_is_within(const struct placement_task *t, const struct placement_seat *seats, struct placement_limits limits)
+{
+    for (uint32_t pg = 0; t->pgs && pg < t->pg_count; pg++) {
+        const uint64_t *members = t->pgs[pg].n_next ? t->pgs[pg].next : t->pgs[pg].voters;
+        const struct placement_seat *seen[PG_VOTERS_MAX];
+
+        for (uint32_t i = 0, n = 0; i < t->n; i++) {
+            uint32_t seat = placement_find(t->stores, t->n_stores, members[i]), in_zone = 1, on_machine = 1;
+
+            if (seat == UINT32_MAX)
+                continue;
+            for (uint32_t k = 0; k < n; k++) {
+                in_zone += seen[k]->zone == seats[seat].zone;
+                on_machine += seen[k]->machine == seats[seat].machine;
+            }
+            if (in_zone > limits.zone || on_machine > limits.machine)
+                return false;
+            seen[n++] = &seats[seat];
+        }
+    }
+    return t->pgs != NULL;
+}
+
+/* Sets the limits under which a group survives the loss of the most zones, and then machines, among those that cost little capacity. */
+static struct placement_limits choose_limits(struct domain *cluster, const struct placement_task *t, const struct placement_seat *seats,
+                                             struct placement_limits *tightest)
+{
+    const bool possible = t->parity && set_limits(cluster, (struct placement_limits){t->parity, t->parity}) >= t->n;
+    const double rate = possible ? lowest_rate(cluster) : 0;
+
+    *tightest = (struct placement_limits){0};
+    for (uint32_t zones = t->parity; zones > 0; zones--) {
+        for (uint32_t machines = t->parity; machines >= zones; machines--) {
+            const struct placement_limits limits = {t->parity / zones, t->parity / machines};
+
+            if (set_limits(cluster, limits) < t->n)
+                continue;
+            if (!tightest->zone)
+                *tightest = limits;
+            if (offer(cluster, rate / (1 - COST_TO_TIGHTEN)) >= t->n ||
+                (offer(cluster, rate / (1 - COST_TO_KEEP)) >= t->n && table_is_within(t, seats, limits)))
+                return limits;
+        }
+    }
+    (void)set_limits(cluster, (struct placement_limits){0});
+    return (struct placement_limits){0};
 }
 
 static uint64_t average_weight(const struct placement_store *stores, uint32_t n_stores)
@@ -158,9 +202,11 @@ static uint64_t average_weight(const struct placement_store *stores, uint32_t n_
     return known ? sum / known : 1;
 }
 
-struct placement_seat *placement_holder_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n, uint32_t parity,
-                                              struct placement_limits *ret_limits)
+struct placement_seat *placement_holder_seats(const struct placement_task *t, struct placement_limits *ret_limits,
+                                              struct placement_limits *ret_tightest)
 {
+    const struct placement_store *stores = t->stores;
+    const uint32_t n_stores = t->n_stores, n = t->n;
     struct placement_seat *seats = tc_calloc(n_stores + 1, sizeof(*seats));
     struct domain *zones = tc_calloc(3 * (size_t)n_stores + 1, sizeof(*zones)), *machines = zones + n_stores, *nodes = machines + n_stores;
     struct domain cluster = {0};
@@ -178,7 +224,7 @@ struct placement_seat *placement_holder_seats(const struct placement_store *stor
         cluster.nodes++;
     }
     cluster.share = MIN(n, cluster.nodes);
-    *ret_limits = choose_limits(&cluster, n, parity);
+    *ret_limits = choose_limits(&cluster, t, seats, ret_tightest ? ret_tightest : &(struct placement_limits){0});
     if (!ret_limits->zone)
         set_bounds(&cluster, MIN(n, cluster.nodes));
     divide(&cluster);
@@ -190,7 +236,9 @@ struct placement_seat *placement_holder_seats(const struct placement_store *stor
 
 struct placement_seat *placement_seats(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
 {
-    return placement_holder_seats(stores, n_stores, n, 0, &(struct placement_limits){0});
+    const struct placement_task t = {.stores = stores, .n_stores = n_stores, .n = n};
+
+    return placement_holder_seats(&t, &(struct placement_limits){0}, NULL);
 }
 
 uint64_t placement_capacity(const struct placement_store *stores, uint32_t n_stores, uint32_t n)
