@@ -158,6 +158,13 @@ struct class_outlook class_outlook_of(struct layout_shape shape, const struct cl
     return o;
 }
 
+/* A code that needs every node is limited by the smallest, so a narrower one may hold more. A tenth is more than the sizes fluctuate. */
+static bool is_larger_and_as_safe(const struct class_outlook *a, const struct class_outlook *b)
+{
+    return a->usable > b->usable + b->usable / 10 && a->shape.m >= b->shape.m && a->zones.survived >= b->zones.survived &&
+           a->machines.survived >= b->machines.survived && a->disks.survived >= b->disks.survived;
+}
+
 /* Where every machine has several disks, capacity decides. Otherwise the code that survives the loss of the most machines is preferred. */
 const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES])
 {
@@ -165,8 +172,9 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
 
     for (const struct class_outlook *o = outlooks + 1; o < outlooks + CLASS_CODES; o++) {
         const bool suffices = best->several_nodes_each && best->machines.survived > 0;
+        const bool safer = !suffices && o->machines.survived > best->machines.survived;
 
-        if (best->refusal || (!o->refusal && !suffices && o->machines.survived > best->machines.survived))
+        if (best->refusal || (!o->refusal && (safer || is_larger_and_as_safe(o, best))))
             best = o;
     }
     return best;

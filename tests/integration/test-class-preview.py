@@ -58,6 +58,14 @@ def one_kind_of_disk(c):
     assert add_json(c, 'a --dry-run --disks=ssd --code=4+2', 1)['code'] == 'refused'
 
 
+def failures_name_their_cause(c):
+    assert 'no leader' not in add(c, 'a --dry-run --key=none', 1)
+    c.daemons['storage-6'].stop()
+    wait_until('a refusal that names node 6', lambda: 'node 6 does not' in c.tercet('class', 'add', 'a', '--dry-run', check=False).stdout)
+    assert add_json(c, 'a --dry-run', 1)['code'] == 'unreachable'
+    c.daemons['storage-6'].start()
+
+
 def refusals_agree(c, classes):
     for name, k, m, status, words in (('a', 5, 2, 'QUORUM_LOST', 'needs 7 storage nodes'), ('a', 3, 1, 'QUORUM_LOST', 'at most 1 in each'),
                                       ('a', 3, 3, 'INVAL', 'factor of at least 4'), ('default', 4, 2, 'EXIST', 'already exists')):
@@ -80,6 +88,7 @@ def main():
         wait_until('six usable nodes', all_nodes_count, 60)
         previews(c)
         one_kind_of_disk(c)
+        failures_name_their_cause(c)
         c.daemons['meta-1'].stop()
         allow_classes()
         c.daemons['meta-1'].start()

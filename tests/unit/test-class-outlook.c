@@ -23,7 +23,7 @@ static void cluster_of(const char *machines, const char *zones)
     for (; machines[n]; n++) {
         (void)snprintf(endpoints[n], sizeof(endpoints[n]), "tcp://%c:1", machines[n]);
         names[n][0] = zones[n];
-        stores[n] = (struct placement_store){.store = n + 1, .zone = names[n], .endpoint = endpoints[n]};
+        stores[n] = (struct placement_store){.store = n + 1, .zone = names[n], .endpoint = endpoints[n], .capacity = UINT64_C(1) << 40};
         nodes[n] = (struct status_node){.store = n + 1, .endpoint = endpoints[n], .machine = "", .fast_device = ""};
         candidates[n] = (struct class_candidate){.store = n + 1};
     }
@@ -44,7 +44,9 @@ static struct class_outlook suggested(void)
         struct placement_limits limits, tightest;
         struct placement_seat *seats = placement_holder_seats(&task, &limits, &tightest);
 
+        res.usable = UINT64_C(1) << 62;
         for (uint32_t i = 0; i < res.nodes.n; i++) {
+            res.usable = MIN(res.usable, (uint64_t)((double)stores[i].capacity * class_codes[c].k / seats[i].share));
             candidates[i].zone = seats[i].zone;
             candidates[i].machine = seats[i].machine;
         }
@@ -102,6 +104,17 @@ START_TEST(suggestions)
 }
 END_TEST
 
+START_TEST(small_disk_gets_a_narrower_code)
+{
+    cluster_of("abcdef", "abcdef");
+    stores[5].capacity /= 10;
+    ck_assert_str_eq(summary(), "3+2: 2 2 2");
+    cluster_of("abcd", "abcd");
+    stores[3].capacity /= 10;
+    ck_assert_str_eq(summary(), "2+2: 2 2 2"); /* 2+1 would hold more, but survive less. */
+}
+END_TEST
+
 START_TEST(shared_devices)
 {
     struct status_node_disk ssd = {.device = "/dev/nvme0n1", .fast = true};
@@ -143,6 +156,7 @@ int main(void)
     int failed;
 
     tcase_add_test(tc, suggestions);
+    tcase_add_test(tc, small_disk_gets_a_narrower_code);
     tcase_add_test(tc, shared_devices);
     tcase_add_test(tc, availability_needs_quorums);
     suite_add_tcase(suite, tc);

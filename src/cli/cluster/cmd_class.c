@@ -63,7 +63,7 @@ static void print_outlook(const struct class_outlook *o, const struct meta_statu
         printf("%-22s %u+%u%s\n", "Code:", o->shape.k, o->shape.m, state.suggested ? " (suggested)" : "");
     printf("%-22s %s, on %u storage nodes\n", "Disks:", disk_kind_name(o->shape.disks), o->nodes);
     printf("%-22s %s\n", "Data moves when idle:", format_duration(state.req.after_s, NS_PER_S, after));
-    printf("%-22s %s if these disks hold nothing else (%.0f%% efficiency)\n", "Usable capacity:",
+    printf("%-22s %s if the class has these nodes to itself (%.0f%% efficiency)\n", "Usable capacity:",
            o->usable ? format_bytes(o->usable, bytes) : "-", 100.0 * o->shape.k / width);
     printf("%-22s %s in the whole cluster, with %u replicas\n", "Usable today:",
            leader->capacity.has.usable ? format_bytes(leader->capacity.usable, bytes) : "-", leader->n);
@@ -103,6 +103,18 @@ static json_t *outlook_json(const char *name, const struct class_outlook *o, con
                      "needs_confirmation", o->needs_confirmation, "dry_run", state.dry_run, "preview_only", state.preview_only);
 }
 
+/* The leader cannot tell the version of a node that is down, and so gives the same error for both. */
+static int not_all_ready(const struct context *c)
+{
+    const char *rule = "the first class needs every storage node and metadata server to be up and upgraded; see `tercet status`";
+
+    STATUS_FOREACH(n, context_leader(c)->stores) {
+        if (n->state == NODE_DOWN || n->state == NODE_SUSPECT)
+            return cli_fail(c->cli, FAIL_UNREACHABLE, "storage node %u does not respond, and %s", n->node, rule);
+    }
+    return cli_fail(c->cli, FAIL_TOO_OLD, "%s", rule);
+}
+
 static int refused(const struct context *c, const struct class_outlook *o, int err)
 {
     const uint32_t k = o->shape.k, m = o->shape.m;
@@ -123,8 +135,7 @@ static int refused(const struct context *c, const struct class_outlook *o, int e
                         "(--disks=%s); see `tercet node list`", what, k + m, m, o->nodes, o->zones.count, plural(o->zones.count),
                         disk_kind_name(o->shape.disks));
     case TC_E_VERSION:
-        return cli_fail(c->cli, FAIL_TOO_OLD, "the first class needs every storage node and metadata server to be up and upgraded; see "
-                        "`tercet status`");
+        return not_all_ready(c);
     case TC_E_EXIST:
         return cli_fail(c->cli, FAIL_EXISTS, "the class %s already exists with other settings; choose another name", c->cli->args[0]);
     case TC_E_LIMIT:
@@ -147,6 +158,8 @@ static int preview(struct context *c, struct layout_shape code, struct class_out
     r = context_ask(c, &ask, &res);
     if (r == -TC_E_BAD_MESSAGE)
         return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata leader runs a version without storage classes; upgrade the servers first");
+    if (r < 0 && tool_status_refused(&c->reply.found))
+        return cli_fail(c->cli, FAIL_KEY, "%s", tool_no_leader(&c->reply.found));
     if (r < 0)
         return context_failed(c, "cannot preview the class", r);
     state.preview_only = res.preview_only;
