@@ -33,6 +33,14 @@ def bad_input(c):
         add(c, 'a --dry-run --' + option, 2)
 
 
+def before_nodes_join(c):
+    c.daemons['meta-1'].start()
+    wait_until('format', c.formatted, 60)
+    wait_until('the advice to add servers', lambda: 'only 0 of the 3' in c.tercet('class', 'add', 'a', '--dry-run', check=False).stdout)
+    for i in range(1, 7):
+        c.daemons['storage-%d' % i].start()
+
+
 def previews(c):
     doc = add_json(c, 'a --dry-run --after=7d')
     assert (doc['k'], doc['m'], doc['after_s']) == (4, 2, 7 * 86400) and doc['suggested'] and doc['preview_only'], doc
@@ -81,7 +89,7 @@ def main():
         classes = Classes(c.conf)
         bad_input(c)
         three_machines(c)
-        c.start()
+        before_nodes_join(c)
 
         def all_nodes_count():
             return json.loads(c.tercet('class', 'add', 'a', '--dry-run', '--json').stdout)['nodes'] == 6

@@ -158,8 +158,6 @@ static int preview(struct context *c, struct layout_shape code, struct class_out
     r = context_ask(c, &ask, &res);
     if (r == -TC_E_BAD_MESSAGE)
         return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata leader runs a version without storage classes; upgrade the servers first");
-    if (r < 0 && tool_status_refused(&c->reply.found))
-        return cli_fail(c->cli, FAIL_KEY, "%s", tool_no_leader(&c->reply.found));
     if (r < 0)
         return context_failed(c, "cannot preview the class", r);
     state.preview_only = res.preview_only;
@@ -178,11 +176,23 @@ static int create(struct context *c, const struct class_outlook *o)
     return r < 0 ? refused(c, o, r) : 0;
 }
 
+/* A new cluster has no placement table until enough nodes have joined, and its leader would only answer AGAIN. */
+static int check_cluster(struct context *c)
+{
+    const int status = context_find_leader(c);
+    const struct meta_status *leader = status ? NULL : context_leader(c);
+
+    if (leader && leader->stores.n < leader->n)
+        return cli_fail(c->cli, FAIL_REFUSED, "the cluster has only %u of the %u storage nodes that its replicas need; add servers with "
+                        "`tercet join` first", (unsigned)leader->stores.n, leader->n);
+    return status;
+}
+
 static int add(struct context *c)
 {
     struct class_outlook outlooks[CLASS_CODES] = {0};
     const struct class_outlook *o;
-    int status = 0;
+    int status = check_cluster(c);
 
     state.suggested = !state.req.shape.k;
     for (int i = 0; i < (state.suggested ? CLASS_CODES : 1) && !status; i++)
