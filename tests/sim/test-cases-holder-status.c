@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests the leader's status with as many holder groups as a cluster can have (PROTOCOL 23.12). */
+/* Tests the leader's status with as many holder groups as a cluster can have (PROTOCOL 23.12), and during an election. */
 #include "admin/tolerance.h"
 #include "common/base/work.h"
 #include "common/status/holder_sets.h"
@@ -52,9 +52,46 @@ START_TEST(the_status_stays_bounded)
 }
 END_TEST
 
+/* A server answers as the leader from its election on, but has the state of its term only once it has applied an entry. */
+static void poll_through_election(struct scene *s)
+{
+    struct member *former = cluster_leader(s->c);
+    bool early = false, serving = false;
+
+    member_kill(former);
+    for (unsigned i = 0; i < 50000 && !serving; i++) {
+        cluster_run_until(s->c, sim_now(s->c->s) + NS_PER_MS / 5);
+        for (struct member *m = s->c->members; m < s->c->members + s->c->n_members; m++) {
+            char *text = m->server ? meta_server_status_json(m->server) : NULL;
+
+            serving = serving || (text && strstr(text, "\"placement\""));
+            early = early || (!serving && text && strstr(text, "\"stores\""));
+            free(text);
+        }
+    }
+    ck_assert_msg(early && serving, "early: %d, serving: %d", early, serving);
+    member_boot(former);
+    scene_run(s, 3000);
+}
+
+START_TEST(a_new_leader_reports_a_drain_before_it_serves)
+{
+    const struct class_req add = class_command(CLASS_ADD, "archive", (struct layout_shape){.k = 2, .m = 1});
+    struct scene s = {.stores = 5};
+
+    ck_assert(scene_start(&s, 0, NULL));
+    cluster_say(s.c, 4, STORE_DRAIN);
+    scene_run(&s, 1000);
+    poll_through_election(&s);
+    ck_assert_int_eq(cluster_class(s.c, &add), 0);
+    store_kill(&s.c->stores[4]);
+    poll_through_election(&s);
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {the_status_stays_bounded};
+    const TTest *const tests[] = {the_status_stays_bounded, a_new_leader_reports_a_drain_before_it_serves};
 
     return cases_run("holder-status", tests, ARRAY_SIZE(tests));
 }

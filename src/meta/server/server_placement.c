@@ -511,14 +511,14 @@ static bool drain_fits(struct meta_server *s, uint32_t node)
     return fsm_tables_fit_without(s->fsm, leaving, takers);
 }
 
-/* A node that this leader has not heard yet may have anything. */
+/* A node that this leader has not heard yet may have anything. The status also asks before the term has its `lead`. */
 uint32_t store_held_groups(struct meta_server *s, const struct fsm_store *st)
 {
     const struct meta_store *h = store_find_health(s, st->store);
 
-    if (st->state == STORE_REPLACED || !TC_RULE(DRAINED_EMPTY) || silent_ms(s, st->store) >= s->cfg.store_down_ms)
+    if (st->state == STORE_REPLACED || !TC_RULE(DRAINED_EMPTY) || (s->lead && silent_ms(s, st->store) >= s->cfg.store_down_ms))
         return 0;
-    return h && h->heard_at >= s->lead->began ? h->held_groups : 1;
+    return s->lead && h && h->heard_at >= s->lead->began ? h->held_groups : 1;
 }
 
 /* Returns the reason why @node cannot be removed yet, or 0. The entry checks that no group names it (PROTOCOL 6.12). */
