@@ -42,12 +42,24 @@ static struct space space_of_all_kinds(struct meta_server *s, bool cleaned)
     return space;
 }
 
-/* The space of the default class, to which nodes of another kind do not contribute. */
+/* Changes the roles in @stores for the default class. A node of another kind adds space only while it has to keep replicas. */
+static void restrict_to_default(struct meta_server *s, const struct space *space, struct placement_store *stores)
+{
+    const uint32_t disks = default_disks(s);
+
+    layout_restrict(s, stores, space->n_stores, disks, space->n);
+    for (uint32_t i = 0; disks != DISK_ANY && i < space->n_stores; i++) {
+        if (node_disk_kind(s, stores[i].store) != disks && space->nodes[i].held + space->nodes[i].coming == 0)
+            stores[i].role = PLACEMENT_OUT;
+    }
+}
+
+/* The space of the default class. */
 static struct space space_measured(struct meta_server *s, bool cleaned)
 {
     struct space space = space_of_all_kinds(s, cleaned);
 
-    layout_restrict(s, space.stores, space.n_stores, default_disks(s), space.n);
+    restrict_to_default(s, &space, space.stores);
     if (fsm_unconverted(s->fsm)) { /* The table does not show the replicas that are still to come. */
         struct space_outlook o = space_outlook(&space, true);
 
@@ -84,19 +96,22 @@ static bool is_off(const struct space *space, uint32_t i, uint64_t weight)
 }
 
 /* The nodes' shares of the placement table. The caller frees the array. */
-static struct placement_seat *default_seats(struct meta_server *s)
+static struct placement_seat *default_seats(struct meta_server *s, const struct space *space)
 {
-    struct space space = space_now(s);
-    struct placement_seat *seats = placement_seats(space.stores, space.n_stores, space.n);
+    struct placement_store *stores = tc_calloc(space->n_stores + 1, sizeof(*stores));
+    struct placement_seat *seats;
 
-    space_fini(&space);
+    memcpy(stores, space->stores, space->n_stores * sizeof(*stores));
+    restrict_to_default(s, space, stores);
+    seats = placement_seats(stores, space->n_stores, space->n);
+    free(stores);
     return seats;
 }
 
 /* A new leader does not know its predecessor's weights. It takes those that the table implies unless one is off, so that nothing moves. */
 static void weigh(struct meta_server *s, const struct space *space, bool from_table)
 {
-    struct placement_seat *seats = default_seats(s);
+    struct placement_seat *seats = default_seats(s, space);
     uint64_t *implied = tc_calloc(space->n_stores + 1, sizeof(*implied));
 
     for (uint32_t i = 0; i < space->n_stores && from_table; i++) {
