@@ -244,16 +244,22 @@ static void check_pgs(struct report *r, bool nodes_absent)
 static void check_holders(struct report *r, bool nodes_absent)
 {
     const struct status_pg_counts *c = &r->leader->holder_groups;
+    const char *add_disks = "add disks of the kind that their class uses with `tercet join`";
     struct status_problem *p;
 
-    if (c->unavailable)
-        problem_add(r, PROBLEM_HOLDERS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " holder groups have too few nodes up to be read",
-                    c->unavailable, c->total);
+    if (r->leader->deletions_paused)
+        problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes keep all their data and earlier layouts after a restore or recovery");
+    if (c->unavailable) {
+        p = problem_add(r, PROBLEM_HOLDERS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " holder groups have too few nodes up to be read",
+                        c->unavailable, c->total);
+        if (!nodes_absent)
+            p->cure = add_disks;
+    }
     if (c->degraded) {
         p = problem_add(r, PROBLEM_HOLDERS_DEGRADED, 0, "%" PRIu64 " of %" PRIu64 " holder groups are degraded (missing a node)",
                         c->degraded, c->total);
         if (!nodes_absent)
-            p->cure = "add disks of the kind that their class uses with `tercet join`";
+            p->cure = add_disks;
     }
     if (c->moving)
         problem_add(r, PROBLEM_HOLDERS_MOVING, 0, "%" PRIu64 " holder groups are moving to other storage nodes", c->moving);

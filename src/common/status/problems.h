@@ -133,6 +133,7 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_HOLDERS_UNAVAILABLE, "holders_unavailable", CLUSTER, ERROR, "start the storage nodes that are down, and keep their disks") \
     P(PROBLEM_HOLDERS_DEGRADED, "holders_degraded", CLUSTER, WARNING, "start or replace the storage nodes that are down") \
     P(PROBLEM_HOLDERS_MOVING, "holders_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
+    P(PROBLEM_DELETIONS_PAUSED, "deletions_paused", CLUSTER, INFO, "keep the old disks until you have checked your files") \
     P(PROBLEM_REBUILD_PAUSED, "rebuild_paused", STORAGE, WARNING, NULL) \
     P(PROBLEM_EXPIRED_EARLY, "expired_early", CLUSTER, WARNING, NULL) \
     P(PROBLEM_LOCK_BLOCKED, "lock_blocked", CLUSTER, WARNING, \

@@ -316,7 +316,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(LEADER, raw, replica_sets) F(SERVING, object, placement, status_placement) F(LEADER, object, pgs, status_pg_counts) \
     F(LEADER, object, replication, status_replication) \
     F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
-    F(OPTIONAL, object, holder_sets, status_holder_sets) \
+    F(OPTIONAL, object, holder_sets, status_holder_sets) F(OPTIONAL, flag, deletions_paused) \
     /* Its files and clients. */ \
     F(LEADER, u64, inodes) F(LEADER, u64, bytes) F(LEADER, object, trash, status_trash) F(LEADER, object, capacity, status_capacity) \
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \

@@ -92,6 +92,7 @@ void holders_status(struct meta_server *s, struct meta_status *d, struct group_c
     char *text = NULL;
 
     d->default_disks = c ? restriction(c->default_disks) : NULL;
+    d->deletions_paused = c && c->paused;
     if (!layout_count(c))
         return;
     sum->present = d->holder_sets.present = true;
