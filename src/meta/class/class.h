@@ -40,6 +40,11 @@ void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KI
 /* The class of a file or directory, which it inherits through its home. */
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
 
+/* ---- fsm_cluster.c ---- */
+
+/* Like fsm_map(), for a client with a key. */
+void fsm_map_without_classes(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map);
+
 /* ---- server_class.c ---- */
 
 void class_request(struct meta_server *s, const struct request *q);

@@ -140,7 +140,7 @@ static void map_groups(const struct fsm *f, uint64_t have, struct wire_arena *a,
     ret->pg_epochs = (struct wire_bin){epochs, n * 8};
 }
 
-void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map)
+void fsm_map_without_classes(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map)
 {
     const struct genesis *g = &f->genesis;
     const struct member_info *members;
@@ -170,9 +170,15 @@ void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_
     ret_map->keys = *fsm_keys(f); /* until the next entry */
     map_stores(f, a, ret_map);
     snapshots_to_map(f, a, ret_map);
-    ret_map->classes = classes_encode(f->classes, have, a);
     if (f->pgs)
         map_groups(f, have, a, ret_map);
+}
+
+void fsm_map(struct fsm *f, uint64_t have, struct wire_arena *a, struct cluster_map *ret_map)
+{
+    fsm_map_without_classes(f, have, a, ret_map);
+    if (have != f->map_epoch)
+        ret_map->classes = classes_encode(f->classes, ret_map->from, a);
 }
 
 /* ---- garbage --------------------------------------------------------------------------------- */

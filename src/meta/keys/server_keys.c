@@ -273,8 +273,6 @@ void keys_hide(struct meta_server *s, uint64_t peer, struct cluster_map *map)
     env_sender(s->port, peer, &who);
     map->has_keys = map->has_keys && who.kind != SENDER_CLIENT;
     map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
-    if (who.kind == SENDER_CLIENT)
-        map->classes = (struct wire_bin){0};
 }
 
 /* ---- who is connected without a key ---- */

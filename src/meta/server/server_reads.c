@@ -354,9 +354,15 @@ static void statfs_run(struct meta_server *s, struct request *q)
 
 static void map_get(struct meta_server *s, struct request *q)
 {
+    const struct map_get_req *req = q->msg;
     struct cluster_map map;
+    struct env_sender who;
 
-    fsm_map(s->fsm, ((const struct map_get_req *)q->msg)->have, &s->arena, &map);
+    env_sender(s->port, q->peer, &who);
+    if (who.kind == SENDER_CLIENT)
+        fsm_map_without_classes(s->fsm, req->have, &s->arena, &map);
+    else
+        fsm_map(s->fsm, req->have, &s->arena, &map);
     keys_hide(s, q->peer, &map);
     read_done(s, q, 0, &cluster_map_schema, &map);
 }

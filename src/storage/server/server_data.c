@@ -442,8 +442,9 @@ static void handle_map_get(struct request *q)
         return;
     }
     if (q->u.map.have < s->map->epoch) {
-        map_to_msg(s->map, &q->arena, &msg);
-        map_hide_keys(q, &msg);
+        const struct map view = map_for_sender(q);
+
+        map_to_msg(&view, &q->arena, &msg);
         request_reply(q, 0, &cluster_map_schema, &msg, NULL);
     } else {
         request_reply(q, 0, &cluster_map_schema, &same, NULL);

@@ -365,7 +365,8 @@ void handle_reconcile(struct request *q);
 bool keys_let_in(struct storage_server *s, uint64_t peer, const struct wire_header *h);
 /* Each time that a request is taken up. False: it was answered, or waits for the map. */
 bool request_allowed(struct request *q);
-void map_hide_keys(const struct request *q, struct cluster_map *map); /* from clients */
+/* Returns a shallow copy of the node's map. For a client with a key, it has no keys, snapshots or classes. */
+struct map map_for_sender(const struct request *q);
 void handle_secrets(struct request *q);
 void keys_map_changed(struct storage_server *s);
 

@@ -76,15 +76,17 @@ void handle_secrets(struct request *q)
     request_reply(q, r, &secrets_res_schema, &a.res, NULL);
 }
 
-void map_hide_keys(const struct request *q, struct cluster_map *map)
+struct map map_for_sender(const struct request *q)
 {
+    struct map view = *q->s->map;
     struct env_sender who;
 
     env_sender(q->s->port, q->peer, &who);
-    map->has_keys = map->has_keys && who.kind != SENDER_CLIENT;
-    map->has_snapshots = map->has_snapshots && who.kind != SENDER_CLIENT;
-    if (who.kind == SENDER_CLIENT)
-        map->classes = (struct wire_bin){0};
+    if (who.kind == SENDER_CLIENT) {
+        view.has_keys = view.has_snapshots = false;
+        view.classes = NULL;
+    }
+    return view;
 }
 
 void keys_map_changed(struct storage_server *s)
