@@ -3,6 +3,7 @@
 #include "admin/class_needs.h"
 
 #include "common/env/resolver.h"
+#include "common/status/holder_sets.h"
 #include "common/wire/classes.h"
 
 static bool fits(const struct status_node *n, const char *disks)
@@ -32,16 +33,35 @@ static uint32_t count_remaining(const struct meta_status *leader, const struct d
     return count;
 }
 
-static char *table_needs(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, uint32_t per_host)
+/* Whether a group has the node. @table is the layout's element of `holder_sets`, or NULL for the placement table. */
+static bool is_member(const struct meta_status *leader, const struct status_node *n, const struct status_layout *l, const char *table)
 {
-    const char *whose = l->closed ? "an earlier layout of " : "", *owner = *l->name ? "the class " : "a removed class", *disks = "";
-    const uint32_t width = l->k + l->m;
+    struct holder_set set;
+
+    if (!table)
+        return n->pgs > n->holder_groups;
+    while (holder_set_read(&table, leader, l, &set)) {
+        for (uint32_t i = 0; i < set.n; i++) {
+            if (leader->holder_sets.nodes.items[set.members[i]] == n->node)
+                return true;
+        }
+    }
+    return false;
+}
+
+static char *table_needs(const struct meta_status *leader, const struct departure *d, const struct status_layout *l, const char *table)
+{
+    const char *whose = l->closed ? "an earlier layout of " : "", *owner = *l->name ? "the class " : "a removed class", *disks = l->disks;
+    const uint32_t width = l->k + l->m, per_host = table ? l->m : 1;
+    bool affected = false;
     uint32_t left;
 
     STATUS_FOREACH(n, leader->nodes) {
-        if (fits(n, l->disks) && d->leaves(n, d->arg))
-            disks = l->disks;
+        if (d->leaves(n, d->arg) && !(l->closed && n->state == NODE_DOWN))
+            affected = affected || fits(n, disks) || is_member(leader, n, l, table);
     }
+    if (!affected)
+        return NULL;
     left = count_remaining(leader, d, disks, UINT32_MAX);
     if (left < width)
         return tc_asprintf("%s%s%s needs %u %s nodes, and only %u would remain", whose, owner, l->name, width, *disks ? disks : "storage",
@@ -55,9 +75,9 @@ static char *table_needs(const struct meta_status *leader, const struct departur
 char *class_needs(const struct meta_status *leader, const struct departure *d)
 {
     const struct status_layout replicas = {.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
-    char *reason = *replicas.disks ? table_needs(leader, d, &replicas, 1) : NULL;
+    char *reason = *replicas.disks ? table_needs(leader, d, &replicas, NULL) : NULL;
 
-    STATUS_FOREACH(l, leader->layouts)
-        reason = reason ? reason : table_needs(leader, d, l, l->m);
+    for (size_t i = 0; !reason && i < MIN(leader->layouts.n, leader->holder_sets.tables.n); i++)
+        reason = table_needs(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i]);
     return reason;
 }

@@ -23,7 +23,7 @@ static const struct model_rule rules[] = {
     [EMPTY_GAP] = {"all-empty-gap", "a node with a gap does not report the layout empty"},
     [EMPTY_EPOCH] = {"all-empty-epoch", "a report counts only under the layout's present epochs"},
     [EMPTY_STABLE] = {"all-empty-stable", "a layout is not removed during a transition"},
-    [EMPTY_MEMBERS] = {"all-empty-members", "members must report even if they are down"},
+    [EMPTY_MEMBERS] = {"all-empty-members", "k members must report even if all are down"},
     [EMPTY_OTHERS] = {"all-empty-others", "live nodes must report even if they are not members"},
     [EMPTY_RESUME] = {"all-empty-resume", "the end of a pause voids all reports"},
 };
@@ -34,6 +34,7 @@ struct state {
     uint8_t knows[NODES], reported[NODES]; /* the epoch of the node's map, and of its last report */
     uint8_t writing[NODES];                /* enum write */
     uint8_t stored, hidden;                /* sets of nodes */
+    uint8_t late;                          /* those that added their row after they had persisted the transition */
     uint8_t complete, recoded;
     uint8_t proposed, up, removed; /* the epoch that the entry names, and the nodes that were up then */
 };
@@ -62,12 +63,18 @@ static bool accepts(const struct state *s, unsigned h, enum write write, unsigne
     return write == PUT ? !ON(CLOSED_PUT) : (h == NEWCOMER && group == ALL) || paused(s, s->knows[h]) || !ON(CLOSED_COPY);
 }
 
+/* The members of C1 that have persisted the transition. Only they are listed, and they confirm nothing under an earlier epoch. */
+static unsigned fenced(const struct state *s)
+{
+    return (since(s->begun_at, s->knows[0]) ? bit(0) : 0) | (since(s->begun_at, s->knows[1]) ? bit(1) : 0);
+}
+
 static void writes(const struct state *s, unsigned h, unsigned off, struct explorer *x)
 {
     if (s->writing[h]) {
         STEP(n.writing[h] = IDLE, "node %u abandons its write", h);
         if (accepts(s, h, s->writing[h], off) || !ON(CLOSED_COMMIT))
-            STEP((n.writing[h] = IDLE, n.stored |= bit(h)), "node %u adds the row", h);
+            STEP((n.writing[h] = IDLE, n.stored |= bit(h), n.late |= fenced(s) & bit(h)), "node %u adds the row", h);
     } else if (!has(s->stored, h)) {
         if (accepts(s, h, PUT, off))
             STEP(n.writing[h] = PUT, "node %u admits a PUT", h);
@@ -110,7 +117,7 @@ static void leader(const struct state *s, unsigned off, struct explorer *x)
         STEP(n.closed_at = ++n.epoch, "the layout is closed in epoch %u", n.epoch);
     if (!s->begun_at)
         STEP(n.begun_at = ++n.epoch, "a transition begins in epoch %u", n.epoch);
-    if (group == ALL && listed && (has(s->stored, NEWCOMER) || !subset(OLD_SET, s->stored)))
+    if (group == ALL && listed && (has(s->stored, NEWCOMER) || !subset(fenced(s), s->stored)))
         STEP(n.ended_at = ++n.epoch, "the transition ends in epoch %u", n.epoch);
     if (s->proposed)
         STEP((n.removed = s->proposed == s->epoch, n.proposed = 0), "the entry %s", n.removed ? "removes the layout" : "is void");
@@ -118,8 +125,8 @@ static void leader(const struct state *s, unsigned off, struct explorer *x)
         return;
     for (unsigned h = 0; h < NODES; h++)
         empty |= s->reported[h] >= (ON(EMPTY_EPOCH) ? changed : 1) ? bit(h) : 0;
-    /* The worst case is that exactly the nodes without a report count as down. */
-    if (subset(group, empty) || !ON(EMPTY_MEMBERS))
+    /* The worst case is that exactly the nodes without a report count as down, and have been drained. */
+    if ((group & empty) || !ON(EMPTY_MEMBERS))
         STEP((n.proposed = s->epoch, n.up = ON(EMPTY_OTHERS) ? empty : ALL), "the leader proposes the removal while nodes %#x are up",
              n.up);
 }
@@ -131,7 +138,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     for (unsigned h = 0; h < NODES; h++)
         node(s, h, off, x);
     for (unsigned epoch = 0; epoch <= s->epoch && !s->complete; epoch++) {
-        if (subset(members(s, epoch), s->stored) && s->knows[0] >= epoch)
+        if (subset(members(s, epoch), s->stored) && s->knows[0] >= epoch && (!s->late || since(s->begun_at, epoch)))
             STEP(n.complete = true, "the stripe is complete under epoch %u", epoch);
     }
     if (!s->removed) {

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scripted cases for the leader's part in storage classes: refusals, disk kinds, and the planning of layouts (PROTOCOL 23.2 and 23.3). */
+#include "common/base/work.h"
+#include "common/status/status.h"
 #include "meta/class/class.h"
 #include "sim/classes.h"
+#include "sim/keyring.h"
 #include "sim/scene.h"
 #include "sim/sim_disk.h"
 
-enum { SSDS = 3, PATIENCE_MS = 120000, STEP_MS = 100 };
+enum { SSDS = 3, PATIENCE_MS = 120000, STEP_MS = 100, MAPS = 200 };
 
 #define OK(call) ck_assert_int_eq(call, 0)
 #define FAILS(error, call) ck_assert_int_eq(call, -TC_E_##error)
@@ -129,6 +132,7 @@ START_TEST(a_disk_of_the_wrong_kind_is_better_than_none)
     replace_disk(4, DISK_SSD);
     settle();
     ck_assert_uint_eq(held(4, true), 16);
+    assert_drain_refused(4);
     boot_as(store_new(scene.c), DISK_HDD);
     AWAIT(held(4, true) == 0 && held(7, true) == 16);
 }
@@ -169,6 +173,120 @@ START_TEST(a_closed_layout_waits_for_a_silent_holder)
 }
 END_TEST
 
+/* Drains the node although it is down, which the leader must accept. */
+static void give_up(uint32_t number)
+{
+    cluster_say(scene.c, number, STORE_DRAIN);
+    scene_run(&scene, 5000);
+    ck_assert_uint_eq(fsm_store(state(), cluster_store_of(scene.c, number))->admin, STORE_DRAIN);
+}
+
+START_TEST(a_closed_layout_does_without_m_drained_holders)
+{
+    start(3, 0);
+    OK(command(CLASS_ADD, "archive", 2, 1, DISK_HDD));
+    OK(command(CLASS_EDIT, "default", 0, 0, DISK_SSD));
+    settle();
+    store_kill(node(4));
+    store_kill(node(5));
+    scene_run(&scene, 5000);
+    assert_drain_refused(4);
+    OK(command(CLASS_EDIT, "archive", 2, 1, DISK_SSD));
+    assert_drain_refused(6);
+    give_up(4);
+    give_up(5);
+    ck_assert_uint_eq(layout_count(fsm_classes(state())), 2);
+    store_boot(node(5));
+    AWAIT(layout_count(fsm_classes(state())) == 1);
+    cluster_say(scene.c, 4, STORE_REMOVE);
+    AWAIT(!cluster_store_of(scene.c, 4));
+}
+END_TEST
+
+static uint64_t usable_bytes(void)
+{
+    char *text = meta_server_status_json(cluster_leader(scene.c)->server);
+    struct meta_status status;
+    uint64_t usable;
+
+    meta_status_parse(json_loads(text, 0, NULL), &status);
+    usable = status.capacity.usable;
+    status_fini(&status);
+    free(text);
+    return usable;
+}
+
+START_TEST(losing_a_disk_adds_no_capacity_of_another_kind)
+{
+    uint64_t before;
+
+    start(4, 0);
+    OK(command(CLASS_EDIT, "default", 0, 0, DISK_SSD));
+    settle();
+    before = usable_bytes();
+    store_kill(node(3));
+    scene_run(&scene, 10000);
+    ck_assert_double_eq_tol((double)usable_bytes() / (double)before, 1, 0.05);
+}
+END_TEST
+
+static void on_map(void *answered, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload TC_UNUSED)
+{
+    *(unsigned *)answered += head && head->len > LAYOUT_GROUPS_MAX;
+}
+
+/* The work of the whole cluster in a second in which @endpoint is asked for so many maps. */
+static int64_t work_with_maps(struct env *env, const char *endpoint, unsigned maps)
+{
+    const uint64_t before = work_done();
+    struct net_port *port;
+    unsigned answered = 0;
+
+    OK(env_connect(env, endpoint, on_map, &answered, &port));
+    for (unsigned i = 1; i <= maps; i++) {
+        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .id = i};
+
+        OK(env_send(port, 0, wire_encode_frame(&h, &map_get_req_schema, &(struct map_get_req){0}), NULL));
+    }
+    scene_run(&scene, 1000);
+    env_port_close(port);
+    ck_assert_uint_eq(answered, maps);
+    return (int64_t)(work_done() - before);
+}
+
+static int64_t cost_of_maps(struct env *env, const char *endpoint)
+{
+    const int64_t idle = work_with_maps(env, endpoint, 0);
+
+    return work_with_maps(env, endpoint, MAPS) - idle;
+}
+
+START_TEST(layouts_add_nothing_to_the_cost_of_a_map_for_a_client)
+{
+    const int64_t one_table = (int64_t)MAPS * LAYOUT_GROUPS_MAX / 2;
+    const struct key_info *key = NULL;
+    struct sim_node *client;
+    int64_t at_leader, at_node;
+    struct env *env;
+
+    scene = (struct scene){.keys = true, .pgs = LAYOUT_GROUPS_MAX};
+    ck_assert(scene_start(&scene, 0, NULL));
+    cluster_say_key(scene.c, &(struct key_admin_req){.op = KEY_ADD, .name = wire_str_of("laptop")});
+    AWAIT((key = keyring_find(keyring_list(scene.c), "laptop")));
+    client = sim_node_new(scene.c->s, "laptop");
+    keyring_show(client, key->id, key->newest);
+    env = sim_node_boot(client);
+    settle();
+    at_leader = cost_of_maps(env, cluster_leader(scene.c)->endpoint);
+    at_node = cost_of_maps(env, node(1)->endpoint);
+    for (char name[] = "a"; name[0] < 'a' + CLASSES_MAX; name[0]++)
+        OK(command(CLASS_ADD, name, 2, 1, DISK_ANY));
+    settle();
+    ck_assert_int_lt(cost_of_maps(env, cluster_leader(scene.c)->endpoint), at_leader + one_table);
+    ck_assert_int_lt(cost_of_maps(env, node(1)->endpoint), at_node + one_table);
+}
+END_TEST
+
 /* The simulator aborts on a step above the work budget. */
 START_TEST(the_most_layouts_stay_within_the_work_budget)
 {
@@ -199,7 +317,9 @@ int main(void)
 {
     const TTest *const tests[] = {a_class_needs_enough_nodes_of_its_kind, each_table_stays_on_its_kind,
                                   a_disk_of_the_wrong_kind_is_better_than_none, empty_directories_do_not_replace_the_last_holders,
-                                  a_closed_layout_waits_for_a_silent_holder, the_most_layouts_stay_within_the_work_budget};
+                                  a_closed_layout_waits_for_a_silent_holder, a_closed_layout_does_without_m_drained_holders,
+                                  losing_a_disk_adds_no_capacity_of_another_kind, layouts_add_nothing_to_the_cost_of_a_map_for_a_client,
+                                  the_most_layouts_stay_within_the_work_budget};
 
     return cases_run("classes", tests, ARRAY_SIZE(tests));
 }

@@ -214,6 +214,22 @@ START_TEST(a_server_leaves_only_if_the_classes_fit)
 }
 END_TEST
 
+/* Node 3 is an SSD, and there are only five hard disks. */
+START_TEST(a_class_needs_its_holder_of_another_kind)
+{
+    const struct departure third = {.leaves = is_on, .arg = "m3"}, second = {.leaves = is_on, .arg = "m2"};
+    struct meta_status status;
+    char *need;
+
+    with_layouts(8, 8, 1, "030405060708;", &status);
+    need = class_needs(&status, &third);
+    ck_assert_pstr_eq(need, "the class archive needs 6 hdd nodes, and only 5 would remain");
+    ck_assert_ptr_null(class_needs(&status, &second));
+    free(need);
+    status_fini(&status);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("tolerance");
@@ -224,6 +240,7 @@ int main(void)
     tcase_add_test(tc, blames_the_machine);
     tcase_add_loop_test(tc, judges_holder_groups, 0, (int)ARRAY_SIZE(holder_cases));
     tcase_add_test(tc, finds_one_crowded_group_among_all);
+    tcase_add_test(tc, a_class_needs_its_holder_of_another_kind);
     tcase_add_loop_test(tc, a_server_leaves_only_if_the_classes_fit, 0, 3);
     tcase_set_timeout(tc, 60);
     suite_add_tcase(s, tc);

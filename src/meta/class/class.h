@@ -32,10 +32,10 @@ int op_layouts(struct fsm *f, const struct cmd_layouts *cmd);
 /* Returns a layout that has as many parity fragments as @replicas or more, or NULL. */
 const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas);
 /*
- * Whether every table that may use the node @store has enough others. @others counts them by their kind, and its element DISK_ANY counts
- * all of them.
+ * Whether every table that uses or may use the node @store has enough others. @others counts them by their kind, and its element DISK_ANY
+ * counts all of them. Closed layouts are considered only with @closed_too.
  */
-bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS]);
+bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS], bool closed_too);
 void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KINDS]);
 /* The class of a file or directory, which it inherits through its home. */
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);

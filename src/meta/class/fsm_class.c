@@ -4,6 +4,7 @@
  *
  *   add or edit ──► open layout ── edit or remove ──► closed layout ── all nodes report it empty ──► removed
  */
+#include "common/wire/map_work.h"
 #include "meta/class/class_restore.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_recovery.h"
@@ -89,17 +90,18 @@ void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KI
     counts[kind] += kind != DISK_ANY;
 }
 
-bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS])
+bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS], bool closed_too)
 {
-    const struct classes *c = f->classes;
-    const enum disk_kind kind = classes_kind_of(c, store);
+    const enum disk_kind kind = classes_kind_of(f->classes, store);
+    const struct groups tables = f->classes ? fsm_groups(f) : (struct groups){0};
 
-    if (c && disk_kind_fits(kind, c->default_disks) && others[c->default_disks] < f->genesis.n)
-        return false;
-    for (uint32_t i = 0; i < layout_count(c); i++) {
-        const struct layout_shape shape = c->layouts[i].shape;
+    count_table_pass(groups_count(tables), 0);
+    FOR_EACH_GROUP(it, tables) {
+        const uint32_t disks = it.layout ? it.layout->shape.disks : tables.classes->default_disks;
 
-        if (others[disk_kind_fits(kind, shape.disks) ? shape.disks : DISK_ANY] < shape_width(shape))
+        if (others[disks] >= (it.layout ? shape_width(it.layout->shape) : f->genesis.n) || (it.layout && it.layout->closed && !closed_too))
+            continue;
+        if (disk_kind_fits(kind, disks) || map_is_voter(it.group, store))
             return false;
     }
     return others[DISK_ANY] >= f->genesis.n;

@@ -91,6 +91,30 @@ static bool reports_empty(struct meta_server *s, uint64_t store, const struct la
     return false;
 }
 
+/*
+ * A drained or replaced member need not report if k others do, because a transition would then find nothing to copy. Otherwise a lost disk
+ * could be removed only by adding another, even after the class has changed to a narrower code.
+ */
+static bool group_is_empty(struct meta_server *s, const struct layout *l, const struct map_pg *g)
+{
+    uint32_t empty = 0, given_up = 0;
+
+    for (unsigned v = 0; v < g->n; v++) {
+        const struct fsm_store *st;
+
+        if (is_vacancy(g->voters[v]))
+            continue;
+        st = fsm_store(s->fsm, g->voters[v]);
+        if (reports_empty(s, g->voters[v], l))
+            empty++;
+        else if (st && (st->state == STORE_REPLACED || st->admin == STORE_DRAIN))
+            given_up++;
+        else
+            return false;
+    }
+    return !given_up || empty >= l->shape.k;
+}
+
 /* Former holders are asked too, because a node keeps the fragments of a layout that its map no longer has. */
 static bool is_empty(struct meta_server *s, const struct layout *l)
 {
@@ -103,10 +127,8 @@ static bool is_empty(struct meta_server *s, const struct layout *l)
     }
     count_table_pass(l->n_groups, shape_width(l->shape));
     for (const struct map_pg *g = l->groups; g < l->groups + l->n_groups; g++) {
-        for (unsigned v = 0; v < g->n; v++) {
-            if (g->n_next || (!is_vacancy(g->voters[v]) && !reports_empty(s, g->voters[v], l)))
-                return false;
-        }
+        if (g->n_next || !group_is_empty(s, l, g))
+            return false;
     }
     return true;
 }

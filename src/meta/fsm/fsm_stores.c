@@ -394,7 +394,7 @@ static bool others_suffice(const struct fsm *f, const struct fsm_store *leaving)
         if (st != leaving && st->state != STORE_REPLACED && st->admin != STORE_DRAIN)
             fsm_count_kind(f, st->store, others);
     }
-    return fsm_tables_fit_without(f, leaving->store, others);
+    return fsm_tables_fit_without(f, leaving->store, others, false);
 }
 
 int op_store_admin(struct fsm *f, const struct node_admin_req *cmd)

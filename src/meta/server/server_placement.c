@@ -508,7 +508,7 @@ static bool drain_fits(struct meta_server *s, uint32_t node)
         else if (st[i].admin == STORE_IN && store_up(s, st[i].store) && !(h->flags & (STORE_FULL | STORE_NEARLY_FULL | STORE_DISK_ERROR)))
             fsm_count_kind(s->fsm, st[i].store, takers);
     }
-    return fsm_tables_fit_without(s->fsm, leaving, takers);
+    return fsm_tables_fit_without(s->fsm, leaving, takers, store_may_live(s, leaving));
 }
 
 /* A node that this leader has not heard yet may have anything. The status also asks before the term has its `lead`. */
