@@ -8,7 +8,7 @@
 #include "sim/scene.h"
 
 enum { CLIENTS = 3 };
-enum layout { SITES, ALL_CLIENTS_DISTANT, ONE_CLIENT_DISTANT };
+enum geography { SITES, ALL_CLIENTS_DISTANT, ONE_CLIENT_DISTANT };
 
 static struct scene s;
 static struct fibers observer; /* runs `tercet status`, as far away as client 0 */
@@ -79,7 +79,7 @@ static void saves_within(uint64_t ms)
     ck_assert(scene_wait(&s, &actor_new(&s.c->clients[0], save, NULL)->done, ms));
 }
 
-static void start(enum layout layout, uint64_t rtt_ms)
+static void start(enum geography layout, uint64_t rtt_ms)
 {
     const uint64_t rtt_ns = rtt_ms * NS_PER_MS;
     struct sim_node *n;
