@@ -129,7 +129,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
 
 int main(int argc, char **argv)
 {
-    static const struct model m = {"clocks", sizeof(struct state), rules, ARRAY_SIZE(rules), init, expand, NULL};
+    static const struct model m = {"clocks", sizeof(struct state), rules, ARRAY_SIZE(rules), init, expand, NULL, 0};
 
     return model_main(argc, argv, &m);
 }
