@@ -322,7 +322,8 @@ static void put_bytes_until_refused(struct actor *a)
         int r = put(a, w, 1 + sim_below(&a->rng, w->tried % 4 ? MIN(most, 4096u) : most));
 
         ck_assert(r == 0 || r == -TC_E_DQUOT);
-        most /= r ? 4 : 1;
+        if (r) /* Only the refusal of a single byte shows that the quota is full. */
+            most = most == 1 ? 0 : (most + 3) / 4;
     }
     w->done = true;
 }
