@@ -97,7 +97,7 @@ int getaddrinfo(const char *node, const char *service, const struct addrinfo *hi
 
 static struct env *env;
 static struct env_timer guard;
-static int replies, wanted;
+static uint32_t awaited; /* the number that reach() sends, which changes as soon as a server has echoed it */
 
 static void guard_fire(struct env_timer *t TC_UNUSED)
 {
@@ -110,7 +110,6 @@ static void setup(void)
     ck_assert_int_eq(os_env_new(&(struct os_env_options){.threads = 1}, &env), 0);
     guard = (struct env_timer){.fn = guard_fire};
     env_timer_set(env, &guard, env_now(env) + 30 * NS_PER_S);
-    replies = 0;
 }
 
 static void teardown(void)
@@ -134,31 +133,33 @@ static void server_msg(void *arg, uint64_t peer, struct buf *head, struct buf *p
     (void)env_send(s->port, peer, buf_ref(head), NULL);
 }
 
-static void client_msg(void *arg TC_UNUSED, uint64_t peer TC_UNUSED, struct buf *head TC_UNUSED, struct buf *payload TC_UNUSED)
+static void client_msg(void *arg TC_UNUSED, uint64_t peer TC_UNUSED, struct buf *head, struct buf *payload TC_UNUSED)
 {
-    if (++replies == wanted)
-        os_env_stop(env, 0);
+    if (head->len != sizeof awaited || memcmp(head->data, &awaited, sizeof awaited) != 0)
+        return;
+    awaited++;
+    os_env_stop(env, 0);
 }
 
 struct sender {
     struct env_timer t;
     struct net_port *port;
+    uint32_t number;
 };
 
 static void send_again(struct env_timer *t)
 {
     struct sender *s = container_of(t, struct sender, t);
 
-    (void)env_send(s->port, 0, buf_copy("hello", 5), NULL);
+    (void)env_send(s->port, 0, buf_copy(&s->number, sizeof s->number), NULL);
     env_timer_set(env, t, env_now(env) + 20 * NS_PER_MS);
 }
 
-/* Messages are sent until there is an answer. */
+/* Sends messages until one of them is answered. Late replies to an earlier call do not count, as they may be from another server. */
 static void reach(struct net_port *client)
 {
-    struct sender s = {.t = {.fn = send_again}, .port = client};
+    struct sender s = {.t = {.fn = send_again}, .port = client, .number = awaited};
 
-    wanted = replies + 1;
     env_timer_set(env, &s.t, 0);
     ck_assert_int_eq(os_env_run(env), 0);
     env_timer_cancel(env, &s.t);
@@ -289,7 +290,6 @@ END_TEST
 
 static void run_for(uint64_t ms)
 {
-    wanted = -1;
     env_timer_set(env, &guard, env_now(env) + ms * NS_PER_MS);
     ck_assert_int_eq(os_env_run(env), 1);
     env_timer_set(env, &guard, env_now(env) + 30 * NS_PER_S);
