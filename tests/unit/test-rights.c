@@ -21,6 +21,7 @@
 #include "common/wire/replication.h"
 #include "common/wire/salvage.h"
 #include "common/wire/secrets.h"
+#include "common/wire/stripes.h"
 #include "common/wire/verify.h"
 #include "common/wire/schedule.h"
 #include "common/wire/notify.h"
@@ -88,6 +89,8 @@ static const struct {
     {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
     {MSG_BACKUP, 'o'},         {MSG_BACKUP_PUT, 's'},     {MSG_BACKUP_LIST, 's'},   {MSG_BACKUP_GET, 's'},
     {MSG_EVENTS, 's'},
+    {MSG_FRAGMENT_LIST, 's'},  {MSG_FRAGMENT_PUT, 's'},   {MSG_FRAGMENT_GET, 's'},  {MSG_FRAGMENT_DROP, 's'},
+    {MSG_SPAN_ENCODE, 's'},
     {MSG_RAFT, 's'},           {MSG_RAFT_RAISED, 's'},
     {MSG_RELAY, 's'},
     {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
@@ -238,6 +241,11 @@ static const struct {
     {MSG_BACKUP_LIST, "-"},
     {MSG_BACKUP_GET, "-"},
     {MSG_EVENTS, "-"},
+    {MSG_FRAGMENT_LIST, "-"},
+    {MSG_FRAGMENT_PUT, "-"},
+    {MSG_FRAGMENT_GET, "-"},
+    {MSG_FRAGMENT_DROP, "-"},
+    {MSG_SPAN_ENCODE, "-"},
     {MSG_RAFT, "-"},
     {MSG_RAFT_RAISED, "-"},
     {MSG_RELAY, "-"},

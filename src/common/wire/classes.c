@@ -179,7 +179,7 @@ struct wire_bin classes_encode(const struct classes *c, uint64_t since, struct w
     }
     b = wire_encode(&class_map_schema, &(struct class_map){.classes = {items, c->n}, .layouts = {layouts, c->n_layouts},
                                                            .kinds = {c->kinds, c->n_kinds}, .default_disks = c->default_disks,
-                                                           .paused = c->paused});
+                                                           .paused = c->paused, .paused_at = c->paused_at});
     bytes = (struct wire_bin){memcpy(arena_take(a, b->len), b->data, b->len), b->len};
     buf_unref(b);
     wire_arena_fini(&scratch);
@@ -283,6 +283,7 @@ static int classes_take(struct classes *c, const struct class_map *msg, const st
         return -TC_E_BAD_MESSAGE;
     c->default_disks = msg->default_disks;
     c->paused = msg->paused;
+    c->paused_at = msg->paused_at;
     for (uint32_t i = 0; r == 0 && i < msg->layouts.n; i++)
         r = layout_take(c, &msg->layouts.items[i], known);
     for (uint32_t i = 0; r == 0 && i < c->n; i++)

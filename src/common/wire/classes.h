@@ -55,7 +55,8 @@ WIRE_DECLARE(node_kind, NODE_KIND)
     L(layout_table, layouts, 2, false) \
     L(node_kind, kinds, 3, false) \
     F(u32, default_disks, 4, true) \
-    F(boolean, paused, 5, false)
+    F(boolean, paused, 5, false) \
+    F(u64, paused_at, 6, false)
 WIRE_DECLARE(class_map, CLASS_MAP)
 
 struct storage_class {
@@ -78,6 +79,7 @@ struct classes {
     uint32_t n, n_layouts, n_kinds;
     uint32_t default_disks; /* the kind to which the placement table is restricted */
     bool paused;            /* A restore or an abandonment has suspended the deletion of fragments. */
+    uint64_t paused_at;     /* the map epoch at which the last pause began, or 0 */
 };
 
 static inline uint32_t shape_width(struct layout_shape s)

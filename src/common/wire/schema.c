@@ -26,6 +26,7 @@
 #include "common/wire/salvage.h"
 #include "common/wire/schedule.h"
 #include "common/wire/secrets.h"
+#include "common/wire/stripes.h"
 #include "common/wire/poll_sizes.h"
 #include "common/wire/verify.h"
 #include "common/wire/versioning.h"
@@ -268,6 +269,12 @@ WIRE_DEFINE(chunk_id, CHUNK_ID)
 WIRE_DEFINE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
 WIRE_DEFINE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
 WIRE_DEFINE(disk_kind_req, DISK_KIND_REQ)
+WIRE_DEFINE(fragment_id, FRAGMENT_ID)
+WIRE_DEFINE(fragment_req, FRAGMENT_REQ)
+WIRE_DEFINE(fragment_item, FRAGMENT_ITEM)
+WIRE_DEFINE(fragment_res, FRAGMENT_RES)
+WIRE_DEFINE(span_encode_req, SPAN_ENCODE_REQ)
+WIRE_DEFINE(span_encode_res, SPAN_ENCODE_RES)
 WIRE_DEFINE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 WIRE_DEFINE(files_cursor, FILES_CURSOR)
 WIRE_DEFINE(files_of_req, FILES_OF_REQ)
@@ -368,6 +375,11 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_BACKUP_LIST, "BACKUP_LIST", ANY(backup_list_req), ANY(backup_list_res), NULL, RIGHT_SERVERS},
     {MSG_BACKUP_GET, "BACKUP_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
     {MSG_EVENTS, "EVENTS", ANY(cmd_events), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_FRAGMENT_LIST, "FRAGMENT_LIST", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
+    {MSG_FRAGMENT_PUT, "FRAGMENT_PUT", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
+    {MSG_FRAGMENT_GET, "FRAGMENT_GET", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
+    {MSG_FRAGMENT_DROP, "FRAGMENT_DROP", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
+    {MSG_SPAN_ENCODE, "SPAN_ENCODE", ANY(span_encode_req), ANY(span_encode_res), NULL, RIGHT_SERVERS},
     {MSG_RAFT, "RAFT", NULL, NULL, NULL, RIGHT_SERVERS}, /* the raft directory has its own tables */
     {MSG_RAFT_RAISED, "RAFT_RAISED", NULL, NULL, NULL, RIGHT_SERVERS},
     {MSG_RELAY, "RELAY", ANY(relay_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
@@ -758,6 +770,13 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct reconcile_req *)body)->store;
     case MSG_DISK_KIND:
         return &((struct disk_kind_req *)body)->store;
+    case MSG_FRAGMENT_LIST:
+    case MSG_FRAGMENT_PUT:
+    case MSG_FRAGMENT_GET:
+    case MSG_FRAGMENT_DROP:
+        return &((struct fragment_req *)body)->store;
+    case MSG_SPAN_ENCODE:
+        return &((struct span_encode_req *)body)->store;
     case MSG_SCRUB:
         return &((struct scrub_req *)body)->store;
     case MSG_BACKUP_PUT:

@@ -1443,7 +1443,9 @@ WIRE_DECLARE(stall, STALL)
     F(u32, notes, 73, false) /* enum store_notes */                                            \
     F(str, device, 80, false) F(str, fast_device, 81, false) L(disk_report, disks, 82, false) /* see devices.h */ \
     F(u32, disk_kind, 83, false) /* enum disk_kind */ \
-    F(u64s, empty_layouts, 84, false) /* the closed layouts in its map of which it has no fragment (PROTOCOL 23.2) */
+    F(u64s, empty_layouts, 84, false) /* the closed layouts in its map of which it has no fragment (PROTOCOL 23.2) */ \
+    F(u64, handed_over, 85, false) /* the pause, by its epoch, in which it has handed over all former fragments (PROTOCOL 23.10) */ \
+    F(u64, fragment_bytes, 86, false) /* the part of `used` that fragments take */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {

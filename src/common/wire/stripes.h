@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests with which storage nodes write, list, read and delete the fragments of stripes (PROTOCOL 23.7). Only servers send them. */
+#pragma once
+
+#include "common/wire/schema.h"
+
+enum { /* of enum msg_type */
+    MSG_FRAGMENT_LIST = 95, /* the rows of a holder group, from the stripe that the request names */
+    MSG_FRAGMENT_PUT = 96,  /* The payload is the fragment. A copy without a payload records a placeholder. */
+    MSG_FRAGMENT_GET = 97,  /* reads the fragment from the disk, and checks it against its hash */
+    MSG_FRAGMENT_DROP = 98,
+    MSG_SPAN_ENCODE = 99,
+};
+
+/* A fragment within its holder group. */
+#define FRAGMENT_ID(F, S, L) \
+    F(u64, ino, 1, false) \
+    F(u32, span, 2, false) \
+    F(u64, number, 3, false) \
+    F(u64, hash, 4, false) \
+    F(u32, position, 5, false)
+WIRE_DECLARE(fragment_id, FRAGMENT_ID)
+
+enum fragment_flags {
+    FRAGMENT_ONE_SPAN = 1, /* LIST ends with the span that the request names. */
+    FRAGMENT_COPY = 2,     /* PUT repairs or moves a fragment of an existing stripe. */
+    FRAGMENT_CONFIRM = 4,  /* GET returns no payload. */
+};
+
+#define FRAGMENT_REQ(F, S, L) \
+    F(u64, store, 1, true) \
+    F(u64, barrier, 2, true) /* the sender's map epoch */ \
+    F(u64, began, 3, true)   /* its map epoch when the round began */ \
+    F(u64, group, 4, true) \
+    F(u64, group_epoch, 5, true) \
+    S(fragment_id, id, 6, true) \
+    F(u32, flags, 7, false) \
+    F(bin, header, 8, false) /* of the stripe, for PUT */
+WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
+
+#define FRAGMENT_ITEM(F, S, L) \
+    S(fragment_id, id, 1, true) \
+    F(bin, header, 2, false)     /* empty if the node has lost it */ \
+    F(boolean, intact, 3, false) /* It is neither a placeholder nor known to be corrupt. */
+WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
+
+/* Only LIST uses these fields. */
+#define FRAGMENT_RES(F, S, L) \
+    L(fragment_item, items, 1, false) /* in key order; a page has all of the node's rows of each of its stripes */ \
+    F(boolean, more, 2, false)        /* Further rows may follow the last item. */ \
+    F(boolean, gap, 3, false)         /* The node may lack rows that it should have (PROTOCOL 23.8). */ \
+    F(u32, space, 4, false)           /* enum holder_space */
+WIRE_DECLARE(fragment_res, FRAGMENT_RES)
+
+enum holder_space {
+    HOLDER_SPACIOUS,
+    HOLDER_TIGHT, /* The node takes only stripes that save space. */
+    HOLDER_FULL,
+};
+
+/* Asks for a round of the encoder that begins after the request has arrived. The reply follows that round, and has its status. */
+#define SPAN_ENCODE_REQ(F, S, L) \
+    F(u64, store, 1, true) \
+    F(u64, barrier, 2, true) \
+    F(u64, ino, 3, true) \
+    F(u32, span, 4, false) \
+    F(u64, class_id, 5, false)
+WIRE_DECLARE(span_encode_req, SPAN_ENCODE_REQ)
+
+#define SPAN_ENCODE_RES(F, S, L) \
+    F(u64, idle_in_s, 1, false) /* when more of the span's data will be idle; 0 if none is waiting for that */
+WIRE_DECLARE(span_encode_res, SPAN_ENCODE_RES)
