@@ -169,6 +169,31 @@
     X(BOTH_QUORUMS, "6.9: a write needs each set's own write quorum (off: that of C1 in both)") \
     X(OWN_POSITION, "23.3: a holder keeps its position in a transition (off: it may take another)") \
     X(ADOPT_TABLES, "23.6: a restore takes classes and layouts from the nodes' map (off: it keeps its own)") \
+    X(SETTLED, "23.7: a version is first striped when a write quorum of each set has it (off: when any replica has)") \
+    X(STRIPE_VERIFY, "23.7: new and rebuilt fragments are checked before they are stored (off: they are not)") \
+    X(FRAGMENT_DURABLE, "23.7: a holder acknowledges a fragment after the sync (off: before)") \
+    X(ALL_FRAGMENTS, "23.7: a stripe is complete when all its holders have confirmed it (off: when k have)") \
+    X(HOLDER_EPOCH, "23.7: a holder answers only under the epoch of the request (off: under any)") \
+    X(READ_FIRST, "23.7: a fragment is confirmed by reading it (off: by its row)") \
+    X(COMPLETE_COPY, "23.8: a new holder lists k members and copies every stripe (off: it skips what it cannot get)") \
+    X(ROW_STAYS, "23.8: a new holder records a placeholder for a fragment that it cannot rebuild (off: nothing)") \
+    X(HOLDER_GAP, "23.8: a holder that may lack rows says so, and lists the others (off: it does neither)") \
+    X(POSITION_KEY, "23.8: a fragment counts only at its own position (off: at any)") \
+    X(MOVE_FIRST, "23.8: a former holder waits until the group is stable without it (off: it deletes as soon as it is leaving)") \
+    X(ASK_SUCCESSOR, "23.8: a former holder deletes a fragment when its successor has confirmed it (off: without asking)") \
+    X(EVERY_BLOCK, "23.9: a stripe is dropped when all its blocks are replaced or dead (off: when one is)") \
+    X(REPLACE_FIRST, "23.9: only a complete stripe replaces a block (off: a planned one does)") \
+    X(HIGHER_WINS, "23.9: only a stripe with a higher ID replaces a block (off: one in the target layout does)") \
+    X(ALL_REPLICAS, "23.9: a version is dead when all replicas give the same other answer (off: when one does)") \
+    X(OWN_GENERATION, "23.9: replicas are asked about a version's own generation (off: about the newest)") \
+    X(STABLE_GROUP, "23.9: no version is found dead in a transition (off: the answers of C1 suffice)") \
+    X(LIST_FIRST, "23.9: stripes are listed before the replicas are asked (off: afterwards)") \
+    X(DEAD_INODE, "23.9: only the trim of a dead inode that no snapshot sees deletes fragments (off: every trim does)") \
+    X(STRIPE_PAUSE, "23.10: no fragment of a live inode is deleted in a pause (off: the pause is ignored)") \
+    X(PAUSE_FENCE, "23.10: deletions that were decided before the last pause are refused (off: only during it)") \
+    X(RESUME_ALL, "23.10: a pause ends after the former holders have handed over their fragments (off: at once)") \
+    X(STAYS_EMPTY, "23.10: a closed layout accepts no new stripe (off: it does)") \
+    X(ALL_EMPTY, "23.10: a layout is reported empty only without rows and gaps (off: as soon as it is closed)") \
     X(EVERYONE_COPIES, "6.9: when the quorums change, every member of C2 copies (off: only new replicas)") \
     X(FRESH_REPLIES, "6.9: replies to a read do not count under other quorums (off: they do)") \
     X(FRESH_SIZES, "6.9: size recovery asks again for a group that has changed (off: earlier replies count)") \

@@ -16,6 +16,7 @@
 #include "common/env/vfs_tree.h"
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
+#include "storage/stripes/stripes.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
 #define GIVING_MIN 2 /* peers have deadlines */
@@ -522,6 +523,7 @@ static int open_all(struct storage_server *s)
     refill_open(s);
     backups_open(s);
     log_receiver_open(s);
+    stripes_open(s);
     r = recovery_open(s);
     return r < 0 ? r : leader_open(s);
 }
@@ -570,6 +572,7 @@ void storage_server_close(struct storage_server *s)
         return;
     s->closing = true;
     fibers_fini(&s->fibers);
+    stripes_close(s);
     refill_close(s);
     scrub_close(s);
     backups_close(s);

@@ -31,6 +31,7 @@ struct storage_config {
     void *kv_arg;
     struct journal_options journal;
     bool audit;              /* Tests only: assert a chunk's invariants after every record. */
+    bool tiny_stripes;       /* Tests only: any amount of data is striped, in fragments as small as one block. */
     uint32_t files_max;      /* chunk files kept open; 0: the default */
     bool mounted;            /* @dir is itself where a disk is mounted */
     bool system_disk;        /* @dir is on the filesystem of / */

@@ -37,6 +37,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/disk_kind.h"
 #include "common/wire/salvage.h"
+#include "common/wire/stripes.h"
 #include "common/wire/map.h"
 #include "common/wire/recovery.h"
 #include "common/wire/verify.h"
@@ -96,6 +97,8 @@ struct request {
         struct secrets_req secrets;
         struct digests_req digests;
         struct disk_kind_req disk_kind;
+        struct fragment_req fragment;
+        struct span_encode_req span_encode;
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
         struct accept_chunks_req accept_chunks;
@@ -241,6 +244,7 @@ struct storage_server {
     struct recovery *recovery;
     struct fibers fibers; /* Closing abandons them where they wait. */
     struct scrub *scrub;
+    struct stripes *stripes;
     struct refill *refill; /* NULL: the index had no gaps when it was opened */
     struct backups *backups;
     struct log_receiver *log_receiver;

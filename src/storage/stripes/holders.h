@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Asks the members of a holder group, including this node, from a fiber. The encoder and all kinds of fragment repair are written on these
+ * calls. Results belong to the fiber. A member answers only while it has exactly the group's epoch, and STALE_EPOCH otherwise.
+ */
+#pragma once
+
+#include "storage/chunks/fragment_store.h"
+#include "storage/stripes/stripe_codec.h"
+#include "storage/stripes/stripes.h"
+
+enum { HOLDERS_MAX = 2 * STRIPE_WIDTH_MAX };
+
+struct holder {
+    uint64_t store;
+    uint8_t position;
+    bool in_c1;
+    /* These are set by holders_list(). A member that has failed is not asked again. */
+    int status;
+    bool gap;
+    uint8_t space; /* enum holder_space */
+};
+
+/* A holder group as it was when a round began. */
+struct holder_group {
+    struct fiber *f;
+    struct storage_server *s;
+    uint64_t id, epoch;
+    uint64_t began; /* the map epoch */
+    struct layout_shape shape;
+    bool closed, moving, paused;
+    uint32_t n;
+    struct holder of[HOLDERS_MAX]; /* C1 in the order of the positions, and then the nodes that are only in C2 */
+};
+
+/* Returns NULL if the map has no such group. This does not wait. */
+struct holder_group *holder_group_new(struct fiber *f, struct storage_server *s, uint64_t id);
+/* Whether the node's map still has the group at that epoch. */
+bool holder_group_current(const struct holder_group *g);
+
+/* A stripe for which some member has a row. */
+struct listed_stripe {
+    struct holder_group *group;
+    struct fragment_key key;     /* with position 0 */
+    struct stripe_header header; /* k is 0 if no member has a valid one. */
+    uint8_t rows[HOLDERS_MAX];   /* For each member, bit p says that it has a row for position p ... */
+    uint8_t intact[HOLDERS_MAX]; /* ... and that it takes this fragment for intact. */
+};
+
+struct stripe_page {
+    struct listed_stripe *items; /* in key order */
+    uint32_t n;
+    bool more;
+};
+
+/*
+ * Lists the next stripes of all members, from *@cursor on, and advances that. A zeroed cursor is the beginning of the group. The caller
+ * decides from their `status` whether enough members have answered. Errors: STALE_EPOCH and CANCELLED.
+ */
+TC_MUST_CHECK int holders_list(struct holder_group *g, struct fragment_key *cursor, bool one_span, struct stripe_page *ret);
+
+struct holder_call {
+    uint64_t store;
+    uint16_t type;  /* MSG_FRAGMENT_x */
+    uint32_t flags; /* enum fragment_flags */
+    struct fragment_key key;
+    struct slice header; /* for PUT */
+    struct buf *data;    /* the payload of a PUT, or the result of a GET */
+    int status;
+    struct fragment_res res;
+};
+
+/* Makes @n calls at once, and waits for all of them. Returns the first error among their statuses. */
+int holders_call(const struct holder_group *g, struct holder_call *calls, uint32_t n);
+
+/*
+ * These read enough fragments of a stripe with a header from the members that have listed them, and decode on a worker thread. The caller
+ * has a turn. NODATA means that every such member was tried, and that too many fragments are corrupt or gone. Other errors prove nothing.
+ */
+TC_MUST_CHECK int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **ret_data);
+TC_MUST_CHECK int holders_fetch_blocks(const struct listed_stripe *st, const uint8_t **blocks, uint64_t *sums); /* as stripe_decode() */
+/* Returns an empty set that belongs to the fiber. */
+struct fragment_set *fragment_set_new(struct fiber *f);
+
+/* ---- stripes.c ---- */
+
+/* Waits until memory and the pacer allow work on one more stripe. The turn lasts until the fiber releases it, and must not be nested. */
+TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
+/* Runs @fn on a worker thread, and waits for it. */
+void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
+
+/* ---- holder.c ---- */
+
+/* Serves a request of this node or another. *@data is the payload of a PUT, or receives that of a GET. */
+TC_MUST_CHECK int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const struct fragment_req *req, struct buf **data,
+                               struct fragment_res *res);
+/* Whether the pause forbids deleting fragments of live inodes on evidence from a round that began at the map epoch @began. */
+bool holder_paused(const struct storage_server *s, uint64_t began);
+
+static inline struct fragment_id fragment_id_of(const struct fragment_key *key)
+{
+    return (struct fragment_id){key->ino, key->span, key->stripe.number, key->stripe.hash, key->position};
+}
+
+static inline struct fragment_key fragment_key_of(uint64_t group, const struct fragment_id *id)
+{
+    return (struct fragment_key){group, id->ino, {id->number, id->hash}, id->span, (uint8_t)MIN(id->position, (uint32_t)UINT8_MAX)};
+}

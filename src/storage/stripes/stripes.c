@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The lifetime of a node's work on stripes, and the turns that limit its memory and its speed. */
+#include "storage/stripes/holders.h"
+
+#define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
+#define TURNS_MAX UINT64_C(4)
+
+struct stripe_turn {
+    struct stripe_turn *prev, *next;
+    struct storage_server *s;
+    struct fiber *f;
+    uint64_t began;
+    bool granted;
+};
+
+static void grant_turns(struct storage_server *s)
+{
+    const uint64_t paced = pace_window(&s->pace, env_now(s->env)) / (SPAN_CHUNKS / 2 * PACE_ONE);
+    const uint64_t affordable = MIN(s->cfg.memory.reads / TURN_BYTES, TURNS_MAX);
+    uint64_t left = MIN(paced, affordable);
+
+    left += !left;
+    for (struct stripe_turn *t = s->stripes->turns; t && left; t = t->next, left--) {
+        if (!t->granted && t->f)
+            fiber_wake_soon(t->f);
+        t->granted = true;
+    }
+}
+
+static void turn_end(void *object)
+{
+    struct stripe_turn *t = object;
+    struct storage_server *s = t->s;
+
+    DL_DELETE(s->stripes->turns, t);
+    if (!s->closing) {
+        const uint64_t now = env_now(s->env);
+
+        if (t->began) {
+            pace_copied(&s->pace, now);
+            s->stripes->paused_until = now + pace_pause(&s->pace, now, MIN(now - t->began, NS_PER_S));
+        }
+        grant_turns(s);
+    }
+    free(t);
+}
+
+int stripe_turn(struct fiber *f, struct storage_server *s)
+{
+    struct stripe_turn *t = fiber_hold(f, turn_end, tc_calloc(1, sizeof(*t)));
+
+    t->s = s;
+    DL_APPEND(s->stripes->turns, t);
+    grant_turns(s);
+    t->f = f;
+    while (!t->granted && !fiber_cancelled(f))
+        fiber_wait(f);
+    t->f = NULL;
+    if (fiber_sleep_until(f, s->stripes->paused_until) < 0)
+        return -TC_E_CANCELLED;
+    t->began = env_now(s->env);
+    pace_copied(&s->pace, t->began);
+    return 0;
+}
+
+void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg)
+{
+    s->busy++;
+    fiber_run_job(f, &s->stripes->queue, fn, arg);
+    s->busy--;
+}
+
+void stripes_open(struct storage_server *s)
+{
+    s->stripes = tc_calloc(1, sizeof(*s->stripes));
+    env_queue_init(s->env, &s->stripes->queue, false);
+}
+
+void stripes_close(struct storage_server *s)
+{
+    if (!s->stripes)
+        return;
+    free(TAKE(s->stripes));
+}
