@@ -113,7 +113,7 @@ STATUS_DECLARE(status_node_disk, STATUS_NODE_DISK)
     F(OPTIONAL, list, disks, status_node_disk) F(OPTIONAL, text, kind) F(OPTIONAL, u64, holder_groups) \
     F(ALWAYS, state, admin, admin_state) F(ALWAYS, u64, pgs) F(ALWAYS, u64, leaving) F(ALWAYS, u64, coming) F(ALWAYS, u64, share) \
     F(OPTIONAL, object, drain, status_drain) F(ALWAYS, flag, reached) F(ALWAYS, u64, mute_to) F(OPTIONAL, u64, kept_chunks) \
-    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded)
+    F(OPTIONAL, u64, usable) F(OPTIONAL, flag, crowded) F(OPTIONAL, u64, fragment_bytes)
 STATUS_DECLARE(status_node, STATUS_NODE)
 
 /* ---- placement and capacity ---- */
@@ -370,6 +370,7 @@ STATUS_DECLARE(status_storage_stats, STATUS_STORAGE_STATS)
     F(ALWAYS, u32, node) F(ALWAYS, hex, store) F(ALWAYS, u64, start) F(ALWAYS, u64, map_epoch) F(ALWAYS, flag, registered) \
     F(ALWAYS, u64, chunks) F(ALWAYS, u64, used) F(ALWAYS, u64, total) F(ALWAYS, u64, free) F(ALWAYS, u64, pending) F(ALWAYS, u64, behind) \
     F(ALWAYS, u64, corrupt) F(ALWAYS, u64, unreadable) F(ALWAYS, u64, writes) F(ALWAYS, u64, reads) F(ALWAYS, u64, requests) \
+    F(OPTIONAL, u64, fragments) F(OPTIONAL, u64, fragment_bytes) \
     F(ALWAYS, flag, disk_error) F(OPTIONAL, object, loop, status_loop) F(OPTIONAL, object, stats, status_storage_stats)
 STATUS_DECLARE(node_status, NODE_STATUS, STATUS_DOCUMENT)
 

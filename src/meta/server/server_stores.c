@@ -298,6 +298,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     h->free = req->free;
     h->room = req->fast_room ? MIN(req->free, req->fast_room) : req->free;
     h->used = req->used;
+    h->fragment_bytes = MIN(req->fragment_bytes, req->used);
     h->chunks = req->chunks;
     h->behind = req->behind;
     h->behind_groups = MIN(req->behind_groups, req->behind);

@@ -140,6 +140,7 @@ static void add_health(struct meta_server *s, const struct fsm_store *st, const 
     n->capacity = h->capacity;
     n->free = h->free;
     n->used = h->used;
+    n->fragment_bytes = h->fragment_bytes;
     n->chunks = h->chunks;
     n->behind = h->behind;
     n->behind_groups = h->behind_groups;
