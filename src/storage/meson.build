@@ -78,6 +78,8 @@ storage_lib = static_library('tc_storage', files(
   'server/server_space.c',
   'server/server_survey.c',
   'server/server_metrics.c',
+  'stripes/stripe_codec.c',
+  'stripes/stripe_format.c',
   'stripes/stripes.c',
 ), dependencies: [common_dep, status_dep, isal_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])

@@ -26,3 +26,8 @@ uint64_t block_sum(const void *block)
 {
     return sum(block, BLOCK_SIZE);
 }
+
+uint64_t bytes_sum(const void *data, size_t len)
+{
+    return sum(data, len);
+}

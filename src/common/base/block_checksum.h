@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 uint64_t block_sum(const void *block); /* @block has BLOCK_SIZE bytes. */
+uint64_t bytes_sum(const void *data, size_t len);

@@ -37,6 +37,9 @@ struct stripe_header {
     uint64_t hash;                       /* of those bytes; the second half of the stripe's ID */
 };
 
+/* Returns whether k and m are a valid code, and n_blocks is between one block and k chunks. */
+bool stripe_size_valid(const struct stripe_header *h);
+uint32_t stripe_fragment_bytes(uint32_t k, uint32_t n_blocks);
 uint64_t fragment_hash(const void *data, uint32_t len);
 /* Encodes @h and its strictly ascending @versions into @out, and sets h->bytes and h->hash. */
 void stripe_header_encode(struct stripe_header *h, const struct block_version *versions, uint8_t out[STRIPE_HEADER_MAX]);
