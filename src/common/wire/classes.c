@@ -179,7 +179,8 @@ struct wire_bin classes_encode(const struct classes *c, uint64_t since, struct w
     }
     b = wire_encode(&class_map_schema, &(struct class_map){.classes = {items, c->n}, .layouts = {layouts, c->n_layouts},
                                                            .kinds = {c->kinds, c->n_kinds}, .default_disks = c->default_disks,
-                                                           .paused = c->paused, .paused_at = c->paused_at});
+                                                           .paused = c->paused, .paused_at = c->paused_at,
+                                                           .last_command = c->last_command});
     bytes = (struct wire_bin){memcpy(arena_take(a, b->len), b->data, b->len), b->len};
     buf_unref(b);
     wire_arena_fini(&scratch);
@@ -284,6 +285,7 @@ static int classes_take(struct classes *c, const struct class_map *msg, const st
     c->default_disks = msg->default_disks;
     c->paused = msg->paused;
     c->paused_at = msg->paused_at;
+    c->last_command = msg->last_command;
     for (uint32_t i = 0; r == 0 && i < msg->layouts.n; i++)
         r = layout_take(c, &msg->layouts.items[i], known);
     for (uint32_t i = 0; r == 0 && i < c->n; i++)

@@ -56,7 +56,8 @@ WIRE_DECLARE(node_kind, NODE_KIND)
     L(node_kind, kinds, 3, false) \
     F(u32, default_disks, 4, true) \
     F(boolean, paused, 5, false) \
-    F(u64, paused_at, 6, false)
+    F(u64, paused_at, 6, false) \
+    F(u64, last_command, 7, false)
 WIRE_DECLARE(class_map, CLASS_MAP)
 
 struct storage_class {
@@ -80,6 +81,7 @@ struct classes {
     uint32_t default_disks; /* the kind to which the placement table is restricted */
     bool paused;            /* A restore or an abandonment has suspended the deletion of fragments. */
     uint64_t paused_at;     /* the map epoch at which the last pause began, or 0 */
+    uint64_t last_command;  /* the map epoch of the last class command, which makes the nodes walk their data (PROTOCOL 23.13) */
 };
 
 static inline uint32_t shape_width(struct layout_shape s)

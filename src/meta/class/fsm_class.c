@@ -252,7 +252,7 @@ static int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
     return 0;
 }
 
-int op_class(struct fsm *f, const struct cmd_class *cmd)
+static int class_apply(struct fsm *f, const struct cmd_class *cmd)
 {
     const uint64_t id = class_number(f, cmd->req.name);
     const int r = fsm_level(f) < LEVEL_BOUNDED ? -TC_E_VERSION : fsm_class_check(f, &cmd->req);
@@ -266,6 +266,18 @@ int op_class(struct fsm *f, const struct cmd_class *cmd)
     if (cmd->req.op == CLASS_REMOVE)
         return class_remove(f, id, class_number(f, cmd->req.into));
     return class_define(f, id, cmd, r > 0);
+}
+
+int op_class(struct fsm *f, const struct cmd_class *cmd)
+{
+    const int r = class_apply(f, cmd);
+
+    if (r == 0 && f->classes) {
+        struct classes *c = classes_change(f);
+
+        c->last_command = f->map_epoch;
+    }
+    return r;
 }
 
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
