@@ -80,6 +80,8 @@ storage_lib = static_library('tc_storage', files(
   'server/server_metrics.c',
   'stripes/stripe_codec.c',
   'stripes/stripe_format.c',
+  'stripes/fragment_repair.c',
+  'stripes/fragment_repair_group.c',
   'stripes/stripes.c',
 ), dependencies: [common_dep, status_dep, isal_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])

@@ -22,7 +22,6 @@
 #include "common/base/work.h"
 #include "common/store/space_reserve.h"
 #include "common/wire/map_work.h"
-#include "common/wire/narrowed_sets.h"
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 #include "storage/server/server_space.h"
@@ -212,27 +211,9 @@ static void look_for_endangered(struct recovery *r)
     r->look_cursor = i < r->n_pgs ? i : 0;
 }
 
-/*
- * A node stops copying new groups before that could cost trash or scheduled snapshots (PROTOCOL 6.13). Without any, it stops when it is
- * nearly full, or the failure of one server could fill the others and so stop all writes, but continues for a disk that was replaced, whose
- * data has nowhere else to go. It never stops for a group that accepts no writes until it has grown. For a narrowed group the leader
- * decides (PROTOCOL 6.11).
- */
 bool recovery_spares_space(const struct recovery *r, uint64_t pg, enum group_work kind, uint64_t in_flight)
 {
-    const struct map_pg *g = &r->s->map->pgs[pg];
-    struct chunk_store_stats st;
-
-    if (kind != WORK_BACKFILL || map_is_c1(g, r->s->id.store) || g->n < g->quorums.w || replication_narrowed(g->quorums))
-        return false;
-    chunk_store_stats(r->s->cs, &st);
-    if (node_space_spares_retained(r->s, &st, in_flight))
-        return true;
-    for (unsigned v = 0; v < g->n; v++) {
-        if (!map_store_there(r->s->map, g->voters[v]))
-            return false;
-    }
-    return st.free < st.total / NEARLY_FULL_DIVISOR;
+    return kind == WORK_BACKFILL && node_space_stops_copy(r->s, &r->s->map->pgs[pg], in_flight);
 }
 
 /* Starts the groups of this priority that are ready. Returns false if some may have to wait for a place. */

@@ -12,6 +12,7 @@
 #include "storage/server/server_space.h"
 
 #include "common/store/space_marks.h"
+#include "common/wire/narrowed_sets.h"
 
 #define WAITING_NS (2 * NS_PER_S)   /* A refused write counts as waiting for this long, within which its client repeats it. */
 #define RETURNING_NS (2 * NS_PER_S) /* Former replicas get this long to make way for it first. */
@@ -180,6 +181,28 @@ void node_space_on_beat(struct storage_server *s, const struct store_beat_res *r
 bool node_space_spares_retained(const struct storage_server *s, const struct chunk_store_stats *st, uint64_t in_flight)
 {
     return s->space->retains && st->free < store_copies_stop_at(st->total) + (in_flight * s->space->sharing);
+}
+
+/*
+ * A node stops copying new groups before that could cost trash or scheduled snapshots (PROTOCOL 6.13). Without any, it stops when it is
+ * nearly full, or the failure of one server could fill the others and so stop all writes, but continues for a disk that was replaced, whose
+ * data has nowhere else to go. It never stops for a group that accepts no writes until it has grown. For a narrowed group the leader
+ * decides (PROTOCOL 6.11).
+ */
+bool node_space_stops_copy(const struct storage_server *s, const struct map_pg *g, uint64_t in_flight)
+{
+    struct chunk_store_stats st;
+
+    if (map_is_c1(g, s->id.store) || g->n < g->quorums.w || replication_narrowed(g->quorums))
+        return false;
+    chunk_store_stats(s->cs, &st);
+    if (node_space_spares_retained(s, &st, in_flight))
+        return true;
+    for (unsigned v = 0; v < g->n; v++) {
+        if (!map_store_there(s->map, g->voters[v]))
+            return false;
+    }
+    return st.free < st.total / NEARLY_FULL_DIVISOR;
 }
 
 void node_space_open(struct storage_server *s)

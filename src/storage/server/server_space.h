@@ -16,6 +16,8 @@ void node_space_beat(struct storage_server *s, const struct chunk_store_stats *s
 void node_space_on_beat(struct storage_server *s, const struct store_beat_res *res);
 /* Whether the cluster's own copies must wait for the sake of the trash or of scheduled snapshots, given the bytes already @in_flight. */
 bool node_space_spares_retained(const struct storage_server *s, const struct chunk_store_stats *st, uint64_t in_flight);
+/* Whether this node must wait for space before it copies more of @g, which may be a holder group. */
+bool node_space_stops_copy(const struct storage_server *s, const struct map_pg *g, uint64_t in_flight);
 
 /* ---- backup_space.c (PROTOCOL 17.9) ---- */
 

@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Which of this node's holder groups need work, and when (PROTOCOL 23.8). fragment_repair_group.c does that work.
+ *
+ * The node records the groups in which it is *complete*, which means that it has a row for every complete stripe at its position. Being
+ * complete makes a new holder ready, and not being so gives a member of C1 a gap. Each entry names the epoch for which it is true, so the
+ * record is saved in the background: an outdated or lost one can only cause a needless gap.
+ */
+#include "storage/stripes/fragment_repair.h"
+
+#include "common/base/le.h"
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
+
+#define SCAN_EVERY_NS (200 * NS_PER_MS)
+#define SAVE_EVERY_NS (500 * NS_PER_MS)
+#define RETRY_NS (250 * NS_PER_MS)
+#define SILENT_NS (30 * NS_PER_S)
+#define RETRY_SPACING_NS (200 * NS_PER_MS) /* for each unrepaired fragment, whose every attempt reads a whole stripe */
+
+enum {
+    WORKERS_MAX = 16,     /* Each holds a page of every member's listing. The turns limit how many of them copy. */
+    DOUBLINGS_MAX = 6,    /* of the delay between attempts */
+    PERSISTENT = 4,       /* failures in a row */
+    EPOCHS_TO_RETURN = 3, /* A node leaves a position, its successor is abandoned, and the node fills the vacancy. */
+    RECORD_VERSION = 1,
+    RECORD_HEAD = 24,
+    RECORD_ENTRY = 17,
+};
+
+/* Gaps come first, because other nodes wait for them. Groups that keep failing come last, so that they cannot starve the others. */
+enum urgency { URGENCY_GAP, URGENCY_ENDANGERED, URGENCY_MOVE, URGENCY_OTHER, URGENCIES };
+
+struct membership {
+    uint64_t group, epoch;
+    uint64_t retry_at, gap_closed_at;
+    struct fragment_key confirmed; /* as in struct group_pass */
+    uint32_t damaged, unrepaired;  /* as in struct fragment_totals */
+    uint8_t position, failures;
+    bool in_c1, complete, running;
+    bool uncounted; /* It may have more corrupt fragments or placeholders than `damaged`. */
+    bool noted;     /* One of them has been reported since the last count began. */
+};
+
+struct fragment_repair {
+    struct storage_server *s;
+    struct membership *groups; /* ascending; every map replaces the array */
+    uint32_t n, workers;
+    uint32_t cursors[URGENCIES];
+    unsigned scan_from; /* enum urgency: nothing more urgent was due at the last scan */
+    bool idle;          /* No group needs work. */
+    uint64_t losses;    /* the value of fragment_losses() for which the groups are complete */
+    uint64_t scan_at, save_at;
+    struct fragment_totals totals; /* only `due`, `done`, `found` and `repaired` */
+    struct durable file;
+    struct buf *saving;
+    bool unsaved;
+};
+
+static uint32_t place_of(const struct fragment_repair *r, uint64_t group)
+{
+    return LOWER_BOUND(i, r->n, r->groups[i].group < group);
+}
+
+static struct membership *find(const struct fragment_repair *r, uint64_t group)
+{
+    const uint32_t at = r ? place_of(r, group) : 0;
+
+    return r && at < r->n && r->groups[at].group == group ? &r->groups[at] : NULL;
+}
+
+static bool is_complete(const struct fragment_repair *r, const struct membership *m)
+{
+    return (m->complete && r->losses == fragment_losses(r->s->cs)) || (m->in_c1 && !TC_RULE(HOLDER_GAP));
+}
+
+bool holder_has_gap(const struct storage_server *s, uint64_t group)
+{
+    const struct membership *m = find(s->stripes->repair, group);
+
+    return m && m->in_c1 && !is_complete(s->stripes->repair, m);
+}
+
+bool holder_is_ready(const struct storage_server *s, uint64_t group)
+{
+    const struct membership *m = find(s->stripes->repair, group);
+
+    return m && !m->in_c1 && is_complete(s->stripes->repair, m);
+}
+
+bool holder_had_gap(const struct storage_server *s, uint64_t layout, uint64_t since)
+{
+    const struct fragment_repair *r = s->stripes->repair;
+
+    count_table_pass(MIN(r->n, (uint32_t)LAYOUT_GROUPS_MAX), 0);
+    for (uint32_t i = place_of(r, group_id(layout, 0)); i < r->n && group_layout(r->groups[i].group) == layout; i++) {
+        if (r->groups[i].in_c1 && (!is_complete(r, &r->groups[i]) || r->groups[i].gap_closed_at >= since))
+            return true;
+    }
+    return false;
+}
+
+void fragment_repair_note(struct storage_server *s, uint64_t group)
+{
+    struct membership *m = find(s->stripes->repair, group);
+
+    if (!m)
+        return;
+    m->uncounted = m->noted = true;
+    s->stripes->repair->idle = false;
+}
+
+struct fragment_totals fragment_repair_totals(const struct storage_server *s)
+{
+    const struct fragment_repair *r = s->stripes->repair;
+    struct fragment_totals t = r->totals;
+
+    count_table_pass(r->idle ? 0 : r->n, 0);
+    for (uint32_t i = 0; !r->idle && i < r->n; i++) {
+        t.groups += !is_complete(r, &r->groups[i]);
+        t.damaged += MAX(r->groups[i].damaged, (uint32_t)r->groups[i].noted);
+        t.unrepaired += r->groups[i].unrepaired;
+    }
+    return t;
+}
+
+/* ---- the record ---- */
+
+static void load(struct fragment_repair *r)
+{
+    struct buf *b = NULL;
+
+    if (durable_load(&r->file, &b) == 0 && b->len >= RECORD_HEAD && get64(b->data) == RECORD_VERSION &&
+        get64(b->data + 8) == r->s->id.store) {
+        r->losses = get64(b->data + 16);
+        r->groups = tc_calloc(b->len / RECORD_ENTRY, sizeof(*r->groups));
+        for (uint32_t at = RECORD_HEAD; at + RECORD_ENTRY <= b->len; at += RECORD_ENTRY)
+            r->groups[r->n++] = (struct membership){.group = get64(b->data + at), .epoch = get64(b->data + at + 8),
+                                                    .position = b->data[at + 16], .complete = true, .uncounted = true};
+    }
+    buf_unref(b);
+}
+
+static void save_run(void *repair)
+{
+    struct fragment_repair *r = repair;
+
+    if (durable_save(&r->file, slice_of(r->saving->data, r->saving->len)) < 0)
+        LOG_WARN("storage", "cannot save the list of holder groups; they may be checked again after a restart", "node=%u", r->s->cfg.node);
+}
+
+static int save(struct fiber *f, void *repair)
+{
+    struct fragment_repair *r = repair;
+    struct buf *b = buf_new(RECORD_HEAD + r->n * RECORD_ENTRY);
+
+    put64(b->data, RECORD_VERSION);
+    put64(b->data + 8, r->s->id.store);
+    put64(b->data + 16, r->losses);
+    b->len = RECORD_HEAD;
+    count_table_pass(r->n, 0);
+    for (uint32_t i = 0; i < r->n; i++) {
+        put64(b->data + b->len, r->groups[i].group);
+        put64(b->data + b->len + 8, r->groups[i].epoch);
+        b->data[b->len + 16] = r->groups[i].position;
+        b->len += r->groups[i].complete ? RECORD_ENTRY : 0;
+    }
+    r->saving = fiber_own_buf(f, b);
+    r->unsaved = false;
+    r->s->busy++;
+    fiber_run_job(f, &r->s->jobs, save_run, r);
+    r->s->busy--;
+    r->saving = NULL;
+    r->save_at = env_now(f->env) + SAVE_EVERY_NS;
+    return 0;
+}
+
+/* ---- following the map ---- */
+
+/* Returns what this node is to a group that has it in either set. */
+static struct membership membership_in(const struct fragment_repair *r, const struct group_iter *it, uint64_t losses)
+{
+    const struct map_pg *g = it->group;
+    const struct membership *old = find(r, it->id);
+    /* Unless the layout has seen a restore or an abandonment, every member has been there from the start or has copied. */
+    const bool orderly = r->s->map->classes->paused_at < it->layout->id;
+    struct membership m = {.group = it->id, .epoch = g->epoch, .in_c1 = map_is_c1(g, r->s->id.store), .uncounted = true};
+
+    while ((m.in_c1 ? g->voters : g->next)[m.position] != r->s->id.store)
+        m.position++;
+    if (old && old->position == m.position && r->losses == losses) {
+        const bool in_c1 = m.in_c1;
+
+        m = *old;
+        m.in_c1 = in_c1;
+        if (m.epoch != g->epoch) {
+            m.complete = m.complete && in_c1 && (orderly || (g->epoch - m.epoch) % MAP_LEAP < EPOCHS_TO_RETURN);
+            m.epoch = g->epoch;
+            m.confirmed = (struct fragment_key){0};
+            m.uncounted = m.uncounted || m.running;
+            m.running = false;
+            m.retry_at = m.failures = 0;
+        }
+    }
+    m.complete = m.complete || (m.in_c1 && orderly && !losses);
+    return m;
+}
+
+void fragment_repair_map_changed(struct storage_server *s)
+{
+    struct fragment_repair *r = s->stripes->repair;
+    const uint32_t total = groups_count((struct groups){.classes = s->map->classes});
+    const uint64_t losses = fragment_losses(s->cs);
+    struct membership *groups = total ? tc_malloc(total * sizeof(*groups)) : NULL;
+    uint32_t n = 0;
+
+    count_table_pass(total, 3);
+    FOR_EACH_HOLDER_GROUP(it, s->map->classes) {
+        if (!map_is_voter(it.group, s->id.store))
+            continue;
+        ASSERT(n < total);
+        groups[n] = membership_in(r, &it, losses);
+        r->unsaved = r->unsaved || n >= r->n || r->groups[n].group != it.id || r->groups[n].epoch != it.group->epoch;
+        n++;
+    }
+    r->unsaved = r->unsaved || n != r->n;
+    free(r->groups);
+    r->groups = groups;
+    r->n = n;
+    r->losses = losses;
+    r->idle = !n;
+}
+
+/* ---- an attempt ---- */
+
+struct attempt {
+    struct fragment_repair *r;
+    struct group_pass pass;
+    uint64_t losses;
+};
+
+/* Returns the attempt's group, which is valid until the next wait, or NULL if a new epoch or a loss of rows has made the attempt void. */
+static struct membership *subject(const struct attempt *a)
+{
+    struct membership *m = find(a->r, a->pass.g->id);
+
+    return m && m->epoch == a->pass.g->epoch && a->losses == a->r->losses ? m : NULL;
+}
+
+/* A first attempt does without the members that have recently timed out. Otherwise every group would wait for the same dead node. */
+static void omit_silent(struct holder_group *g)
+{
+    for (struct holder *h = g->of; h < g->of + g->n; h++) {
+        const struct rpc_link *l = h->store == g->s->id.store ? NULL : server_peer(g->s, h->store);
+
+        if (l && l->silent && env_now(g->s->env) < l->silent + SILENT_NS)
+            h->status = -TC_E_DEADLINE;
+    }
+}
+
+static int complete(struct attempt *a)
+{
+    const int status = group_pass_run(&a->pass);
+    struct membership *m = subject(a);
+
+    if (m)
+        m->confirmed = a->pass.confirmed;
+    if (m && status == 0) {
+        m->complete = a->r->unsaved = true;
+        m->gap_closed_at = m->in_c1 ? env_now(a->r->s->env) : 0;
+        m->failures = 0;
+        a->r->totals.done++;
+    }
+    return status;
+}
+
+/* Returns whether the group has anything to repair. */
+static bool count(struct attempt *a, bool after_repair)
+{
+    struct membership *m = subject(a);
+    uint32_t n = 0;
+    int status;
+
+    if (!m || !(m->uncounted || m->damaged))
+        return false;
+    m->uncounted = false;
+    status = group_count_damage(&a->pass, &n);
+    m = subject(a);
+    if (m && status < 0)
+        m->uncounted = true;
+    if (!m || status < 0)
+        return false;
+    if (after_repair && n && !m->unrepaired)
+        LOG_WARN("storage", "cannot rebuild corrupt or missing fragments yet; check that the other holders are up",
+                 "group=%llx fragments=%u", (unsigned long long)m->group, n);
+    a->r->totals.found += m->noted ? n - MIN(n, m->damaged) : 0; /* Otherwise they were counted before a restart. */
+    m->noted = m->noted && m->uncounted;
+    m->damaged = n;
+    m->unrepaired = after_repair ? n : MIN(m->unrepaired, n);
+    return n > 0;
+}
+
+static int repair(struct attempt *a)
+{
+    int status;
+
+    if (!count(a, false))
+        return 0;
+    a->pass.kind = PASS_REPAIR;
+    a->pass.g = holder_group_new(a->pass.g->f, a->r->s, a->pass.g->id); /* A failure is reported, so every member is asked. */
+    status = group_pass_run(&a->pass);
+    return count(a, status < 0) ? -TC_E_AGAIN : 0;
+}
+
+static void attempt(struct fiber *f, struct fragment_repair *r, struct membership *m)
+{
+    struct attempt a = {.r = r, .losses = r->losses};
+    int completed, repaired;
+
+    a.pass = (struct group_pass){.g = holder_group_new(f, r->s, m->group), .totals = &r->totals, .kind = m->in_c1 ? PASS_GAP : PASS_COPY,
+                                 .position = m->position, .persistent = m->complete && m->failures >= PERSISTENT,
+                                 .confirmed = m->confirmed};
+    ASSERT(a.pass.g && a.pass.g->epoch == m->epoch);
+    m->running = true;
+    if (!m->failures)
+        omit_silent(a.pass.g);
+    completed = is_complete(r, m) ? 0 : complete(&a);
+    repaired = repair(&a);
+    m = subject(&a);
+    if (!m)
+        return;
+    m->running = false;
+    m->retry_at = env_now(f->env) + (RETRY_NS << m->failures);
+    if (completed == 0 && m->failures == DOUBLINGS_MAX)
+        m->retry_at += fragment_repair_totals(r->s).unrepaired * RETRY_SPACING_NS;
+    if (completed < 0 || repaired < 0 || m->uncounted)
+        m->failures = (uint8_t)MIN(m->failures + 1, DOUBLINGS_MAX);
+    else
+        m->retry_at = m->failures = 0;
+}
+
+/* ---- scheduling ---- */
+
+static bool needs_work(const struct fragment_repair *r, const struct membership *m)
+{
+    return m->running || m->uncounted || m->damaged || !is_complete(r, m);
+}
+
+static bool lacks_member(struct storage_server *s, uint64_t group)
+{
+    const struct map_pg *g = groups_find(groups_of_map(s->map), group);
+
+    work_count(WORK_GROUPS, 1);
+    for (unsigned v = 0; v < g->n; v++) {
+        const struct rpc_link *l = server_peer(s, g->voters[v]); /* This node is not one of them. */
+
+        if (!l || l->silent)
+            return true;
+    }
+    return false;
+}
+
+static bool is_as_urgent(const struct fragment_repair *r, const struct membership *m, enum urgency urgency)
+{
+    if (urgency == URGENCY_OTHER || m->failures >= PERSISTENT)
+        return urgency == URGENCY_OTHER;
+    if (is_complete(r, m))
+        return urgency == URGENCY_ENDANGERED && (m->noted || m->damaged);
+    return m->in_c1 || urgency == URGENCY_MOVE || (urgency == URGENCY_ENDANGERED && lacks_member(r->s, m->group));
+}
+
+/* A fruitless scan is not repeated until the next tick allows it. */
+static struct membership *next_group(struct fragment_repair *r)
+{
+    const uint64_t now = env_now(r->s->env);
+
+    for (; r->scan_from < URGENCIES && !r->idle; r->scan_from++) {
+        uint32_t *cursor = &r->cursors[r->scan_from];
+
+        r->idle = true;
+        for (uint32_t looked = 0; looked < r->n; looked++) {
+            struct membership *m = &r->groups[(*cursor)++ % r->n];
+
+            if (looked % SCANNED_PER_UNIT == 0)
+                count_table_pass(SCANNED_PER_UNIT, 0);
+            if (!needs_work(r, m))
+                continue;
+            r->idle = false;
+            if (!m->running && now >= m->retry_at && is_as_urgent(r, m, r->scan_from))
+                return m;
+        }
+    }
+    return NULL;
+}
+
+static int worker(struct fiber *f, void *arg)
+{
+    struct fragment_repair *r = arg;
+
+    r->workers++;
+    for (struct membership *m = next_group(r); m; m = fiber_yield(f) == 0 ? next_group(r) : NULL) {
+        attempt(f, r, m);
+        fiber_release(f, 0);
+    }
+    r->workers--;
+    return 0;
+}
+
+void fragment_repair_tick(struct storage_server *s)
+{
+    struct fragment_repair *r = s->stripes->repair;
+    const struct work_budget budget = work_budget();
+    const uint64_t now = env_now(s->env);
+
+    if (s->fatal_told || !s->registered)
+        return;
+    if (r->unsaved && !r->saving && now >= r->save_at)
+        (void)fiber_start(&s->fibers, save, r); /* The next tick makes up for a failure, here and below. */
+    if (now >= r->scan_at) {
+        r->scan_at = now + SCAN_EVERY_NS;
+        r->scan_from = 0;
+    }
+    for (uint32_t i = r->workers; i < WORKERS_MAX && !r->idle && r->scan_from < URGENCIES && work_left(&budget); i++)
+        (void)fiber_start(&s->fibers, worker, r);
+}
+
+void fragment_repair_open(struct storage_server *s)
+{
+    struct fragment_repair *r = tc_calloc(1, sizeof(*r));
+
+    *r = (struct fragment_repair){.s = s, .idle = true};
+    s->stripes->repair = r;
+    durable_init(&r->file, s->vfs, s->dir, "holder");
+    if (s->map && s->map->classes)
+        load(r);
+}
+
+void fragment_repair_close(struct storage_server *s)
+{
+    struct fragment_repair *r = TAKE(s->stripes->repair);
+
+    if (!r)
+        return;
+    durable_fini(&r->file);
+    free(r->groups);
+    free(r);
+}

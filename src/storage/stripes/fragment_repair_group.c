@@ -1,0 +1,279 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One pass over the stripes of a holder group, under one epoch (PROTOCOL 23.8). A stripe that has to wait for another member fails the
+ * pass, but only after the remaining stripes have had their turn. Everything is stored by a PUT to this node, which checks the epoch.
+ */
+#include "common/base/log.h"
+#include "common/base/test_rules.h"
+#include "common/base/work.h"
+#include "storage/server/server_space.h"
+#include "storage/stripes/fragment_repair.h"
+
+enum { STRIPE_WAITS = 1 }; /* a result that does not end the pass, unlike an error */
+
+/* ---- what a listing proves ---- */
+
+/* Whether a row that this member lacks proves anything. */
+static bool is_witness(const struct holder *h)
+{
+    return h->in_c1 && h->status == 0 && !h->gap;
+}
+
+static uint32_t witnesses(const struct holder_group *g)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < g->n; i++)
+        n += is_witness(&g->of[i]);
+    return n;
+}
+
+/* Replaced and abandoned members count as having answered. */
+static bool all_answered(const struct holder_group *g)
+{
+    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
+        if (h->in_c1 && h->status < 0 && map_store_there(g->s->map, h->store))
+            return false;
+    }
+    return true;
+}
+
+static bool has_quorum(const struct group_pass *p)
+{
+    return p->kind == PASS_REPAIR || witnesses(p->g) >= p->g->shape.k ||
+           (p->kind == PASS_GAP ? all_answered(p->g) : !TC_RULE(COMPLETE_COPY));
+}
+
+static bool uses(const struct listed_stripe *st, uint32_t position)
+{
+    return st->header.k && stripe_fragment_at(&st->header, position) >= 0;
+}
+
+/* Whether the stripe was never complete, or is being dropped. */
+static bool is_incomplete(const struct listed_stripe *st)
+{
+    for (uint32_t i = 0; i < st->group->n; i++) {
+        if (is_witness(&st->group->of[i]) && uses(st, st->group->of[i].position) && !st->rows[i])
+            return true;
+    }
+    return false;
+}
+
+static uint32_t own_index(const struct holder_group *g)
+{
+    uint32_t i = 0;
+
+    while (i < g->n && g->of[i].store != g->s->id.store)
+        i++;
+    ASSERT(i < g->n);
+    return i;
+}
+
+/* @positions is `rows` or `intact` of a listed stripe. */
+static bool has_own(const struct group_pass *p, const uint8_t *positions)
+{
+    return positions[own_index(p->g)] >> p->position & 1;
+}
+
+static struct fragment_key own_key(const struct group_pass *p, const struct listed_stripe *st)
+{
+    struct fragment_key key = st->key;
+
+    key.position = p->position;
+    return key;
+}
+
+static bool is_confirmed(const struct group_pass *p, const struct listed_stripe *st)
+{
+    uint8_t key[FRAGMENT_KEY_BYTES], end[FRAGMENT_KEY_BYTES];
+
+    return memcmp(fragment_key_encode(&st->key, key).data, fragment_key_encode(&p->confirmed, end).data, sizeof key) < 0;
+}
+
+static bool is_due(const struct group_pass *p, const struct listed_stripe *st)
+{
+    if (p->kind == PASS_REPAIR)
+        return has_own(p, st->rows) && !has_own(p, st->intact);
+    if (st->header.k && !uses(st, p->position))
+        return false;
+    if (p->kind == PASS_GAP)
+        return !has_own(p, st->rows);
+    if (has_own(p, st->intact))
+        return !is_confirmed(p, st) && TC_RULE(READ_FIRST);
+    return TC_RULE(POSITION_KEY) || !st->intact[own_index(p->g)];
+}
+
+/* ---- one stripe ---- */
+
+/* Without @data, this records a placeholder. */
+static int store(const struct group_pass *p, const struct listed_stripe *st, struct buf *data)
+{
+    struct holder_call put = {.store = p->g->s->id.store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = own_key(p, st),
+                              .header = st->header.bytes, .data = data};
+    const int r = holders_call(p->g, &put, 1);
+
+    if (r == 0 && is_incomplete(st)) /* A DROP may have overtaken this copy. */
+        finder_note(p->g->s, st->key.ino, st->key.span);
+    return r == -TC_E_FENCED ? 0 : r; /* The inode has been deleted. */
+}
+
+/* Nobody can tell which positions a stripe without a header uses, but a silent member may still know. */
+static int store_placeholder(const struct group_pass *p, const struct listed_stripe *st)
+{
+    if (st->header.k)
+        return store(p, st, NULL);
+    return all_answered(p->g) ? 0 : STRIPE_WAITS;
+}
+
+static int still_headerless(void *group, const struct fragment_row *row)
+{
+    const struct holder_group *g = group;
+
+    return row && !row->header.len && holder_group_current(g) && !holder_paused(g->s, g->began) ? 0 : -TC_E_AGAIN;
+}
+
+/* No encoder drops a stripe without a header, so its rows would keep a closed layout forever. The caller has just read the file. */
+static int drop_headerless(const struct group_pass *p, const struct listed_stripe *st)
+{
+    struct holder_group *g = p->g;
+    const struct fragment_key key = own_key(p, st);
+    bool gap = false;
+
+    for (uint32_t i = 0; i < g->n; i++)
+        gap = gap || g->of[i].gap;
+    if (!p->persistent || g->moving || g->paused || gap || !all_answered(g) ||
+        fragment_drop(g->f, g->s->cs, &key, (struct fragment_guard){still_headerless, g}) < 0)
+        return STRIPE_WAITS;
+    LOG_WARN("storage", "deleted a corrupt fragment of a stripe whose header no holder has", "ino=%llu span=%u",
+             (unsigned long long)key.ino, key.span);
+    return 0;
+}
+
+/* Decides what becomes of a fragment that the members did not supply, for the reason @status. */
+static int do_without(const struct group_pass *p, const struct listed_stripe *st, int status)
+{
+    const bool lost = status == -TC_E_NODATA || status == -TC_E_CHUNK_CORRUPT;
+
+    if (lost)
+        finder_note(p->g->s, st->key.ino, st->key.span);
+    if (p->kind == PASS_REPAIR)
+        return STRIPE_WAITS;
+    if (is_incomplete(st) || !TC_RULE(COMPLETE_COPY))
+        return 0;
+    if (!lost || !all_answered(p->g))
+        return STRIPE_WAITS;
+    return TC_RULE(ROW_STAYS) ? store_placeholder(p, st) : 0;
+}
+
+static int fetch(const struct group_pass *p, const struct listed_stripe *st)
+{
+    struct storage_server *s = p->g->s;
+    struct buf *data = NULL;
+    int fetched, r;
+
+    if (!holder_group_current(p->g))
+        return -TC_E_STALE_EPOCH;
+    if (p->kind == PASS_COPY &&
+        node_space_stops_copy(s, groups_find(groups_of_map(s->map), p->g->id), (uint64_t)s->stats.copying * CHUNK_SIZE))
+        return -TC_E_NOSPC;
+    counts_copy(s, true, false);
+    fetched = uses(st, p->position) ? holders_fetch_fragment(st, p->position, &data) : -TC_E_NODATA;
+    r = fetched == 0 ? store(p, st, data) : do_without(p, st, fetched);
+    counts_copy(s, false, fetched == 0 && r == 0);
+    return r;
+}
+
+/* The node's own file comes first, because a read error may have passed. */
+static int obtain(const struct group_pass *p, const struct listed_stripe *st)
+{
+    const struct holder_group *g = p->g;
+    const struct fragment_key key = own_key(p, st);
+    struct buf *data = NULL;
+    int r = stripe_turn(g->f, g->s);
+
+    if (r < 0)
+        return r;
+    r = has_own(p, st->rows) ? fragment_read(g->f, g->s->cs, &key, &data) : -TC_E_NOENT;
+    if (p->kind == PASS_REPAIR && r == -TC_E_NOENT)
+        return 0;
+    if (p->kind == PASS_REPAIR && r == -TC_E_CHUNK_CORRUPT && !st->header.k)
+        return drop_headerless(p, st);
+    if (p->kind == PASS_COPY && r == -TC_E_CHUNK_CORRUPT)
+        fragment_repair_note(g->s, g->id);
+    else if (r < 0 && r != -TC_E_NOENT && has_own(p, st->intact))
+        return r; /* The row still says "intact", so the next pass must read it again. */
+    if (r < 0)
+        r = fetch(p, st);
+    p->totals->repaired += r == 0 && p->kind == PASS_REPAIR;
+    return r;
+}
+
+/* ---- the group ---- */
+
+static int pass_page(struct group_pass *p, const struct stripe_page *page, bool *waits)
+{
+    struct fiber *f = p->g->f;
+    const size_t mark = fiber_mark(f);
+    const bool counted = p->kind != PASS_REPAIR; /* Repairs are reported as corruption instead. */
+    uint32_t left = 0;
+    int r = 0;
+
+    work_count(WORK_ITEMS, page->n);
+    for (uint32_t i = 0; i < page->n; i++)
+        left += counted && is_due(p, &page->items[i]);
+    p->totals->due += left;
+    for (uint32_t i = 0; i < page->n && r >= 0; i++, fiber_release(f, mark)) {
+        const struct listed_stripe *st = &page->items[i];
+
+        if (!is_due(p, st))
+            continue;
+        r = p->kind == PASS_GAP ? store_placeholder(p, st) : obtain(p, st);
+        *waits = *waits || r == STRIPE_WAITS;
+        if (r >= 0 && p->kind == PASS_COPY && !is_confirmed(p, st))
+            p->confirmed = fragment_key_after(st->key);
+        left -= counted;
+        p->totals->due -= counted;
+        p->totals->done += counted && r == 0;
+    }
+    p->totals->due -= left;
+    return r < 0 ? r : fiber_yield(f);
+}
+
+int group_pass_run(struct group_pass *p)
+{
+    struct holder_group *g = p->g;
+    const size_t mark = fiber_mark(g->f);
+    struct fragment_key cursor = {0};
+    bool waits = false;
+    int r = 0;
+
+    for (struct stripe_page page = {.more = true}; r == 0 && page.more; fiber_release(g->f, mark)) {
+        r = holders_list(g, &cursor, false, &page);
+        if (r == 0)
+            r = has_quorum(p) ? g->of[own_index(g)].status : -TC_E_NO_QUORUM;
+        if (r == 0)
+            r = pass_page(p, &page, &waits);
+    }
+    return r == 0 && waits ? -TC_E_AGAIN : r;
+}
+
+int group_count_damage(const struct group_pass *p, uint32_t *ret_n)
+{
+    struct fiber *f = p->g->f;
+    const size_t mark = fiber_mark(f);
+    struct fragment_key from = {.group = p->g->id};
+    uint32_t n = 0;
+
+    for (struct fragment_page page = {.more = true}; page.more; fiber_release(f, mark)) {
+        const int r = fragment_list(f, p->g->s->cs, &from, FRAGMENTS_OF_GROUP, &page);
+
+        if (r < 0)
+            return r;
+        for (uint32_t i = 0; i < page.n; i++) {
+            n += !page.rows[i].intact && page.rows[i].key.position == p->position;
+            from = fragment_key_after(page.rows[i].key);
+        }
+    }
+    *ret_n = n;
+    return 0;
+}
