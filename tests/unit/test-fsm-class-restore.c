@@ -98,7 +98,9 @@ static uint64_t define(struct world *w, const char *name, uint32_t k, struct wir
 
 static int resume(struct world *w)
 {
-    return APPLY(w, CMD_CLASS, cmd_class, .req.op = CLASS_RESUME, .has_req = true);
+    const struct classes *c = fsm_classes(w->f);
+
+    return APPLY(w, CMD_CLASS, cmd_class, .req.op = CLASS_RESUME, .has_req = true, .paused_at = c ? c->paused_at : 0);
 }
 
 static void report_empty(struct world *w, uint64_t layout)
@@ -175,6 +177,7 @@ static void assert_classes_of(const struct map *m)
     const struct classes *c = fsm_classes(saved.f);
 
     ck_assert(c && c->paused && c->n == m->classes->n && c->n_layouts == m->classes->n_layouts);
+    ck_assert(c->paused_at > m->epoch && c->paused_at <= fsm_map_epoch(saved.f));
     for (uint32_t i = 0; i < c->n; i++)
         ck_assert_uint_eq(class_by_name(m->classes, wire_str_of(c->items[i].name))->id, c->items[i].id);
     FOR_EACH_HOLDER_GROUP(it, m->classes) {
@@ -301,6 +304,25 @@ START_TEST(pause_keeps_closed_layouts)
 }
 END_TEST
 
+START_TEST(resume_names_its_pause)
+{
+    uint64_t first, second;
+
+    start(8, 3);
+    define(&live, "a", 2, SET(4, 5, 6));
+    restore(LOAD);
+    first = fsm_classes(saved.f)->paused_at;
+    OK(APPLY(&saved, CMD_ABANDON_NODES, abandon_nodes, SET(6)));
+    second = fsm_map_epoch(saved.f);
+    ck_assert_int_eq(APPLY(&saved, CMD_CLASS, cmd_class, .req.op = CLASS_RESUME, .has_req = true, .paused_at = first), -TC_E_AGAIN);
+    ck_assert(fsm_classes(saved.f)->paused);
+    OK(resume(&saved));
+    world_reopen(&saved);
+    ck_assert(!fsm_classes(saved.f)->paused);
+    ck_assert_uint_eq(fsm_classes(saved.f)->paused_at, second);
+}
+END_TEST
+
 /* The most groups of the greatest width, all in transition. */
 START_TEST(largest_tables)
 {
@@ -416,6 +438,7 @@ int main(void)
     tcase_add_loop_test(tc, own_classes_stay, 0, 2 * WAYS);
     tcase_add_loop_test(tc, without_classes, 0, WAYS);
     tcase_add_test(tc, pause_keeps_closed_layouts);
+    tcase_add_test(tc, resume_names_its_pause);
     tcase_add_test(tc, largest_tables);
     tcase_add_loop_test(tc, silent_holders, 0, 5);
     tcase_add_loop_test(tc, abandoned_nodes_leave_vacancies, 0, WAYS);

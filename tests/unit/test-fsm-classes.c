@@ -301,6 +301,8 @@ START_TEST(files_inherit_their_class)
     OK(define(CLASS_ADD, "archive", coded)); /* This is another class with the same name. */
     ck_assert_uint_eq(fsm_class_of(w.f, top), number_of("bulk"));
     OK(remove_class("bulk", "archive"));
+    for (uint32_t i = 0; i < layout_count(fsm_classes(w.f)); i++)
+        ck_assert_uint_eq(layout_at(i)->class_id, number_of("archive"));
     ck_assert_uint_eq(fsm_class_of(w.f, top), number_of("archive"));
 }
 END_TEST

@@ -17,6 +17,7 @@ enum class_op {
 /*
  * Errors: OPNOTSUPP unless the leader was started for a test, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot
  * hold the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
+ * CLASS_RESUME fails with BUSY while nodes are handing over fragments, and with QUORUM_LOST while one that has yet to do so is down.
  */
 #define CLASS_REQ(F, S, L) \
     F(u32, op, 1, true) \
@@ -30,7 +31,8 @@ WIRE_DECLARE(class_req, CLASS_REQ)
 #define CMD_CLASS_FIELDS(F, S, L) \
     S(class_req, req, 1, true) \
     F(u64s, holders, 2, false)    /* the table of a new layout, with k + m nodes for each group */ \
-    L(node_kind, kinds, 3, false) /* on which that table is based */
+    L(node_kind, kinds, 3, false) /* on which that table is based */ \
+    F(u64, paused_at, 4, false)   /* the pause that CLASS_RESUME ends */
 WIRE_DECLARE(cmd_class, CMD_CLASS_FIELDS)
 
 #define EMPTY_LAYOUT(F, S, L) \

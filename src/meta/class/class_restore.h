@@ -25,7 +25,8 @@ static inline bool is_vacancy(uint64_t store)
 void classes_adopt(struct fsm *f, const struct map *newer);
 /* Raises the epoch of every holder group by @leap, and pauses deletions. */
 void classes_bump(struct fsm *f, uint64_t leap);
-int classes_resume(struct fsm *f);
+/* Ends the pause that began at the map epoch @paused_at. AGAIN: another one has begun since. */
+int classes_resume(struct fsm *f, uint64_t paused_at);
 /* Takes all replaced nodes out of the holder groups, and pauses deletions. */
 void holders_abandon(struct fsm *f);
 /* Whether some group with fewer than k nodes could get one of @takers. */

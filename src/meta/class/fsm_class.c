@@ -234,6 +234,10 @@ static int class_remove(struct fsm *f, uint64_t id, uint64_t into)
     memmove(c, c + 1, (size_t)(last - c) * sizeof(*c));
     layout_close(f, id);
     class_forward(f, id, into);
+    for (uint32_t i = 0; i < f->classes->n_layouts; i++) { /* This says where the stripes of files in the default class go. */
+        if (f->classes->layouts[i].class_id == id)
+            layout_change(f, f->classes->layouts[i].id)->class_id = into;
+    }
     return 0;
 }
 
@@ -260,7 +264,7 @@ static int class_apply(struct fsm *f, const struct cmd_class *cmd)
     if (r < 0)
         return r;
     if (cmd->req.op == CLASS_RESUME)
-        return classes_resume(f);
+        return classes_resume(f, cmd->paused_at);
     if (cmd->req.op == CLASS_SET)
         return class_assign(f, cmd->req.ino, id);
     if (cmd->req.op == CLASS_REMOVE)

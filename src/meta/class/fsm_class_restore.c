@@ -68,16 +68,20 @@ void classes_adopt(struct fsm *f, const struct map *newer)
 
 static void deletions_pause(struct fsm *f)
 {
-    if (f->classes)
-        classes_change(f)->paused = true;
+    if (!f->classes)
+        return;
+    classes_change(f)->paused = true;
+    f->classes->paused_at = f->map_epoch;
 }
 
 /* A node that reported a closed layout empty during the pause may have received a fragment since, so all must report again. */
-int classes_resume(struct fsm *f)
+int classes_resume(struct fsm *f, uint64_t paused_at)
 {
-    struct classes *c = classes_change(f);
+    const struct classes *c = f->classes;
 
-    c->paused = false;
+    if (c->paused_at != paused_at)
+        return -TC_E_AGAIN;
+    classes_change(f)->paused = false;
     for (uint32_t i = 0; i < c->n_layouts; i++) {
         if (c->layouts[i].closed)
             (void)layout_change(f, c->layouts[i].id);

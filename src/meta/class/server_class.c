@@ -30,6 +30,8 @@ static int command_propose(struct meta_server *s, struct waiter waiter, const st
     struct proposal *turn = &s->lead->pg_update;
     int r;
 
+    if (req->op == CLASS_RESUME)
+        cmd.paused_at = fsm_classes(s->fsm)->paused_at;
     cmd.kinds.items = tc_calloc(cmd.kinds.n, sizeof(*cmd.kinds.items));
     for (uint32_t i = 0; i < cmd.kinds.n; i++)
         cmd.kinds.items[i] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What the leader derives from heartbeats for the layouts: which nodes each may use, and when a closed one can be removed. */
+#include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "meta/class/class_restore.h"
 #include "meta/fsm/placement.h"
@@ -77,6 +78,29 @@ void layouts_beat(struct meta_store *h, const struct store_beat_req *req)
     h->disk_kind = req->disk_kind < DISK_KINDS ? req->disk_kind : DISK_ANY;
     for (uint32_t i = 0; i < LAYOUTS_MAX; i++)
         h->empty_layouts[i] = i < req->empty_layouts.n ? req->empty_layouts.items[i] : 0;
+    h->handed_over = MAX(h->handed_over, req->handed_over);
+}
+
+/* No table shows who is a former holder, so every node must report, even one that is down and has no groups. */
+int resume_refusal(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    int r = 0;
+
+    if (!c->paused || !c->n_layouts || !TC_RULE(RESUME_ALL))
+        return 0;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct meta_store *h = store_find_health(s, st[i].store);
+
+        if (st[i].state == STORE_REPLACED || (h && h->handed_over == c->paused_at))
+            continue;
+        if (!store_may_live(s, st[i].store))
+            return -TC_E_QUORUM_LOST;
+        r = -TC_E_BUSY;
+    }
+    return r;
 }
 
 /* Whether the node has found the layout empty under the present epochs of all its groups. */

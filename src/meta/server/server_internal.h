@@ -297,6 +297,7 @@ struct meta_store {
     uint64_t kept_chunks;
     uint32_t disk_kind; /* as in its last heartbeat */
     uint64_t empty_layouts[LAYOUTS_MAX]; /* likewise */
+    uint64_t handed_over;                /* the last pause in which it has handed over its former fragments */
     uint64_t drain_of, drain_at; /* groups it held when its drain was seen first, and when; 0: it is not drained */
     struct clock_state clock; /* as its last beat said ... */
     bool has_clock;           /* ... if it did */
