@@ -35,6 +35,9 @@ TC_MUST_CHECK int fragment_read(struct fiber *f, struct chunk_store *cs, const s
 /* Deletes the row, if there is one, and then the file. This also works on a full disk. */
 TC_MUST_CHECK int fragment_drop(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct fragment_guard guard);
 
+/* Returns false only if the table certainly has no row. This takes constant time. */
+bool fragments_present(const struct chunk_store *cs);
+
 /* How much of the first key all rows of a listing share. */
 enum fragment_range { FRAGMENTS_ALL, FRAGMENTS_OF_GROUP, FRAGMENTS_OF_INODE, FRAGMENTS_OF_SPAN };
 

@@ -40,3 +40,24 @@ void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
 bool holder_has_gap(const struct storage_server *s, uint64_t group);
 /* This node has a corrupt fragment or a placeholder in @group. */
 void fragment_repair_note(struct storage_server *s, uint64_t group);
+
+/* former_holder.c */
+void former_holder_open(struct storage_server *s);
+void former_holder_close(struct storage_server *s);
+void former_holder_map_changed(struct storage_server *s);
+/* This node may have a fragment in @group whose position is not its own. */
+void former_holder_note(struct storage_server *s, uint64_t group);
+/* Returns the epoch of the last pause in which it has handed over all such fragments, or 0. */
+uint64_t former_holder_handed_over(const struct storage_server *s);
+
+/* fragment_trim.c */
+/* Deletes the fragments of the inodes whose final trims are among @items, which the leader sent under the map epoch @sent. */
+TC_MUST_CHECK int fragments_trim(struct fiber *f, struct storage_server *s, const struct gc_item *items, uint32_t n, uint64_t sent);
+/* Whether a pause has begun since then, so that the inodes may be alive again. */
+bool trim_is_fenced(const struct storage_server *s, uint64_t sent);
+
+/* Whether the inode is dead, and no snapshot or clone sees it. */
+static inline bool trim_is_final(const struct gc_item *it)
+{
+    return it->size == 0 && it->epoch == UINT64_MAX && !it->kept.n;
+}

@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Retires the fragments of positions that this node no longer has (PROTOCOL 23.8), and hands them over in a pause (23.10).
+ *
+ * A node stores a fragment only while its own map has it at that position. Comparing each map with the previous one therefore finds all
+ * former positions, however many maps the node has missed. None of this is durable, so a node that has started looks at every group once.
+ */
+#include "common/base/test_rules.h"
+#include "common/wire/map_work.h"
+#include "storage/stripes/holders.h"
+
+#define RETRY_NS (500 * NS_PER_MS)
+enum {
+    DOUBLINGS_MAX = 5, /* to 16 s, because a drain may be waiting */
+    AT_ONCE = 4,       /* fragments, so that reads and syncs overlap */
+    SEARCH_PAUSE_MS = 10, /* between the pages of a search that will probably find nothing */
+    NO_POSITION = UINT8_MAX,
+};
+
+struct tracked {
+    uint64_t id, epoch, retry_at;
+    uint8_t position, failures;
+    bool moving;
+    bool due;        /* There is reason to expect former fragments. */
+    bool unsearched; /* This member may have had another position before it started. */
+    bool owed;       /* In this pause, the members have yet to get what they lack. */
+};
+
+struct former_holder {
+    struct storage_server *s;
+    struct env_timer timer;
+    struct tracked *groups; /* all holder groups of the map, by ID; replaced with each map */
+    uint32_t n, cursor;
+    uint64_t pause;       /* the present one by its epoch, or 0 */
+    uint64_t handed_over; /* the last one in which nothing was owed any more */
+    bool running;
+};
+
+/* One pass over the rows of a group. */
+struct visit {
+    struct storage_server *s;
+    uint64_t pause;
+    bool found, unfinished;
+};
+
+struct retirement {
+    struct visit *visit;
+    const struct fragment_row *row;
+};
+
+static struct tracked *tracked_of(const struct former_holder *h, uint64_t id)
+{
+    const uint32_t at = LOWER_BOUND(i, h->n, h->groups[i].id < id);
+
+    return at < h->n && h->groups[at].id == id ? &h->groups[at] : NULL;
+}
+
+static uint8_t position_in(const struct map_pg *g, uint64_t store)
+{
+    for (uint8_t p = 0; p < g->n; p++) {
+        if ((g->voters[p] == store && (!g->n_next || TC_RULE(MOVE_FIRST))) || (g->n_next && g->next[p] == store))
+            return p;
+    }
+    return NO_POSITION;
+}
+
+/* This includes the copies of a new holder, because its transition may be cancelled. */
+static bool is_former(const struct storage_server *s, const struct fragment_key *key)
+{
+    const struct map_pg *g = groups_find(groups_of_map(s->map), key->group);
+
+    return g && key->position < g->n && (g->voters[key->position] != s->id.store || position_in(g, s->id.store) != key->position);
+}
+
+/* ---- One fragment. These return 0 when it is done, 1 if it must wait, or an error if the rest of its group should wait too. ---- */
+
+/* Finds the members' rows for the stripe of @row. The header is that of @row if they have none. */
+static int list_stripe(struct holder_group *g, const struct fragment_row *row, struct listed_stripe *out)
+{
+    struct fragment_key cursor = row->key;
+    struct stripe_page page;
+    int r;
+
+    cursor.position = 0;
+    *out = (struct listed_stripe){.group = g, .key = cursor};
+    r = holders_list(g, &cursor, true, &page);
+    if (r == 0 && page.n && page.items->key.stripe.number == row->key.stripe.number && page.items->key.stripe.hash == row->key.stripe.hash)
+        *out = page.items[0];
+    if (!out->header.k && stripe_header_decode(row->header, &out->header) < 0)
+        out->header.k = 0;
+    return r;
+}
+
+/* Rows of other positions do not count, or two members that have both rejoined would keep their garbage for each other. */
+static bool has_own(const struct listed_stripe *st, const uint8_t *listed, uint32_t member)
+{
+    return listed[member] & 1U << st->group->of[member].position;
+}
+
+static bool is_garbage(const struct listed_stripe *st)
+{
+    const struct holder_group *g = st->group;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        const bool vacant = !map_store(g->s->map, g->of[i].store);
+
+        if (!vacant && (g->of[i].status < 0 || g->of[i].gap || has_own(st, st->rows, i)))
+            return false;
+    }
+    return true;
+}
+
+/* Gives a member the fragment @key if that has its position. Failing that, it makes sure that the member has a placeholder. */
+static int give(const struct listed_stripe *st, uint32_t member, const struct fragment_key *key)
+{
+    const struct holder_group *g = st->group;
+    struct holder_call put = {.store = g->of[member].store, .type = MSG_FRAGMENT_PUT, .flags = FRAGMENT_COPY, .key = *key,
+                              .header = st->header.bytes};
+
+    put.key.position = g->of[member].position;
+    if (put.key.position == key->position) {
+        int r = fragment_read(g->f, g->s->cs, key, &put.data);
+
+        if (r == 0)
+            r = holders_call(g, &put, 1);
+        if (r != -TC_E_CHUNK_CORRUPT && r != -TC_E_IO && r != -TC_E_NOSPC)
+            return r;
+        put.data = NULL;
+    }
+    return has_own(st, st->rows, member) ? 0 : holders_call(g, &put, 1);
+}
+
+/* Once all members at the stripe's positions have a row, neither a new holder nor a former one can take it for garbage. */
+static int hand_over(struct holder_group *g, const struct fragment_row *row)
+{
+    struct listed_stripe st;
+    bool recorded = false;
+    int r = list_stripe(g, row, &st);
+
+    if (r < 0 || !st.header.k) /* Without any header, the fragment cannot be used. */
+        return r;
+    for (uint32_t i = 0; r == 0 && i < g->n; i++) {
+        const struct holder *m = &g->of[i];
+
+        if (stripe_fragment_at(&st.header, m->position) < 0 || !map_store_there(g->s->map, m->store))
+            continue;
+        r = m->status < 0 || has_own(&st, st.intact, i) ? m->status : give(&st, i, &row->key);
+        recorded = recorded || m->in_c1;
+    }
+    if (r == -TC_E_FENCED) /* A member has seen the trim of the dead inode. */
+        return 0;
+    return r < 0 ? r : !recorded;
+}
+
+static int ask_successor(struct holder_group *g, const struct fragment_row *row)
+{
+    const struct fragment_key *key = &row->key;
+    struct holder_call confirm = {.store = g->of[key->position].store, .type = MSG_FRAGMENT_GET, .flags = FRAGMENT_CONFIRM, .key = *key};
+    struct listed_stripe st;
+    int r = TC_RULE(ASK_SUCCESSOR) ? holders_call(g, &confirm, 1) : 0;
+
+    if (r != -TC_E_NOENT && r != -TC_E_CHUNK_CORRUPT && r != -TC_E_IO)
+        return r;
+    r = list_stripe(g, row, &st);
+    if (r < 0 || is_garbage(&st))
+        return r;
+    for (uint32_t i = 0; i < g->n && st.header.k; i++) {
+        if (!has_own(&st, st.rows, i)) /* A stripe that no member has listed is probably garbage, which must not be revived. */
+            continue;
+        r = give(&st, key->position, key);
+        finder_note(g->s, key->ino, key->span); /* The stripe may be half dropped, or beyond repair. */
+        return r < 0 || holders_call(g, &confirm, 1) < 0;
+    }
+    for (uint32_t i = 0; i < g->n && r == 0; i++)
+        r = g->of[i].status;
+    return r < 0 ? r : 1;
+}
+
+static int may_retire(void *arg, const struct fragment_row *row TC_UNUSED)
+{
+    const struct holder_group *g = arg;
+
+    if (!holder_group_current(g) || (g->moving && TC_RULE(MOVE_FIRST)))
+        return -TC_E_STALE_EPOCH;
+    return holder_paused(g->s, g->began) ? -TC_E_FENCED : 0;
+}
+
+static int retire_fragment(struct fiber *f, void *arg)
+{
+    const struct retirement *x = arg;
+    struct visit *v = x->visit;
+    struct holder_group *g = is_former(v->s, &x->row->key) ? holder_group_new(f, v->s, x->row->key.group) : NULL;
+    const size_t mark = fiber_mark(f);
+    int r = g ? stripe_turn(f, v->s) : -TC_E_STALE_EPOCH;
+
+    if (r == 0)
+        r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
+    fiber_release(f, mark);
+    if (r == 0 && !v->pause)
+        r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
+    v->unfinished = v->unfinished || r > 0;
+    return MIN(r, 0);
+}
+
+/* ---- One group ---- */
+
+static int visit_rows(struct fiber *f, struct visit *v, uint64_t id, bool slowly)
+{
+    struct fragment_key from = {.group = id};
+    struct fragment_page page = {.more = true};
+    const size_t mark = fiber_mark(f);
+    int r = 0;
+
+    while (r == 0 && page.more) {
+        struct fiber_group workers = {.parent = f, .max = AT_ONCE};
+
+        r = fragment_list(f, v->s->cs, &from, FRAGMENTS_OF_GROUP, &page);
+        for (uint32_t i = 0; r == 0 && i < page.n; i++) {
+            const struct retirement x = {v, &page.rows[i]};
+
+            from = fragment_key_after(x.row->key);
+            if (is_former(v->s, &x.row->key)) {
+                v->found = true;
+                r = fiber_group_start(&workers, retire_fragment, &x, sizeof(x));
+            }
+        }
+        r = fiber_group_wait(&workers, r);
+        fiber_release(f, mark);
+        if (r == 0)
+            r = fiber_sleep_ms(f, slowly && page.more ? SEARCH_PAUSE_MS : 0);
+    }
+    return r;
+}
+
+/* The flags are cleared first, so that whatever sets one meanwhile causes another visit. */
+static void visit_group(struct fiber *f, struct former_holder *h, struct tracked *t)
+{
+    struct visit v = {.s = h->s, .pause = h->pause};
+    const struct tracked was = *t;
+    bool failed;
+
+    t->due = t->unsearched = t->owed = false;
+    failed = visit_rows(f, &v, was.id, !was.due && !was.owed) < 0 || v.unfinished;
+    t = tracked_of(h, was.id);
+    if (!t)
+        return;
+    t->due = t->due || failed || (v.pause && v.found);
+    t->owed = t->owed || (h->pause && t->due && (failed || t->epoch != was.epoch || h->pause != v.pause));
+    if (t->epoch == was.epoch && h->pause == v.pause) {
+        t->retry_at = env_now(f->env) + (RETRY_NS << t->failures);
+        t->failures = failed ? (uint8_t)MIN(t->failures + 1, DOUBLINGS_MAX) : 0;
+    }
+}
+
+/* ---- All groups ---- */
+
+static bool needs_visit(const struct former_holder *h, const struct tracked *t)
+{
+    return h->pause ? t->owed : (t->due || t->unsearched) && !(t->moving && TC_RULE(MOVE_FIRST));
+}
+
+/* Returns the next group to visit, with mere searches last. If none is ready, it sets the timer for those that wait. */
+static struct tracked *next_group(struct former_holder *h)
+{
+    struct tracked *search = NULL;
+    uint64_t wake = UINT64_MAX;
+
+    count_table_pass(h->n, 0);
+    for (uint32_t i = 0; i < h->n; i++) {
+        struct tracked *t = &h->groups[h->cursor = (h->cursor + 1) % h->n];
+
+        if (!needs_visit(h, t))
+            continue;
+        if (t->retry_at > env_now(h->s->env))
+            wake = MIN(wake, t->retry_at);
+        else if (t->due || t->owed)
+            return t;
+        else
+            search = t;
+    }
+    if (!search && wake != UINT64_MAX)
+        env_timer_set(h->s->env, &h->timer, wake);
+    else if (h->pause)
+        h->handed_over = h->pause;
+    return search;
+}
+
+static int visit_groups(struct fiber *f, void *arg)
+{
+    struct former_holder *h = arg;
+
+    h->running = true;
+    for (struct tracked *t; fiber_yield(f) == 0 && (t = next_group(h));)
+        visit_group(f, h, t);
+    h->running = false;
+    return 0;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct former_holder *h = container_of(timer, struct former_holder, timer);
+
+    if (!h->running && fiber_start(&h->s->fibers, visit_groups, h) < 0)
+        env_timer_set(h->s->env, timer, env_now(h->s->env) + RETRY_NS);
+}
+
+void former_holder_note(struct storage_server *s, uint64_t group)
+{
+    struct former_holder *h = s->stripes ? s->stripes->former : NULL;
+    struct tracked *t = h ? tracked_of(h, group) : NULL;
+
+    if (!t || t->due)
+        return;
+    t->due = true;
+    env_timer_set(s->env, &h->timer, env_now(s->env));
+}
+
+/* Returns the state of a group under a new map, which has the pause @pause. @old is NULL if the previous map lacked the group. */
+static struct tracked track(const struct former_holder *h, const struct tracked *old, const struct group_iter *it, uint64_t pause)
+{
+    const uint8_t position = position_in(it->group, h->s->id.store);
+    struct tracked t = old ? *old : (struct tracked){.id = it->id};
+    const bool stored = fragments_present(h->s->cs);
+
+    if (old)
+        t.due = t.due || (stored && t.position != NO_POSITION && t.position != position);
+    else if (position == NO_POSITION)
+        t.due = stored;
+    else
+        t.unsearched = stored && it->group->epoch > 1;
+    if (t.epoch != it->group->epoch || pause != h->pause) {
+        t.owed = pause && (t.owed || t.due || t.unsearched || (stored && position != NO_POSITION && !map_is_c1(it->group, h->s->id.store)));
+        t.retry_at = t.failures = 0;
+    }
+    t.epoch = it->group->epoch;
+    t.position = position;
+    t.moving = it->group->n_next;
+    return t;
+}
+
+void former_holder_map_changed(struct storage_server *s)
+{
+    struct former_holder *h = s->stripes->former;
+    const struct classes *c = s->map ? s->map->classes : NULL;
+    const uint64_t pause = c && c->paused && TC_RULE(STRIPE_PAUSE) ? c->paused_at : 0;
+    struct tracked *groups;
+    uint32_t n = 0, at = 0;
+
+    if (!c && !h->n)
+        return;
+    groups = tc_calloc(groups_count((struct groups){.classes = c}) + 1, sizeof(*groups));
+    FOR_EACH_HOLDER_GROUP(it, c) {
+        while (at < h->n && h->groups[at].id < it.id)
+            at++;
+        groups[n++] = track(h, at < h->n && h->groups[at].id == it.id ? &h->groups[at] : NULL, &it, pause);
+    }
+    count_table_pass(n, 1);
+    free(h->groups);
+    h->groups = groups;
+    h->n = n;
+    h->pause = pause;
+    env_timer_set(s->env, &h->timer, env_now(s->env));
+}
+
+uint64_t former_holder_handed_over(const struct storage_server *s)
+{
+    return s->stripes->former->handed_over;
+}
+
+void former_holder_open(struct storage_server *s)
+{
+    struct former_holder *h = s->stripes->former = tc_calloc(1, sizeof(*h));
+
+    h->s = s;
+    h->timer.fn = on_timer;
+}
+
+void former_holder_close(struct storage_server *s)
+{
+    struct former_holder *h = TAKE(s->stripes->former);
+
+    env_timer_cancel(s->env, &h->timer);
+    free(h->groups);
+    free(h);
+}
