@@ -294,6 +294,7 @@ struct chunk_store {
     struct digests *digests;
     struct file_table *file_table;
     struct sweep *sweep;
+    struct span_list *spans; /* NULL unless changed spans are being listed */
     uint64_t removed[REMOVED_SLOTS]; /* inodes by hash; 0: none */
     uint64_t bulk_read[BULK_SLOTS];  /* hashes of chunks that were read past the page cache; 0: none */
     struct env_timer space_timer;
@@ -415,6 +416,9 @@ void file_table_set(struct chunk_store *cs, struct chunk *c, enum chunk_entry en
 void file_table_add(struct chunk_store *cs, const struct chunk_key *key);       /* puts the entry of a new row in the batch */
 void file_table_row_put(struct chunk_store *cs, struct chunk *c, bool deleted); /* before c->exists_kv changes */
 void file_table_stamp(struct chunk_store *cs);                                  /* in every batch that has rows */
+
+/* span_list.c */
+void span_list_chunk_changed(struct chunk_store *cs, const struct chunk *c); /* in the batch of its row, before c->blocks_kv changes */
 
 /* chunk_file.c */
 void chunk_file_path(const struct chunk_store *cs, const struct chunk_key *key, uint64_t file, char *to, size_t n);

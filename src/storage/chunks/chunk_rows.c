@@ -242,6 +242,7 @@ bool chunk_row_summary(struct slice row, struct row_summary *out)
         return false;
     out->needs_marker = row_needs_marker(p);
     out->file = get64(p + 8);
+    out->mtime = get64(p + 40);
     out->n_older = p[0] == ROW_VERSION_OLDER ? get32(p + 4) : 0;
     if (out->n_older > (row.len - ROW_HEAD - 8) / 4)
         return false;
@@ -293,6 +294,7 @@ static void marker_update(struct chunk_store *cs, struct chunk *c, bool needed)
 void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
 {
     uint8_t fixed[ROW_HEAD + BLOCKS_PER_CHUNK * (ROW_RUN + 8) + 8], key[CHUNK_KEY_BYTES + 1], *row = fixed;
+    const uint64_t old_digest = c->stored.sum;
     bool empty;
 
     chunk_check(c);
@@ -331,6 +333,8 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     if (c->key.gen)
         cs->n_older_kv += (uint64_t)chunk_data_blocks(c) - c->blocks_kv; /* modulo 2^64: it may be less */
     digests_row_put(cs, c);
+    if (cs->spans && c->stored.sum != old_digest)
+        span_list_chunk_changed(cs, c);
     gaps_row_put(cs, &c->key);
     file_table_row_put(cs, c, empty);
     c->exists_kv = !empty;

@@ -35,7 +35,7 @@ struct row_summary {
     bool any; /* The chunk is not empty. */
     bool needs_marker;
     uint32_t blocks, n_older;
-    uint64_t file;
+    uint64_t file, mtime;
     const uint8_t *older; /* the key generations of its history, each as a little-endian u32 */
 };
 /* False if the row is corrupt. */

@@ -22,9 +22,9 @@ static void keep_needed(struct ino_check_res *res, uint8_t *states)
     }
 }
 
-void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
+static void ask(struct fiber *f, struct storage_server *s, struct ino_check_req req, struct ino_check_res *out)
 {
-    struct ino_check_req req = request_for(s, inos, n);
+    const uint32_t n = req.inos.n;
     struct rpc_query q = {.type = MSG_INO_CHECK, .body = &req, .deadline = env_now(s->env) + CALL_NS};
     uint8_t *states = fiber_alloc(f, n, NULL);
 
@@ -32,6 +32,19 @@ void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32
         keep_needed(out, states);
     else
         *out = (struct ino_check_res){.states = {states, n}};
+}
+
+void ino_check(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
+{
+    ask(f, s, request_for(s, inos, n), out);
+}
+
+void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos, uint32_t n, struct ino_check_res *out)
+{
+    struct ino_check_req req = request_for(s, inos, n);
+
+    req.classes = true;
+    ask(f, s, req, out);
 }
 
 void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n)

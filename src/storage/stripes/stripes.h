@@ -30,7 +30,11 @@ void handle_fragment(struct request *q);
 TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, uint64_t class_id,
                               uint64_t *ret_idle_in_s);
 
-/* finder.c */
+/* finder.c, finder_rounds.c */
+void finder_open(struct storage_server *s);
+void finder_close(struct storage_server *s);
+void finder_map_changed(struct storage_server *s);
+void finder_scrub_ended(struct storage_server *s, uint64_t at); /* Each new time starts a walk. */
 void handle_span_encode(struct request *q);
 /* Puts a span on this node's work list, so that an encoder looks at it. */
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
