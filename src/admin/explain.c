@@ -75,7 +75,7 @@ static void conclude(struct explain *e, const struct chunk_replicas *k, const st
         for (unsigned o = 0; o < k->n; o++)
             others += o != i && ok[o] && v[o].epoch == be && v[o].seq == bs;
         x->chunks++;
-        x->stuck += spare <= (n ? n->used : 0);
+        x->stuck += spare <= (n ? n->used - MIN(n->used, n->fragment_bytes) : 0);
         x->waits += up - ok[i] < need;
         x->lost += others == 0;
         x->only = x->only || k->p->n == 1;

@@ -12,6 +12,7 @@
 #include "common/store/space_marks.h"
 #include "meta/events/events.h"
 #include "meta/fsm/fsm.h"
+#include "meta/server/server_internal.h"
 #include "sim/check_backups.h"
 #include "sim/classes.h"
 #include "sim/nemesis.h"
@@ -199,24 +200,53 @@ static void set_clocks_ahead(struct story *t, uint64_t ns)
 
 /* ---- shortages that users have not caused ---- */
 
-/* Node 5 is the only one that could take over the holder groups of node 4, and neither has a placement group. */
-START_TEST(a_paused_rebuild_of_holders_is_reported)
+/* Afterwards, only the first three nodes have placement groups. */
+static void add_archive(struct story *t)
 {
     const struct class_req commands[] = {class_command(CLASS_EDIT, "default", (struct layout_shape){.disks = DISK_SSD}),
                                          class_command(CLASS_ADD, "archive", (struct layout_shape){.k = 2, .m = 2})};
+
+    for (unsigned i = 0; i < 3; i++) {
+        store_kill(&t->s.c->stores[i]);
+        t->s.c->stores[i].disk_kind = DISK_SSD;
+        store_boot(&t->s.c->stores[i]);
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+        scene_run(&t->s, 5000);
+        ck_assert_int_eq(cluster_class(t->s.c, &commands[i]), 0);
+    }
+    scene_run(&t->s, 5000);
+}
+
+/* A full holder must not make clients stop keeping previous versions, and holders do not multiply what a shortage of replicas costs. */
+START_TEST(holders_cost_no_trash)
+{
+    struct story t = {.s.stores = 6};
+    unsigned written = 0;
+
+    start(&t, 0, 0);
+    add_archive(&t);
+    ck_assert_int_eq(perform(&t, write_file, 0, 40), 0);
+    ck_assert_int_eq(perform(&t, delete_file, 0, 40), 0);
+    sim_disk_others(node_disk(&t, 5), true);
+    scene_run(&t.s, 5000);
+    ck_assert(!stores_tight(cluster_leader(t.s.c)->server));
+    while (in_the_trash(&t) == 40) {
+        ck_assert_int_eq(perform(&t, write_file, 100 + written++, 1), 0);
+        scene_run(&t.s, 500);
+    }
+    scene_run(&t.s, 5000);
+    ck_assert_uint_le((40 - in_the_trash(&t)) * MIB, store_relieved_at(DISK_BYTES) - store_tight_below(DISK_BYTES) + (4 * MIB));
+}
+END_TEST
+
+/* Node 5 is the only one that could take over the holder groups of node 4, and neither has a placement group. */
+START_TEST(a_paused_rebuild_of_holders_is_reported)
+{
     struct story t = {.s.stores = 5};
 
     start(&t, 8, 8);
-    for (unsigned i = 0; i < 3; i++) {
-        store_kill(&t.s.c->stores[i]);
-        t.s.c->stores[i].disk_kind = DISK_SSD;
-        store_boot(&t.s.c->stores[i]);
-    }
-    for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
-        scene_run(&t.s, 5000);
-        ck_assert_int_eq(cluster_class(t.s.c, &commands[i]), 0);
-    }
-    scene_run(&t.s, 5000);
+    add_archive(&t);
     sim_disk_others_take(node_disk(&t, 4), DISK_BYTES / 2);
     scene_run(&t.s, 5000);
     ck_assert_int_eq(severity_of(&t, PROBLEM_REBUILD_PAUSED), SEVERITY_UNKNOWN);
@@ -470,7 +500,8 @@ int main(void)
 {
     const TTest *const tests[] = {rebuild_pauses_for_the_trash, others_fill_the_disks, others_fill_the_metadata_disks,
                                   new_files_displace_the_trash, writes_displace_the_trash, a_write_waits_for_the_trash,
-                                  log_on_a_full_cluster, reserve_is_missed, scrub_is_missed, a_paused_rebuild_of_holders_is_reported};
+                                  log_on_a_full_cluster, reserve_is_missed, scrub_is_missed, a_paused_rebuild_of_holders_is_reported,
+                                  holders_cost_no_trash};
 
     return cases_run("retention", tests, ARRAY_SIZE(tests));
 }

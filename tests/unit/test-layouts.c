@@ -310,6 +310,25 @@ START_TEST(stranded_space)
 }
 END_TEST
 
+START_TEST(fragments_are_not_replicas)
+{
+    struct space_node nodes[3];
+    struct space s = space_of(nodes, (uint64_t[]){900, 900, 900}, 3);
+
+    for (uint32_t i = 0; i < 3; i++) {
+        nodes[i].fragment_bytes = 100 * GIB * i;
+        nodes[i].used = 200 * GIB + nodes[i].fragment_bytes;
+        nodes[i].free -= nodes[i].used;
+    }
+    space_measure(&s);
+    for (uint32_t i = 0; i < 3; i++) /* Striping changes no weight, and so moves no replica. */
+        ck_assert_uint_eq(s.stores[i].capacity, 900 * GIB);
+    ck_assert_uint_eq(s.available, 500 * GIB);
+    ck_assert_uint_eq(space_outlook(&s, false).stored, 200 * GIB);
+    ck_assert_uint_eq(space_outlook(&s, false).striped, 100 * GIB);
+}
+END_TEST
+
 START_TEST(shared_disk_counts_once)
 {
     struct space_node nodes[4];
@@ -356,6 +375,7 @@ int main(void)
     tcase_add_test(tc, added_disk_keeps_capacity);
     tcase_add_test(tc, replication_factor_changes);
     tcase_add_test(tc, stranded_space);
+    tcase_add_test(tc, fragments_are_not_replicas);
     tcase_add_test(tc, shared_disk_counts_once);
     tcase_add_test(tc, lost_nodes_add_no_capacity);
     suite_add_tcase(suite, tc);

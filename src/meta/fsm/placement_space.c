@@ -11,6 +11,8 @@
 #include "common/wire/map_work.h"
 #include "common/env/vfs.h"
 
+#define SMALL_FRAGMENT_BYTES (128 << 10) /* Nodes do not report the number of their fragments, of which few are smaller. */
+
 struct disk {
     double free, used, chunks;
     double fraction; /* of new data that it receives */
@@ -78,7 +80,7 @@ static void add_up_disks(struct space *s, struct disk *disks)
         if (node->total && s->stores[i].alive)
             d->free = fmin(d->free, (double)node->free);
         d->used += (double)node->used;
-        d->chunks += (double)node->chunks;
+        d->chunks += (double)node->chunks + ((double)node->fragment_bytes / SMALL_FRAGMENT_BYTES);
         d->fraction += node->held + node->coming;
     }
     for (uint32_t i = 0; i < s->n_stores; i++) { /* A disk whose nodes are all down counts as it was last reported. */
@@ -172,6 +174,11 @@ void space_measure(struct space *s)
     free(disks);
 }
 
+static double replica_bytes(const struct space_node *node)
+{
+    return (double)(node->used - node->fragment_bytes);
+}
+
 /*
  * Each node's data, divided by its fraction of the groups, is an estimate of all data. Incomplete nodes give only lower bounds, of which
  * that of the largest node is the most reliable.
@@ -187,27 +194,28 @@ static double stored(const struct space *s, bool moving)
         if (!node->total || !s->stores[i].alive || node->held == 0)
             continue;
         if (node->incomplete) {
-            largest = largest && largest->used > node->used ? largest : node;
+            largest = largest && replica_bytes(largest) > replica_bytes(node) ? largest : node;
             continue;
         }
-        used += (double)node->used;
+        used += replica_bytes(node);
         held += node->held;
-        lowest = fmin(lowest, (double)node->used / node->held);
+        lowest = fmin(lowest, replica_bytes(node) / node->held);
     }
     if (moving && held > 0)
         return s->cost * lowest;
-    return s->cost * fmax(held > 0 ? used / held : 0, largest ? (double)largest->used / largest->held : 0);
+    return s->cost * fmax(held > 0 ? used / held : 0, largest ? replica_bytes(largest) / largest->held : 0);
 }
 
 struct space_outlook space_outlook(const struct space *s, bool moving)
 {
     struct placement_seat *seats = placement_seats(s->stores, s->n_stores, s->n);
     struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
-    double usable = INFINITY, complete = 0, size = 0, replicas = 0;
+    double usable = INFINITY, complete = 0, size = 0, replicas = 0, fragments = 0;
 
     for (uint32_t i = 0; i < s->n_stores; i++) {
         disks[s->nodes[i].first].fraction += seats[i].share;
         disks[s->nodes[i].first].size += seats[i].share > 0 ? (double)(placement_weight(s->stores[i].capacity) << 20) : 0;
+        fragments += seats[i].share > 0 ? (double)s->nodes[i].fragment_bytes * s->cost : 0;
     }
     for (const struct disk *d = disks; d < disks + s->n_stores; d++) {
         if (d->fraction == 0)
@@ -222,7 +230,8 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
     free(disks);
     free(seats);
     return (struct space_outlook){.usable = to_bytes(usable), .stranded = to_bytes(size - replicas * usable),
-                                  .complete = to_bytes(complete), .stored = to_bytes(stored(s, moving))};
+                                  .complete = to_bytes(complete), .stored = to_bytes(stored(s, moving)),
+                                  .striped = size > 0 ? to_bytes(usable * fragments / size) : 0};
 }
 
 /* With a zone for each replica, a zone can use @usable bytes at most. Filling up the smallest zones takes the fewest disks. */

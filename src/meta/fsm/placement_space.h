@@ -15,6 +15,7 @@ struct space_node {
     /* These are from the node's last heartbeat. A total of 0 means that nothing is known. */
     uint64_t disk; /* identifies its filesystem, which other nodes may share; 0 if unknown */
     uint64_t total, free, used, chunks;
+    uint64_t fragment_bytes; /* the part of `used` that is not replicas */
     bool few_inodes; /* Inodes limit its free space. */
     bool incomplete; /* It may lack some of the data of its groups. */
     /* space_measure() sets the rest. */
@@ -45,7 +46,8 @@ struct space_outlook {
     uint64_t usable;   /* the bytes of files that fit once every node holds its share */
     uint64_t stranded; /* the disk space that is still free then */
     uint64_t complete; /* what usable would have to be for no space to be stranded */
-    uint64_t stored;   /* an estimate of the part of usable that is in use */
+    uint64_t stored;   /* an estimate of the part of usable that replicas take */
+    uint64_t striped;  /* the same for the fragments on those nodes */
 };
 
 /* While data is @moving, nodes also have partial and former replicas, so the lowest estimate of the stored data is taken. */

@@ -34,7 +34,8 @@ static struct space space_of_all_kinds(struct meta_server *s, bool cleaned)
         placement_describe(s, &st[i], &space.stores[i]);
         if (h && h->capacity)
             space.nodes[i] = (struct space_node){.disk = h->disk, .total = h->capacity, .free = h->room, .used = h->used,
-                                                 .chunks = h->chunks, .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
+                                                 .chunks = h->chunks, .fragment_bytes = h->fragment_bytes,
+                                                 .few_inodes = h->flags & STORE_FEW_FILES, .incomplete = h->was_full};
         if (h && cleaned)
             space.nodes[i].free = MIN(space.nodes[i].free + h->aside_bytes, MAX(space.nodes[i].free, space.nodes[i].total));
     }
@@ -63,7 +64,7 @@ static struct space space_measured(struct meta_server *s, bool cleaned)
     if (fsm_unconverted(s->fsm)) { /* The table does not show the replicas that are still to come. */
         struct space_outlook o = space_outlook(&space, true);
 
-        space.available = MIN(space.available, o.usable - MIN(o.usable, o.stored));
+        space.available = MIN(space.available, o.usable - MIN(o.usable, o.stored + o.striped));
     }
     return space;
 }
@@ -268,15 +269,16 @@ static double fullest_node(struct meta_server *s, const struct space *space, dou
 static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
-    double trash, live, fill, fullest = 0;
+    double trash, live, taken, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
     trash = (double)blocks * BLOCK_SIZE * space->cost;
     live = fmax((double)o->stored - trash, 0);
-    fill = live / (double)o->usable;
+    taken = live + (double)o->striped;
+    fill = taken / (double)o->usable;
     if (!moving) {
         fullest = fullest_node(s, space, trash);
-        fill = fmax(fmax(fill, fullest), live / (double)(o->stored + space->available + 1));
+        fill = fmax(fmax(fill, fullest), taken / (double)(o->stored + o->striped + space->available + 1));
     }
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
     if (fill < FILL_WARNING && fullest <= FILL_TARGET)

@@ -57,8 +57,10 @@ static struct survey survey_take(struct meta_server *s)
     const struct map_pg *pg;
 
     for (uint32_t i = 0; i < n; i++) {
-        if (st[i].state != STORE_REPLACED && !node_obstacle(s, &st[i]) && disk_kind_fits(node_disk_kind(s, st[i].store), default_disks(s)))
-            survey_add(&v, v.nodes[i]);
+        if (st[i].state == STORE_REPLACED || node_obstacle(s, &st[i]) || !disk_kind_fits(node_disk_kind(s, st[i].store), default_disks(s)))
+            continue;
+        v.nodes[i].capacity -= MIN(v.nodes[i].capacity - 1, store_find_health(s, st[i].store)->fragment_bytes);
+        survey_add(&v, v.nodes[i]);
     }
     for (uint32_t i = 0; (pg = fsm_pg(s->fsm, i)); i++)
         v.most = MAX(v.most, pg->quorums.n);

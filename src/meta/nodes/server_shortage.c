@@ -28,6 +28,13 @@ bool shortage_refuses_metadata(const struct meta_server *s)
     return s->lead->shortage.refused_at && env_now(s->env) - s->lead->shortage.refused_at < REFUSED_NS;
 }
 
+bool shortage_concerns(struct meta_server *s, uint64_t store)
+{
+    const struct meta_store *h = store_find_health(s, store);
+
+    return disk_kind_fits(node_disk_kind(s, store), default_disks(s)) || (h && h->chunks);
+}
+
 static uint64_t node_need(struct meta_server *s, const struct meta_store *h)
 {
     bool blocks_data = (h->notes & STORE_WRITE_WAITS) && s->lead->shortage.writes_fail;

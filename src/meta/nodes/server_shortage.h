@@ -15,6 +15,8 @@ struct space_need {
 struct space_need shortage_need(struct meta_server *s);
 /* Whether a user's operation has just been refused because the metadata servers' disks are full. */
 bool shortage_refuses_metadata(const struct meta_server *s);
+/* False for a node that only storage classes use. Users' writes do not need its space, however full it is. */
+bool shortage_concerns(struct meta_server *s, uint64_t store);
 void shortage_tick(struct meta_server *s);
 /* Takes a node's heartbeat, and fills in the reply. */
 void shortage_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req, struct store_beat_res *res);

@@ -136,7 +136,7 @@ static uint64_t spare_bytes(struct meta_server *s)
     uint64_t spare = MIN(stores_tight_capacity(s) / SPARE_DIVISOR, SPARE_BYTES_MAX);
 
     for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
-        if (store_up(s, h->id) && (h->flags & STORE_FULL))
+        if (store_up(s, h->id) && (h->flags & STORE_FULL) && shortage_concerns(s, h->id))
             spare = MIN(spare, (uint64_t)SPARE_BYTES_FULL / (h->flags & STORE_FEW_FILES ? BLOCKS_PER_CHUNK : 1));
     }
     return spare;
@@ -153,7 +153,8 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     const struct genesis *g = fsm_genesis(s->fsm);
     struct lead *l = s->lead;
     uint64_t names, blocks, first, last, lack;
-    uint32_t n_stores;
+    uint32_t n_stores, with_replicas = 0;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n_stores);
 
     if (l->trash->going && reap_waits(s)) /* The deletion has not started yet. */
         l->trash->early_at = now;
@@ -163,8 +164,9 @@ static struct fsm_shortage shortage_of_bytes(struct meta_server *s, uint64_t now
     fsm_gc_range(s->fsm, &first, &last);
     if (now > l->trash->early_at + GONE_NS || (first > last && now > MAX(l->trash->early_at, l->trash->gc_at) + TOLD_NS))
         l->trash->going = 0;
-    (void)fsm_stores(s->fsm, &n_stores);
-    lack = need * MAX(1, n_stores / MAX(1, g->n));
+    for (uint32_t i = 0; need && i < n_stores; i++)
+        with_replicas += shortage_concerns(s, st[i].store);
+    lack = need * MAX(1, with_replicas / MAX(1, g->n));
     return (struct fsm_shortage){.wanted = lack > l->trash->going ? lack - l->trash->going : 0, .spare = spare_bytes(s)};
 }
 
