@@ -69,9 +69,9 @@ static void check_behind(struct report *r, const struct status_node *n)
     struct status_problem *p;
 
     if (n->behind_groups)
-        p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement group%s left to "
+        p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " %s group%s left to "
                         "check, and %" PRIu64 " chunk%s known to be outdated", n->node, n->endpoint, n->behind_groups,
-                        plural(n->behind_groups), chunks, plural(chunks));
+                        n->holder_groups ? "placement or holder" : "placement", plural(n->behind_groups), chunks, plural(chunks));
     else /* older releases report only the sum */
         p = problem_add(r, PROBLEM_NODE_CATCHING_UP, n->node, "storage node %u (%s) is catching up: %" PRIu64 " placement groups and "
                         "chunks left to check", n->node, n->endpoint, n->behind);

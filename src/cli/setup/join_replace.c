@@ -295,21 +295,24 @@ int replace_await(struct join *j)
 
     for (;;) {
         struct rebuild r;
+        const char *kinds;
         uint64_t now;
 
         if (join_fetch_status(j) != 0)
             return CLI_FAILED;
         r = advance(j);
+        kinds = j->doc.layouts.n ? "placement or holder" : "placement";
         now = env_now(j->s.env);
         if (r.done)
             return 0;
         if (r.moving)
             moved_at = now;
         if (now - moved_at > STALLED_NS)
-            return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the rebuild has stalled with %" PRIu64 " placement groups to go%s%s. Check `tercet "
-                            "status`, then run this command again", r.groups, j->refusal ? ": " : "", j->refusal ? j->refusal : "");
+            return cli_fail(j->s.cli, FAIL_INCOMPLETE, "the rebuild has stalled with %" PRIu64 " %s groups to go%s%s. Check `tercet "
+                            "status`, then run this command again", r.groups, kinds, j->refusal ? ": " : "",
+                            j->refusal ? j->refusal : "");
         if (r.groups && !j->s.json && (!told_at || now - told_at > PROGRESS_NS)) {
-            printf("Rebuilding: %" PRIu64 " placement group%s to go.%s\n", r.groups, plural(r.groups),
+            printf("Rebuilding: %" PRIu64 " %s group%s to go.%s\n", r.groups, kinds, plural(r.groups),
                    told_at ? "" : " If you interrupt this command, run it again to finish.");
             fflush(stdout);
             told_at = now;

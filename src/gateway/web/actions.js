@@ -70,7 +70,7 @@ export function draining(s, leader) {
   const left = groupCount(s), {of = left, since_ms: since = 0} = s.drain || {}, part = of > left ? 1 - left / of : 0;
   if (s.admin !== 'drain' || !left) return null;
   return h('div', {class: 'progress', 'data-key': `drain ${s.node}`}, h('p', null, h('b', null, `Draining storage node ${s.node}`), ' ',
-    h('span', {class: 'soft'}, `${plural(left, 'placement group')} left`,
+    h('span', {class: 'soft'}, `${plural(left, s.holder_groups ? 'group' : 'placement group')} left`,
       part > 0 && `, about ${duration(since / 1000 * (1 - part) / part)}`)),
   bar(part, `${percent(part)} done`), may('admin') && nodeActions(s, leader).filter(a => a.route === 'drain/stop').map(button));
 }

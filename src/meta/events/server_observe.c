@@ -148,6 +148,8 @@ static void observe_movement(struct meta_server *s)
     uint64_t was = event_state(s, from);
     uint32_t moving = 0, failed = 0;
     bool grows = false;
+    const char *kinds = layout_count(fsm_groups(s->fsm).classes) ? "placement or holder" : "placement";
+    const char *movement = was == MOVEMENT_REBUILD ? "rebuild" : "rebalancing", *lost = NULL;
 
     FOR_EACH_GROUP(it, fsm_groups(s->fsm)) {
         const struct map_pg *pg = it.group;
@@ -156,20 +158,23 @@ static void observe_movement(struct meta_server *s)
             continue;
         moving += pg->n_next > 0;
         grows = grows || (pg->n_next > pg->n && pg->n < pg->quorums.n);
-        if (pg->n_next && !failed)
+        if (pg->n_next && !failed) {
             failed = failed_holder(s, pg);
+            lost = it.layout ? "fragments" : "replicas";
+        }
     }
     if (failed)
-        event_change(s, from, MOVEMENT_REBUILD, EVENT_WARNING, "rebuild started: the replicas of storage node %" PRIu32 " are being "
-                     "recreated", failed);
+        event_change(s, from, MOVEMENT_REBUILD, EVENT_WARNING, "rebuild started: the %s of storage node %" PRIu32 " are being "
+                     "recreated", lost, failed);
     else if (grows)
         event_change(s, from, MOVEMENT_REBUILD, EVENT_WARNING, "rebuild started: missing replicas are being recreated");
     else if (moving && was == MOVEMENT_NONE)
-        event_change(s, from, MOVEMENT_REBALANCE, EVENT_INFO, "rebalancing started: placement groups are moving between storage nodes");
-    else if (!moving && (s->lead->plan_idle || s->lead->plan_stuck))
-        event_change(s, from, MOVEMENT_NONE, s->lead->plan_stuck ? EVENT_WARNING : EVENT_INFO, "%s ended%s",
-                     was == MOVEMENT_REBUILD ? "rebuild" : "rebalancing",
-                     s->lead->plan_stuck ? ", but some placement groups have no storage node to move to" : "");
+        event_change(s, from, MOVEMENT_REBALANCE, EVENT_INFO, "rebalancing started: %s groups are moving between storage nodes", kinds);
+    else if (!moving && s->lead->plan_stuck)
+        event_change(s, from, MOVEMENT_NONE, EVENT_WARNING, "%s ended, but some %s groups have no storage node to move to", movement,
+                     kinds);
+    else if (!moving && s->lead->plan_idle)
+        event_change(s, from, MOVEMENT_NONE, EVENT_INFO, "%s ended", movement);
 }
 
 static void note_election(void *found, const struct cluster_event *e)

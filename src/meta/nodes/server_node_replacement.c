@@ -39,6 +39,7 @@ struct newcomer {
     bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
     uint64_t since, asked_at, looked_at;
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
+    const char *kinds;              /* of those groups, for messages */
     char endpoint[128], dir[160];
 };
 
@@ -149,6 +150,7 @@ static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_r
     if (!here(s, c))
         c->since = env_now(s->env);
     c->asked_at = env_now(s->env);
+    c->kinds = layout_count(fsm_groups(s->fsm).classes) ? "placement or holder" : "placement";
     return c;
 }
 
@@ -199,7 +201,7 @@ static void what_text(const struct newcomer *c, char out[TEXT_MAX])
     else if (c->held >> 20)
         snprintf(held, sizeof(held), "%llu MiB", (unsigned long long)(c->held >> 20));
     else
-        snprintf(held, sizeof(held), "%llu placement groups", (unsigned long long)c->groups);
+        snprintf(held, sizeof(held), "%llu %s groups", (unsigned long long)c->groups, c->kinds);
     if (c->corrupt)
         snprintf(out, TEXT_MAX, "storage node %u cannot serve its %s, because the journal or the index in %s is corrupt; its files are "
                  "unchanged", c->node, held, c->dir);
@@ -213,17 +215,17 @@ static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
     const char *mounted = "check that its disk is mounted; the node resumes automatically once it is";
 
     if (c->corrupt && c->wait == STORE_WAIT_COPIES) {
-        snprintf(out, TEXT_MAX, "keep its files: %llu placement groups have no quorum of complete replicas without them. Start the other "
+        snprintf(out, TEXT_MAX, "keep its files: %llu %s groups have no quorum of complete replicas without them. Start the other "
                  "storage nodes, and the node is rebuilt once they have caught up. If the error may have been temporary, restart it. If "
-                 "there are no other replicas, see `tercet recover`", (unsigned long long)c->lacking);
+                 "there are no other replicas, see `tercet recover`", (unsigned long long)c->lacking, c->kinds);
         return;
     }
     if (c->corrupt)
         mounted = "check its disk, and restart the node if the error may have been temporary";
     switch (c->wait) {
     case STORE_WAIT_COPIES:
-        snprintf(out, TEXT_MAX, "%s. Keep the old disk: %llu placement groups still need its data. Start the other storage nodes and wait "
-                 "until they have caught up", mounted, (unsigned long long)c->lacking);
+        snprintf(out, TEXT_MAX, "%s. Keep the old disk: %llu %s groups still need its data. Start the other storage nodes and wait "
+                 "until they have caught up", mounted, (unsigned long long)c->lacking, c->kinds);
         return;
     case STORE_WAIT_REBUILD:
         snprintf(out, TEXT_MAX, "%s. Otherwise it is rebuilt after rebuild_after_ms, unless a node is in maintenance. If the disk is lost, "
@@ -308,11 +310,11 @@ static void answer_gone(struct meta_server *s, const struct request *q)
     stuck = groups_stuck(s, c->since);
 
     if (stuck)
-        snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu placement groups have no quorum, and it may hold the only "
-                 "replica of their data. Start the other storage nodes", (unsigned long long)stuck);
+        snprintf(why, sizeof(why), GONE ". Do NOT empty the directory: %llu %s groups have no quorum, and it may hold the only "
+                 "replica of their data. Start the other storage nodes", (unsigned long long)stuck, c->kinds);
     else
-        snprintf(why, sizeof(why), GONE "; every placement group has a quorum without it. To return the node to service, move the files "
-                 "out of its data directory");
+        snprintf(why, sizeof(why), GONE "; every %s group has a quorum without it. To return the node to service, move the files "
+                 "out of its data directory", c->kinds);
     res.why = wire_str_of(why);
     server_reply(s, q->peer, q->id, q->type, 0, &store_register_res_schema, &res);
 }
