@@ -29,6 +29,8 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_watch.c',
   'chunks/chunk_write.c',
   'chunks/span_list.c',
+  'chunks/fragment_rows.c',
+  'chunks/fragment_store.c',
   'server/backup_files.c',
   'server/backup_space.c',
   'server/shipped_log_files.c',

@@ -14,7 +14,7 @@
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/look.h"
 
-enum { HOLDER = 4, FIRST_LAYOUT = 2, INO = 10, FILE_NUMBER = 7, ROW_BYTES = 40 << 10 };
+enum { HOLDER = 4, FIRST_LAYOUT = 2, INO = 10, FILE_NUMBER = 7, ROW_BYTES = 40 << 10, PLACEHOLDER_BYTES = 24 };
 
 static struct world *w;
 static struct classes classes;
@@ -175,7 +175,7 @@ static void set_row(struct fragment_key key, bool present)
     ck_assert(kv_write(store()->kv, store()->batch) == 0 && kv_flush(store()->kv) == 0);
 }
 
-/* The file must exist. @row is the length of the row, or the error of its lookup. */
+/* The file must exist if and only if the row does. @row is the length of the row, or the error of its lookup. */
 static void expect_fragment(struct fragment_key key, int row)
 {
     uint8_t bytes[FRAGMENT_KEY_BYTES];
@@ -186,7 +186,7 @@ static void expect_fragment(struct fragment_key key, int row)
     ck_assert_int_eq(r < 0 ? r : (int)v.len, row);
     kv_value_free(&v);
     fragment_file_name(&key, FILE_NUMBER, name);
-    ck_assert_int_eq(vfs_has_name(store()->vfs, store()->file_dirs[group_number(key.group)], name), 1);
+    ck_assert_int_eq(vfs_has_name(store()->vfs, store()->file_dirs[group_number(key.group)], name), row >= 0);
 }
 
 START_TEST(keys_and_names)
@@ -274,7 +274,7 @@ START_TEST(fragments_outlast_a_salvage_and_all_cleaning)
     answer_free(&a);
     world_run(w, 40000);
     expect_fragment(before, ROW_BYTES);
-    expect_fragment(lost, 0);
+    expect_fragment(lost, PLACEHOLDER_BYTES);
     expect_fragment(after, ROW_BYTES);
     expect_fragment(orphan, -TC_E_NOENT);
     ck_assert_uint_eq(store()->n_chunks, 0);

@@ -31,7 +31,7 @@ static void on_synced(struct sync_req *r)
     struct file_write *w = container_of(r, struct file_write, sync), *next;
     struct file_queue *q = w->queue;
 
-    if (r->status == 0 && w->chunk->file == w->file) {
+    if (r->status == 0 && w->chunk && w->chunk->file == w->file) {
         w->chunk->file_durable = true;
         cs_charge_inode(q->cs, w->chunk, false);
     }
@@ -53,7 +53,7 @@ static void batch_sync(struct file_queue *q)
     q->syncing = true;
     DL_FOREACH(q->batch, w) {
         w->sync.fh = w->fh;
-        w->sync.dir = w->chunk->file_durable && w->chunk->file == w->file ? -1 : chunk_file_dir(&w->chunk->key);
+        w->sync.dir = w->chunk && w->chunk->file_durable && w->chunk->file == w->file ? -1 : w->dir;
         w->sync.done = on_synced;
         sync_add(q->cs, &w->sync);
         q->unsynced++;
@@ -87,7 +87,7 @@ static void write_done(struct env_job *j)
         w->fh = chunk_file_adopt(cs, w->chunk, w->file, TAKE(w->opened));
     q->writing--;
     w->written = w->status == 0;
-    if (!w->written) {
+    if (!w->written || (!w->chunk && !TC_RULE(FRAGMENT_DURABLE))) {
         DL_DELETE(q->batch, w);
         chunk_file_unref(cs, TAKE(w->fh));
         w->done(w, w->status);
@@ -125,8 +125,11 @@ static void batch_step(struct file_queue *q)
 void file_write_submit(struct file_queue *q, struct file_write *w)
 {
     w->queue = q;
-    w->file = w->chunk->file;
-    w->fh = chunk_file_ref(w->chunk);
+    if (w->chunk) {
+        w->dir = chunk_file_dir(&w->chunk->key);
+        w->file = w->chunk->file;
+        w->fh = chunk_file_ref(w->chunk);
+    }
     sync_begin(&w->sync, w->fh);
     DL_APPEND(q->waiting, w);
     batch_step(q);

@@ -81,7 +81,7 @@ struct chunk_file *chunk_file_adopt(struct chunk_store *cs, struct chunk *c, uin
 
     fh->f = f;
     fh->refs = 1;
-    if (c->fh || c->file != file)
+    if (!c || c->fh || c->file != file)
         return fh; /* for this job alone */
     fh->refs++;
     fh->chunk = c;

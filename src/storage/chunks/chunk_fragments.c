@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "storage/chunks/chunk_impl.h"
+#include "storage/chunks/fragment_rows.h"
 
 enum { AT_GROUP = 1, AT_INO = 9, AT_SPAN = 17, AT_NUMBER = 21, AT_HASH = 29, AT_POSITION = 37 };
 
@@ -19,6 +19,32 @@ struct slice fragment_key_encode(const struct fragment_key *key, uint8_t out[FRA
     key_field_put(out + AT_HASH, key->stripe.hash, 8);
     out[AT_POSITION] = key->position;
     return slice_of(out, FRAGMENT_KEY_BYTES);
+}
+
+struct fragment_key fragment_key_decode(const uint8_t bytes[FRAGMENT_KEY_BYTES])
+{
+    return (struct fragment_key){.group = key_field_get(bytes + AT_GROUP, 8), .ino = key_field_get(bytes + AT_INO, 8),
+                                 .stripe = {key_field_get(bytes + AT_NUMBER, 8), key_field_get(bytes + AT_HASH, 8)},
+                                 .span = (uint32_t)key_field_get(bytes + AT_SPAN, 4), .position = bytes[AT_POSITION]};
+}
+
+bool fragment_same_stripe(const struct fragment_key *a, const struct fragment_key *b)
+{
+    return a->stripe.hash == b->stripe.hash && a->stripe.number == b->stripe.number && a->group == b->group && a->ino == b->ino &&
+           a->span == b->span;
+}
+
+int fragment_file_dir(const struct fragment_key *key)
+{
+    return (int)(key->group % FILE_DIRS);
+}
+
+void fragment_file_path(const struct chunk_store *cs, const struct fragment_key *key, uint64_t file, char out[FRAGMENT_PATH_SIZE])
+{
+    int len = snprintf(out, FRAGMENT_PATH_SIZE, "%s/", cs->file_dirs[fragment_file_dir(key)]);
+
+    ASSERT(len > 0 && len <= FRAGMENT_PATH_SIZE - FRAGMENT_NAME_SIZE);
+    fragment_file_name(key, file, out + len);
 }
 
 void fragment_file_name(const struct fragment_key *key, uint64_t file, char out[FRAGMENT_NAME_SIZE])
@@ -36,6 +62,8 @@ bool fragment_file_name_parse(const char *name, struct fragment_key *ret_key, ui
     struct fragment_key key;
     const char *at = name;
 
+    if (name[0] != 's')
+        return false;
     for (size_t i = 0; i < ARRAY_SIZE(fields) && *at; i++, at = end)
         fields[i] = strtoull(at + 1, &end, 16);
     key = (struct fragment_key){.group = fields[0], .ino = fields[1], .span = (uint32_t)fields[2], .stripe = {fields[3], fields[4]},
@@ -50,13 +78,21 @@ bool fragment_file_name_parse(const char *name, struct fragment_key *ret_key, ui
 
 /* ---- the census ---- */
 
+static int by_group(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return x < y ? -1 : x > y;
+}
+
+/* The list starts with the groups of the rows that are on their way through the journal. */
 static void census_run(struct env_job *job)
 {
     static const uint8_t first = FRAGMENT_TABLE, end = FRAGMENT_TABLE + 1;
     struct fragment_census *c = container_of(job, struct fragment_census, job);
     struct kv_iter *it = kv_iter_new(c->cs->kv, c->snapshot, slice_of(&first, 1), slice_of(&end, 1));
     uint8_t after[FRAGMENT_KEY_BYTES + 1]; /* follows every key of one group */
-    uint32_t capacity = 0;
+    uint32_t capacity = c->n, distinct = 0;
 
     memset(after, UINT8_MAX, sizeof after);
     while (kv_iter_valid(it) && kv_iter_key(it).len == FRAGMENT_KEY_BYTES) {
@@ -70,6 +106,12 @@ static void census_run(struct env_job *job)
     }
     c->status = kv_iter_valid(it) ? -TC_E_VERSION : kv_iter_error(it);
     kv_iter_free(it);
+    qsort(c->groups, c->n, sizeof(*c->groups), by_group);
+    for (uint32_t i = 0; i < c->n; i++) {
+        if (!distinct || c->groups[i] != c->groups[distinct - 1])
+            c->groups[distinct++] = c->groups[i];
+    }
+    c->n = distinct;
 }
 
 static void census_done(struct env_job *job)
@@ -88,6 +130,7 @@ int fragment_census_start(struct chunk_store *cs, struct env_queue *queue, struc
         return -TC_E_AGAIN;
     fragment_census_fini(c);
     c->cs = cs;
+    c->groups = fragments_journaling(cs, &c->n);
     c->snapshot = kv_snapshot_new(cs->kv);
     c->job = (struct env_job){.run = census_run, .done = census_done};
     cs_job(cs, queue, &c->job);

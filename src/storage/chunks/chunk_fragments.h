@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keys and file names of fragments, and their table in the index (DISK_FORMAT.md). Nothing writes fragments yet.
+ * The keys and file names of fragments, and their table in the index (DISK_FORMAT.md). fragment_store.h reads and writes them.
  *
  * A fragment shares the index, the file numbers and the data directories with the chunks, but it is not a struct chunk. It is immutable and
  * has no block versions, so it needs no cache entry, merge, history or digest. Its key has a type of its own, which keeps it away from the
  * code that indexes arrays by placement group, and keeps the key of every cached chunk small.
  *
- * Every fragment has a file, so a salvage can put a placeholder in the place of each row that it loses. The table therefore has no gaps.
+ * A salvage gives a placeholder to each file whose row it may have lost, so a file without a row is an orphan. Rows without a file leave
+ * no such trace, and fragment_losses() stands for them.
  */
 #pragma once
 
@@ -35,7 +36,7 @@ void fragment_file_name(const struct fragment_key *key, uint64_t file, char out[
 bool fragment_file_name_parse(const char *name, struct fragment_key *ret_key, uint64_t *ret_file);
 
 /*
- * Finds the holder groups that have a row in the table, whether or not the row is intact. This runs on a disk thread, because a single
+ * Finds the holder groups that have any row in the table, or a write whose guard has passed. This runs on a disk thread, because a single
  * seek may have to pass the tombstones of a whole layout. Zero-initialize it, and set `done`.
  */
 struct fragment_census {

@@ -145,6 +145,7 @@ struct file_queue;
 /* A write to a chunk's file, and its sync (chunk_batch.c). Zero-initialise it, and set the fields up to `done`. */
 struct file_write {
     struct chunk *chunk;   /* has a file number, and stays referenced until done() */
+    int dir;               /* A fragment has no chunk. Its write() sets `opened` to a file in this directory. */
     uint32_t blocks, gaps; /* how much is written, and how often the blocks are not adjacent */
     int (*write)(struct file_write *w);             /* in a job; gets the file from file_write_open() */
     void (*done)(struct file_write *w, int status); /* 0: the blocks and the file's name are durable */
@@ -295,6 +296,7 @@ struct chunk_store {
     struct file_table *file_table;
     struct sweep *sweep;
     struct span_list *spans; /* NULL unless changed spans are being listed */
+    struct fragments *fragments;
     uint64_t removed[REMOVED_SLOTS]; /* inodes by hash; 0: none */
     uint64_t bulk_read[BULK_SLOTS];  /* hashes of chunks that were read past the page cache; 0: none */
     struct env_timer space_timer;
@@ -529,7 +531,7 @@ struct rec_item {
     bool lost;   /* It has no data (chunk_lost.c). */
     bool superseded; /* The chunk had a newer version of some block, so a replay must not fill a lost row from it. */
 };
-enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3 };
+enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4 };
 #define REC_HEAD 8
 #define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
 #define REC_ITEM 80
@@ -552,7 +554,7 @@ void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed); /* the same, if a trim may have found nothing */
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
 TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE record */
-/* Ends the append of a WRITE record, and applies it if @status is 0. Returns the result. */
+/* Ends the append of a WRITE or FRAGMENT record, and applies it if @status is 0. Returns the result. */
 int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct iovec record, int status);
 uint32_t record_blocks_max(const struct chunk_store *cs); /* with data, in one WRITE record */
 static inline uint8_t rec_kind(const struct rec_item *it)

@@ -17,9 +17,11 @@
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "storage/chunks/chunk_salvage.h"
+#include "storage/chunks/fragment_rows.h"
 
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
+#define REC_VERSION_FRAGMENT 3
 #define TRIM_BYTES 60
 enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4, ITEM_LOST = 8, ITEM_SUPERSEDED = 16 };
 
@@ -27,7 +29,7 @@ void rec_put_head(uint8_t *p, uint8_t type, uint16_t n)
 {
     memset(p, 0, REC_HEAD);
     p[0] = type;
-    p[1] = REC_VERSION;
+    p[1] = type == REC_FRAGMENT ? REC_VERSION_FRAGMENT : REC_VERSION;
     put_le(p + 2, n, 2);
 }
 
@@ -370,7 +372,9 @@ int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct
 {
     cs_append_done(cs);
     if (status == 0) {
-        status = rec_apply_write(cs, record.iov_base, record.iov_len);
+        const uint8_t *p = record.iov_base;
+
+        status = p[0] == REC_FRAGMENT ? fragment_record_apply(cs, slice_of(p, record.iov_len)) : rec_apply_write(cs, p, record.iov_len);
         if (status < 0)
             cs_fail(cs, status, "index write failed");
         cs_apply_pos(cs, req->end);
@@ -409,7 +413,7 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         return 0;
     if (rec.len < REC_HEAD)
         return -TC_E_DAMAGED;
-    if (p[1] > REC_VERSION_OLDER)
+    if (p[1] > (p[0] == REC_FRAGMENT ? REC_VERSION_FRAGMENT : REC_VERSION_OLDER))
         return -TC_E_VERSION;
     switch (p[0]) {
     case REC_WRITE:
@@ -423,6 +427,8 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         return r;
     case REC_DROP:
         return p[REC_AT_PURGE] ? 0 : replay_drop(cs, p, rec.len);
+    case REC_FRAGMENT:
+        return fragment_record_apply(cs, rec);
     default:
         LOG_ERR("storage", "journal record of unknown type", "pos=%llu type=%u", (unsigned long long)pos, p[0]);
         return -TC_E_VERSION;

@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "storage/chunks/chunk_doubt.h"
 #include "storage/chunks/chunk_salvage.h"
+#include "storage/chunks/fragment_rows.h"
 
 #define ROW_VERSION 1
 #define ROW_VERSION_OLDER 2 /* says what older generations left, too */
@@ -384,7 +385,10 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
         put64(v + 8, cs->n_older_kv);
         kv_batch_put(cs->batch, slice_of(older_key, 2), slice_of(v, 32));
     }
-    put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_GAPS : version);
+    if (cs->fragments->totals.rows)
+        put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_FRAGMENTS_AND_GAPS : META_VERSION_FRAGMENTS);
+    else
+        put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_GAPS : version);
     put64(v + 8, cs->n_chunks_kv);
     put64(v + 16, cs->n_blocks_kv);
     put64(v + 24, cs->file_last);
@@ -426,7 +430,7 @@ static int meta_read(struct chunk_store *cs, struct slice key, uint64_t *a, uint
     if (r < 0)
         return r;
     r = v.len == 32 ? 1 : -TC_E_DAMAGED;
-    if (r == 1 && get64(v.data) > META_VERSION_GAPS)
+    if (r == 1 && get64(v.data) > META_VERSION_FRAGMENTS_AND_GAPS)
         r = -TC_E_VERSION;
     if (r == 1) {
         *a = get64(v.data + 8);
@@ -443,6 +447,9 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
     int r;
 
     *ret_pos = 0;
+    r = meta_read(cs, slice_of(FRAGMENT_TOTALS_KEY, 2), &cs->fragments->totals.rows, &cs->fragments->totals.bytes, &cs->fragments->losses);
+    if (r < 0)
+        return r;
     r = meta_read(cs, slice_of(older_key, 2), &cs->n_older_kv, &rest, &rest);
     if (r < 0)
         return r;
@@ -464,7 +471,7 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
 void chunk_store_recount_begin(struct chunk_store *cs, struct chunk_recount *rc)
 {
     *rc = (struct chunk_recount){.chunks = cs->n_chunks_kv, .blocks = cs->n_blocks_kv, .older = cs->n_older_kv,
-                                 .snap = kv_snapshot_new(cs->kv)};
+                                 .fragments = cs->fragments->totals, .snap = kv_snapshot_new(cs->kv)};
 }
 
 void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc)
@@ -490,13 +497,26 @@ void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc)
     }
     rc->whole = kv_iter_error(it) == 0 && rc->whole;
     kv_iter_free(it);
+    if (fragment_totals_count(cs, rc->snap, &rc->found_fragments) < 0)
+        rc->found_fragments = rc->fragments;
+}
+
+static int correct_fragment_totals(struct chunk_store *cs, const struct chunk_recount *rc)
+{
+    if (!memcmp(&rc->fragments, &rc->found_fragments, sizeof rc->fragments))
+        return 0;
+    cs->fragments->totals.rows += rc->found_fragments.rows - rc->fragments.rows;
+    cs->fragments->totals.bytes += rc->found_fragments.bytes - rc->fragments.bytes;
+    fragment_totals_put(cs);
+    cs_meta_put(cs, false, 0);
+    return cs_index_commit(cs);
 }
 
 void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
 {
     kv_snapshot_free(cs->kv, rc->snap);
     rc->snap = NULL;
-    if (cs->kv_read_only || cs->failed)
+    if (cs->kv_read_only || cs->failed || correct_fragment_totals(cs, rc) < 0)
         return;
     if (!rc->whole || (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older))
         return;

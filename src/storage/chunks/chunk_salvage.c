@@ -12,7 +12,7 @@
  * Its row is looked up in the old index first, and so is the packed data of each row, because a gap may include intact rows.
  * A file that is newer than the old index is no trace, because no lost row can have named it.
  *
- * The file of a fragment in a gap likewise gets a placeholder, which is all that records the loss (chunk_fragments.h).
+ * The file of a fragment in a gap likewise gets a placeholder, and fragment_losses() stands for the lost rows that had no file.
  */
 #include "storage/chunks/chunk_salvage.h"
 
@@ -21,7 +21,7 @@
 #include "common/env/vfs_tree.h"
 #include "common/store/aside.h"
 #include "common/store/kv_salvage.h"
-#include "storage/chunks/chunk_fragments.h"
+#include "storage/chunks/fragment_rows.h"
 
 #define REQUEST_MARK "CORRUPT"
 #define PARTIAL_MARK "PARTIAL" /* Tables of this index may have been deleted, so a salvage must never start over from it. */
@@ -155,7 +155,6 @@ static int trace_fragment(struct tracer *t, const char *name)
 {
     uint8_t bytes[FRAGMENT_KEY_BYTES];
     struct fragment_key fragment;
-    struct kv_value v = {0};
     struct slice key;
     uint64_t file;
     int r;
@@ -167,13 +166,7 @@ static int trace_fragment(struct tracer *t, const char *name)
     if (!kv_salvage_in_gap(t->salvage, key))
         return 0;
     r = kv_salvage_rescue(t->salvage, key);
-    if (r == 0)
-        r = kv_get(t->cs->kv, key, &v);
-    kv_value_free(&v);
-    if (r != -TC_E_NOENT)
-        return r;
-    kv_batch_put(t->cs->batch, key, slice_of("", 0));
-    return kv_write(t->cs->kv, t->cs->batch);
+    return r < 0 ? r : fragment_row_trace(t->cs, &fragment, file);
 }
 
 static int trace_file(void *arg, const char *name)
@@ -305,9 +298,31 @@ static int old_row_read(struct kv_source *source, const char *key, struct old_ro
     for (size_t i = 0; i < ARRAY_SIZE(out->words) && r == 0 && !out->lost; i++)
         out->words[i] = get64(v.data + 8 * i);
     kv_value_free(&v);
-    if (out->words[0] > META_VERSION_GAPS)
+    if (out->words[0] > META_VERSION_FRAGMENTS_AND_GAPS)
         return -TC_E_VERSION;
     return r == -TC_E_NOENT || out->lost ? 0 : r;
+}
+
+/* The old number of losses may be lost itself, so the new one comes from the clock. */
+static int recount_fragments(struct chunk_store *cs, const struct kv_salvage *s)
+{
+    struct fragments *fragments = cs->fragments;
+    struct old_row old = {0};
+    bool in_gap = false;
+    int r = old_row_read(s->source, FRAGMENT_TOTALS_KEY, &old);
+
+    if (r == 0)
+        r = fragment_totals_count(cs, NULL, &fragments->totals);
+    if (r < 0)
+        return r;
+    for (uint32_t i = 0; i < s->n_gaps; i++)
+        in_gap = in_gap || slice_cmp(kv_bound_key(&s->gaps[i].to), slice_of(&(char){FRAGMENT_TABLE}, 1)) > 0; /* It is the last table. */
+    fragments->losses = old.words[3];
+    if (old.lost || (in_gap && (old.words[1] || fragments->totals.rows)))
+        fragments->losses = MAX(fragments->losses + 1, env_realtime(cs->env));
+    if (fragments->losses || fragments->totals.rows)
+        fragment_totals_put(cs);
+    return 0;
 }
 
 static int finish(struct chunk_store *cs, struct kv_salvage *s)
@@ -324,11 +339,13 @@ static int finish(struct chunk_store *cs, struct kv_salvage *s)
     cs->gc_cursor = position.words[2];
     cs->file_last = MAX(totals.words[3], 1u); /* Any number above 0 starts a new series of digests. */
     cs->older_used = older.lost || older.words[0];
-    r = record_gaps(cs, s, totals.lost || totals.words[0] == META_VERSION_GAPS);
+    r = record_gaps(cs, s, totals.lost || totals.words[0] == META_VERSION_GAPS || totals.words[0] == META_VERSION_FRAGMENTS_AND_GAPS);
     if (r == 0) /* Every batch of rows includes the totals. */
         r = follow_traces(cs, s, totals.words[0] ? totals.words[3] : UINT64_MAX);
     if (r == 0)
         r = recount(cs);
+    if (r == 0)
+        r = recount_fragments(cs, s);
     if (r < 0)
         return r;
     cs_meta_put(cs, true, position.lost ? POSITION_LOST : position.words[1]);

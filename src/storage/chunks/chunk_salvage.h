@@ -7,6 +7,8 @@
 
 #define POSITION_LOST 1u /* as the index's journal position, where no record can be: the whole journal is replayed */
 #define META_VERSION_GAPS 3u
+#define META_VERSION_FRAGMENTS 4u
+#define META_VERSION_FRAGMENTS_AND_GAPS 5u
 
 /* chunk_salvage.c */
 /* Makes the next opening salvage the index. */

@@ -10,6 +10,7 @@
 #include "common/base/test_rules.h"
 #include "common/store/space_reserve.h"
 #include "storage/chunks/chunk_salvage.h"
+#include "storage/chunks/fragment_rows.h"
 
 #define RESERVE_MAX (256u << 20)
 #define RESERVE_MIN (64u << 20) /* the journal grows, the kv flushes and compacts, and starting anew has room */
@@ -220,6 +221,7 @@ static void init(struct chunk_store *cs, struct env *env, const struct chunk_sto
     env_queue_init(env, &cs->disk, false);
     env_queue_init(env, &cs->syncs, false);
     env_queue_init(env, &cs->maintenance, true);
+    fragments_open(cs);
 }
 
 static int open_index(struct chunk_store *cs)
@@ -327,6 +329,7 @@ void chunk_store_close(struct chunk_store *cs)
     direct_io_close(&cs->direct);
     merge_free(cs);
     journal_close(cs->journal);
+    fragments_close(cs);
     chunk_free_all(cs);
     file_table_close(cs);
     digests_close(cs);
@@ -365,6 +368,8 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .chunks = cs->n_chunks,
         .blocks = cs->n_blocks,
         .older = cs->n_older,
+        .fragments = cs->fragments->totals.rows,
+        .fragment_bytes = cs->fragments->totals.bytes,
         .total = cs->space_total,
         .disk = cs->space_disk,
         .few_files = cs->space_few_files,

@@ -250,6 +250,10 @@ void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, con
 /* Read the index as it is on disk: 0 or DAMAGED, or why it cannot be said. Blocking, in a job. */
 TC_MUST_CHECK int chunk_store_check_index(struct chunk_store *cs);
 
+struct fragment_usage {
+    uint64_t rows, bytes;
+};
+
 /*
  * The totals are counted anew from the rows: an older version, or a row that was damaged, may have left them wrong. begin
  * and end on the loop, run in a job between them; end before chunk_store_close().
@@ -257,6 +261,7 @@ TC_MUST_CHECK int chunk_store_check_index(struct chunk_store *cs);
 struct chunk_recount {
     struct kv_snapshot *snap;
     uint64_t chunks, blocks, older, found_chunks, found_blocks, found_older;
+    struct fragment_usage fragments, found_fragments;
     bool whole;
 };
 void chunk_store_recount_begin(struct chunk_store *cs, struct chunk_recount *rc);
@@ -276,6 +281,8 @@ void chunk_store_renew_journal(struct chunk_store *cs);
 struct chunk_store_stats {
     uint64_t chunks, blocks;   /* in use */
     uint64_t older;            /* of the blocks: kept for snapshots */
+    uint64_t fragments;        /* including placeholders */
+    uint64_t fragment_bytes;   /* of their files */
     uint64_t total, free;      /* bytes of the disk; free is above the reserve */
     uint64_t space, reserve;   /* its free space including the reserve, and what file data must leave of that */
     uint64_t withheld;         /* the part of the reserve that chunk_store_withhold() has added */

@@ -13,6 +13,7 @@
 
 #include "common/base/log.h"
 #include "storage/chunks/chunk_digests.h"
+#include "storage/chunks/fragment_rows.h"
 
 #define SWEEP_AFTER_NS (10 * NS_PER_S)
 #define NEWEST_NUMBERS (UINT64_C(4) * FILE_NUMBERS_LOST) /* Every start skips FILE_NUMBERS_LOST. */
@@ -28,6 +29,7 @@ struct sweep {
     struct unlink_work *names; /* of the directory at hand: array */
     uint32_t n, cap, at;
     uint64_t found;
+    bool fragments; /* A listing has met a fragment file. */
 };
 
 /* Halves the range of file numbers, and forgets the names that a later listing will cover. */
@@ -49,6 +51,7 @@ static int on_name(void *arg, const char *name)
     struct chunk_key key;
     uint64_t file;
 
+    sw->fragments = sw->fragments || fragment_file_name_parse(name, &(struct fragment_key){0}, &file);
     if (!chunk_file_name_parse(name, &key, &file))
         return 0;
     while (sw->n * sizeof(*sw->names) >= sw->cs->opt.memory.listings && sw->low < sw->high)
@@ -139,6 +142,8 @@ static void check_fire(struct env_timer *t)
         list_next(sw);
         return;
     }
+    if (sw->fragments) /* A start that recorded nothing has used the same numbers as this one. */
+        fragments_sweep(cs, sw->first, sw->floor + FILE_NUMBERS_LOST);
     if (sw->found)
         LOG_INFO("storage", "deleted orphaned files left by a crash", "files=%llu", (unsigned long long)sw->found);
     free(sw->names);
@@ -159,7 +164,7 @@ void sweep_open(struct chunk_store *cs)
 
     sw->cs = cs;
     sw->floor = cs->file_last;
-    if (cs->n_chunks * sizeof(*sw->names) > cs->opt.memory.listings && sw->floor > NEWEST_NUMBERS)
+    if ((cs->n_chunks + cs->fragments->totals.rows) * sizeof(*sw->names) > cs->opt.memory.listings && sw->floor > NEWEST_NUMBERS)
         sw->low = sw->first = sw->floor - NEWEST_NUMBERS;
     sw->check_timer.fn = check_fire;
     sw->timer.fn = sweep_fire;

@@ -2,6 +2,7 @@
 /*
  * Writes, reads, lists and deletes the fragments of this node, as blocking calls on a fiber. Results belong to the fiber. What a call has
  * reported is durable, and only what is durable is shown. Calls for the same fragment may overlap. The store knows nothing of maps.
+ * A fiber may be abandoned during a call only if the store is closed in the same step.
  */
 #pragma once
 
@@ -10,7 +11,7 @@
 
 struct fragment_row {
     struct fragment_key key;
-    struct slice header; /* empty if neither the row nor the file has a readable one */
+    struct slice header; /* empty if the row was lost, until fragment_read() finds the copy in the file */
     bool intact;         /* It is neither a placeholder nor known to be corrupt. */
 };
 
@@ -47,7 +48,10 @@ struct fragment_page {
     bool more; /* It is not empty, and the listing continues at fragment_key_after() of the last row. */
 };
 
-/* Lists about 128 rows or 128 KiB of headers from @from on, and never ends within a stripe. It shows all changes reported before the call. */
+/*
+ * Lists about 128 rows or 128 KiB of headers from @from on, and never ends within a stripe. It first waits for every change whose guard
+ * has passed, so after chunk_store_removed() it shows all the rows that the inode will have.
+ */
 TC_MUST_CHECK int fragment_list(struct fiber *f, struct chunk_store *cs, const struct fragment_key *from, enum fragment_range range,
                                 struct fragment_page *ret);
 
