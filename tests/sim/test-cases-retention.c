@@ -236,7 +236,7 @@ START_TEST(holders_cost_no_trash)
         scene_run(&t.s, 500);
     }
     scene_run(&t.s, 5000);
-    ck_assert_uint_le((40 - in_the_trash(&t)) * MIB, store_relieved_at(DISK_BYTES) - store_tight_below(DISK_BYTES) + (4 * MIB));
+    ck_assert_uint_le((40 - in_the_trash(&t)) * MIB, store_space_margin(DISK_BYTES)); /* The debt became due at this size. */
 }
 END_TEST
 

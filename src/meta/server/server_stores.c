@@ -449,7 +449,8 @@ uint64_t stores_tight_capacity(struct meta_server *s)
     uint64_t least = 0;
 
     for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
-        if (h->free < store_relieved_at(h->capacity) && store_up(s, h->id) && shortage_concerns(s, h->id) && (!least || h->capacity < least))
+        if (h->free < store_relieved_at(h->capacity) && store_up(s, h->id) && shortage_concerns(s, h->id) &&
+            (!least || h->capacity < least))
             least = h->capacity;
     }
     return least;
