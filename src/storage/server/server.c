@@ -643,7 +643,7 @@ void storage_server_status(struct storage_server *s, struct storage_status *ret_
         .map_epoch = s->map ? s->map->epoch : 0,
         .registered = s->registered,
         .chunks = st.chunks,
-        .used = st.blocks * BLOCK_SIZE,
+        .used = st.blocks * BLOCK_SIZE + st.fragment_bytes,
         .free = st.free,
         .behind = recovery_behind(s),
     };

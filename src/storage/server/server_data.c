@@ -462,7 +462,8 @@ static void handle_status(struct request *q)
     chunk_store_stats(s->cs, &st);
     d = (struct node_status){
         .node = s->cfg.node, .store = s->id.store, .start = s->id.start, .map_epoch = s->map ? s->map->epoch : 0,
-        .registered = s->registered, .chunks = st.chunks, .used = st.blocks * BLOCK_SIZE, .total = st.total, .free = st.free,
+        .registered = s->registered, .chunks = st.chunks, .used = st.blocks * BLOCK_SIZE + st.fragment_bytes,
+        .fragments = st.fragments, .fragment_bytes = st.fragment_bytes, .total = st.total, .free = st.free,
         .pending = st.pending_bytes, .behind = recovery_behind(s), .corrupt = st.corrupt, .unreadable = st.unreadable, .writes = st.writes,
         .reads = st.reads, .requests = s->n_requests, .disk_error = st.disk_error || s->failing,
     };

@@ -625,7 +625,8 @@ static void send_beat(struct storage_server *s)
     req.capacity = st.total;
     req.free = st.free;
     req.fast_room = st.fast_room;
-    req.used = st.blocks * BLOCK_SIZE;
+    req.used = st.blocks * BLOCK_SIZE + st.fragment_bytes;
+    req.fragment_bytes = st.fragment_bytes;
     req.chunks = st.chunks;
     if (st.free < FULL_BYTES) /* free is above the reserve: writes are refused at once, or soon */
         req.flags |= STORE_FULL;
