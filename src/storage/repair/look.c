@@ -179,3 +179,86 @@ int look_at_replicas(struct fiber *f, struct storage_server *s, uint64_t ino, ui
     *ret_answers = all;
     return 0;
 }
+
+/* ---- the data of one replica ---- */
+
+static void replica_read_free(void *object)
+{
+    struct replica_read *rd = object;
+
+    env_defer_cancel(rd->s->env, &rd->op.task);
+    chunk_read_op_fini(&rd->op);
+    free(rd);
+}
+
+struct replica_read *replica_read_new(struct fiber *f, struct storage_server *s)
+{
+    struct replica_read *rd = tc_calloc(1, sizeof(*rd));
+
+    rd->s = s;
+    rd->fiber = f;
+    return fiber_hold(f, replica_read_free, rd);
+}
+
+static void self_read(struct chunk_read_op *op)
+{
+    struct replica_read *rd = container_of(op, struct replica_read, op);
+
+    rd->done = true;
+    fiber_wake_soon(rd->fiber);
+}
+
+static int read_self(struct replica_read *rd)
+{
+    rd->done = false;
+    chunk_store_read(rd->s->cs, &rd->op);
+    while (!rd->done)
+        fiber_wait(rd->fiber);
+    if (rd->item.status == 0)
+        memcpy(rd->blocks, rd->item.blocks, rd->item.count * sizeof(*rd->blocks));
+    return rd->item.status;
+}
+
+static int read_peer(struct replica_read *rd, uint64_t store)
+{
+    const struct chunk_key *key = &rd->item.key;
+    struct read_item item = {.pg = key->pg, .pg_epoch = rd->s->map->pgs[key->pg].epoch, .ino = key->ino, .index = key->index,
+                             .first = rd->item.first, .count = rd->item.count, .data = true, .below = rd->item.below};
+    const struct read_req req = {.barrier = rd->s->map->epoch, .items = {&item, 1}, .store = store};
+    const struct rpc_query q = {.type = MSG_READ, .body = &req, .deadline = env_now(rd->s->env) + CALL_NS};
+    struct rpc_answer *a = rpc_answer_new(rd->fiber);
+    struct rpc_batch *batch = rpc_batch_new(rd->fiber);
+    struct read_res res;
+    int status;
+
+    rpc_batch_send(batch, server_peer(rd->s, store), &q, a);
+    (void)rpc_batch_next(batch, 0);
+    rd->op.payload = TAKE(a->payload);
+    status = rpc_decode(a, &read_res_schema, &res);
+    if (status < 0)
+        return status;
+    return res.items.n == 1 ? look_decode(res.items.items, item.count, item.below, rd->blocks) : -TC_E_BAD_MESSAGE;
+}
+
+int replica_read(struct replica_read *rd, uint64_t store)
+{
+    uint32_t at = 0;
+    int status;
+
+    ASSERT(rd->item.count <= BLOCKS_PER_CHUNK);
+    chunk_read_op_fini(&rd->op);
+    rd->op = (struct chunk_read_op){.items = &rd->item, .n = 1, .done = self_read};
+    rd->item.key.pg = map_pg_of(rd->s->map, rd->item.key.ino, rd->item.key.index);
+    rd->item.data = true;
+    status = store == rd->s->id.store ? read_self(rd) : read_peer(rd, store);
+    for (uint32_t b = 0; status == 0 && b < rd->item.count; b++) {
+        rd->data[b] = NULL;
+        if (rd->blocks[b].kind != RUN_DATA)
+            continue;
+        if (!rd->op.payload || rd->op.payload->len - at < BLOCK_SIZE)
+            return -TC_E_BAD_MESSAGE;
+        rd->data[b] = rd->op.payload->data + at;
+        at += BLOCK_SIZE;
+    }
+    return status;
+}

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the replicas of a chunk for the versions and checksums of its blocks. The node that asks need not be one of them. */
+/* Asks the replicas of a chunk for the versions, checksums and data of its blocks. The node that asks need not be one of them. */
 #pragma once
 
 #include "storage/server/server_int.h"
@@ -57,3 +57,22 @@ struct replica_answers {
  */
 TC_MUST_CHECK int look_at_replicas(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, uint32_t below,
                                    const struct replica_answers **ret_answers);
+
+/* ---- the data of one replica, from a fiber ---- */
+
+struct replica_read {
+    struct chunk_read item; /* The caller sets the inode, the index, `first`, `count` and `below`. */
+    /* The result begins at the block `first`. Nobody has compared the data with the checksums since it left the replica. */
+    struct chunk_block blocks[BLOCKS_PER_CHUNK];
+    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL for a block without data */
+    /* The rest is private. */
+    struct storage_server *s;
+    struct fiber *fiber;
+    struct chunk_read_op op;
+    bool done;
+};
+
+/* The result belongs to the fiber. */
+struct replica_read *replica_read_new(struct fiber *f, struct storage_server *s);
+/* @store may be this node. The answer is no vote, so the caller must know which versions it wants. */
+TC_MUST_CHECK int replica_read(struct replica_read *rd, uint64_t store);
