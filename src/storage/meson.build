@@ -89,6 +89,8 @@ storage_lib = static_library('tc_storage', files(
   'stripes/fragment_repair_group.c',
   'stripes/former_holder.c',
   'stripes/fragment_trim.c',
+  'stripes/holder.c',
+  'stripes/holders.c',
   'stripes/stripes.c',
 ), dependencies: [common_dep, status_dep, isal_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])

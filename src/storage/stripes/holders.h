@@ -88,6 +88,8 @@ struct fragment_set *fragment_set_new(struct fiber *f);
 TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
 /* Runs @fn on a worker thread, and waits for it. */
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
+/* Waits after a peer's BACKPRESSURE. *@tries starts at 0. Returns false if the caller should give up instead. */
+bool stripe_back_off(struct fiber *f, unsigned *tries);
 
 /* ---- holder.c ---- */
 
@@ -96,6 +98,13 @@ TC_MUST_CHECK int holder_serve(struct fiber *f, struct storage_server *s, uint16
                                struct fragment_res *res);
 /* Whether the pause forbids deleting fragments of live inodes on evidence from a round that began at the map epoch @began. */
 bool holder_paused(const struct storage_server *s, uint64_t began);
+
+static inline int stripe_id_cmp(struct stripe_id a, struct stripe_id b)
+{
+    if (a.number != b.number)
+        return a.number < b.number ? -1 : 1;
+    return (a.hash > b.hash) - (a.hash < b.hash);
+}
 
 static inline struct fragment_id fragment_id_of(const struct fragment_key *key)
 {

@@ -4,6 +4,8 @@
 
 #define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
 #define TURNS_MAX UINT64_C(4)
+#define BACK_OFF_MS UINT64_C(10)
+#define BACK_OFF_TRIES 8
 
 struct stripe_turn {
     struct stripe_turn *prev, *next;
@@ -68,6 +70,11 @@ void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg)
     s->busy++;
     fiber_run_job(f, &s->stripes->queue, fn, arg);
     s->busy--;
+}
+
+bool stripe_back_off(struct fiber *f, unsigned *tries)
+{
+    return *tries < BACK_OFF_TRIES && fiber_sleep_ms(f, BACK_OFF_MS << (*tries)++) == 0;
 }
 
 void stripes_open(struct storage_server *s)

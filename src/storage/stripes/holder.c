@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serves the requests for this node's fragments (PROTOCOL 23.7). Every condition on the map is tested again after a wait for the disk. */
+#include "common/base/test_rules.h"
+#include "common/store/space_marks.h"
+#include "storage/stripes/holders.h"
+
+#define SERVING_MAX 64
+
+struct asked {
+    struct storage_server *s;
+    const struct fragment_req *req;
+};
+
+bool holder_paused(const struct storage_server *s, uint64_t began)
+{
+    const struct classes *c = s->map->classes;
+
+    return TC_RULE(STRIPE_PAUSE) && (!c || c->paused || (began < c->paused_at && TC_RULE(PAUSE_FENCE)));
+}
+
+static const struct map_pg *group_of(const struct asked *a)
+{
+    return group_layout(a->req->group) ? groups_find(groups_of_map(a->s->map), a->req->group) : NULL;
+}
+
+static int check_epoch(const struct asked *a)
+{
+    const struct map_pg *g = group_of(a);
+
+    if (!g || (g->epoch != a->req->group_epoch && TC_RULE(HOLDER_EPOCH)))
+        return -TC_E_STALE_EPOCH;
+    return map_is_voter(g, a->s->id.store) || !TC_RULE(HOLDER_EPOCH) ? 0 : -TC_E_NOT_VOTER;
+}
+
+/* A new stripe frees no replica, so it must neither displace the trash nor make writes fail (PROTOCOL 6.13). */
+static enum holder_space space_of(const struct storage_server *s, uint64_t wanted)
+{
+    struct chunk_store_stats st;
+
+    chunk_store_stats(s->cs, &st);
+    if (st.free < store_copies_stop_at(st.total) + s->stripes->serving_bytes + wanted)
+        return HOLDER_FULL;
+    return st.space < store_reclaim_below(st.total) ? HOLDER_TIGHT : HOLDER_SPACIOUS;
+}
+
+static int may_put(void *arg, const struct fragment_row *row)
+{
+    const struct asked *a = arg;
+    const struct classes *c = a->s->map->classes;
+    const struct map_pg *g = group_of(a);
+    const uint64_t self = a->s->id.store;
+    const uint32_t at = a->req->id.position;
+    const int r = check_epoch(a);
+
+    if (r < 0)
+        return r;
+    if (!(at < g->n && g->voters[at] == self) && !(at < g->n_next && g->next[at] == self) && TC_RULE(HOLDER_EPOCH))
+        return -TC_E_NOT_VOTER;
+    if (!layout_by_id(c, group_layout(a->req->group))->closed || !TC_RULE(STAYS_EMPTY))
+        return 0;
+    if (!(a->req->flags & FRAGMENT_COPY))
+        return -TC_E_ROFS;
+    return row || !map_is_c1(g, self) || c->paused || holder_has_gap(a->s, a->req->group) ? 0 : -TC_E_ROFS;
+}
+
+static int may_drop(void *arg, const struct fragment_row *row TC_UNUSED)
+{
+    const struct asked *a = arg;
+
+    return holder_paused(a->s, a->req->began) ? -TC_E_FENCED : check_epoch(a);
+}
+
+static int list(struct fiber *f, const struct asked *a, const struct fragment_key *from, struct fragment_res *res)
+{
+    const bool had_gap = holder_has_gap(a->s, from->group); /* It may close after the rows have been read. */
+    struct fragment_page page;
+    const int r = fragment_list(f, a->s->cs, from, a->req->flags & FRAGMENT_ONE_SPAN ? FRAGMENTS_OF_SPAN : FRAGMENTS_OF_GROUP, &page);
+
+    if (r < 0)
+        return r;
+    *res = (struct fragment_res){.items = {fiber_alloc(f, (page.n + 1) * sizeof(*res->items.items), NULL), page.n}, .more = page.more,
+                                 .gap = had_gap || holder_has_gap(a->s, from->group), .space = space_of(a->s, CHUNK_SIZE)};
+    for (uint32_t i = 0; i < page.n; i++) {
+        const struct fragment_row *row = &page.rows[i];
+
+        res->items.items[i] = (struct fragment_item){.id = fragment_id_of(&row->key), .has_id = true, .intact = row->intact,
+                                                     .header = {row->header.data, (uint32_t)row->header.len}};
+    }
+    return 0;
+}
+
+static int put(struct fiber *f, struct asked *a, const struct fragment_key *key, struct buf *data)
+{
+    const bool copy = a->req->flags & FRAGMENT_COPY;
+    int r;
+
+    if (!copy && !data)
+        return -TC_E_INVAL;
+    if (!copy && space_of(a->s, 0) == HOLDER_FULL)
+        return -TC_E_NOSPC;
+    r = fragment_write(f, a->s->cs, key, slice_of(a->req->header.p, a->req->header.n), data, (struct fragment_guard){may_put, a});
+    if (r == 0 && !data)
+        fragment_repair_note(a->s, key->group);
+    if (r == 0 && check_epoch(a) < 0)
+        former_holder_note(a->s, key->group);
+    return r;
+}
+
+int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const struct fragment_req *req, struct buf **data,
+                 struct fragment_res *res)
+{
+    const struct fragment_key key = fragment_key_of(req->group, &req->id);
+    struct asked a = {s, req};
+    int r = check_epoch(&a);
+
+    *res = (struct fragment_res){0};
+    if (r < 0)
+        return r;
+    if (type == MSG_FRAGMENT_LIST) {
+        r = list(f, &a, &key, res);
+    } else if (key.position >= STRIPE_WIDTH_MAX) {
+        r = -TC_E_INVAL;
+    } else if (type == MSG_FRAGMENT_PUT) {
+        r = put(f, &a, &key, *data);
+    } else if (type == MSG_FRAGMENT_DROP) {
+        r = fragment_drop(f, s->cs, &key, (struct fragment_guard){may_drop, &a});
+    } else {
+        r = fragment_read(f, s->cs, &key, data);
+        if (r == -TC_E_CHUNK_CORRUPT)
+            fragment_repair_note(s, key.group);
+    }
+    return check_epoch(&a) < 0 ? -TC_E_STALE_EPOCH : r;
+}
+
+static int serve_request(struct fiber *f, void *arg)
+{
+    struct request *q = arg;
+    struct stripes *st = q->s->stripes;
+    const uint32_t bytes = q->payload ? q->payload->len : 0;
+    const bool returns_data = q->type == MSG_FRAGMENT_GET && !(q->fragment.flags & FRAGMENT_CONFIRM);
+    struct buf *data = q->payload;
+    struct fragment_res res;
+    int r;
+
+    st->serving++;
+    st->serving_bytes += bytes;
+    r = holder_serve(f, q->s, q->type, &q->fragment, &data, &res);
+    st->serving--;
+    st->serving_bytes -= bytes;
+    if (r < 0)
+        request_reply(q, r, NULL, NULL, NULL);
+    else
+        request_reply(q, 0, &fragment_res_schema, &res, returns_data ? buf_ref(data) : NULL);
+    return 0;
+}
+
+static bool has_memory_for(const struct request *q)
+{
+    const struct storage_server *s = q->s;
+
+    if (s->stripes->serving >= SERVING_MAX || env_backlogged(s->port, q->peer, s->cfg.memory.unsent))
+        return false;
+    if (q->type == MSG_FRAGMENT_GET)
+        return s->read_blocks * BLOCK_SIZE < s->cfg.memory.reads;
+    return !q->payload || s->stripes->serving_bytes < s->cfg.memory.reads;
+}
+
+void handle_fragment(struct request *q)
+{
+    if (request_admit(q, 0, 0, q->fragment.barrier) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
+        return;
+    if (!has_memory_for(q)) {
+        request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
+        return;
+    }
+    q->read_blocks = q->type == MSG_FRAGMENT_GET ? BLOCKS_PER_CHUNK : 0;
+    q->s->read_blocks += q->read_blocks;
+    if (fiber_start(&q->s->fibers, serve_request, q) < 0)
+        request_reply(q, -TC_E_NOMEM, NULL, NULL, NULL);
+}

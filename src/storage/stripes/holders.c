@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the calls of holders.h. */
+#include "storage/stripes/holders.h"
+
+#include "common/base/work.h"
+
+#define LIST_NS (5 * NS_PER_S)
+#define CALL_NS (15 * NS_PER_S)
+
+struct holder_group *holder_group_new(struct fiber *f, struct storage_server *s, uint64_t id)
+{
+    const struct map_pg *pg = s->map && group_layout(id) ? groups_find(groups_of_map(s->map), id) : NULL;
+    const struct layout *l;
+    struct holder_group *g;
+
+    if (!pg)
+        return NULL;
+    l = layout_by_id(s->map->classes, group_layout(id));
+    g = fiber_alloc(f, sizeof(*g), NULL);
+    *g = (struct holder_group){.f = f, .s = s, .id = id, .epoch = pg->epoch, .began = s->map->epoch, .shape = l->shape, .closed = l->closed,
+                               .moving = pg->n_next, .paused = s->map->classes->paused};
+    for (uint8_t i = 0; i < pg->n; i++)
+        g->of[g->n++] = (struct holder){.store = pg->voters[i], .position = i, .in_c1 = true};
+    for (uint8_t i = 0; i < pg->n_next; i++) {
+        if (!map_is_c1(pg, pg->next[i]))
+            g->of[g->n++] = (struct holder){.store = pg->next[i], .position = i};
+    }
+    return g;
+}
+
+bool holder_group_current(const struct holder_group *g)
+{
+    const struct map_pg *pg = groups_find(groups_of_map(g->s->map), g->id);
+
+    return pg && pg->epoch == g->epoch;
+}
+
+/* ---- calls ---- */
+
+static struct fragment_req request_of(const struct holder_group *g, const struct holder_call *c)
+{
+    return (struct fragment_req){.store = c->store, .barrier = g->s->map->epoch, .began = g->began, .group = g->id, .group_epoch = g->epoch,
+                                 .id = fragment_id_of(&c->key), .has_id = true, .flags = c->flags,
+                                 .header = {c->header.data, (uint32_t)c->header.len}};
+}
+
+static void take_answer(struct holder_call *c, struct rpc_answer *a)
+{
+    c->status = rpc_decode(a, &fragment_res_schema, &c->res);
+    if (c->status < 0 || c->type != MSG_FRAGMENT_GET || (c->flags & FRAGMENT_CONFIRM))
+        return;
+    c->data = a->payload;
+    c->status = c->data ? 0 : -TC_E_BAD_MESSAGE;
+}
+
+/* Makes the calls that have the status BACKPRESSURE. This node serves its own while the others work on theirs. */
+static void call_once(const struct holder_group *g, struct holder_call *calls, uint32_t n)
+{
+    struct rpc_answer **answers = fiber_alloc(g->f, (n + 1) * sizeof(struct rpc_answer *), NULL);
+    struct rpc_batch *batch = rpc_batch_new(g->f);
+    struct storage_server *s = g->s;
+
+    for (uint32_t i = 0; i < n; i++) {
+        const struct holder_call *c = &calls[i];
+        const struct fragment_req req = request_of(g, c);
+        const struct rpc_query q = {.type = c->type, .body = &req, .payload = c->type == MSG_FRAGMENT_PUT ? c->data : NULL,
+                                    .deadline = env_now(s->env) + (c->type == MSG_FRAGMENT_LIST ? LIST_NS : CALL_NS)};
+
+        if (c->status != -TC_E_BACKPRESSURE || c->store == s->id.store)
+            continue;
+        answers[i] = rpc_answer_new(g->f);
+        rpc_batch_send(batch, server_peer(s, c->store), &q, answers[i]);
+    }
+    for (struct holder_call *c = calls; c < calls + n; c++) {
+        const struct fragment_req req = request_of(g, c);
+
+        if (c->status == -TC_E_BACKPRESSURE && c->store == s->id.store)
+            c->status = holder_serve(g->f, s, c->type, &req, &c->data, &c->res);
+    }
+    while (rpc_batch_next(batch, 0))
+        ;
+    for (uint32_t i = 0; i < n; i++) {
+        if (answers[i])
+            take_answer(&calls[i], answers[i]);
+    }
+}
+
+int holders_call(const struct holder_group *g, struct holder_call *calls, uint32_t n)
+{
+    unsigned tries = 0;
+    bool refused;
+    int status;
+
+    for (uint32_t i = 0; i < n; i++)
+        calls[i].status = -TC_E_BACKPRESSURE;
+    do {
+        call_once(g, calls, n);
+        refused = false;
+        status = 0;
+        for (uint32_t i = 0; i < n; i++) {
+            refused = refused || calls[i].status == -TC_E_BACKPRESSURE;
+            status = status ? status : calls[i].status;
+        }
+    } while (refused && stripe_back_off(g->f, &tries));
+    return status;
+}
+
+/* ---- listing ---- */
+
+/* Orders the stripes of one group, whatever the positions. */
+static int stripe_order(const struct fragment_id *a, const struct fragment_id *b)
+{
+    if (a->ino != b->ino)
+        return a->ino < b->ino ? -1 : 1;
+    if (a->span != b->span)
+        return a->span < b->span ? -1 : 1;
+    return stripe_id_cmp((struct stripe_id){a->number, a->hash}, (struct stripe_id){b->number, b->hash});
+}
+
+static bool page_valid(const struct holder_call *c)
+{
+    struct fragment_id last = fragment_id_of(&c->key);
+
+    for (uint32_t i = 0; i < c->res.items.n; i++) {
+        const struct fragment_id *id = &c->res.items.items[i].id;
+        const int order = stripe_order(&last, id);
+
+        if (order > 0 || (order == 0 && id->position < last.position) || id->position >= STRIPE_WIDTH_MAX ||
+            ((c->flags & FRAGMENT_ONE_SPAN) && (id->ino != last.ino || id->span != last.span)))
+            return false;
+        last = *id;
+    }
+    return c->res.items.n || !c->res.more;
+}
+
+static void take_row(struct listed_stripe *st, uint32_t member, const struct fragment_item *it)
+{
+    struct stripe_header h;
+
+    st->rows[member] |= (uint8_t)(1U << it->id.position);
+    st->intact[member] |= (uint8_t)((unsigned)it->intact << it->id.position);
+    if (st->header.k || stripe_header_decode(slice_of(it->header.p, it->header.n), &h) < 0)
+        return;
+    work_count(WORK_ITEMS, it->header.n / 64);
+    if (h.hash == st->key.stripe.hash && h.ino == st->key.ino && h.span == st->key.span)
+        st->header = h;
+}
+
+/* Consumes the members' @pages, up to the end of the first one that has a sequel. Beyond that, a member would seem to lack stripes. */
+static void merge_pages(struct holder_group *g, struct fragment_res *pages, struct stripe_page *out)
+{
+    while (!out->more) {
+        const struct fragment_id *first = NULL;
+        struct listed_stripe *st = &out->items[out->n];
+
+        for (const struct fragment_res *p = pages; p < pages + g->n; p++) {
+            if (p->items.n && (!first || stripe_order(&p->items.items->id, first) < 0))
+                first = &p->items.items->id;
+        }
+        if (!first)
+            return;
+        *st = (struct listed_stripe){.group = g, .key = fragment_key_of(g->id, first)};
+        st->key.position = 0;
+        out->n++;
+        for (uint32_t i = 0; i < g->n; i++) {
+            for (; pages[i].items.n && stripe_order(&pages[i].items.items->id, first) == 0; pages[i].items.n--)
+                take_row(st, i, pages[i].items.items++);
+            out->more = out->more || (pages[i].more && !pages[i].items.n);
+        }
+        work_count(WORK_ITEMS, g->n);
+    }
+}
+
+int holders_list(struct holder_group *g, struct fragment_key *cursor, bool one_span, struct stripe_page *ret)
+{
+    struct holder_call calls[HOLDERS_MAX];
+    struct fragment_res pages[HOLDERS_MAX] = {0};
+    uint32_t members[HOLDERS_MAX], n = 0;
+    size_t rows = 0;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        if (g->of[i].status < 0)
+            continue;
+        members[n] = i;
+        calls[n++] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_LIST, .flags = one_span ? FRAGMENT_ONE_SPAN : 0,
+                                          .key = *cursor};
+    }
+    (void)holders_call(g, calls, n);
+    for (uint32_t i = 0; i < n; i++) {
+        struct holder *h = &g->of[members[i]];
+
+        h->status = calls[i].status == 0 && !page_valid(&calls[i]) ? -TC_E_BAD_MESSAGE : calls[i].status;
+        if (h->status == -TC_E_STALE_EPOCH || h->status == -TC_E_CANCELLED)
+            return h->status;
+        if (h->status < 0)
+            continue;
+        h->gap = h->gap || calls[i].res.gap;
+        h->space = (uint8_t)MIN(calls[i].res.space, (uint32_t)HOLDER_FULL);
+        pages[members[i]] = calls[i].res;
+        rows += calls[i].res.items.n;
+    }
+    *ret = (struct stripe_page){.items = fiber_alloc(g->f, (rows + 1) * sizeof(*ret->items), NULL)};
+    merge_pages(g, pages, ret);
+    if (ret->n)
+        *cursor = fragment_key_after(ret->items[ret->n - 1].key);
+    return 0;
+}
+
+/* ---- fetching ---- */
+
+static void fragment_set_free(void *set)
+{
+    fragment_set_fini(set);
+    free(set);
+}
+
+struct fragment_set *fragment_set_new(struct fiber *f)
+{
+    return fiber_hold(f, fragment_set_free, tc_calloc(1, sizeof(struct fragment_set)));
+}
+
+struct fetch {
+    const struct listed_stripe *st;
+    struct fragment_set *set;
+    uint8_t tried[HOLDERS_MAX]; /* like st->rows */
+    int index;                  /* of the fragment that is wanted, or -1 for the blocks */
+    const uint8_t **blocks;
+    uint64_t *sums;
+    int status, failure; /* of the decoding, and of a GET that proves nothing */
+};
+
+/* Prepares a GET of fragment @index from a member that has it in @listed and has not been tried. */
+static bool next_source(struct fetch *x, const uint8_t *listed, uint32_t index, struct holder_call *ret)
+{
+    const struct holder_group *g = x->st->group;
+    const uint8_t position = x->st->header.positions[index];
+
+    for (uint32_t i = 0; i < g->n && !x->set->of[index]; i++) {
+        if (!(listed[i] & ~x->tried[i] & 1U << position))
+            continue;
+        x->tried[i] |= (uint8_t)(1U << position);
+        *ret = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .key = x->st->key};
+        ret->key.position = position;
+        return true;
+    }
+    return false;
+}
+
+/* Prepares GETs for the wanted fragment itself, or else for @missing others. Data fragments come first, because they need no decoding. */
+static uint32_t next_sources(struct fetch *x, const uint8_t *listed, uint32_t missing, struct holder_call *calls)
+{
+    uint32_t n = 0;
+
+    if (x->index >= 0 && next_source(x, listed, (uint32_t)x->index, calls))
+        return 1;
+    for (uint32_t i = 0; i < x->st->header.k + x->st->header.m && n < missing; i++)
+        n += next_source(x, listed, i, &calls[n]);
+    return n;
+}
+
+/* Returns false if there is nobody left to ask. A fragment that was corrupt before is the last resort. */
+static bool fetch_more(struct fetch *x, uint32_t missing)
+{
+    struct holder_call calls[STRIPE_WIDTH_MAX];
+    const size_t mark = fiber_mark(x->st->group->f);
+    uint32_t n = next_sources(x, x->st->intact, missing, calls);
+
+    n = n ? n : next_sources(x, x->st->rows, missing, calls);
+    (void)holders_call(x->st->group, calls, n);
+    for (const struct holder_call *c = calls; c < calls + n; c++) {
+        if (c->status == 0 && c->data->len == x->st->header.fragment_bytes)
+            x->set->of[stripe_fragment_at(&x->st->header, c->key.position)] = buf_ref(c->data);
+        else if (c->status != -TC_E_CHUNK_CORRUPT && c->status != -TC_E_NOENT)
+            x->failure = c->status ? c->status : -TC_E_BAD_MESSAGE;
+    }
+    fiber_release(x->st->group->f, mark);
+    return n;
+}
+
+static void decode_job(void *arg)
+{
+    struct fetch *x = arg;
+    const struct stripe_header *h = &x->st->header;
+
+    x->status = x->index < 0 ? stripe_decode(h, x->set, x->blocks, x->sums) : stripe_rebuild(h, x->set, (uint32_t)x->index);
+}
+
+static int fetch(struct fetch *x)
+{
+    const struct holder_group *g = x->st->group;
+
+    ASSERT(x->st->header.k);
+    x->set = fragment_set_new(g->f);
+    for (;;) {
+        uint32_t have = 0;
+
+        for (uint32_t i = 0; i < STRIPE_WIDTH_MAX; i++)
+            have += x->set->of[i] != NULL;
+        if (have >= x->st->header.k || (x->index >= 0 && x->set->of[x->index])) {
+            stripe_job(g->f, g->s, decode_job, x);
+            if (x->status != -TC_E_NODATA)
+                return x->status;
+            x->failure = -TC_E_BAD_MESSAGE; /* A fragment that its holder had checked was corrupted on the way. */
+        } else if (!fetch_more(x, x->st->header.k - have)) {
+            return x->failure ? x->failure : -TC_E_NODATA;
+        }
+    }
+}
+
+int holders_fetch_fragment(const struct listed_stripe *st, uint32_t position, struct buf **ret_data)
+{
+    struct fetch x = {.st = st, .index = stripe_fragment_at(&st->header, position)};
+    const int r = x.index < 0 ? -TC_E_INVAL : fetch(&x);
+
+    if (r == 0)
+        *ret_data = x.set->of[x.index];
+    return r;
+}
+
+int holders_fetch_blocks(const struct listed_stripe *st, const uint8_t **blocks, uint64_t *sums)
+{
+    return fetch(&(struct fetch){.st = st, .index = -1, .blocks = blocks, .sums = sums});
+}
