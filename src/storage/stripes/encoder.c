@@ -1,0 +1,308 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The one procedure that migrates, recodes and collects the stripes of a span (PROTOCOL 23.7 and 23.9). It gives every version that is not
+ * dead a *home*, which is a stripe worth keeping or a new one, and then drops the stripes that are nobody's home.
+ *
+ * The choice of homes only affects efficiency. Safety rests on is_surplus(), which checks the evidence for each block again.
+ */
+#include "storage/stripes/encoder.h"
+
+#include "common/base/test_rules.h"
+#include "common/base/work.h"
+
+#define UNSTRIPED_BLOCKS_MAX ((64U << 10) / BLOCK_SIZE)
+
+/* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
+static void passed(const struct span_round *r, uint32_t n)
+{
+    work_count(WORK_ITEMS, n);
+    (void)fiber_yield(r->f);
+}
+
+/* ---- choosing ---- */
+
+static struct holder_group *open_group_of(const struct span_round *r, uint64_t class_id)
+{
+    for (uint32_t i = 0; i < r->n_groups; i++) {
+        if (r->class_of[i] == class_id && !r->groups[i]->closed)
+            return r->groups[i];
+    }
+    return NULL;
+}
+
+/* The stripes of a file without a class stay in the class of the newest one. */
+static void keep_previous_class(struct span_round *r)
+{
+    for (const struct span_stripe *st = r->stripes; st && !r->target; st = st->next) {
+        for (uint32_t i = 0; i < r->n_groups; i++) {
+            if (r->groups[i] == st->listed.group)
+                r->target = open_group_of(r, r->class_of[i]);
+        }
+    }
+}
+
+/* Whether the stripe is complete as far as the listing shows, or its holders can make it so by themselves. */
+static bool is_sound(const struct listed_stripe *l)
+{
+    uint32_t usable = 0;
+
+    for (uint32_t i = 0; i < l->group->n; i++) {
+        const struct holder *h = &l->group->of[i];
+
+        if (!h->in_c1 || stripe_fragment_at(&l->header, h->position) < 0)
+            continue;
+        if (h->status == 0 && !h->gap && !(l->rows[i] >> h->position & 1))
+            return false;
+        usable += h->status < 0 || (l->intact[i] >> h->position & 1);
+    }
+    return usable >= l->header.k;
+}
+
+static bool is_worth_keeping(const struct span_round *r, const struct span_stripe *st, uint32_t needed)
+{
+    const struct listed_stripe *l = &st->listed;
+
+    if (!r->target)
+        return is_sound(l);
+    if (st->next && stripe_id_cmp(st->next->listed.key.stripe, l->key.stripe) == 0) /* It cannot replace its twin in another layout. */
+        return false;
+    return l->group == r->target && is_sound(l) && l->header.k >= stripe_k_for(r, l->header.n_blocks) &&
+           4 * needed >= 3 * l->header.n_blocks;
+}
+
+static bool is_homeless(const struct span_version *v)
+{
+    return !v->dead && !v->home && (!v->chosen || !TC_RULE(HIGHER_WINS));
+}
+
+/* Lets @st keep the versions that no higher stripe has, or else chooses them for a new stripe. Returns how many it has chosen. */
+static uint32_t keep_or_choose(struct span_round *r, struct span_stripe *st)
+{
+    const uint32_t n = st->listed.header.n_blocks;
+    uint32_t needed = 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        needed += is_homeless(&r->versions[st->versions[i]]);
+    st->kept = is_worth_keeping(r, st, needed) ? needed : 0;
+    for (uint32_t i = 0; i < n; i++) {
+        struct span_version *v = &r->versions[st->versions[i]];
+
+        if (!is_homeless(v))
+            continue;
+        v->home = st->kept ? st : NULL;
+        v->chosen = !st->kept;
+    }
+    passed(r, n);
+    return needed - st->kept;
+}
+
+static bool is_new(const struct span_version *v)
+{
+    return !v->highest && v->settled && v->idle && !v->dead;
+}
+
+/* Whether striping @n more blocks would save space or change their kind of disk. */
+static bool is_worth_striping(const struct span_round *r, uint32_t n)
+{
+    const struct layout_shape shape = r->target->shape;
+    const struct classes *c = r->s->map->classes;
+    const uint32_t k = stripe_k_for(r, n);
+
+    return n > UNSTRIPED_BLOCKS_MAX && (k + shape.m < k * r->s->map->n || (c && !disk_kind_fits(c->default_disks, shape.disks)));
+}
+
+/* Chooses the versions that are in no stripe yet, and those of stripes that are no larger than what is chosen by then. */
+static uint32_t choose_new(struct span_round *r)
+{
+    bool small_file = r->span == 0;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < r->n_versions; i++) {
+        n += is_new(&r->versions[i]);
+        small_file = small_file && r->versions[i].id.block < UNSTRIPED_BLOCKS_MAX;
+    }
+    passed(r, r->n_versions / 8);
+    if (!n || ((small_file || !is_worth_striping(r, n)) && !r->s->cfg.tiny_stripes))
+        return 0;
+    for (uint32_t i = 0; i < r->n_versions; i++)
+        r->versions[i].chosen = r->versions[i].chosen || is_new(&r->versions[i]);
+    for (struct span_stripe *st = r->stripes; st; st = st->next) {
+        if (st->kept > n || st->listed.header.n_blocks == r->target->shape.k * BLOCKS_PER_CHUNK)
+            continue;
+        for (uint32_t i = 0; i < st->listed.header.n_blocks; i++) {
+            struct span_version *v = &r->versions[st->versions[i]];
+
+            v->chosen = v->chosen || v->home == st;
+        }
+        n += st->kept;
+        passed(r, st->listed.header.n_blocks);
+    }
+    return n;
+}
+
+/* ---- writing ---- */
+
+/* Returns the reason why a new stripe could not become complete, or should not be written for lack of space. */
+static int check_target(const struct span_round *r)
+{
+    const struct holder_group *g = r->target;
+    enum holder_space limit = HOLDER_FULL;
+
+    for (const struct span_stripe *st = r->stripes; st; st = st->next) {
+        if (g->shape.m * st->listed.group->shape.k > st->listed.group->shape.m * g->shape.k)
+            limit = HOLDER_TIGHT;
+    }
+    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
+        if (h->status < 0 || h->space >= limit)
+            return h->status < 0 ? h->status : -TC_E_NOSPC;
+    }
+    return 0;
+}
+
+/* The live file comes first and in file order, for the sake of its readers. Other versions stay with those of the same origin. */
+static int write_chosen(struct span_round *r)
+{
+    struct span_version **list = fiber_alloc(r->f, r->n_versions * sizeof(struct span_version *), NULL);
+    const uint32_t full = r->target->shape.k * BLOCKS_PER_CHUNK;
+    int status = check_target(r);
+    uint32_t n = 0;
+
+    for (uint32_t b = 0; b < SPAN_BLOCKS; b++) {
+        for (uint32_t at = r->first[b]; at; at = r->versions[at - 1].next) {
+            struct span_version *v = &r->versions[at - 1];
+
+            if (v->chosen && v->settled && !v->below) {
+                v->chosen = false;
+                list[n++] = v;
+            }
+        }
+    }
+    for (uint32_t i = 0; i < r->n_versions; i++) {
+        if (r->versions[i].chosen)
+            list[n++] = &r->versions[i];
+    }
+    passed(r, r->n_versions / 4);
+    for (uint32_t at = 0; at < n && status == 0; at += full)
+        status = stripe_write(r, list + at, MIN(n - at, full));
+    return status;
+}
+
+/* ---- dropping ---- */
+
+static bool is_replaced(const struct span_version *v, const struct span_stripe *st)
+{
+    return v->home && v->home != st && (stripe_id_cmp(v->home->listed.key.stripe, st->listed.key.stripe) > 0 || !TC_RULE(HIGHER_WINS));
+}
+
+static bool is_surplus(struct span_round *r, const struct span_stripe *st)
+{
+    const uint32_t n = st->listed.header.n_blocks;
+    uint32_t gone = 0;
+
+    passed(r, n);
+    for (uint32_t i = 0; i < n; i++)
+        gone += r->versions[st->versions[i]].dead || is_replaced(&r->versions[st->versions[i]], st);
+    if (gone < n)
+        return gone && !TC_RULE(EVERY_BLOCK);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct span_version *v = &r->versions[st->versions[i]];
+
+        if (r->paused || (!v->dead && TC_RULE(REPLACE_FIRST) && !stripe_confirm(v->home))) {
+            round_repeat(r, -TC_E_AGAIN);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Fragments of other positions are left to their former holders. */
+static int drop(const struct listed_stripe *l)
+{
+    const struct holder_group *g = l->group;
+    const size_t mark = fiber_mark(g->f);
+    struct holder_call calls[HOLDERS_MAX];
+    uint32_t n = 0;
+    int status;
+
+    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
+        if (h->status < 0 || stripe_fragment_at(&l->header, h->position) < 0)
+            continue;
+        calls[n] = (struct holder_call){.store = h->store, .type = MSG_FRAGMENT_DROP, .key = l->key};
+        calls[n++].key.position = h->position;
+    }
+    status = holders_call(g, calls, n);
+    fiber_release(g->f, mark);
+    return status;
+}
+
+/* ---- the round ---- */
+
+static void round_free(void *object)
+{
+    struct span_round *r = object;
+
+    free(r->versions);
+    free(r);
+}
+
+/* Copies all that the round needs from one map. */
+static int round_begin(struct span_round *r, uint64_t class_id)
+{
+    const struct classes *c = r->s->map ? r->s->map->classes : NULL;
+    const struct storage_class *class = class_by_id(c, class_id);
+
+    if (r->span > UINT32_MAX / SPAN_CHUNKS)
+        return -TC_E_INVAL;
+    if (!c || !r->s->time_off || (!class && class_id > CLASS_DEFAULT))
+        return -TC_E_STALE_MAP;
+    for (; r->n_groups < c->n_layouts; r->n_groups++) {
+        const struct layout *l = &c->layouts[r->n_groups];
+
+        r->groups[r->n_groups] = holder_group_new(r->f, r->s, span_group(l, r->ino, r->span));
+        r->class_of[r->n_groups] = l->class_id;
+    }
+    r->target = open_group_of(r, class_id);
+    r->migrates = r->target != NULL;
+    r->after_s = class ? class->after_s : 0;
+    r->paused = holder_paused(r->s, r->s->map->epoch);
+    return 0;
+}
+
+static int round_run(struct span_round *r)
+{
+    int status = TC_RULE(LIST_FIRST) ? survey_stripes(r) : 0;
+    uint32_t chosen = 0;
+
+    if (status == 0 && (r->stripes || r->migrates))
+        status = survey_replicas(r);
+    if (status < 0)
+        return status;
+    keep_previous_class(r);
+    for (struct span_stripe *st = r->stripes; st; st = st->next)
+        chosen += keep_or_choose(r, st);
+    if (r->target && chosen + choose_new(r) > 0)
+        round_repeat(r, write_chosen(r));
+    for (const struct span_stripe *st = r->stripes; st; st = st->next) {
+        if (is_surplus(r, st))
+            round_repeat(r, drop(&st->listed));
+    }
+    return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
+}
+
+int encode_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, uint64_t class_id, uint64_t *ret_idle_in_s)
+{
+    const size_t mark = fiber_mark(f);
+    struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
+    int status;
+
+    r->f = f;
+    r->s = s;
+    r->ino = ino;
+    r->span = span;
+    status = round_begin(r, class_id);
+    if (status == 0)
+        status = round_run(r);
+    *ret_idle_in_s = r->idle_in_s;
+    fiber_release(f, mark);
+    return status;
+}

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The state of one round of the encoder (PROTOCOL 23.7). encoder_survey.c finds out what exists of a span, encoder.c decides what to write
+ * and to drop, and encoder_write.c writes one stripe. Nothing outlives the round.
+ */
+#pragma once
+
+#include "storage/stripes/holders.h"
+
+/* Further versions of a span stay unstriped, which bounds the memory of a round. This is enough for 32 complete copies in snapshots. */
+#define SPAN_VERSIONS_MAX (32 * SPAN_BLOCKS)
+
+struct span_stripe {
+    struct span_stripe *next; /* in descending order of IDs */
+    struct listed_stripe listed;
+    uint32_t *versions; /* indexes into the round's table, in the order of the header */
+    uint32_t kept;      /* how many of them it was chosen to keep */
+    bool checked;       /* This round has written its fragments or tried to read them ... */
+    bool complete;      /* ... and all holders have confirmed theirs. */
+};
+
+struct span_version {
+    struct block_version id;
+    struct span_stripe *highest; /* of the listed stripes that have it; NULL if none has */
+    struct span_stripe *home;    /* the stripe that is to keep it */
+    uint64_t replica, sum;       /* a node that has its data, or 0, and the writer's checksum */
+    uint32_t below;              /* for the READ that finds it there */
+    uint32_t next;               /* 1 + the index of another version of the same block, or 0 */
+    bool settled, idle, dead;
+    bool judged; /* The replicas have been asked about its own generation. */
+    bool chosen; /* It belongs into a new stripe. */
+};
+
+struct span_round {
+    struct fiber *f;
+    struct storage_server *s;
+    uint64_t ino;
+    uint32_t span, n_groups;
+    struct holder_group *groups[LAYOUTS_MAX]; /* one in each layout */
+    uint64_t class_of[LAYOUTS_MAX];           /* those layouts' classes */
+    struct holder_group *target;              /* NULL if there is no open layout for the span */
+    bool migrates;                            /* The file has a class, so that versions without a stripe get one. */
+    bool paused;
+    uint64_t after_s, idle_in_s;
+    uint64_t last_number; /* the highest in the IDs of the span's stripes */
+    struct span_stripe *stripes;
+    struct span_version *versions;
+    uint32_t n_versions, capacity;
+    uint32_t first[SPAN_BLOCKS]; /* like span_version.next */
+    int status;                  /* the first reason to repeat the round */
+};
+
+static inline void round_repeat(struct span_round *r, int reason)
+{
+    r->status = r->status ? r->status : reason;
+}
+
+/* encoder_survey.c */
+TC_MUST_CHECK int survey_stripes(struct span_round *r);
+TC_MUST_CHECK int survey_replicas(struct span_round *r);
+
+/* encoder_write.c */
+/* The number of data fragments for a stripe of @blocks in the target layout. */
+uint32_t stripe_k_for(const struct span_round *r, uint32_t blocks);
+/* Writes @n versions as one stripe, which becomes their home. It leaves out those that it cannot read, and reorders the list. */
+TC_MUST_CHECK int stripe_write(struct span_round *r, struct span_version **versions, uint32_t n);
+/* Whether the stripe is complete. Unless this round has written it, its holders read their fragments. */
+bool stripe_confirm(struct span_stripe *st);
