@@ -94,7 +94,7 @@ endforeach
 
 # a chunk store on a simulated disk
 lone_store_lib = static_library('lone_store', 'lone-store.c', include_directories: tests_inc, dependencies: [check_dep, storage_dep])
-foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-history', 'test-chunk-growth']
+foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-history', 'test-chunk-growth', 'test-fragment-store']
   test(name,
     executable(name, name + '.c', link_with: [lone_store_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, storage_dep, sim_dep]),

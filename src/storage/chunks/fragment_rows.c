@@ -154,8 +154,10 @@ int fragment_record_apply(struct chunk_store *cs, struct slice record)
         return -TC_E_DAMAGED;
     row = slice_of(key + FRAGMENT_KEY_BYTES, record.len - RECORD_AT_ROW);
     e = row_decode(key, row);
-    found = cs->failed ? cs->fail_err : fragment_row_get(cs, &e.key, &value, &old);
-    if (found < 0 || cs->failed)
+    if (cs->failed)
+        return cs->fail_err;
+    found = fragment_row_get(cs, &e.key, &value, &old);
+    if (found < 0)
         return found;
     totals->rows += (row.len > 0) - MIN(totals->rows, (uint64_t)found);
     totals->bytes += file_bytes(&e) - MIN(totals->bytes, file_bytes(&old));

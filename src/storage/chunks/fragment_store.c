@@ -34,6 +34,7 @@ struct fragment_op {
     bool exclusive; /* It has its turn at `key`, or waits for that. */
     bool waiting;   /* for another call */
     bool in_flight, journaling, unreadable;
+    bool appended; /* Its record may be replayed, even if the journal has reported an error. */
     int status;
     int (*run)(struct fragment_op *op);
     struct env_job job;
@@ -221,7 +222,7 @@ static void record_done(struct journal_req *req, int status)
     }
 }
 
-/* Sets the row to @e, or deletes it. After an error, the record can be durable only if the store has failed. */
+/* Sets the row to @e, or deletes it. */
 static int commit(struct fragment_op *op, const struct fragment_entry *e)
 {
     struct chunk_store *cs = op->cs;
@@ -238,7 +239,7 @@ static int commit(struct fragment_op *op, const struct fragment_entry *e)
     if (r < 0)
         return r;
     cs->fragments->appended++;
-    op->journaling = true;
+    op->journaling = op->appended = true;
     return op_await(op);
 }
 
@@ -433,7 +434,7 @@ int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragmen
         r = data ? commit_intact(op) : commit_header(op);
     if (op->file && r == 0)
         delete_old_files(op);
-    else if (op->file && !cs->failed)
+    else if (op->file && !op->appended)
         (void)delete_file(op, op->file);
     return op_end(op, r);
 }
