@@ -241,6 +241,8 @@ static void after_event(void *arg, struct sim_node *node)
 {
     struct cluster *c = arg;
 
+    if (c->after_event)
+        c->after_event(c, node);
     if (c->acted)
         node = TAKE(c->acted)->node;
     for (struct client *cl = c->clients; cl < c->clients + c->opt.n_client && !c->failed; cl++) {

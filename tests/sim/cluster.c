@@ -293,6 +293,7 @@ void store_boot(struct store *s)
             metas[cfg.n_metas++] = c->members[i].endpoint;
     cfg.zone = s->zone[0] ? s->zone : NULL;
     cfg.disk_kind = s->disk_kind;
+    cfg.tiny_stripes = c->opt.tiny_stripes;
     s->fatal = false;
     env = server_env(c, s->node, cfg.dir, s->disk_bytes);
     if ((c->opt.faults & FAULT_SYNC) && vfs_unlink(env_vfs(env), "store/disk-error") == 0)

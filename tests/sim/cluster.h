@@ -50,6 +50,7 @@ struct cluster_options {
     unsigned trash;        /* seconds for which removed files are kept */
     uint64_t wait_ms;      /* of clients, for servers; 0: for ever */
     uint32_t level;        /* the highest feature level that metadata servers know when they start; 0: the newest */
+    bool tiny_stripes;     /* as in struct storage_config */
     bool verbose;
     bool messages; /* print them all */
 };
@@ -146,6 +147,8 @@ struct cluster {
     uint64_t n_ops, n_errors;
     unsigned restores; /* of the metadata, so far (restore.h) */
     void (*index_opened)(struct kv *kv); /* is called for each database that a storage node opens, or NULL */
+    struct stripe_oracle *stripes;       /* stripe_oracle.h, or NULL */
+    void (*after_event)(struct cluster *c, struct sim_node *ran); /* is called by check_clients(), or NULL */
 };
 
 struct cluster *cluster_new(const struct cluster_options *opt);

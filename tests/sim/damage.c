@@ -77,6 +77,7 @@ static bool lose(struct sim_disk *d, const char *dir, const char *name)
     char path[PATH];
 
     snprintf(path, sizeof path, "%s/%s", dir, name);
+    sim_disk_note_damage(d, path);
     return vfs_unlink(sim_disk_vfs(d), path) == 0 && vfs_sync_dir(sim_disk_vfs(d), dir) == 0;
 }
 

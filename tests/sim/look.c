@@ -123,7 +123,7 @@ bool cluster_placed(struct cluster *c)
         const struct replication wanted = it.layout ? shape_quorums(it.layout->shape) : (struct replication){c->opt.n, c->opt.w, c->opt.r};
         const struct map_pg *pg = it.group;
 
-        if (it.layout && it.layout->closed && !it.all.classes->paused)
+        if (it.layout && it.layout->closed && !it.all.classes->paused && !c->stripes) /* stripes_untidy() knows which may stay. */
             return false;
         if (pg->n != wanted.n || pg->n_next || !replication_equal(pg->quorums, wanted))
             return false;

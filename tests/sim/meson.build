@@ -22,17 +22,22 @@ if not sanitized # It tests the workloads against a fake filesystem; `sim` runs 
     protocol: 'tap', suite: 'sim', timeout: 120, env: {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'})
 endif
 
+# The oracles, which judge whether Tercet's own actions destroy data.
+oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_retention.c', 'kv_faults.c', 'fragment_probe.c',
+  'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
+
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
   'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
-scene_lib = static_library('scene', 'scene.c', 'everyday.c', include_directories: tests_inc, dependencies: [check_dep, sim_dep])
+scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'stripes_calls.c', link_with: oracle_lib,
+  include_directories: tests_inc, dependencies: [check_dep, sim_dep])
 
 # Scripted cases, by theme.
 foreach cases : ['test-cases-classes',
   'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
-  'test-cases-gaps', 'test-cases-jobs',
+  'test-cases-gaps', 'test-cases-stripes', 'test-cases-jobs',
   'test-cases-lost', 'test-cases-prefetch',
   'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
   'test-cases-saves', 'test-cases-class-restore',
@@ -109,9 +114,7 @@ sim_life = executable('sim-life', 'life_main.c', 'life_operator.c', 'life_outage
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep, admin_dep])
 test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 600, env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
-# The oracle, which judges whether Tercet's own actions destroy data, and the simulator that runs it under combined faults.
-oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_retention.c', 'kv_faults.c',
-  include_directories: tests_inc, dependencies: [sim_dep])
+# The oracle for replicas, under combined faults.
 sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 test('sim custody', sim_custody, args: sanitized ? ['--runs=3'] : ['--runs=60', '--require-coverage'], suite: 'sim', timeout: 600,

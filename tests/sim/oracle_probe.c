@@ -23,6 +23,7 @@ struct look {
     struct chunk_key key;
     char live_path[PATH_BYTES]; /* the file of generation 0, which may still have the bytes of older ones; empty if there is none */
     probe_block_fn *fn;
+    probe_version_fn *version_fn; /* instead */
     void *arg;
 };
 
@@ -93,7 +94,9 @@ static bool report(struct look *l, const struct chunk *c)
         uint8_t packed[BLOCK_SIZE];
 
         whole = whole && (blk->kind != RUN_UNKNOWN || blk->vepoch);
-        if (!blk->vepoch || (blk->kind != RUN_DATA && blk->kind != RUN_UNKNOWN))
+        if (l->version_fn && blk->vepoch)
+            l->version_fn(l->arg, i, blk);
+        if (!l->fn || !blk->vepoch || (blk->kind != RUN_DATA && blk->kind != RUN_UNKNOWN))
             continue;
         if (c->pend && c->pend[i].buf)
             b.bytes[PROBE_JOURNAL] = c->pend[i].data;
@@ -154,11 +157,11 @@ static bool report_generations(struct look *l, bool older)
     return whole;
 }
 
-bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn, void *arg)
+static bool report_chunk(struct look l)
 {
-    struct look l = {.store = s, .cs = storage_server_chunks(s->server), .key = key_of(s, chunk, 0), .fn = fn, .arg = arg};
     bool whole;
 
+    l.cs = storage_server_chunks(l.store->server);
     kv_faults_bypass(true);
     l.snap = kv_snapshot_new(l.cs->kv);
     whole = report_generations(&l, false);
@@ -166,6 +169,33 @@ bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn,
     kv_snapshot_free(l.cs->kv, l.snap);
     kv_faults_bypass(false);
     return whole;
+}
+
+bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn, void *arg)
+{
+    return report_chunk((struct look){.store = s, .key = key_of(s, chunk, 0), .fn = fn, .arg = arg});
+}
+
+bool probe_versions(struct store *s, struct probe_chunk chunk, probe_version_fn *fn, void *arg)
+{
+    return report_chunk((struct look){.store = s, .key = key_of(s, chunk, 0), .version_fn = fn, .arg = arg});
+}
+
+void probe_chunks(struct store *s, void (*fn)(void *arg, struct probe_chunk chunk), void *arg)
+{
+    struct chunk_store *cs = storage_server_chunks(s->server);
+    struct kv_snapshot *snap = kv_snapshot_new(cs->kv);
+    struct kv_iter *it = kv_iter_new(cs->kv, snap, slice_of("c", 1), slice_of("d", 1));
+    struct chunk_key key;
+
+    for (const struct chunk *c = cs->chunks; c; c = c->hh.next)
+        fn(arg, (struct probe_chunk){c->key.ino, c->key.index});
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        chunk_key_get(kv_iter_key(it).data, &key);
+        fn(arg, (struct probe_chunk){key.ino, key.index});
+    }
+    kv_iter_free(it);
+    kv_snapshot_free(cs->kv, snap);
 }
 
 void probe_fingerprints(struct store *s, probe_print_fn *fn, void *arg)

@@ -32,6 +32,12 @@ typedef void probe_print_fn(void *arg, struct probe_chunk chunk, uint64_t finger
 const void *probe_index(struct store *s);
 /* Calls @fn for each block of the chunk. Returns false if a row of the chunk is corrupt, or has been and is not yet repaired. */
 bool probe_blocks(struct store *s, struct probe_chunk chunk, probe_block_fn *fn, void *arg);
+/* Likewise, but for the index entries of all blocks that have a version, including zero markers. It does not look for their bytes. */
+struct block;
+typedef void probe_version_fn(void *arg, uint32_t block, const struct block *entry);
+bool probe_versions(struct store *s, struct probe_chunk chunk, probe_version_fn *fn, void *arg);
+/* Calls @fn at least once for each chunk of the node. */
+void probe_chunks(struct store *s, void (*fn)(void *arg, struct probe_chunk chunk), void *arg);
 /* Calls @fn for each generation of each chunk in the node's memory, with a number that changes whenever its index entry does. */
 void probe_fingerprints(struct store *s, probe_print_fn *fn, void *arg);
 /* Returns whether @path is a chunk file, and if so, of which chunk. */

@@ -17,7 +17,6 @@ static uint64_t late(void *arg, struct sim_node *from, struct sim_node *to, stru
     struct wire_header h;
     struct slice body;
 
-    (void)from;
     if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0)
         return 0;
     for (unsigned i = 0; i < HOLDS_MAX; i++) {
@@ -28,7 +27,7 @@ static uint64_t late(void *arg, struct sim_node *from, struct sim_node *to, stru
         hold->times--;
         return hold->ns;
     }
-    return 0;
+    return s->late ? s->late(s, from, to, head) : 0;
 }
 
 struct cluster *scene_start(struct scene *s, unsigned clients, const uint64_t off[RULE_LAYERS])
@@ -39,6 +38,7 @@ struct cluster *scene_start(struct scene *s, unsigned clients, const uint64_t of
                                   .faults = s->faults, .keep_entries = s->keep_entries, .backup_ms = s->backup_ms, .behind = s->behind,
                                   .snapshots = s->snapshots, .level = s->level, .trash = s->trash, .keys = s->keys, .kernel = s->kernel};
 
+    opt.tiny_stripes = s->tiny_stripes;
     if (off) {
         memcpy(opt.rules_off, off, sizeof opt.rules_off);
         tc_test_rules_set(&off[RULE_DATA]);

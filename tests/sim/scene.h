@@ -39,6 +39,8 @@ struct scene {
     unsigned trash; /* seconds for which removed files are kept */
     bool keys; /* the servers have one, the clients have none yet (keyring.h) */
     const struct kernel_ops *kernel; /* kernel.h; NULL: nothing is cached above the clients */
+    bool tiny_stripes;
+    sim_net_late_fn *late; /* decides about the messages that no hold matches; may be NULL */
     uint64_t ino;
     struct tc_file *f;
     struct hold holds[HOLDS_MAX];

@@ -104,6 +104,8 @@ void sim_net_set_arrived(struct sim *s, void (*fn)(void *arg, struct sim_node *f
  */
 typedef uint64_t sim_net_late_fn(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head);
 void sim_net_set_late(struct sim *s, sim_net_late_fn *fn, void *arg);
+/* Delivers now, and in their order, the messages that would arrive between the true times @from and @until. */
+void sim_net_hasten(struct sim *s, uint64_t from, uint64_t until);
 /* Cut or heal the way from @a to @b (one way). */
 void sim_net_cut(struct sim *s, struct sim_node *a, struct sim_node *b, bool cut);
 void sim_net_heal(struct sim *s); /* all ways */

@@ -90,9 +90,9 @@ struct sim_disk {
     uint64_t flushes;
     bool unflushed;
     struct vfs_device_counts counts, traffic;
-    sim_disk_change_fn *on_change;
+    sim_disk_change_fn *on_change, *on_damage;
     sim_disk_read_fn *on_read;
-    void *on_change_arg, *on_read_arg;
+    void *on_change_arg, *on_damage_arg, *on_read_arg;
 };
 
 /* ---- faults --------------------------------------------------------------------------------------- */
@@ -132,6 +132,18 @@ void sim_disk_on_change(struct sim_disk *d, sim_disk_change_fn *fn, void *arg)
 {
     d->on_change = fn;
     d->on_change_arg = arg;
+}
+
+void sim_disk_on_damage(struct sim_disk *d, sim_disk_change_fn *fn, void *arg)
+{
+    d->on_damage = fn;
+    d->on_damage_arg = arg;
+}
+
+void sim_disk_note_damage(struct sim_disk *d, const char *path)
+{
+    if (d->on_damage)
+        d->on_damage(d->on_damage_arg, path);
 }
 
 void sim_disk_on_read(struct sim_disk *d, sim_disk_read_fn *fn, void *arg)
@@ -1099,6 +1111,7 @@ void sim_disk_commit(struct sim_disk *d)
 
 void sim_disk_erase(struct sim_disk *d)
 {
+    sim_disk_note_damage(d, NULL);
     inode_unref(d->root); /* files still open by the dead keep their inodes until closed */
     d->root = inode_new(d, true);
 }
@@ -1121,12 +1134,20 @@ const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page
     return bytes_or_zeros(page < ino->n_pages ? ino->pages[page].now : NULL);
 }
 
+const char *sim_disk_peek_name(struct sim_disk *d, const char *dir, uint32_t i)
+{
+    struct inode *ino = NULL;
+
+    return disk_walk(d, dir, NULL, NULL, &ino) == 0 && ino && i < ino->n_entries ? ino->entries[i].name : NULL;
+}
+
 bool sim_disk_poke(struct sim_disk *d, const char *path, uint64_t off, const void *data, size_t len)
 {
     struct inode *ino = disk_file(d, path);
 
     if (!ino || off + len > ino->size || inode_write(ino, off, data, len) < 0)
         return false;
+    sim_disk_note_damage(d, path);
     for (uint64_t i = off / PAGE; i <= (off + len - 1) / PAGE; i++)
         if (ino->pages[i].dirty) { /* the other sectors' safe bytes are lost: a test's tool */
             free(ino->pages[i].safe);
@@ -1143,6 +1164,7 @@ bool sim_disk_flip(struct sim_disk *d, const char *path, uint64_t off, uint8_t m
 
     if (!ino || off >= ino->size)
         return false;
+    sim_disk_note_damage(d, path);
     inode_grow(ino, off / PAGE + 1);
     p = &ino->pages[off / PAGE];
     if (!p->now)
@@ -1169,6 +1191,7 @@ bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size)
 
     if (!ino || size > ino->size)
         return false;
+    sim_disk_note_damage(d, path);
     ino->size = ino->safe_size = size;
     inode_sync(ino);
     for (uint64_t i = (size + PAGE - 1) / PAGE; i < ino->n_pages; i++)

@@ -71,9 +71,15 @@ bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size);
 
 /* Returns the 4 KiB page with this number, or NULL if the file has none. This is not an operation, so it has no cost and cannot fail. */
 const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page);
+/* Likewise returns the name of entry number @i of a directory, or NULL. */
+const char *sim_disk_peek_name(struct sim_disk *d, const char *dir, uint32_t i);
 /* @fn is called before a file is written, truncated or deleted. For a rename, which may move any number of files, @path is NULL. */
 typedef void sim_disk_change_fn(void *arg, const char *path);
 void sim_disk_on_change(struct sim_disk *d, sim_disk_change_fn *fn, void *arg);
+/* @fn is called when a test flips, pokes or chops a file, or erases the disk, for which @path is NULL. */
+void sim_disk_on_damage(struct sim_disk *d, sim_disk_change_fn *fn, void *arg);
+/* Reports damage that a test does through the vfs. */
+void sim_disk_note_damage(struct sim_disk *d, const char *path);
 /* @fn is called with the result of each read. It may alter the data, or return an error with which the read then fails. */
 typedef int sim_disk_read_fn(void *arg, const char *path, uint8_t *data, size_t len);
 void sim_disk_on_read(struct sim_disk *d, sim_disk_read_fn *fn, void *arg);

@@ -85,6 +85,18 @@ struct sim_event *sim_schedule(struct sim *s, enum sim_kind kind, struct sim_env
     return ev;
 }
 
+void sim_net_hasten(struct sim *s, uint64_t from, uint64_t until)
+{
+    for (size_t i = 0; i < s->n_heap; i++) {
+        struct sim_event *ev = s->heap[i];
+
+        if (ev->kind == SIM_MSG && ev->at >= from && ev->at < until) {
+            ev->at = s->now;
+            heap_sift(s, ev->pos); /* It changes places only with events that this loop has passed. */
+        }
+    }
+}
+
 void sim_event_free(struct sim_event *ev)
 {
     if (ev->kind == SIM_MSG) {

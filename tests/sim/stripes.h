@@ -8,8 +8,8 @@
 #include "common/fiber/fiber.h"
 #include "common/wire/stripes.h"
 #include "sim/classes.h"
-#include "sim/fragment_probe.h"
 #include "sim/scene.h"
+#include "sim/stripe_oracle.h"
 
 enum { PATIENCE_MS = 180000, AWAIT_STEP_MS = 20, SEEN_MAX = 256 };
 
@@ -30,6 +30,7 @@ struct stripes_setup {
     uint32_t k, m;    /* of the class "archive" */
     unsigned spares;  /* nodes beyond k + m; there are at least 3 in all */
     uint64_t after_s;
+    uint64_t grace_ms; /* see stripe_oracle_start() */
     bool separate;    /* Nodes 1 to 3 are additional SSDs that have all replicas and no fragments. */
     bool manual;      /* Only encode_on() runs rounds, until finders_enable(). */
     bool real_sizes;  /* without storage_config.tiny_stripes */
@@ -77,7 +78,7 @@ uint32_t fragments_seen(uint64_t ino, uint32_t node, struct seen_fragment *out);
 uint32_t stripes_seen(uint64_t ino, struct seen_stripe *out);
 struct seen_stripe only_stripe(uint64_t ino);                    /* The file must have exactly one ... */
 struct seen_fragment only_fragment(uint64_t ino, uint32_t node); /* ... and so must the node. */
-/* The oracle takes any change to a disk or an index that a case makes between two events for an injected fault. */
+/* The oracle also takes sim_disk_flip(), _poke(), _chop() and _erase() for injected faults, but not a crash or a power cut. */
 void fragment_corrupt(struct seen_fragment f);
 void fragment_lose_file(struct seen_fragment f);
 /* The row fails the database's checksum (kv_faults.h), so the node has to salvage its index. */
