@@ -240,7 +240,7 @@ static int read_peer(struct replica_read *rd, uint64_t store)
     return res.items.n == 1 ? look_decode(res.items.items, item.count, item.below, rd->blocks) : -TC_E_BAD_MESSAGE;
 }
 
-int replica_read(struct replica_read *rd, uint64_t store)
+int replica_fetch(struct replica_read *rd, uint64_t store)
 {
     uint32_t at = 0;
     int status;

@@ -75,4 +75,4 @@ struct replica_read {
 /* The result belongs to the fiber. */
 struct replica_read *replica_read_new(struct fiber *f, struct storage_server *s);
 /* @store may be this node. The answer is no vote, so the caller must know which versions it wants. */
-TC_MUST_CHECK int replica_read(struct replica_read *rd, uint64_t store);
+TC_MUST_CHECK int replica_fetch(struct replica_read *rd, uint64_t store);

@@ -95,7 +95,7 @@ static int fetch_from_replica(struct draft *d, uint32_t from)
             rd->item.count = d->versions[i]->id.block - first->id.block + 1;
     }
     do {
-        status = replica_read(rd, first->replica);
+        status = replica_fetch(rd, first->replica);
     } while (status == -TC_E_BACKPRESSURE && stripe_back_off(r->f, &tries));
     for (uint32_t i = d->n; status == 0 && i-- > from;) {
         struct span_version *v = d->versions[i];
