@@ -234,6 +234,11 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_DAMAGED_CHUNKS:
     case MSG_DIGESTS:
     case MSG_DISK_KIND:
+    case MSG_FRAGMENT_LIST:
+    case MSG_FRAGMENT_PUT:
+    case MSG_FRAGMENT_GET:
+    case MSG_FRAGMENT_DROP:
+    case MSG_SPAN_ENCODE:
     case MSG_RECENT_CHUNKS:
     case MSG_RELAY:
     case MSG_BACKUP_PUT:
@@ -525,6 +530,8 @@ static int open_all(struct storage_server *s)
     log_receiver_open(s);
     stripes_open(s);
     r = recovery_open(s);
+    if (r == 0 && s->map)
+        stripes_map_changed(s);
     return r < 0 ? r : leader_open(s);
 }
 

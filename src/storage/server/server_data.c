@@ -16,6 +16,7 @@
 #include "common/status/loop_status.h"
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
+#include "storage/stripes/stripes.h"
 
 #define MANIFEST_MAX 4096
 
@@ -525,6 +526,15 @@ void handle_data(struct request *q)
         return;
     case MSG_DISK_KIND:
         handle_disk_kind(q);
+        return;
+    case MSG_FRAGMENT_LIST:
+    case MSG_FRAGMENT_PUT:
+    case MSG_FRAGMENT_GET:
+    case MSG_FRAGMENT_DROP:
+        handle_fragment(q);
+        return;
+    case MSG_SPAN_ENCODE:
+        handle_span_encode(q);
         return;
     case MSG_SCRUB:
         handle_scrub(q);

@@ -17,6 +17,7 @@
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/server/backup_files.h"
 #include "storage/server/server_space.h"
+#include "storage/stripes/stripes.h"
 
 #define CALL_NS (600 * NS_PER_MS)
 #define MAP_CALL_NS (250 * NS_PER_MS)
@@ -180,6 +181,7 @@ static void map_job_done(struct env_job *j)
     leader_learn(s, s->map);
     keys_map_changed(s);
     recovery_map_changed(s);
+    stripes_map_changed(s);
     joined_kick(s);
     requests_map_changed(s);
     if (s->map_wanted > s->map->epoch)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The lifetime of a node's work on stripes, and the turns that limit its memory and its speed. */
+#include "storage/stripes/fragment_repair.h"
 #include "storage/stripes/holders.h"
 
 #define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
@@ -81,11 +82,23 @@ void stripes_open(struct storage_server *s)
 {
     s->stripes = tc_calloc(1, sizeof(*s->stripes));
     env_queue_init(s->env, &s->stripes->queue, false);
+    fragment_repair_open(s);
+    former_holder_open(s);
+    finder_open(s);
+}
+
+void stripes_map_changed(struct storage_server *s)
+{
+    former_holder_map_changed(s);
+    finder_map_changed(s);
 }
 
 void stripes_close(struct storage_server *s)
 {
     if (!s->stripes)
         return;
+    finder_close(s);
+    former_holder_close(s);
+    fragment_repair_close(s);
     free(TAKE(s->stripes));
 }
