@@ -119,7 +119,7 @@ struct node_call {
 };
 
 /* The fiber starts in the node's next event. */
-struct node_call *call_start(uint32_t node, int (*fn)(struct fiber *f, struct node_call *call), void *arg);
-int call_finish(struct node_call *call); /* waits, and returns the status */
+struct node_call *node_call_start(uint32_t node, int (*fn)(struct fiber *f, struct node_call *call), void *arg);
+int node_call_finish(struct node_call *call); /* waits, and returns the status */
 struct node_call *encode_start(uint32_t node, uint64_t ino, uint32_t span, uint64_t class_id);
 int encode_on(uint32_t node, uint64_t ino, uint32_t span, uint64_t class_id);

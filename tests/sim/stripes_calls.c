@@ -27,7 +27,7 @@ static void call_begin(struct env_timer *t)
     OK(fiber_start(&p->call.s->fibers, call_main, p));
 }
 
-struct node_call *call_start(uint32_t node, int (*fn)(struct fiber *f, struct node_call *call), void *arg)
+struct node_call *node_call_start(uint32_t node, int (*fn)(struct fiber *f, struct node_call *call), void *arg)
 {
     struct pending_call *p = tc_calloc(1, sizeof(*p)); /* It lives as long as the case. */
 
@@ -36,7 +36,7 @@ struct node_call *call_start(uint32_t node, int (*fn)(struct fiber *f, struct no
     return &p->call;
 }
 
-int call_finish(struct node_call *call)
+int node_call_finish(struct node_call *call)
 {
     AWAIT(call->done);
     return call->status;
@@ -51,7 +51,7 @@ static int encode(struct fiber *f, struct node_call *call)
 
 struct node_call *encode_start(uint32_t node, uint64_t ino, uint32_t span, uint64_t class_id)
 {
-    struct node_call *call = call_start(node, encode, NULL);
+    struct node_call *call = node_call_start(node, encode, NULL);
     struct pending_call *p = container_of(call, struct pending_call, call);
 
     p->ino = ino;
@@ -62,5 +62,5 @@ struct node_call *encode_start(uint32_t node, uint64_t ino, uint32_t span, uint6
 
 int encode_on(uint32_t node, uint64_t ino, uint32_t span, uint64_t class_id)
 {
-    return call_finish(encode_start(node, ino, span, class_id));
+    return node_call_finish(encode_start(node, ino, span, class_id));
 }
