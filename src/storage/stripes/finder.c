@@ -93,7 +93,7 @@ static int advance(struct fiber *f, struct visit *v)
             e->postponements++;
         return 0;
     }
-    r = round_ask(f, s, (struct span_encode_req){.ino = e->ino, .span = e->span, .class_id = v->class_id}, &idle_in_s);
+    r = encoder_ask(f, s, (struct span_encode_req){.ino = e->ino, .span = e->span, .class_id = v->class_id}, &idle_in_s);
     if (r == 0)
         *e = (struct span_entry){e->ino, e->span, idle_time(cluster_time(s), idle_in_s), .reasons = idle_in_s ? SPAN_CHANGED : 0};
     return r;

@@ -28,5 +28,5 @@ struct finder {
 };
 
 /* Has the span's encoder run a round, and waits for it. The result is that of encode_span(), or UNREACHABLE if no holder answers. */
-TC_MUST_CHECK int round_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s);
+TC_MUST_CHECK int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s);
 void rounds_close(struct finder *d);

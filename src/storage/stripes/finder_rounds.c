@@ -195,7 +195,7 @@ static int ask_peer(struct fiber *f, struct storage_server *s, const struct span
     return !answer->came_at || r == -TC_E_WRONG_STORE ? 1 : r;
 }
 
-int round_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s)
+int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s)
 {
     const struct classes *c = s->map->classes;
     const struct layout *l = req.class_id == CLASS_DEFAULT && layout_count(c) ? c->layouts : layout_of_class(c, req.class_id);
