@@ -218,6 +218,7 @@ START_TEST(reports_follow_the_table)
         set_row(keys[i], true);
     set_row(fragment(LAYOUTS_MAX, 0, 1), true); /* of a layout that the map lacks */
     heard.ever_idle = false;
+    world_kill(w, 2); /* A former holder keeps its fragments while a member is silent. */
     publish(4, PGS, 2, 0);
     ck_assert_uint_eq(heard.held, 3);
     ck_assert_uint_eq(heard.ever_empty, 1U << 1 | 1U << 3);
@@ -259,6 +260,7 @@ START_TEST(fragments_outlast_a_salvage_and_all_cleaning)
         set_row(keys[i], true);
     }
     put_file(orphan);
+    world_kill(w, 2); /* A former holder keeps its fragments while a member is silent. */
     publish(4, PGS, 2, 0);
     world_kill(w, HOLDER);
     sim_disk_reopen(disk);
@@ -269,13 +271,15 @@ START_TEST(fragments_outlast_a_salvage_and_all_cleaning)
     ck_assert(w->fatal[HOLDER]);
     restart();
     world_run(w, 1000);
+    expect_fragment(before, ROW_BYTES);
+    expect_fragment(lost, PLACEHOLDER_BYTES);
+    expect_fragment(after, ROW_BYTES);
     world_ask(w, HOLDER, MSG_SCRUB, &(struct scrub_req){.action = SCRUB_START}, NULL, &a);
     ck_assert_int_eq(a.status, 0);
     answer_free(&a);
     world_run(w, 40000);
-    expect_fragment(before, ROW_BYTES);
-    expect_fragment(lost, PLACEHOLDER_BYTES);
-    expect_fragment(after, ROW_BYTES);
+    for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+        expect_fragment(keys[i], PLACEHOLDER_BYTES); /* The scrub has recorded that none of them is a valid fragment. */
     expect_fragment(orphan, -TC_E_NOENT);
     ck_assert_uint_eq(store()->n_chunks, 0);
     ck_assert_uint_eq(heard.held, 3);

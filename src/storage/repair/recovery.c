@@ -25,6 +25,7 @@
 #include "storage/chunks/chunk_digests.h"
 #include "storage/repair/recovery_int.h"
 #include "storage/server/server_space.h"
+#include "storage/stripes/fragment_repair.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
 #define STALLS_MAX 5 /* While a corrupt block waits for another replica, the delay doubles this often. */
@@ -309,13 +310,14 @@ static void watch_space(struct recovery *r)
 /* A mean in which the last seconds count most. */
 static void measure(struct recovery *r)
 {
-    uint64_t now = env_now(r->s->env), ns = now - r->speed.at;
+    uint64_t now = env_now(r->s->env), ns = now - r->speed.at, done;
 
     if (ns < NS_PER_S)
         return;
-    r->speed.per_s = 0.75 * r->speed.per_s + 0.25 * (double)(r->done - r->speed.done) * NS_PER_S / (double)ns;
+    done = r->done + fragment_repair_totals(r->s).done;
+    r->speed.per_s = 0.75 * r->speed.per_s + 0.25 * (double)(done - r->speed.done) * NS_PER_S / (double)ns;
     r->speed.at = now;
-    r->speed.done = r->done;
+    r->speed.done = done;
 }
 
 double recovery_former_share(const struct storage_server *s)
@@ -422,24 +424,26 @@ void recovery_cut_off(struct storage_server *s)
 struct recovery_backlog recovery_backlog(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;
-    struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r)};
+    const struct fragment_totals fragments = fragment_repair_totals(s);
+    struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r) + fragments.due};
 
     count_table_pass(b.groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)
         b.groups -= r->pgs[i].routine != 0;
-    b.groups = MAX(b.groups, (uint64_t)(r->no_space_at != 0));
+    b.groups = MAX(b.groups + fragments.groups, (uint64_t)(r->no_space_at != 0));
     return b;
 }
 
 uint64_t recovery_behind(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;
+    const struct fragment_totals fragments = fragment_repair_totals(s);
     uint64_t groups = r->n_want - r->n_drop;
 
     count_table_pass(groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && groups; i++)
         groups -= r->pgs[i].quick;
-    return groups + r->n_due;
+    return groups + r->n_due + fragments.groups + fragments.due;
 }
 
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max)
@@ -456,7 +460,7 @@ uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t 
         if (r->pgs[pg].ready == p->epoch && map_must_copy(p, s->id.store))
             to[n++] = (struct pg_ready){pg, p->epoch};
     }
-    return n + holders_ready(&r->holders, to + n, max - n);
+    return n + holders_ready(r, to + n, max - n);
 }
 
 bool recovery_has_verified(const struct storage_server *s, const struct chunk_key *key)

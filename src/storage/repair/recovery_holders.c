@@ -5,9 +5,11 @@
  * Everything here is derived from the durable map and from a census of the fragment table. A census counts for a layout only if it began
  * under the layout's present epochs. Reports are repeated until the map shows their effect, so each new leader receives them.
  */
+#include "common/base/test_rules.h"
 #include "common/wire/groups.h"
 #include "common/wire/map_work.h"
 #include "storage/repair/recovery_int.h"
+#include "storage/stripes/fragment_repair.h"
 
 #define CENSUS_PAUSE_NS (500 * NS_PER_MS)
 #define CENSUS_PAUSE_FACTOR 10 /* The pause is also this many times as long as the census, which takes a seek for each group. */
@@ -25,7 +27,7 @@ static void judge_stored(struct recovery *r)
     for (uint32_t i = 0; i < layout_count(m->classes); i++) {
         const struct layout *l = &m->classes->layouts[i];
         const bool counted = h->stored_epoch && h->stored_epoch >= l->changed;
-        bool any = false;
+        bool any = l->closed && holder_had_gap(r->s, l->id, h->stored_at); /* Closing a gap can add rows. */
 
         for (; at < h->stored.n && group_layout(h->stored.items[at]) <= l->id; at++) {
             const uint32_t number = group_number(h->stored.items[at]);
@@ -33,9 +35,12 @@ static void judge_stored(struct recovery *r)
             if (group_layout(h->stored.items[at]) != l->id)
                 continue;
             any = true;
-            h->n_former += number >= l->n_groups || !map_is_voter(&l->groups[number], r->s->id.store);
+            if (number < l->n_groups && map_is_voter(&l->groups[number], r->s->id.store))
+                continue;
+            h->n_former++;
+            former_holder_note(r->s, h->stored.items[at]);
         }
-        if (l->closed && counted && !any)
+        if (l->closed && ((counted && !any) || !TC_RULE(ALL_EMPTY)))
             h->empty[h->n_empty++] = l->id;
         h->uncounted = h->uncounted || !counted;
         h->emptying = h->emptying || h->n_former || (l->closed && any);
@@ -52,6 +57,7 @@ static void census_done(struct fragment_census *census, int status)
     free(h->stored.items);
     h->stored = (struct wire_u64s){.items = TAKE(census->groups), .n = census->n};
     h->stored_epoch = status == 0 ? h->census_epoch : 0;
+    h->stored_at = h->census_began;
     h->census_due = now + MAX(CENSUS_PAUSE_NS, CENSUS_PAUSE_FACTOR * (now - h->census_began));
     judge_stored(r);
 }
@@ -61,6 +67,7 @@ void holders_tick(struct recovery *r)
     struct storage_server *s = r->s;
     struct holders *h = &r->holders;
 
+    fragment_repair_tick(s);
     if (!(h->uncounted || h->emptying) || env_now(s->env) < h->census_due)
         return;
     h->census_epoch = s->map->epoch;
@@ -76,6 +83,7 @@ void holders_survey(struct recovery *r)
     struct holders *h = &r->holders;
     uint32_t capacity = 0;
 
+    fragment_repair_map_changed(r->s);
     free(TAKE(h->joining));
     h->n_joining = h->n_member = 0;
     count_table_pass(groups_count((struct groups){.classes = s->map->classes}), 1);
@@ -92,15 +100,16 @@ void holders_survey(struct recovery *r)
     judge_stored(r);
 }
 
-/* No node writes stripes, so a new holder has nothing to copy and is complete as soon as it has persisted the epoch. */
-uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max)
+uint32_t holders_ready(struct recovery *r, struct pg_ready *to, uint32_t max)
 {
-    const uint32_t n = MIN(max, h->n_joining);
+    struct holders *h = &r->holders;
+    uint32_t n = 0;
 
-    count_table_pass(n, 0);
-    for (uint32_t i = 0; i < n; i++) {
+    count_table_pass(h->n_joining, 1);
+    for (uint32_t looked = 0; looked < h->n_joining && n < max; looked++, h->cursor++) {
         h->cursor %= h->n_joining;
-        to[i] = h->joining[h->cursor++];
+        if (holder_has_copied(r->s, h->joining[h->cursor].pg))
+            to[n++] = h->joining[h->cursor];
     }
     return n;
 }

@@ -65,9 +65,10 @@ struct holders {
     uint64_t empty[LAYOUTS_MAX]; /* the closed layouts of which it has none */
     bool uncounted;              /* A layout has changed since the last census began, or that has failed. */
     bool vacated;                /* A census found no fragment, and the node has not been a holder since that began. */
-    bool emptying;               /* It has fragments of a closed layout or of a former group. */
+    bool emptying;               /* It has fragments of a former group, or fragments or a gap in a closed layout. */
     struct wire_u64s stored;     /* the groups that the last census found ... */
     uint64_t stored_epoch;       /* ... and the map epoch at its start; 0 if there is no result */
+    uint64_t stored_at;          /* the time of that start */
     struct fragment_census census;
     struct env_queue queue;
     uint64_t census_epoch, census_began, census_due;
@@ -142,7 +143,7 @@ uint64_t former_retry_ns(const struct former_replica *f); /* after a pass that h
 void holders_survey(struct recovery *r); /* after a map has become durable */
 void holders_tick(struct recovery *r);
 void holders_fini(struct holders *h);
-uint32_t holders_ready(struct holders *h, struct pg_ready *to, uint32_t max);
+uint32_t holders_ready(struct recovery *r, struct pg_ready *to, uint32_t max);
 void holders_beat(struct holders *h, struct store_beat_req *req);
 
 /* recovery_group.c */

@@ -3,7 +3,7 @@
  * Scrub: everything this store has is read from the disk and checked, slowly, again and again.
  *
  * A pass runs on a fiber. It checks the index and the journal, and then goes through the placement groups in pages of chunks. For each page
- * it asks the leader which inodes exist, and then reads one chunk after another at the configured rate.
+ * it asks the leader which inodes exist, and then reads one chunk after another at the configured rate. The fragments follow.
  *
  * What older generations left of a chunk is read behind it, and goes if no snapshot sees it (PROTOCOL 13).
  *
@@ -23,6 +23,7 @@
 #include "storage/repair/ino_check.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/scrub_int.h"
+#include "storage/stripes/fragment_repair.h"
 #include "common/wire/clock.h"
 
 #define RATE_DEFAULT (32u << 20)
@@ -39,11 +40,12 @@
 
 static void totals(const struct scrub *c, uint64_t *found, uint64_t *repaired)
 {
+    const struct fragment_totals fragments = fragment_repair_totals(c->s);
     struct chunk_store_stats st;
 
     chunk_store_stats(c->s->cs, &st);
-    *found = c->found + st.corrupt;
-    *repaired = c->repaired + st.repaired;
+    *found = c->found + st.corrupt + fragments.found;
+    *repaired = c->repaired + st.repaired + fragments.repaired;
 }
 
 static void load(struct scrub *c)
@@ -55,7 +57,9 @@ static void load(struct scrub *c)
         return;
     n = b->len >= HEAD_BYTES ? (b->len - HEAD_BYTES) / 8 : 0;
     if (b->len >= HEAD_BYTES && get64(b->data) == SCRUB_VERSION && get64(b->data + 8) == c->s->id.store &&
-        get64(b->data + 48) == n && n <= 65536) {
+        get64(b->data + 48) <= MIN(n, 65536u)) {
+        c->holder_group = get64(b->data + 48) < n ? get64(b->data + b->len - 8) : 0;
+        n = (uint32_t)get64(b->data + 48);
         c->found = get64(b->data + 16);
         c->repaired = get64(b->data + 24);
         c->begun = get64(b->data + 32);
@@ -91,7 +95,7 @@ static int save(struct fiber *f, void *scrub)
     uint8_t *p;
 
     ASSERT(!c->saving);
-    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs);
+    c->saving = buf_new(HEAD_BYTES + 8 * c->n_pgs + (c->holder_group ? 8 : 0));
     c->saving->len = c->saving->cap;
     totals(c, &found, &repaired);
     p = c->saving->data;
@@ -104,6 +108,8 @@ static int save(struct fiber *f, void *scrub)
     put64(p + 48, c->n_pgs);
     for (uint32_t i = 0; i < c->n_pgs; i++)
         put64(p + HEAD_BYTES + 8 * i, c->verified[i]);
+    if (c->holder_group)
+        put64(p + HEAD_BYTES + 8 * c->n_pgs, c->holder_group);
     c->save_wanted = false;
     c->saved_at = env_now(c->s->env);
     run_job(f, c, &c->s->jobs, save_run);
@@ -281,6 +287,16 @@ static bool take_turn(struct fiber *f, struct scrub *c)
     return r == 0;
 }
 
+/* Counts a read of @len bytes of data against the rate. */
+static void charge(struct scrub *c, uint64_t len)
+{
+    struct walk *w = &c->walk;
+    uint64_t bytes = 512 + len;
+
+    w->bytes += bytes;
+    w->next_at = MAX(w->next_at, env_now(c->s->env)) + bytes * NS_PER_S / w->rate;
+}
+
 /* The inode of @key is number @at in the leader's answer @inos. */
 static void scrub_chunk(struct fiber *f, struct scrub *c, const struct chunk_key *key, const struct ino_check_res *inos, uint32_t at)
 {
@@ -288,12 +304,9 @@ static void scrub_chunk(struct fiber *f, struct scrub *c, const struct chunk_key
     size_t mark = fiber_mark(f);
 
     for (struct reader *r = reader_new(f, c->s, key); reader_next(r);) {
-        uint64_t bytes = 512 + (r->op.payload ? r->op.payload->len : 0);
-
         if (r->item.status == 0 && !r->item.below && inos->states.p[at] == INO_ALIVE) /* else who sees it is not known */
             trim_left(c, &r->item, inos, at);
-        w->bytes += bytes;
-        w->next_at = MAX(w->next_at, env_now(f->env)) + bytes * NS_PER_S / w->rate;
+        charge(c, r->op.payload ? r->op.payload->len : 0);
     }
     w->chunks += !fiber_cancelled(f);
     fiber_release(f, mark);
@@ -330,6 +343,16 @@ static void stop(struct scrub *c)
         fiber_cancel(c->walk.fiber);
 }
 
+/* Takes the @status of a listing. An error ends the pass, and the remaining groups do not count as read. */
+static bool listed(const struct fiber *f, struct scrub *c, int status)
+{
+    if (status < 0 && !fiber_cancelled(f)) {
+        LOG_ERR("storage", "scrub aborted: cannot read the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(status));
+        stop(c);
+    }
+    return status >= 0;
+}
+
 static void scrub_group(struct fiber *f, struct scrub *c, uint32_t pg)
 {
     struct chunk_digest page[SCRUB_PAGE];
@@ -339,11 +362,8 @@ static void scrub_group(struct fiber *f, struct scrub *c, uint32_t pg)
         uint32_t n = SCRUB_PAGE;
         int r = chunk_store_manifest(c->s->cs, pg, first ? NULL : &after, page, &n, &eof);
 
-        if (r < 0) { /* this group and those behind it were not read, and do not count as that */
-            LOG_ERR("storage", "scrub aborted: cannot read the index", "node=%u err=%s", c->s->cfg.node, tc_error_name(r));
-            stop(c);
+        if (!listed(f, c, r))
             return;
-        }
         ASSERT(n > 0 || eof);
         if (n > 0) {
             after = page[n - 1].key;
@@ -353,6 +373,35 @@ static void scrub_group(struct fiber *f, struct scrub *c, uint32_t pg)
             return;
     }
     c->verified[pg] = MAX(leader_time(c->s), c->begun);
+}
+
+static void scrub_fragment(struct fiber *f, struct scrub *c, const struct fragment_key *key)
+{
+    size_t mark = fiber_mark(f);
+    struct buf *data = NULL;
+
+    c->save_wanted = c->save_wanted || c->holder_group != key->group;
+    c->holder_group = key->group;
+    if (fragment_read(f, c->s->cs, key, &data) == -TC_E_CHUNK_CORRUPT)
+        fragment_repair_note(c->s, key->group);
+    charge(c, data ? data->len : 0);
+    c->walk.chunks += !fiber_cancelled(f);
+    fiber_release(f, mark);
+}
+
+static void scrub_fragments(struct fiber *f, struct scrub *c)
+{
+    struct fragment_key from = {.group = c->holder_group};
+    size_t mark = fiber_mark(f);
+
+    for (struct fragment_page page = {.more = true}; page.more && take_turn(f, c); fiber_release(f, mark)) {
+        if (!listed(f, c, fragment_list(f, c->s->cs, &from, FRAGMENTS_ALL, &page)))
+            return;
+        for (uint32_t i = 0; i < page.n && take_turn(f, c); i++) {
+            scrub_fragment(f, c, &page.rows[i].key);
+            from = fragment_key_after(page.rows[i].key);
+        }
+    }
 }
 
 static void pass_end(struct scrub *c)
@@ -368,7 +417,8 @@ static void pass_end(struct scrub *c)
     LOG_INFO("storage", "scrub complete",
              "node=%u chunks=%llu bytes=%llu dropped=%llu trimmed=%llu found=%llu repaired=%llu unrepaired=%u",
              c->s->cfg.node, (unsigned long long)w->chunks, (unsigned long long)w->bytes, (unsigned long long)w->dropped,
-             (unsigned long long)w->trimmed, (unsigned long long)found, (unsigned long long)repaired, c->n_failed);
+             (unsigned long long)w->trimmed, (unsigned long long)found, (unsigned long long)repaired,
+             c->n_failed + fragment_repair_totals(c->s).unrepaired);
 }
 
 static int pass(struct fiber *f, void *scrub)
@@ -383,6 +433,8 @@ static int pass(struct fiber *f, void *scrub)
         if (map_is_voter(&c->s->map->pgs[pg], c->s->id.store) && c->verified[pg] < c->begun)
             scrub_group(f, c, pg);
     }
+    if (c->s->map->classes)
+        scrub_fragments(f, c);
     if (!fiber_cancelled(f))
         pass_end(c);
     c->walk.fiber = NULL;
@@ -395,8 +447,10 @@ static void pass_begin(struct scrub *c, bool resumed)
 {
     struct walk *w = &c->walk;
 
-    if (!resumed)
+    if (!resumed) {
         c->begun = MAX(leader_time(c->s), c->begun + 1);
+        c->holder_group = 0;
+    }
     w->running = true;
     w->pg = 0;
     w->chunks = w->bytes = w->dropped = w->trimmed = 0;
@@ -475,11 +529,13 @@ static void report(struct request *q, const struct tally *read)
     const struct walk *w = &c->walk;
     const struct scrub_req *req = &q->u.scrub;
     uint64_t verified[CHUNKS_MAX];
+    const struct fragment_totals fragments = fragment_repair_totals(s);
     struct aside aside = server_quarantined(s);
     struct scrub_status d = {
         .node = s->cfg.node, .store = s->id.store, .running = w->running, .permille = scrub_permille(s), .rate = w->rate,
         .chunks = w->chunks, .bytes = w->bytes, .dropped = w->dropped, .trimmed = w->trimmed, .begun = c->begun, .ended = c->ended,
-        .damaged = patients_count(c), .unrepaired = c->n_failed, .read_chunks = read->chunks, .read_blocks = read->blocks,
+        .damaged = patients_count(c) + fragments.damaged, .unrepaired = c->n_failed + fragments.unrepaired,
+        .read_chunks = read->chunks, .read_blocks = read->blocks,
         .read_damaged = read->damaged, .unknown = read->unknown, .aside = aside.n, .aside_bytes = aside.bytes, .cleaning = aside.busy,
         .behind = recovery_behind(s), .speed = (double)(uint64_t)(recovery_speed(s) * 10 + 0.5) / 10, .verified.items = verified,
     };
@@ -579,8 +635,18 @@ void handle_scrub(struct request *q)
 uint32_t scrub_permille(const struct storage_server *s)
 {
     const struct scrub *c = s->scrub;
+    uint32_t done = c->walk.pg, all = c->n_pgs;
 
-    return c->walk.running ? 1 + (uint32_t)(UINT64_C(998) * c->walk.pg / MAX(c->n_pgs, 1u)) : 0;
+    if (!c->walk.running)
+        return 0;
+    for (uint32_t i = 0; i < layout_count(s->map->classes); i++) {
+        const struct layout *l = &s->map->classes->layouts[i];
+
+        all += l->n_groups;
+        if (c->holder_group > group_id(l->id, 0))
+            done += (uint32_t)MIN(c->holder_group - group_id(l->id, 0), (uint64_t)l->n_groups);
+    }
+    return 1 + (uint32_t)(UINT64_C(998) * done / MAX(all, 1u));
 }
 
 void scrub_beat(struct storage_server *s, struct store_beat_req *req)
@@ -592,7 +658,7 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
     if (age > LATE_NS && age / 3 > every)
         req->notes |= STORE_SCRUB_OVERDUE;
     totals(c, &req->found, &req->repaired);
-    req->unrepaired = c->n_failed;
+    req->unrepaired = c->n_failed + fragment_repair_totals(s).unrepaired;
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);
 }

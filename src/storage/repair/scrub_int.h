@@ -43,6 +43,7 @@ struct scrub {
     uint64_t begun, ended;         /* leader's time: of the pass last begun, of the last one that was completed */
     uint64_t *verified;            /* per placement group, leader's time */
     uint32_t n_pgs;
+    uint64_t holder_group;         /* This pass has read the fragments of all groups below it. */
 };
 
 /* scrub_repair.c */

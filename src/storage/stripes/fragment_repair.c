@@ -50,7 +50,6 @@ struct fragment_repair {
     uint32_t cursors[URGENCIES];
     unsigned scan_from; /* enum urgency: nothing more urgent was due at the last scan */
     bool idle;          /* No group needs work. */
-    uint64_t losses;    /* the value of fragment_losses() for which the groups are complete */
     uint64_t scan_at, save_at;
     struct fragment_totals totals; /* only `due`, `done`, `found` and `repaired` */
     struct durable file;
@@ -70,23 +69,18 @@ static struct membership *find(const struct fragment_repair *r, uint64_t group)
     return r && at < r->n && r->groups[at].group == group ? &r->groups[at] : NULL;
 }
 
-static bool is_complete(const struct fragment_repair *r, const struct membership *m)
-{
-    return (m->complete && r->losses == fragment_losses(r->s->cs)) || (m->in_c1 && !TC_RULE(HOLDER_GAP));
-}
-
 bool holder_has_gap(const struct storage_server *s, uint64_t group)
 {
     const struct membership *m = find(s->stripes->repair, group);
 
-    return m && m->in_c1 && !is_complete(s->stripes->repair, m);
+    return m && m->in_c1 && !m->complete;
 }
 
-bool holder_is_ready(const struct storage_server *s, uint64_t group)
+bool holder_has_copied(const struct storage_server *s, uint64_t group)
 {
     const struct membership *m = find(s->stripes->repair, group);
 
-    return m && !m->in_c1 && is_complete(s->stripes->repair, m);
+    return m && !m->in_c1 && m->complete;
 }
 
 bool holder_had_gap(const struct storage_server *s, uint64_t layout, uint64_t since)
@@ -95,7 +89,7 @@ bool holder_had_gap(const struct storage_server *s, uint64_t layout, uint64_t si
 
     count_table_pass(MIN(r->n, (uint32_t)LAYOUT_GROUPS_MAX), 0);
     for (uint32_t i = place_of(r, group_id(layout, 0)); i < r->n && group_layout(r->groups[i].group) == layout; i++) {
-        if (r->groups[i].in_c1 && (!is_complete(r, &r->groups[i]) || r->groups[i].gap_closed_at >= since))
+        if (r->groups[i].in_c1 && (!r->groups[i].complete || r->groups[i].gap_closed_at >= since))
             return true;
     }
     return false;
@@ -118,7 +112,7 @@ struct fragment_totals fragment_repair_totals(const struct storage_server *s)
 
     count_table_pass(r->idle ? 0 : r->n, 0);
     for (uint32_t i = 0; !r->idle && i < r->n; i++) {
-        t.groups += !is_complete(r, &r->groups[i]);
+        t.groups += !r->groups[i].complete;
         t.damaged += MAX(r->groups[i].damaged, (uint32_t)r->groups[i].noted);
         t.unrepaired += r->groups[i].unrepaired;
     }
@@ -127,13 +121,13 @@ struct fragment_totals fragment_repair_totals(const struct storage_server *s)
 
 /* ---- the record ---- */
 
+/* Rows are lost only in a salvage, which precedes this. */
 static void load(struct fragment_repair *r)
 {
     struct buf *b = NULL;
 
     if (durable_load(&r->file, &b) == 0 && b->len >= RECORD_HEAD && get64(b->data) == RECORD_VERSION &&
-        get64(b->data + 8) == r->s->id.store) {
-        r->losses = get64(b->data + 16);
+        get64(b->data + 8) == r->s->id.store && get64(b->data + 16) == fragment_losses(r->s->cs)) {
         r->groups = tc_calloc(b->len / RECORD_ENTRY, sizeof(*r->groups));
         for (uint32_t at = RECORD_HEAD; at + RECORD_ENTRY <= b->len; at += RECORD_ENTRY)
             r->groups[r->n++] = (struct membership){.group = get64(b->data + at), .epoch = get64(b->data + at + 8),
@@ -157,7 +151,7 @@ static int save(struct fiber *f, void *repair)
 
     put64(b->data, RECORD_VERSION);
     put64(b->data + 8, r->s->id.store);
-    put64(b->data + 16, r->losses);
+    put64(b->data + 16, fragment_losses(r->s->cs));
     b->len = RECORD_HEAD;
     count_table_pass(r->n, 0);
     for (uint32_t i = 0; i < r->n; i++) {
@@ -179,7 +173,7 @@ static int save(struct fiber *f, void *repair)
 /* ---- following the map ---- */
 
 /* Returns what this node is to a group that has it in either set. */
-static struct membership membership_in(const struct fragment_repair *r, const struct group_iter *it, uint64_t losses)
+static struct membership membership_in(const struct fragment_repair *r, const struct group_iter *it)
 {
     const struct map_pg *g = it->group;
     const struct membership *old = find(r, it->id);
@@ -189,7 +183,7 @@ static struct membership membership_in(const struct fragment_repair *r, const st
 
     while ((m.in_c1 ? g->voters : g->next)[m.position] != r->s->id.store)
         m.position++;
-    if (old && old->position == m.position && r->losses == losses) {
+    if (old && old->position == m.position) {
         const bool in_c1 = m.in_c1;
 
         m = *old;
@@ -203,7 +197,7 @@ static struct membership membership_in(const struct fragment_repair *r, const st
             m.retry_at = m.failures = 0;
         }
     }
-    m.complete = m.complete || (m.in_c1 && orderly && !losses);
+    m.complete = m.complete || (m.in_c1 && ((orderly && !fragment_losses(r->s->cs)) || !TC_RULE(HOLDER_GAP)));
     return m;
 }
 
@@ -211,7 +205,6 @@ void fragment_repair_map_changed(struct storage_server *s)
 {
     struct fragment_repair *r = s->stripes->repair;
     const uint32_t total = groups_count((struct groups){.classes = s->map->classes});
-    const uint64_t losses = fragment_losses(s->cs);
     struct membership *groups = total ? tc_malloc(total * sizeof(*groups)) : NULL;
     uint32_t n = 0;
 
@@ -220,7 +213,7 @@ void fragment_repair_map_changed(struct storage_server *s)
         if (!map_is_voter(it.group, s->id.store))
             continue;
         ASSERT(n < total);
-        groups[n] = membership_in(r, &it, losses);
+        groups[n] = membership_in(r, &it);
         r->unsaved = r->unsaved || n >= r->n || r->groups[n].group != it.id || r->groups[n].epoch != it.group->epoch;
         n++;
     }
@@ -228,7 +221,6 @@ void fragment_repair_map_changed(struct storage_server *s)
     free(r->groups);
     r->groups = groups;
     r->n = n;
-    r->losses = losses;
     r->idle = !n;
 }
 
@@ -237,15 +229,14 @@ void fragment_repair_map_changed(struct storage_server *s)
 struct attempt {
     struct fragment_repair *r;
     struct group_pass pass;
-    uint64_t losses;
 };
 
-/* Returns the attempt's group, which is valid until the next wait, or NULL if a new epoch or a loss of rows has made the attempt void. */
+/* Returns the attempt's group, which is valid until the next wait, or NULL if a new epoch has made the attempt void. */
 static struct membership *subject(const struct attempt *a)
 {
     struct membership *m = find(a->r, a->pass.g->id);
 
-    return m && m->epoch == a->pass.g->epoch && a->losses == a->r->losses ? m : NULL;
+    return m && m->epoch == a->pass.g->epoch ? m : NULL;
 }
 
 /* A first attempt does without the members that have recently timed out. Otherwise every group would wait for the same dead node. */
@@ -315,7 +306,7 @@ static int repair(struct attempt *a)
 
 static void attempt(struct fiber *f, struct fragment_repair *r, struct membership *m)
 {
-    struct attempt a = {.r = r, .losses = r->losses};
+    struct attempt a = {.r = r};
     int completed, repaired;
 
     a.pass = (struct group_pass){.g = holder_group_new(f, r->s, m->group), .totals = &r->totals, .kind = m->in_c1 ? PASS_GAP : PASS_COPY,
@@ -325,7 +316,7 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
     m->running = true;
     if (!m->failures)
         omit_silent(a.pass.g);
-    completed = is_complete(r, m) ? 0 : complete(&a);
+    completed = m->complete ? 0 : complete(&a);
     repaired = repair(&a);
     m = subject(&a);
     if (!m)
@@ -342,9 +333,9 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
 
 /* ---- scheduling ---- */
 
-static bool needs_work(const struct fragment_repair *r, const struct membership *m)
+static bool needs_work(const struct membership *m)
 {
-    return m->running || m->uncounted || m->damaged || !is_complete(r, m);
+    return m->running || m->uncounted || m->damaged || !m->complete;
 }
 
 static bool lacks_member(struct storage_server *s, uint64_t group)
@@ -365,7 +356,7 @@ static bool is_as_urgent(const struct fragment_repair *r, const struct membershi
 {
     if (urgency == URGENCY_OTHER || m->failures >= PERSISTENT)
         return urgency == URGENCY_OTHER;
-    if (is_complete(r, m))
+    if (m->complete)
         return urgency == URGENCY_ENDANGERED && (m->noted || m->damaged);
     return m->in_c1 || urgency == URGENCY_MOVE || (urgency == URGENCY_ENDANGERED && lacks_member(r->s, m->group));
 }
@@ -384,7 +375,7 @@ static struct membership *next_group(struct fragment_repair *r)
 
             if (looked % SCANNED_PER_UNIT == 0)
                 count_table_pass(SCANNED_PER_UNIT, 0);
-            if (!needs_work(r, m))
+            if (!needs_work(m))
                 continue;
             r->idle = false;
             if (!m->running && now >= m->retry_at && is_as_urgent(r, m, r->scan_from))

@@ -8,10 +8,10 @@
 
 void fragment_repair_open(struct storage_server *s); /* blocking */
 void fragment_repair_close(struct storage_server *s);
-void fragment_repair_map_changed(struct storage_server *s); /* also when fragment_losses() has changed */
+void fragment_repair_map_changed(struct storage_server *s);
 void fragment_repair_tick(struct storage_server *s);
 /* Whether this node is a new holder of @group, and has finished copying it under the present epoch. */
-bool holder_is_ready(const struct storage_server *s, uint64_t group);
+bool holder_has_copied(const struct storage_server *s, uint64_t group);
 /* Whether this node has had a gap in any group of @layout at or after the env_now() time @since. */
 bool holder_had_gap(const struct storage_server *s, uint64_t layout, uint64_t since);
 

@@ -146,6 +146,7 @@ static int drop_headerless(const struct group_pass *p, const struct listed_strip
         return STRIPE_WAITS;
     LOG_WARN("storage", "deleted a corrupt fragment of a stripe whose header no holder has", "ino=%llu span=%u",
              (unsigned long long)key.ino, key.span);
+    finder_note(g->s, key.ino, key.span);
     return 0;
 }
 
@@ -264,7 +265,7 @@ int group_count_damage(const struct group_pass *p, uint32_t *ret_n)
     struct fragment_key from = {.group = p->g->id};
     uint32_t n = 0;
 
-    for (struct fragment_page page = {.more = true}; page.more; fiber_release(f, mark)) {
+    for (struct fragment_page page = {.more = fragments_present(p->g->s->cs)}; page.more; fiber_release(f, mark)) {
         const int r = fragment_list(f, p->g->s->cs, &from, FRAGMENTS_OF_GROUP, &page);
 
         if (r < 0)
