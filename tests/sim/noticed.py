@@ -239,6 +239,7 @@ CASES = {
     'EVERYONE_COPIES': ('sim/test-cases-replicas', 'lagging_replica_copies'),
     'FRESH_REPLIES': ('sim/test-cases-replicas', 'read_across_the_change'),
     'FRESH_SIZES': ('sim/test-cases-replicas', 'size_recovery_across_the_change'),
+    'FRAGMENT_DURABLE': ('sim/test-cases-fragment-store', 'a_complete_stripe_survives_a_power_cut'),
     'ADOPT_QUORUMS': ('sim/test-cases-replicas', 'dump_from_before'),
     'ADOPT_TABLES': ('sim/test-cases-class-restore', 'tables_adopted'),
     'MISSED_EPOCH': ('unit/test-quorum', 'missed_epoch'),
