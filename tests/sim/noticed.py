@@ -250,6 +250,7 @@ CASES = {
     'AROUND_LOST': ('unit/test-storage-lost', 'rebuild_records_the_loss'),
     'REPLACE_UNKNOWN': ('unit/test-quorum', 'replaces_lost_versions'),
     'INDEX_SALVAGE': ('unit/test-storage-salvage', 'lost_rows_are_restored'),
+    'STRIPE_VERIFY': ('unit/test-stripe-codec', 'corrupt_fragments'),
     'INDEX_GAP': ('unit/test-storage-salvage', 'a_lost_row_is_never_absent'),
     'QUARANTINE_ASKS': ('unit/test-storage-salvage', 'files_stay_until_the_leader_agrees'),
     'ALIVE_WAITS': ('unit/test-storage-recovery', 'rot_waits_for_the_writer'),

@@ -74,6 +74,10 @@ test('test-wire',
     dependencies: [check_dep, common_dep]),
   protocol: 'tap', suite: 'unit', timeout: 60,
   env: unit_env + {'TC_GOLDEN_DIR': meson.project_source_root() / 'tests' / 'golden'})
+test('test-stripe-codec',
+  executable('test-stripe-codec', 'test-stripe-codec.c', link_with: [wire_gen_lib], include_directories: tests_inc,
+    link_args: '-Wl,--wrap=ec_encode_data', dependencies: [check_dep, storage_dep]),
+  protocol: 'tap', suite: 'unit', timeout: 120, env: unit_env)
 test('test-kv',
   executable('test-kv', 'test-kv.c', link_with: [wire_gen_lib], include_directories: include_directories('..'),
     dependencies: [check_dep, common_dep]),
