@@ -5,7 +5,8 @@
     summary.py RESULTS-DIRECTORY TOTAL-SECONDS [BUDGET-SECONDS]
 
 The directory has a file "stages", with the name, seconds, CPU seconds and exit status of a stage on each line, and meson's
-JSON log NAME.json for each stage that ran tests. Times are only reported, and never fail a run.
+JSON log NAME.json for each stage that ran tests. Times are only reported, and never fail a run. Each failed test is followed by
+the few lines of its output that name the failing case or assertion.
 
 A test counts as skipped if it left out anything at all: it exited with 77, or printed "SKIP: reason" or TAP's
 "# SKIP reason". With CI=true that is a failure, unless every reason is marked "SKIP (machine)".
@@ -19,6 +20,13 @@ from typing import Any
 SKIP = re.compile(r'^(?:(?:ok\b|1\.\.0).*?# *)?SKIP\b(?P<machine> \(machine\))?:? *(?P<why>.*)', re.M)
 CPU = re.compile(r'^CPU time: ([\d.]+) s$', re.M)  # from measure.py
 SLOWEST = 10
+# A failed TAP case with its diagnostics, a simulator's verdict, an assertion in C, or a sanitizer's report
+FAILURE = re.compile(r'^not ok\b.*(?:\n#.*){0,2}|^(?:Bail out!|replay: |SUMMARY: ).*'
+                     r'|^.*(?:\bFAIL(?:ED)?\b|level=fatal|: runtime error: ).*', re.M)
+TRACEBACK = re.compile(r'^Traceback \(most recent call last\):\n(?P<frames>(?: .*\n)+)(?P<error>.*)', re.M)
+FRAME = re.compile(r'^  File "(?:.*/)?(.*)", line (\d+).*(?:\n {4}(.*))?', re.M)
+# CI keeps only the end of the log, so the excerpts must not push the names of the failed tests out of it.
+EXCERPT_LINES, ALL_EXCERPT_LINES, EXCERPT_COLUMNS = 6, 24, 240
 
 
 def verdict(test: dict[str, Any], ci: bool) -> tuple[str, str]:
@@ -34,6 +42,22 @@ def verdict(test: dict[str, Any], ci: bool) -> tuple[str, str]:
     return 'skipped', why
 
 
+def excerpt(test: dict[str, Any]) -> list[str]:
+    """Returns the lines that say why the test failed, the most useful first, or else the last lines that it printed."""
+    streams = [CPU.sub('', test.get(name) or '') for name in ('stdout', 'stderr')]
+    output = '\n'.join(streams)
+    lines = []
+    for traceback in reversed(list(TRACEBACK.finditer(output))):
+        frames = ['%s:%s: %s' % frame for frame in FRAME.findall(traceback['frames'])]
+        in_test = [frame for frame in frames if frame.startswith('test-')]
+        lines += [*in_test[-1:], *frames[-1:], traceback['error']]
+    lines += '\n'.join(FAILURE.findall(output)).splitlines()
+    if not lines or test['result'] == 'TIMEOUT':
+        lines += [line for stream in streams for line in stream.strip().splitlines()[-EXCERPT_LINES // 2:] if line]
+    half = EXCERPT_COLUMNS // 2  # An assertion has its place at the start and its values at the end.
+    return [line if len(line) <= EXCERPT_COLUMNS else line[:half] + '...' + line[3 - half:] for line in dict.fromkeys(lines)]
+
+
 def tests_of(directory: str, stage: str) -> list[dict[str, Any]]:
     log = os.path.join(directory, stage + '.json')
     if not os.path.exists(log):
@@ -47,7 +71,8 @@ def results_of(directory: str, stage: str, status: str, ci: bool) -> list[tuple[
     results = []
     for test in tests_of(directory, stage):
         result, why = verdict(test, ci)
-        results.append((result, '%s (%s): %s' % (test['name'], stage, why)))
+        details = excerpt(test) if why == test['result'] else []
+        results.append((result, '\n'.join(['%s (%s): %s' % (test['name'], stage, why), *details])))
     if status != '0' and not any(result == 'failed' for result, _ in results):
         results.append(('failed', '%s: exit status %s' % (stage, status)))
     return results
@@ -87,7 +112,8 @@ def main() -> int:
     by = {kind: [text for result, text in results if result == kind] for kind in ('passed', 'failed', 'skipped')}
     for kind in ('skipped', 'failed'):
         if by[kind]:
-            print('\n%s:' % kind.capitalize(), *by[kind], sep='\n  ')
+            lines = max(1, min(EXCERPT_LINES, ALL_EXCERPT_LINES // len(by[kind])))
+            print('\n%s:' % kind.capitalize(), *('\n      '.join(text.split('\n')[:1 + lines]) for text in by[kind]), sep='\n  ')
     print('\n' + ', '.join('%d %s' % (len(texts), kind) for kind, texts in by.items()))
     return 1 if by['failed'] else 0
 

@@ -36,6 +36,36 @@ for result, output, status, *wanted in CASES:
             assert '0:02 OVER the budget' in r.stdout and ('0:09    0:03  a test' in r.stdout) == bool(result), r
             assert r.returncode == (0 if ' 0 failed' in want else 1), (result, output, ci, r)
 
+
+def excerpt(stdout, stderr='', result='FAIL', copies=1):
+    """Returns the lines that the summary shows below the names of the failed tests."""
+    test = {'name': 'a test', 'result': result, 'stdout': stdout, 'duration': 9, 'stderr': stderr + '\nCPU time: 3.0 s\n'}
+    with tempfile.TemporaryDirectory() as directory:
+        with open(directory + '/stages', 'w') as stages, open(directory + '/tests.json', 'w') as log:
+            stages.write('tests\t61\t7\t1\n')
+            log.write((json.dumps(test) + '\n') * copies)
+        out = subprocess.run([sys.executable, SUMMARY, directory, '62'], capture_output=True, text=True).stdout
+    assert out.endswith('\n0 passed, %d failed, 0 skipped\n' % copies) and out.count('(tests): ' + result) == copies, out
+    return [line.strip() for line in out.split('\nFailed:\n')[1].splitlines() if line.startswith('    ')]
+
+
+with tempfile.TemporaryDirectory() as directory:
+    with open(directory + '/test-x.py', 'w') as f:
+        f.write('def check(blocks):\n    assert blocks == 96, blocks\ncheck(104)\n')
+    traceback = subprocess.run([sys.executable, f.name], capture_output=True, text=True).stderr
+NOISE = 'ok 1 - fine\nlevel=warn msg="a write failed"\n' * 20
+for lines in (['not ok 2 - form', '# a.c:1: too long'], ['seed=3 FAILED stale read', 'replay: sim --seed=3'],
+              ['level=fatal mod=assert at=a.c:1'], ['SUMMARY: AddressSanitizer: heap-use-after-free a.c:1']):
+    got = excerpt(NOISE + '\n'.join(lines) + '\n' + NOISE)
+    assert got == lines, got
+got = excerpt(NOISE, NOISE + traceback + NOISE)
+assert got == ['test-x.py:2: assert blocks == 96, blocks', 'AssertionError: 104'], got
+got = excerpt('1\n2\n3\n4\n', 'waiting\n', 'TIMEOUT')
+assert got == ['2', '3', '4', 'waiting'], got
+for copies, total in (1, 6), (8, 24), (30, 30):
+    got = excerpt(''.join('not ok %d - %s end\n' % (n, 'x' * 999) for n in range(50)), copies=copies)
+    assert len(got) == total and all(len(line) == 240 and line.endswith(' end') for line in got), got
+
 # Every test runs under measure.py, which must pass on its verdict.
 MEASURE = os.path.join(os.path.dirname(SUMMARY), 'measure.py')
 for niceness in '0', '5':
