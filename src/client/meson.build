@@ -2,6 +2,7 @@
 client_sources = files(
   'activity.c',
   'call.c',
+  'inodes/block_count.c',
   'inodes/clone_read.c',
   'inodes/memory_budget.c',
   'inodes/commit.c',

@@ -48,7 +48,7 @@ foreach cases : ['test-cases-classes',
   'test-cases-faults', 'test-cases-full', 'test-cases-takeover', 'test-cases-keys', 'test-cases-locks', 'test-cases-quota',
   'test-cases-retire', 'test-cases-streams', 'test-cases-bulk-changes',
   'test-cases-replace', 'test-cases-restore', 'test-cases-rot', 'test-cases-rules', 'test-cases-suspend', 'test-cases-space',
-  'test-cases-retention', 'test-cases-owners',
+  'test-cases-retention', 'test-cases-owners', 'test-cases-block-counts',
   'test-cases-survivor', 'test-cases-batched-lookup', 'test-cases-fencing', 'test-cases-direct-writes', 'test-cases-trash']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc, override_options: cold_code,

@@ -24,6 +24,7 @@ void dirty_init(struct tc_client *c)
 
 static void flight_free(struct flight *f)
 {
+    block_count_end(f->ino->c, f, false);
     buf_unref(f->w.data);
     free(f);
 }
@@ -31,13 +32,12 @@ static void flight_free(struct flight *f)
 void dirty_fini(struct tc_client *c)
 {
     env_timer_cancel(c->env, &c->age_timer);
+    block_count_fini(c);
 }
 
 struct flight **flights_near(const struct inode *i, uint64_t block)
 {
-    const uint64_t mix = UINT64_C(0x9e3779b97f4a7c15);
-
-    return &i->c->flight_buckets[((i->ino * mix + block / BLOCKS_PER_CHUNK) * mix >> 40) % ARRAY_SIZE(i->c->flight_buckets)];
+    return &i->c->flight_buckets[chunk_bucket(i->ino, block / BLOCKS_PER_CHUNK)];
 }
 
 static void flight_unlink(struct inode *i, struct flight *f)
@@ -210,10 +210,12 @@ static void flight_done(struct qwrite *w, int status)
     if (status == 0 && x) {
         x->rec->size_acked = MAX(x->rec->size_acked, w->size);
         x->rec->data_end = MAX(x->rec->data_end, (f->first + w->count) * BLOCK_SIZE);
-        x->rec->new_blocks += (int64_t)MAX(w->new_blocks, f->fresh) - w->freed_blocks;
+        x->rec->new_blocks += block_count_change(f, x);
         /* Older storage nodes do not count them: then every overwritten block is taken for one. */
         x->replaced += w->replaced ? w->replaced - 1 : w->zero ? w->freed_blocks : w->count - MIN(w->count, w->new_blocks);
         clean_keep(c, i, f);
+    } else {
+        block_count_end(c, f, false);
     }
     if (x)
         flight_outdates(i, f);
@@ -272,6 +274,7 @@ static void flight_all_done(struct qwrite *w, bool all)
     struct tc_client *c = i->c;
 
     ASSERT(f->done && i->n_tails > 0);
+    block_count_end(c, f, !all);
     if (i->x && (!all || f->status != 0))
         i->x->all_acked = false; /* of an epoch before a truncate, too: the file is as clean as all its blocks */
     DL_DELETE(i->tails, f);
@@ -357,6 +360,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     c->stats.flushes++;
     c->stats.flushed_bytes += bytes;
     quorum_write(c->link.quorum, &f->w);
+    block_count_begin(c, f);
 }
 
 /* May blocks of @i be sent now? If not, what is missing is asked for. */

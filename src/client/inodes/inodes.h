@@ -75,10 +75,20 @@ struct flight {
     int status;
     struct flight *prev, *next; /* ino->flights, ascending seq; after done: ino->tails */
     struct flight *near_prev, *near_next; /* flights_near(), until done */
+    struct recent_write *recent; /* block_count.c */
     uint64_t stamp; /* of buffered_writes.c, at launch */
     uint8_t stale[BLOCKS_PER_CHUNK / 8]; /* blocks of which a later version landed first: not to be read from here */
     uint64_t sums[];
 };
+
+enum { CHUNK_BUCKETS = 1024 };
+
+static inline size_t chunk_bucket(uint64_t ino, uint64_t index)
+{
+    const uint64_t mix = UINT64_C(0x9e3779b97f4a7c15);
+
+    return ((ino * mix + index) * mix >> 40) % CHUNK_BUCKETS;
+}
 
 /* A range behind a horizon entry being rewritten (horizon.c). */
 struct rewriting {
@@ -522,7 +532,11 @@ struct tc_client {
     uint64_t dirty_bytes, flight_bytes, clean_bytes, ra_bytes;
     uint64_t tail_bytes;  /* of writes that W replicas have, and that wait for the others */
     unsigned n_flights;   /* with those */
-    struct flight *flight_buckets[1024]; /* flights_near() */
+    struct flight *flight_buckets[CHUNK_BUCKETS]; /* flights_near() */
+    struct {
+        struct recent_write *buckets[CHUNK_BUCKETS], *unconfirmed;
+        uint32_t n_unconfirmed;
+    } recent; /* block_count.c */
     struct extent *clean_lru;
     struct env_timer age_timer;
     struct waitq room_wq;
@@ -756,6 +770,14 @@ void flights_drop(struct inode *i); /* the engine is closed */
 void file_fails(struct tc_file *f, int error, bool for_good);
 /* Give @error to every open file that has unsaved data. */
 void files_error(struct inode *i, int error, bool fail);
+
+/* block_count.c */
+void block_count_begin(struct tc_client *c, struct flight *f); /* after quorum_write() */
+/* Returns what @f, which has just succeeded, adds to the file's block count. */
+int64_t block_count_change(struct flight *f, const struct xlease *x);
+/* @unconfirmed means that @f has succeeded, but some replica has not acknowledged it. Further calls do nothing. */
+void block_count_end(struct tc_client *c, struct flight *f, bool unconfirmed);
+void block_count_fini(struct tc_client *c);
 
 /* ---- write_rollback.c ------------------------------------------------------------------------------------------------------- */
 

@@ -72,11 +72,13 @@ struct qwrite {
     void (*all_done)(struct qwrite *w, bool all);
     bool impatient; /* done() may set it: the memory is needed, so voters that have failed or long been silent are not waited for */
     bool outdated;  /* The caller sets it when a later write to some of these blocks has completed. */
-    uint32_t new_blocks, freed_blocks; /* the most any voter counted */
+    uint32_t new_blocks, freed_blocks; /* the most any voter counted, but see quorum_write_follows() */
     uint32_t replaced;                 /* likewise, as in write_result */
     void *impl;
 };
 void quorum_write(struct quorum *q, struct qwrite *w);
+/* @w has just been started, and overlaps @earlier. It prefers the block counts of the replicas that have acknowledged all such writes. */
+void quorum_write_follows(struct qwrite *w, const struct qwrite *earlier);
 
 #define QBLOCK_ANY_EPOCH UINT64_MAX /* of a lost block whose version is lost too, so that no truncation masks it */
 

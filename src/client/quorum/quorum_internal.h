@@ -67,6 +67,7 @@ struct qitem {
     uint8_t set;      /* enum qitem_set bits */
     bool want_data;   /* reads */
     bool replaces;    /* writes: it is sent with WRITE_REPLACE */
+    bool up_to_date;  /* writes: the replica had the earlier writes to these blocks, and cannot have had this one */
     bool garbled;     /* reads: data in its answer did not match its checksum on arrival */
     int status;       /* FAILED: why */
     uint64_t sent_at;
@@ -103,6 +104,8 @@ struct qwrite_op {
     struct env_task done_task;
     int done_status;
     bool all;
+    bool follows; /* quorum_write_follows() was called. */
+    bool counted; /* The block counts are those of up-to-date replicas. */
     struct {
         enum relay_stage stage;
         struct qstore *via;     /* the relay that was chosen last */
@@ -308,7 +311,7 @@ void relay_fini(struct quorum *q);
 
 /* writes */
 bool qwrite_awaits_replicas(const struct qwrite_op *o);
-void qwrite_fill(struct qwrite_op *o, const struct qitem *it, struct write_item *ret);
+void qwrite_fill(struct qwrite_op *o, struct qitem *it, struct write_item *ret);
 void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_result *res);
 void qwrite_on_fail(struct qwrite_op *o, struct qitem *it, int status);
 void qwrite_on_map(struct qwrite_op *o);

@@ -23,11 +23,13 @@ static struct qwrite_op *op_of(struct qop *op)
     return (struct qwrite_op *)op; /* first member */
 }
 
-void qwrite_fill(struct qwrite_op *o, const struct qitem *it, struct write_item *ret)
+void qwrite_fill(struct qwrite_op *o, struct qitem *it, struct write_item *ret)
 {
     const struct qwrite *w = o->w;
 
     ASSERT(o->done_status == 0);
+    if (it->sent_at) /* A replica counts no blocks for a write that it already has. */
+        it->up_to_date = false;
     *ret = (struct write_item){
         .pg = o->op.pg,
         .pg_epoch = o->op.pg_epoch,
@@ -298,15 +300,25 @@ static void count_ack(const struct qwrite_op *o, const struct qitem *it)
         stats_add(&q->counts->acks[n - 1], env_now(q->env) - o->op.started);
 }
 
+static void count_blocks(struct qwrite_op *o, const struct qitem *it, const struct write_result *res)
+{
+    if (o->counted && !it->up_to_date)
+        return;
+    if (!o->counted && it->up_to_date)
+        o->w->new_blocks = o->w->freed_blocks = o->w->replaced = 0;
+    o->counted = it->up_to_date;
+    o->w->new_blocks = MAX(o->w->new_blocks, res->new_blocks);
+    o->w->freed_blocks = MAX(o->w->freed_blocks, res->freed_blocks);
+    o->w->replaced = MAX(o->w->replaced, res->replaced);
+}
+
 void qwrite_on_result(struct qwrite_op *o, struct qitem *it, const struct write_result *res)
 {
     if (res->status == 0) {
         it->state = QITEM_ACKED;
         relay_on_answer(o, it, 0);
         count_ack(o, it);
-        o->w->new_blocks = MAX(o->w->new_blocks, res->new_blocks);
-        o->w->freed_blocks = MAX(o->w->freed_blocks, res->freed_blocks);
-        o->w->replaced = MAX(o->w->replaced, res->replaced);
+        count_blocks(o, it, res);
         write_check(o);
         return;
     }
@@ -426,6 +438,27 @@ void quorum_write(struct quorum *q, struct qwrite *w)
         return;
     relay_begin(o);
     write_send(o);
+}
+
+static bool acked_by(const struct qwrite_op *o, uint64_t store)
+{
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        if (o->op.items[i].store == store)
+            return o->op.items[i].state == QITEM_ACKED;
+    }
+    return false;
+}
+
+void quorum_write_follows(struct qwrite *w, const struct qwrite *earlier)
+{
+    struct qwrite_op *o = w->impl;
+
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        struct qitem *it = &o->op.items[i];
+
+        it->up_to_date = (it->up_to_date || !o->follows) && acked_by(earlier->impl, it->store);
+    }
+    o->follows = true;
 }
 
 /* ---- write-back of what was read (PROTOCOL 4.4) ---- */
