@@ -221,33 +221,49 @@ static bool looks_small(const struct chunk *c)
 
 void span_list_chunk_changed(struct chunk_store *cs, const struct chunk *c)
 {
-    const struct chunk_key live_key = {c->key.pg, c->key.ino, c->key.index, 0};
+    struct chunk_key live_key = c->key;
     const struct chunk *live = c;
 
+    live_key.gen = 0;
     if (c->key.gen) /* Only the live chunk has a size and an mtime. */
         HASH_FIND(hh, cs->chunks, &live_key, sizeof live_key, live);
     if (!was_removed(cs, c->key.ino) && (cs->spans->small_files || !looks_small(c) || !looks_small(live)))
         note(cs->spans, cs->batch, c->key.ino, c->key.index / SPAN_CHUNKS, SPAN_CHANGED, live ? live->pair.mtime : 0);
 }
 
-int span_list_note_chunks(struct fiber *f, struct span_list *l)
+/* The row is an entry, or that of a @chunk. */
+static void note_row(struct span_list *l, const struct row_key *row, const struct row_summary *chunk)
 {
-    struct scan *sc = scan_new(f, l, (struct row_key){"c", 1}, (struct row_key){"d", 1});
+    struct chunk_key key;
+
+    chunk_key_get(row->bytes, &key);
+    if (row->len == ENTRY_KEY_BYTES)
+        note(l, l->batch, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
+    else if (chunk->blocks > (l->small_files || key.index ? 0 : SMALL_BLOCKS))
+        note(l, l->batch, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED, chunk->mtime);
+}
+
+static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, struct row_key to)
+{
+    struct scan *sc = scan_new(f, l, from, to);
 
     while (scan_next(f, l, sc)) {
         if (cs_short(l->cs)) /* The reserve is not meant for this many rows. */
             return -TC_E_NOSPC;
         for (uint32_t i = 0; i < sc->n && sc->status == 0; i++) {
-            struct chunk_key key;
-
-            chunk_key_get(sc->keys[i].bytes, &key);
-            if (sc->chunks[i].blocks > (l->small_files || key.index ? 0 : SMALL_BLOCKS))
-                note(l, l->batch, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED, sc->chunks[i].mtime);
+            note_row(l, &sc->keys[i], &sc->chunks[i]);
             sc->status = commit(l);
             (void)fiber_yield(f);
         }
     }
     return sc->status;
+}
+
+int span_list_walk(struct fiber *f, struct span_list *l)
+{
+    const int r = note_rows(f, l, (struct row_key){"we", 2}, (struct row_key){"wf", 2});
+
+    return r < 0 ? r : note_rows(f, l, (struct row_key){"c", 1}, (struct row_key){"d", 1});
 }
 
 struct span_walk span_list_last_walk(struct span_list *l)
@@ -306,7 +322,7 @@ static int take_one(struct span_list *l, const struct row_key *key, struct span_
     return commit(l);
 }
 
-int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, struct span_page *out)
+int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, uint32_t max, struct span_page *out)
 {
     struct scan *sc = scan_new(f, l, l->heads[stalled], queue_key(stalled ? UINT64_MAX : now + LOOK_AHEAD_NS, 0, 0));
 
@@ -319,7 +335,7 @@ int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t 
         lower_head(l, &sc->keys[0]);
     else if (sc->status < 0)
         lower_head(l, &sc->from);
-    for (uint32_t i = 0; i < sc->n && sc->status == 0 && (stalled || key_due(&sc->keys[i]) <= now); i++) {
+    for (uint32_t i = 0; i < MIN(sc->n, max) && sc->status == 0 && (stalled || key_due(&sc->keys[i]) <= now); i++) {
         sc->status = take_one(l, &sc->keys[i], out);
         (void)fiber_yield(f);
     }

@@ -47,8 +47,8 @@ void span_list_close(struct span_list *l); /* accepts NULL */
 TC_MUST_CHECK int span_list_erase(struct fiber *f, struct span_list *l);
 
 int span_list_note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t reasons);
-/* Notes the spans of all chunks as SPAN_WALKED. */
-TC_MUST_CHECK int span_list_note_chunks(struct fiber *f, struct span_list *l);
+/* Notes the spans of all entries and all chunks as SPAN_WALKED. */
+TC_MUST_CHECK int span_list_walk(struct fiber *f, struct span_list *l);
 struct span_walk span_list_last_walk(struct span_list *l); /* zeroed if there was none */
 TC_MUST_CHECK int span_list_record_walk(struct span_list *l, struct span_walk walk);
 
@@ -56,7 +56,7 @@ TC_MUST_CHECK int span_list_record_walk(struct span_list *l, struct span_walk wa
 bool span_list_rewind(struct span_list *l, uint64_t now);
 /* No entry of the queue is due before this time. UINT64_MAX means that it is empty. This does not read the index. */
 uint64_t span_list_next(const struct span_list *l, bool stalled);
-/* Returns the first entries that are due at @now, or the first stalled ones. They stay in their queue until they are settled. */
-TC_MUST_CHECK int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, struct span_page *out);
+/* Returns up to @max entries that are due at @now, or else stalled ones. They stay in their queue until they are settled. */
+TC_MUST_CHECK int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, uint32_t max, struct span_page *out);
 /* Stores an entry that was taken, together with what has been noted since. If that leaves no reasons, the entry is deleted. */
 TC_MUST_CHECK int span_list_settle(struct span_list *l, struct span_entry e);

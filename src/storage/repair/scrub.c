@@ -501,6 +501,7 @@ static void tick(struct env_timer *t)
             c->save_wanted = true;
         }
         follow_clock_reset(c);
+        finder_scrub_ended(s, c->ended);
         if (!c->walk.running && c->begun > c->ended)
             pass_begin(c, true);
         else if (!c->walk.running && pass_due(c))

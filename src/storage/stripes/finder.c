@@ -16,13 +16,14 @@
 
 #define ASKS_MAX 32         /* at once; many replicas ask for the same spans, and every encoder should have some */
 #define INODES_MAX 64U      /* in one query to the leader */
+#define SAMPLE_MAX 32       /* in a batch of stalled entries, until most of them succeed */
 #define QUICK_RETRIES 2     /* before an entry is stalled */
 #define POSTPONEMENTS_MAX 4 /* After so many, a span that keeps changing gets a round for its idle chunks. */
 #define GATHER_MS 250       /* between small batches */
 #define DEFAULT_QUIET_S 600 /* Files of the default class rarely have stripes, so their rounds can wait. */
 #define SLACK_MAX_S UINT64_C(60)
 #define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails */
-#define RETRY_MAX_S 300         /* for stalled entries and failed walks */
+#define RETRY_MAX_S 60          /* for stalled entries and failed walks */
 #define CLOSED_RETRY_MAX_S 3600 /* between walks of closed layouts */
 #define TEST_DELAY_MAX_S 4      /* replaces the longer delays with cfg.tiny_stripes */
 #define IDLE_MAX_S (UINT64_C(1) << 30) /* keeps all times below SPAN_STALLED */
@@ -119,7 +120,7 @@ static int run_batch(struct fiber *f, struct finder *d, bool stalled)
 {
     struct span_page *page = fiber_alloc(f, sizeof(*page), NULL);
     struct fiber_group visits = {.parent = f, .max = ASKS_MAX};
-    int r = span_list_take(f, d->list, stalled, cluster_time(d->s), page);
+    int r = span_list_take(f, d->list, stalled, cluster_time(d->s), stalled && d->stalled.delay_ns ? SAMPLE_MAX : SPAN_PAGE_MAX, page);
     const size_t mark = fiber_mark(f);
     uint32_t at = 0;
 
@@ -211,7 +212,7 @@ static void walk(struct fiber *f, struct finder *d)
 {
     const struct span_walk wanted = walk_wanted(d);
 
-    if (span_list_note_chunks(f, d->list) < 0 || note_fragments(f, d, false) < 0 || span_list_record_walk(d->list, wanted) < 0) {
+    if (span_list_walk(f, d->list) < 0 || note_fragments(f, d, false) < 0 || span_list_record_walk(d->list, wanted) < 0) {
         back_off(d, &d->walks, RETRY_MAX_S);
         return;
     }
@@ -325,17 +326,15 @@ void finder_map_changed(struct storage_server *s)
 {
     struct finder *d = s->stripes->finder;
     const struct classes *c = s->map->classes;
-    uint64_t health = c ? c->last_command : 0;
+    uint64_t changed = c ? c->last_command : 0;
 
     if (!d->list && layout_count(c))
         start(d);
     for (uint32_t i = 0; i < layout_count(c); i++)
-        health += c->layouts[i].changed;
-    for (uint32_t i = 0; c && i < s->map->n_stores; i++)
-        health += s->map->stores[i].store * s->map->stores[i].state;
-    if (health != d->health) {
-        d->health = health;
-        d->stalled = (struct finder_backoff){.until = MIN(d->stalled.until, env_now(s->env) + NS_PER_S)};
+        changed = MAX(changed, c->layouts[i].changed);
+    if (changed != d->changed) {
+        d->changed = changed;
+        d->stalled = (struct finder_backoff){MIN(d->stalled.until, env_now(s->env) + NS_PER_S), MIN(d->stalled.delay_ns, NS_PER_S)};
     }
     wake(d);
 }

@@ -19,8 +19,8 @@ struct finder {
     struct span_walk walked;
     uint64_t scrub_ended; /* 0 until the scrub has reported it */
     struct finder_backoff errors, walks, stalled, closed;
-    uint64_t health; /* a hash of the parts of the map that can make rounds fail */
-    uint32_t passed; /* the entries of the current batch that have not failed */
+    uint64_t changed; /* the map epoch of the last class command or change of a layout */
+    uint32_t passed;  /* the entries of the current batch that have not failed */
 
     struct round_request *requests; /* in the order of arrival */
     uint32_t n_requests;

@@ -11,6 +11,7 @@
 
 #define QUEUED_MAX (REQUESTS_MAX / 4) /* The rest is left to clients. */
 #define PROBE_NS (2 * NS_PER_S)
+#define SILENT_NS (20 * NS_PER_S) /* for which a node that did not answer is passed over, unless it is heard again */
 #define QUEUE_FULL_MS 500
 
 struct round_request {
@@ -169,23 +170,27 @@ static bool is_alive(struct fiber *f, struct storage_server *s, uint64_t store)
 {
     const struct span_encode_req req = {.store = store};
     const struct rpc_query q = {.type = MSG_SPAN_ENCODE, .body = &req, .deadline = env_now(s->env) + PROBE_NS, .resend_ns = PROBE_NS / 4};
+    const bool alive = rpc(f, server_peer(s, store), &q, NULL) == -TC_E_INVAL;
+    struct rpc_link *link = server_peer(s, store);
 
-    return rpc(f, server_peer(s, store), &q, NULL) == -TC_E_INVAL;
+    if (!alive && link)
+        link->silent = env_now(s->env);
+    return alive;
 }
 
 /* Returns 1 if the node does not answer. */
 static int ask_peer(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, uint64_t *out_idle_in_s)
 {
-    const struct map_store *node = map_store_there(s->map, req->store);
+    const struct rpc_query q = {.type = MSG_SPAN_ENCODE, .body = req, .retry_ns = PROBE_NS / 20, .resend_ns = PROBE_NS};
+    struct rpc_link *link = server_peer(s, req->store);
     struct rpc_answer *answer = rpc_answer_new(f);
     struct rpc_batch *batch = rpc_batch_new(f);
     struct span_encode_res res = {0};
     int r;
 
-    if (!node || node->state == STORE_DOWN)
+    if (!link || (link->silent && env_now(s->env) < link->silent + SILENT_NS))
         return 1;
-    rpc_batch_send(batch, server_peer(s, req->store),
-                   &(struct rpc_query){.type = MSG_SPAN_ENCODE, .body = req, .retry_ns = PROBE_NS / 20, .resend_ns = PROBE_NS}, answer);
+    rpc_batch_send(batch, link, &q, answer);
     while (!rpc_batch_next(batch, env_now(s->env) + PROBE_NS)) {
         if (!is_alive(f, s, req->store))
             return 1;
