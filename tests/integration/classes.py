@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 
-from cluster import BUILD
+from cluster import BUILD, wait_until
 
 DRIVER = os.path.join(BUILD, 'tests', 'integration', 'class-driver')
 DISKS = ('any', 'ssd', 'hdd')
@@ -48,7 +48,8 @@ class Classes:
         self.change(expect, op=SET, name=name, ino=directory)
 
     def resume(self, expect='OK'):
-        self.change(expect, op=RESUME)
+        """Repeats the request, because the leader refuses it until all nodes are up and have handed over their fragments."""
+        wait_until('the answer to a resume is ' + expect, lambda: self.run(json.dumps({'op': RESUME})) == expect, 120, 0.3)
 
     def dump(self):
         """Returns classes (by name), layouts, nodes, default_disks and paused. Each group has epoch, holders and next (node numbers)."""

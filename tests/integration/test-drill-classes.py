@@ -93,7 +93,7 @@ def lose_hard_disks(d: Drill) -> None:
         said = d['m1'].sh('tercet rebuild m1,m2,m3 /srv/disk1 --yes --without-quorum')
         assert '32 holder groups' in said and 'stays unavailable' in said, said
     classes = classes_of(d)
-    classes.resume()
+    classes.resume('QUORUM_LOST')
     plan = json.loads(d['m1'].sh('tercet recover --json'))
     assert plan['holder_groups'] == {'total': 32, 'without_quorum': 32} and not plan['placement_groups']['without_quorum'], plan
     said = d['m1'].sh('tercet recover --lost=4,5 --yes-i-lose-data')
@@ -105,6 +105,7 @@ def lose_hard_disks(d: Drill) -> None:
     status, said = d['m1'].attempt('tercet status')
     assert status != 0 and 'holder group' in said, said
     assert 'add disks of the kind' in said and 'nodes that are down' not in said and 'storage classes keep all their data' in said, said
+    classes.resume()
     print('ok: recover --lost')
 
 

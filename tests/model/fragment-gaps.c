@@ -21,7 +21,7 @@ static const struct model_rule rules[] = {
     [GAP_TRACE] = {"gap-trace", "a fragment file without a row gets a placeholder"},
     [GAP_QUORUM] = {"gap-quorum", "a gap closes only after k members without one, or all, were listed"},
     [GAP_UNFILLED] = {"gap-unfilled", "a node that became a member without copying has a gap"},
-    [RESUME_ALL] = {"resume-all", "the pause ends only after the stripes of former holders were listed too"},
+    [RESUME_ALL] = {"resume-all", "the pause ends only after the former holders have handed over their stripes"},
 };
 
 static const uint8_t shapes[] = {0x7, 0x3};
@@ -30,6 +30,7 @@ struct state {
     /* These are sets of positions. A row without a readable fragment is a placeholder. */
     uint8_t used, acks, rows, files, readable, gaps;
     uint8_t former; /* A former holder still has the fragment. */
+    uint8_t owed;   /* It had that when the pause began, and has not handed it over. */
     uint8_t complete, wiped, paused;
 };
 
@@ -146,10 +147,12 @@ static void expand(const void *state, unsigned off, struct explorer *x)
     if (s->acks == s->used)
         STEP((n.complete = true, n.acks = 0), "the stripe is complete");
     for (unsigned lost = 1; lost < ALL && !s->wiped; lost++)
-        STEP((erase(&n, lost), n.gaps |= ON(GAP_UNFILLED) ? lost : 0, n.wiped = n.paused = true, n.acks = 0), "members %#x are abandoned",
-             lost);
-    if (s->paused)
-        STEP((n.paused = false, n.rows |= s->rows || (s->former && ON(RESUME_ALL)) ? s->used : 0), "the operator ends the pause");
+        STEP((erase(&n, lost), n.gaps |= ON(GAP_UNFILLED) ? lost : 0, n.wiped = n.paused = true, n.acks = 0, n.owed = s->former),
+             "members %#x are abandoned", lost);
+    if (s->paused && s->owed)
+        STEP((n.rows |= s->used, n.owed = 0), "the former holders give the members the rows that they lack");
+    if (s->paused && !(s->owed && ON(RESUME_ALL)))
+        STEP((n.paused = false, n.owed = 0), "the operator ends the pause");
 }
 
 int main(int argc, char **argv)

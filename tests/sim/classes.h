@@ -8,7 +8,7 @@
 
 /* Sends a class command without waiting for its result. */
 void cluster_say_class(struct cluster *c, const struct class_req *req);
-/* Runs the cluster, and repeats the command until a leader decides it. Returns its status, or AGAIN after 20 seconds. */
+/* Runs the cluster, and repeats the command until a leader decides it. Returns its status, or AGAIN or BUSY after 20 seconds. */
 int cluster_class(struct cluster *c, const struct class_req *req);
 
 static inline struct class_req class_command(enum class_op op, const char *name, struct layout_shape shape)

@@ -131,7 +131,8 @@ int cluster_class(struct cluster *c, const struct class_req *req)
         c->operator = operator_new(c);
     c->operator->class_first_id = c->operator->id + 1;
     c->operator->class_status = -TC_E_AGAIN;
-    for (unsigned i = 0; i < 100 && c->operator->class_status == -TC_E_AGAIN; i++) {
+    for (unsigned i = 0; i < 100 && (c->operator->class_status == -TC_E_AGAIN || c->operator->class_status == -TC_E_BUSY); i++) {
+        c->operator->class_status = -TC_E_AGAIN;
         cluster_say_class(c, req);
         cluster_run_until(c, sim_now(c->s) + 200 * NS_PER_MS);
     }

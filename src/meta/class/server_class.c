@@ -130,6 +130,8 @@ static int nodes_refusal(struct meta_server *s, const struct class_req *req, boo
 
     if (!nodes_support_classes(s))
         return -TC_E_VERSION;
+    if (req->op == CLASS_RESUME)
+        return resume_refusal(s);
     if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m))
         return -TC_E_QUORUM_LOST;
     return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1) ? -TC_E_QUORUM_LOST : 0;

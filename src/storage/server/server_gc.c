@@ -4,9 +4,12 @@
  *
  * Rows become trims of a window with few chunks each, some at a time; when all are in the journal, one more that removes nothing
  * moves the cursor. A failure leaves the cursor: the leader sends the rows again, and trims do no harm twice.
+ * The fragments of dead inodes are deleted between those two steps, when no new ones can arrive.
  */
 #include "storage/chunks/chunk_find.h"
+#include "storage/chunks/fragment_store.h"
 #include "storage/server/server_int.h"
+#include "storage/stripes/stripes.h"
 
 #define GC_BATCH_MAX 512
 #define GC_AT_ONCE 256
@@ -29,6 +32,8 @@ struct gc_run {
     struct chunk_find find;
     bool begun;
     uint32_t pg_count;
+    uint64_t map_epoch; /* the leader's, when it sent the items */
+    bool fragments_begun;
     bool last;
     bool more; /* The leader has further rows. */
     int status;
@@ -108,7 +113,7 @@ static void gc_window(struct storage_server *s, const struct work_budget *budget
                                        .n_kept = (uint32_t)it->kept.n, .made = it->made, .to = MIN(it->size / CHUNK_SIZE, gc_chunks(it))};
         chunk_find_init(&g->find, it->ino, (uint32_t)g->op.to, (uint32_t)gc_chunks(it), g->pg_count);
     }
-    if (it->size == 0 && it->epoch == UINT64_MAX && !it->kept.n) /* else copies of what snapshots see still come */
+    if (trim_is_final(it)) /* else copies of what snapshots see still come */
         chunk_store_removed(s->cs, it->ino);
     r = chunk_store_trim_window(s->cs, &g->find, budget, &g->op, &units);
     if (r < 0) {
@@ -121,11 +126,27 @@ static void gc_window(struct storage_server *s, const struct work_budget *budget
     g->cur += r > 0;
 }
 
+static int gc_fragments(struct fiber *f, void *arg)
+{
+    struct gc_run *g = arg;
+    int r;
+
+    g->left++;
+    r = fragments_trim(f, g->s, g->items, g->n, g->map_epoch);
+    if (r < 0)
+        g->status = r;
+    g->left--;
+    env_timer_set(f->env, &g->timer, env_now(f->env));
+    return 0;
+}
+
 static void gc_step(struct storage_server *s)
 {
     struct gc_run *g = s->gc;
     const struct work_budget budget = work_budget();
 
+    if (trim_is_fenced(s, g->map_epoch))
+        g->status = -TC_E_FENCED;
     while (g->cur < g->n && g->left < GC_AT_ONCE && g->units < GC_UNITS_AT_ONCE && g->status == 0 && !chunk_store_congested(s->cs)) {
         if (!work_left(&budget)) {
             env_timer_set(s->env, &g->timer, env_now(s->env));
@@ -135,6 +156,12 @@ static void gc_step(struct storage_server *s)
     }
     if (g->left || (g->cur < g->n && g->status == 0)) /* if it is congested, the next heartbeat resumes it */
         return;
+    if (g->status == 0 && !g->last && !g->fragments_begun && fragments_present(s->cs)) {
+        g->fragments_begun = true;
+        if (fiber_start(&s->fibers, gc_fragments, g) == 0)
+            return;
+        g->status = -TC_E_NOMEM;
+    }
     if (g->status == 0 && !g->last) {
         struct chunk_trim_op op = {.gc_id = g->items[g->n - 1].id};
 
@@ -166,6 +193,7 @@ void server_gc_take(struct storage_server *s, const struct store_beat_res *res)
     g->timer.fn = gc_fire;
     g->pg_count = s->map->pg_count;
     g->more = res->gc_more;
+    g->map_epoch = res->map_epoch;
     for (uint32_t i = 0; i < n; i++) {
         const struct gc_item *it = &res->gc.items[i];
 

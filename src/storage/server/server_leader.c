@@ -650,6 +650,7 @@ static void send_beat(struct storage_server *s)
         req.flags |= STORE_SYSTEM_DISK;
     node_space_beat(s, &st, &req);
     recovery_beat(s, &req);
+    req.handed_over = former_holder_handed_over(s);
     scrub_beat(s, &req);
     backups_beat(s, &req);
     req.has_stall = stall_report(env_now(s->env), env_now(s->env) - MIN(env_now(s->env), STALL_TOLD_NS), stall, &req.stall);

@@ -10,7 +10,6 @@
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
 
-#define UNSTRIPED_BLOCKS_MAX ((64U << 10) / BLOCK_SIZE)
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
 static void passed(const struct span_round *r, uint32_t n)

@@ -5,14 +5,15 @@
  * A node stores a fragment only while its own map has it at that position. Comparing each map with the previous one therefore finds all
  * former positions, however many maps the node has missed. None of this is durable, so a node that has started looks at every group once.
  */
+#include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
 #include "storage/stripes/holders.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
 enum {
-    DOUBLINGS_MAX = 5, /* to 16 s, because a drain may be waiting */
-    AT_ONCE = 4,       /* fragments, so that reads and syncs overlap */
+    DOUBLINGS_MAX = 5,    /* to 16 s, because a drain may be waiting */
+    AT_ONCE = 4,          /* fragments, so that reads and syncs overlap */
     SEARCH_PAUSE_MS = 10, /* between the pages of a search that will probably find nothing */
     NO_POSITION = UINT8_MAX,
 };
@@ -84,7 +85,7 @@ static int list_stripe(struct holder_group *g, const struct fragment_row *row, s
     cursor.position = 0;
     *out = (struct listed_stripe){.group = g, .key = cursor};
     r = holders_list(g, &cursor, true, &page);
-    if (r == 0 && page.n && page.items->key.stripe.number == row->key.stripe.number && page.items->key.stripe.hash == row->key.stripe.hash)
+    if (r == 0 && page.n && stripe_id_cmp(page.items->key.stripe, row->key.stripe) == 0)
         *out = page.items[0];
     if (!out->header.k && stripe_header_decode(row->header, &out->header) < 0)
         out->header.k = 0;
@@ -247,6 +248,9 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
     t->due = t->due || failed || (v.pause && v.found);
     t->owed = t->owed || (h->pause && t->due && (failed || t->epoch != was.epoch || h->pause != v.pause));
     if (t->epoch == was.epoch && h->pause == v.pause) {
+        if (v.unfinished && t->failures == DOUBLINGS_MAX - 1)
+            LOG_WARN("storage", "keeping fragments of a former position, because the current holders are corrupt or incomplete",
+                     "layout=%llu group=%u", (unsigned long long)group_layout(t->id), group_number(t->id));
         t->retry_at = env_now(f->env) + (RETRY_NS << t->failures);
         t->failures = failed ? (uint8_t)MIN(t->failures + 1, DOUBLINGS_MAX) : 0;
     }

@@ -8,10 +8,7 @@
 #include "storage/stripes/holders.h"
 
 #define SPAN_BYTES ((uint64_t)SPAN_CHUNKS * CHUNK_SIZE)
-enum {
-    UNSTRIPED_MAX = 64 << 10, /* A file that has never been larger has no stripe. */
-    AT_ONCE = 32,             /* groups, whose deletions share the syncs of the journal */
-};
+enum { AT_ONCE = 32 }; /* groups, whose deletions share the syncs of the journal */
 
 struct trim {
     struct storage_server *s;
@@ -82,7 +79,7 @@ int fragments_trim(struct fiber *f, struct storage_server *s, const struct gc_it
     for (const struct gc_item *it = items; r == 0 && it < items + n; it++) {
         const struct layout *l;
 
-        if ((!trim_is_final(it) && TC_RULE(DEAD_INODE)) || it->reach <= (s->cfg.tiny_stripes ? 0 : UNSTRIPED_MAX))
+        if ((!trim_is_final(it) && TC_RULE(DEAD_INODE)) || it->reach <= (s->cfg.tiny_stripes ? 0 : UNSTRIPED_BLOCKS_MAX * BLOCK_SIZE))
             continue;
         for (uint64_t id = 0; r == 0 && (l = layout_after(s->map->classes, id));) {
             id = l->id;

@@ -10,6 +10,7 @@
 #include "storage/stripes/stripes.h"
 
 enum { HOLDERS_MAX = 2 * STRIPE_WIDTH_MAX };
+#define UNSTRIPED_BLOCKS_MAX ((64U << 10) / BLOCK_SIZE) /* A file that has never been larger has no stripe. */
 
 struct holder {
     uint64_t store;
