@@ -108,6 +108,13 @@ void look_cancel(struct storage_server *s, struct look *l)
 
 /* ---- all replicas ---- */
 
+bool look_would_wait(struct storage_server *s, uint64_t store)
+{
+    const struct rpc_link *link = store == s->id.store ? NULL : server_peer(s, store);
+
+    return link && link->silent && env_now(s->env) < link->silent + 2 * CALL_NS;
+}
+
 static void answered(struct look *l, int status)
 {
     struct replica_answer *a = container_of(l, struct replica_answer, look);
@@ -127,7 +134,10 @@ static void ask(struct replica_answers *all, uint64_t store, const struct look_q
     a->store = store;
     a->all = all;
     a->look.done = answered;
-    a->status = withheld ? -TC_E_BUSY : look_start(s, &a->look, store, q);
+    if (withheld)
+        a->status = -TC_E_BUSY;
+    else
+        a->status = look_would_wait(s, store) ? -TC_E_UNREACHABLE : look_start(s, &a->look, store, q);
     all->outstanding += a->status == 0;
 }
 

@@ -63,6 +63,8 @@ static int survey_group(struct span_round *r, struct holder_group *g)
     struct fragment_key cursor = {.ino = r->ino, .span = r->span};
     struct stripe_page page = {.more = true};
 
+    for (uint32_t i = 0; i < g->n; i++)
+        g->of[i].status = look_would_wait(r->s, g->of[i].store) ? -TC_E_UNREACHABLE : 0;
     while (page.more) {
         const int status = holders_list(g, &cursor, true, &page);
 

@@ -44,8 +44,12 @@ static struct fragment_req request_of(const struct holder_group *g, const struct
                                  .header = {c->header.data, (uint32_t)c->header.len}};
 }
 
-static void take_answer(struct holder_call *c, struct rpc_answer *a)
+static void take_answer(struct storage_server *s, struct holder_call *c, struct rpc_answer *a)
 {
+    struct rpc_link *silent = c->type == MSG_FRAGMENT_LIST && a->status == -TC_E_DEADLINE ? server_peer(s, c->store) : NULL;
+
+    if (silent)
+        silent->silent = env_now(s->env); /* see look_would_wait() */
     c->status = rpc_decode(a, &fragment_res_schema, &c->res);
     if (c->status < 0 || c->type != MSG_FRAGMENT_GET || (c->flags & FRAGMENT_CONFIRM))
         return;
@@ -81,7 +85,7 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
         ;
     for (uint32_t i = 0; i < n; i++) {
         if (answers[i])
-            take_answer(&calls[i], answers[i]);
+            take_answer(s, &calls[i], answers[i]);
     }
 }
 
