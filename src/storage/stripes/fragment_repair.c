@@ -222,6 +222,7 @@ void fragment_repair_map_changed(struct storage_server *s)
     r->groups = groups;
     r->n = n;
     r->idle = !n;
+    r->scan_from = 0;
 }
 
 /* ---- an attempt ---- */
@@ -246,7 +247,18 @@ static void omit_silent(struct holder_group *g)
         const struct rpc_link *l = h->store == g->s->id.store ? NULL : server_peer(g->s, h->store);
 
         if (l && l->silent && env_now(g->s->env) < l->silent + SILENT_NS)
-            h->status = -TC_E_DEADLINE;
+            h->status = -TC_E_AGAIN;
+    }
+}
+
+/* Calls on fibers do not mark their links themselves. The next reply clears the mark. */
+static void mark_silent(const struct holder_group *g)
+{
+    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
+        struct rpc_link *l = h->status == -TC_E_DEADLINE || h->status == -TC_E_UNREACHABLE ? server_peer(g->s, h->store) : NULL;
+
+        if (l)
+            l->silent = env_now(g->s->env);
     }
 }
 
@@ -255,6 +267,7 @@ static int complete(struct attempt *a)
     const int status = group_pass_run(&a->pass);
     struct membership *m = subject(a);
 
+    mark_silent(a->pass.g);
     if (m)
         m->confirmed = a->pass.confirmed;
     if (m && status == 0) {
