@@ -13,6 +13,7 @@
 #include "storage/chunks/chunk_fragments.h"
 #include "storage/chunks/chunk_impl.h"
 #include "storage/repair/look.h"
+#include "storage/stripes/fragment_repair.h"
 
 enum { HOLDER = 4, FIRST_LAYOUT = 2, INO = 10, FILE_NUMBER = 7, ROW_BYTES = 40 << 10, PLACEHOLDER_BYTES = 24 };
 
@@ -140,6 +141,48 @@ START_TEST(a_drained_node_stays_empty_while_others_move)
         world_run(w, 250);
     }
     ck_assert(!heard.ever_held);
+}
+END_TEST
+
+static void republish(void)
+{
+    w->leader.epoch++;
+    for (uint32_t i = 0; i < classes.n_layouts; i++)
+        classes.layouts[i].changed = w->leader.epoch;
+    w->leader.classes = classes_encode(&classes, 0, &arena);
+}
+
+START_TEST(endangered_groups_are_copied_first)
+{
+    const uint32_t endangered = LAYOUT_GROUPS_MAX - 1;
+
+    publish(1, LAYOUT_GROUPS_MAX, 2, 0);
+    for (struct map_pg *g = tables[0]; g < tables[0] + LAYOUT_GROUPS_MAX; g++) {
+        g->epoch++;
+        g->n_next = 2;
+        g->next[1] = w->leader.stores[HOLDER];
+    }
+    tables[0][endangered].voters[1] = UINT64_MAX;
+    republish();
+    while (!holder_has_copied(w->server[HOLDER], group_id(FIRST_LAYOUT, endangered)))
+        world_run(w, 1);
+    ck_assert_uint_gt(recovery_backlog(w->server[HOLDER]).groups, LAYOUT_GROUPS_MAX / 2);
+}
+END_TEST
+
+/* While the node is down, the groups advance by 0 to 3 epochs. In the second run, there is also a restore. */
+START_TEST(missed_epochs_open_a_gap_only_after_a_pause)
+{
+    publish(1, PGS, HOLDER, 0);
+    world_kill(w, 1);
+    restart();
+    for (uint32_t g = 0; g < PGS; g++)
+        tables[0][g].epoch += g + (_i ? MAP_LEAP : 0);
+    classes.paused_at = _i ? w->leader.epoch : 0;
+    republish();
+    world_settle(w);
+    for (uint32_t g = 0; g < PGS; g++)
+        ck_assert_msg(holder_has_gap(w->server[HOLDER], group_id(FIRST_LAYOUT, g)) == (_i && g == 3), "after %u epochs", g);
 }
 END_TEST
 
@@ -367,7 +410,8 @@ int main(void)
         const TTest *test;
         int loops;
     } tests[] = {{every_transition_is_reported_repeatedly, 1}, {a_node_without_placement_groups_joins_and_leaves, 1}, {keys_and_names, 1},
-                 {a_drained_node_stays_empty_while_others_move, 1},
+                 {a_drained_node_stays_empty_while_others_move, 1}, {endangered_groups_are_copied_first, 1},
+                 {missed_epochs_open_a_gap_only_after_a_pause, 2},
                  {reports_follow_the_table, 1}, {an_index_that_cannot_tell_is_not_empty, 2},
                  {fragments_outlast_a_salvage_and_all_cleaning, 1}, {any_node_can_look_at_both_sets, 2}, {a_look_spans_no_epochs, 2}};
     const char *only = getenv("TC_CASE");
