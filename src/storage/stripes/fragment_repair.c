@@ -251,11 +251,11 @@ static void omit_silent(struct holder_group *g)
     }
 }
 
-/* Calls on fibers do not mark their links themselves. The next reply clears the mark. */
+/* A listing marks only the links that time out, but an unreachable member endangers its groups too. The next reply clears the mark. */
 static void mark_silent(const struct holder_group *g)
 {
     for (const struct holder *h = g->of; h < g->of + g->n; h++) {
-        struct rpc_link *l = h->status == -TC_E_DEADLINE || h->status == -TC_E_UNREACHABLE ? server_peer(g->s, h->store) : NULL;
+        struct rpc_link *l = h->status == -TC_E_UNREACHABLE ? server_peer(g->s, h->store) : NULL;
 
         if (l)
             l->silent = env_now(g->s->env);
