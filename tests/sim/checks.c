@@ -155,10 +155,11 @@ static bool of_another_cluster(const struct wire_header *h)
 /* Whatever is asked of a store, except for the map, says which one is meant (PROTOCOL 6.1). */
 static void check_named(struct checks *k, const struct wire_header *h, struct slice body)
 {
-    union store_request req;
-    uint64_t *store = h->kind == WIRE_REQUEST && h->type != MSG_MAP_GET ? request_store(h->type, &req) : NULL;
+    const struct wire_schema *schema = h->kind == WIRE_REQUEST && h->type != MSG_MAP_GET ? schema_of(h->type, WIRE_REQUEST) : NULL;
+    void *req = schema ? wire_arena_alloc(&k->arena, schema->size) : NULL;
+    const uint64_t *store = req ? request_store(h->type, req) : NULL;
 
-    if (store && (wire_decode(body, schema_of(h->type, WIRE_REQUEST), &k->arena, &req) < 0 || !*store))
+    if (store && (wire_decode(body, schema, &k->arena, req) < 0 || !*store))
         cluster_fail(k->c, "a %s that names no store was sent", msg_name(h->type));
 }
 

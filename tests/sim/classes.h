@@ -10,6 +10,8 @@
 void cluster_say_class(struct cluster *c, const struct class_req *req);
 /* Runs the cluster, and repeats the command until a leader decides it. Returns its status, or AGAIN or BUSY after 20 seconds. */
 int cluster_class(struct cluster *c, const struct class_req *req);
+/* Asks every storage node to begin a scrub. */
+void cluster_say_scrub(struct cluster *c);
 
 static inline struct class_req class_command(enum class_op op, const char *name, struct layout_shape shape)
 {

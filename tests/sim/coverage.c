@@ -58,6 +58,14 @@
     X("members learned from a store, by a client", "msg=\"a storage node has a newer cluster map\"")   \
     X("members learned from a store, by another", "msg=\"another storage node has a newer cluster map\"") \
     X("nodes removed, others added", "was removed, node")                                              \
+    X("stripes written", "oracle: stripe written")                                                     \
+    X("stripes replaced", "oracle: stripe replaced")                                                   \
+    X("stripes recoded", "oracle: stripe recoded")                                                     \
+    X("dead stripes dropped", "oracle: dead stripe dropped")                                           \
+    X("fragments destroyed by faults", "oracle: fragment destroyed")                                   \
+    X("fragments rebuilt", "oracle: fragment rebuilt")                                                 \
+    X("fragments moved", "oracle: fragment moved")                                                     \
+    X("rows of fragments garbled", "the row of a fragment is garbled")                                 \
     X("stores drained", " admin 1")                                                                    \
     X("stores in maintenance", " admin 2")
 

@@ -27,7 +27,7 @@ oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_rete
   'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
-  'restore_work.c', link_with: cluster_lib, include_directories: tests_inc,
+  'restore_work.c', 'stripe_work.c', link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
 scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'stripes_calls.c', link_with: oracle_lib,

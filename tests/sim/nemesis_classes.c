@@ -1,27 +1,60 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * FAULT_CLASSES: an operator adds, recodes and removes storage classes, whatever else is going on. The final checks expect every holder
- * group to be complete, and every closed layout to have been removed (cluster_placed()).
+ * FAULT_CLASSES: an operator adds, recodes, assigns and removes storage classes, whatever else is going on. stripe_work.c has the files,
+ * the faults in fragments and the final check.
  */
 #include "sim/classes.h"
 #include "sim/nemesis_int.h"
 
-#define TICKS_PER_COMMAND 6
+static const char *const names[] = {"archive", "bulk", CLASS_DEFAULT_NAME};
+
+static bool can_have_classes(const struct cluster *c)
+{
+    return (c->opt.faults & FAULT_CLASSES) && c->opt.n >= 2 && c->opt.n_store >= c->opt.n;
+}
+
+static struct class_req draw_command(struct nemesis *n, enum class_op op, const char *name)
+{
+    struct class_req req = class_command(op, name, (struct layout_shape){0});
+    struct sim_rng *rng = &n->classes_rng;
+    struct cluster *c = n->c;
+
+    req.shape.m = 1 + (uint32_t)sim_below(rng, c->opt.n - 1);
+    req.shape.k = 1 + (uint32_t)sim_below(rng, MIN(c->opt.n_store, (unsigned)PG_VOTERS_MAX) - req.shape.m);
+    req.after_s = sim_below(rng, 4) == 0;
+    req.into = wire_str_of(names[sim_below(rng, ARRAY_SIZE(names))]);
+    req.ino = n->archive && sim_below(rng, 2) ? n->archive : INO_ROOT;
+    cluster_log(c, "operator: class %s op=%u code=%u+%u into=%s dir=%llu", name, op, req.shape.k, req.shape.m, req.into.p,
+                (unsigned long long)req.ino);
+    return req;
+}
+
+void classes_prepare(struct nemesis *n)
+{
+    static const enum class_op ops[] = {CLASS_ADD, CLASS_SET};
+
+    (void)cluster_run(n->c, sim_now(n->c->s) + 10 * NS_PER_S, cluster_placed);
+    for (size_t i = 0; i < ARRAY_SIZE(ops) && can_have_classes(n->c); i++) {
+        const struct class_req req = draw_command(n, ops[i], names[0]);
+        const int r = cluster_class(n->c, &req);
+
+        if (r < 0 && !n->c->opt.zones)
+            cluster_fail(n->c, "the first class is refused: %s", tc_error_name(r));
+    }
+}
 
 void classes_tick(struct nemesis *n)
 {
-    static const enum class_op ops[] = {CLASS_ADD, CLASS_ADD, CLASS_ADD, CLASS_EDIT, CLASS_EDIT, CLASS_SET, CLASS_REMOVE};
-    static const char *const names[] = {"archive", "bulk"};
+    static const enum class_op ops[] = {CLASS_ADD, CLASS_ADD, CLASS_ADD, CLASS_EDIT, CLASS_EDIT,   CLASS_EDIT,
+                                        CLASS_EDIT, CLASS_SET, CLASS_SET, CLASS_SET,  CLASS_REMOVE, CLASS_RESUME};
+    static const unsigned ticks_per_command[] = {6, 12, 30};
     struct sim_rng *rng = &n->classes_rng;
-    struct cluster *c = n->c;
-    struct class_req req = {.has_shape = true, .into = wire_str_of(CLASS_DEFAULT_NAME), .ino = INO_ROOT};
+    struct class_req req;
+    enum class_op op;
 
-    if (!(c->opt.faults & FAULT_CLASSES) || !n->until || c->opt.n < 2 || c->opt.n_store < c->opt.n || sim_below(rng, TICKS_PER_COMMAND))
+    if (!can_have_classes(n->c) || !n->until || sim_below(rng, ticks_per_command[n->c->opt.seed % ARRAY_SIZE(ticks_per_command)]))
         return;
-    req.op = ops[sim_below(rng, ARRAY_SIZE(ops))];
-    req.name = wire_str_of(names[sim_below(rng, ARRAY_SIZE(names))]);
-    req.shape.m = 1 + (uint32_t)sim_below(rng, c->opt.n - 1);
-    req.shape.k = 1 + (uint32_t)sim_below(rng, MIN(c->opt.n_store, (unsigned)PG_VOTERS_MAX) - req.shape.m);
-    cluster_log(c, "operator: class %s op=%u code=%u+%u", req.name.p, req.op, req.shape.k, req.shape.m);
-    cluster_say_class(c, &req);
+    op = ops[sim_below(rng, ARRAY_SIZE(ops))];
+    req = draw_command(n, op, names[op == CLASS_SET && sim_below(rng, 6) == 0 ? 2 : sim_below(rng, 2)]);
+    cluster_say_class(n->c, &req);
 }

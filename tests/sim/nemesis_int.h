@@ -88,6 +88,7 @@ struct nemesis {
     struct host host;
     struct evict evict;
     struct replication replicas; /* what the operator asks for */
+    uint64_t archive;            /* a directory that gets classes of its own, or 0 */
     uint64_t take_back_until; /* all stores are told to take part */
     uint64_t until;
     uint64_t back_at[NODES];   /* a killed node boots then; 0: it lives */
@@ -122,6 +123,7 @@ void nodes_tick(struct nemesis *n);
 void replicas_tick(struct nemesis *n);
 
 /* nemesis_classes.c */
+void classes_prepare(struct nemesis *n); /* runs the cluster until the root has a class */
 void classes_tick(struct nemesis *n);
 void sync_tick(struct nemesis *n);
 void sync_heal(struct nemesis *n);

@@ -139,6 +139,22 @@ int cluster_class(struct cluster *c, const struct class_req *req)
     return c->operator->class_status;
 }
 
+void cluster_say_scrub(struct cluster *c)
+{
+    if (!c->operator)
+        c->operator = operator_new(c);
+    for (unsigned i = 0; i < c->opt.n_store; i++) {
+        struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_SCRUB, .id = ++c->operator->id};
+        const struct scrub_req req = {.action = SCRUB_START, .store = cluster_store_of(c, c->stores[i].id)};
+        struct net_port *port; /* It ends with the operator's node. */
+
+        if (!req.store)
+            continue;
+        ASSERT(env_connect(c->operator->env, c->stores[i].endpoint, on_msg, c->operator, &port) == 0);
+        (void)env_send(port, 0, wire_encode_frame(&h, &scrub_req_schema, &req), NULL);
+    }
+}
+
 void cluster_say_quota(struct cluster *c, const struct quota_req *req)
 {
     say(c, MSG_QUOTA, req);

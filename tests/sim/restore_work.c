@@ -473,6 +473,8 @@ void restore_work_run(struct cluster *c, struct nemesis *n)
         actors_start(&r, verifier, 1);
         actors_await(&r, "while verifying");
     }
+    if (c->stripes && !c->failed) /* Until then, the nodes keep the fragments of files that the restore has lost. */
+        restore_accept(r.restorer);
     restore_point_fini(&r.dump);
     restorer_free(r.restorer);
     if (!c->failed) /* Otherwise actors may still be running. */

@@ -26,6 +26,8 @@
 #include "sim/nemesis.h"
 #include "sim/restore_work.h"
 #include "sim/sim_options.h"
+#include "sim/stripe_oracle.h"
+#include "sim/stripe_work.h"
 #include "sim/workload.h"
 
 static struct cluster_options opt;
@@ -240,11 +242,11 @@ static bool run_one(void)
     if (opt.distant)
         move_clients_away(c);
     if (opt.restores) {
-        if (cluster_start(c))
+        if (cluster_start(c) && stripe_work_start(c, n))
             restore_work_run(c, n);
         if (!c->failed)
             check_members(c);
-    } else if (start(c) && (!opt.n_client || workload_setup(w))) {
+    } else if (start(c) && (!opt.n_client || workload_setup(w)) && stripe_work_start(c, n)) {
         end = sim_now(c->s) + opt.duration_ns;
         workload_start(w);
         nemesis_start(n, end);
@@ -270,6 +272,8 @@ static bool run_one(void)
         if (!c->failed && (!opt.backup_ms || backups_catch_up(c)))
             check_members(c);
     }
+    if (c->stripes && !c->failed)
+        stripe_work_verify(c);
     check_digests(c);
     ok = !c->failed;
     for (unsigned i = 0; !ok && i < opt.n_client; i++) {
@@ -294,6 +298,8 @@ static bool run_one(void)
         cluster_dump_log();
     if (!ok)
         return false; /* its memory goes with the process */
+    if (c->stripes)
+        stripe_oracle_stop(c);
     nemesis_free(n);
     workload_free(w);
     cluster_free(c);
@@ -320,6 +326,7 @@ static int run_seed(const struct run_options *o, uint64_t seed, const char *prog
     opt.seed = seed;
     if (opt.swarm)
         options_swarm(&opt);
+    opt.tiny_stripes = (opt.faults & FAULT_CLASSES) && seed % 5 != 0;
     if (opt.verbose && o->runs == 1) {
         signal(SIGABRT, on_abort);
         return run_one() ? 0 : 1;

@@ -124,6 +124,7 @@ void options_swarm(struct cluster_options *o)
                    behind = sim_stream(o->seed, 0x5a6, 0), keys = sim_stream(o->seed, 0x5a7, 0),
                    snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0),
                    clones = sim_stream(o->seed, 0x5aa, 0), relay = sim_stream(o->seed, 0x5c1, 0);
+    const uint32_t classes = o->seed % 16 == 13 ? FAULT_CLASSES : o->faults & FAULT_CLASSES;
 
     o->n_meta = metas[sim_below(&rng, ARRAY_SIZE(metas))];
     o->n_store = stores[sim_below(&rng, ARRAY_SIZE(stores))];
@@ -164,6 +165,7 @@ void options_swarm(struct cluster_options *o)
         o->faults |= FAULT_SYNC;
     if (sim_below(&rng, 5) == 0 && !(o->faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_ROT | FAULT_FULL | FAULT_SYNC)))
         o->faults |= FAULT_MOUNTS; /* those are about disks, too, and each believes that the others are whole */
+    o->faults |= classes;
 }
 
 void options_print_swarm(const struct cluster_options *o, FILE *f)
@@ -185,6 +187,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
     fprintf(stderr, "replay: %s --seed=%" PRIu64 " --time=%" PRIu64, program, seed, o->duration_ns / NS_PER_S);
     if (o->swarm) {
         fprintf(stderr, o->lockers ? " --swarm --lockers" : " --swarm");
+        fprintf(stderr, "%s", o->faults & FAULT_CLASSES ? " --faults=classes" : "");
     } else {
         fprintf(stderr, " --metas=%u --stores=%u --clients=%u --actors=%u --ttl-ms=%" PRIu64 " --strike=%u", o->n_meta,
                 o->n_store, o->n_client, o->n_actor, o->ttl_ms, o->strike);
@@ -279,6 +282,7 @@ static const char usage[] =
     "time. LISTs: comma separated; a wrong name shows the right ones. --strike and those behind it: in one of so many\n"
     "turns there is a fault, are files damaged, the group changed, stores moved, clients cut off. --swarm: each seed draws sizes, faults and\n"
     "rates (with --lockers: locks are among its work). --outlive: half of the clients go on where they were killed.\n"
+    "--swarm --faults=classes: every seed has storage classes and stripes, besides the faults that it draws.\n"
     "--kernel: repeated reads are answered from a page cache until the client invalidates it.\n"
     "--quota: everything is below a quota, which is set again every second.\n"
     "--evict: clients cache only a few inodes.\n"
