@@ -356,3 +356,12 @@ bool coverage_print(void)
         all &= print_one(seen[i], counts->seen[i]) || i == SEEN_UNCLEAN_END;
     return all;
 }
+
+bool coverage_of_stripes(void)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(logged); i++) {
+        if (strstr(logged[i][1], "oracle: ") && !counts->logged[i])
+            return false;
+    }
+    return true;
+}

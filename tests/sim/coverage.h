@@ -19,3 +19,5 @@ void coverage_message(const struct sim_node *from, const struct wire_header *h, 
 void coverage_arrived(const struct wire_header *h, struct slice body);
 /* Print all; true if each was reached. */
 bool coverage_print(void);
+/* Whether stripes have gone through everything that their oracle reports. */
+bool coverage_of_stripes(void);

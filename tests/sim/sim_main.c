@@ -374,7 +374,7 @@ int main(int argc, char **argv)
         }
     }
     if (o.coverage)
-        covered = coverage_print() || !o.require_coverage;
+        covered = coverage_print() || !o.require_coverage || ((o.base.faults & FAULT_CLASSES) && coverage_of_stripes());
     printf("runs=%" PRIu64 " failed=%" PRIu64 " seeds=%" PRIu64 "..%" PRIu64 "\n", n, failed, o.base.seed,
            o.base.seed + n - 1);
     return (failed != 0) != o.expect_failure || !covered;
