@@ -106,7 +106,7 @@ struct trap {
 
 struct trap *trap_set(struct trap t);
 void trap_stop(struct trap *t);    /* It catches no more, and keeps what it has. */
-void trap_release(struct trap *t); /* It also delivers that, even from a sender that has died, unless the receiver has restarted. */
+void trap_release(struct trap *t); /* It also delivers that. A request has no effect if either node has died since. */
 
 /* ---- code on a node's fiber ---- */
 
