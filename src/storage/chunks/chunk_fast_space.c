@@ -53,7 +53,8 @@ bool fast_space_admits(const struct chunk_store *cs, uint64_t bytes, bool rewrit
 static uint64_t expected_room(const struct fast_space *f, const struct chunk_store_stats *st)
 {
     double prior = (double)f->total / 1000;
-    double ratio = ((double)st->blocks * BLOCK_SIZE + prior * DATA_PER_INDEX_BYTE) / ((double)f->index_bytes + prior);
+    double data = (double)(st->blocks * BLOCK_SIZE + st->fragment_bytes);
+    double ratio = (data + prior * DATA_PER_INDEX_BYTE) / ((double)f->index_bytes + prior);
 
     return 1 + (uint64_t)MIN((double)st->fast_free * ratio / (f->others + 1), (double)st->total);
 }
