@@ -163,6 +163,7 @@ full_tests = [
   'drill-clients repair',
   'drill-keys',
   'drill-classes',
+  'stripes ext4',
   'drill-rebuild moved',
   'drill-rebuild missing',
   'drill-rebuild single',
