@@ -69,3 +69,7 @@ QUOTA_IN_ROLLBACK = Allowance(
          'is open, has several names, is shared by many clones, or has to be moved into the quota.',
     reason='A rollback never deletes a file before its replacement is in place, and a quota counts a file until its last name and its '
            'last descriptor are gone (PROTOCOL 15.9). The dry run cannot know what other clients will have open.')
+
+SMALL_REMAINDERS = Allowance(
+    what='Up to 64 KiB of a file may be in no stripe, and as much again for each file with which it shares blocks.',
+    reason='So little new data stays replicated, because a stripe would cost more than it saves (PROTOCOL 23.7).')

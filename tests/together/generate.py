@@ -35,6 +35,8 @@ def generate(run, seed, count, only=(), without=()):
         kinds = {name: kind.weight * emphasis[kind.feature] for name, kind in sorted(KINDS.items()) if run.disk in kind.disk}
         if draw.outdated_slots():   # Look soon, before another step happens to refresh the kernel's cache.
             kinds |= {name: kinds[name] * 5 for name in READERS if name in kinds}
+        if emphasis['replicas'] and len(run.steps) < count // 2:    # The first class rules out a single replica for good.
+            kinds.pop('define_class', None)
         if run.model.paths(FILE) and not run.counts['(ENOSPC)']:
             kinds.pop('free_disk', None)
         name = draw.random.choices(list(kinds), list(kinds.values()))[0]
@@ -42,7 +44,7 @@ def generate(run, seed, count, only=(), without=()):
         yield {'do': name} | {argument: draw.argument(how) for argument, how in draws}
     yield from ({'do': 'free_disk'}, {'do': 'revive'}, {'do': 'check_all', 'mount': 'A'}, {'do': 'remount', 'mount': 'B'},
                 {'do': 'check_all', 'mount': 'B'}, {'do': 'check_usage', 'mount': 'B'}, {'do': 'check_quota_list'},
-                {'do': 'check_trash', 'mount': 'B'}, {'do': 'restore_everything', 'mount': 'A'})
+                {'do': 'check_trash', 'mount': 'B'}, {'do': 'check_stripes'}, {'do': 'restore_everything', 'mount': 'A'})
 
 
 class Draw:

@@ -16,6 +16,7 @@ import time
 
 import keys
 import library
+from classes import allow_classes
 from cluster import Cluster, Daemon, Mount, program, read, wait_until, write
 from model import ROOT
 from s3 import Client, S3Gateway, make_key
@@ -39,7 +40,10 @@ def timed_out(result):
 
 class Rig(Cluster):
     def __init__(self):
+        allow_classes()
         super().__init__()
+        write(self.conf, re.sub(r'\[storage\.(\d)]\n', r'\g<0>zone=z\1\n', read(self.conf)))    # A code needs several zones.
+        self.classes = {}       # the number of data fragments of each
         self.numbers = itertools.count(1)
         self.down = set()       # the servers that were killed on purpose
         self.pending = None     # the timer of a fault that has been scheduled

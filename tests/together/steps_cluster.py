@@ -5,9 +5,9 @@ import os
 
 from cluster import wait_until
 from compare import same_filesystem, same_node
-from model import SNAPSHOTS
+from model import ROOT, SNAPSHOTS
 from rig import PATIENCE
-from run import ALWAYS, Failure, expect, require, step
+from run import ALWAYS, Failure, Refused, expect, require, step
 from steps_handles import read_held, release
 from system import launch
 
@@ -40,6 +40,13 @@ def revive(run):
 @step('replicas', 0.5, factor=[1, 1, 2, 3], wait=[False, False, True])
 def change_replicas(run, factor, wait):
     """Unless it waits, the following steps run during the change. The rig returns to three replicas before a storage node fails."""
+    if factor == 1 and run.rig.classes:
+        def refused():
+            result = run.rig.tercet_as(ROOT, 'replicas', '--yes', '1')
+            expect(result.returncode != 0, 'one replica was accepted in spite of a class', result.stdout)
+            return 'needs at least 2 replicas' in result.stdout
+        wait_until('tercet replicas refuses', refused, PATIENCE)
+        raise Refused('too few replicas')
     run.rig.set_replicas(str(factor), *['--wait'] * wait)
 
 

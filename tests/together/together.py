@@ -23,7 +23,8 @@ from rig import AMPLE, MIB, Rig  # noqa: E402
 from run import KINDS, Run  # noqa: E402
 from shrink import related, shrink  # noqa: E402
 
-for module in 'cluster data eviction handles http library mirror names races rollback s3 snapshots space trash versions write_once'.split():
+for module in ('classes cluster data eviction handles http library mirror names races rollback s3 snapshots space trash versions '
+               'write_once').split():
     importlib.import_module('steps_' + module)
 
 
@@ -86,7 +87,7 @@ class Session:
         """Attempts share a cluster while it is intact, because starting one takes longer than most attempts."""
         def reproduce(candidate):
             run, again = self.play(lambda run: candidate)
-            if run.disk == 'full' or self.rig.crashed() or self.rig.free_space() < AMPLE + 100 * MIB:
+            if run.disk == 'full' or self.rig.classes or self.rig.crashed() or self.rig.free_space() < AMPLE + 100 * MIB:
                 self.discard()
             else:
                 self.rig.revive()
