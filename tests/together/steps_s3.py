@@ -95,9 +95,13 @@ def s3_multipart(run, path, size, seed, resend):
     run.entry(path, FILE)
     client, key, data = run.rig.s3(), key_of(run, path), payload(seed, size)
     upload = client.create_upload(key, x_amz_tagging=tags_for(seed))
-    etags = [client.put_part(key, upload, 1, part) for part in [b'replaced'] * resend + [data]]
     try:
-        commit(run, path, data, tags_for(seed), lambda: client.complete(key, upload, {1: etags[-1]}))
+        for part in [b'replaced'] * resend + [data]:
+            response = client.request('PUT', key, part, query={'uploadId': upload, 'partNumber': 1})
+            if response.code == 'QuotaExceeded' and any(len(part) > above.quota.bytes for above in run.model.quotas(path)):
+                raise Refused(response.code)
+            etag = succeeded(response, 'UploadPart').headers['ETag']
+        commit(run, path, data, tags_for(seed), lambda: client.complete(key, upload, {1: etag}))
     except Refused:
         succeeded(client.request('DELETE', key, query={'uploadId': upload}), 'AbortMultipartUpload', 204)
         raise
