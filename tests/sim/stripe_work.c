@@ -106,6 +106,29 @@ static void strike_fragment(struct cluster *c, struct sim_rng *rng)
         cluster_log(c, "s%u: the row of a fragment is garbled: %s", victim.node, victim.path);
 }
 
+static bool is_beyond_repair(const struct known_stripe *st)
+{
+    bool corrupt = false;
+
+    for (const struct known_fragment *f = st->fragments; f; f = f->next)
+        corrupt = corrupt || !f->seen.intact;
+    return corrupt && (uint32_t)__builtin_popcount(stripe_intact_positions(st)) < MAX(st->header.k, 1U);
+}
+
+/* A node is not replaced automatically while its old disk might save a stripe (PROTOCOL 6.1), so the operator has to give that up. */
+static void replace_if_stuck(struct store *s)
+{
+    struct storage_status status;
+
+    storage_server_status(s->server, &status);
+    for (const struct known_stripe *st = s->c->stripes->stripes; st && !status.registered; st = st->hh.next) {
+        if (is_beyond_repair(st)) {
+            cluster_say(s->c, s->id, STORE_REPLACE);
+            return;
+        }
+    }
+}
+
 /* A node notices new data only when it writes its index, which it would hardly do in so short a run. */
 static void tick(void *arg)
 {
@@ -113,12 +136,13 @@ static void tick(void *arg)
     struct cluster *c = n->c;
     struct store *s = &c->stores[sim_below(&n->classes_rng, c->opt.n_store)];
 
-    if (probe_index(s) && !s->fatal && sim_below(&n->classes_rng, 4) == 0)
+    if (!c->stopping && probe_index(s) && !s->fatal && sim_below(&n->classes_rng, 4) == 0)
         storage_server_checkpoint(s->server);
     if (n->until && (c->opt.faults & (FAULT_ROT | FAULT_DAMAGE)) && sim_below(&n->classes_rng, TICKS_PER_FAULT) == 0)
         strike_fragment(c, &n->classes_rng);
-    if (!c->stopping)
-        sim_at(c->s, sim_now(c->s) + TICK_NS, tick, n);
+    if (c->stopping && s->server)
+        replace_if_stuck(s);
+    sim_at(c->s, sim_now(c->s) + TICK_NS, tick, n);
 }
 
 bool stripe_work_start(struct cluster *c, struct nemesis *n)
