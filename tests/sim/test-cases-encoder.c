@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "sim/stripes.h"
+#include "storage/stripes/stripes.h"
 
 enum { HOLDER = 4, BLOCKS = 16 };
 
@@ -407,6 +408,45 @@ START_TEST(a_stripe_appears_during_a_round)
 }
 END_TEST
 
+/* ---- malformed requests ---- */
+
+/* Each bit of `wrong` spoils one part of a request. No DROP names the stored fragment. */
+static int send_malformed(struct fiber *f, struct node_call *call)
+{
+    const struct seen_fragment *stored = call->arg;
+    const uint64_t group = stored->key.group, groups[] = {group, 0, group | UINT16_MAX, UINT64_MAX};
+    const uint64_t store = cluster_store_of(scene.c, HOLDER);
+
+    for (uint32_t wrong = 0; wrong < 128; wrong++, fiber_release(f, 0)) {
+        const struct fragment_req req = {
+            .store = store, .group = groups[wrong & 3], .group_epoch = group_now(group)->epoch, .has_id = true,
+            .id = {wrong & 4 ? UINT64_MAX : ino, wrong & 4 ? UINT32_MAX : 0, UINT64_MAX, UINT64_MAX, wrong & 8 ? UINT32_MAX : 0},
+            .flags = wrong & 16 ? UINT32_MAX : 0, .header = {(const uint8_t *)"\1\0\7\7", wrong & 32 ? 4 : 0}};
+        const struct span_encode_req encode = {.store = store, .ino = req.id.ino, .span = UINT32_MAX >> (wrong & 3),
+                                               .class_id = wrong & 8 ? UINT64_MAX : archive};
+        struct rpc_query q = {.payload = wrong & 64 ? fiber_own_buf(f, buf_copy("x", 1)) : NULL, .retry_ns = NS_PER_MS};
+
+        for (q.type = MSG_FRAGMENT_LIST; q.type <= MSG_SPAN_ENCODE; q.type++) {
+            q.body = q.type == MSG_SPAN_ENCODE ? (const void *)&encode : &req;
+            if (rpc(f, server_peer(call->s, store), &q, NULL) == 0)
+                ck_assert_msg(q.type != MSG_FRAGMENT_PUT && q.type != MSG_FRAGMENT_GET, "type %u accepted the variant %u", q.type, wrong);
+        }
+    }
+    return 0;
+}
+
+START_TEST(malformed_requests_change_nothing)
+{
+    struct seen_fragment stored;
+
+    start_striped(2, 1);
+    stored = only_fragment(ino, HOLDER);
+    OK(node_call_finish(node_call_start(1, send_malformed, &stored)));
+    ck_assert_uint_eq(fragments_seen(0, 0, NULL), 3);
+    ck_assert(only_stripe(ino).complete);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -414,7 +454,8 @@ int main(void)
         recoding_needs_no_replica, only_a_quorum_settles, a_silent_node_is_asked_once, a_block_is_corrupted_on_its_way,
         a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives,
         replacement_is_silently_corrupt, encoders_disagree_about_the_class, twins_are_replaced, a_quarter_may_be_dead, one_replica_lags,
-        a_snapshot_retains_its_versions, nothing_dies_in_a_transition, a_stripe_appears_during_a_round};
+        a_snapshot_retains_its_versions, nothing_dies_in_a_transition, a_stripe_appears_during_a_round,
+        malformed_requests_change_nothing};
 
     return cases_run("encoder", tests, ARRAY_SIZE(tests));
 }
