@@ -384,6 +384,76 @@ START_TEST(only_the_node_that_fills_a_vacancy_has_a_gap)
 }
 END_TEST
 
+/* The new holder lists the only other member between the end of its gap and its first repair. */
+START_TEST(a_header_is_recovered_before_the_gap_closes)
+{
+    struct trap *lists;
+
+    scene.pgs = 1;
+    start(1, 1, 0);
+    lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
+    replace_disk(holders[1]);
+    lose_row(only_fragment(ino, holders[0]));
+    AWAIT(!holder_has_gap(server(holders[0]), group));
+    trap_stop(lists);
+    restart(holders[1]);
+    AWAIT(cluster_placed(scene.c));
+    assert_survives_loss_of(holders[0]);
+}
+END_TEST
+
+START_TEST(a_former_holder_recovers_the_header_of_the_last_copy)
+{
+    uint64_t lost[2];
+
+    scene.pgs = 1;
+    start(1, 1, 3);
+    node_isolate(holders[0], true);
+    lose_row(only_fragment(ino, holders[0]));
+    cluster_say(scene.c, holders[0], STORE_DRAIN);
+    AWAIT(holder_at(group, 0) != holders[0]);
+    node_power_cut(holders[0]);
+    for (unsigned i = 0; i < 2; i++) {
+        lost[i] = group_now(group)->voters[i];
+        node_lose_disk(holder_at(group, i));
+    }
+    AWAIT((cluster_say_abandon(scene.c, (struct wire_u64s){lost, 2}), fsm_classes(leader_state())->paused));
+    node_isolate(holders[0], false);
+    store_boot(node_at(holders[0]));
+    AWAIT(cluster_class(scene.c, &(struct class_req){.op = CLASS_RESUME}) == 0);
+    AWAIT(!fragments_seen(ino, holders[0], NULL));
+    assert_decodes(ino);
+}
+END_TEST
+
+/* The node with the empty disk dies before it has copied anything. */
+START_TEST(a_readmitted_holder_continues_without_a_gap)
+{
+    struct store *substitute;
+    struct trap *lists;
+    uint64_t original;
+
+    start(2, 1, 0);
+    original = cluster_store_of(scene.c, holders[0]);
+    lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
+    node_power_cut(holders[0]);
+    substitute = store_new(scene.c);
+    substitute->disk_kind = DISK_HDD;
+    substitute->id = holders[0];
+    store_boot(substitute);
+    substitute->id = scene.c->opt.n_store;
+    AWAIT(cluster_store_of(scene.c, holders[0]) != original && group_now(group)->n_next);
+    store_kill(substitute);
+    store_boot(node_at(holders[0]));
+    AWAIT(cluster_store_of(scene.c, holders[0]) == original && !group_now(group)->n_next);
+    run_ms(2000);
+    ck_assert(!holder_has_gap(server(holders[0]), group));
+    trap_stop(lists);
+    await_quiet();
+    assert_survives_loss_of(holders[1]);
+}
+END_TEST
+
 /* ---- closed layouts ---- */
 
 START_TEST(a_closed_layout_waits_for_rows_and_gaps)
@@ -510,7 +580,8 @@ int main(void)
                                   only_the_node_that_fills_a_vacancy_has_a_gap, a_closed_layout_waits_for_rows_and_gaps,
                                   a_late_repair_leaves_nothing_in_a_removed_layout, the_scrub_keeps_its_rate_resumes_and_repairs,
                                   a_lost_stripe_is_reported_until_it_is_rewritten, a_gap_is_no_reason_to_skip_a_stripe,
-                                  a_stripe_without_a_header_is_deleted_once_all_have_answered};
+                                  a_stripe_without_a_header_is_deleted_once_all_have_answered, a_header_is_recovered_before_the_gap_closes,
+                                  a_former_holder_recovers_the_header_of_the_last_copy, a_readmitted_holder_continues_without_a_gap};
 
     return cases_run("fragment-repair", tests, ARRAY_SIZE(tests));
 }

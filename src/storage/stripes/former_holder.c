@@ -120,10 +120,14 @@ static int give(const struct listed_stripe *st, uint32_t member, const struct fr
 
     put.key.position = g->of[member].position;
     if (put.key.position == key->position) {
-        int r = fragment_read(g->f, g->s->cs, key, &put.data);
+        const size_t mark = fiber_mark(g->f);
+        int r = stripe_turn(g->f, g->s);
 
         if (r == 0)
+            r = fragment_read(g->f, g->s->cs, key, &put.data);
+        if (r == 0)
             r = holders_call(g, &put, 1);
+        fiber_release(g->f, mark);
         if (r != -TC_E_CHUNK_CORRUPT && r != -TC_E_IO && r != -TC_E_NOSPC)
             return r;
         put.data = NULL;
@@ -138,8 +142,10 @@ static int hand_over(struct holder_group *g, const struct fragment_row *row)
     bool recorded = false;
     int r = list_stripe(g, row, &st);
 
-    if (r < 0 || !st.header.k) /* Without any header, the fragment cannot be used. */
+    if (r < 0)
         return r;
+    if (!st.header.k) /* The next visit finds a recovered header. Without any, the fragment cannot be used. */
+        return row->header.len ? 0 : holder_recover_header(g->f, g->s, &row->key);
     for (uint32_t i = 0; r == 0 && i < g->n; i++) {
         const struct holder *m = &g->of[i];
 
@@ -191,12 +197,11 @@ static int retire_fragment(struct fiber *f, void *arg)
     const struct retirement *x = arg;
     struct visit *v = x->visit;
     struct holder_group *g = is_former(v->s, &x->row->key) ? holder_group_new(f, v->s, x->row->key.group) : NULL;
-    const size_t mark = fiber_mark(f);
-    int r = g ? stripe_turn(f, v->s) : -TC_E_STALE_EPOCH;
+    int r;
 
-    if (r == 0)
-        r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
-    fiber_release(f, mark);
+    if (!g)
+        return -TC_E_STALE_EPOCH;
+    r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
     v->unfinished = v->unfinished || r > 0;

@@ -97,7 +97,7 @@ static bool is_due(const struct group_pass *p, const struct listed_stripe *st)
     if (st->header.k && !uses(st, p->position))
         return false;
     if (p->kind == PASS_GAP)
-        return !has_own(p, st->rows);
+        return !has_own(p, st->rows) || !st->header.k;
     if (has_own(p, st->intact))
         return !is_confirmed(p, st) && TC_RULE(READ_FIRST);
     return TC_RULE(POSITION_KEY) || !st->intact[own_index(p->g)];
@@ -123,6 +123,18 @@ static int store_placeholder(const struct group_pass *p, const struct listed_str
     if (st->header.k)
         return store(p, st, NULL);
     return all_answered(p->g) ? 0 : STRIPE_WAITS;
+}
+
+/* A new holder skips a stripe without a header, so the gap stays open until this node has looked for that in its file. */
+static int fill_gap(const struct group_pass *p, const struct listed_stripe *st)
+{
+    const struct fragment_key key = own_key(p, st);
+    int r;
+
+    if (!has_own(p, st->rows))
+        return store_placeholder(p, st);
+    r = holder_recover_header(p->g->f, p->g->s, &key);
+    return MIN(r, 0);
 }
 
 static int still_headerless(void *group, const struct fragment_row *row)
@@ -228,7 +240,7 @@ static int pass_page(struct group_pass *p, const struct stripe_page *page, bool 
 
         if (!is_due(p, st))
             continue;
-        r = p->kind == PASS_GAP ? store_placeholder(p, st) : obtain(p, st);
+        r = p->kind == PASS_GAP ? fill_gap(p, st) : obtain(p, st);
         *waits = *waits || r == STRIPE_WAITS;
         if (r >= 0 && p->kind == PASS_COPY && !is_confirmed(p, st))
             p->confirmed = fragment_key_after(st->key);

@@ -18,6 +18,20 @@ bool holder_paused(const struct storage_server *s, uint64_t began)
     return TC_RULE(STRIPE_PAUSE) && (!c || c->paused || (began < c->paused_at && TC_RULE(PAUSE_FENCE)));
 }
 
+int holder_recover_header(struct fiber *f, struct storage_server *s, const struct fragment_key *key)
+{
+    const size_t mark = fiber_mark(f);
+    struct buf *data = NULL;
+    int r = stripe_turn(f, s);
+
+    if (r == 0)
+        r = fragment_read(f, s->cs, key, &data);
+    fiber_release(f, mark);
+    if (r == -TC_E_CHUNK_CORRUPT || r == -TC_E_IO || r == -TC_E_NOENT || r == -TC_E_VERSION)
+        return 0;
+    return r < 0 ? r : 1;
+}
+
 static const struct map_pg *group_of(const struct asked *a)
 {
     return group_layout(a->req->group) ? groups_find(groups_of_map(a->s->map), a->req->group) : NULL;

@@ -97,6 +97,8 @@ bool stripe_back_off(struct fiber *f, unsigned *tries);
 /* Serves a request of this node or another. *@data is the payload of a PUT, or receives that of a GET. */
 TC_MUST_CHECK int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const struct fragment_req *req, struct buf **data,
                                struct fragment_res *res);
+/* Reads a fragment in a turn of its own, so that a lost row gets its header back. Returns 1 if it is intact, and 0 if it is unusable. */
+TC_MUST_CHECK int holder_recover_header(struct fiber *f, struct storage_server *s, const struct fragment_key *key);
 /* Whether the pause forbids deleting fragments of live inodes on evidence from a round that began at the map epoch @began. */
 bool holder_paused(const struct storage_server *s, uint64_t began);
 
