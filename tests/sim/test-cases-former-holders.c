@@ -199,6 +199,21 @@ START_TEST(missed_trim)
 }
 END_TEST
 
+/* The node needs its few turns for repairs, above all when another node has failed. */
+START_TEST(silent_successor)
+{
+    struct trap *questions;
+
+    start(2, 1);
+    questions = trap_set((struct trap){.type = MSG_FRAGMENT_GET, .from = first, .drop = true});
+    move(0);
+    AWAIT(questions->caught);
+    ck_assert_msg(!node_at(first)->server->stripes->turns, "a turn is waiting for the successor");
+    trap_stop(questions);
+    AWAIT(is_drained(first));
+}
+END_TEST
+
 /* ---- Trims ---- */
 
 static void clone_file(struct actor *a)
@@ -233,6 +248,41 @@ START_TEST(only_the_final_trim)
     assert_survives_trims();
     file_delete("clone");
     AWAIT(!fragments_seen(0, 0, NULL));
+}
+END_TEST
+
+/* The final trim knows only the size that the snapshot or the clone has seen. */
+static void check_grown_file(bool clone)
+{
+    archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .separate = true});
+    ino = file_create("file", BLOCKS);
+    if (clone)
+        as_client(clone_file, NULL);
+    else
+        snapshot_take("small");
+    for (uint32_t span = 1; span < 6; span++)
+        file_write(ino, 1000 * span * SPAN_BLOCKS, BLOCKS);
+    AWAIT(stripes_seen(ino, NULL) == 6);
+    run_ms(RETRIES_MS);
+    await_quiet();
+    file_delete("file");
+    AWAIT(trims_done());
+    if (clone)
+        file_delete("clone");
+    else
+        snapshot_delete("small");
+    AWAIT(!fragments_seen(ino, 0, NULL));
+}
+
+START_TEST(grown_after_a_snapshot)
+{
+    check_grown_file(false);
+}
+END_TEST
+
+START_TEST(grown_after_a_clone)
+{
+    check_grown_file(true);
 }
 END_TEST
 
@@ -440,7 +490,8 @@ int main(void)
     const TTest *const tests[] = {drain_waits_for_the_fragments, leaving_holder, corrupt_successor, other_position,
                                   other_position_after_a_restart, late_confirmation, missed_trim, only_the_final_trim, many_fragments,
                                   trim_while_down_and_full, trim_in_every_layout, all_replicas_abandoned, drop_from_before_the_pause,
-                                  last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup};
+                                  last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup, silent_successor,
+                                  grown_after_a_snapshot, grown_after_a_clone};
 
     return cases_run("former-holders", tests, ARRAY_SIZE(tests));
 }

@@ -8,6 +8,8 @@
 #include "common/wire/map_work.h"
 #include "storage/chunks/chunk_find.h"
 #include "storage/chunks/chunk_impl.h"
+#include "storage/chunks/span_list.h"
+#include "storage/stripes/stripe_format.h"
 
 #define TRIM_ROW_UNITS 80u /* at most, for loading and trimming a chunk or one of its history chunks */
 
@@ -15,11 +17,15 @@ static int trim_chunk(struct chunk_store *cs, const struct chunk_trim_op *op, co
 {
     struct chunk *c;
     int r = chunk_get(cs, key, false, &c);
+    const uint64_t blocks = cs->n_blocks;
 
     if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
     chunk_trim_one(cs, c, op);
     chunk_put(cs, c);
+    /* The final trim of this dead inode may not reach these blocks' stripes (PROTOCOL 23.13). A walk makes up for a failure. */
+    if (cs->spans && op->epoch == UINT64_MAX && op->n_kept && cs->n_blocks < blocks)
+        (void)span_list_note(cs->spans, key->ino, key->index / SPAN_CHUNKS, SPAN_URGENT);
     return 0;
 }
 
