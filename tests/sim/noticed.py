@@ -254,6 +254,7 @@ CASES = {
     'ALL_REPLICAS': ('sim/test-cases-encoder', 'one_replica_lags'),
     'OWN_GENERATION': ('sim/test-cases-encoder', 'a_snapshot_retains_its_versions'),
     'STABLE_GROUP': ('sim/test-cases-encoder', 'nothing_dies_in_a_transition'),
+    'MAP_FIRST': ('sim/test-cases-encoder', 'a_holder_learns_where_the_data_went'),
     'LIST_FIRST': ('sim/test-cases-encoder', 'a_stripe_appears_during_a_round'),
     'FRAGMENT_DURABLE': ('sim/test-cases-fragment-store', 'a_complete_stripe_survives_a_power_cut'),
     'ADOPT_QUORUMS': ('sim/test-cases-replicas', 'dump_from_before'),

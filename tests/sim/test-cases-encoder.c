@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
 #include "storage/stripes/stripes.h"
 
@@ -322,6 +323,25 @@ START_TEST(twins_are_replaced)
 }
 END_TEST
 
+/* If only this holder survived, a restore would find neither its fragment nor the layout that has replaced it. */
+START_TEST(a_holder_learns_where_the_data_went)
+{
+    const struct class_req add = class_command(CLASS_ADD, "other", (struct layout_shape){1, 1, DISK_SSD});
+    struct trap *maps;
+
+    start_striped(1, 2);
+    maps = trap_set((struct trap){.type = MSG_MAP_GET, .from = HOLDER, .drop = true});
+    OK(cluster_class(scene.c, &add));
+    archive = class_by_name(fsm_groups(leader_state()).classes, add.name)->id;
+    AWAIT(round_on(1) <= 0 && !fragments_seen(ino, HOLDER + 1, NULL));
+    ck_assert_ptr_null(class_by_id(storage_server_map(node_at(HOLDER)->server)->classes, archive));
+    ck_assert(only_fragment(ino, HOLDER).intact);
+    trap_stop(maps);
+    settle();
+    ck_assert_uint_eq(fragments_seen(ino, HOLDER, NULL), 0);
+}
+END_TEST
+
 /* ---- dead blocks ---- */
 
 START_TEST(a_quarter_may_be_dead)
@@ -452,9 +472,9 @@ int main(void)
     const TTest *const tests[] = {
         code_follows_size, busy_data_waits, appends_are_merged, failed_attempts_do_not_pile_up, undecodable_stripe_is_rewritten,
         recoding_needs_no_replica, only_a_quorum_settles, a_silent_node_is_asked_once, a_block_is_corrupted_on_its_way,
-        a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives,
-        replacement_is_silently_corrupt, encoders_disagree_about_the_class, twins_are_replaced, a_quarter_may_be_dead, one_replica_lags,
-        a_snapshot_retains_its_versions, nothing_dies_in_a_transition, a_stripe_appears_during_a_round,
+        a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives, replacement_is_silently_corrupt,
+        encoders_disagree_about_the_class, twins_are_replaced, a_holder_learns_where_the_data_went, a_quarter_may_be_dead,
+        one_replica_lags, a_snapshot_retains_its_versions, nothing_dies_in_a_transition, a_stripe_appears_during_a_round,
         malformed_requests_change_nothing};
 
     return cases_run("encoder", tests, ARRAY_SIZE(tests));

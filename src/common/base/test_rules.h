@@ -189,6 +189,7 @@
     X(STABLE_GROUP, "23.9: no version is found dead in a transition (off: the answers of C1 suffice)") \
     X(LIST_FIRST, "23.9: stripes are listed before the replicas are asked (off: afterwards)") \
     X(DEAD_INODE, "23.9: only the trim of a dead inode that no snapshot sees deletes fragments (off: every trim does)") \
+    X(MAP_FIRST, "23.10: a holder persists the map of a request before it acts (off: any map will do)") \
     X(STRIPE_PAUSE, "23.10: no fragment of a live inode is deleted in a pause (off: the pause is ignored)") \
     X(PAUSE_FENCE, "23.10: deletions that were decided before the last pause are refused (off: only during it)") \
     X(RESUME_ALL, "23.10: a pause ends after the former holders have handed over their fragments (off: at once)") \

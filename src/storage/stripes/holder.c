@@ -181,7 +181,7 @@ static bool has_memory_for(const struct request *q)
 
 void handle_fragment(struct request *q)
 {
-    if (request_admit(q, 0, 0, q->fragment.barrier) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
+    if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->fragment.barrier : 0) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
         return;
     if (!has_memory_for(q)) {
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
