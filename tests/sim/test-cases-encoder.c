@@ -271,10 +271,15 @@ START_TEST(replacement_is_silently_corrupt)
 {
     static struct seen_fragment all[SEEN_MAX];
     const struct seen_stripe old = start_striped(1, 2);
-    struct trap *lost = trap_set((struct trap){.type = MSG_FRAGMENT_DROP, .drop = true});
+    struct trap *lost = trap_set((struct trap){.type = MSG_FRAGMENT_DROP, .drop = true}), *reads;
 
     class_code(CLASS_EDIT, "archive", 2, 1);
     ck_assert_int_lt(round_on(1), 0);
+    trap_stop(lost);
+    lost = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .to = HOLDER, .drop = true});
+    reads = trap_set((struct trap){.type = MSG_FRAGMENT_GET, .pass = true});
+    FAILS(DEADLINE, round_on(2));
+    ck_assert_uint_eq(reads->caught, 0); /* Reading the other fragments could not confirm the stripe. */
     trap_stop(lost);
     ck_assert_uint_eq(fragments_seen(ino, 0, all), 6);
     for (uint32_t i = 0; i < 6; i++) {

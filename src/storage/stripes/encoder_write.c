@@ -153,6 +153,8 @@ static int confirm(struct span_stripe *st, const struct fragment_set *fragments)
 
         if (index < 0)
             continue;
+        if (h->status < 0)
+            return h->status;
         if (fragments)
             calls[n] = (struct holder_call){.type = MSG_FRAGMENT_PUT, .header = l->header.bytes, .data = fragments->of[index]};
         else
