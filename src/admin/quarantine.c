@@ -10,6 +10,10 @@ const char *quarantine_needed_because(const struct meta_status *leader, uint32_t
         return "some placement groups have no quorum";
     if (leader->holder_groups.unavailable)
         return "some holder groups have too few nodes up";
+    STATUS_FOREACH(p, leader->protection.problems) {
+        if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS)
+            return "some fragments have not been rebuilt";
+    }
     STATUS_FOREACH(n, leader->nodes) {
         if (n->state == NODE_REPLACED)
             continue;

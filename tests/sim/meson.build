@@ -38,7 +38,7 @@ foreach cases : ['test-cases-classes',
   'test-cases-backup', 'test-cases-shipping', 'test-cases-near', 'test-cases-relay', 'test-cases-replicas',
   'test-cases-narrow', 'test-cases-lock-turns', 'test-cases-lease-turns', 'test-cases-events', 'test-cases-missing-disks',
   'test-cases-gaps', 'test-cases-stripes', 'test-cases-jobs', 'test-cases-encoder',
-  'test-cases-lost', 'test-cases-prefetch', 'test-cases-fragment-repair',
+  'test-cases-lost', 'test-cases-prefetch',
   'test-cases-statistics', 'test-cases-reads', 'test-cases-expect', 'test-cases-large-directories', 'test-cases-creates',
   'test-cases-saves', 'test-cases-class-restore', 'test-cases-fragment-store',
   'test-cases-failover', 'test-cases-mirror', 'test-cases-liveness', 'test-cases-guard', 'test-cases-addresses', 'test-cases-follow',
@@ -71,7 +71,7 @@ foreach cases, layer : {'test-cases-lifecycle': gateway_dep, 'test-cases-pathfs'
 endforeach
 
 # Scripted cases that use src/admin.
-foreach cases : ['test-cases-admin', 'test-cases-holder-status', 'test-cases-sites']
+foreach cases : ['test-cases-admin', 'test-cases-fragment-repair', 'test-cases-holder-status', 'test-cases-sites']
   test(cases,
     executable(cases, cases + '.c', link_with: [scene_lib, cluster_lib], include_directories: tests_inc,
       override_options: cold_code, dependencies: [check_dep, sim_dep, meta_dep, storage_dep, client_dep, admin_dep]),

@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "admin/quarantine.h"
 #include "meta/class/class.h"
 #include "sim/sim_disk.h"
 #include "sim/stripes.h"
@@ -77,6 +78,11 @@ static struct store_beat_req health(uint32_t node)
 
     scrub_beat(server(node), &beat);
     return beat;
+}
+
+static uint32_t unrepaired(uint32_t node)
+{
+    return fragment_repair_totals(server(node)).unrepaired;
 }
 
 static int ask_scrub(struct fiber *f, struct node_call *call)
@@ -176,12 +182,12 @@ START_TEST(a_placeholder_is_filled_when_a_read_error_passes)
     unreadable = only_fragment(ino, holders[0]);
     flip(unreadable);
     replace_disk(holders[1]);
-    AWAIT(cluster_placed(scene.c) && health(holders[0]).unrepaired == 1);
+    AWAIT(cluster_placed(scene.c) && unrepaired(holders[0]) == 1);
     restart(holders[0]);
     restart(holders[1]);
-    AWAIT(health(holders[0]).unrepaired == 1);
+    AWAIT(unrepaired(holders[0]) == 1);
     flip(unreadable);
-    AWAIT(only_stripe(ino).complete && !health(holders[0]).unrepaired && !health(holders[1]).unrepaired);
+    AWAIT(only_stripe(ino).complete && !unrepaired(holders[0]) && !unrepaired(holders[1]));
     assert_survives_loss_of(holders[2]);
 }
 END_TEST
@@ -521,10 +527,27 @@ START_TEST(the_scrub_keeps_its_rate_resumes_and_repairs)
     restart(node);
     AWAIT(health(node).repaired && !health(node).scrub_permille);
     ck_assert_uint_lt(reads, FILES);
-    ck_assert(health(node).found == 1 && health(node).repaired == 1 && !health(node).unrepaired);
+    ck_assert(health(node).found == 1 && health(node).repaired == 1 && !unrepaired(node));
     ck_assert(only_stripe(all[FILES - 1].key.ino).complete);
 }
 END_TEST
+
+static void assert_warnings(unsigned expected)
+{
+    char *text = meta_server_status_json(cluster_leader(scene.c)->server);
+    struct meta_status d;
+    unsigned warnings = 0;
+
+    meta_status_parse(json_loads(text, 0, NULL), &d);
+    free(text);
+    STATUS_FOREACH(p, d.problems) {
+        ck_assert_msg(p->severity != SEVERITY_ERROR, "%s", p->what);
+        warnings += p->code == PROBLEM_NODE_LACKS_FRAGMENTS;
+    }
+    ck_assert_uint_eq(warnings, expected);
+    ck_assert_int_eq(quarantine_needed_because(&d, holders[2]) != NULL, expected > 0);
+    status_fini(&d);
+}
 
 START_TEST(a_lost_stripe_is_reported_until_it_is_rewritten)
 {
@@ -540,10 +563,13 @@ START_TEST(a_lost_stripe_is_reported_until_it_is_rewritten)
     scrub_start(holders[0], 0);
     run_ms(LONG_MS);
     ck_assert_uint_lt(attempts->caught, 10);
-    ck_assert(health(holders[0]).found == 1 && health(holders[0]).unrepaired == 1 && health(holders[1]).unrepaired == 1);
+    ck_assert(health(holders[0]).found == 1 && unrepaired(holders[0]) == 1 && unrepaired(holders[1]) == 1);
+    assert_warnings(2);
     finders_enable(true);
     await_tidy();
-    AWAIT(!health(holders[0]).unrepaired && !health(holders[1]).unrepaired);
+    AWAIT(!unrepaired(holders[0]) && !unrepaired(holders[1]));
+    run_ms(2000);
+    assert_warnings(0);
     assert_survives_loss_of(holders[2]);
 }
 END_TEST

@@ -77,6 +77,8 @@ static void print_store(const struct scrub *c, unsigned i, const struct scrub_st
     printf("  corrupt blocks in all scrubs and reads: %" PRIu64 " found, %" PRIu64 " repaired\n", r->found, r->repaired);
     if (r->unrepaired)
         printf("  %" PRIu64 " chunk%s CANNOT BE REPAIRED at the moment\n", r->unrepaired, plural(r->unrepaired));
+    if (r->unrepaired_fragments)
+        printf("  %" PRIu64 " fragment%s cannot be rebuilt at the moment\n", r->unrepaired_fragments, plural(r->unrepaired_fragments));
 }
 
 static int print_all(const struct scrub *c)
@@ -85,7 +87,7 @@ static int print_all(const struct scrub *c)
     int status = 0;
 
     for (unsigned i = 0; i < s->n; i++) {
-        if ((i < s->n_stores && s->statuses[i] < 0) || s->reports[i].unrepaired)
+        if ((i < s->n_stores && s->statuses[i] < 0) || s->reports[i].unrepaired || s->reports[i].unrepaired_fragments)
             status = 1;
     }
     if (c->d->json) {

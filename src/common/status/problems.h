@@ -100,6 +100,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_SMART_FAILING, "node_smart_failing", STORAGE, WARNING, NULL) \
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the affected files and how to recover them") \
+    P(PROBLEM_NODE_LACKS_FRAGMENTS, "node_lacks_fragments", STORAGE, WARNING, \
+      "start any storage nodes that are down, and check this node's disk and its free space; it retries automatically") \
     P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \
       "check its disk; `tercet clean node N` deletes the files if the other replicas are complete") \
     P(PROBLEM_NODE_INDEX_GAPS, "node_index_gaps", STORAGE, WARNING, \

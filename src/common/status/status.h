@@ -382,7 +382,7 @@ STATUS_DECLARE(node_status, NODE_STATUS, STATUS_DOCUMENT)
     F(STORAGE, u64, begun) F(ALWAYS, u64, ended) F(ALWAYS, u64, found) F(STORAGE, u64, repaired) F(ALWAYS, u64, damaged) \
     F(ALWAYS, u64, unrepaired) F(STORAGE, u64, read_chunks) F(STORAGE, u64, read_blocks) F(STORAGE, u64, read_damaged) \
     F(STORAGE, u64, unknown) F(ALWAYS, u64, aside) F(ALWAYS, u64, aside_bytes) F(ALWAYS, flag, cleaning) \
-    F(STORAGE, u64, behind) F(STORAGE, real, speed) F(STORAGE, numbers, verified)
+    F(STORAGE, u64, behind) F(STORAGE, real, speed) F(STORAGE, numbers, verified) F(OPTIONAL, u64, unrepaired_fragments)
 STATUS_DECLARE(scrub_status, SCRUB_STATUS, STATUS_DOCUMENT)
 
 /* ---- the leader's reply to a dry run of REPLICATION; `capacity_bytes` is null, and so absent, if it is not known ---- */

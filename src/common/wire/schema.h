@@ -1453,6 +1453,7 @@ enum store_notes {
     STORE_NO_BACKUP_SPACE = 1 << 1, /* It would refuse a metadata backup. */
     STORE_SCRUB_OVERDUE = 1 << 2,
     STORE_RESERVE_SPENT = 1 << 3,   /* It has not been able to reserve space for a while. */
+    STORE_LACKS_FRAGMENTS = 1 << 4, /* It has failed to rebuild corrupt or missing fragments. */
 };
 
 enum store_flags {

@@ -81,8 +81,10 @@ static uint64_t groups_lacking(struct meta_server *s, uint64_t store, bool whole
         uint32_t others = 0;
         bool of_it = map_is_c1(pg, store);
 
-        for (unsigned v = 0; of_it && v < pg->n; v++)
-            others += pg->voters[v] != store && copy_good(s, pg->voters[v], whole, since);
+        for (unsigned v = 0; of_it && v < pg->n; v++) {
+            if (pg->voters[v] != store && copy_good(s, pg->voters[v], whole, since))
+                others += !(whole && it.layout && (store_find_health(s, pg->voters[v])->notes & STORE_LACKS_FRAGMENTS));
+        }
         groups += of_it;
         lacking += of_it && others < pg->quorums.r;
     }

@@ -34,6 +34,9 @@ static void check_node(struct meta_status *d, uint32_t node, const struct meta_s
     if (h->notes & STORE_SCRUB_OVERDUE)
         problem_add(d, PROBLEM_SCRUB_OVERDUE, node, "corruption on storage node %" PRIu32 " may go unnoticed: it has not completed a scrub "
                     "since %s", node, format_time(h->scrubbed, when));
+    if (h->notes & STORE_LACKS_FRAGMENTS)
+        problem_add(d, PROBLEM_NODE_LACKS_FRAGMENTS, node, "some stripes have less redundancy: storage node %" PRIu32 " has corrupt or "
+                    "missing fragments that it cannot rebuild yet", node);
     if ((h->notes & STORE_RESERVE_SPENT) && !(h->flags & STORE_FULL))
         problem_add(d, PROBLEM_NODE_RESERVE_SPENT, node, "storage node %" PRIu32 " may be unable to delete files if its disk fills up: it "
                     "cannot reserve space for that", node);

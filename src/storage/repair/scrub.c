@@ -535,8 +535,8 @@ static void report(struct request *q, const struct tally *read)
     struct scrub_status d = {
         .node = s->cfg.node, .store = s->id.store, .running = w->running, .permille = scrub_permille(s), .rate = w->rate,
         .chunks = w->chunks, .bytes = w->bytes, .dropped = w->dropped, .trimmed = w->trimmed, .begun = c->begun, .ended = c->ended,
-        .damaged = patients_count(c) + fragments.damaged, .unrepaired = c->n_failed + fragments.unrepaired,
-        .read_chunks = read->chunks, .read_blocks = read->blocks,
+        .damaged = patients_count(c) + fragments.damaged - fragments.unrepaired, .unrepaired = c->n_failed,
+        .unrepaired_fragments = fragments.unrepaired, .read_chunks = read->chunks, .read_blocks = read->blocks,
         .read_damaged = read->damaged, .unknown = read->unknown, .aside = aside.n, .aside_bytes = aside.bytes, .cleaning = aside.busy,
         .behind = recovery_behind(s), .speed = (double)(uint64_t)(recovery_speed(s) * 10 + 0.5) / 10, .verified.items = verified,
     };
@@ -658,8 +658,10 @@ void scrub_beat(struct storage_server *s, struct store_beat_req *req)
 
     if (age > LATE_NS && age / 3 > every)
         req->notes |= STORE_SCRUB_OVERDUE;
+    if (fragment_repair_totals(s).unrepaired)
+        req->notes |= STORE_LACKS_FRAGMENTS;
     totals(c, &req->found, &req->repaired);
-    req->unrepaired = c->n_failed + fragment_repair_totals(s).unrepaired;
+    req->unrepaired = c->n_failed;
     req->scrubbed = c->ended;
     req->scrub_permille = scrub_permille(s);
 }
