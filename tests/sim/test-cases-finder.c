@@ -377,6 +377,17 @@ START_TEST(a_silent_encoder_is_passed_over)
 }
 END_TEST
 
+/* Its round never ends, and a finder that waited for it would stop working on all other groups too. */
+START_TEST(nobody_waits_for_an_encoder_with_a_hung_disk)
+{
+    struct span_encode_req req = {.class_id = stripes_start((struct stripes_setup){.k = 2, .m = 1, .separate = true, .manual = true})};
+
+    req.ino = file_create("f", 4);
+    sim_node_stall(node_at(encoder_of(&req, 0))->node, WEEK_S * NS_PER_S);
+    ck_assert_int_lt(node_call_finish(node_call_start(1, ask, &req)), 0);
+}
+END_TEST
+
 /* ---- Long lists ---- */
 
 static void write_many_spans(struct actor *a)
@@ -461,7 +472,7 @@ int main(void)
         a_change_during_the_round_keeps_the_entry, a_busy_chunk_does_not_hold_back_its_span, a_busy_default_file_gets_one_round,
         a_missed_command_is_made_up_for, a_scrub_finds_a_renamed_file, holders_empty_a_closed_layout, the_list_ends_with_the_last_layout,
         requests_share_the_next_round, a_silent_encoder_is_passed_over, a_long_list_waits_for_free,
-        a_long_outage_costs_little, a_salvage_starts_a_walk,
+        a_long_outage_costs_little, a_salvage_starts_a_walk, nobody_waits_for_an_encoder_with_a_hung_disk,
     };
 
     return cases_run("finder", tests, ARRAY_SIZE(tests));

@@ -129,10 +129,14 @@ void handle_span_encode(struct request *q)
 {
     const struct span_encode_req *req = &q->span_encode;
     struct finder *d = q->s->stripes->finder;
+    struct chunk_store_stats st;
 
     if (request_admit(q, 0, 0, req->barrier))
         return;
-    if (!req->ino || req->span > UINT32_MAX / SPAN_CHUNKS) {
+    chunk_store_stats(q->s->cs, &st);
+    if (st.disk_error) { /* On a hung disk a round never ends, and its sender has no deadline. */
+        request_reply(q, -TC_E_IO, NULL, NULL, NULL);
+    } else if (!req->ino || req->span > UINT32_MAX / SPAN_CHUNKS) {
         request_reply(q, -TC_E_INVAL, NULL, NULL, NULL);
     } else if (is_repeated(d, q)) {
         request_free(q);
@@ -178,7 +182,7 @@ static bool is_alive(struct fiber *f, struct storage_server *s, uint64_t store)
     return alive;
 }
 
-/* Returns 1 if the node does not answer. */
+/* Returns 1 if the node does not answer, or reports a disk error. */
 static int ask_peer(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, uint64_t *out_idle_in_s)
 {
     const struct rpc_query q = {.type = MSG_SPAN_ENCODE, .body = req, .retry_ns = PROBE_NS / 20, .resend_ns = PROBE_NS};
@@ -197,7 +201,7 @@ static int ask_peer(struct fiber *f, struct storage_server *s, const struct span
     }
     r = rpc_decode(answer, &span_encode_res_schema, &res);
     *out_idle_in_s = res.idle_in_s;
-    return !answer->came_at || r == -TC_E_WRONG_STORE ? 1 : r;
+    return !answer->came_at || r == -TC_E_WRONG_STORE || r == -TC_E_IO ? 1 : r;
 }
 
 int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s)
