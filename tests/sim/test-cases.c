@@ -218,9 +218,49 @@ START_TEST(slow_disk_of_the_leader)
 }
 END_TEST
 
+/* ---- a reply that describes a write lease which has ended since, 3.7 ---- */
+
+static void write_around_late_reply(struct actor *a)
+{
+    static const uint16_t types[] = {MSG_MAKE, MSG_SETATTR, MSG_LINK};
+    struct scene *s = a->arg;
+    uint8_t data[LEN];
+
+    ck_assert(make_file(a, LEN) == 0 && a_fsync(a, s->f) == 0);
+    actor_sleep(a, 950 * NS_PER_MS); /* The idle lease is returned while the reply is under way. */
+    s->holds[0] = (struct hold){types[s->n], WIRE_REPLY, a->cl->node, 400 * NS_PER_MS, 8};
+    if (types[s->n] == MSG_MAKE)
+        ck_assert_int_eq(a_make(a, INO_ROOT, "f", S_IFREG | 0644, false), 0);
+    else
+        ck_assert_int_eq(types[s->n] == MSG_LINK ? a_link(a, s->ino, INO_ROOT, "g") : a_chmod(a, s->ino, 0600), 0);
+    memset(data, 'b', LEN);
+    ck_assert_int_eq(a_write(a, s->f, data, LEN, 0, false), 0);
+    ck_assert_int_eq(a_fsync(a, s->f), 0);
+}
+
+static void read_new_contents(struct actor *a)
+{
+    ck_assert_int_eq(read_file(a, LEN), 0);
+    ck_assert_msg(a->len == LEN && a->data[0] == 'b', "a synced write was lost");
+}
+
+START_TEST(a_late_reply_revives_no_write_lease)
+{
+    for (unsigned request = 0; request < 3; request++) {
+        struct scene s = {.n = request, .metas = 1, .ttl_ms = 10000};
+
+        ck_assert(scene_start(&s, 2, NULL));
+        ck_assert_msg(scene_wait(&s, &actor_new(&s.c->clients[0], write_around_late_reply, &s)->done, 30000), "%s", s.c->why);
+        ck_assert(scene_wait(&s, &actor_new(&s.c->clients[1], read_new_contents, &s)->done, 30000));
+        cluster_free(s.c);
+    }
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {expiry, fate, late_copy, clocks, slow_disk_of_a_follower, slow_disk_of_the_leader};
+    const TTest *const tests[] = {expiry, fate, late_copy, clocks, slow_disk_of_a_follower, slow_disk_of_the_leader,
+                                  a_late_reply_revives_no_write_lease};
 
     return cases_run("cases", tests, ARRAY_SIZE(tests));
 }

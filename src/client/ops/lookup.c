@@ -17,6 +17,8 @@
 #include "client/writeback/writeback.h"
 #include "client/writeback/delegation_turns.h"
 
+#include <sys/stat.h>
+
 /* ---- operations that return an inode ---- */
 
 /* The kernel's cache timeouts are set only when the answer is delivered, because a recall may have arrived since the call finished. */
@@ -70,6 +72,16 @@ void entry_init(struct entry_call *e, tc_entry_fn *fn, struct inode *i, const ch
     call_pin(&e->call, i);
 }
 
+bool take_grant(struct tc_client *c, struct inode *i, const struct rpc *r, const struct entry_res *e)
+{
+    const bool issued = r->type == MSG_LEASE_GET_X || (r->type == MSG_MAKE && !e->existed);
+
+    /* Other replies only describe the write lease that we had at the time, and may arrive after its end (PROTOCOL 3.7). */
+    if (e->grant.kind == LEASE_X && S_ISREG(e->attr.mode) && !issued && (!i->x || i->x->rec->epoch < e->grant.epoch))
+        return false;
+    return lease_take_grant(c, i, &e->grant, r, &e->attr);
+}
+
 struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_res *e, bool own)
 {
     struct inode *i;
@@ -80,7 +92,7 @@ struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_
     i = inode_get(c, e->attr.ino);
     inode_pin(i);
     if (e->has_grant)
-        cacheable = lease_take_grant(c, i, &e->grant, r, &e->attr);
+        cacheable = take_grant(c, i, r, e);
     inode_take_attr(c, i, &e->attr, cacheable, own);
     i->pins--; /* The caller pins it again if necessary. */
     return i;

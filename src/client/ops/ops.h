@@ -41,6 +41,8 @@ void entry_fini(struct tc_call *call);
  */
 struct inode *take_entry(struct tc_client *c, struct rpc *r, const struct entry_res *e, bool own);
 bool take_dir(struct tc_client *c, struct rpc *r, struct inode *d, const struct entry_res *e, bool own);
+/* lease_take_grant() for the reply to anything but a truncate. */
+bool take_grant(struct tc_client *c, struct inode *i, const struct rpc *r, const struct entry_res *e);
 
 /* An operation that fetches bytes from the leader: a symlink's target, an extended attribute, or the list of those attributes. */
 struct bytes_call {

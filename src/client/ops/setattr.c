@@ -102,7 +102,7 @@ static void setattr_done(struct rpc *r, int status, const void *res)
         if (truncate)
             truncate_take(s, r, e);
         else if (e->has_grant)
-            cacheable = lease_take_grant(c, i, &e->grant, r, &e->attr);
+            cacheable = take_grant(c, i, r, e);
         if (i->x && (s->set.mask & (SET_MTIME | SET_MTIME_NOW))) {
             i->x->rec->committed_mtime = e->attr.mtime;
             if (!i->x->rec->meta_dirty || i->x->rec->mtime == s->own_mtime)
