@@ -153,12 +153,12 @@ static void encode(const struct state *s, unsigned id, unsigned off, struct expl
 static void ask(const struct state *s, unsigned off, struct explorer *x)
 {
     const struct round *q = &s->round;
-    const bool past = q->version == V1 && cases[s->which].event == SNAPSHOT && ON(OWN_GENERATION);
+    const bool own = cases[s->which].event == SNAPSHOT && ON(OWN_GENERATION);
     unsigned answers = 0;
 
     STEP(n.round = (struct round){0}, "the encoder dies");
     for (unsigned i = 0; i < N; i++) {
-        const unsigned r = member(s, q->epoch, i), answer = newest(past ? s->rows[r] & V1 : s->rows[r]);
+        const unsigned r = member(s, q->epoch, i), answer = newest(own ? s->rows[r] & q->version : s->rows[r]);
         const bool stale = q->epoch != AFTER && has(s->fenced, r) && ON(STABLE_GROUP);
 
         if (has(q->answered, r))

@@ -153,6 +153,10 @@ test('sim moves and faults', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=8', '--stores=5', '--faults=move,net,partition,kill-store,kill-client,kill-meta'] + fewer)
 test('sim classes', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=2', '--time=10', '--stores=7', '--clients=1', '--faults=classes,move,nodes,net,kill-store,kill-meta'] + fewer)
+test('sim stripes', sim_exe, suite: 'sim', timeout: 300,
+  args: ['--runs=5', '--time=8', '--stores=5', '--clients=1', '--actors=1', '--work=turns', '--snapshots', '--clones',
+    '--faults=classes,rot,move,kill-store,power'] + (sanitized ? fewer : ['--coverage', '--require-coverage']))
+test('sim stripes swarm', sim_exe, args: ['--swarm', '--faults=classes', '--runs=5', '--time=5'] + fewer, suite: 'sim', timeout: 300)
 test('sim replicas', sim_exe, suite: 'sim', timeout: 300,
   args: ['--runs=3', '--time=6', '--stores=5', '--faults=replicas,net,partition,power,kill-store,kill-client,kill-meta'] + fewer)
 test('sim rot', sim_exe, args: ['--runs=1', '--time=8', '--faults=rot,kill-store,kill-client,net,partition'], suite: ['sim', 'full'],

@@ -179,7 +179,6 @@ void stripe_work_verify(struct cluster *c)
     why = await_tidy(c);
     if (why && !c->failed && c->opt.faults != FAULT_CLASSES) { /* The work list is only a hint, which a fault can make incomplete. */
         cluster_log(c, "stripes need a scrub: %s", why);
-        printf("SCRUB %llu %s\n", (unsigned long long)c->opt.seed, why);
         cluster_say_scrub(c);
         why = await_tidy(c);
     }

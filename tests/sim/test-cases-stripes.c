@@ -58,6 +58,30 @@ START_TEST(a_change_of_code_leaves_no_fragment_behind)
 }
 END_TEST
 
+/* Once the second version is trimmed, two replicas answer with the first one, and the third has none. */
+START_TEST(older_generations_do_not_keep_a_version_alive)
+{
+    const uint64_t archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true});
+    struct trap *missed = trap_set((struct trap){.type = MSG_WRITE, .to = 3, .drop = true});
+    uint64_t ino;
+
+    trap_set((struct trap){.type = MSG_READ, .from = 3, .drop = true});
+    ino = file_create("f", 4);
+    snapshot_take("first");
+    run_ms(5000);
+    trap_stop(missed);
+    file_write(ino, 0, 4);
+    OK(encode_on(1, ino, 0, archive));
+    snapshot_take("second");
+    file_write(ino, 0, 4);
+    snapshot_delete("second");
+    run_ms(5000);
+    OK(encode_on(1, ino, 0, archive));
+    ck_assert_uint_eq(only_stripe(ino).header.n_blocks, 8);
+    assert_decodes(ino);
+}
+END_TEST
+
 /* Deletes a fragment as the node itself would, and returns whether the oracle objects. */
 static bool deletion_is_noticed(uint64_t ino)
 {
@@ -114,6 +138,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {data_that_is_not_idle_has_no_fragments, a_change_of_code_leaves_no_fragment_behind,
+                                  older_generations_do_not_keep_a_version_alive,
                                   the_oracle_protects_what_only_a_snapshot_can_read, the_oracle_protects_what_only_a_clone_can_read};
 
     return cases_run("stripes", tests, ARRAY_SIZE(tests));

@@ -173,18 +173,26 @@ static int survey_chunk(struct span_round *r, uint32_t chunk)
     return 0;
 }
 
+/* Replicas may differ forever in older generations, which say nothing about the version, so those count as absent. */
+static struct chunk_block answer_about(const struct replica_answer *a, const struct block_version *id)
+{
+    const struct chunk_block block = a->look.blocks[id->block % BLOCKS_PER_CHUNK];
+
+    return block.kind != RUN_UNKNOWN && epoch_gen(block.vepoch) < epoch_gen(id->vepoch) ? (struct chunk_block){0} : block;
+}
+
 static bool is_dead(const struct replica_answers *all, const struct block_version *id)
 {
-    const uint32_t b = id->block % BLOCKS_PER_CHUNK;
+    const struct chunk_block first = answer_about(all->of, id);
     uint32_t agree = 0;
 
     if (all->group.n_next && TC_RULE(STABLE_GROUP))
         return false;
     for (const struct replica_answer *a = all->of; a < all->of + all->group.n; a++) {
-        const struct chunk_block *block = &a->look.blocks[b];
+        const struct chunk_block block = answer_about(a, id);
 
-        if (a->status == 0 && block->kind != RUN_UNKNOWN && (block->vepoch != id->vepoch || block->vseq != id->vseq))
-            agree += same_block(block, &all->of[0].look.blocks[b]) || !TC_RULE(ALL_REPLICAS);
+        if (a->status == 0 && block.kind != RUN_UNKNOWN && (block.vepoch != id->vepoch || block.vseq != id->vseq))
+            agree += same_block(&block, &first) || !TC_RULE(ALL_REPLICAS);
     }
     return agree && (agree == all->group.n || !TC_RULE(ALL_REPLICAS));
 }
