@@ -9,8 +9,8 @@
 enum { FRAGMENT_PATH_BYTES = 128 };
 
 struct seen_fragment {
-    uint32_t node; /* its index among the cluster's stores, plus 1 */
     struct fragment_key key;
+    uint32_t node; /* its index among the cluster's stores, plus 1 */
     bool row;    /* The node's index lists it. A node that is down has the rows that it had last. */
     bool intact; /* It has a row, and its file has exactly the right bytes, whatever the node believes. */
     char path[FRAGMENT_PATH_BYTES]; /* empty if it has no file */
