@@ -435,6 +435,41 @@ START_TEST(corrupt_lent_block)
 }
 END_TEST
 
+/* The chunk that waits for a repair fills the write buffer. The repair arrives before (0) or after (1) the merge begins to wait. */
+START_TEST(repair_overtakes_stalled_writes)
+{
+    struct life *l = life_new(5);
+    struct wop stalled = {0}, repair = {.l = l, .flying = true};
+    struct buf *data = buf_new(BLOCK_SIZE);
+    char path[256];
+
+    lone_store_stop(&l->at);
+    ck_assert_int_eq(lone_store_start(&l->at, 8 * BLOCK_SIZE, 16 << 10), 0);
+    repair.item = (struct chunk_write){.key = key_of(1), .count = 1, .vepoch = epoch_of(l), .vseq = 1, .flags = WRITE_REPAIR,
+                                       .proven = true, .sums = repair.sums, .data = data->data};
+    repair.op = (struct chunk_write_op){.items = &repair.item, .n = 1, .payload = data, .done = wop_done};
+    data->len = BLOCK_SIZE;
+    block_fill(data->data, 1, 0, 1);
+    put64(repair.sums, XXH3_64bits(data->data, BLOCK_SIZE));
+    write_one(l, 1, 0, 64, false);
+    rest(l);
+    ck_assert_int_eq(vfs_list(env_vfs(l->at.env), "store/data/00", path_of_first, path), 1);
+    flip_blocks(l, path, 1);
+    snapshot(l);
+    write_one(l, 1, 0, 8, false);
+    wop_start(l, &stalled, 2, 0, 1, false);
+    if (_i)
+        rest(l);
+    ck_assert(stalled.flying);
+    chunk_store_write(l->at.cs, &repair.op);
+    rest(l);
+    ck_assert_msg(!repair.flying && !stalled.flying, "the repair and the merge wait for each other");
+    ck_assert_uint_eq(unknown_blocks(l, 1, 1), 0);
+    verify_all(l);
+    life_free(l);
+}
+END_TEST
+
 /* A read error gets its full time to pass, even if that of another chunk is nearly over. */
 START_TEST(each_chunk_has_its_own_hold)
 {
@@ -834,6 +869,7 @@ int main(void)
     tcase_add_test(tc, trim_during_move);
     tcase_add_loop_test(tc, read_errors_pass, 0, MEANWHILE_CASES);
     tcase_add_test(tc, corrupt_lent_block);
+    tcase_add_loop_test(tc, repair_overtakes_stalled_writes, 0, 2);
     tcase_add_test(tc, each_generation_is_rechecked);
     tcase_add_loop_test(tc, power_fails_during_a_purge, 0, 12);
     tcase_add_test(tc, each_chunk_has_its_own_hold);

@@ -567,13 +567,34 @@ static void resume_fire(struct env_timer *t)
     write_resume(container_of(t, struct chunk_store, resume_timer));
 }
 
+/*
+ * While the merge waits for a corrupt block to be repaired (chunk_copy_on_write.c), the repair must not wait for memory that only the merge
+ * frees. The excess is bounded, because the merge stops waiting when too much would have to be replayed.
+ */
+static bool may_overtake(struct chunk_store *cs, const struct chunk_write_op *op)
+{
+    return cs->hold && !cs->merge && op->n && op->items[0].proven && chunk_store_unknown(cs, &op->items[0].key, NULL);
+}
+
+static struct chunk_write_op *next_to_resume(struct chunk_store *cs)
+{
+    struct chunk_write_op *op = cs->stalled;
+
+    if (!op || fits(cs, op) || cs->failed)
+        return op;
+    if (!cs->hold)
+        return NULL;
+    while (op && !may_overtake(cs, op))
+        op = op->next;
+    return op;
+}
+
 void write_resume(struct chunk_store *cs)
 {
     const struct work_budget budget = work_budget();
+    struct chunk_write_op *op;
 
-    while (cs->stalled && (fits(cs, cs->stalled) || cs->failed)) {
-        struct chunk_write_op *op = cs->stalled;
-
+    while ((op = next_to_resume(cs))) {
         if (!work_left(&budget) || env_timer_armed(&cs->resume_timer)) { /* One step may call this for many finished writes. */
             cs->resume_timer.fn = resume_fire;
             if (!env_timer_armed(&cs->resume_timer))
@@ -592,7 +613,7 @@ void chunk_store_write(struct chunk_store *cs, struct chunk_write_op *op)
     op->task = (struct env_task){.fn = op_task};
     op->bytes = op->payload ? op->payload->len : 0;
     cs->last_write = env_now(cs->env);
-    if (!cs->stalled && fits(cs, op)) {
+    if ((!cs->stalled && fits(cs, op)) || may_overtake(cs, op)) {
         start(cs, op);
         return;
     }
