@@ -444,7 +444,7 @@ START_TEST(repair_overtakes_stalled_writes)
     char path[256];
 
     lone_store_stop(&l->at);
-    ck_assert_int_eq(lone_store_start(&l->at, 8 * BLOCK_SIZE, 16 << 10), 0);
+    ck_assert_int_eq(lone_store_start(&l->at, 8 * (uint64_t)BLOCK_SIZE, 16 << 10), 0);
     repair.item = (struct chunk_write){.key = key_of(1), .count = 1, .vepoch = epoch_of(l), .vseq = 1, .flags = WRITE_REPAIR,
                                        .proven = true, .sums = repair.sums, .data = data->data};
     repair.op = (struct chunk_write_op){.items = &repair.item, .n = 1, .payload = data, .done = wop_done};
