@@ -135,6 +135,27 @@ START_TEST(undecodable_stripe_is_rewritten)
 }
 END_TEST
 
+START_TEST(a_removed_class_is_repaired_elsewhere)
+{
+    const struct class_req removal = {.op = CLASS_REMOVE, .name = wire_str_of("archive"), .into = wire_str_of(CLASS_DEFAULT_NAME)};
+    const struct seen_stripe sound = start_striped(2, 1);
+    const uint64_t broken = file_create("broken", BLOCKS);
+    struct trap *lost = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = HOLDER, .drop = true});
+
+    AWAIT(encode_on(1, broken, 0, archive) < 0 && lost->caught);
+    trap_stop(lost);
+    OK(cluster_class(scene.c, &removal));
+    class_code(CLASS_ADD, "other", 1, 1);
+    archive = CLASS_DEFAULT;
+    settle();
+    ck_assert(is_complete(sound));
+    ino = broken;
+    settle();
+    ck_assert(only_stripe(ino).complete);
+    assert_decodes(ino);
+}
+END_TEST
+
 START_TEST(recoding_needs_no_replica)
 {
     start_striped(2, 1);
@@ -476,11 +497,11 @@ int main(void)
 {
     const TTest *const tests[] = {
         code_follows_size, busy_data_waits, appends_are_merged, failed_attempts_do_not_pile_up, undecodable_stripe_is_rewritten,
-        recoding_needs_no_replica, only_a_quorum_settles, a_silent_node_is_asked_once, a_block_is_corrupted_on_its_way,
-        a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives, replacement_is_silently_corrupt,
-        encoders_disagree_about_the_class, twins_are_replaced, a_holder_learns_where_the_data_went, a_quarter_may_be_dead,
-        one_replica_lags, a_snapshot_retains_its_versions, nothing_dies_in_a_transition, a_stripe_appears_during_a_round,
-        malformed_requests_change_nothing};
+        a_removed_class_is_repaired_elsewhere, recoding_needs_no_replica, only_a_quorum_settles, a_silent_node_is_asked_once,
+        a_block_is_corrupted_on_its_way, a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives,
+        replacement_is_silently_corrupt, encoders_disagree_about_the_class, twins_are_replaced, a_holder_learns_where_the_data_went,
+        a_quarter_may_be_dead, one_replica_lags, a_snapshot_retains_its_versions, nothing_dies_in_a_transition,
+        a_stripe_appears_during_a_round, malformed_requests_change_nothing};
 
     return cases_run("encoder", tests, ARRAY_SIZE(tests));
 }

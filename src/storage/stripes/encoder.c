@@ -57,6 +57,15 @@ static bool is_sound(const struct listed_stripe *l)
     return usable >= l->header.k;
 }
 
+/* A class that was removed into `default` has no layout in which a stripe could be written again, so the oldest open one takes over. */
+static void find_refuge(struct span_round *r)
+{
+    for (const struct span_stripe *st = r->stripes; st && !r->target; st = st->next) {
+        for (uint32_t i = 0; i < r->n_groups && !r->target && !is_sound(&st->listed); i++)
+            r->target = r->groups[i]->closed ? NULL : r->groups[i];
+    }
+}
+
 static bool is_worth_keeping(const struct span_round *r, const struct span_stripe *st, uint32_t needed)
 {
     const struct listed_stripe *l = &st->listed;
@@ -277,6 +286,7 @@ static int round_run(struct span_round *r)
     if (status < 0)
         return status;
     keep_previous_class(r);
+    find_refuge(r);
     for (struct span_stripe *st = r->stripes; st; st = st->next)
         chosen += keep_or_choose(r, st);
     if (r->target && chosen + choose_new(r) > 0)
