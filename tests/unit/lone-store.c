@@ -32,7 +32,7 @@ static void on_fatal(void *arg, int err TC_UNUSED, const char *why TC_UNUSED)
 int lone_store_start(struct lone_store *s, uint64_t pending_bytes, uint64_t cache_bytes)
 {
     struct chunk_store_options opt = {.dir = "store", .kv_open = open_mem, .audit = true, .fatal = on_fatal, .fatal_arg = s,
-                                      .journal = {.segment_bytes = 512 << 10}, .reserve_bytes = 1,
+                                      .journal = {.segment_bytes = 512 << 10}, .reserve_bytes = 1, .used = s->used,
                                       .memory = {.pending = pending_bytes, .chunk_cache = cache_bytes, .listings = 512}};
 
     s->env = sim_node_boot(s->node);

@@ -14,6 +14,7 @@ struct lone_store {
     struct env *env;
     struct chunk_store *cs; /* NULL while the store is stopped */
     bool fatal;             /* The store has reported a fatal error. */
+    bool used;              /* as in struct chunk_store_options */
 };
 
 void lone_store_init(struct lone_store *s, uint64_t seed);

@@ -855,6 +855,20 @@ START_TEST(crash_anywhere)
 }
 END_TEST
 
+START_TEST(a_missing_journal_stays_missing)
+{
+    struct lone_store s;
+
+    lone_store_init(&s, 1);
+    s.used = true;
+    for (int start = 0; start < 2; start++) {
+        ck_assert_int_eq(lone_store_start(&s, 0, 0), -TC_E_DAMAGED);
+        lone_store_stop(&s);
+    }
+    lone_store_fini(&s);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("chunk-older");
@@ -880,6 +894,7 @@ int main(void)
     tcase_add_test(tc, row_of_a_rollback);
     tcase_add_test(tc, holes_free_space);
     tcase_add_test(tc, scrub_frees_space);
+    tcase_add_test(tc, a_missing_journal_stays_missing);
     tcase_add_loop_test(tc, crash_anywhere, 0, 4);
     suite_add_tcase(s, tc);
     sr = srunner_create(s);

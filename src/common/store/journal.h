@@ -19,6 +19,7 @@ struct stats_hist;
 struct journal_options {
     uint64_t segment_bytes; /* 0: default 16 MiB. A record larger than a quarter of it is refused (LIMIT). */
     uint32_t spare_max;     /* recycled segments kept at most; 0: default 4 */
+    bool must_exist;        /* A missing journal is DAMAGED, and none is created. */
 };
 
 /* One append in flight. Zero-initialise, set done. Owned by the caller until done() is called. */
@@ -66,7 +67,6 @@ void journal_trim(struct journal *j, uint64_t pos);
 void journal_save_room(struct journal *j, bool on);
 
 uint64_t journal_begin(const struct journal *j);   /* first position still kept */
-bool journal_is_new(const struct journal *j);      /* there was none: this opening began it */
 bool journal_is_whole(const struct journal *j);    /* it goes back to the first record ever */
 uint64_t journal_end(const struct journal *j);     /* position the next record will get */
 uint64_t journal_durable(const struct journal *j); /* everything below is synced */

@@ -89,7 +89,6 @@ static int open_fresh(struct opening *o)
     int r;
 
     j->id = (struct journal_id){env_random(j->env), env_random(j->env)};
-    j->is_new = true;
     r = segment_create(j, 1, 0, NULL, &s);
     if (r)
         return r;
@@ -344,7 +343,7 @@ static int open_spares(struct opening *o)
     return 0;
 }
 
-static int open_all(struct opening *o)
+static int open_all(struct opening *o, bool must_exist)
 {
     struct journal *j = o->j;
     int r;
@@ -356,6 +355,10 @@ static int open_all(struct opening *o)
         r = open_spares(o);
     if (r)
         return r;
+    if (o->n_live == 0 && must_exist) {
+        LOG_ERR("journal", "all journal segments are missing", "dir=%s", j->dir);
+        return -TC_E_DAMAGED;
+    }
     if (o->n_live == 0)
         return open_fresh(o);
     for (uint32_t i = 0; i < o->n_live && !r; i++)
@@ -378,7 +381,7 @@ int journal_open(struct env *env, const char *dir, const struct journal_options 
     struct opening o = {.j = journal_new(env, dir, opt), .replay = replay, .arg = arg};
     int r;
 
-    r = open_all(&o);
+    r = open_all(&o, opt && opt->must_exist);
     free(o.live);
     free(o.spare);
     free(o.bytes);

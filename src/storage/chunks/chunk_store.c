@@ -262,6 +262,7 @@ static int open_state(struct chunk_store *cs, bool salvage)
     if (cs->opt.fast_dir)
         watch_files(&cs->fast_watch, "probe");
     cs->flushed = cs->applied;
+    cs->opt.journal.must_exist = cs->opt.used; /* The next start would accept an empty replacement. */
     r = journal_open(cs->env, cs->journal_dir, &cs->opt.journal, rec_replay, cs, &damage, &cs->journal);
     if (r == -TC_E_DAMAGED && !cs->index_corrupt)
         LOG_ERR("storage", "the journal is corrupt", "pos=%llu", (unsigned long long)damage);
@@ -273,7 +274,7 @@ static int open_state(struct chunk_store *cs, bool salvage)
                 (unsigned long long)cs->applied);
         return -TC_E_DAMAGED;
     }
-    if ((cs->opt.used && journal_is_new(cs->journal)) || (!cs->applied && !journal_is_whole(cs->journal))) {
+    if (!cs->applied && !journal_is_whole(cs->journal)) {
         LOG_ERR("storage", "the journal or the index is missing", "begin=%llu index=%llu",
                 (unsigned long long)journal_begin(cs->journal), (unsigned long long)cs->applied);
         return -TC_E_DAMAGED;
