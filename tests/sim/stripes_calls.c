@@ -45,8 +45,11 @@ int node_call_finish(struct node_call *call)
 static int encode(struct fiber *f, struct node_call *call)
 {
     const struct pending_call *p = container_of(call, struct pending_call, call);
+    struct span_encode_res res;
+    const int r = encode_span(f, call->s, &(struct span_encode_req){.ino = p->ino, .span = p->span, .class_id = p->class_id}, &res);
 
-    return encode_span(f, call->s, p->ino, p->span, p->class_id, &call->idle_in_s);
+    call->idle_in_s = res.idle_in_s;
+    return r;
 }
 
 struct node_call *encode_start(uint32_t node, uint64_t ino, uint32_t span, uint64_t class_id)

@@ -175,6 +175,8 @@
     X(ALL_FRAGMENTS, "23.7: a stripe is complete when all its holders have confirmed it (off: when k have)") \
     X(HOLDER_EPOCH, "23.7: a holder answers only under the epoch of the request (off: under any)") \
     X(READ_FIRST, "23.7: a fragment is confirmed by reading it (off: by its row)") \
+    X(SAME_VERSION, "23.7: SEAL changes only blocks whose version is in the stripe (off: whatever version they have)") \
+    X(STUB_STAYS, "23.7: a failed fetch of a stub's bytes changes no row (off: the block counts as corrupt)") \
     X(COMPLETE_COPY, "23.8: a new holder lists k members and copies every stripe (off: it skips what it cannot get)") \
     X(ROW_STAYS, "23.8: a new holder records a placeholder for a fragment that it cannot rebuild (off: nothing)") \
     X(HOLDER_GAP, "23.8: a holder that may lack rows says so, and lists the others (off: it does neither)") \

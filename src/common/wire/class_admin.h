@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests and log entries that change storage classes (PROTOCOL 23). They require LEVEL_BOUNDED. */
+/* The requests and log entries that change storage classes (PROTOCOL 23). They require LEVEL_CLASSES. */
 #pragma once
 
 #include "common/wire/classes.h"
@@ -25,7 +25,8 @@ enum class_op {
     S(layout_shape, shape, 3, false) \
     F(u64, after_s, 4, false) \
     F(str, into, 5, false) \
-    F(ino, ino, 6, false)
+    F(ino, ino, 6, false) \
+    F(boolean, uncompressed, 7, false)
 WIRE_DECLARE(class_req, CLASS_REQ)
 
 #define CMD_CLASS_FIELDS(F, S, L) \

@@ -31,7 +31,8 @@ WIRE_DECLARE(layout_shape, LAYOUT_SHAPE)
 #define CLASS_INFO(F, S, L) \
     F(u64, id, 1, true) \
     F(str, name, 2, true) \
-    F(u64, after_s, 3, false) /* for how long data must be idle before it moves */
+    F(u64, after_s, 3, false) /* for how long data must be idle before it moves */ \
+    F(boolean, uncompressed, 4, false)
 WIRE_DECLARE(class_info, CLASS_INFO)
 
 #define LAYOUT_TABLE(F, S, L) \
@@ -63,6 +64,7 @@ WIRE_DECLARE(class_map, CLASS_MAP)
 struct storage_class {
     uint64_t id, after_s;
     char name[CLASS_NAME_MAX + 1];
+    bool uncompressed; /* New stripes are not compressed. */
 };
 
 struct layout {
@@ -93,6 +95,12 @@ static inline uint32_t shape_width(struct layout_shape s)
 static inline struct replication shape_quorums(struct layout_shape s)
 {
     return (struct replication){.n = shape_width(s), .w = shape_width(s), .r = s.k};
+}
+
+/* A stub records this of the layout that has its bytes. It is never 0, and only says where to look first. */
+static inline uint8_t layout_hint(uint64_t layout)
+{
+    return (uint8_t)(1 + layout % UINT8_MAX);
 }
 
 static inline bool disk_kind_fits(uint32_t kind, uint32_t wanted)

@@ -275,6 +275,8 @@ WIRE_DEFINE(fragment_item, FRAGMENT_ITEM)
 WIRE_DEFINE(fragment_res, FRAGMENT_RES)
 WIRE_DEFINE(span_encode_req, SPAN_ENCODE_REQ)
 WIRE_DEFINE(span_encode_res, SPAN_ENCODE_RES)
+WIRE_DEFINE(seal_req, SEAL_REQ)
+WIRE_DEFINE(stripe_read_req, STRIPE_READ_REQ)
 WIRE_DEFINE(damaged_chunks_res, DAMAGED_CHUNKS_RES)
 WIRE_DEFINE(files_cursor, FILES_CURSOR)
 WIRE_DEFINE(files_of_req, FILES_OF_REQ)
@@ -374,6 +376,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_BACKUP_PUT, "BACKUP_PUT", ANY(backup_put_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_BACKUP_LIST, "BACKUP_LIST", ANY(backup_list_req), ANY(backup_list_res), NULL, RIGHT_SERVERS},
     {MSG_BACKUP_GET, "BACKUP_GET", ANY(backup_get_req), ANY(bytes_res), NULL, RIGHT_SERVERS},
+    {MSG_SEAL, "SEAL", ANY(seal_req), ANY(empty_msg), NULL, RIGHT_SERVERS},
+    {MSG_STRIPE_READ, "STRIPE_READ", ANY(stripe_read_req), ANY(empty_msg), NULL, RIGHT_READ},
     {MSG_EVENTS, "EVENTS", ANY(cmd_events), ANY(empty_msg), NULL, RIGHT_SERVERS},
     {MSG_FRAGMENT_LIST, "FRAGMENT_LIST", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
     {MSG_FRAGMENT_PUT, "FRAGMENT_PUT", ANY(fragment_req), ANY(fragment_res), NULL, RIGHT_SERVERS},
@@ -777,6 +781,10 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct fragment_req *)body)->store;
     case MSG_SPAN_ENCODE:
         return &((struct span_encode_req *)body)->store;
+    case MSG_SEAL:
+        return &((struct seal_req *)body)->store;
+    case MSG_STRIPE_READ:
+        return &((struct stripe_read_req *)body)->store;
     case MSG_SCRUB:
         return &((struct scrub_req *)body)->store;
     case MSG_BACKUP_PUT:

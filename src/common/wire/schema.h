@@ -71,7 +71,8 @@ enum cluster_level {
     LEVEL_FENCING = 23, /* clients can be evicted, and retained data depends on its lost lock (PROTOCOL 2.11 and 9.3) */
     LEVEL_EVIDENCE = 24, /* nothing is discarded without evidence: verified replicas, lost blocks and the expiry horizon */
     LEVEL_BOUNDED = 25, /* every log entry stays within the work budget (PROTOCOL 9.10) */
-    LEVEL_NOW = LEVEL_BOUNDED,
+    LEVEL_CLASSES = 26, /* storage classes, with stubs and compressed stripes (PROTOCOL 23) */
+    LEVEL_NOW = LEVEL_CLASSES,
     LEVEL_FORMATTED = LEVEL_BOUNDED, /* where a new cluster starts; higher levels wait for their first use */
 };
 
@@ -1445,7 +1446,8 @@ WIRE_DECLARE(stall, STALL)
     F(u32, disk_kind, 83, false) /* enum disk_kind */ \
     F(u64s, empty_layouts, 84, false) /* the closed layouts in its map of which it has no fragment (PROTOCOL 23.2) */ \
     F(u64, handed_over, 85, false) /* the pause, by its epoch, in which it has handed over all former fragments (PROTOCOL 23.10) */ \
-    F(u64, fragment_bytes, 86, false) /* the part of `used` that fragments take */
+    F(u64, fragment_bytes, 86, false) /* the part of `used` that fragments take */ \
+    F(bin, migration, 87, false) /* a migration_report; only while the map has layouts */
 WIRE_DECLARE(store_beat_req, STORE_BEAT_REQ)
 
 enum store_notes {
@@ -1532,6 +1534,7 @@ enum write_flags {
     WRITE_REPAIR = 1 << 1, /* write-back, backfill: version may be of any epoch, the sender holds no lease */
     WRITE_SETTLE = 1 << 2, /* a read waits for it (PROTOCOL 3.6): it may use reserved space. Older stores ignore the flag */
     WRITE_REPLACE = 1 << 3, /* It is newer than any version that the node has lost (PROTOCOL 4.13). Older nodes ignore the flag. */
+    WRITE_STUB = 1 << 4,    /* A server copies stubs: the item has checksums and `stub`, but no payload (PROTOCOL 23.14). */
 };
 
 /* Blocks [first, first+count) of one chunk, all of one version. Payload: count x 4 KiB (not with ZERO). */
@@ -1550,7 +1553,8 @@ enum write_flags {
     F(bin, sums, 12, false) /* XXH3-64 of each block, little-endian */                         \
     F(u32, flags, 13, false)                                                                   \
     F(u64, pair_epoch, 14, false) /* REPAIR: version that size and mtime belong to; 0: none */ \
-    F(u64, pair_seq, 15, false)
+    F(u64, pair_seq, 15, false)                                                                \
+    F(u32, stub, 16, false)
 WIRE_DECLARE(write_item, WRITE_ITEM)
 
 #define WRITE_REQ(F, S, L)                                                                     \
@@ -1603,7 +1607,8 @@ WIRE_DECLARE(receipt_msg, RECEIPT_MSG)
     F(u32, first, 6, true)                                                                     \
     F(u32, count, 7, true)                                                                     \
     F(boolean, data, 8, false) /* else versions and sums only */                               \
-    F(u32, below, 9, false)    /* of each block the newest version of a generation below this; 0: the newest */
+    F(u32, below, 9, false)    /* of each block the newest version of a generation below this; 0: the newest */ \
+    F(boolean, stubs, 10, false) /* Stubs may be marked as such, and then have no payload (PROTOCOL 23.15). */
 WIRE_DECLARE(read_item, READ_ITEM)
 
 #define READ_REQ(F, S, L)                                                                      \
@@ -1621,7 +1626,8 @@ enum run_kind { RUN_NONE = 0 /* never written */, RUN_DATA = 1, RUN_ZERO = 2 /* 
     F(u32, count, 1, true)                                                                     \
     F(u32, kind, 2, true)                                                                      \
     F(u64, vepoch, 3, false)                                                                   \
-    F(u64, vseq, 4, false)
+    F(u64, vseq, 4, false)                                                                     \
+    F(u32, stub, 5, false) /* For DATA whose bytes are in a stripe, this is the layout_hint(). */
 WIRE_DECLARE(version_run, VERSION_RUN)
 
 /* runs cover [first, first+count) in order; sums has 8 bytes for each block of DATA runs; the payload has
@@ -1635,7 +1641,8 @@ WIRE_DECLARE(version_run, VERSION_RUN)
     F(u64, size, 6, false)                                                                     \
     F(u64, mtime, 7, false)                                                                    \
     F(u64, pg_epoch, 8, false) /* STALE_EPOCH: the PG's epoch here */                          \
-    F(u32, older, 9, false)    /* asked again below this the store has more, hidden under these versions; 0: nothing */
+    F(u32, older, 9, false)    /* asked again below this the store has more, hidden under these versions; 0: nothing */ \
+    F(u64, holder, 10, false)  /* the node to which a client sends STRIPE_READ for the stubs */
 WIRE_DECLARE(read_result, READ_RESULT)
 
 #define READ_RES(F, S, L)                                                                      \

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests with which storage nodes write, list, read and delete the fragments of stripes (PROTOCOL 23.7). Only servers send them. */
+/* The requests that write, list, read and delete stripes (PROTOCOL 23.7). Clients may send only STRIPE_READ. */
 #pragma once
 
 #include "common/wire/schema.h"
 
 enum { /* of enum msg_type */
+    MSG_SEAL = 92,
+    MSG_STRIPE_READ = 93,
     MSG_FRAGMENT_LIST = 95, /* the rows of a holder group, from the stripe that the request names */
     MSG_FRAGMENT_PUT = 96,  /* The payload is the fragment. A copy without a payload records a placeholder. */
     MSG_FRAGMENT_GET = 97,  /* reads the fragment from the disk, and checks it against its hash */
@@ -35,7 +37,9 @@ enum fragment_flags {
     F(u64, group_epoch, 5, true) \
     S(fragment_id, id, 6, true) \
     F(u32, flags, 7, false) \
-    F(bin, header, 8, false) /* of the stripe, for PUT */
+    F(bin, header, 8, false) /* of the stripe, for PUT */ \
+    F(u32, first, 9, false)  /* With a count, GET returns only these blocks of the fragment, for a STRIPE_READ. */ \
+    F(u32, count, 10, false)
 WIRE_DECLARE(fragment_req, FRAGMENT_REQ)
 
 #define FRAGMENT_ITEM(F, S, L) \
@@ -64,9 +68,36 @@ enum holder_space {
     F(u64, barrier, 2, true) \
     F(u64, ino, 3, true) \
     F(u32, span, 4, false) \
-    F(u64, class_id, 5, false)
+    F(u64, class_id, 5, false) \
+    F(boolean, urgent, 6, false) /* The sender is short of space, so the round waits neither for idle data nor for silent holders. */
 WIRE_DECLARE(span_encode_req, SPAN_ENCODE_REQ)
 
 #define SPAN_ENCODE_RES(F, S, L) \
     F(u64, idle_in_s, 1, false) /* when more of the span's data will be idle; 0 if none is waiting for that */
 WIRE_DECLARE(span_encode_res, SPAN_ENCODE_RES)
+
+/* Makes a replica give up the bytes of block versions that are in a complete stripe. The reply is empty. */
+#define SEAL_REQ(F, S, L) \
+    F(u64, store, 1, true) \
+    F(u64, barrier, 2, true) \
+    F(u64, began, 3, true) /* as in fragment_req */ \
+    F(u64, ino, 4, true) \
+    F(u32, index, 5, false) \
+    S(read_result, blocks, 6, true) /* runs and checksums for the whole chunk; the stubs, all of one generation, are to be sealed */
+WIRE_DECLARE(seal_req, SEAL_REQ)
+
+/*
+ * Asks a holder for the bytes of stubs. The reply's body is empty, and its payload has all of them in order. NOENT means that the node's
+ * stripes do not have them all, and AGAIN that too few fragments can be read at present.
+ */
+#define STRIPE_READ_REQ(F, S, L) \
+    F(u64, session, 1, false) \
+    F(u32, incarnation, 2, false) \
+    F(u64, barrier, 3, true) \
+    F(ino, ino, 4, true) \
+    F(u32, index, 5, false) \
+    F(u32, first, 6, false) \
+    F(u32, count, 7, true) \
+    S(read_result, blocks, 8, true) /* runs and checksums for that range, as a replica has returned them */ \
+    F(u64, store, 20, false)
+WIRE_DECLARE(stripe_read_req, STRIPE_READ_REQ)

@@ -259,7 +259,7 @@ static int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
 static int class_apply(struct fsm *f, const struct cmd_class *cmd)
 {
     const uint64_t id = class_number(f, cmd->req.name);
-    const int r = fsm_level(f) < LEVEL_BOUNDED ? -TC_E_VERSION : fsm_class_check(f, &cmd->req);
+    const int r = fsm_level(f) < LEVEL_CLASSES ? -TC_E_VERSION : fsm_class_check(f, &cmd->req);
 
     if (r < 0)
         return r;

@@ -46,7 +46,7 @@ void classes_adopt(struct fsm *f, const struct map *newer)
 {
     struct classes *c;
 
-    if (!newer || !newer->classes || fsm_level(f) < LEVEL_BOUNDED || !TC_RULE(ADOPT_TABLES))
+    if (!newer || !newer->classes || fsm_level(f) < LEVEL_CLASSES || !TC_RULE(ADOPT_TABLES))
         return;
     c = classes_change(f);
     f->map_epoch = MAX(f->map_epoch, newer->epoch + 1); /* The number of bumps is limited, but no layout's number may be reused. */

@@ -116,7 +116,7 @@ static bool nodes_support_classes(struct meta_server *s)
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
     for (uint32_t i = 0; i < n && !fsm_classes(s->fsm); i++) {
-        if (st[i].state != STORE_REPLACED && (!store_up(s, st[i].store) || store_find_health(s, st[i].store)->level < LEVEL_BOUNDED))
+        if (st[i].state != STORE_REPLACED && (!store_up(s, st[i].store) || store_find_health(s, st[i].store)->level < LEVEL_CLASSES))
             return false;
     }
     return true;
@@ -150,7 +150,7 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
     nodes = candidates(s, req->shape.disks, &n);
     r = nodes_refusal(s, req, new_layout, nodes, n);
     if (r == 0)
-        r = level_ask(s, LEVEL_BOUNDED);
+        r = level_ask(s, LEVEL_CLASSES);
     if (r == 0 && new_layout)
         table_plan(s, q, nodes, n);
     else if (r == 0)
@@ -214,7 +214,7 @@ void class_preview_request(struct meta_server *s, const struct request *q)
     nodes = candidates(s, req->shape.disks, &res.nodes.n);
     if (r >= 0)
         r = nodes_refusal(s, req, r > 0, nodes, res.nodes.n);
-    if (r == 0 && level_lacked_by(s, LEVEL_BOUNDED))
+    if (r == 0 && level_lacked_by(s, LEVEL_CLASSES))
         r = -TC_E_VERSION;
     res.refusal = tc_error_to_wire(r);
     res.replicas = MIN(fsm_genesis(s->fsm)->n, fsm_fewest_replicas(s->fsm));

@@ -62,7 +62,7 @@ uint32_t fsm_adoption_level(const struct genesis *g, struct wire_bin stores_map)
                          (!g || msg.has_target || !replication_equal((struct replication){msg.n, msg.w, msg.r}, of_genesis(g)));
 
     wire_arena_fini(&arena);
-    return valid && msg.classes.n ? LEVEL_BOUNDED : differs ? LEVEL_REPLICATION : LEVEL_RELEASED;
+    return valid && msg.classes.n ? LEVEL_CLASSES : differs ? LEVEL_REPLICATION : LEVEL_RELEASED;
 }
 
 void replication_set(struct fsm *f, struct replication to)

@@ -261,7 +261,7 @@ static int register_check(const struct fsm *f, const struct store_register_req *
         return -TC_E_CONFIG;
     if (f->classes && is_vacancy(req->store))
         return -TC_E_INVAL;
-    if (f->classes && req->level < LEVEL_BOUNDED) /* It would drop the layouts from its map. */
+    if (f->classes && req->level < LEVEL_CLASSES) /* It would drop the layouts from its map. */
         return -TC_E_VERSION;
     return !st && f->n_stores >= STORES_MAX ? -TC_E_LIMIT : 0;
 }

@@ -278,7 +278,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     struct meta_store *h;
     bool turned;
 
-    if (!st || st->state == STORE_REPLACED || st->start != req->start || (fsm_classes(s->fsm) && req->level < LEVEL_BOUNDED)) {
+    if (!st || st->state == STORE_REPLACED || st->start != req->start || (fsm_classes(s->fsm) && req->level < LEVEL_CLASSES)) {
         res.unknown = true;
         server_reply(s, q->peer, q->id, q->type, 0, &store_beat_res_schema, &res);
         return;

@@ -209,7 +209,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                  const uint8_t *data)
 {
-    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it)};
+    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it), 0};
 
     set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data, it);
 }
@@ -287,7 +287,7 @@ static void look_at(struct chunk_read *rd, const struct chunk *c)
         /* A corrupt block without a version could be any version. */
         if (to->kind != RUN_NONE && (!to->vepoch || version_cmp(&blk, &have) <= 0))
             continue;
-        *to = (struct chunk_block){blk.vepoch, blk.vseq, blk.kind == RUN_UNKNOWN ? 0 : blk.sum, blk.kind};
+        *to = (struct chunk_block){blk.vepoch, blk.vseq, blk.kind == RUN_UNKNOWN ? 0 : blk.sum, blk.kind, 0};
         rd->from[i] = c->key.gen;
     }
 }

@@ -271,7 +271,7 @@ static void look_up(struct chunk_store *cs, struct chunk_read *rd)
     for (uint32_t i = 0; i < rd->count; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
 
-        rd->blocks[i] = (struct chunk_block){blk.vepoch, blk.vseq, blk.sum, blk.kind};
+        rd->blocks[i] = (struct chunk_block){blk.vepoch, blk.vseq, blk.sum, blk.kind, 0};
         if (blk.kind == RUN_UNKNOWN) /* but its version: what is asked for it may be repaired with */
             rd->blocks[i].sum = 0;
         rd->n_data += blk.kind == RUN_DATA;

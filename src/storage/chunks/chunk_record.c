@@ -185,7 +185,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         if (it->zero && !TC_RULE(ZERO_VERSION))
             block_clear(cs, c, b);
         else
-            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, rec_kind(it)}, false, !it->inl));
+            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, rec_kind(it), 0}, false, !it->inl));
         if (it->inl && !it->zero)
             chunk_pend_set(cs, c, b, buf, data + (size_t)i * BLOCK_SIZE);
     }

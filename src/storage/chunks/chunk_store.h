@@ -81,6 +81,7 @@ struct chunk_write {
     uint32_t flags; /* enum write_flags */
     bool proven;    /* the version is the newest of a quorum, or the lease holder's: it may replace what is unknown here */
     bool makes_way; /* the store's own: a copy that lets something newer take its place */
+    uint8_t stub;   /* With WRITE_STUB, the blocks have this hint, checksums and no data. */
     struct chunk_pair pair;
     const uint8_t *sums; /* 8 bytes little-endian each; borrowed */
     const uint8_t *data; /* count x 4 KiB within the op's payload; NULL for zero marks */
@@ -114,7 +115,14 @@ void chunk_store_write(struct chunk_store *cs, struct chunk_write_op *op);
 struct chunk_block {
     uint64_t vepoch, vseq, sum;
     uint8_t kind; /* enum run_kind */
+    uint8_t stub; /* For DATA whose bytes are only in a stripe, this is the layout_hint(). */
 };
+
+/* Whether a read of data returns bytes for the block. */
+static inline bool block_has_payload(const struct chunk_block *b)
+{
+    return b->kind == RUN_DATA && !b->stub;
+}
 
 struct chunk_read {
     struct chunk_key key;
@@ -137,7 +145,7 @@ struct chunk_read_op {
     uint32_t n;
     bool from_disk; /* not what memory has of the files: for a scrub */
     void (*done)(struct chunk_read_op *op);
-    /* result: 4 KiB for each DATA block of the items that asked for data, in order; NULL if none */
+    /* result: 4 KiB for each block_has_payload() of the items that asked for data, in order; NULL if none */
     struct buf *payload;
     /* the store's own */
     struct chunk_store *cs;
@@ -281,6 +289,7 @@ void chunk_store_renew_journal(struct chunk_store *cs);
 struct chunk_store_stats {
     uint64_t chunks, blocks;   /* in use */
     uint64_t older;            /* of the blocks: kept for snapshots */
+    uint64_t stubs;            /* not counted among the blocks */
     uint64_t fragments;        /* including placeholders */
     uint64_t fragment_bytes;   /* of their files */
     uint64_t total, free;      /* bytes of the disk; free is above the reserve */

@@ -74,7 +74,7 @@ static enum verdict judge_block(struct heal_work *w, uint32_t b, bool everyone)
         if (votes_up_to(w, b, intact) >= (one_will_do ? 1 : w->need))
             return FOUND;
     }
-    w->newest[b] = (struct chunk_block){newest.vepoch, newest.vseq, 0, RUN_UNKNOWN};
+    w->newest[b] = (struct chunk_block){newest.vepoch, newest.vseq, 0, RUN_UNKNOWN, 0};
     return everyone && TC_RULE(AROUND_LOST) ? LOST : UNDECIDED;
 }
 

@@ -13,10 +13,10 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
     for (uint32_t i = 0; i < r->runs.n; i++) {
         const struct version_run *run = &r->runs.items[i];
 
-        if (run->count > count - at || run->kind > RUN_UNKNOWN)
+        if (run->count > count - at || run->kind > RUN_UNKNOWN || run->stub > (run->kind == RUN_DATA ? UINT8_MAX : 0U))
             return false;
         for (uint32_t k = 0; k < run->count; k++, at++) {
-            out[at] = (struct chunk_block){run->vepoch, run->vseq, 0, (uint8_t)run->kind};
+            out[at] = (struct chunk_block){run->vepoch, run->vseq, 0, (uint8_t)run->kind, (uint8_t)run->stub};
             if (run->kind != RUN_DATA)
                 continue;
             if (sums + 8 > r->sums.n)
@@ -26,6 +26,42 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
         }
     }
     return at == count;
+}
+
+static bool starts_run(const struct chunk_block *blocks, uint32_t i)
+{
+    const struct chunk_block *b = &blocks[i];
+
+    return !i || b[-1].kind != b->kind || b[-1].vepoch != b->vepoch || b[-1].vseq != b->vseq || b[-1].stub != b->stub;
+}
+
+bool read_result_encode(struct read_result *r, const struct chunk_block *blocks, uint32_t count, struct wire_arena *arena)
+{
+    uint32_t runs = 0, sums = 0;
+    uint8_t *sum;
+
+    for (uint32_t i = 0; i < count; i++) {
+        sums += blocks[i].kind == RUN_DATA ? 8 : 0;
+        runs += starts_run(blocks, i);
+    }
+    r->runs.items = wire_arena_alloc(arena, runs * sizeof(*r->runs.items) + 1);
+    r->runs.n = 0;
+    sum = wire_arena_alloc(arena, sums + 1);
+    if (!r->runs.items || !sum)
+        return false;
+    r->sums = (struct wire_bin){sum, sums};
+    for (uint32_t i = 0; i < count; i++) {
+        const struct chunk_block *b = &blocks[i];
+
+        if (starts_run(blocks, i))
+            r->runs.items[r->runs.n++] = (struct version_run){0, b->kind, b->vepoch, b->vseq, b->stub};
+        r->runs.items[r->runs.n - 1].count++;
+        if (b->kind == RUN_DATA) {
+            put64(sum, b->sum);
+            sum += 8;
+        }
+    }
+    return true;
 }
 
 int look_decode(const struct read_result *r, uint32_t count, uint32_t below, struct chunk_block *out)

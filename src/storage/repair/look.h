@@ -32,6 +32,8 @@ void look_cancel(struct storage_server *s, struct look *l);
 TC_MUST_CHECK int look_decode(const struct read_result *r, uint32_t count, uint32_t below, struct chunk_block *out);
 /* The same, without regard to the status and the generations. */
 bool read_result_blocks(const struct read_result *r, uint32_t count, struct chunk_block *out);
+/* The reverse, which sets the runs and checksums of @r. Returns false if @arena is exhausted. */
+bool read_result_encode(struct read_result *r, const struct chunk_block *blocks, uint32_t count, struct wire_arena *arena);
 
 /* ---- all replicas, from a fiber ---- */
 

@@ -16,6 +16,7 @@
 #include "common/status/loop_status.h"
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
+#include "storage/repair/look.h"
 #include "storage/stripes/stripes.h"
 
 #define MANIFEST_MAX 4096
@@ -240,33 +241,8 @@ static void handle_write(struct request *q)
 /* Runs and sums of one item; false: no memory in the arena. */
 static bool read_fill(struct request *q, const struct chunk_read *rd, struct read_result *res)
 {
-    uint32_t runs = 0, sums = 0;
-    struct version_run *run;
-    uint8_t *sum;
-
-    for (uint32_t i = 0; i < rd->count; i++) {
-        const struct chunk_block *b = &rd->blocks[i], *a = i ? b - 1 : NULL;
-
-        sums += b->kind == RUN_DATA;
-        runs += !a || a->kind != b->kind || a->vepoch != b->vepoch || a->vseq != b->vseq;
-    }
-    run = need(q, runs, sizeof(*run));
-    sum = need(q, sums, 8);
-    if (!run || !sum)
+    if (!read_result_encode(res, rd->blocks, rd->count, &q->arena))
         return false;
-    res->runs.items = run;
-    res->runs.n = runs;
-    res->sums = (struct wire_bin){sum, sums * 8};
-    run--;
-    for (uint32_t i = 0; i < rd->count; i++) {
-        const struct chunk_block *b = &rd->blocks[i], *a = i ? b - 1 : NULL;
-
-        if (!a || a->kind != b->kind || a->vepoch != b->vepoch || a->vseq != b->vseq)
-            *++run = (struct version_run){0, b->kind, b->vepoch, b->vseq};
-        run->count++;
-        for (unsigned k = 0; b->kind == RUN_DATA && k < 8; k++)
-            *sum++ = (uint8_t)(b->sum >> (8 * k));
-    }
     res->pair_epoch = rd->pair.vepoch;
     res->pair_seq = rd->pair.vseq;
     res->size = rd->pair.size;

@@ -99,6 +99,8 @@ struct request {
         struct disk_kind_req disk_kind;
         struct fragment_req fragment;
         struct span_encode_req span_encode;
+        struct seal_req seal;
+        struct stripe_read_req stripe_read;
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
         struct accept_chunks_req accept_chunks;

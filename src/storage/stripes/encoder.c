@@ -298,7 +298,7 @@ static int round_run(struct span_round *r)
     return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
 }
 
-int encode_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, uint64_t class_id, uint64_t *ret_idle_in_s)
+int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
 {
     const size_t mark = fiber_mark(f);
     struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
@@ -306,12 +306,12 @@ int encode_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_
 
     r->f = f;
     r->s = s;
-    r->ino = ino;
-    r->span = span;
-    status = round_begin(r, class_id);
+    r->ino = req->ino;
+    r->span = req->span;
+    status = round_begin(r, req->class_id);
     if (status == 0)
         status = round_run(r);
-    *ret_idle_in_s = r->idle_in_s;
+    *res = (struct span_encode_res){.idle_in_s = r->idle_in_s};
     fiber_release(f, mark);
     return status;
 }

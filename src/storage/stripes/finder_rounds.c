@@ -75,7 +75,7 @@ static int run_round(struct fiber *f, void *arg)
         if (!r->round && same_span(r, first) && r->req.class_id == first->req.class_id)
             r->round = first;
     }
-    status = encode_span(f, d->s, first->req.ino, first->req.span, first->req.class_id, &res.idle_in_s);
+    status = encode_span(f, d->s, &first->req, &res);
     end_round(d, place, status == -TC_E_BUSY ? -TC_E_AGAIN : status, res); /* BUSY would mean that the queue is full. */
     start_rounds(d);
     return 0;

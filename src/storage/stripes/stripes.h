@@ -23,12 +23,8 @@ void stripes_map_changed(struct storage_server *s);
 void handle_fragment(struct request *q);
 
 /* encoder.c */
-/*
- * Runs one round for a span whose file has the class @class_id. Returns 0 if nothing is left to do, except for data that will be idle in
- * *@ret_idle_in_s seconds, unless that is 0. After any error, the round must be repeated later.
- */
-TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span, uint64_t class_id,
-                              uint64_t *ret_idle_in_s);
+/* Runs one round. Returns 0 if nothing is left to do, except for data that is not idle yet. After any error, it must be repeated later. */
+TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res);
 
 /* finder.c, finder_rounds.c */
 void finder_open(struct storage_server *s);
