@@ -141,8 +141,27 @@ struct status_set {
 
 /* `disks` is absent if any kind will do, and `name`, which is that of its class, if that was removed. */
 #define STATUS_LAYOUT(F) \
-    F(ALWAYS, u64, id) F(OPTIONAL, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(ALWAYS, flag, closed)
+    F(ALWAYS, u64, id) F(OPTIONAL, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(ALWAYS, flag, closed) \
+    F(OPTIONAL, u64, logical) F(OPTIONAL, u64, stored)
 STATUS_DECLARE(status_layout, STATUS_LAYOUT)
+
+#define CLASS_WAITS(W) \
+    W(CLASS_WAIT_NOT_IDLE, "not_idle") W(CLASS_WAIT_SCANNING, "scanning") W(CLASS_WAIT_NODE_DOWN, "node_down") \
+    W(CLASS_WAIT_HOLDER_DOWN, "holder_down") W(CLASS_WAIT_HOLDERS_FULL, "holders_full") W(CLASS_WAIT_TRANSITION, "transition") \
+    W(CLASS_WAIT_PAUSED, "paused") W(CLASS_WAIT_ERRORS, "errors")
+STATUS_ENUM(class_wait, CLASS_WAIT_UNKNOWN, CLASS_WAITS)
+
+/*
+ * A storage class (PROTOCOL 23.16). The first is `default`, whose replicas appear as the code 1 + m. `stored` and `stranded` are bytes of
+ * disks, and all other sizes are bytes of files. A figure that is not known is absent.
+ */
+#define STATUS_CLASS(F) \
+    F(ALWAYS, u64, id) F(ALWAYS, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(OPTIONAL, u64, after_s) \
+    F(ALWAYS, flag, compress) F(OPTIONAL, u64, logical) F(OPTIONAL, u64, stored) \
+    F(OPTIONAL, u64, usable) F(OPTIONAL, u64, free) F(OPTIONAL, u64, stranded) \
+    F(OPTIONAL, u64, pending) F(OPTIONAL, u64, not_idle) F(OPTIONAL, u64, recoding) F(OPTIONAL, u64, rate) \
+    F(ALWAYS, bits, waits, class_wait) F(ALWAYS, flag, stalled) F(ALWAYS, flag, urgent) F(ALWAYS, flag, settled)
+STATUS_DECLARE(status_class, STATUS_CLASS)
 
 /* The members of the holder groups, with one of `tables` for each of `layouts` (holder_sets.h). */
 #define STATUS_HOLDER_SETS(F) F(ALWAYS, numbers, nodes) F(ALWAYS, texts, tables)
@@ -317,6 +336,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(LEADER, object, replication, status_replication) \
     F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
     F(OPTIONAL, object, holder_sets, status_holder_sets) F(OPTIONAL, flag, deletions_paused) \
+    F(OPTIONAL, list, classes, status_class) F(OPTIONAL, u64, unreadable_spans) \
     /* Its files and clients. */ \
     F(LEADER, u64, inodes) F(LEADER, u64, bytes) F(LEADER, object, trash, status_trash) F(LEADER, object, capacity, status_capacity) \
     F(OPTIONAL, object, cluster_key, status_cluster_key) F(SERVING, list, quotas_over, status_problem) \

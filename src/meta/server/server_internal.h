@@ -254,6 +254,7 @@ struct meta_store {
     uint64_t start;
     uint64_t capacity, free, used, chunks, behind, behind_groups, gc_done, map_epoch;
     uint64_t fragment_bytes;  /* the part of `used` that is not replicas */
+    struct node_migration *migration; /* its last report (server_migration.c), or NULL */
     uint64_t fenced_epoch;    /* No write of a session that is dead in this map can reach its disk any more. */
     uint64_t used_changed_at; /* env_now() */
     uint64_t found, repaired, unrepaired, scrubbed; /* damage, as its beats say */

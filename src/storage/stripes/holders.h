@@ -87,6 +87,8 @@ struct fragment_set *fragment_set_new(struct fiber *f);
 
 /* Waits until memory and the pacer allow work on one more stripe. The turn lasts until the fiber releases it, and must not be nested. */
 TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
+/* The same for a node that is short of space. Only memory limits such turns. */
+TC_MUST_CHECK int stripe_turn_urgent(struct fiber *f, struct storage_server *s);
 /* Runs @fn on a worker thread, and waits for it. */
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
 /* Waits after a peer's BACKPRESSURE. *@tries starts at 0. Returns false if the caller should give up instead. */

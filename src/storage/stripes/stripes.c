@@ -13,20 +13,26 @@ struct stripe_turn {
     struct storage_server *s;
     struct fiber *f;
     uint64_t began;
-    bool granted;
+    bool granted, urgent;
 };
 
 static void grant_turns(struct storage_server *s)
 {
     const uint64_t paced = pace_window(&s->pace, env_now(s->env)) / (SPAN_CHUNKS / 2 * PACE_ONE);
     const uint64_t affordable = MIN(s->cfg.memory.reads / TURN_BYTES, TURNS_MAX);
-    uint64_t left = MIN(paced, affordable);
+    uint64_t granted = 0;
 
-    left += !left;
-    for (struct stripe_turn *t = s->stripes->turns; t && left; t = t->next, left--) {
-        if (!t->granted && t->f)
+    for (const struct stripe_turn *t = s->stripes->turns; t; t = t->next)
+        granted += t->granted;
+    for (struct stripe_turn *t = s->stripes->turns; t; t = t->next) {
+        const bool first = t == s->stripes->turns; /* Urgent turns must not starve a rebuild. */
+
+        if (t->granted || (granted && granted >= (t->urgent || first ? affordable : MIN(paced, affordable))))
+            continue;
+        if (t->f)
             fiber_wake_soon(t->f);
         t->granted = true;
+        granted++;
     }
 }
 
@@ -48,22 +54,33 @@ static void turn_end(void *object)
     free(t);
 }
 
-int stripe_turn(struct fiber *f, struct storage_server *s)
+static int take_turn(struct fiber *f, struct storage_server *s, bool urgent)
 {
     struct stripe_turn *t = fiber_hold(f, turn_end, tc_calloc(1, sizeof(*t)));
 
     t->s = s;
+    t->urgent = urgent;
     DL_APPEND(s->stripes->turns, t);
     grant_turns(s);
     t->f = f;
     while (!t->granted && !fiber_cancelled(f))
         fiber_wait(f);
     t->f = NULL;
-    if (fiber_sleep_until(f, s->stripes->paused_until) < 0)
+    if (fiber_sleep_until(f, urgent ? 0 : s->stripes->paused_until) < 0)
         return -TC_E_CANCELLED;
     t->began = env_now(s->env);
     pace_copied(&s->pace, t->began);
     return 0;
+}
+
+int stripe_turn(struct fiber *f, struct storage_server *s)
+{
+    return take_turn(f, s, false);
+}
+
+int stripe_turn_urgent(struct fiber *f, struct storage_server *s)
+{
+    return take_turn(f, s, true);
 }
 
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg)
