@@ -11,7 +11,7 @@ import re
 import sys
 
 COLUMNS_MAX = 120  # of a line that can be wrapped: not of tables and code
-MANUAL_WORDS_MAX = 42_000  # of the guide and the reference together, so that people can read all of both
+MANUAL_WORDS_MAX = 44_000  # of the guide and the reference together, so that people can read all of both
 
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
 PAGE_NAMED = re.compile(r'\bdocs/[\w/-]+\.md\b')

@@ -182,7 +182,7 @@ START_TEST(below_the_level)
     ck_assert_uint_eq(level_of(&p), LEVEL_RECOVER);
     cluster_say_member(p.s.c, 0, META_UPGRADE, NULL);
     scene_run(&p.s, 1000);
-    ck_assert_uint_eq(level_of(&p), LEVEL_NOW);
+    ck_assert_uint_eq(level_of(&p), LEVEL_FORMATTED);
     race(&p);
     end(&p);
 }

@@ -85,7 +85,7 @@ static uint64_t define(struct world *w, const char *name, uint32_t k, struct wir
     const uint32_t n = MIN(fsm_genesis(w->f)->pg_count, (uint32_t)LAYOUT_GROUPS_MAX) * set.n;
     struct node_kind kinds[PG_VOTERS_MAX];
 
-    OK(APPLY(w, CMD_LEVEL, cmd_level, .level = LEVEL_BOUNDED));
+    OK(APPLY(w, CMD_LEVEL, cmd_level, .level = LEVEL_CLASSES));
     for (uint32_t i = 0; i < set.n; i++) {
         enroll(w, set.items[i], (uint32_t)set.items[i]);
         kinds[i] = (struct node_kind){set.items[i], DISK_HDD};
@@ -277,7 +277,7 @@ START_TEST(without_classes)
     restore(_i);
     OK(APPLY(&saved, CMD_ABANDON_NODES, abandon_nodes, SET(3)));
     ck_assert_uint_eq(fsm_level(saved.f), LEVEL_SAFEGUARDS);
-    OK(APPLY(&saved, CMD_LEVEL, cmd_level, .level = LEVEL_BOUNDED));
+    OK(APPLY(&saved, CMD_LEVEL, cmd_level, .level = LEVEL_CLASSES));
     ck_assert_int_eq(resume(&saved), -TC_E_NOENT);
     ck_assert(!fsm_classes(saved.f));
 }

@@ -135,6 +135,7 @@ static void start(void)
     for (uint32_t node = 1; node <= NODES; node++)
         OK(enroll(node, node, 0));
     move(SET(0, 1, 2, 3, 4, 5, 6, 7), SET(1, 2, 3), NONE);
+    OK(APPLY(CMD_LEVEL, cmd_level, .level = LEVEL_CLASSES - 1));
     FAILS(VERSION, define(CLASS_ADD, "archive", coded));
     OK(APPLY(CMD_LEVEL, cmd_level, .level = LEVEL_NOW));
     FAILS(INVAL, define_on(CLASS_ADD, "archive", coded, SET(4, 5, 4)));
@@ -168,8 +169,21 @@ START_TEST(refusals_change_nothing)
     FAILS(INVAL, remove_class("archive", "archive"));
     FAILS(NOENT, remove_class("archive", "other"));
     FAILS(INVAL, APPLY(CMD_REPLICATION, replication_req, .to = {1, 1, 1}, .has_to = true));
-    FAILS(VERSION, enroll(1, 1, 0));
+    FAILS(VERSION, enroll(1, 1, LEVEL_CLASSES - 1));
     ck_assert_uint_eq(fsm_map_epoch(w.f), epoch);
+}
+END_TEST
+
+START_TEST(compression_changes_without_a_new_layout)
+{
+    const struct class_req req = {.op = CLASS_EDIT, .name = wire_str_of("archive"), .shape = coded, .has_shape = true,
+                                  .uncompressed = true};
+
+    OK(APPLY(CMD_CLASS, cmd_class, .req = req, .has_req = true));
+    ck_assert(follower->classes->items[0].uncompressed && layout_count(follower->classes) == 1);
+    FAILS(EXIST, define(CLASS_ADD, "archive", coded));
+    OK(define(CLASS_EDIT, "archive", coded));
+    ck_assert(!follower->classes->items[0].uncompressed);
 }
 END_TEST
 
@@ -311,7 +325,8 @@ int main(void)
 {
     const TTest *const tests[] = {refusals_change_nothing, classes_and_layouts_are_limited, only_a_closed_and_unchanged_layout_is_removed,
                                   holders_stay_at_their_positions, a_replaced_holder_is_remembered_and_can_return,
-                                  drains_and_removals_fit_every_table, a_delta_omits_unchanged_tables, files_inherit_their_class};
+                                  drains_and_removals_fit_every_table, a_delta_omits_unchanged_tables, files_inherit_their_class,
+                                  compression_changes_without_a_new_layout};
     Suite *suite = suite_create("fsm-classes");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

@@ -171,7 +171,8 @@ struct wire_bin classes_encode(const struct classes *c, uint64_t since, struct w
     if (!c)
         return (struct wire_bin){0};
     for (uint32_t i = 0; i < c->n; i++)
-        items[i] = (struct class_info){.id = c->items[i].id, .name = wire_str_of(c->items[i].name), .after_s = c->items[i].after_s};
+        items[i] = (struct class_info){.id = c->items[i].id, .name = wire_str_of(c->items[i].name), .after_s = c->items[i].after_s,
+                                       .uncompressed = c->items[i].uncompressed};
     for (uint32_t i = 0; i < c->n_layouts; i++) {
         layouts[i] = layout_head(&c->layouts[i]);
         if (c->layouts[i].changed > since)
@@ -256,7 +257,7 @@ static bool names_take(struct classes *c, const struct class_map *msg)
 
         if (info->id <= (c->n ? info[-1].id : CLASS_DEFAULT) || !class_name_valid(info->name) || class_by_name(c, info->name))
             return false;
-        c->items[c->n] = (struct storage_class){.id = info->id, .after_s = info->after_s};
+        c->items[c->n] = (struct storage_class){.id = info->id, .after_s = info->after_s, .uncompressed = info->uncompressed};
         memcpy(c->items[c->n].name, info->name.p, info->name.n);
     }
     return !class_by_name(c, wire_str_of(CLASS_DEFAULT_NAME));

@@ -27,6 +27,13 @@ static bool has_shape(const struct fsm *f, uint64_t class_id, struct layout_shap
     return l && l->shape.k == shape.k && l->shape.m == shape.m && l->shape.disks == shape.disks;
 }
 
+static bool has_settings(const struct fsm *f, uint64_t class_id, const struct class_req *req)
+{
+    const struct storage_class *c = class_by_id(f->classes, class_id);
+
+    return c && has_shape(f, class_id, req->shape) && c->after_s == req->after_s && c->uncompressed == req->uncompressed;
+}
+
 static int new_layout_check(const struct fsm *f, struct layout_shape shape)
 {
     if (!shape_valid(shape) || shape.m >= MIN(f->genesis.n, fsm_fewest_replicas(f)))
@@ -43,13 +50,13 @@ int fsm_class_check(const struct fsm *f, const struct class_req *req)
     switch (req->op) {
     case CLASS_ADD:
         if (id)
-            return has_shape(f, id, req->shape) && class_by_id(f->classes, id)->after_s == req->after_s ? 0 : -TC_E_EXIST;
+            return has_settings(f, id, req) ? 0 : -TC_E_EXIST;
         if (!class_name_valid(req->name))
             return -TC_E_INVAL;
         return f->classes && f->classes->n == CLASSES_MAX ? -TC_E_LIMIT : new_layout_check(f, req->shape);
     case CLASS_EDIT:
         if (id == CLASS_DEFAULT)
-            return req->shape.k || req->shape.m || req->after_s || req->shape.disks >= DISK_KINDS ? -TC_E_INVAL : 0;
+            return req->shape.k || req->shape.m || req->after_s || req->uncompressed || req->shape.disks >= DISK_KINDS ? -TC_E_INVAL : 0;
         return !id ? -TC_E_NOENT : has_shape(f, id, req->shape) ? 0 : new_layout_check(f, req->shape);
     case CLASS_REMOVE:
         return !id || !into ? -TC_E_NOENT : id == CLASS_DEFAULT || id == into ? -TC_E_INVAL : 0;
@@ -218,10 +225,14 @@ static int class_define(struct fsm *f, uint64_t id, const struct cmd_class *cmd,
             id = class_insert(f, cmd->req.name);
         layout_open(f, id, l);
     }
-    if (id == CLASS_DEFAULT)
+    if (id == CLASS_DEFAULT) {
         classes_change(f)->default_disks = cmd->req.shape.disks;
-    else
-        class_change(f, id)->after_s = cmd->req.after_s;
+    } else {
+        struct storage_class *c = class_change(f, id);
+
+        c->after_s = cmd->req.after_s;
+        c->uncompressed = cmd->req.uncompressed;
+    }
     kinds_record(f, cmd->kinds.items, cmd->kinds.n);
     return 0;
 }

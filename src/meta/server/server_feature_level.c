@@ -44,7 +44,7 @@ uint32_t level_blocked_by(struct meta_server *s)
 
 bool level_can_rise(struct meta_server *s)
 {
-    return s->lead && fsm_has_table(s->fsm) && fsm_level(s->fsm) < LEVEL_NOW && !too_old(s, LEVEL_NOW);
+    return s->lead && fsm_has_table(s->fsm) && fsm_level(s->fsm) < LEVEL_FORMATTED && !too_old(s, LEVEL_FORMATTED);
 }
 
 int level_ask(struct meta_server *s, uint32_t level)

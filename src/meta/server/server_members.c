@@ -315,7 +315,7 @@ void members_record_addresses(struct meta_server *s)
 static void finalize(struct meta_server *s, const struct request *q)
 {
     char text[128] = "";
-    int r = level_ask(s, LEVEL_NOW);
+    int r = level_ask(s, LEVEL_FORMATTED);
 
     if (r == -TC_E_VERSION)
         snprintf(text, sizeof(text), "metadata server %u is down or runs an older version; start or upgrade it first",

@@ -356,7 +356,7 @@ static void add_settings(struct meta_server *s, struct meta_status *d)
     d->members_formatted = g->members.n;
     d->stores_configured = g->stores;
     d->level = fsm_level(s->fsm);
-    d->level_available = level_can_rise(s) ? LEVEL_NOW : 0;
+    d->level_available = level_can_rise(s) ? LEVEL_FORMATTED : 0;
     d->names = fsm_settings(s->fsm)->names == NAMES_BEHIND ? METADATA_ASYNCHRONOUS : METADATA_SYNCHRONOUS;
     d->open_to_all = fsm_keys(s->fsm)->plaintext == PLAINTEXT_EVERYWHERE;
     d->election_ms = s->cfg.election_min_ms;
