@@ -21,6 +21,7 @@ msgpack_dep = dependency('msgpack-c', 'msgpack') # renamed in msgpack-c 6
 check_dep = dependency('check', required: get_option('tests'))
 xxhash_dep = dependency('libxxhash')
 isal_dep = dependency('libisal')
+zstd_dep = dependency('libzstd')
 sodium_dep = dependency('libsodium')
 openssl_dep = dependency('openssl', version: '>=3.0')
 ipsec_mb_dep = cc.find_library('IPSec_MB', required: get_option('ipsec_mb').require(

@@ -95,6 +95,6 @@ storage_lib = static_library('tc_storage', files(
   'stripes/holder.c',
   'stripes/holders.c',
   'stripes/stripes.c',
-), dependencies: [common_dep, status_dep, isal_dep])
+), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])
 

@@ -62,6 +62,7 @@ static struct known_stripe *stripe_learn(struct stripe_oracle *o, struct fragmen
         st->versions = tc_malloc(h.n_blocks * sizeof(*st->versions) + header.len);
         stripe_header_versions(&h, st->versions);
         h.bytes.data = memcpy(st->versions + h.n_blocks, header.data, header.len);
+        h.frames.data = (const uint8_t *)h.bytes.data + header.len - h.frames.len;
         st->header = h;
     }
     return st;

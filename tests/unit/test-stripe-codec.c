@@ -19,6 +19,7 @@
 static uint64_t seed = 1, sums[STRIPE_BLOCKS_MAX];
 static uint8_t data[STRIPE_BLOCKS_MAX][BLOCK_SIZE];
 static const uint8_t *blocks[STRIPE_BLOCKS_MAX];
+static bool compress;
 
 static uint32_t below(uint32_t n)
 {
@@ -61,7 +62,7 @@ static struct fragment_set encode(struct stripe_header *h)
 {
     struct fragment_set set = {0};
 
-    ck_assert_int_eq(stripe_encode(h, blocks, sums, &set), 0);
+    ck_assert_int_eq(stripe_encode(h, blocks, sums, compress, &set), 0);
     return set;
 }
 
@@ -223,7 +224,7 @@ static void expect_refusal(struct stripe_header h)
     const struct fragment_set empty = {0};
     struct fragment_set set = empty;
 
-    ck_assert_msg(stripe_encode(&h, blocks, sums, &set) == -TC_E_CHUNK_CORRUPT, "%u+%u returned corrupt fragments", h.k, h.m);
+    ck_assert_msg(stripe_encode(&h, blocks, sums, compress, &set) == -TC_E_CHUNK_CORRUPT, "%u+%u returned corrupt fragments", h.k, h.m);
     ck_assert_mem_eq(&set, &empty, sizeof set);
 }
 
@@ -274,7 +275,7 @@ static void *worker(void *header)
 {
     struct stripe_header h = *(struct stripe_header *)header;
     struct fragment_set set = {0};
-    const bool right = stripe_encode(&h, blocks, sums, &set) == 0 && rebuilds(&h, &set, 3, false, 0);
+    const bool right = stripe_encode(&h, blocks, sums, compress, &set) == 0 && rebuilds(&h, &set, 3, false, 0);
 
     fragment_set_fini(&set);
     return right ? header : NULL;
@@ -328,7 +329,7 @@ START_TEST(invalid_headers)
         int error;
         const char *what;
     } cases[] = {
-        {0, 2, TC_E_VERSION, "a later format"},       {30, 1, TC_E_VERSION, "compressed frames"},
+        {0, 2, TC_E_VERSION, "a later format"},       {30, 1, TC_E_DAMAGED, "a missing frame length"},
         {0, 0, TC_E_DAMAGED, "format 0"},             {2, 0, TC_E_DAMAGED, "no data fragments"},
         {3, 6, TC_E_DAMAGED, "eight fragments"},      {7, 0x20, TC_E_DAMAGED, "a span after the last chunk"},
         {25, 0x10, TC_E_DAMAGED, "short fragments"},  {25, 0x30, TC_E_DAMAGED, "long fragments"},

@@ -185,7 +185,7 @@ static void encode_job(void *arg)
 {
     struct draft *d = arg;
 
-    d->status = stripe_encode(&d->header, d->blocks, d->sums, d->fragments);
+    d->status = stripe_encode(&d->header, d->blocks, d->sums, false, d->fragments);
     if (d->status == 0)
         stripe_header_encode(&d->header, d->ids, d->header_bytes);
 }

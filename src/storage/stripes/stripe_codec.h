@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Turns blocks into the fragments of a stripe and back, with a Reed-Solomon code from ISA-L. With k = 1, all fragments are plain copies.
- * The functions are pure, and take milliseconds, so a server calls them on a worker thread.
+ * Turns blocks into the fragments of a stripe and back, with zstd and a Reed-Solomon code from ISA-L. With k = 1, all fragments are plain
+ * copies. The functions are pure, and take milliseconds, so a server calls them on a worker thread.
  */
 #pragma once
 
@@ -10,16 +10,18 @@
 /* Fragments by their index in the stripe, with NULL for those that are not at hand. The set holds a reference to each. */
 struct fragment_set {
     struct buf *of[STRIPE_WIDTH_MAX];
+    struct buf *lengths, *unpacked; /* For a compressed stripe, the results of stripe_encode() and stripe_decode() point into these. */
 };
 
 void fragment_set_fini(struct fragment_set *set);
 
 /*
  * Codes the h->n_blocks @blocks into the empty set @out. The caller has filled in @h up to its positions, and this adds fragment_bytes,
- * the hashes and the content. It then decodes through each parity fragment, and compares the result with the writers' checksums @sums.
- * Returns CHUNK_CORRUPT if they differ, and leaves @out empty.
+ * the hashes, the content and the frames. It then decodes through each parity fragment, decompresses, and compares the result with the
+ * writers' checksums @sums. Returns CHUNK_CORRUPT if they differ, and leaves @out empty.
  */
-TC_MUST_CHECK int stripe_encode(struct stripe_header *h, const uint8_t *const *blocks, const uint64_t *sums, struct fragment_set *out);
+TC_MUST_CHECK int stripe_encode(struct stripe_header *h, const uint8_t *const *blocks, const uint64_t *sums, bool compress,
+                                struct fragment_set *out);
 
 /*
  * Makes sure that @set has fragment @index, and that it matches its hash. Fragments that turn out not to match theirs are removed from the
@@ -32,3 +34,13 @@ TC_MUST_CHECK int stripe_rebuild(const struct stripe_header *h, struct fragment_
  * those of stripe_rebuild(), and CHUNK_CORRUPT if the checksums are not those of the writers.
  */
 TC_MUST_CHECK int stripe_decode(const struct stripe_header *h, struct fragment_set *set, const uint8_t **blocks, uint64_t *sums);
+
+/*
+ * Computes @len bytes of fragment @index into @out. @ranges has the same range of other fragments by their index, with NULL for those that
+ * are not at hand. Returns NODATA if it has fewer than k. No hash covers a range, so the caller must verify the blocks that it finds there.
+ */
+TC_MUST_CHECK int stripe_rebuild_range(const struct stripe_header *h, const uint8_t *const ranges[STRIPE_WIDTH_MAX], uint32_t len,
+                                       uint32_t index, uint8_t *out);
+
+/* Turns the frame.len bytes at @packed into frame.count blocks at @out, or returns CHUNK_CORRUPT. The caller verifies their checksums. */
+TC_MUST_CHECK int stripe_frame_unpack(struct stripe_frame frame, const uint8_t *packed, uint8_t *out);

@@ -21,14 +21,15 @@ enum {
     AT_CONTENT = 16,
     AT_FRAGMENT_BYTES = 24,
     AT_RUNS = 28,
-    AT_FRAMES = 30, /* the number of frame lengths after the runs; only a compressed stripe would have any */
+    AT_FRAMES = 30, /* the number of frame lengths after the runs; only a compressed stripe has any */
     FIXED_BYTES = 32,
 };
 
-enum { ENTRY_BYTES = 9, RUN_BYTES = 20 };
+enum { ENTRY_BYTES = 9, RUN_BYTES = 20, LENGTH_BYTES = 2 };
 
-_Static_assert(FIXED_BYTES + STRIPE_WIDTH_MAX * ENTRY_BYTES + STRIPE_BLOCKS_MAX * RUN_BYTES <= STRIPE_HEADER_MAX,
-               "a header must have space for a run per block");
+_Static_assert(FIXED_BYTES + STRIPE_WIDTH_MAX * ENTRY_BYTES + STRIPE_BLOCKS_MAX * RUN_BYTES +
+               STRIPE_BLOCKS_MAX / STRIPE_FRAME_BLOCKS * LENGTH_BYTES <= STRIPE_HEADER_MAX,
+               "a header must have space for a run per block and a length per frame");
 
 /* Consecutive blocks with the same version. */
 struct run {
@@ -86,9 +87,52 @@ bool stripe_size_valid(const struct stripe_header *h)
     return code_valid(h) && h->n_blocks >= 1 && h->n_blocks <= h->k * BLOCKS_PER_CHUNK;
 }
 
+bool stripe_frame_next(const struct stripe_header *h, struct stripe_frame *frame)
+{
+    const uint32_t first = frame->first + frame->count;
+
+    if (first >= h->n_blocks)
+        return false;
+    *frame = (struct stripe_frame){first, 1, frame->offset + frame->len, BLOCK_SIZE};
+    if (h->frames.len) {
+        frame->count = MIN(h->n_blocks - first, (uint32_t)STRIPE_FRAME_BLOCKS);
+        frame->len = (uint32_t)get_le((const uint8_t *)h->frames.data + (size_t)first / STRIPE_FRAME_BLOCKS * LENGTH_BYTES, LENGTH_BYTES);
+    }
+    return true;
+}
+
+struct stripe_frame stripe_frame_of(const struct stripe_header *h, uint32_t index)
+{
+    struct stripe_frame frame = {0};
+
+    ASSERT(index < h->n_blocks);
+    if (!h->frames.len)
+        return (struct stripe_frame){index, 1, index * BLOCK_SIZE, BLOCK_SIZE};
+    while (frame.first + frame.count <= index)
+        (void)stripe_frame_next(h, &frame);
+    return frame;
+}
+
+/* The frames must fill the fragments, and a stripe is compressed only if that makes these shorter. */
+static bool lengths_valid(const struct stripe_header *h)
+{
+    const uint32_t plain = stripe_fragment_bytes(h->k, h->n_blocks);
+    struct stripe_frame frame = {0};
+
+    if (!h->frames.len)
+        return h->fragment_bytes == plain;
+    if (h->frames.len != (size_t)(h->n_blocks + STRIPE_FRAME_BLOCKS - 1) / STRIPE_FRAME_BLOCKS * LENGTH_BYTES || h->fragment_bytes >= plain)
+        return false;
+    while (stripe_frame_next(h, &frame)) {
+        if (stripe_frame_compressed(frame) && (frame.len == 0 || frame.len > stripe_frame_limit(frame.count)))
+            return false;
+    }
+    return h->fragment_bytes == stripe_fragment_bytes(h->k, (frame.offset + frame.len + BLOCK_SIZE - 1) / BLOCK_SIZE);
+}
+
 static bool fields_valid(const struct stripe_header *h)
 {
-    if (!stripe_size_valid(h) || h->fragment_bytes != stripe_fragment_bytes(h->k, h->n_blocks) || h->span > UINT32_MAX / SPAN_CHUNKS)
+    if (!stripe_size_valid(h) || !lengths_valid(h) || h->span > UINT32_MAX / SPAN_CHUNKS)
         return false;
     for (uint32_t i = 0; i < h->k + h->m; i++) {
         if (h->positions[i] >= STRIPE_WIDTH_MAX || stripe_fragment_at(h, h->positions[i]) != (int)i)
@@ -152,12 +196,14 @@ void stripe_header_encode(struct stripe_header *h, const struct block_version *v
     put64(out + AT_CONTENT, h->content);
     put32(out + AT_FRAGMENT_BYTES, h->fragment_bytes);
     put_le(out + AT_RUNS, n_runs, 2);
-    put_le(out + AT_FRAMES, 0, 2);
+    put_le(out + AT_FRAMES, h->frames.len / LENGTH_BYTES, 2);
     for (uint32_t i = 0; i < h->k + h->m; i++) {
         out[entry_offset(i)] = h->positions[i];
         put64(out + entry_offset(i) + 1, h->hashes[i]);
     }
-    h->bytes = slice_of(out, run_offset(h, n_runs));
+    if (h->frames.len)
+        h->frames.data = memmove(out + run_offset(h, n_runs), h->frames.data, h->frames.len);
+    h->bytes = slice_of(out, run_offset(h, n_runs) + h->frames.len);
     h->hash = bytes_sum(out, h->bytes.len);
 }
 
@@ -191,12 +237,12 @@ int stripe_header_decode(struct slice bytes, struct stripe_header *ret)
         return -TC_E_VERSION;
     if (format == 0 || bytes.len < FIXED_BYTES || bytes.len > STRIPE_HEADER_MAX)
         return -TC_E_DAMAGED;
-    if (get_le(p + AT_FRAMES, 2) != 0)
-        return -TC_E_VERSION;
+    h.frames.len = get_le(p + AT_FRAMES, 2) * LENGTH_BYTES;
     h.k = p[AT_K];
     h.m = p[AT_M];
-    if (!code_valid(&h) || bytes.len != run_offset(&h, run_count(&h)))
+    if (!code_valid(&h) || bytes.len != run_offset(&h, run_count(&h)) + h.frames.len)
         return -TC_E_DAMAGED;
+    h.frames.data = p + bytes.len - h.frames.len;
     h.span = get32(p + AT_SPAN);
     h.ino = get64(p + AT_INO);
     h.content = get64(p + AT_CONTENT);

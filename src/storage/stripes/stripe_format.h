@@ -10,6 +10,8 @@ enum {
     STRIPE_WIDTH_MAX = PG_VOTERS_MAX,
     STRIPE_BLOCKS_MAX = (STRIPE_WIDTH_MAX - 1) * BLOCKS_PER_CHUNK,
     STRIPE_HEADER_MAX = 32 << 10,
+    STRIPE_FRAME_BLOCKS = 4,
+    STRIPE_FRAME_BYTES = STRIPE_FRAME_BLOCKS * BLOCK_SIZE,
 };
 
 /* Returns the ID of the span's holder group in @l. */
@@ -33,6 +35,7 @@ struct stripe_header {
     uint32_t fragment_bytes;             /* the same for all fragments: whole blocks, and at most a chunk */
     uint64_t hashes[STRIPE_WIDTH_MAX];   /* fragment_hash() of each */
     uint64_t content;                    /* a hash of the writers' checksums of all blocks */
+    struct slice frames;                 /* a little-endian u16 length for each frame, or empty if not compressed; borrowed */
     struct slice bytes;                  /* the encoded header, which also has the versions; borrowed */
     uint64_t hash;                       /* of those bytes; the second half of the stripe's ID */
 };
@@ -41,7 +44,7 @@ struct stripe_header {
 bool stripe_size_valid(const struct stripe_header *h);
 uint32_t stripe_fragment_bytes(uint32_t k, uint32_t n_blocks);
 uint64_t fragment_hash(const void *data, uint32_t len);
-/* Encodes @h and its strictly ascending @versions into @out, and sets h->bytes and h->hash. */
+/* Encodes @h and its strictly ascending @versions into @out, points h->bytes and h->frames there, and sets h->hash. */
 void stripe_header_encode(struct stripe_header *h, const struct block_version *versions, uint8_t out[STRIPE_HEADER_MAX]);
 /* Accepts only what stripe_header_encode() can produce. Errors: DAMAGED, or VERSION for a later format. */
 TC_MUST_CHECK int stripe_header_decode(struct slice bytes, struct stripe_header *ret);
@@ -49,3 +52,25 @@ TC_MUST_CHECK int stripe_header_decode(struct slice bytes, struct stripe_header 
 void stripe_header_versions(const struct stripe_header *h, struct block_version *out);
 /* Returns the index of the fragment at @position, or -1 if the stripe does not use that position. */
 int stripe_fragment_at(const struct stripe_header *h, uint32_t position);
+
+/* The smallest part of a stripe that can be read. In a stripe that is not compressed, each block is a frame. */
+struct stripe_frame {
+    uint32_t first, count; /* its blocks, numbered as by stripe_header_versions() */
+    uint32_t offset, len;  /* its bytes in the concatenated data fragments; they may cross from one fragment into the next ones */
+};
+
+/* Returns the frame that has the stripe's block number @index. */
+struct stripe_frame stripe_frame_of(const struct stripe_header *h, uint32_t index);
+/* Advances @frame, which starts zeroed. Returns false, and leaves it unchanged, after the last one. */
+bool stripe_frame_next(const struct stripe_header *h, struct stripe_frame *frame);
+
+static inline bool stripe_frame_compressed(struct stripe_frame frame)
+{
+    return frame.len != frame.count * BLOCK_SIZE;
+}
+
+/* A frame of @count blocks is compressed only if that makes it this short, which saves an eighth. */
+static inline uint32_t stripe_frame_limit(uint32_t count)
+{
+    return count * (BLOCK_SIZE - BLOCK_SIZE / 8);
+}
