@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copies small chunks in batches, because the round trips and the journal sync for each would cost far more than its data.
+ * Copies small chunks and chunks of stubs in batches, because the round trips and the journal sync for each would cost the most.
  *
  *   READ all from one replica ──► WRITE those that match their listed digest ──► done
  *
@@ -25,28 +25,41 @@ static void written(struct chunk_write_op *op)
     b->done(b);
 }
 
-/* Adds one write for each run of blocks with the same version. All @blocks hold data. */
-static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_block *blocks, struct chunk_pair pair, const uint8_t *data)
+static uint32_t blocks_asked(const struct copy_item *item)
 {
-    for (uint32_t i = 0; i < b->items[item].blocks; i++) {
+    return item->blocks ? item->blocks : BLOCKS_PER_CHUNK;
+}
+
+/* Adds one write for each run of blocks with the same version, unless some block cannot be copied in this batch. */
+static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_block *blocks, struct chunk_pair pair, size_t offset)
+{
+    uint32_t n = b->write.n;
+
+    for (uint32_t i = 0; i < blocks_asked(&b->items[item]); i++) {
+        const struct chunk_block *v = &blocks[i];
         uint8_t *sum = b->sums + 8 * (size_t)b->n_sums++;
 
-        ASSERT(b->n_sums <= COPY_BATCH_BLOCKS && blocks[i].kind == RUN_DATA); /* The caller has limited the blocks of the batch. */
-        put64(sum, blocks[i].sum);
-        if (i && version_cmp(&blocks[i - 1], &blocks[i]) == 0) {
-            b->writes[b->write.n - 1].count++;
+        ASSERT(b->n_sums <= sizeof b->sums / 8); /* The caller has limited the cost of the batch. */
+        if (v->kind == RUN_NONE)
             continue;
+        if (v->kind != RUN_DATA || (!v->stub && !b->items[item].blocks) || n == ARRAY_SIZE(b->writes))
+            return;
+        put64(sum, v->sum);
+        if (!i || !same_write(v - 1, v)) {
+            b->item_of[n] = item;
+            b->writes[n++] = (struct chunk_write){.key = b->items[item].key, .first = i, .vepoch = v->vepoch, .vseq = v->vseq,
+                                                  .flags = repair_flags(v), .stub = v->stub, .pair = pair, .sums = sum,
+                                                  .data = v->stub ? NULL : b->write.payload->data + offset};
         }
-        b->item_of[b->write.n] = item;
-        b->writes[b->write.n++] = (struct chunk_write){.key = b->items[item].key, .first = i, .count = 1, .vepoch = blocks[i].vepoch,
-                                                       .vseq = blocks[i].vseq, .flags = WRITE_REPAIR, .pair = pair, .sums = sum,
-                                                       .data = data + (size_t)i * BLOCK_SIZE};
+        b->writes[n - 1].count++;
+        offset += v->stub ? 0 : BLOCK_SIZE;
     }
-    b->items[item].copied = true;
+    b->items[item].copied = n > b->write.n;
+    b->write.n = n;
 }
 
 /* Stops at the first result that makes no sense, because the position of the following data is unknown then. */
-static void take_results(struct copy_batch *b, const struct read_res *res, const struct buf *payload)
+static void take_results(struct copy_batch *b, const struct read_res *res)
 {
     size_t offset = 0;
 
@@ -54,20 +67,20 @@ static void take_results(struct copy_batch *b, const struct read_res *res, const
         const struct read_result *r = &res->items.items[i];
         const struct copy_item *item = &b->items[i];
         struct chunk_pair pair = {r->pair_epoch, r->pair_seq, r->size, r->mtime};
-        struct chunk_block blocks[COPY_CHUNK_BLOCKS];
-        size_t data_blocks = 0;
+        struct chunk_block blocks[BLOCKS_PER_CHUNK];
+        size_t bytes = 0;
 
         if (r->status)
             continue;
-        if (!read_result_blocks(r, item->blocks, blocks))
+        if (!read_result_blocks(r, blocks_asked(item), blocks))
             return;
         for (uint32_t k = 0; k < item->blocks; k++)
-            data_blocks += blocks[k].kind == RUN_DATA;
-        if (offset + data_blocks * BLOCK_SIZE > payload->len)
+            bytes += block_has_payload(&blocks[k]) ? BLOCK_SIZE : 0;
+        if (offset + bytes > b->write.payload->len)
             return;
-        if (data_blocks == item->blocks && chunk_listed_digest(blocks, item->blocks, &pair) == item->digest)
-            add_writes(b, i, blocks, pair, payload->data + offset);
-        offset += data_blocks * BLOCK_SIZE;
+        if (chunk_listed_digest(blocks, blocks_asked(item), &pair) == item->digest)
+            add_writes(b, i, blocks, pair, offset);
+        offset += bytes;
     }
 }
 
@@ -77,9 +90,9 @@ static void on_read(struct rpc_call *call, const struct rpc_reply *reply)
     struct wire_arena a = {0};
     struct read_res res;
 
-    if (reply->status == 0 && reply->payload && wire_decode(reply->body, &read_res_schema, &a, &res) == 0 && res.items.n == b->n) {
-        b->write.payload = buf_ref(reply->payload);
-        take_results(b, &res, reply->payload);
+    if (reply->status == 0 && wire_decode(reply->body, &read_res_schema, &a, &res) == 0 && res.items.n == b->n) {
+        b->write.payload = reply->payload ? buf_ref(reply->payload) : buf_new(1);
+        take_results(b, &res);
     }
     wire_arena_fini(&a);
     chunk_store_write(b->s->cs, &b->write);
@@ -100,9 +113,9 @@ void copy_batch_start(struct copy_batch *b)
     for (uint32_t i = 0; i < b->n; i++) {
         const struct chunk_key *k = &b->items[i].key;
 
-        ASSERT(b->items[i].blocks > 0 && b->items[i].blocks <= COPY_CHUNK_BLOCKS);
-        items[i] = (struct read_item){.pg = k->pg, .pg_epoch = b->pg_epoch, .ino = k->ino, .index = k->index, .count = b->items[i].blocks,
-                                      .data = true};
+        ASSERT(b->items[i].blocks <= COPY_CHUNK_BLOCKS);
+        items[i] = (struct read_item){.pg = k->pg, .pg_epoch = b->pg_epoch, .ino = k->ino, .index = k->index,
+                                      .count = blocks_asked(&b->items[i]), .data = b->items[i].blocks > 0, .stubs = true};
     }
     b->call.done = on_read;
     rpc_call(link, &b->call, MSG_READ, &read_req_schema, &req, NULL, HEAL_CALL_NS);

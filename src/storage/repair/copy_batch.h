@@ -13,11 +13,12 @@
 
 #define COPY_CHUNK_BLOCKS 16                /* Larger chunks are copied one by one. */
 #define COPY_BATCH_BLOCKS BLOCKS_PER_CHUNK  /* A batch is paced and budgeted like one full chunk. */
+#define COPY_STUBS_COST 16                  /* A chunk that has only stubs counts as so many blocks. */
 
 struct copy_item {
     struct chunk_key key;
     uint64_t digest; /* on which the listings of a read quorum agree */
-    uint32_t blocks; /* of data, as listed; at least one */
+    uint32_t blocks; /* of stored data, as listed; 0 for a chunk of stubs */
     void *owner;     /* the caller's */
     bool copied;     /* the result; otherwise the chunk still needs heal_start() */
 };
@@ -32,9 +33,14 @@ struct copy_batch {
     struct chunk_write_op write;
     struct chunk_write writes[COPY_BATCH_BLOCKS];
     uint32_t item_of[COPY_BATCH_BLOCKS]; /* for each write */
-    uint8_t sums[COPY_BATCH_BLOCKS * 8];
+    uint8_t sums[COPY_BATCH_BLOCKS / COPY_STUBS_COST * BLOCKS_PER_CHUNK * 8];
     uint32_t n_sums;
 };
+
+static inline uint32_t copy_cost(uint32_t blocks)
+{
+    return blocks ? blocks : COPY_STUBS_COST;
+}
 
 /* The fields after @done must be zero. */
 void copy_batch_start(struct copy_batch *b);

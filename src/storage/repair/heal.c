@@ -117,7 +117,7 @@ struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_
     const struct chunk_key *k = &w->h->key;
 
     return (struct read_item){.pg = k->pg, .pg_epoch = w->pg_epoch, .ino = k->ino, .index = k->index, .gen = k->gen,
-                              .first = first, .count = count, .data = data, .below = w->below};
+                              .first = first, .count = count, .data = data, .below = w->below, .stubs = true};
 }
 
 static void look_one(struct party *p, bool enough)

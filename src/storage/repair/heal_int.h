@@ -65,6 +65,18 @@ static inline int version_cmp(const struct chunk_block *a, const struct chunk_bl
     return a->vseq == b->vseq ? 0 : a->vseq < b->vseq ? -1 : 1;
 }
 
+/* Whether one write can carry both blocks. */
+static inline bool same_write(const struct chunk_block *a, const struct chunk_block *b)
+{
+    return a->kind == b->kind && a->stub == b->stub && version_cmp(a, b) == 0;
+}
+
+/* The flags of a write that copies @b to another replica. */
+static inline uint32_t repair_flags(const struct chunk_block *b)
+{
+    return WRITE_REPAIR | (b->kind == RUN_ZERO ? WRITE_ZERO : 0) | (b->stub ? WRITE_STUB : 0);
+}
+
 /* heal.c */
 void heal_party_done(struct party *p, int status); /* it has answered, or will not; of the last, the task goes on */
 struct read_item heal_item_of(const struct heal_work *w, uint32_t first, uint32_t count, bool data);

@@ -100,7 +100,9 @@ static void lack(struct heal_work *w, struct party *t, uint32_t b)
         struct party *from = holder_of(w, b);
 
         ASSERT(from);
-        from->gives[b] = from->gives_any = true;
+        w->newest[b].stub = from->look.blocks[b].stub; /* A stub is copied as it is, without its bytes. */
+        if (!w->newest[b].stub)
+            from->gives[b] = from->gives_any = true;
     }
 }
 

@@ -32,7 +32,7 @@ static bool take_range(struct heal_work *w, struct party *p, uint32_t first, uin
                        const struct chunk_block *blocks, size_t *off)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (blocks[i].kind != RUN_DATA || version_cmp(&blocks[i], &w->newest[first + i]) ||
+        if (!block_has_payload(&blocks[i]) || version_cmp(&blocks[i], &w->newest[first + i]) ||
             blocks[i].sum != w->newest[first + i].sum || *off + BLOCK_SIZE > p->payload->len)
             return false;
         w->data[first + i] = p->payload->data + *off;
@@ -144,7 +144,7 @@ static uint32_t gather(struct heal_work *w, struct party *p, struct out_run *run
     uint32_t n = 0, blocks = 0;
 
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
-        blocks += p->lacks[b] && w->newest[b].kind == RUN_DATA;
+        blocks += p->lacks[b] && block_has_payload(&w->newest[b]);
     p->outgoing = blocks ? buf_new(blocks * BLOCK_SIZE) : NULL;
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         const struct chunk_block *v = &w->newest[b];
@@ -154,13 +154,12 @@ static uint32_t gather(struct heal_work *w, struct party *p, struct out_run *run
         memcpy(p->sums + 8 * b, &sum, 8);
         if (!p->lacks[b])
             continue;
-        ASSERT(v->vepoch && (v->kind == RUN_ZERO || (v->kind == RUN_DATA && w->data[b])));
-        if (last && last->first + last->count == b && w->newest[b - 1].kind == v->kind &&
-            version_cmp(&w->newest[b - 1], v) == 0)
+        ASSERT(v->vepoch && (v->kind == RUN_ZERO || (v->kind == RUN_DATA && (v->stub || w->data[b]))));
+        if (last && last->first + last->count == b && same_write(&w->newest[b - 1], v))
             last->count++;
         else
             runs[n++] = (struct out_run){b, 1, p->outgoing ? p->outgoing->len : 0};
-        if (v->kind == RUN_DATA) {
+        if (block_has_payload(v)) {
             memcpy(p->outgoing->data + p->outgoing->len, w->data[b], BLOCK_SIZE);
             p->outgoing->len += BLOCK_SIZE;
         }
@@ -206,8 +205,8 @@ static void write_self(struct party *p, const struct out_run *runs, uint32_t n)
 
         p->writes[i] = (struct chunk_write){
             .key = w->h->key, .first = runs[i].first, .count = runs[i].count, .vepoch = v->vepoch, .vseq = v->vseq,
-            .flags = WRITE_REPAIR | (zero ? WRITE_ZERO : 0), .proven = true, .pair = w->pair,
-            .sums = zero ? NULL : p->sums + 8 * runs[i].first, .data = zero ? NULL : p->outgoing->data + runs[i].off};
+            .flags = repair_flags(v), .stub = v->stub, .proven = true, .pair = w->pair,
+            .sums = zero ? NULL : p->sums + 8 * runs[i].first, .data = block_has_payload(v) ? p->outgoing->data + runs[i].off : NULL};
     }
     p->write = (struct chunk_write_op){.items = p->writes, .n = n, .payload = p->outgoing, .done = self_written};
     chunk_store_write(w->s->cs, &p->write);
@@ -233,7 +232,7 @@ static void write_peer(struct party *p, const struct out_run *runs, uint32_t n)
         items[i] = (struct write_item){
             .pg = k->pg, .pg_epoch = w->pg_epoch, .ino = k->ino, .index = k->index, .gen = k->gen, .first = runs[i].first,
             .count = runs[i].count, .vepoch = v->vepoch, .vseq = v->vseq, .size = w->pair.size, .mtime = w->pair.mtime,
-            .sums = {p->sums + 8 * runs[i].first, zero ? 0 : runs[i].count * 8}, .flags = WRITE_REPAIR | (zero ? WRITE_ZERO : 0),
+            .sums = {p->sums + 8 * runs[i].first, zero ? 0 : runs[i].count * 8}, .flags = repair_flags(v), .stub = v->stub,
             .pair_epoch = w->pair.vepoch, .pair_seq = w->pair.vseq};
     }
     req.items.items = items;

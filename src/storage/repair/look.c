@@ -116,7 +116,7 @@ static void peer_looked(struct rpc_call *call, const struct rpc_reply *reply)
 int look_start(struct storage_server *s, struct look *l, uint64_t store, const struct look_query *q)
 {
     struct read_item item = {.pg = q->key.pg, .pg_epoch = q->pg_epoch, .ino = q->key.ino, .index = q->key.index, .count = BLOCKS_PER_CHUNK,
-                             .below = q->below};
+                             .below = q->below, .stubs = true};
     const struct read_req req = {.barrier = q->barrier, .items = {&item, 1}, .store = store};
     struct rpc_link *link;
 
@@ -269,7 +269,7 @@ static int read_peer(struct replica_read *rd, uint64_t store)
 {
     const struct chunk_key *key = &rd->item.key;
     struct read_item item = {.pg = key->pg, .pg_epoch = rd->s->map->pgs[key->pg].epoch, .ino = key->ino, .index = key->index,
-                             .first = rd->item.first, .count = rd->item.count, .data = true, .below = rd->item.below};
+                             .first = rd->item.first, .count = rd->item.count, .data = true, .below = rd->item.below, .stubs = true};
     const struct read_req req = {.barrier = rd->s->map->epoch, .items = {&item, 1}, .store = store};
     const struct rpc_query q = {.type = MSG_READ, .body = &req, .deadline = env_now(rd->s->env) + CALL_NS};
     struct rpc_answer *a = rpc_answer_new(rd->fiber);
@@ -299,7 +299,7 @@ int replica_fetch(struct replica_read *rd, uint64_t store)
     status = store == rd->s->id.store ? read_self(rd) : read_peer(rd, store);
     for (uint32_t b = 0; status == 0 && b < rd->item.count; b++) {
         rd->data[b] = NULL;
-        if (rd->blocks[b].kind != RUN_DATA)
+        if (!block_has_payload(&rd->blocks[b]))
             continue;
         if (!rd->op.payload || rd->op.payload->len - at < BLOCK_SIZE)
             return -TC_E_BAD_MESSAGE;

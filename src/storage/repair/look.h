@@ -68,7 +68,7 @@ struct replica_read {
     struct chunk_read item; /* The caller sets the inode, the index, `first`, `count` and `below`. */
     /* The result begins at the block `first`. Nobody has compared the data with the checksums since it left the replica. */
     struct chunk_block blocks[BLOCKS_PER_CHUNK];
-    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL for a block without data */
+    const uint8_t *data[BLOCKS_PER_CHUNK]; /* NULL for a stub, or a block without data */
     /* The rest is private. */
     struct storage_server *s;
     struct fiber *fiber;

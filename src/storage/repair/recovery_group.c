@@ -51,7 +51,8 @@ struct due {
     UT_hash_handle hh;
     uint64_t digest;
     uint32_t seen;   /* sources that have it with this digest */
-    uint16_t blocks; /* of data, if the chunk can be copied in a batch; otherwise 0 */
+    uint16_t blocks; /* of stored data */
+    bool batched;    /* The chunk can be copied in a batch. */
     bool local;      /* this node has some version of the chunk */
     bool differ;
     bool dead;
@@ -187,7 +188,8 @@ static void see(struct pg_work *w, const struct chunk_key *key, uint64_t digest,
     if (!d->seen && !d->local)
         d->digest = digest;
     d->differ = d->differ || d->digest != digest || !digest; /* 0 means that the replica is corrupt. */
-    d->blocks = blocks <= COPY_CHUNK_BLOCKS ? (uint16_t)blocks : 0;
+    d->blocks = (uint16_t)blocks;
+    d->batched = blocks <= COPY_CHUNK_BLOCKS && (blocks || layout_count(w->r->s->map->classes));
     d->seen += !local;
     d->local = d->local || local;
 }
@@ -294,7 +296,7 @@ uint32_t heal_sources(const struct map_pg *pg)
 
 static int batches_first(const struct due *a, const struct due *b)
 {
-    return !a->blocks - !b->blocks;
+    return b->batched - a->batched;
 }
 
 /* The chunks in the hash table are due. */
@@ -345,7 +347,7 @@ static int listing_end(struct pg_work *w)
         bool due = w->kind == WORK_DROP || (!same && (w->kind != WORK_SHED || d->local));
 
         if (d->local || d->differ || d->seen != answered)
-            d->blocks = 0;
+            d->batched = false;
         d->differ = !same;
         d->unread = w->verifying && d->local && !recovery_has_verified(w->r->s, &d->key);
         if ((due || d->unread) && !beyond_range(w, &d->key))
@@ -475,7 +477,7 @@ static void due_again(struct due *d)
 {
     struct pg_work *w = d->w;
 
-    d->blocks = 0;
+    d->batched = false;
     HASH_DEL(w->chunks, d);
     HASH_ADD(hh, w->chunks, key, sizeof(d->key), d);
     if (!w->next_due)
@@ -526,14 +528,14 @@ static void batch_begin(struct due *first)
     b->source = batch_source(w);
     b->pg_epoch = w->epoch;
     b->done = batch_done;
-    for (struct due *d = first; d && d->blocks && blocks + d->blocks <= COPY_BATCH_BLOCKS; d = d->hh.next) {
+    for (struct due *d = first; d && d->batched && blocks + copy_cost(d->blocks) <= COPY_BATCH_BLOCKS; d = d->hh.next) {
         w->next_due = d->hh.next;
         if (d->dead) {
             due_settled(w);
             continue;
         }
         b->items[b->n++] = (struct copy_item){.key = d->key, .digest = d->digest, .blocks = d->blocks, .owner = d};
-        blocks += d->blocks;
+        blocks += copy_cost(d->blocks);
     }
     first->work->batch = b;
     copy_batch_start(b);
@@ -648,7 +650,7 @@ static bool heal_more(struct pg_work *w)
             continue;
         }
         counts_copy(s, true, false);
-        if (d->blocks) {
+        if (d->batched) {
             batch_begin(d);
             continue;
         }

@@ -31,6 +31,7 @@ struct member {
     struct rpc_call call;
     uint64_t store;
     bool earlier_release; /* It does not know VERIFY. */
+    bool fetching;        /* It is being asked for the bytes of its stubs. */
     struct chunk_pair pair;
     struct chunk_block blocks[BLOCKS_PER_CHUNK];
 };
@@ -124,7 +125,7 @@ static void take_own(struct retire_work *w)
 
         if (!b->vepoch || epoch_gen(b->vepoch) == w->generation)
             w->own[w->item.first + i] = *b;
-        if (w->item.data && b->kind == RUN_DATA) {
+        if (w->item.data && block_has_payload(b)) {
             ASSERT(w->read.payload && offset + BLOCK_SIZE <= w->read.payload->len);
             w->data[w->item.first + i] = w->read.payload->data + offset;
             offset += BLOCK_SIZE;
@@ -161,17 +162,35 @@ static void take_view(struct retire_work *w)
 
 static void ask_one(struct member *m);
 
+/* Whether this node has the bytes of a version that is a stub on @m. They are surplus only if the stripe can still be read. */
+static bool relies_on_stripe(const struct member *m, uint32_t b)
+{
+    const struct chunk_block *own = &m->w->own[b];
+
+    return m->blocks[b].stub && block_has_payload(own) && version_cmp(&m->blocks[b], own) == 0;
+}
+
+/* Returns 1 if the member has to be asked again, for the bytes of its stubs. Those that it cannot fetch then count as corrupt. */
 static int take_answer(struct member *m, const struct read_res *res)
 {
     const struct retire_work *w = m->w;
     const struct read_result *newest = res->items.items;
+    int r = 0;
 
     if (res->items.n != 2)
         return -TC_E_BAD_MESSAGE;
     if (newest->status)
         return tc_error_from_wire(newest->status);
     m->pair = (struct chunk_pair){newest->pair_epoch, newest->pair_seq, newest->size, newest->mtime};
-    return look_decode(&res->items.items[1], w->count, w->generation + 1, m->blocks + w->first);
+    if (!m->fetching || !res->items.items[1].status)
+        r = look_decode(&res->items.items[1], w->count, w->generation + 1, m->blocks + w->first);
+    for (uint32_t b = w->first; b < w->first + w->count && r == 0; b++) {
+        if (!relies_on_stripe(m, b))
+            continue;
+        m->blocks[b].kind = RUN_UNKNOWN;
+        r = !m->fetching;
+    }
+    return r;
 }
 
 static void on_answer(struct rpc_call *call, const struct rpc_reply *reply)
@@ -191,7 +210,11 @@ static void on_answer(struct rpc_call *call, const struct rpc_reply *reply)
     if (status == 0)
         status = take_answer(m, &res);
     wire_arena_fini(&arena);
-    part_done(m->w, status);
+    m->fetching = status > 0;
+    if (m->fetching)
+        ask_one(m);
+    else
+        part_done(m->w, status);
 }
 
 /* The first item fetches the size record, which only a read of the newest versions returns. */
@@ -211,9 +234,10 @@ static void ask_one(struct member *m)
     items[1].first = w->first;
     items[1].count = w->count;
     items[1].data = true;
+    items[1].stubs = !m->fetching;
     items[1].below = w->generation + 1;
     m->call.done = on_answer;
-    rpc_call(link, &m->call, m->earlier_release ? MSG_READ : MSG_VERIFY, &read_req_schema, &req, NULL, HEAL_CALL_NS);
+    rpc_call(link, &m->call, m->earlier_release || m->fetching ? MSG_READ : MSG_VERIFY, &read_req_schema, &req, NULL, HEAL_CALL_NS);
 }
 
 static void ask(struct retire_work *w, enum retire_state state)
@@ -286,8 +310,8 @@ static void give_one(struct retire_work *w, uint32_t member)
         put64(sums[b], own->sum);
         req.items.items[req.items.n++] = (struct write_item){
             .pg = key->pg, .pg_epoch = w->pg_epoch, .ino = key->ino, .index = key->index, .first = b, .count = 1, .vepoch = own->vepoch,
-            .vseq = own->vseq, .sums = {sums[b], zero ? 0 : 8}, .flags = WRITE_REPAIR | (zero ? WRITE_ZERO : 0)};
-        if (!zero) {
+            .vseq = own->vseq, .sums = {sums[b], zero ? 0 : 8}, .flags = repair_flags(own), .stub = own->stub};
+        if (block_has_payload(own)) {
             memcpy(payload->data + payload->len, w->data[b], BLOCK_SIZE);
             payload->len += BLOCK_SIZE;
         }
@@ -342,16 +366,19 @@ static bool member_is_missing(const struct retire_work *w)
 static bool quarantine(struct retire_work *w)
 {
     struct quarantine_blocks *q = &w->quarantine;
-    bool any = false;
+    bool any = false, any_bytes = false;
 
     *q = (struct quarantine_blocks){.s = w->s, .key = w->r->key, .pg_epoch = w->pg_epoch, .done = quarantined};
     q->key.gen = w->generation;
     for (uint32_t b = w->first; b < w->first + w->count; b++) {
         if (w->own[b].kind != RUN_DATA || !judge_block(w, b).unproven)
             continue;
+        any = true;
+        if (w->own[b].stub) /* Its stripe stays for as long as a member does not know the block (PROTOCOL 23.9). */
+            continue;
         ASSERT(w->state != RETIRE_ASK && w->data[b]); /* The block is needed, so it has been read. */
         q->data[b] = w->data[b];
-        any = true;
+        any_bytes = true;
     }
     if (!any)
         return false;
@@ -359,6 +386,8 @@ static bool quarantine(struct retire_work *w)
         w->r->need = RETIRE_NEEDED;
         return false;
     }
+    if (!any_bytes)
+        return false;
     w->state = RETIRE_QUARANTINE;
     w->left = 1;
     quarantine_blocks_start(q);
@@ -376,7 +405,7 @@ static void collect(struct retire_work *w)
         ASSERT(w->state != RETIRE_ASK);
         r->spared[r->n_spared].block = b;
         r->spared[r->n_spared].version = w->own[b];
-        if (w->own[b].kind == RUN_DATA)
+        if (block_has_payload(&w->own[b]))
             memcpy(r->spared[r->n_spared].data, w->data[b], BLOCK_SIZE);
         r->n_spared++;
     }

@@ -137,6 +137,8 @@ static bool write_shape(const struct write_item *it, uint64_t payload_left)
 {
     if (it->first >= BLOCKS_PER_CHUNK || !it->count || it->count > BLOCKS_PER_CHUNK - it->first || !it->vepoch)
         return false;
+    if (it->flags & WRITE_STUB)
+        return it->flags == (WRITE_STUB | WRITE_REPAIR) && it->stub && it->stub <= UINT8_MAX && it->sums.n == it->count * 8u;
     if (it->flags & WRITE_ZERO)
         return true;
     return it->sums.n == it->count * 8u && (uint64_t)it->count * BLOCK_SIZE <= payload_left;
@@ -150,7 +152,8 @@ static void write_fill(struct chunk_write *w, const struct write_item *it, const
         .count = it->count,
         .vepoch = it->vepoch,
         .vseq = it->vseq,
-        .flags = it->flags & (WRITE_ZERO | WRITE_REPAIR | WRITE_SETTLE),
+        .flags = it->flags & (WRITE_ZERO | WRITE_REPAIR | WRITE_SETTLE | WRITE_STUB),
+        .stub = (it->flags & WRITE_STUB) ? (uint8_t)it->stub : 0,
         .proven = (it->flags & (WRITE_REPLACE | WRITE_REPAIR)) == WRITE_REPLACE,
         .pair = {it->vepoch, it->vseq, it->size, it->mtime},
         .sums = (it->flags & WRITE_ZERO) ? NULL : it->sums.p,
@@ -194,10 +197,10 @@ static void handle_write(struct request *q)
     q->slots = tc_calloc(req->items.n + 1, sizeof(*q->slots));
     for (uint32_t i = 0; results && i < req->items.n; i++) {
         const struct write_item *it = &req->items.items[i];
-        uint64_t bytes = (it->flags & WRITE_ZERO) ? 0 : (uint64_t)it->count * BLOCK_SIZE, epoch;
+        uint64_t bytes = (it->flags & (WRITE_ZERO | WRITE_STUB)) ? 0 : (uint64_t)it->count * BLOCK_SIZE, epoch;
         int r;
 
-        if (!write_shape(it, left)) {
+        if (!write_shape(it, left) || ((it->flags & WRITE_STUB) && req->session)) {
             results = NULL;
             break;
         }

@@ -57,7 +57,7 @@ bool relay_shape(const struct write_req *req)
     if (!req->relayed && !req->recipients.n)
         return true;
     return !(req->relayed && req->recipients.n) && req->recipients.n <= RECIPIENTS_MAX && req->items.n == 1 &&
-           !(req->items.items[0].flags & WRITE_ZERO);
+           !(req->items.items[0].flags & (WRITE_ZERO | WRITE_STUB));
 }
 
 /* ---- the relay ---- */
