@@ -30,7 +30,9 @@ STATUS_DECLARE(damaged_file, DAMAGED_FILE)
  */
 #define DAMAGE_REPORT(F) \
     F(ALWAYS, list, files, damaged_file) F(ALWAYS, u64, corrupt_chunks) F(ALWAYS, numbers, unanswered_nodes) F(ALWAYS, flag, truncated) \
-    F(ALWAYS, numbers, nodes_with_gaps) F(ALWAYS, flag, complete)
+    F(ALWAYS, numbers, nodes_with_gaps) F(ALWAYS, flag, complete) \
+    /* During a pause (PROTOCOL 23.10): the stripes with blocks that no replica knows, and the paths of their files. */ \
+    F(OPTIONAL, u64, unknown_stripes) F(OPTIONAL, texts, unknown_files)
 STATUS_DECLARE(damage_report, DAMAGE_REPORT)
 
 struct damaged {
