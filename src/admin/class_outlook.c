@@ -179,3 +179,27 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
     }
     return best;
 }
+
+/* The codes with two parity fragments that would be suggested need four machines, or three with two nodes each. */
+bool class_would_help(const struct meta_status *leader)
+{
+    char machines[4][sizeof(((struct candidate *)NULL)->machine)];
+    uint32_t nodes[ARRAY_SIZE(machines)] = {0}, n = 0;
+
+    if (!leader->class_commands || leader->layouts.n || leader->n < 3)
+        return false;
+    STATUS_FOREACH(node, leader->nodes) {
+        uint32_t at = 0;
+
+        if (node->state != NODE_UP)
+            return false;
+        if (node->admin != ADMIN_IN || n == ARRAY_SIZE(machines))
+            continue;
+        tolerance_machine_of(leader, node->endpoint, node->machine, machines[n]);
+        while (strcmp(machines[at], machines[n]) != 0)
+            at++;
+        nodes[at]++;
+        n += at == n;
+    }
+    return n == ARRAY_SIZE(machines) || (nodes[0] > 1 && nodes[1] > 1 && nodes[2] > 1);
+}

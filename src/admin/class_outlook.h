@@ -34,3 +34,6 @@ extern const struct layout_shape class_codes[CLASS_CODES];
 struct class_outlook class_outlook_of(struct layout_shape shape, const struct class_preview_res *preview, const struct meta_status *leader);
 /* Chooses among the outlooks of class_codes. If all are refused, it returns the last, which needs the least. */
 const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES]);
+
+/* Whether a first class could be added, and would save space while surviving the loss of a machine or of two disks. */
+bool class_would_help(const struct meta_status *leader);

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "admin/class_outlook.h"
 #include "admin/status_documents.h"
 #include "cli/setup/join.h"
 #include "common/auth/own_key.h"
@@ -333,6 +334,9 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
                "    tercet replicas %u\n", j->doc.replication.suggested);
     else if (j->doc.n == 1)
         printf("Each disk holds the only replica of part of the data. Once there are three servers, run `tercet replicas 3`.\n");
+    else if (!j->replace && class_would_help(&j->doc))
+        printf("With erasure coding, these disks could hold more idle data. To see how much, run:\n"
+               "    tercet class add archive --dry-run\n");
     if (missing || j->replace || verdict->level == TOLERANCE_UNAVAILABLE)
         return;
     if (verdict->level != TOLERANCE_ONE_MACHINE)

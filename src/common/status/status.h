@@ -336,6 +336,7 @@ STATUS_DECLARE(status_detection, STATUS_DETECTION)
     F(LEADER, object, replication, status_replication) \
     F(OPTIONAL, text, default_disks) F(OPTIONAL, list, layouts, status_layout) F(OPTIONAL, object, holder_groups, status_pg_counts) \
     F(OPTIONAL, object, holder_sets, status_holder_sets) F(OPTIONAL, flag, deletions_paused) \
+    F(OPTIONAL, flag, class_commands) F(OPTIONAL, numbers, resume_awaits) \
     F(OPTIONAL, list, classes, status_class) F(OPTIONAL, u64, unreadable_spans) \
     /* Its files and clients. */ \
     F(LEADER, u64, inodes) F(LEADER, u64, bytes) F(LEADER, object, trash, status_trash) F(LEADER, object, capacity, status_capacity) \

@@ -9,13 +9,13 @@ enum { MSG_CLASS = 64, CMD_CLASS = 221, CMD_LAYOUTS = 222 }; /* of enum msg_type
 enum class_op {
     CLASS_ADD = 1,    /* EXIST: the name is taken by a class with other settings. */
     CLASS_EDIT = 2,   /* Replaces all settings. The default class has only shape.disks. */
-    CLASS_REMOVE = 3, /* Its directories pass to the class `into`. */
+    CLASS_REMOVE = 3, /* Its directories pass to the class `into`. NOTEMPTY: that is the default class, and there are stripes. */
     CLASS_SET = 4,    /* Gives the class to the directory `ino`. Without a name, that inherits its class again. */
     CLASS_RESUME = 5, /* Ends the pause that follows a restore or an abandonment. NOENT: there has never been a class. */
 };
 
 /*
- * Errors: OPNOTSUPP unless the leader was started for a test, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot
+ * Errors: OPNOTSUPP if class commands are disabled, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot
  * hold the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
  * CLASS_RESUME fails with BUSY while nodes are handing over fragments, and with QUORUM_LOST while one that has yet to do so is down.
  */
@@ -26,7 +26,8 @@ enum class_op {
     F(u64, after_s, 4, false) \
     F(str, into, 5, false) \
     F(ino, ino, 6, false) \
-    F(boolean, uncompressed, 7, false)
+    F(boolean, uncompressed, 7, false) \
+    F(u64, checked_at, 8, false) /* CLASS_RESUME fails with CHANGED if the pause began after this map epoch, unless that is 0. */
 WIRE_DECLARE(class_req, CLASS_REQ)
 
 #define CMD_CLASS_FIELDS(F, S, L) \

@@ -63,6 +63,8 @@ void layout_restrict(struct meta_server *s, struct placement_store *nodes, uint3
 /* The kind to which the placement table is restricted. */
 uint32_t default_disks(struct meta_server *s);
 void layouts_beat(struct meta_store *h, const struct store_beat_req *req);
+/* Whether the node has yet to hand over its former fragments in this pause. */
+bool resume_awaits(struct meta_server *s, uint64_t store);
 /* Returns the reason why the pause cannot end yet, or 0 (PROTOCOL 23.10). */
 int resume_refusal(struct meta_server *s);
 /* Records changed kinds, and removes the closed layouts that are empty. */

@@ -82,19 +82,23 @@ void layouts_beat(struct meta_store *h, const struct store_beat_req *req)
 }
 
 /* No table shows who is a former holder, so every node must report, even one that is down and has no groups. */
-int resume_refusal(struct meta_server *s)
+bool resume_awaits(struct meta_server *s, uint64_t store)
 {
     const struct classes *c = fsm_classes(s->fsm);
+    const struct meta_store *h = store_find_health(s, store);
+
+    return c->paused && c->n_layouts && TC_RULE(RESUME_ALL) && fsm_store(s->fsm, store)->state != STORE_REPLACED &&
+           !(h && h->handed_over == c->paused_at);
+}
+
+int resume_refusal(struct meta_server *s)
+{
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
     int r = 0;
 
-    if (!c->paused || !c->n_layouts || !TC_RULE(RESUME_ALL))
-        return 0;
     for (uint32_t i = 0; i < n; i++) {
-        const struct meta_store *h = store_find_health(s, st[i].store);
-
-        if (st[i].state == STORE_REPLACED || (h && h->handed_over == c->paused_at))
+        if (!resume_awaits(s, st[i].store))
             continue;
         if (!store_may_live(s, st[i].store))
             return -TC_E_QUORUM_LOST;

@@ -41,6 +41,8 @@ static const bool *add_nodes(struct meta_server *s, struct meta_status *d)
 
         *STATUS_APPEND(&d->pool, d->holder_sets.nodes) = exists ? all[i].node : 0;
         up[i] = exists && (unheard || store_up(s, all[i].store));
+        if (exists && resume_awaits(s, all[i].store))
+            *STATUS_APPEND(&d->pool, d->resume_awaits) = all[i].node;
     }
     return up;
 }
@@ -93,6 +95,7 @@ void holders_status(struct meta_server *s, struct meta_status *d, struct group_c
 
     d->default_disks = c ? restriction(c->default_disks) : NULL;
     d->deletions_paused = c && c->paused;
+    d->class_commands = s->cfg.test_classes;
     if (!layout_count(c))
         return;
     sum->present = d->holder_sets.present = true;
