@@ -23,6 +23,7 @@ storage_lib = static_library('tc_storage', files(
   'chunks/chunk_record.c',
   'chunks/chunk_rows.c',
   'chunks/chunk_salvage.c',
+  'chunks/chunk_seal.c',
   'chunks/chunk_store.c',
   'chunks/chunk_sweep.c',
   'chunks/chunk_trim.c',

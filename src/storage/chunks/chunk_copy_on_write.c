@@ -94,6 +94,8 @@ static void have_read(struct chunk_read_op *op)
         for (uint32_t b = 0; rd->status == 0 && b < rd->count; b++) {
             const struct chunk_block *v = &rd->blocks[b];
 
+            if (v->stub) /* It has been sealed meanwhile, and is no longer lent. */
+                continue;
             if (v->kind == RUN_UNKNOWN && m->chunk->older && may_hold(m->cs, m->chunk->older) && TC_RULE(READ_ERROR_PASSES)) {
                 status = status ? status : -TC_E_UNKNOWN_BLOCK;
                 continue;

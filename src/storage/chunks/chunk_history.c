@@ -117,7 +117,7 @@ void history_set_lent(struct chunk *c, uint32_t b, bool on)
 
 /* ---- retaining blocks ---- */
 
-/* Whether the block needs no data from elsewhere: it has a copy of its own, or is of a kind without data. */
+/* Whether the block needs no data from elsewhere: it has a copy of its own, is a stub, or is of a kind without data. */
 static bool has_data(const struct chunk *p, uint32_t b)
 {
     return !block_lacks_data(p, b) && !block_is_lent(p, b);
@@ -145,7 +145,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
         return;
     chunk_grow(cs, p, b + 1);
     cmp = version_cmp(&v, &p->blocks[b]);
-    if (cmp == 0 && it && buf && rec_repairs(it, p, b))
+    if (cmp == 0 && ((it && rec_repairs(it, p, b)) || (v.stub && block_lacks_data(p, b))))
         cmp = 1;
     if (cmp < 0 || (cmp == 0 && (has_data(p, b) || (v.kind != RUN_ZERO && !buf && !block_would_be_lent(&v))))) {
         if (block_is_lent(p, b))
@@ -155,11 +155,15 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
         return;
     }
     was_empty = chunk_is_empty(p);
+    if (v.stub && block_is_lent(p, b))
+        holes_note(cs, c);
     if (block_is_lent(p, b) || block_would_be_lent(&v))
         history_set_lent(c, b, block_would_be_lent(&v));
     block_store(cs, p, b, v);
     if (buf)
         chunk_pend_set(cs, p, b, buf, data);
+    if (v.stub)
+        stubs_release_file(cs, p);
     cs->n_chunks += was_empty;
     chunk_mark_dirty(cs, p);
     link_key(cs, c, key);
@@ -209,7 +213,7 @@ void history_retain(struct chunk_store *cs, struct chunk *c, uint32_t b)
 void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, uint32_t i, struct buf *buf,
                  const uint8_t *data)
 {
-    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it), 0};
+    struct chunk_block v = {it->vepoch, it->vseq, it->zero ? 0 : get64(it->sums + 8 * (size_t)i), rec_kind(it), it->stub};
 
     set(cs, c, it->first + i, block_as_written(v, true, !it->inl && it->file == c->file), it->inl ? buf : NULL, data, it);
 }
@@ -246,6 +250,19 @@ bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t
     }
     chunk_put(cs, p);
     return wants;
+}
+
+bool version_is_corrupt(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq)
+{
+    const uint32_t key = epoch_gen(vepoch) + 1;
+    struct block blk = chunk_block_get(c, b);
+    struct chunk *p = blk.vepoch != vepoch && history_below(c, key + 1) == key ? older_get(cs, c, key, false) : NULL;
+
+    if (p) {
+        blk = chunk_block_get(p, b);
+        chunk_put(cs, p);
+    }
+    return blk.kind == RUN_UNKNOWN && blk.vepoch == vepoch && blk.vseq == vseq;
 }
 
 /* Marks a lent block of the history chunk @key as corrupt, because its bytes are gone. */
@@ -287,7 +304,7 @@ static void look_at(struct chunk_read *rd, const struct chunk *c)
         /* A corrupt block without a version could be any version. */
         if (to->kind != RUN_NONE && (!to->vepoch || version_cmp(&blk, &have) <= 0))
             continue;
-        *to = (struct chunk_block){blk.vepoch, blk.vseq, blk.kind == RUN_UNKNOWN ? 0 : blk.sum, blk.kind, 0};
+        *to = (struct chunk_block){blk.vepoch, blk.vseq, blk.kind == RUN_UNKNOWN ? 0 : blk.sum, blk.kind, blk.stub};
         rd->from[i] = c->key.gen;
     }
 }

@@ -101,6 +101,7 @@ struct chunk {
     bool exists_kv;     /* has a row in the kv ... */
     bool counted_kv;    /* ... which says that something is there (else: a file, being written) ... */
     uint32_t blocks_kv; /* ... and counts so many data blocks */
+    uint32_t stubs_kv;  /* The row also has this many stubs. */
     bool file_durable;  /* the file's name is */
     bool inode_charged; /* It has accepted data for which a file is still to be created. */
     bool dirty;         /* differs from its row, or has pending data */
@@ -254,6 +255,8 @@ struct chunk_store {
     uint64_t n_chunks, n_blocks;       /* now */
     uint64_t n_chunks_kv, n_blocks_kv; /* as the kv's rows say */
     uint64_t n_older, n_older_kv;      /* of the blocks: those of older generations */
+    uint64_t n_stubs, n_stubs_kv;      /* These are not among the blocks. */
+    bool stubs_used; /* A row has had a stub. */
     bool older_used; /* there are, or were, such */
     bool hold;       /* the round does not pass its position: chunk_history.c */
 
@@ -460,6 +463,8 @@ void history_put(struct chunk_store *cs, struct chunk *c, const struct rec_item 
                  const uint8_t *data);
 /* Nothing is here, but older ones have something of this generation or a higher one: a trim took what was newer. */
 bool history_covers(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint32_t gen);
+/* Whether the chunk or its history has this version of block @b, and it is corrupt. */
+bool version_is_corrupt(struct chunk_store *cs, const struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq);
 /* Would such a version be news? */
 bool history_wants(struct chunk_store *cs, struct chunk *c, uint32_t b, uint64_t vepoch, uint64_t vseq);
 /* The bytes of a LENT block are gone: it is unknown. */
@@ -530,13 +535,15 @@ struct rec_item {
     bool repair; /* replayed: what the file has may be damaged */
     bool lost;   /* It has no data (chunk_lost.c). */
     bool superseded; /* The chunk had a newer version of some block, so a replay must not fill a lost row from it. */
+    uint8_t stub;    /* If not 0, the blocks are stubs with this hint. `repair` then says that their bytes were corrupt here. */
 };
-enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4 };
+enum { REC_WRITE = 1, REC_TRIM = 2, REC_DROP = 3, REC_FRAGMENT = 4, REC_SEAL = 5 };
 #define REC_HEAD 8
 #define REC_AT_PURGE 4 /* This byte of the head moves the effect of a DROP into the WRITE that follows it (chunk_purge.c). */
 #define REC_ITEM 80
 void rec_put_head(uint8_t *p, uint8_t type, uint16_t n);
 void rec_put_newer(uint8_t *p); /* it has what programs without snapshots would misread */
+void rec_put_stubs(uint8_t *p); /* It has stubs, which earlier releases would misread. */
 void rec_put_item(uint8_t *p, const struct rec_item *it);
 bool rec_is_superseded(const struct chunk *c, const struct rec_item *it);
 /* Applies to @c; data is of the item's first block, within @buf (NULL: in the file). Returns new blocks. */
@@ -553,8 +560,8 @@ bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b);
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed); /* the same, if a trim may have found nothing */
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
-TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE record */
-/* Ends the append of a WRITE or FRAGMENT record, and applies it if @status is 0. Returns the result. */
+TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE or SEAL record */
+/* Ends the append of a WRITE, SEAL or FRAGMENT record, and applies it if @status is 0. Returns the result. */
 int rec_write_done(struct chunk_store *cs, const struct journal_req *req, struct iovec record, int status);
 uint32_t record_blocks_max(const struct chunk_store *cs); /* with data, in one WRITE record */
 static inline uint8_t rec_kind(const struct rec_item *it)
@@ -564,11 +571,18 @@ static inline uint8_t rec_kind(const struct rec_item *it)
 /* Whether the item's data replaces stored bytes of the same version. In a replay, the index may predate their corruption. */
 static inline bool rec_repairs(const struct rec_item *it, const struct chunk *c, uint32_t b)
 {
+    if (it->stub)
+        return it->repair;
     return it->repair && it->inl && (block_in_own_file(c, b) || block_in_index(c, b));
 }
 
 /* chunk_lost.c */
 void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
+
+/* chunk_seal.c */
+TC_MUST_CHECK int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
+/* Deletes the chunk's file if stubs have left nothing in it. */
+void stubs_release_file(struct chunk_store *cs, struct chunk *c);
 
 /* chunk_merge.c */
 void merge_kick(struct chunk_store *cs);

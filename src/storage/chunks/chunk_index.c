@@ -244,6 +244,7 @@ static int load(struct chunk_store *cs, struct chunk *c)
     c->exists_kv = true;
     c->counted_kv = !chunk_is_empty(c);
     c->blocks_kv = chunk_data_blocks(c);
+    c->stubs_kv = chunk_stubs(c);
     correct_misread(cs, c);
     if (!chunk_any_in_file(c))
         c->file = 0; /* of a write that came to nothing: it is swept away */
@@ -387,7 +388,7 @@ static void hide(struct listed *l, uint32_t b, const struct block *blk)
     put64(p + 13, blk->vseq);
     put64(p + 21, blk->kind == RUN_DATA ? blk->sum : 0);
     l->older += XXH3_64bits(p, sizeof p);
-    l->older_blocks += blk->kind == RUN_DATA;
+    l->older_blocks += block_is_stored(*blk);
     l->damaged = l->damaged || blk->kind == RUN_UNKNOWN;
 }
 
@@ -432,7 +433,7 @@ static void digest_of(const struct listed *l, struct chunk_digest *d)
         put64(b + at + 9, c->blocks[i].vseq);
         put64(b + at + 17, c->blocks[i].kind == RUN_DATA ? c->blocks[i].sum : 0);
         at += 25;
-        d->blocks += c->blocks[i].kind == RUN_DATA;
+        d->blocks += block_is_stored(c->blocks[i]);
         d->damaged = d->damaged || c->blocks[i].kind == RUN_UNKNOWN;
     }
     d->digest = XXH3_64bits_withSeed(b, at, d->digest) + l->older;

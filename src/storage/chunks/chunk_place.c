@@ -24,6 +24,8 @@ enum source block_source(const struct chunk *c, uint32_t b)
         return SOURCE_OWN_FILE;
     case PLACE_LENT:
         return SOURCE_LIVE_FILE;
+    case PLACE_STUB:
+        return SOURCE_STRIPE;
     }
     tc_assert_fail("a known place", __FILE__, __LINE__, __func__);
 }
@@ -47,6 +49,7 @@ static bool has_bytes(const struct chunk *c, uint32_t b)
 {
     switch (block_source(c, b)) {
     case SOURCE_NONE:
+    case SOURCE_STRIPE:
         return false;
     case SOURCE_MEMORY:
     case SOURCE_INDEX:
@@ -62,6 +65,8 @@ bool block_needs_space(struct block blk)
     switch ((enum place)blk.place) {
     case PLACE_NONE:
         return blk.kind != RUN_NONE && blk.kind != RUN_ZERO;
+    case PLACE_STUB:
+        return false;
     case PLACE_JOURNAL:
     case PLACE_KV:
     case PLACE_FILE:
@@ -85,6 +90,15 @@ uint32_t chunk_data_blocks(const struct chunk *c)
     return n;
 }
 
+uint32_t chunk_stubs(const struct chunk *c)
+{
+    uint32_t n = 0;
+
+    for (uint32_t b = 0; b < c->n; b++)
+        n += c->blocks[b].place == PLACE_STUB;
+    return n;
+}
+
 bool block_is_suspect(const struct chunk *c, uint32_t b)
 {
     return chunk_block_get(c, b).kind == RUN_UNKNOWN && has_bytes(c, b);
@@ -94,7 +108,7 @@ bool block_lacks_data(const struct chunk *c, uint32_t b)
 {
     uint8_t kind = chunk_block_get(c, b).kind;
 
-    return kind == RUN_UNKNOWN || (kind == RUN_DATA && !has_bytes(c, b));
+    return kind == RUN_UNKNOWN || (kind == RUN_DATA && block_source(c, b) == SOURCE_NONE);
 }
 
 bool block_is_valid(const struct chunk *c, const struct block *blk)
@@ -103,10 +117,13 @@ bool block_is_valid(const struct chunk *c, const struct block *blk)
 
     if (c->key.gen && blk->vepoch && epoch_gen(blk->vepoch) != c->key.gen - 1)
         return false;
+    if ((blk->place == PLACE_STUB) != (blk->stub != 0))
+        return false;
     switch ((enum place)blk->place) {
     case PLACE_NONE:
         return blk->kind == RUN_UNKNOWN || (blk->kind == RUN_ZERO && blk->vepoch) || (blk->kind == RUN_NONE && !blk->vepoch);
     case PLACE_JOURNAL:
+    case PLACE_STUB:
         return data && blk->kind == RUN_DATA;
     case PLACE_KV:
     case PLACE_FILE:
@@ -139,6 +156,8 @@ struct block block_as_retained(const struct chunk *c, uint32_t b, bool in_memory
         ASSERT(!in_memory);
         v.place = c->file ? PLACE_LENT : without_bytes;
         return v;
+    case SOURCE_STRIPE:
+        return v;
     case SOURCE_LIVE_FILE:
         break;
     }
@@ -149,7 +168,7 @@ struct block block_as_written(struct chunk_block v, bool history, bool in_file)
 {
     enum place place = v.kind != RUN_DATA ? PLACE_NONE : !in_file ? PLACE_JOURNAL : history ? PLACE_LENT : PLACE_FILE;
 
-    return (struct block){v.vepoch, v.vseq, v.sum, v.kind, (uint8_t)place};
+    return (struct block){v.vepoch, v.vseq, v.sum, v.kind, (uint8_t)(v.stub ? PLACE_STUB : place), v.stub};
 }
 
 bool block_would_be_lent(const struct block *v)
@@ -169,6 +188,7 @@ void block_store(struct chunk_store *cs, struct chunk *c, uint32_t b, struct blo
         holes_note(cs, c);
     chunk_pend_drop(cs, c, b);
     cs->n_blocks += gained;
+    cs->n_stubs += (uint64_t)(v.place == PLACE_STUB) - (blk->place == PLACE_STUB);
     cs->n_older += c->key.gen ? gained : 0;
     *blk = v;
 }
@@ -189,6 +209,7 @@ static bool may_move(enum place from, enum place to)
     case PLACE_NONE:
     case PLACE_KV:
     case PLACE_FILE:
+    case PLACE_STUB:
         return false;
     }
     tc_assert_fail("a known place", __FILE__, __LINE__, __func__);
@@ -214,6 +235,7 @@ void block_mark_corrupt(struct chunk_store *cs, struct chunk *c, uint32_t b)
     v.kind = RUN_UNKNOWN; /* It keeps its version and checksum, so that an older write cannot replace it. */
     if (!has_bytes(c, b) || !TC_RULE(READ_ERROR_PASSES))
         v.place = PLACE_NONE;
+    v.stub = 0;
     block_store(cs, c, b, v);
 }
 

@@ -7,6 +7,8 @@
  *     │          └──────► FILE      LENT ──► JOURNAL, when the version is copied to its history chunk
  *     └─────────────────► FILE      LENT ──► NONE, when the bytes cannot be copied
  *
+ * SEAL turns a block in any of these places into a STUB, whose bytes are in a stripe (chunk_seal.c). That version then stays a stub.
+ *
  * A block that fails its checksum becomes RUN_UNKNOWN but keeps its place. It is then *suspect*: its bytes stay on the disk, and it is
  * revived if a later read matches (chunk_recheck.c).
  */
@@ -15,12 +17,13 @@
 #include "storage/chunks/chunk_store.h"
 
 /* These values are stored in the index. LENT bytes belong to a history chunk, but are in the live chunk's file (chunk_history.c). */
-enum place { PLACE_NONE = 0, PLACE_JOURNAL = 1, PLACE_KV = 2, PLACE_FILE = 3, PLACE_LENT = 4 };
+enum place { PLACE_NONE = 0, PLACE_JOURNAL = 1, PLACE_KV = 2, PLACE_FILE = 3, PLACE_LENT = 4, PLACE_STUB = 5 };
 
 struct block {
     uint64_t vepoch, vseq, sum;
     uint8_t kind;  /* enum run_kind */
     uint8_t place; /* enum place */
+    uint8_t stub;  /* the layout_hint() in PLACE_STUB, and otherwise 0 */
 };
 
 /* Whether this node keeps space for the block, as it does for a corrupt one. Otherwise its part of the chunk's file can be freed. */
@@ -28,6 +31,7 @@ bool block_needs_space(struct block blk);
 /* Whether the block is intact data whose bytes this node stores. The totals count these blocks. */
 bool block_is_stored(struct block blk);
 uint32_t chunk_data_blocks(const struct chunk *c); /* the number of those */
+uint32_t chunk_stubs(const struct chunk *c);
 
 /* How to read a block's bytes. */
 enum source {
@@ -36,6 +40,7 @@ enum source {
     SOURCE_INDEX,     /* a row of the key-value store */
     SOURCE_OWN_FILE,  /* the file of the chunk that has the block */
     SOURCE_LIVE_FILE, /* the file of the live chunk, for a block of a history chunk */
+    SOURCE_STRIPE,    /* It is a stub, so the chunk store cannot read it. */
 };
 
 enum source block_source(const struct chunk *c, uint32_t b);

@@ -67,9 +67,11 @@ static size_t put_items(struct rewrite *w, size_t len, const struct spared_block
             continue;
         if (epoch_gen(v->vepoch))
             rec_put_newer(w->record);
+        if (v->stub)
+            rec_put_stubs(w->record);
         rec_put_item(w->record + len, &(struct rec_item){.key = w->op->key, .first = b->block, .count = 1, .vepoch = v->vepoch,
-                                                         .vseq = v->vseq, .inl = kind == RUN_DATA, .lost = kind != RUN_DATA,
-                                                         .repair = true});
+                                                         .vseq = v->vseq, .inl = block_has_payload(v), .lost = kind != RUN_DATA,
+                                                         .repair = !v->stub, .stub = v->stub});
         put64(w->record + len + REC_ITEM, v->sum);
         len += REC_ITEM + 8;
     }
@@ -100,7 +102,7 @@ static int rewrite(struct chunk_store *cs, struct chunk_purge_op *op, const stru
     len = put_items(w, REC_HEAD, blocks, named, RUN_UNKNOWN);
     len = put_items(w, len, blocks, n, RUN_DATA);
     for (uint32_t i = 0; i < n; i++) {
-        if (blocks[i].version.kind != RUN_DATA)
+        if (!block_has_payload(&blocks[i].version))
             continue;
         memcpy(w->record + len, blocks[i].data, BLOCK_SIZE);
         len += BLOCK_SIZE;

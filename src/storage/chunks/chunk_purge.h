@@ -7,7 +7,7 @@
 struct spared_block {
     uint32_t block;
     struct chunk_block version; /* A block of the kind RUN_DATA is written again. One of the kind RUN_UNKNOWN stays in place. */
-    uint8_t data[BLOCK_SIZE];
+    uint8_t data[BLOCK_SIZE];   /* unused for a stub */
 };
 
 struct chunk_purge_op {

@@ -261,7 +261,7 @@ static void look_up(struct chunk_store *cs, struct chunk_read *rd)
     if (rd->below) {
         history_read_as_of(cs, rd, c);
         for (uint32_t i = 0; i < rd->count; i++)
-            rd->n_data += rd->blocks[i].kind == RUN_DATA;
+            rd->n_data += block_has_payload(&rd->blocks[i]);
         chunk_put(cs, c);
         return;
     }
@@ -271,10 +271,10 @@ static void look_up(struct chunk_store *cs, struct chunk_read *rd)
     for (uint32_t i = 0; i < rd->count; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
 
-        rd->blocks[i] = (struct chunk_block){blk.vepoch, blk.vseq, blk.sum, blk.kind, 0};
+        rd->blocks[i] = (struct chunk_block){blk.vepoch, blk.vseq, blk.sum, blk.kind, blk.stub};
         if (blk.kind == RUN_UNKNOWN) /* but its version: what is asked for it may be repaired with */
             rd->blocks[i].sum = 0;
-        rd->n_data += blk.kind == RUN_DATA;
+        rd->n_data += block_has_payload(&rd->blocks[i]);
     }
     chunk_put(cs, c);
 }
@@ -297,7 +297,7 @@ static bool gather(struct chunk_store *cs, struct chunk_read *rd, struct chunk *
         bool ok = true;
         int r;
 
-        if (rd->from ? rd->blocks[i].kind != RUN_DATA : blk.kind != RUN_DATA)
+        if (!block_has_payload(&rd->blocks[i]))
             continue;
         if (rd->from && elsewhere(rd, i, c, fr)) {
             to += BLOCK_SIZE;
@@ -325,6 +325,8 @@ static bool gather(struct chunk_store *cs, struct chunk_read *rd, struct chunk *
             else if (ok)
                 fr->extents[fr->n++] = (struct extent){i, 1, to};
             break;
+        case SOURCE_STRIPE: /* It has been sealed since it was looked up. */
+            return true;
         case SOURCE_NONE:
             ok = false;
             break;
@@ -429,7 +431,7 @@ static bool start_older(struct chunk_read_op *op, struct chunk_read *rd)
 
         left = 0;
         for (uint32_t i = 0; i < rd->count; i++) {
-            if (rd->blocks[i].kind == RUN_DATA && rd->from[i] < done)
+            if (block_has_payload(&rd->blocks[i]) && rd->from[i] < done)
                 left = MAX(left, rd->from[i] + 1);
         }
         if (!left)
@@ -492,13 +494,13 @@ static bool is_in_place(struct chunk_store *cs, const struct chunk_read *rd)
         struct block blk;
         struct chunk *c;
 
-        if (rd->blocks[i].kind != RUN_DATA)
+        if (!block_has_payload(&rd->blocks[i]))
             continue;
         key.gen = rd->from ? rd->from[i] : key.gen;
         if (chunk_get(cs, &key, false, &c) < 0)
             return false;
         blk = chunk_block_get(c, rd->first + i);
-        same = blk.kind == RUN_DATA && blk.vepoch == rd->blocks[i].vepoch && blk.vseq == rd->blocks[i].vseq;
+        same = block_is_stored(blk) && blk.vepoch == rd->blocks[i].vepoch && blk.vseq == rd->blocks[i].vseq;
         chunk_put(cs, c);
     }
     return same;

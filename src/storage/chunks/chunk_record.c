@@ -22,6 +22,7 @@
 #define REC_VERSION 1
 #define REC_VERSION_OLDER 2 /* generations: of versions, and of what a trim leaves */
 #define REC_VERSION_FRAGMENT 3
+#define REC_VERSION_STUBS 4
 #define TRIM_BYTES 60
 enum { ITEM_ZERO = 1, ITEM_INLINE = 2, ITEM_REPAIR = 4, ITEM_LOST = 8, ITEM_SUPERSEDED = 16 };
 
@@ -35,7 +36,13 @@ void rec_put_head(uint8_t *p, uint8_t type, uint16_t n)
 
 void rec_put_newer(uint8_t *p)
 {
-    p[1] = REC_VERSION_OLDER;
+    if (p[1] < REC_VERSION_OLDER)
+        p[1] = REC_VERSION_OLDER;
+}
+
+void rec_put_stubs(uint8_t *p)
+{
+    p[1] = REC_VERSION_STUBS;
 }
 
 static void put_key(uint8_t *p, const struct chunk_key *k)
@@ -56,7 +63,7 @@ void rec_put_item(uint8_t *p, const struct rec_item *it)
     put_key(p, &it->key);
     p[2] = (uint8_t)((it->zero ? ITEM_ZERO : 0) | (it->inl ? ITEM_INLINE : 0) | (it->repair ? ITEM_REPAIR : 0) |
                      (it->lost ? ITEM_LOST : 0) | (it->superseded ? ITEM_SUPERSEDED : 0));
-    p[3] = 0;
+    p[3] = it->stub;
     put_le(p + 20, it->first, 2);
     put_le(p + 22, it->count, 2);
     put_le(p + 24, it->file, 8);
@@ -78,6 +85,7 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
     *it = (struct rec_item){.key = get_key(q), .zero = q[2] & ITEM_ZERO, .inl = q[2] & ITEM_INLINE, .repair = q[2] & ITEM_REPAIR};
     it->lost = q[2] & ITEM_LOST;
     it->superseded = q[2] & ITEM_SUPERSEDED;
+    it->stub = q[3];
     it->first = (uint32_t)get_le(q + 20, 2);
     it->count = (uint32_t)get_le(q + 22, 2);
     it->file = get_le(q + 24, 8);
@@ -85,6 +93,8 @@ static int get_item(const uint8_t **p, const uint8_t *end, struct rec_item *it)
     it->vseq = get_le(q + 40, 8);
     it->pair = (struct chunk_pair){get_le(q + 48, 8), get_le(q + 56, 8), get_le(q + 64, 8), get_le(q + 72, 8)};
     if (it->first + it->count > BLOCKS_PER_CHUNK || (!it->vepoch && !it->lost) || it->key.gen || (it->lost && (it->inl || it->zero)))
+        return -TC_E_DAMAGED;
+    if (it->stub && (it->inl || it->zero || it->lost || it->file))
         return -TC_E_DAMAGED;
     q += REC_ITEM;
     sums = it->zero ? 0 : it->count * 8u;
@@ -156,6 +166,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         uint32_t b = it->first + i;
         const struct block *blk = chunk_block_at(cs, c, b);
         uint64_t sum = it->zero ? 0 : get_le(it->sums + 8 * i, 8);
+        const struct chunk_block v = {it->vepoch, it->vseq, sum, rec_kind(it), it->stub};
         int cmp = version_cmp(it->vepoch, it->vseq, blk->vepoch, blk->vseq);
 
         if (it->superseded && blk->kind == RUN_UNKNOWN && !blk->vepoch) {
@@ -185,7 +196,7 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
         if (it->zero && !TC_RULE(ZERO_VERSION))
             block_clear(cs, c, b);
         else
-            block_store(cs, c, b, block_as_written((struct chunk_block){it->vepoch, it->vseq, sum, rec_kind(it), 0}, false, !it->inl));
+            block_store(cs, c, b, block_as_written(v, false, !it->inl));
         if (it->inl && !it->zero)
             chunk_pend_set(cs, c, b, buf, data + (size_t)i * BLOCK_SIZE);
     }
@@ -196,6 +207,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     chunk_mark_dirty(cs, c);
     if (rec_kind(it) != RUN_DATA)
         drop_unused_file(cs, c);
+    if (it->stub || (it->file && cs->n_stubs))
+        stubs_release_file(cs, c);
     chunk_audit(cs, c);
     return fresh;
 }
@@ -340,6 +353,8 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
         r = get_item(&q, end, &it);
         if (r < 0)
             return r;
+        if (p[0] == REC_SEAL && !it.stub)
+            return -TC_E_DAMAGED;
         inline_bytes += it.inl ? it.count * (uint64_t)BLOCK_SIZE : 0;
     }
     if ((uint64_t)(end - q) != inline_bytes)
@@ -357,7 +372,9 @@ int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len)
             break;
         if (i == 0 && p[REC_AT_PURGE])
             chunk_drop_one(cs, c, slice_of(p + REC_HEAD, len - REC_HEAD - inline_bytes));
-        if (it.lost && !p[REC_AT_PURGE])
+        if (p[0] == REC_SEAL)
+            r = seal_apply(cs, c, &it);
+        else if (it.lost && !p[REC_AT_PURGE])
             lost_apply(cs, c, &it);
         else if (!it.lost)
             (void)rec_apply(cs, c, &it, it.inl ? buf : NULL, it.inl ? data : NULL);
@@ -402,6 +419,13 @@ static int replay_drop(struct chunk_store *cs, const uint8_t *p, size_t len)
     return 0;
 }
 
+static bool version_is_known(uint8_t type, uint8_t version)
+{
+    if (version == REC_VERSION_STUBS)
+        return type == REC_WRITE || type == REC_SEAL;
+    return version <= (type == REC_FRAGMENT ? REC_VERSION_FRAGMENT : REC_VERSION_OLDER);
+}
+
 int rec_replay(void *arg, uint64_t pos, struct slice rec)
 {
     struct chunk_store *cs = arg;
@@ -413,10 +437,11 @@ int rec_replay(void *arg, uint64_t pos, struct slice rec)
         return 0;
     if (rec.len < REC_HEAD)
         return -TC_E_DAMAGED;
-    if (p[1] > (p[0] == REC_FRAGMENT ? REC_VERSION_FRAGMENT : REC_VERSION_OLDER))
+    if (!version_is_known(p[0], p[1]))
         return -TC_E_VERSION;
     switch (p[0]) {
     case REC_WRITE:
+    case REC_SEAL:
         return rec_apply_write(cs, p, rec.len);
     case REC_TRIM:
         r = trim_parse(p, rec.len, &trim);

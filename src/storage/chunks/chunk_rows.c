@@ -3,7 +3,7 @@
  * Rows of the index in the kv: how they are written and read, and the totals that they add up to.
  *
  * 'c' key -> flags, pair, version runs, sums, and a checksum of it all; 'd' key block -> packed data without its trailing
- * zeros; 'm' -> position applied, gc cursor; 'mt' -> totals; 'mo' -> those of older generations.
+ * zeros; 'm' -> position applied, gc cursor; 'mt' -> totals; 'mo' -> those of older generations; 'ms' -> the number of stubs.
  * Key: pg u16, inode u64, index u32, generation u32, big-endian. Values little-endian.
  */
 #include "storage/chunks/chunk_impl.h"
@@ -23,7 +23,7 @@
 #define META_VERSION 1
 #define META_VERSION_OLDER 2
 
-static const char meta_key[] = "m", older_key[] = "mo";
+static const char meta_key[] = "m", older_key[] = "mo", stubs_key[] = "ms";
 
 void key_field_put(uint8_t *p, uint64_t v, unsigned n)
 {
@@ -59,7 +59,15 @@ void chunk_key_get(const uint8_t *p, struct chunk_key *k)
 
 static bool same_run(const struct block *a, const struct block *b)
 {
-    return a->kind == b->kind && a->place == b->place && a->vepoch == b->vepoch && a->vseq == b->vseq;
+    return a->kind == b->kind && a->place == b->place && a->stub == b->stub && a->vepoch == b->vepoch && a->vseq == b->vseq;
+}
+
+/* A stub is always data, so its run has the hint in place of the kind. */
+static struct block run_decode(const uint8_t *run)
+{
+    const bool stub = run[3] == PLACE_STUB;
+
+    return (struct block){get64(run + 4), get64(run + 12), 0, stub ? RUN_DATA : run[2], run[3], stub ? run[2] : 0};
 }
 
 static bool has_sum(uint8_t kind)
@@ -115,7 +123,7 @@ static size_t row_encode(const struct chunk *c, uint8_t *p)
             ;
         p[at] = (uint8_t)((end - b) & 0xff);
         p[at + 1] = (uint8_t)((end - b) >> 8);
-        p[at + 2] = c->blocks[b].kind;
+        p[at + 2] = c->blocks[b].stub ? c->blocks[b].stub : c->blocks[b].kind;
         p[at + 3] = c->blocks[b].place;
         put64(p + at + 4, c->blocks[b].vepoch);
         put64(p + at + 12, c->blocks[b].vseq);
@@ -146,17 +154,19 @@ static bool row_checks(const uint8_t *p, size_t n)
     return n >= ROW_HEAD + 8 && (p[0] == ROW_VERSION || p[0] == ROW_VERSION_OLDER) && get64(p + n - 8) == XXH3_64bits(p, n - 8);
 }
 
-/* Whether the row records a loss or only zero markers. If such a row is lost, there may be no data to show that the chunk existed. */
+/* Whether the row records a loss, a stub or only zero markers. If such a row is lost, no data may show that the chunk existed. */
 static bool row_needs_marker(const uint8_t *p)
 {
     bool unknown = p[1], zeros = false, data = false;
 
     for (uint32_t i = 0; i < get_le(p + 2, 2); i++) {
-        uint8_t kind = p[ROW_HEAD + i * ROW_RUN + 2];
+        const struct block run = run_decode(p + ROW_HEAD + (size_t)i * ROW_RUN);
 
-        unknown = unknown || kind == RUN_UNKNOWN;
-        zeros = zeros || kind == RUN_ZERO;
-        data = data || kind == RUN_DATA;
+        if (run.stub)
+            return true;
+        unknown = unknown || run.kind == RUN_UNKNOWN;
+        zeros = zeros || run.kind == RUN_ZERO;
+        data = data || run.kind == RUN_DATA;
     }
     return unknown || (zeros && !data);
 }
@@ -175,11 +185,11 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
         return false;
     for (uint32_t i = 0; i < runs; i++) {
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
-        const struct block run = {get64(q + 4), get64(q + 12), 0, q[2], q[3]};
+        const struct block run = run_decode(q);
         uint32_t count = (uint32_t)(q[0] | q[1] << 8);
 
         blocks += count;
-        sums += has_sum(q[2]) ? count : 0;
+        sums += has_sum(run.kind) ? count : 0;
         if (!block_is_valid(c, &run) && !block_is_misread(c, &run))
             return false;
     }
@@ -195,13 +205,14 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
     at += runs * ROW_RUN;
     for (uint32_t i = 0; i < runs; i++) {
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
+        const struct block run = run_decode(q);
         uint32_t count = (uint32_t)(q[0] | q[1] << 8);
 
         if (!count)
             history_bound_decode(c, get64(q + 12));
         for (; count; count--, b++) {
-            c->blocks[b] = (struct block){get64(q + 4), get64(q + 12), 0, q[2], q[3]};
-            if (!has_sum(q[2]))
+            c->blocks[b] = run;
+            if (!has_sum(run.kind))
                 continue;
             c->blocks[b].sum = get64(p + at);
             at += 8;
@@ -213,23 +224,26 @@ bool chunk_row_decode(struct chunk_store *cs, struct chunk *c, const uint8_t *p,
 }
 
 /* What a row counts for in the totals. false: it does not check. */
-static bool row_count(struct slice row, bool *ret_any, uint32_t *ret_blocks)
+static bool row_count(struct slice row, struct row_summary *out)
 {
     const uint8_t *p = row.data;
     uint32_t runs;
 
-    *ret_blocks = 0;
+    *out = (struct row_summary){0};
     if (!row_checks(p, row.len))
         return false;
-    *ret_any = get64(p + 16) != 0;
+    out->any = get64(p + 16) != 0;
     runs = (uint32_t)(p[2] | p[3] << 8);
     if (row.len < ROW_HEAD + 8 + runs * ROW_RUN)
         return false;
     for (uint32_t i = 0; i < runs; i++) {
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
+        const struct block run = run_decode(q);
+        const uint32_t count = (uint32_t)get_le(q, 2);
 
-        *ret_any = *ret_any || q[2] != RUN_NONE;
-        *ret_blocks += block_is_stored((struct block){.kind = q[2], .place = q[3]}) ? (uint32_t)(q[0] | q[1] << 8) : 0;
+        out->any = out->any || run.kind != RUN_NONE;
+        out->blocks += block_is_stored(run) ? count : 0;
+        out->stubs += run.stub ? count : 0;
     }
     return true;
 }
@@ -238,8 +252,7 @@ bool chunk_row_summary(struct slice row, struct row_summary *out)
 {
     const uint8_t *p = row.data;
 
-    *out = (struct row_summary){0};
-    if (!row_count(row, &out->any, &out->blocks))
+    if (!row_count(row, out))
         return false;
     out->needs_marker = row_needs_marker(p);
     out->file = get64(p + 8);
@@ -343,6 +356,9 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     c->blocks_kv = chunk_data_blocks(c);
     cs->n_chunks_kv += c->counted_kv;
     cs->n_blocks_kv += c->blocks_kv;
+    cs->n_stubs_kv -= c->stubs_kv;
+    c->stubs_kv = chunk_stubs(c);
+    cs->n_stubs_kv += c->stubs_kv;
 }
 
 int chunk_packed_read(struct chunk_store *cs, const struct chunk_key *k, uint32_t b, uint8_t *to)
@@ -385,10 +401,17 @@ void cs_meta_put(struct chunk_store *cs, bool with_pos, uint64_t pos)
         put64(v + 8, cs->n_older_kv);
         kv_batch_put(cs->batch, slice_of(older_key, 2), slice_of(v, 32));
     }
-    if (cs->fragments->totals.rows)
+    cs->stubs_used = cs->stubs_used || cs->n_stubs_kv;
+    if (cs->stubs_used) {
+        put64(v, META_VERSION_STUBS);
+        put64(v + 8, cs->n_stubs_kv);
+        kv_batch_put(cs->batch, slice_of(stubs_key, 2), slice_of(v, 32));
+        put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_STUBS_AND_GAPS : META_VERSION_STUBS);
+    } else if (cs->fragments->totals.rows) {
         put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_FRAGMENTS_AND_GAPS : META_VERSION_FRAGMENTS);
-    else
+    } else {
         put64(v, cs->n_gaps || cs->position_lost ? META_VERSION_GAPS : version);
+    }
     put64(v + 8, cs->n_chunks_kv);
     put64(v + 16, cs->n_blocks_kv);
     put64(v + 24, cs->file_last);
@@ -430,7 +453,7 @@ static int meta_read(struct chunk_store *cs, struct slice key, uint64_t *a, uint
     if (r < 0)
         return r;
     r = v.len == 32 ? 1 : -TC_E_DAMAGED;
-    if (r == 1 && get64(v.data) > META_VERSION_FRAGMENTS_AND_GAPS)
+    if (r == 1 && get64(v.data) > META_VERSION_STUBS_AND_GAPS)
         r = -TC_E_VERSION;
     if (r == 1) {
         *a = get64(v.data + 8);
@@ -455,6 +478,11 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
         return r;
     cs->older_used = r == 1;
     cs->n_older = cs->n_older_kv;
+    r = meta_read(cs, slice_of(stubs_key, 2), &cs->n_stubs_kv, &rest, &rest);
+    if (r < 0)
+        return r;
+    cs->stubs_used = r == 1;
+    cs->n_stubs = cs->n_stubs_kv;
     r = meta_read(cs, slice_of("mt", 2), &cs->n_chunks_kv, &cs->n_blocks_kv, &cs->file_last);
     if (r < 0)
         return r;
@@ -470,7 +498,7 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
 /* A snapshot has the rows that the totals were of at that moment, whatever is written meanwhile. */
 void chunk_store_recount_begin(struct chunk_store *cs, struct chunk_recount *rc)
 {
-    *rc = (struct chunk_recount){.chunks = cs->n_chunks_kv, .blocks = cs->n_blocks_kv, .older = cs->n_older_kv,
+    *rc = (struct chunk_recount){.chunks = cs->n_chunks_kv, .blocks = cs->n_blocks_kv, .older = cs->n_older_kv, .stubs = cs->n_stubs_kv,
                                  .fragments = cs->fragments->totals, .snap = kv_snapshot_new(cs->kv)};
 }
 
@@ -481,19 +509,19 @@ void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc)
     rc->whole = true;
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         struct chunk_key key;
-        uint32_t blocks;
-        bool any;
+        struct row_summary row;
 
         if (kv_iter_key(it).len != CHUNK_KEY_BYTES)
             continue;
         chunk_key_get(kv_iter_key(it).data, &key);
-        if (!row_count(kv_iter_value(it), &any, &blocks)) { /* what it counted for nobody knows */
+        if (!row_count(kv_iter_value(it), &row)) { /* what it counted for nobody knows */
             rc->whole = false;
             break;
         }
-        rc->found_chunks += any;
-        rc->found_blocks += blocks;
-        rc->found_older += key.gen ? blocks : 0;
+        rc->found_chunks += row.any;
+        rc->found_blocks += row.blocks;
+        rc->found_stubs += row.stubs;
+        rc->found_older += key.gen ? row.blocks : 0;
     }
     rc->whole = kv_iter_error(it) == 0 && rc->whole;
     kv_iter_free(it);
@@ -518,7 +546,8 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
     rc->snap = NULL;
     if (cs->kv_read_only || cs->failed || correct_fragment_totals(cs, rc) < 0)
         return;
-    if (!rc->whole || (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older))
+    if (!rc->whole ||
+        (rc->found_chunks == rc->chunks && rc->found_blocks == rc->blocks && rc->found_older == rc->older && rc->found_stubs == rc->stubs))
         return;
     LOG_WARN("storage", "corrected wrong totals in the index",
              "chunks=%llu counted=%llu blocks=%llu counted_blocks=%llu", (unsigned long long)rc->chunks,
@@ -529,6 +558,8 @@ void chunk_store_recount_end(struct chunk_store *cs, struct chunk_recount *rc)
     cs->n_blocks_kv += rc->found_blocks - rc->blocks;
     cs->n_older += rc->found_older - rc->older;
     cs->n_older_kv += rc->found_older - rc->older;
+    cs->n_stubs += rc->found_stubs - rc->stubs;
+    cs->n_stubs_kv += rc->found_stubs - rc->stubs;
     cs_meta_put(cs, false, 0);
     (void)cs_index_commit(cs);
 }

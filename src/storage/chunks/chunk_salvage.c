@@ -263,7 +263,7 @@ static int recount(struct chunk_store *cs)
     struct kv_iter *it = kv_iter_new(cs->kv, NULL, slice_of("c", 1), slice_of("d", 1));
     int r;
 
-    cs->n_chunks_kv = cs->n_blocks_kv = cs->n_older_kv = 0;
+    cs->n_chunks_kv = cs->n_blocks_kv = cs->n_older_kv = cs->n_stubs_kv = 0;
     for (; kv_iter_valid(it); kv_iter_next(it)) {
         struct row_summary row;
         struct chunk_key key;
@@ -275,6 +275,7 @@ static int recount(struct chunk_store *cs)
             row = (struct row_summary){.any = !key.gen};
         cs->n_chunks_kv += row.any;
         cs->n_blocks_kv += row.blocks;
+        cs->n_stubs_kv += row.stubs;
         cs->n_older_kv += key.gen ? row.blocks : 0;
         cs->older_used = cs->older_used || key.gen;
         cs->file_last = MAX(cs->file_last, row.file);
@@ -298,7 +299,7 @@ static int old_row_read(struct kv_source *source, const char *key, struct old_ro
     for (size_t i = 0; i < ARRAY_SIZE(out->words) && r == 0 && !out->lost; i++)
         out->words[i] = get64(v.data + 8 * i);
     kv_value_free(&v);
-    if (out->words[0] > META_VERSION_FRAGMENTS_AND_GAPS)
+    if (out->words[0] > META_VERSION_STUBS_AND_GAPS)
         return -TC_E_VERSION;
     return r == -TC_E_NOENT || out->lost ? 0 : r;
 }
@@ -325,6 +326,11 @@ static int recount_fragments(struct chunk_store *cs, const struct kv_salvage *s)
     return 0;
 }
 
+static bool version_has_gaps(uint64_t version)
+{
+    return version == META_VERSION_GAPS || version == META_VERSION_FRAGMENTS_AND_GAPS || version == META_VERSION_STUBS_AND_GAPS;
+}
+
 static int finish(struct chunk_store *cs, struct kv_salvage *s)
 {
     struct old_row position = {0}, totals = {0}, older = {0};
@@ -339,7 +345,7 @@ static int finish(struct chunk_store *cs, struct kv_salvage *s)
     cs->gc_cursor = position.words[2];
     cs->file_last = MAX(totals.words[3], 1u); /* Any number above 0 starts a new series of digests. */
     cs->older_used = older.lost || older.words[0];
-    r = record_gaps(cs, s, totals.lost || totals.words[0] == META_VERSION_GAPS || totals.words[0] == META_VERSION_FRAGMENTS_AND_GAPS);
+    r = record_gaps(cs, s, totals.lost || version_has_gaps(totals.words[0]));
     if (r == 0) /* Every batch of rows includes the totals. */
         r = follow_traces(cs, s, totals.words[0] ? totals.words[3] : UINT64_MAX);
     if (r == 0)

@@ -9,6 +9,8 @@
 #define META_VERSION_GAPS 3u
 #define META_VERSION_FRAGMENTS 4u
 #define META_VERSION_FRAGMENTS_AND_GAPS 5u
+#define META_VERSION_STUBS 6u
+#define META_VERSION_STUBS_AND_GAPS 7u
 
 /* chunk_salvage.c */
 /* Makes the next opening salvage the index. */
@@ -36,7 +38,7 @@ void gaps_row_put(struct chunk_store *cs, const struct chunk_key *key);
 struct row_summary {
     bool any; /* The chunk is not empty. */
     bool needs_marker;
-    uint32_t blocks, n_older;
+    uint32_t blocks, stubs, n_older;
     uint64_t file, mtime;
     const uint8_t *older; /* the key generations of its history, each as a little-endian u32 */
 };

@@ -369,6 +369,7 @@ void chunk_store_stats(const struct chunk_store *cs, struct chunk_store_stats *s
         .chunks = cs->n_chunks,
         .blocks = cs->n_blocks,
         .older = cs->n_older,
+        .stubs = cs->n_stubs,
         .fragments = cs->fragments->totals.rows,
         .fragment_bytes = cs->fragments->totals.bytes,
         .total = cs->space_total,

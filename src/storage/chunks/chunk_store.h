@@ -210,7 +210,7 @@ TC_MUST_CHECK int chunk_store_drop(struct chunk_store *cs, struct chunk_drop_op 
 struct chunk_digest {
     struct chunk_key key;
     uint64_t digest; /* over versions, sums and the pair, wherever the bytes lie */
-    uint32_t blocks; /* of data */
+    uint32_t blocks; /* of data, without stubs */
     bool damaged;    /* something in it is unknown here */
 };
 /* Up to *n digests of @pg behind @after (NULL: from the start), in key order. The work budget may end a page early, after one item. */
@@ -268,7 +268,7 @@ struct fragment_usage {
  */
 struct chunk_recount {
     struct kv_snapshot *snap;
-    uint64_t chunks, blocks, older, found_chunks, found_blocks, found_older;
+    uint64_t chunks, blocks, older, stubs, found_chunks, found_blocks, found_older, found_stubs;
     struct fragment_usage fragments, found_fragments;
     bool whole;
 };

@@ -17,14 +17,14 @@ static int trim_chunk(struct chunk_store *cs, const struct chunk_trim_op *op, co
 {
     struct chunk *c;
     int r = chunk_get(cs, key, false, &c);
-    const uint64_t blocks = cs->n_blocks;
+    const uint64_t blocks = cs->n_blocks + cs->n_stubs;
 
     if (r < 0)
         return r == -TC_E_NOENT ? 0 : r;
     chunk_trim_one(cs, c, op);
     chunk_put(cs, c);
     /* The final trim of this dead inode may not reach these blocks' stripes (PROTOCOL 23.13). A walk makes up for a failure. */
-    if (cs->spans && op->epoch == UINT64_MAX && op->n_kept && cs->n_blocks < blocks)
+    if (cs->spans && op->epoch == UINT64_MAX && op->n_kept && cs->n_blocks + cs->n_stubs < blocks)
         (void)span_list_note(cs->spans, key->ino, key->index / SPAN_CHUNKS, SPAN_URGENT);
     return 0;
 }

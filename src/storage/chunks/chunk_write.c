@@ -20,6 +20,7 @@
 
 struct part { /* blocks of one item in one record */
     uint32_t item, first, count;
+    bool repair; /* as in struct rec_item */
 };
 
 struct write_record {
@@ -164,6 +165,8 @@ static bool shape_ok(const struct chunk_write *w)
 {
     if (!w->count || w->first >= BLOCKS_PER_CHUNK || w->count > BLOCKS_PER_CHUNK - w->first || !w->vepoch)
         return false;
+    if (w->stub || (w->flags & WRITE_STUB))
+        return w->stub && (w->flags & (WRITE_STUB | WRITE_REPAIR | WRITE_ZERO)) == (WRITE_STUB | WRITE_REPAIR) && w->sums && !w->data;
     return (w->flags & WRITE_ZERO) ? !w->data : w->data && w->sums;
 }
 
@@ -220,6 +223,8 @@ static void classify(struct chunk_store *cs, struct chunk_write *w)
     }
     /* what makes way may use the ballast, as merges do */
     r = bytes && !w->makes_way ? cs_no_space(cs, bytes, needs_file(w) ? w->chunk : NULL, (w->flags & WRITE_SETTLE) || all_filed(w)) : 0;
+    if (w->stub)
+        r = cs_no_space(cs, REC_ITEM + UINT64_C(8) * w->count, NULL, true);
     if (r < 0) {
         w->status = r;
         return;
@@ -242,7 +247,7 @@ static void apply(struct chunk_store *cs, struct chunk_write *w, const struct pa
                   const uint8_t *data, uint64_t file)
 {
     struct rec_item it = {w->key, p->first, p->count, w->vepoch, w->vseq, w->pair, file,
-                          w->flags & WRITE_ZERO, buf != NULL, NULL, false, false, false};
+                          w->flags & WRITE_ZERO, buf != NULL, NULL, false, false, false, w->stub};
     uint64_t blocks = cs->n_blocks, chunks = cs->n_chunks;
 
     if (w->makes_way && !history_is_lent(w->chunk, p->first)) /* A trim has taken this single block while it was being moved. */
@@ -339,7 +344,7 @@ static void record_append(struct chunk_store *cs, struct chunk_write_op *op, con
     wr->op = op;
     wr->iov = tc_calloc(n + 1, sizeof(*wr->iov));
     for (uint32_t i = 0; i < n; i++)
-        len += REC_ITEM + (op->items[parts[i].item].data ? parts[i].count * 8u : 0);
+        len += REC_ITEM + ((op->items[parts[i].item].flags & WRITE_ZERO) ? 0 : parts[i].count * 8u);
     p = wr->head = tc_malloc(len);
     rec_put_head(p, REC_WRITE, (uint16_t)n);
     p += REC_HEAD;
@@ -347,17 +352,21 @@ static void record_append(struct chunk_store *cs, struct chunk_write_op *op, con
         struct chunk_write *w = &op->items[parts[i].item];
         uint32_t skip = parts[i].first - w->first, count = parts[i].count;
         struct rec_item it = {w->key, parts[i].first, count, w->vepoch, w->vseq, w->pair, 0,
-                              !w->data, w->data != NULL, NULL, w->flags & WRITE_REPAIR, false, false};
+                              w->flags & WRITE_ZERO, w->data != NULL, NULL, parts[i].repair, false, false, w->stub};
 
         it.superseded = rec_is_superseded(w->chunk, &it);
         if (epoch_gen(w->vepoch))
             rec_put_newer(wr->head);
         rec_put_item(p, &it);
         p += REC_ITEM;
-        if (!w->data)
+        if (it.zero)
             continue;
         memcpy(p, w->sums + 8u * skip, count * 8u);
         p += count * 8u;
+        if (w->stub) {
+            rec_put_stubs(wr->head);
+            continue;
+        }
         wr->iov[1 + i] = (struct iovec){(void *)(uintptr_t)(w->data + (size_t)skip * BLOCK_SIZE),
                                         (size_t)count * BLOCK_SIZE};
         bytes += (uint64_t)count * BLOCK_SIZE;
@@ -386,6 +395,19 @@ uint32_t record_blocks_max(const struct chunk_store *cs)
     return blocks ? (uint32_t)blocks : 1;
 }
 
+/*
+ * Stubs replace bytes of their own version only if those are corrupt. A replay may not know that, although the bytes have been freed, so
+ * such stubs get parts of their own. This shortens @p accordingly.
+ */
+static void split_stubs(struct chunk_store *cs, const struct chunk_write *w, struct part *p)
+{
+    p->repair = version_is_corrupt(cs, w->chunk, p->first, w->vepoch, w->vseq);
+    for (uint32_t i = 1; i < p->count; i++) {
+        if (version_is_corrupt(cs, w->chunk, p->first + i, w->vepoch, w->vseq) != p->repair)
+            p->count = i;
+    }
+}
+
 static void start_journal(struct chunk_store *cs, struct chunk_write_op *op)
 {
     uint32_t max = record_blocks_max(cs), n = 0, blocks = 0;
@@ -399,8 +421,10 @@ static void start_journal(struct chunk_store *cs, struct chunk_write_op *op)
         for (uint32_t at = 0; at < w->count;) {
             uint32_t count = w->data ? MIN(w->count - at, max - blocks) : w->count - at;
 
-            parts[n++] = (struct part){i, w->first + at, count};
-            at += count;
+            parts[n] = (struct part){i, w->first + at, count, w->flags & WRITE_REPAIR};
+            if (w->stub)
+                split_stubs(cs, w, &parts[n]);
+            at += parts[n++].count;
             blocks += w->data ? count : 1;
             if (n == ARRAY_SIZE(parts) || blocks >= max) {
                 record_append(cs, op, parts, n);
@@ -434,6 +458,10 @@ static void direct_finish(struct direct *d, int status)
     ASSERT(c->direct_n > 0);
     direct_mark(d->item, false);
     c->direct_n--;
+    if (cs->n_stubs && chunk_stubs(c)) { /* Stubs may have overtaken this write. */
+        holes_note(cs, c);
+        stubs_release_file(cs, c);
+    }
     merge_unblock(cs, c);
     free(d->record);
     free(d);
@@ -444,7 +472,7 @@ static void direct_on_journal(struct journal_req *req, int status)
 {
     struct direct *d = container_of(req, struct direct, req);
     struct chunk_store *cs = d->op->cs;
-    struct part p = {0, d->item->first, d->item->count};
+    struct part p = {0, d->item->first, d->item->count, false};
 
     cs_append_done(cs);
     if (status == 0) {
@@ -463,7 +491,7 @@ static void direct_on_file(struct file_write *fw, int status)
     struct direct *d = container_of(fw, struct direct, write);
     struct chunk_store *cs = d->op->cs;
     struct chunk_write *w = d->item;
-    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false, false, false};
+    struct rec_item it = {w->key, w->first, w->count, w->vepoch, w->vseq, w->pair, w->file, false, false, NULL, false, false, false, 0};
     struct iovec iov;
 
     if (status < 0 && !fw->written) {

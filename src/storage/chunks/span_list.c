@@ -216,7 +216,8 @@ int span_list_note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t rea
 /* Whether neither the chunk nor its previous row shows that the file is large enough for a stripe. */
 static bool looks_small(const struct chunk *c)
 {
-    return c && !c->key.index && MAX(c->n, c->blocks_kv) <= SMALL_BLOCKS && c->pair.size <= (uint64_t)SMALL_BLOCKS * BLOCK_SIZE;
+    return c && !c->key.index && !c->stubs_kv && MAX(c->n, c->blocks_kv) <= SMALL_BLOCKS &&
+           c->pair.size <= (uint64_t)SMALL_BLOCKS * BLOCK_SIZE;
 }
 
 void span_list_chunk_changed(struct chunk_store *cs, const struct chunk *c)
@@ -239,7 +240,7 @@ static void note_row(struct span_list *l, const struct row_key *row, const struc
     chunk_key_get(row->bytes, &key);
     if (row->len == ENTRY_KEY_BYTES)
         note(l, l->batch, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
-    else if (chunk->blocks > (l->small_files || key.index ? 0 : SMALL_BLOCKS))
+    else if (chunk->stubs || chunk->blocks > (l->small_files || key.index ? 0 : SMALL_BLOCKS))
         note(l, l->batch, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED, chunk->mtime);
 }
 
