@@ -65,6 +65,7 @@ client_sources = files(
   'prefetch/prefetch_pool.c',
   'prefetch/visit_order.c',
   'quorum/quorum.c',
+  'quorum/quorum_direct.c',
   'quorum/quorum_near.c',
   'quorum/quorum_read.c',
   'quorum/quorum_relay.c',

@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "client/quorum/quorum.h"
+#include "common/wire/stripes.h"
 #include "sim/sim.h"
 
 #define STORES 4
@@ -17,10 +18,12 @@
 #define TAG 0x1122334455667788ull
 
 struct model_block {
-    uint8_t kind;
+    uint8_t kind, stub;
     uint64_t vepoch, vseq, sum;
     uint8_t data[BLOCK_SIZE];
 };
+
+enum holder_fault { NO_FAULT, LACKS_STRIPE, FLIPS_BIT, SHORT_PAYLOAD, NO_PAYLOAD, OVERLOADED, NEVER_READS, HOLDER_FAULTS };
 
 struct model_store {
     struct sim_node *node;
@@ -29,6 +32,10 @@ struct model_store {
     uint64_t id, pg_epoch;
     bool silent, full;
     unsigned writes, reads, repairs, refused;
+    uint64_t holder; /* It names this node for its stubs. */
+    bool always_marks;
+    enum holder_fault fault;
+    unsigned stripe_reads, blocks_sent;
     struct model_block blocks[BLOCKS];
     struct model_block older[BLOCKS]; /* of generation 0, if that was replaced by a higher one */
     struct wire_arena arena;
@@ -110,7 +117,11 @@ static void store_read(struct model_store *s, const struct read_item *it, struct
         if (b->kind != RUN_DATA)
             continue;
         memcpy(sums + (size_t)8 * n_sums++, &b->sum, 8);
-        if (it->data) {
+        if (b->stub && (it->stubs || s->always_marks)) {
+            runs[i].stub = b->stub;
+            res->holder = s->holder;
+        } else if (it->data) {
+            s->blocks_sent++;
             memcpy(payload->data + payload->len, b->data, BLOCK_SIZE);
             payload->len += BLOCK_SIZE;
         }
@@ -118,6 +129,34 @@ static void store_read(struct model_store *s, const struct read_item *it, struct
     res->runs.items = runs;
     res->runs.n = it->count;
     res->sums = (struct wire_bin){sums, n_sums * 8};
+}
+
+static void store_stripe_read(struct model_store *s, uint64_t peer, struct wire_header reply, struct slice body)
+{
+    struct buf *out = buf_new(BLOCKS * BLOCK_SIZE);
+    struct stripe_read_req req;
+    const struct model_block *b;
+
+    s->stripe_reads++;
+    ck_assert_int_eq(wire_decode(body, &stripe_read_req_schema, &s->arena, &req), 0);
+    ck_assert(req.store == s->id && req.session == 1 && req.incarnation == 1 && req.ino == INO);
+    b = &s->blocks[req.first];
+    for (const struct version_run *run = req.blocks.runs.items; run < req.blocks.runs.items + req.blocks.runs.n; b += run++->count) {
+        for (uint32_t i = 0; run->stub && i < run->count; i++, s->blocks_sent++, out->len += BLOCK_SIZE) {
+            ck_assert(run->kind == RUN_DATA && run->stub == b[i].stub && run->vepoch == b[i].vepoch && run->vseq == b[i].vseq);
+            ck_assert_mem_eq(req.blocks.sums.p + (size_t)out->len / BLOCK_SIZE * 8, &b[i].sum, 8);
+            memcpy(out->data + out->len, b[i].data, BLOCK_SIZE);
+        }
+    }
+    ck_assert(out->len && b == &s->blocks[req.first + req.count]);
+    out->data[out->len - 1] ^= s->fault == FLIPS_BIT;
+    out->len -= s->fault == SHORT_PAYLOAD;
+    reply.status = tc_error_to_wire(s->fault == LACKS_STRIPE ? -TC_E_NOENT : s->fault == OVERLOADED ? -TC_E_BACKPRESSURE : 0);
+    if (reply.status || s->fault == NO_PAYLOAD || s->fault == NEVER_READS)
+        out = buf_unref(out);
+    reply.payload_len = out ? out->len : 0;
+    if (s->fault != NEVER_READS)
+        (void)env_send(s->port, peer, wire_encode_frame(&reply, NULL, NULL), out);
 }
 
 /* It is for another. */
@@ -141,7 +180,13 @@ static void store_on_msg(void *arg, uint64_t peer, struct buf *head, struct buf 
     wire_arena_reset(&s->arena);
     reply.type = h.type;
     reply.id = h.id;
-    if (h.type == MSG_WRITE) {
+    if (h.type == MSG_STRIPE_READ) {
+        store_stripe_read(s, peer, reply, body);
+        return;
+    }
+    if (h.type == MSG_MAP_GET) {
+        frame = wire_encode_frame(&reply, NULL, NULL);
+    } else if (h.type == MSG_WRITE) {
         struct write_result results[64];
         struct write_res res = {.items = {results, 0}};
         struct write_req req;
@@ -1349,6 +1394,167 @@ START_TEST(outlives_many_maps)
 }
 END_TEST
 
+/* ---- direct reads (PROTOCOL 23.15) ---- */
+
+enum { HOLDER = 3, DATA_REPLICA = INO % 3, STUBS = 5, PLAIN = 2 };
+static const char striped_content[] = "aabb-cdd"; /* One block is a hole, and all others but those with 'b' are stubs. */
+
+static struct world *striped_world(void)
+{
+    struct world *w = world_new(1);
+
+    write_ok(w, 0, 2, 5, 1, 'a');
+    write_ok(w, 2, 2, 5, 2, 'b');
+    write_ok(w, 5, 1, 5, 3, 'c');
+    write_ok(w, 6, 2, 5, 4, 'd');
+    memcpy(w->stores[HOLDER].blocks, w->stores[0].blocks, sizeof w->stores[0].blocks);
+    for (struct model_store *s = w->stores; s < w->stores + STORES; s++) {
+        s->holder = w->stores[HOLDER].id;
+        for (unsigned b = 0; b < 8; b++)
+            s->blocks[b].stub = strchr("acd", striped_content[b]) ? 9 : 0;
+    }
+    return w;
+}
+
+static void finish_striped(struct op *o, uint64_t within_ms)
+{
+    finish(o, within_ms);
+    ck_assert_int_eq(o->status, 0);
+    for (uint32_t b = 0; b < o->r.count; b++)
+        ck_assert_int_eq(o->r.blocks[b].kind == RUN_DATA ? o->r.blocks[b].data[BLOCK_SIZE - 1] : '-', striped_content[o->r.first + b]);
+    op_free(o);
+}
+
+static unsigned sent_by_replicas(const struct world *w)
+{
+    return w->stores[0].blocks_sent + w->stores[1].blocks_sent + w->stores[2].blocks_sent;
+}
+
+/* The reads share their messages to the replicas, so each must find its own part of the payload. */
+START_TEST(stubs_come_from_the_holder)
+{
+    struct world *w = striped_world();
+    struct op *head, *tail;
+
+    if (_i)
+        quorum_no_direct_reads(w->q);
+    head = op_read(w, 0, 3, false);
+    tail = op_read(w, 3, 5, false);
+    finish_striped(head, 5);
+    finish_striped(tail, 5);
+    ck_assert_uint_eq(w->stores[HOLDER].blocks_sent, _i ? 0 : STUBS);
+    ck_assert_uint_eq(sent_by_replicas(w), _i ? PLAIN + STUBS : PLAIN);
+    world_free(w);
+}
+END_TEST
+
+START_TEST(faulty_holder)
+{
+    struct world *w = striped_world();
+
+    w->stores[HOLDER].fault = (enum holder_fault)_i;
+    if (_i == NO_FAULT) /* The client's map does not have the holder. */
+        w->stores[DATA_REPLICA].holder = 999;
+    finish_striped(op_read(w, 0, 8, false), _i < OVERLOADED ? 5 : 3100);
+    ck_assert_uint_eq(sent_by_replicas(w), 2 * PLAIN + STUBS);
+    world_free(w);
+}
+END_TEST
+
+START_TEST(busy_holder_is_awaited)
+{
+    struct world *w = striped_world();
+    struct op *o = op_read(w, 0, 8, false);
+
+    w->stores[HOLDER].fault = _i ? OVERLOADED : NEVER_READS;
+    settle(w, 1000);
+    set_voters(w, 5, 0, 0); /* The read misses epochs, and needs new votes. */
+    quorum_map_changed(w->q);
+    settle(w, 1000);
+    ck_assert(!o->done);
+    w->stores[HOLDER].fault = NO_FAULT;
+    finish_striped(o, _i ? 30 : 1100);
+    world_free(w);
+}
+END_TEST
+
+START_TEST(silent_holder_delays_one_read)
+{
+    struct world *w = striped_world();
+
+    w->stores[HOLDER].silent = true;
+    finish_striped(op_read(w, 0, 8, false), 1100);
+    finish_striped(op_read(w, 0, 8, false), 5);
+    settle(w, 10000);
+    w->stores[HOLDER].silent = false;
+    finish_striped(op_read(w, 0, 8, false), 5);
+    settle(w, 1);
+    finish_striped(op_read(w, 0, 8, false), 5);
+    ck_assert_uint_eq(w->stores[HOLDER].stripe_reads, 1);
+    world_free(w);
+}
+END_TEST
+
+/* Only the read of an unclean file sends the bytes of a stub to a lagging replica, whether or not the holder answers. */
+START_TEST(laggard_gets_no_striped_bytes)
+{
+    struct world *w = striped_world();
+    struct model_store *laggard = &w->stores[DATA_REPLICA + (_i & 1)];
+    const bool unclean = _i & 2;
+
+    w->stores[HOLDER].fault = _i & 4 ? LACKS_STRIPE : NO_FAULT;
+    memset(laggard->blocks, 0, sizeof laggard->blocks);
+    finish_striped(op_read(w, 0, 8, unclean), 5);
+    settle(w, 100);
+    ck_assert_int_eq(laggard->blocks[2].kind, RUN_DATA);
+    ck_assert_int_eq(laggard->blocks[0].kind, unclean ? RUN_DATA : RUN_NONE);
+    world_free(w);
+}
+END_TEST
+
+START_TEST(outdated_stub_is_not_fetched)
+{
+    struct world *w = striped_world();
+
+    w->stores[DATA_REPLICA].blocks[2] = w->stores[DATA_REPLICA].blocks[0];
+    finish_striped(op_read(w, 2, 2, false), 5);
+    ck_assert_uint_eq(w->stores[HOLDER].stripe_reads, 0);
+    world_free(w);
+}
+END_TEST
+
+START_TEST(unwanted_stubs_are_no_answer)
+{
+    struct world *w = striped_world();
+
+    w->stores[HOLDER].fault = LACKS_STRIPE;
+    w->stores[DATA_REPLICA].always_marks = true;
+    finish_striped(op_read(w, 0, 8, false), 5);
+    ck_assert_uint_eq(w->stores[HOLDER].stripe_reads, 1);
+    world_free(w);
+}
+END_TEST
+
+/* The holder's reply arrives after the caller has dropped the read, or after the session has ended. */
+START_TEST(direct_read_ends_early)
+{
+    struct world *w = striped_world();
+    struct op *o = op_read(w, 0, 8, false);
+
+    sim_net_lag(w->sim, w->stores[HOLDER].node, w->client, 50 * NS_PER_MS);
+    settle(w, 10);
+    ck_assert(w->stores[HOLDER].stripe_reads == 1 && !o->done);
+    if (_i)
+        quorum_session_changed(w->q, true);
+    else
+        quorum_read_free(&o->r);
+    settle(w, 5000);
+    ck_assert(_i ? o->status == -TC_E_FENCED : !o->done);
+    op_free(o);
+    world_free(w);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("quorum");
@@ -1389,6 +1595,14 @@ int main(void)
     tcase_add_test(t, outlives_many_maps);
     tcase_add_test(t, one_message_a_turn);
     tcase_add_loop_test(t, lossy, 0, 20);
+    tcase_add_loop_test(t, stubs_come_from_the_holder, 0, 2);
+    tcase_add_loop_test(t, faulty_holder, 0, HOLDER_FAULTS);
+    tcase_add_loop_test(t, busy_holder_is_awaited, 0, 2);
+    tcase_add_test(t, silent_holder_delays_one_read);
+    tcase_add_loop_test(t, laggard_gets_no_striped_bytes, 0, 8);
+    tcase_add_test(t, outdated_stub_is_not_fetched);
+    tcase_add_test(t, unwanted_stubs_are_no_answer);
+    tcase_add_loop_test(t, direct_read_ends_early, 0, 2);
     suite_add_tcase(s, t);
     r = srunner_create(s);
     srunner_run_all(r, CK_ENV);

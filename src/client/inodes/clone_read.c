@@ -78,7 +78,7 @@ static void take_base(struct clone_read *l, uint32_t b, const struct base *base,
         return;
     /* All blocks of the bases have one version here, so fetch_check() tells their contents apart by the sum. */
     l->blocks[b] = (struct qblock){.kind = got->kind, .everywhere = l->blocks[b].everywhere, .vepoch = l->bases[0].epoch,
-                                   .sum = got->sum + MIN(end - start, BLOCK_SIZE), .data = got->data};
+                                   .sum = got->sum + MIN(end - start, BLOCK_SIZE), .data = got->data, .stub = got->stub};
     if (end - start >= BLOCK_SIZE || !got->data)
         return;
     m = tc_calloc(1, sizeof(*m));

@@ -161,6 +161,8 @@ static void fetch_done(struct qread *q, int status)
     f->status = status;
     for (uint32_t b = 0; status == 0 && b < q->count; b++)
         f->has_lost = f->has_lost || block_unreadable(i, &q->blocks[b], f->first + b);
+    if (f->stream && status == 0 && !q->versions_only)
+        f->stream->striped = q->blocks[0].stub;
     if (f->copies && status == 0)
         result_copy(f);
     if (f->awaited)

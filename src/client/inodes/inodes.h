@@ -385,6 +385,7 @@ struct read_stream {
     uint64_t last_end;    /* of the latest read */
     unsigned reads;
     bool repeats;         /* The kernel has lost pages to a recall, and may ask for the same bytes again. */
+    bool striped;         /* Its latest fetch came from a stripe. */
     uint64_t breaks;      /* of the lease under which it last read */
     uint64_t under_lease; /* bytes that it has read under that lease */
     uint64_t debt;        /* bytes that were fetched for it in vain, less half of what it has read since */

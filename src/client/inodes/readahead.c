@@ -17,6 +17,7 @@
 
 #define RA_DEPTH 2                    /* chunks ahead of the one that is being read */
 #define RA_DEPTH_MAX 64               /* enough for 10 Gbit/s at 50 ms */
+#define STRIPED_AHEAD (4ull << 20)    /* Striped data takes a second request, and its next chunks are on other disks. */
 #define KERNEL_AHEAD (2ull << 20)     /* The kernel has up to two windows of 1 MiB ahead of the application. */
 #define CHECK_AHEAD 4                 /* A check covers this multiple of what the stream has read under the lease. */
 #define UNUSED_NS NS_PER_S            /* After this time, a fetch that may never be needed gives way to other streams. */
@@ -197,7 +198,7 @@ static void stream_advance(struct tc_client *c, struct tc_file *file, uint64_t o
 static uint64_t stream_depth(const struct read_stream *s)
 {
     uint64_t earned = s->under_lease - MIN(s->under_lease, 2 * KERNEL_AHEAD + (uint64_t)RA_DEPTH * CHUNK_SIZE);
-    uint64_t extra = MIN(s->pace.bytes, earned) / CHUNK_SIZE;
+    uint64_t extra = MIN(s->pace.bytes + (s->striped ? STRIPED_AHEAD : 0), earned) / CHUNK_SIZE;
 
     return MIN(RA_DEPTH + extra, (uint64_t)RA_DEPTH_MAX);
 }

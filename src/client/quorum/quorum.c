@@ -182,12 +182,14 @@ bool qstore_suspect(const struct qstore *s, uint64_t now)
 }
 
 /* Are you there? A store answers that from memory, and nobody waits for it. */
-static void ping(struct qstore *s, uint64_t now)
+void qstore_ping(struct qstore *s, uint64_t now)
 {
     struct wire_header h = {.kind = WIRE_REQUEST, .type = MSG_MAP_GET, .id = s->q->next_id++, .cluster = s->q->cluster_tag};
     struct map_get_req body = {.have = UINT64_MAX, .store = s->id};
 
     s->pinged = now;
+    if (!s->mute_since)
+        s->mute_since = now;
     (void)env_send(s->port, 0, wire_encode_frame(&h, &map_get_req_schema, &body), NULL); /* no connection: no answer either */
 }
 
@@ -203,7 +205,7 @@ unsigned quorum_mute(struct quorum *q, uint64_t *ids, unsigned max)
         if (!s->mute_since || now < s->mute_since + QUORUM_PING_EVERY || !m || !map_store_there(m, s->id))
             continue;
         if (now >= s->pinged + QUORUM_PING_EVERY)
-            ping(s, now);
+            qstore_ping(s, now);
         if (n < max && now > s->mute_since + QUORUM_MUTE_AFTER)
             ids[n++] = s->id;
     }
@@ -233,6 +235,8 @@ static void fail_item(struct qitem *it, int status)
     it->status = status;
     if (op->kind == QOP_WRITE)
         qwrite_on_fail((struct qwrite_op *)op, it, status);
+    else if (it->to_holder)
+        direct_on_reply((struct qread_op *)op, status, NULL);
     else
         qread_on_fail((struct qread_op *)op, it, status);
 }
@@ -278,12 +282,6 @@ static void on_write_res(struct qrequest *req, const struct write_res *res)
     }
 }
 
-/* Bytes of payload that belong to one item's answer. */
-static uint64_t read_payload(const struct read_result *res)
-{
-    return (uint64_t)(res->sums.n / 8) * BLOCK_SIZE;
-}
-
 static void on_read_res(struct qrequest *req, const struct read_res *res, struct buf *payload)
 {
     uint64_t off = 0;
@@ -294,7 +292,7 @@ static void on_read_res(struct qrequest *req, const struct read_res *res, struct
     }
     for (uint32_t i = 0; i < req->n; i++) {
         const struct read_result *rr = &res->items.items[i];
-        uint64_t len = req->items[i].want_data && rr->status == 0 ? read_payload(rr) : 0;
+        uint64_t len = req->items[i].want_data && rr->status == 0 ? qread_payload_bytes(rr) : 0;
         struct qitem *it = take_item(req, i);
 
         if (it) {
@@ -347,6 +345,10 @@ static void decode_reply(struct quorum *q, struct qrequest *req, const struct wi
                 qseek_on_result(TAKE(req->seek), req->store->id, &res);
             return;
         }
+    } else if (req->kind == QOP_DIRECT) {
+        if (req->items[0].it)
+            direct_on_reply((struct qread_op *)take_item(req, 0)->op, 0, payload);
+        return;
     } else {
         struct read_res res;
 
@@ -394,7 +396,7 @@ static void on_message(void *arg, uint64_t peer TC_UNUSED, struct buf *head, str
     s->other = misdirected;
     s->answered_id = MAX(s->answered_id, req->id);
     s->answered_at = env_now(q->env);
-    if (!s->other)
+    if (!s->other && req->kind != QOP_DIRECT)
         learn_latency(s, env_now(q->env) - req->sent_at);
     s->silent_since = s->n_requests > 1 ? env_now(q->env) : 0;
     if (s->other)
@@ -616,11 +618,10 @@ static struct buf *payload_of(struct shared_payload *sh, struct qwrite **writes,
     return b;
 }
 
-static void send_request(struct qrequest *req, enum msg_type type, const struct wire_schema *schema,
-                         const void *body, struct buf *payload)
+void qrequest_send(struct qrequest *req, uint16_t type, const struct wire_schema *schema, const void *body, struct buf *payload)
 {
     struct quorum *q = req->store->q;
-    struct wire_header h = {.kind = WIRE_REQUEST, .type = (uint16_t)type, .id = req->id, .cluster = q->cluster_tag};
+    struct wire_header h = {.kind = WIRE_REQUEST, .type = type, .id = req->id, .cluster = q->cluster_tag};
     struct buf *head;
     int r;
 
@@ -673,7 +674,7 @@ static void send_writes(struct qstore *s, struct write_req *msg, struct shared_p
     msg->relayed = role == QROLE_RECIPIENT;
     req->to_relay = msg->recipients.n > 0;
     req->bytes = msg->relayed ? bytes : 0; /* the data takes the node's memory by whichever route it comes */
-    send_request(req, MSG_WRITE, &write_req_schema, msg, msg->relayed ? NULL : payload_of(sh, writes, n, bytes));
+    qrequest_send(req, MSG_WRITE, &write_req_schema, msg, msg->relayed ? NULL : payload_of(sh, writes, n, bytes));
 }
 
 static void send_reads(struct qstore *s, struct read_req *msg)
@@ -685,7 +686,7 @@ static void send_reads(struct qstore *s, struct read_req *msg)
     uint32_t n = 0;
 
     msg->barrier = 0;
-    while (s->read_queue && n < QUORUM_MSG_ITEMS_MAX) {
+    while (s->read_queue && !s->read_queue->to_holder && n < QUORUM_MSG_ITEMS_MAX) {
         struct qitem *it = s->read_queue;
         struct qread_op *o = (struct qread_op *)it->op;
         uint64_t len = it->want_data ? (uint64_t)o->r->count * BLOCK_SIZE : 0;
@@ -704,7 +705,17 @@ static void send_reads(struct qstore *s, struct read_req *msg)
         request_take(req, i, batch[i]);
     msg->items.items = items;
     msg->items.n = n;
-    send_request(req, MSG_READ, &read_req_schema, msg, NULL);
+    qrequest_send(req, MSG_READ, &read_req_schema, msg, NULL);
+}
+
+static void send_direct(struct qstore *s, const struct read_req *msg)
+{
+    struct qrequest *req = request_new(s, QOP_DIRECT, 1);
+    struct qitem *it = s->read_queue;
+
+    DL_DELETE(s->read_queue, it);
+    request_take(req, 0, it);
+    direct_send((struct qread_op *)it->op, req, msg->session, msg->incarnation);
 }
 
 bool qstore_silent(const struct qstore *s)
@@ -734,7 +745,7 @@ int quorum_ask_seek(struct qseek_op *o, uint64_t store, const struct chunk_seek_
         return -TC_E_BACKPRESSURE;
     req = request_new(s, QOP_SEEK, 0);
     req->seek = o;
-    send_request(req, MSG_CHUNK_SEEK, &chunk_seek_req_schema, msg, NULL);
+    qrequest_send(req, MSG_CHUNK_SEEK, &chunk_seek_req_schema, msg, NULL);
     return 0;
 }
 
@@ -766,8 +777,12 @@ static void send_task(struct env_task *t)
      * equal batches follow each other and share their payload. */
     HASH_ITER(hh, q->stores, s, tmp)
     {
-        while (s->read_queue && qstore_window_open(s))
-            send_reads(s, &rmsg);
+        while (s->read_queue && qstore_window_open(s)) {
+            if (s->read_queue->to_holder)
+                send_direct(s, &rmsg);
+            else
+                send_reads(s, &rmsg);
+        }
     }
     for (bool more = true; more;) {
         more = false;

@@ -34,6 +34,8 @@ void quorum_limit_messages(struct quorum *q, uint64_t bytes);
 void quorum_set_zone(struct quorum *q, const char *zone);
 /* For the simulator: writes of any size are relayed (PROTOCOL 4.11). */
 void quorum_relay_everything(struct quorum *q);
+/* For the simulator: later reads get striped data through the replicas, as those of release 0.3.0 do (PROTOCOL 23.15). */
+void quorum_no_direct_reads(struct quorum *q);
 /* The session may not write: copies that lag are left as they are. */
 void quorum_reads_only(struct quorum *q, bool on);
 /* Whether the chunk's placement group has fewer than W replicas, so that writes to it wait (PROTOCOL 6.8). */
@@ -102,6 +104,7 @@ struct qread {
     struct qblock {
         uint8_t kind; /* enum run_kind: NONE, DATA, ZERO, or UNKNOWN if it is lost */
         bool everywhere; /* with ask_all: every voter has this version */
+        uint8_t stub; /* nonzero if a replica has said that the bytes are in a stripe */
         uint64_t vepoch, vseq, sum;
         const uint8_t *data; /* verified against sum */
     } *blocks;

@@ -54,7 +54,7 @@
 #define QUORUM_REPAIRS_MAX 64u
 
 enum qitem_state { QITEM_IDLE, QITEM_QUEUED, QITEM_SENT, QITEM_ACKED, QITEM_FAILED };
-enum qop_kind { QOP_WRITE, QOP_READ, QOP_SEEK };
+enum qop_kind { QOP_WRITE, QOP_READ, QOP_SEEK, QOP_DIRECT /* only of a request: the STRIPE_READ of a read */ };
 enum qitem_set { QSET_C1 = 1, QSET_C2 = 2 };
 /* How a write's data gets to a replica (quorum_relay.c). An item is DIRECT again once its receipt has come, or it has left its request. */
 enum qitem_role { QROLE_DIRECT, QROLE_RELAY, QROLE_RECIPIENT };
@@ -66,6 +66,7 @@ struct qitem {
     enum qitem_state state;
     uint8_t set;      /* enum qitem_set bits */
     bool want_data;   /* reads */
+    bool to_holder;   /* reads: it is the STRIPE_READ, which is not among the operation's items */
     bool replaces;    /* writes: it is sent with WRITE_REPLACE */
     bool up_to_date;  /* writes: the replica had the earlier writes to these blocks, and cannot have had this one */
     bool garbled;     /* reads: data in its answer did not match its checksum on arrival */
@@ -120,6 +121,9 @@ struct qread_op {
     struct qblock *votes[QUORUM_ITEMS_MAX]; /* per item: count blocks, as that replica answered */
     struct buf *payloads[QUORUM_ITEMS_MAX]; /* what votes[i] points into */
     struct qblock *result;
+    bool accepts_stubs, saw_stubs;
+    uint64_t holder;            /* as named by the last reply with stubs */
+    struct direct_read *direct; /* NULL until the result has a stub */
     bool finished;  /* result taken by r; freed by quorum_read_free */
     bool abandoned; /* the caller let go while blocks are written back: the last of those frees */
     uint64_t data_at; /* when the first answer with data came; 0: none yet */
@@ -243,7 +247,7 @@ struct quorum {
     uint64_t message_max;
     uint64_t repair_bytes; /* background repairs stop at two messages' worth */
     unsigned n_repairs;
-    bool reads_only;
+    bool reads_only, no_direct_reads;
     struct nearness near;
     struct { /* round_trip.c */
         uint32_t ms, metadata_ms;
@@ -266,6 +270,9 @@ bool qstore_silent(const struct qstore *s);                   /* for so long tha
 bool qstore_window_open(const struct qstore *s);
 bool qstore_suspect(const struct qstore *s, uint64_t now);
 void quorum_stale_map(struct quorum *q);
+void qstore_ping(struct qstore *s, uint64_t now);
+/* If the request cannot be sent, its items fail and it is freed. */
+void qrequest_send(struct qrequest *req, uint16_t type, const struct wire_schema *schema, const void *body, struct buf *payload);
 
 /* Errors: those of the way there, BACKPRESSURE, UNREACHABLE. Else qseek_on_result() or qseek_on_fail() follows, or quorum_forget_seek(). */
 TC_MUST_CHECK int quorum_ask_seek(struct qseek_op *o, uint64_t store, const struct chunk_seek_req *req);
@@ -286,6 +293,8 @@ bool qstore_overloaded(const struct qstore *s, uint64_t now);
 
 /* The node has answered a read, with or without data (round_trip.c). */
 void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes);
+/* The same for a reply that may have waited for other nodes, and so says nothing about its sender's distance. */
+void quorum_time_transit(struct quorum *q, uint64_t sent_at, uint64_t bytes);
 /* How long a large write usually takes to reach a node. A distant link counts as slow until that has been measured. */
 uint64_t quorum_write_transit(const struct quorum *q);
 /* When the timeout of @req began. On a distant link, it does not run while the node is still answering earlier requests. */
@@ -323,6 +332,8 @@ void quorum_repair(struct quorum *q, const struct qread *r, uint32_t first, uint
 
 /* reads */
 void qread_fill(struct qread_op *o, const struct qitem *it, struct read_item *ret);
+/* The bytes of payload that belong to the answer to an item that asked for data. */
+uint64_t qread_payload_bytes(const struct read_result *res);
 /* @payload: the frame; @off: where this item's data begins. Returns bytes of payload used, or -BAD_MESSAGE. */
 int64_t qread_on_result(struct qread_op *o, struct qitem *it, const struct read_result *res, struct buf *payload,
                         uint64_t off);
@@ -333,3 +344,21 @@ void qread_forget(struct qread_op *o, unsigned i);
 void qread_on_fenced(struct qread_op *o);
 void qread_free(struct qread_op *o);
 void qread_tick(struct qread_op *o);
+void qread_restart(struct qread_op *o); /* forgets all votes, and asks again */
+
+static inline int qblock_version_cmp(const struct qblock *a, const struct qblock *b)
+{
+    if (a->vepoch != b->vepoch)
+        return a->vepoch < b->vepoch ? -1 : 1;
+    return a->vseq < b->vseq ? -1 : a->vseq > b->vseq;
+}
+
+/* direct reads (quorum_direct.c) */
+/* Gives the stubs in o->result their bytes. If it returns false, they are being fetched, and qread_tick() will run again. */
+bool direct_complete(struct qread_op *o);
+/* Handles the read's timer while a holder is awaited, and otherwise returns false. */
+bool direct_watch(struct qread_op *o);
+void direct_send(struct qread_op *o, struct qrequest *req, uint64_t session, uint32_t incarnation);
+void direct_on_reply(struct qread_op *o, int status, struct buf *payload);
+void direct_cancel(struct qread_op *o); /* The bytes that have arrived stay valid until direct_free(). */
+void direct_free(struct qread_op *o);

@@ -9,6 +9,7 @@
  * answer is no vote. FETCHING: a block's newest version came without its data. WRITING BACK: the caller may
  * not return a version that is not known on W. Votes are per block, and a corrupt block is one if its version is known.
  * A block is lost if every replica has answered and the votes establish no intact version (PROTOCOL 4.13).
+ * A stub counts as data here. Once the result is known, quorum_direct.c fetches its bytes.
  */
 #include "client/quorum/quorum_internal.h"
 
@@ -39,7 +40,8 @@ void qread_fill(struct qread_op *o, const struct qitem *it, struct read_item *re
     const struct qread *r = o->r;
 
     *ret = (struct read_item){.pg = o->op.pg, .pg_epoch = o->op.pg_epoch, .ino = r->ino, .index = r->index,
-                              .first = r->first, .count = r->count, .data = it->want_data, .below = r->below};
+                              .first = r->first, .count = r->count, .data = it->want_data, .below = r->below,
+                              .stubs = it->want_data && o->accepts_stubs};
 }
 
 static void free_vote(struct qread_op *o, unsigned i)
@@ -69,6 +71,7 @@ void qread_free(struct qread_op *o)
         env_defer_cancel(o->op.q->env, &o->done_task);
     }
     free_votes(o);
+    direct_free(o);
     free(o->result);
     for (unsigned i = 0; i < QUORUM_ITEMS_MAX; i++)
         buf_unref(o->payloads[i]);
@@ -102,6 +105,7 @@ static void read_done_task(struct env_task *t)
 
     o->op.q->blocks_reading -= o->data_blocks;
     qop_fini(&o->op);
+    direct_cancel(o);
     o->finished = true;
     free_votes(o);
     if (o->done_status < 0)
@@ -174,7 +178,8 @@ static bool awaits_data(struct qread_op *o)
 
     o->blocks_shared = MAX(o->blocks_shared, q->blocks_reading);
     age -= MIN(age, o->blocks_shared > FIRST_WINDOW_BLOCKS ? quorum_allowance(q) : quorum_round_trip(q));
-    in_transit = age < MIN(o->blocks_shared * LINK_NS_PER_BLOCK, QUORUM_SUSPECT_AFTER);
+    /* After a failed direct read, a second replica would only wait for the same holders. */
+    in_transit = o->direct || age < MIN(o->blocks_shared * LINK_NS_PER_BLOCK, QUORUM_SUSPECT_AFTER);
     for (unsigned i = 0; age < QUORUM_BUSY_AFTER && i < o->op.n_items; i++) {
         const struct qitem *it = &o->op.items[i];
 
@@ -235,10 +240,31 @@ static void read_start(struct qread_op *o)
     set_hedge(o);
 }
 
+void qread_restart(struct qread_op *o)
+{
+    for (unsigned i = 0; i < o->op.n_items; i++) {
+        qitem_leave(&o->op.items[i]);
+        qread_forget(o, i);
+        o->op.items[i].state = QITEM_IDLE;
+    }
+    o->op.started = env_now(o->op.q->env);
+    o->data_at = 0;
+    read_start(o);
+}
+
 /* ---- one voter's answer ---- */
 
+uint64_t qread_payload_bytes(const struct read_result *res)
+{
+    uint64_t blocks = res->sums.n / 8;
+
+    for (uint32_t i = 0; i < res->runs.n; i++)
+        blocks -= res->runs.items[i].stub ? MIN(blocks, (uint64_t)res->runs.items[i].count) : 0;
+    return blocks * BLOCK_SIZE;
+}
+
 /* @below: what a snapshot does not see is no answer. */
-static bool runs_cover(const struct read_result *res, uint32_t count, uint32_t below, uint32_t *ret_data_blocks)
+static bool runs_cover(const struct read_result *res, uint32_t count, uint32_t below, bool accepts_stubs)
 {
     uint64_t total = 0, data = 0;
 
@@ -247,10 +273,11 @@ static bool runs_cover(const struct read_result *res, uint32_t count, uint32_t b
 
         if (run->kind > RUN_UNKNOWN || run->count == 0 || run->count > count || (below && epoch_gen(run->vepoch) >= below))
             return false;
+        if (run->stub && (!accepts_stubs || run->kind != RUN_DATA || run->stub > UINT8_MAX))
+            return false;
         total += run->count;
         data += run->kind == RUN_DATA ? run->count : 0;
     }
-    *ret_data_blocks = (uint32_t)data;
     return total == count && res->sums.n == data * 8;
 }
 
@@ -273,15 +300,19 @@ static void expand_runs(struct qread_op *o, struct qitem *it, const struct read_
     for (uint32_t i = 0; i < res->runs.n; i++) {
         const struct version_run *run = &res->runs.items[i];
 
+        if (run->stub) {
+            o->saw_stubs = true;
+            o->holder = res->holder;
+        }
         for (uint32_t k = 0; k < run->count; k++, b++) {
-            v[b] = (struct qblock){.kind = (uint8_t)run->kind, .vepoch = run->vepoch, .vseq = run->vseq};
+            v[b] = (struct qblock){.kind = (uint8_t)run->kind, .stub = (uint8_t)run->stub, .vepoch = run->vepoch, .vseq = run->vseq};
             if (run->kind == RUN_UNKNOWN && (!TC_RULE(UNKNOWN) || (o->r->clean && !TC_RULE(CLEAN_INTACT))))
                 v[b] = (struct qblock){.kind = RUN_NONE};
             if (run->kind != RUN_DATA)
                 continue;
             v[b].sum = get_u64(sums);
             sums += 8;
-            if (!it->want_data)
+            if (!it->want_data || run->stub)
                 continue;
             v[b].data = data;
             data += BLOCK_SIZE;
@@ -335,7 +366,6 @@ int64_t qread_on_result(struct qread_op *o, struct qitem *it, const struct read_
                         uint64_t off)
 {
     unsigned pos = item_pos(o, it);
-    uint32_t data_blocks;
     uint64_t len;
 
     if (res->status != 0) {
@@ -346,9 +376,9 @@ int64_t qread_on_result(struct qread_op *o, struct qitem *it, const struct read_
         qread_on_fail(o, it, it->status);
         return 0;
     }
-    if (!runs_cover(res, o->r->count, o->r->below, &data_blocks))
+    if (!runs_cover(res, o->r->count, o->r->below, it->want_data && o->accepts_stubs))
         return -TC_E_BAD_MESSAGE;
-    len = it->want_data ? (uint64_t)data_blocks * BLOCK_SIZE : 0;
+    len = it->want_data ? qread_payload_bytes(res) : 0;
     if (len && (!payload || off + len > payload->len))
         return -TC_E_BAD_MESSAGE;
     free(o->votes[pos]); /* an earlier answer without data */
@@ -382,11 +412,9 @@ void qread_on_fail(struct qread_op *o, struct qitem *it TC_UNUSED, int status)
 
 /* ---- what the answers say together ---- */
 
-static int version_cmp(const struct qblock *a, const struct qblock *b)
+static bool data_or_stub(const struct qblock *b)
 {
-    if (a->vepoch != b->vepoch)
-        return a->vepoch < b->vepoch ? -1 : 1;
-    return a->vseq < b->vseq ? -1 : a->vseq > b->vseq;
+    return b->data || b->stub;
 }
 
 enum verdict { READ_COMPLETE, READ_MORE_VOTES, READ_FETCHING, READ_CLASH };
@@ -434,24 +462,24 @@ static enum verdict judge_block(struct qread_op *o, uint32_t b, unsigned need, i
         if (!v)
             continue;
         votes++;
-        if (!newest || version_cmp(v, newest) > 0)
+        if (!newest || qblock_version_cmp(v, newest) > 0)
             newest = v;
         if (v->kind == RUN_UNKNOWN)
             continue;
-        c = best ? version_cmp(v, best) : 1;
+        c = best ? qblock_version_cmp(v, best) : 1;
         if (c == 0 && v->kind != RUN_NONE && (v->kind != best->kind || v->sum != best->sum) && TC_RULE(CLASH))
             return READ_CLASH;
-        if (c > 0 || (c == 0 && !best->data && v->data)) {
+        if (c > 0 || (c == 0 && !best->data && data_or_stub(v))) {
             best = v;
             from = (int)i;
         }
     }
     for (unsigned i = 0; best && i < o->op.n_items; i++)
-        newer += vote_of(o, i, b) && version_cmp(vote_of(o, i, b), best) > 0;
+        newer += vote_of(o, i, b) && qblock_version_cmp(vote_of(o, i, b), best) > 0;
     if (best && votes - newer >= (newer ? quorum : need)) {
         o->result[b] = *best;
         *ret_from = from;
-        return best->kind == RUN_DATA && !best->data && !o->r->versions_only ? READ_FETCHING : READ_COMPLETE;
+        return best->kind == RUN_DATA && !data_or_stub(best) && !o->r->versions_only ? READ_FETCHING : READ_COMPLETE;
     }
     if (!all_answered(o) || !TC_RULE(LOST_FAILS))
         return READ_MORE_VOTES;
@@ -483,10 +511,10 @@ static bool unanimous(struct qread_op *o, unsigned need)
     for (uint32_t b = 0; b < o->r->count; b++) {
         if (data[b].kind == RUN_UNKNOWN)
             return false;
-        if (data[b].kind == RUN_DATA && !data[b].data && !o->r->versions_only)
+        if (data[b].kind == RUN_DATA && !data_or_stub(&data[b]) && !o->r->versions_only)
             return false; /* asked for it only after this answer */
         if (other &&
-            (version_cmp(&data[b], &other[b]) != 0 || data[b].kind != other[b].kind || data[b].sum != other[b].sum))
+            (qblock_version_cmp(&data[b], &other[b]) != 0 || data[b].kind != other[b].kind || data[b].sum != other[b].sum))
             return false;
     }
     memcpy(o->result, data, o->r->count * sizeof(*data));
@@ -503,8 +531,8 @@ static bool as_expected(struct qread_op *o)
         if (!v || !(o->op.items[i].set & QSET_C1))
             continue;
         while (b < o->r->count && v[b].kind == o->r->expect[b].kind && v[b].kind != RUN_UNKNOWN &&
-               (version_cmp(&v[b], &o->r->expect[b]) == 0 || !TC_RULE(KNOWN_EXACT)) &&
-               (v[b].kind != RUN_DATA || (v[b].data && (v[b].sum == o->r->expect[b].sum || !TC_RULE(KNOWN_EXACT)))))
+               (qblock_version_cmp(&v[b], &o->r->expect[b]) == 0 || !TC_RULE(KNOWN_EXACT)) &&
+               (v[b].kind != RUN_DATA || (data_or_stub(&v[b]) && (v[b].sum == o->r->expect[b].sum || !TC_RULE(KNOWN_EXACT)))))
             b++;
         if (b < o->r->count)
             continue;
@@ -586,7 +614,7 @@ static void back_written(void *arg, int status)
 /* Does item @i's answer hold the result's version of block @b? */
 static bool holds(const struct qread_op *o, unsigned i, uint32_t b)
 {
-    return o->votes[i] && o->votes[i][b].kind != RUN_UNKNOWN && version_cmp(&o->votes[i][b], &o->result[b]) == 0;
+    return o->votes[i] && o->votes[i][b].kind != RUN_UNKNOWN && qblock_version_cmp(&o->votes[i][b], &o->result[b]) == 0;
 }
 
 static uint32_t holders(const struct qread_op *o, uint32_t b)
@@ -615,6 +643,8 @@ static bool needs_repair(const struct qread_op *o, uint32_t b, unsigned w)
         return false;
     if (o->r->write_back) /* In a transition, the write-back itself finds out whether C2 has its quorum too. */
         return (unsigned)__builtin_popcount(have) < w || o->op.next_w;
+    if (o->result[b].stub) /* The nodes will copy the stub, whereas this client could only send the bytes. */
+        return false;
     return have != answered(o) && !o->op.q->reads_only && TC_RULE(LAGGARD);
 }
 
@@ -660,7 +690,7 @@ static void repair_laggards(struct qread_op *o)
             continue;
         }
         while (b + n < o->r->count && needs_repair(o, b + n, w) && o->result[b + n].kind == o->result[b].kind &&
-               version_cmp(&o->result[b + n], &o->result[b]) == 0 && holders(o, b + n) == holders(o, b))
+               qblock_version_cmp(&o->result[b + n], &o->result[b]) == 0 && holders(o, b + n) == holders(o, b))
             n++;
         repair_run(o, b, n);
         b += n;
@@ -701,7 +731,7 @@ void qread_tick(struct qread_op *o)
 {
     switch (judge(o)) {
     case READ_COMPLETE:
-        if (awaits_all(o))
+        if ((o->saw_stubs && !direct_complete(o)) || awaits_all(o))
             return; /* until the next answer, or the timer */
         if (o->r->ask_all)
             mark_everywhere(o);
@@ -748,6 +778,8 @@ static void read_timer(struct env_timer *t)
         if (o->done_task.queued || o->repairs_pending > 0)
             return;
     }
+    if (direct_watch(o))
+        return;
     if (awaits_data(o)) {
         set_hedge(o);
         return;
@@ -821,6 +853,7 @@ void quorum_read(struct quorum *q, struct qread *r)
 
     ASSERT(r->count > 0 && r->first + r->count <= BLOCKS_PER_CHUNK);
     o->r = r;
+    o->accepts_stubs = !q->no_direct_reads;
     r->impl = o;
     r->blocks = NULL;
     r->pair_epoch = r->pair_seq = r->pair_size = r->pair_mtime = 0;

@@ -47,14 +47,19 @@ void quorum_time_metadata(struct quorum *q, uint64_t ns)
     update_median(q);
 }
 
+void quorum_time_transit(struct quorum *q, uint64_t sent_at, uint64_t bytes)
+{
+    if (bytes >= CHUNK_SIZE / 4)
+        transits_add(&q->trip.reads, env_now(q->env) - sent_at);
+}
+
 void qstore_time_round_trip(struct qstore *s, uint64_t sent_at, uint64_t bytes)
 {
     struct node_trip *t = &s->trip;
     uint64_t now = env_now(s->q->env);
     uint32_t ms = whole_ms(now - sent_at);
 
-    if (bytes >= CHUNK_SIZE / 4)
-        transits_add(&s->q->trip.reads, now - sent_at);
+    quorum_time_transit(s->q, sent_at, bytes);
     if (t->samples == SAMPLES_MIN && now > t->sampled_at + IDLE_NS)
         t->samples = 0;
     t->sampled_at = now;
