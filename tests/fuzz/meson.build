@@ -3,6 +3,7 @@
 fuzz_targets = {
   'sntp': [common_dep],
   'classes': [common_dep],
+  'stripe-frame': [storage_dep],
   'stripe-header': [storage_dep],
   'wire': [common_dep],
   'kv': [common_dep],

@@ -19,7 +19,7 @@
 static uint64_t seed = 1, sums[STRIPE_BLOCKS_MAX];
 static uint8_t data[STRIPE_BLOCKS_MAX][BLOCK_SIZE];
 static const uint8_t *blocks[STRIPE_BLOCKS_MAX];
-static bool compress;
+static bool compress; /* It also makes random_blocks() compressible in part. */
 
 static uint32_t below(uint32_t n)
 {
@@ -49,9 +49,13 @@ void faulty_encode(int len, int k, int rows, uint8_t *tables, uint8_t **in, uint
 
 static struct stripe_header random_blocks(uint32_t k, uint32_t m, uint32_t n)
 {
+    uint32_t random_bytes = BLOCK_SIZE;
+
     for (uint32_t b = 0; b < n; b++) {
+        if (compress && b % STRIPE_FRAME_BLOCKS == 0)
+            random_bytes = below(3) ? below(BLOCK_SIZE) : BLOCK_SIZE;
         for (uint32_t at = 0; at < BLOCK_SIZE; at += 8)
-            put64(&data[b][at], gen_random(&seed));
+            put64(&data[b][at], at < random_bytes ? gen_random(&seed) : 0);
         blocks[b] = data[b];
         sums[b] = block_sum(data[b]);
     }
@@ -147,8 +151,11 @@ END_TEST
 START_TEST(full_stripe)
 {
     struct stripe_header h = random_blocks(STRIPE_WIDTH_MAX - 1, 1, STRIPE_BLOCKS_MAX);
-    struct fragment_set set = encode(&h);
+    struct fragment_set set;
 
+    compress = true;
+    set = encode(&h);
+    ck_assert_uint_eq(h.frames.len, 0);
     ck_assert_uint_eq(h.fragment_bytes, 1 << 20);
     for (size_t i = 0; i < h.k; i++)
         ck_assert(memcmp(set.of[i]->data, (const uint8_t *)data + (i << 20), h.fragment_bytes) == 0);
@@ -283,10 +290,12 @@ static void *worker(void *header)
 
 START_TEST(first_use_on_threads)
 {
-    struct stripe_header h = random_blocks(4, 2, 64);
+    struct stripe_header h;
     pthread_t threads[4];
     void *right;
 
+    compress = true;
+    h = random_blocks(4, 2, 64);
     for (size_t i = 0; i < ARRAY_SIZE(threads); i++)
         ck_assert_int_eq(pthread_create(&threads[i], NULL, worker, &h), 0);
     for (size_t i = 0; i < ARRAY_SIZE(threads); i++)
@@ -433,11 +442,201 @@ START_TEST(parity_is_spread_in_every_group)
 }
 END_TEST
 
+/* ---- compression ---- */
+
+/* Reads block @index as a holder would, but rebuilds each byte of its frame from the other fragments. */
+static bool reads_block(const struct stripe_header *h, const struct fragment_set *set, uint32_t index)
+{
+    static uint8_t packed[STRIPE_FRAME_BYTES], plain[STRIPE_FRAME_BYTES];
+    const struct stripe_frame frame = stripe_frame_of(h, index);
+
+    for (uint32_t done = 0, n; done < frame.len; done += n) {
+        const uint32_t fragment = (frame.offset + done) / h->fragment_bytes, at = (frame.offset + done) % h->fragment_bytes;
+        const uint8_t *ranges[STRIPE_WIDTH_MAX] = {0};
+
+        n = MIN(frame.len - done, h->fragment_bytes - at);
+        for (uint32_t i = 1; i <= h->k; i++) {
+            const uint32_t other = (fragment + i) % (h->k + h->m);
+
+            if (stripe_rebuild_range(h, ranges, n, fragment, packed + done) != -TC_E_NODATA)
+                return false;
+            ranges[other] = set->of[other]->data + at;
+        }
+        if (stripe_rebuild_range(h, ranges, n, fragment, packed + done) < 0)
+            return false;
+    }
+    return stripe_frame_unpack(frame, packed, plain) == 0 && block_sum(plain + (size_t)(index - frame.first) * BLOCK_SIZE) == sums[index];
+}
+
+/* Returns whether the stripe was compressed. Each block has its own version, so that the header is as long as it can be. */
+static bool check_stored_stripe(struct stripe_header h)
+{
+    static struct block_version versions[STRIPE_BLOCKS_MAX];
+    struct fragment_set whole = encode(&h), set = without(&whole, (1U << h.m) - 1, true);
+
+    for (uint32_t b = 0; b < h.n_blocks; b++)
+        versions[b] = (struct block_version){1, b, b};
+    for (uint8_t i = 0; i < STRIPE_WIDTH_MAX; i++)
+        h.positions[i] = i;
+    stripe_header_encode(&h, versions, encoded);
+    ck_assert_int_eq(stripe_header_decode(h.bytes, &h), 0);
+    ck_assert_msg(decodes(&h, &set, 0), "%u blocks in %u+%u", h.n_blocks, h.k, h.m);
+    for (uint32_t b = 0; b < h.n_blocks; b++)
+        ck_assert_msg(reads_block(&h, &whole, b), "block %u of %u in %u+%u", b, h.n_blocks, h.k, h.m);
+    fragment_set_fini(&set);
+    fragment_set_fini(&whole);
+    return h.frames.len;
+}
+
+START_TEST(compressed_round_trips)
+{
+    unsigned outcomes[2] = {0};
+
+    compress = true;
+    FOR_EACH_CODE {
+        for (uint32_t n = 1; n < 32; n += 1 + below(5))
+            outcomes[check_stored_stripe(random_blocks(k, m, n))]++;
+    }
+    ck_assert(outcomes[false] > 20 && outcomes[true] > 20);
+    ck_assert(check_stored_stripe(random_blocks(STRIPE_WIDTH_MAX - 1, 1, STRIPE_BLOCKS_MAX)));
+}
+END_TEST
+
+START_TEST(compression_must_save_an_eighth)
+{
+    const struct stripe_header h = random_blocks(1, 1, 64);
+
+    compress = true;
+    for (uint32_t part = 10; part >= 6; part -= 4) {
+        for (uint32_t b = 0; b < h.n_blocks; b++)
+            sums[b] = block_sum(memset(data[b], 0, BLOCK_SIZE / part));
+        ck_assert_int_eq(check_stored_stripe(h), part < 8);
+    }
+    compress = false;
+    ck_assert(!check_stored_stripe(h));
+}
+END_TEST
+
+START_TEST(faults_while_compressing)
+{
+    compress = true;
+    for (uint32_t i = 0; i < 32; i++) {
+        const struct stripe_header h = random_blocks(4, 2, 32);
+
+        fault.countdown = 1 + i % 2;
+        fault.in_source = i & 2;
+        expect_refusal(h);
+        data[i][BLOCK_SIZE - 1] ^= 1;
+        expect_refusal(h);
+    }
+}
+END_TEST
+
+/* Nine blocks in 2+1, of which the second frame is not compressed. Only decoding is pinned, because zstd's output may change. */
+static const uint8_t compressed_header[] = {
+    0x01, 0x00, 0x02, 0x01, 0x00, 0x00, 0x00, 0x00, 0x09, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x6e, 0xe7, 0xe4, 0x18, 0xe8, 0x1d,
+    0x40, 0x91, 0x00, 0x30, 0x00, 0x00, 0x01, 0x00, 0x03, 0x00, 0x00, 0x5e, 0xc4, 0xc1, 0x34, 0x82, 0x86, 0x8c, 0x95, 0x01, 0x3d, 0xcc,
+    0xfc, 0x1a, 0x2d, 0x25, 0xcd, 0x6a, 0x02, 0x49, 0xb1, 0x43, 0x75, 0xda, 0x3e, 0x9f, 0xbe, 0x00, 0x00, 0x09, 0x00, 0x01, 0x00, 0x00,
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x24, 0x00, 0x00, 0x40, 0x14, 0x00,
+};
+static const uint8_t first_frame[] = {
+    0x28, 0xb5, 0x2f, 0xfd, 0x60, 0x00, 0x3f, 0xd5, 0x00, 0x00, 0x60, 0x00, 0x01, 0x02, 0x11, 0x12, 0x10, 0x22, 0x20, 0x21, 0x30, 0x31,
+    0x32, 0x04, 0x44, 0x03, 0x2f, 0xfa, 0x07, 0xfa, 0x07, 0xfa, 0x07, 0xfa, 0xd7, 0x05,
+};
+static const uint8_t last_frame[] = {
+    0x28, 0xb5, 0x2f, 0xfd, 0x60, 0x00, 0x0f, 0x55, 0x00, 0x00, 0x18, 0x82, 0x80, 0x81, 0x01, 0x00, 0xfa, 0xd7, 0x77, 0x43,
+};
+
+START_TEST(pinned_frames)
+{
+    static uint8_t packed[6 * BLOCK_SIZE];
+    struct fragment_set set = {0};
+    struct stripe_header h;
+
+    ck_assert_int_eq(stripe_header_decode(slice_of(compressed_header, sizeof compressed_header), &h), 0);
+    for (uint32_t b = 0; b < h.n_blocks; b++) {
+        for (uint32_t at = 0; at < BLOCK_SIZE; at++)
+            data[b][at] = (uint8_t)(b * 16 + (b * BLOCK_SIZE + at) % 3);
+        sums[b] = block_sum(data[b]);
+    }
+    memcpy(packed, first_frame, sizeof first_frame);
+    memcpy(packed + sizeof first_frame, (const uint8_t *)data + STRIPE_FRAME_BYTES, STRIPE_FRAME_BYTES);
+    memcpy(packed + sizeof first_frame + STRIPE_FRAME_BYTES, last_frame, sizeof last_frame);
+    for (size_t i = 0; i < 2; i++)
+        set.of[i] = buf_copy(packed + i * sizeof packed / 2, sizeof packed / 2);
+    ck_assert(h.n_blocks == 9 && decodes(&h, &set, 0));
+    ck_assert_int_eq(stripe_rebuild(&h, &set, 2), 0);
+
+    set.of[0]->data[0] ^= 1; /* The frame is now invalid, although its fragment matches the header. */
+    h.hashes[0] = fragment_hash(set.of[0]->data, h.fragment_bytes);
+    ck_assert(decodes(&h, &set, -TC_E_CHUNK_CORRUPT));
+    fragment_set_fini(&set);
+}
+END_TEST
+
+START_TEST(invalid_frame_lengths)
+{
+    static const struct {
+        uint32_t fragment_blocks, n;
+        uint16_t lengths[4];
+        const char *fault;
+    } cases[] = {
+        {3, 3, {14336, 1, 3584}, NULL},
+        {3, 3, {14337, 1, 3584}, "too small a saving"},
+        {3, 3, {14336, 1, 3585}, "too small a saving in the last frame"},
+        {3, 3, {14336, 0, 3584}, "an empty frame"},
+        {3, 3, {16385, 1, 1}, "a frame that has grown"},
+        {3, 3, {1, 1, 16384}, "four blocks in the last frame"},
+        {2, 3, {14336, 1, 3584}, "frames beyond the fragments"},
+        {4, 3, {14336, 1, 3584}, "too much padding"},
+        {5, 3, {16384, 16384, 1}, "fragments that are no shorter"},
+        {3, 2, {16384, 1, 1}, "too few frames"},
+        {3, 4, {16384, 1, 1, 1}, "too many frames"},
+    };
+    const size_t at = sizeof compressed_header - 3 * sizeof(uint16_t);
+    struct stripe_header h;
+
+    memcpy(encoded, compressed_header, at);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        put32(encoded + 24, cases[i].fragment_blocks * BLOCK_SIZE);
+        put_le(encoded + 30, cases[i].n, 2);
+        memcpy(encoded + at, cases[i].lengths, sizeof cases[i].lengths);
+        ck_assert_msg(stripe_header_decode(slice_of(encoded, at + cases[i].n * sizeof(uint16_t)), &h) == (i ? -TC_E_DAMAGED : 0), "%s",
+                      i ? cases[i].fault : "valid lengths");
+    }
+}
+END_TEST
+
+/* The frame is truncated, has another one behind it, or has the wrong number of blocks. */
+START_TEST(invalid_frames)
+{
+    static uint8_t twice[2 * sizeof last_frame], out[STRIPE_FRAME_BYTES];
+
+    memcpy(twice, last_frame, sizeof last_frame);
+    memcpy(twice + sizeof last_frame, last_frame, sizeof last_frame);
+    for (uint32_t count = 1; count < STRIPE_FRAME_BLOCKS; count++) {
+        struct stripe_frame frame = {.count = count, .len = sizeof first_frame};
+
+        ck_assert_int_eq(stripe_frame_unpack(frame, first_frame, out), -TC_E_CHUNK_CORRUPT);
+        for (frame.len = 0; frame.len <= sizeof twice; frame.len++)
+            ck_assert_int_eq(stripe_frame_unpack(frame, twice, out),
+                             count == 1 && frame.len == sizeof last_frame ? 0 : -TC_E_CHUNK_CORRUPT);
+    }
+}
+END_TEST
+
+static void reset(void)
+{
+    compress = false;
+}
+
 int main(void)
 {
     const TTest *const tests[] = {first_use_on_threads, matches_the_definition, pinned_parity, full_stripe, missing_fragments,
                                   corrupt_fragments, corrupt_input, faults_while_encoding, faults_while_decoding, pinned_header,
-                                  invalid_headers, header_round_trips, pinned_placement, parity_is_spread_in_every_group};
+                                  invalid_headers, header_round_trips, pinned_placement, parity_is_spread_in_every_group,
+                                  compressed_round_trips, compression_must_save_an_eighth, faults_while_compressing, pinned_frames,
+                                  invalid_frame_lengths, invalid_frames};
     Suite *suite = suite_create("stripe codec");
     TCase *tc = tcase_create("all");
     SRunner *r;
@@ -445,6 +644,7 @@ int main(void)
 
     for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
         tcase_add_test(tc, tests[i]);
+    tcase_add_checked_fixture(tc, reset, NULL);
     suite_add_tcase(suite, tc);
     r = srunner_create(suite);
     srunner_run_all(r, CK_ENV);
