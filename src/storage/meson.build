@@ -95,6 +95,11 @@ storage_lib = static_library('tc_storage', files(
   'stripes/encoder_write.c',
   'stripes/holder.c',
   'stripes/holders.c',
+  'stripes/reader.c',
+  'stripes/reader_find.c',
+  'stripes/reader_range.c',
+  'stripes/reader_replica.c',
+  'stripes/reader_watch.c',
   'stripes/stripes.c',
 ), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])

@@ -48,6 +48,7 @@ struct fragment_op {
     struct buf *value, *record, *header, *data;
     uint64_t hash; /* that the header has for this fragment */
     uint32_t bytes;
+    uint32_t first; /* the block at which a range of `bytes` begins */
     uint64_t file; /* that is being read or written */
     char path[FRAGMENT_PATH_SIZE];
     uint8_t sums[BLOCKS_PER_CHUNK * sizeof(uint64_t)];
@@ -561,6 +562,66 @@ int fragment_read(struct fiber *f, struct chunk_store *cs, const struct fragment
     if (r == 0)
         *ret_data = fiber_own_buf(f, TAKE(op->data));
     return op_end(op, r == -TC_E_NOENT && op->exists ? -TC_E_IO : r);
+}
+
+static int read_blocks_run(struct fragment_op *op)
+{
+    const uint8_t *sums = (const uint8_t *)op->old.sums.data + op->first * sizeof(uint64_t);
+    struct vfs_file *file = NULL;
+    int r = vfs_open(op->cs->vfs, op->path, VFS_RDONLY, &file);
+
+    if (r == 0)
+        r = read_range(op, file, (uint64_t)op->first * BLOCK_SIZE, op->bytes);
+    vfs_close(file);
+    for (size_t b = 0; r == 0 && b < op->bytes / BLOCK_SIZE; b++)
+        r = block_sum(op->data->data + b * BLOCK_SIZE) == get64(sums + b * sizeof(uint64_t)) ? 0 : -TC_E_CHUNK_CORRUPT;
+    return r;
+}
+
+/* Takes no turn, so the file may be gone. Returns 1 if only fragment_read() can tell what is wrong. */
+static int read_blocks(struct fragment_op *op)
+{
+    int r = op_may_start(op);
+
+    if (r == 0)
+        r = fragment_row_get(op->cs, &op->key, &op->value, &op->old);
+    if (r <= 0)
+        return r < 0 ? r : -TC_E_NOENT;
+    if (!op->old.file)
+        return -TC_E_CHUNK_CORRUPT;
+    if ((op->first + op->bytes / BLOCK_SIZE) * sizeof(uint64_t) > op->old.sums.len)
+        return 1;
+    fragment_file_path(op->cs, &op->key, op->old.file, op->path);
+    r = op_job(op, &op->cs->disk, read_blocks_run);
+    if (r == -TC_E_CHUNK_CORRUPT || r == -TC_E_IO)
+        return op->old.state == FRAGMENT_CORRUPT ? -TC_E_CHUNK_CORRUPT : 1;
+    return r == -TC_E_NOENT ? 1 : r;
+}
+
+int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
+                        uint32_t count, struct buf **ret_data)
+{
+    const size_t mark = fiber_mark(f);
+    struct fragment_op *op = op_new(f, cs);
+    struct buf *whole = NULL, *part;
+    int r;
+
+    op->key = *key;
+    op->first = first;
+    op->bytes = count * BLOCK_SIZE;
+    r = read_blocks(op);
+    if (r == 0)
+        *ret_data = fiber_own_buf(f, TAKE(op->data));
+    op_free(op);
+    if (r <= 0)
+        return r;
+    r = fragment_read(f, cs, key, &whole);
+    if (!whole || (first + count) * BLOCK_SIZE > whole->len)
+        return r < 0 ? r : -TC_E_INVAL;
+    part = buf_copy(whole->data + (size_t)first * BLOCK_SIZE, count * BLOCK_SIZE);
+    fiber_release(f, mark);
+    *ret_data = fiber_own_buf(f, part);
+    return 0;
 }
 
 /* ---- listing ---- */

@@ -33,6 +33,9 @@ TC_MUST_CHECK int fragment_write(struct fiber *f, struct chunk_store *cs, const 
  * keeps its file. Errors: NOENT if there is no row, CHUNK_CORRUPT for a corrupt fragment or a placeholder, and others that prove nothing.
  */
 TC_MUST_CHECK int fragment_read(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf **ret_data);
+/* The same for some blocks, which are checked against the row's checksums. It may use the page cache, so it confirms nothing. */
+TC_MUST_CHECK int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
+                                      uint32_t count, struct buf **ret_data);
 /* Deletes the row, if there is one, and then the file. This also works on a full disk. */
 TC_MUST_CHECK int fragment_drop(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct fragment_guard guard);
 

@@ -65,3 +65,24 @@ bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_are
         keep_needed(out, states);
     return states != NULL;
 }
+
+struct chunk_trim_op *ino_trim_new(const struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,
+                                   uint32_t at, uint64_t size, uint64_t epoch)
+{
+    struct ino_kept seen = {0};
+    struct chunk_trim_op *op;
+    uint32_t *kept;
+
+    for (uint32_t i = 0; i < inos->kept.n && !seen.kept.n; i++)
+        seen = inos->kept.items[i].at == at ? inos->kept.items[i] : seen;
+    seen.made = MAX(seen.made, inos->made);
+    if (!epoch && !seen.made)
+        return NULL;
+    op = tc_calloc(1, sizeof(*op) + seen.kept.n * sizeof(*kept));
+    kept = (uint32_t *)(op + 1);
+    for (uint32_t i = 0; i < seen.kept.n; i++)
+        kept[i] = (uint32_t)seen.kept.items[i];
+    *op = (struct chunk_trim_op){.ino = key->ino, .size = size, .epoch = epoch, .from = key->index, .to = key->index + 1,
+                                 .pg_count = s->map->pg_count, .kept = kept, .n_kept = seen.kept.n, .made = seen.made};
+    return op;
+}

@@ -21,3 +21,10 @@ void ino_check_classes(struct fiber *f, struct storage_server *s, uint64_t *inos
 void ino_check_send(struct storage_server *s, struct rpc_call *call, uint64_t *inos, uint32_t n);
 /* Decodes the reply into memory of @arena and of @reply. Returns false if there is no valid answer. */
 TC_MUST_CHECK bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, struct wire_arena *arena, struct ino_check_res *out);
+
+/*
+ * Prepares a trim of the chunk @key, whose inode is number @at in the answer @inos. An @epoch of 0 trims only the history that no snapshot
+ * sees, and returns NULL if there can be none. The caller sets `done`, and frees the result.
+ */
+struct chunk_trim_op *ino_trim_new(const struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,
+                                   uint32_t at, uint64_t size, uint64_t epoch);

@@ -143,24 +143,13 @@ static void trimmed(struct chunk_trim_op *op, int status TC_UNUSED)
     free(op);
 }
 
-/* The inode of @key is number @at in the leader's answer @inos. @epoch 0: only what older generations left, and no snapshot sees. */
 static void trim(struct scrub *c, const struct chunk_key *key, const struct ino_check_res *inos, uint32_t at, uint64_t size, uint64_t epoch)
 {
-    struct ino_kept seen = {0};
-    struct chunk_trim_op *op;
-    uint32_t *kept;
+    struct chunk_trim_op *op = ino_trim_new(c->s, key, inos, at, size, epoch);
 
-    for (uint32_t i = 0; i < inos->kept.n && !seen.kept.n; i++)
-        seen = inos->kept.items[i].at == at ? inos->kept.items[i] : seen;
-    seen.made = MAX(seen.made, inos->made);
-    if (!epoch && !seen.made)
+    if (!op)
         return;
-    op = tc_calloc(1, sizeof(*op) + seen.kept.n * sizeof(*kept));
-    kept = (uint32_t *)(op + 1);
-    for (uint32_t i = 0; i < seen.kept.n; i++)
-        kept[i] = (uint32_t)seen.kept.items[i];
-    *op = (struct chunk_trim_op){.ino = key->ino, .size = size, .epoch = epoch, .from = key->index, .to = key->index + 1,
-                                 .pg_count = c->s->map->pg_count, .done = trimmed, .kept = kept, .n_kept = seen.kept.n, .made = seen.made};
+    op->done = trimmed;
     if (chunk_store_trim(c->s->cs, op) < 0)
         free(op);
     else

@@ -91,7 +91,7 @@ void request_free(struct request *q)
         env_defer_cancel(s->env, &q->op.write.task);
     else if (q->type == MSG_READ || q->type == MSG_VERIFY || q->type == MSG_SCRUB || q->type == MSG_CHUNK_SURVEY)
         env_defer_cancel(s->env, &q->op.read.task);
-    if (q->type == MSG_CHUNK_SURVEY)
+    if (q->type == MSG_READ || q->type == MSG_VERIFY || q->type == MSG_CHUNK_SURVEY)
         chunk_read_op_fini(&q->op.read);
     DL_DELETE(s->requests, q);
     s->n_requests--;
@@ -241,6 +241,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_SPAN_ENCODE:
     case MSG_RECENT_CHUNKS:
     case MSG_RELAY:
+    case MSG_STRIPE_READ:
     case MSG_BACKUP_PUT:
     case MSG_BACKUP_LIST:
     case MSG_BACKUP_GET:

@@ -17,7 +17,7 @@
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/look.h"
-#include "storage/stripes/stripes.h"
+#include "storage/stripes/reader.h"
 
 #define MANIFEST_MAX 4096
 
@@ -254,9 +254,9 @@ static bool read_fill(struct request *q, const struct chunk_read *rd, struct rea
     return true;
 }
 
-static void read_done(struct chunk_read_op *op)
+void read_reply(struct request *q)
 {
-    struct request *q = container_of(op, struct request, op.read);
+    struct chunk_read_op *op = &q->op.read;
     struct storage_server *s = q->s;
     struct read_result *results = q->results;
     struct read_res res = {.map_epoch = s->map->epoch};
@@ -276,8 +276,8 @@ static void read_done(struct chunk_read_op *op)
     }
     if (q->type == MSG_VERIFY)
         op->payload = buf_unref(op->payload);
-    if (op->payload)
-        served(q, PACE_READ, op->payload);
+    if (op->payload && q->begun)
+        counts_served(s, PACE_READ, env_now(s->env) - q->begun, op->payload->len);
     res.items.items = results;
     res.items.n = q->u.read.items.n;
     {
@@ -290,6 +290,17 @@ static void read_done(struct chunk_read_op *op)
         else
             request_reply(q, -TC_E_LIMIT, NULL, NULL, buf_unref(payload));
     }
+}
+
+/* The pacer judges this node's disk, so it must not see the time that fetching stubs takes. */
+static void read_done(struct chunk_read_op *op)
+{
+    struct request *q = container_of(op, struct request, op.read);
+    const uint64_t now = env_now(q->s->env);
+
+    if (op->payload && q->begun && q->type == MSG_READ)
+        pace_served(&q->s->pace, PACE_READ, now, now - q->begun);
+    read_complete(q);
 }
 
 /* Whether there is memory for a reply of so many blocks. A single read is admitted whatever its size. */
@@ -469,6 +480,9 @@ void handle_data(struct request *q)
     case MSG_READ:
     case MSG_VERIFY:
         handle_read(q);
+        return;
+    case MSG_STRIPE_READ:
+        handle_stripe_read(q);
         return;
     case MSG_MANIFEST:
         handle_manifest(q);

@@ -3,6 +3,7 @@
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"
 #include "storage/stripes/holders.h"
+#include "storage/stripes/reader.h"
 
 #define SERVING_MAX 64
 
@@ -128,6 +129,11 @@ int holder_serve(struct fiber *f, struct storage_server *s, uint16_t type, const
     int r = check_epoch(&a);
 
     *res = (struct fragment_res){0};
+    if (type == MSG_FRAGMENT_LIST && req->group_epoch == HOLDER_ANY_EPOCH && group_of(&a)) {
+        r = list(f, &a, &key, res);
+        res->gap = res->gap || s->map->epoch != req->began;
+        return r;
+    }
     if (r < 0)
         return r;
     if (type == MSG_FRAGMENT_LIST) {
@@ -181,6 +187,10 @@ static bool has_memory_for(const struct request *q)
 
 void handle_fragment(struct request *q)
 {
+    if (q->type == MSG_FRAGMENT_GET && q->fragment.count) {
+        handle_fragment_range(q);
+        return;
+    }
     if (request_admit(q, 0, 0, TC_RULE(MAP_FIRST) ? q->fragment.barrier : 0) || (q->type == MSG_FRAGMENT_GET && !request_turn(q)))
         return;
     if (!has_memory_for(q)) {

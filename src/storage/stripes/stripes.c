@@ -2,6 +2,7 @@
 /* The lifetime of a node's work on stripes, and the turns that limit its memory and its speed. */
 #include "storage/stripes/fragment_repair.h"
 #include "storage/stripes/holders.h"
+#include "storage/stripes/reader.h"
 
 #define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
 #define TURNS_MAX UINT64_C(4)
@@ -101,6 +102,7 @@ void stripes_open(struct storage_server *s)
     env_queue_init(s->env, &s->stripes->queue, false);
     fragment_repair_open(s);
     former_holder_open(s);
+    stripe_reader_open(s);
     finder_open(s);
 }
 
@@ -116,6 +118,7 @@ void stripes_close(struct storage_server *s)
         return;
     finder_close(s);
     former_holder_close(s);
+    stripe_reader_close(s);
     fragment_repair_close(s);
     free(TAKE(s->stripes));
 }

@@ -13,6 +13,7 @@ struct stripes {
     struct finder *finder;
     struct fragment_repair *repair;
     struct former_holder *former;
+    struct stripe_reader *reader;
 };
 
 void stripes_open(struct storage_server *s);
