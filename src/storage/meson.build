@@ -84,6 +84,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_metrics.c',
   'stripes/finder.c',
   'stripes/finder_rounds.c',
+  'stripes/seal.c',
   'stripes/stripe_codec.c',
   'stripes/stripe_format.c',
   'stripes/fragment_repair.c',

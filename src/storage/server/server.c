@@ -235,6 +235,7 @@ static const struct wire_schema *request_schema(uint16_t type)
     case MSG_DIGESTS:
     case MSG_DISK_KIND:
     case MSG_FRAGMENT_LIST:
+    case MSG_SEAL:
     case MSG_FRAGMENT_PUT:
     case MSG_FRAGMENT_GET:
     case MSG_FRAGMENT_DROP:

@@ -520,6 +520,9 @@ void handle_data(struct request *q)
     case MSG_DISK_KIND:
         handle_disk_kind(q);
         return;
+    case MSG_SEAL:
+        handle_seal(q);
+        return;
     case MSG_FRAGMENT_LIST:
     case MSG_FRAGMENT_PUT:
     case MSG_FRAGMENT_GET:

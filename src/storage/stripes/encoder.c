@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The one procedure that migrates, recodes and collects the stripes of a span (PROTOCOL 23.7 and 23.9). It gives every version that is not
- * dead a *home*, which is a stripe worth keeping or a new one, and then drops the stripes that are nobody's home.
+ * dead a *home*, which is a stripe worth keeping or a new one, seals it there, and drops the stripes that are nobody's home.
  *
- * The choice of homes only affects efficiency. Safety rests on is_surplus(), which checks the evidence for each block again.
+ * The choice of homes only affects efficiency. Safety rests on seal.c and is_surplus(), which check the evidence for each block again.
  */
 #include "storage/stripes/encoder.h"
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
-
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
 static void passed(const struct span_round *r, uint32_t n)
@@ -106,7 +105,7 @@ static uint32_t keep_or_choose(struct span_round *r, struct span_stripe *st)
 
 static bool is_new(const struct span_version *v)
 {
-    return !v->highest && v->settled && v->idle && !v->dead;
+    return !v->highest && v->replica && v->settled && (v->idle || v->stub) && !v->dead;
 }
 
 /* Whether striping @n more blocks would save space or change their kind of disk. */
@@ -122,15 +121,16 @@ static bool is_worth_striping(const struct span_round *r, uint32_t n)
 /* Chooses the versions that are in no stripe yet, and those of stripes that are no larger than what is chosen by then. */
 static uint32_t choose_new(struct span_round *r)
 {
-    bool small_file = r->span == 0;
+    bool small_file = r->span == 0, rescue = false; /* The latter: a stub has lost its stripe, but another replica has the bytes. */
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < r->n_versions; i++) {
         n += is_new(&r->versions[i]);
+        rescue = rescue || (is_new(&r->versions[i]) && r->versions[i].stub);
         small_file = small_file && r->versions[i].id.block < UNSTRIPED_BLOCKS_MAX;
     }
     passed(r, r->n_versions / 8);
-    if (!n || ((small_file || !is_worth_striping(r, n)) && !r->s->cfg.tiny_stripes))
+    if (!n || ((small_file || !is_worth_striping(r, n)) && !rescue && !r->s->cfg.tiny_stripes))
         return 0;
     for (uint32_t i = 0; i < r->n_versions; i++)
         r->versions[i].chosen = r->versions[i].chosen || is_new(&r->versions[i]);
@@ -179,7 +179,7 @@ static int write_chosen(struct span_round *r)
         for (uint32_t at = r->first[b]; at; at = r->versions[at - 1].next) {
             struct span_version *v = &r->versions[at - 1];
 
-            if (v->chosen && v->settled && !v->below) {
+            if (v->chosen && v->settled && !v->retained) {
                 v->chosen = false;
                 list[n++] = v;
             }
@@ -272,7 +272,8 @@ static int round_begin(struct span_round *r, uint64_t class_id)
     r->target = open_group_of(r, class_id);
     r->migrates = r->target != NULL;
     r->after_s = class ? class->after_s : 0;
-    r->paused = holder_paused(r->s, r->s->map->epoch);
+    r->began = r->s->map->epoch;
+    r->paused = holder_paused(r->s, r->began);
     return 0;
 }
 
@@ -291,6 +292,9 @@ static int round_run(struct span_round *r)
         chosen += keep_or_choose(r, st);
     if (r->target && chosen + choose_new(r) > 0)
         round_repeat(r, write_chosen(r));
+    seal_versions(r);
+    if (r->unheard && r->last_number)
+        round_repeat(r, -TC_E_UNREACHABLE);
     for (const struct span_stripe *st = r->stripes; st; st = st->next) {
         if (is_surplus(r, st))
             round_repeat(r, drop(&st->listed));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state of one round of the encoder (PROTOCOL 23.7). encoder_survey.c finds out what exists of a span, encoder.c decides what to write
- * and to drop, and encoder_write.c writes one stripe. Nothing outlives the round.
+ * and to drop, encoder_write.c writes one stripe, and seal.c turns replicas into stubs. Nothing outlives the round.
  */
 #pragma once
 
@@ -23,10 +23,13 @@ struct span_version {
     struct block_version id;
     struct span_stripe *highest; /* of the listed stripes that have it; NULL if none has */
     struct span_stripe *home;    /* the stripe that is to keep it */
-    uint64_t replica, sum;       /* a node that has its data, or 0, and the writer's checksum */
-    uint32_t below;              /* for the READ that finds it there */
+    uint64_t replica, sum;       /* a node that has its bytes, or 0, and the writer's checksum */
+    uint32_t replica_below;      /* for the READ that finds it there */
     uint32_t next;               /* 1 + the index of another version of the same block, or 0 */
     bool settled, idle, dead;
+    uint8_t stub;  /* the hint of some replica's stub, or 0 */
+    bool unsealed; /* Some replica has its bytes, or another hint. */
+    bool retained; /* It was found in the history, and not in the live file. */
     bool judged; /* The replicas have been asked about its own generation. */
     bool chosen; /* It belongs into a new stripe. */
 };
@@ -40,7 +43,10 @@ struct span_round {
     uint64_t class_of[LAYOUTS_MAX];           /* those layouts' classes */
     struct holder_group *target;              /* NULL if there is no open layout for the span */
     bool migrates;                            /* The file has a class, so that versions without a stripe get one. */
-    bool paused;
+    bool paused, urgent;
+    bool unheard;   /* Some replica has not answered, and may have bytes to give up. */
+    bool unlisted;  /* Some holder may have a stripe that the round has not seen. */
+    uint64_t began; /* the map epoch */
     uint64_t after_s, idle_in_s;
     uint64_t last_number; /* the highest in the IDs of the span's stripes */
     struct span_stripe *stripes;
@@ -50,9 +56,10 @@ struct span_round {
     int status;                  /* the first reason to repeat the round */
 };
 
+/* Lost data takes precedence over other reasons, because the status reports it. */
 static inline void round_repeat(struct span_round *r, int reason)
 {
-    r->status = r->status ? r->status : reason;
+    r->status = r->status && reason != -TC_E_NODATA ? r->status : reason;
 }
 
 /* encoder_survey.c */
@@ -66,3 +73,7 @@ uint32_t stripe_k_for(const struct span_round *r, uint32_t blocks);
 TC_MUST_CHECK int stripe_write(struct span_round *r, struct span_version **versions, uint32_t n);
 /* Whether the stripe is complete. Unless this round has written it, its holders read their fragments. */
 bool stripe_confirm(struct span_stripe *st);
+
+/* seal.c */
+/* Has the replicas give up the bytes of all versions whose home is complete. */
+void seal_versions(struct span_round *r);

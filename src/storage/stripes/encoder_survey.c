@@ -77,8 +77,10 @@ static int survey_group(struct span_round *r, struct holder_group *g)
         }
     }
     /* A member may have, or be about to copy, a fragment that this round does not see. */
-    for (uint32_t i = 0; i < g->n; i++)
+    for (uint32_t i = 0; i < g->n; i++) {
         round_repeat(r, g->of[i].gap || g->moving ? -TC_E_AGAIN : g->of[i].status);
+        r->unlisted = r->unlisted || g->of[i].gap || g->of[i].status < 0;
+    }
     return 0;
 }
 
@@ -124,6 +126,25 @@ static uint64_t idle_in(const struct span_round *r, uint64_t mtime)
     return r->after_s - MIN(r->after_s, now - then);
 }
 
+/* Prefers a replica that agrees with a write quorum, and among those this node. */
+static void take_block(const struct span_round *r, struct span_version *v, const struct replica_answer *a, uint32_t below)
+{
+    const uint32_t b = v->id.block % BLOCKS_PER_CHUNK;
+    const struct chunk_block *block = &a->look.blocks[b];
+
+    v->unsealed = v->unsealed || !block->stub || (v->stub && v->stub != block->stub);
+    v->stub = block->stub ? block->stub : v->stub;
+    if (!block->stub && (!v->replica || !v->settled || (v->replica_below == below && a->store == r->s->id.store))) {
+        v->replica = a->store;
+        v->replica_below = below;
+    }
+    if (v->settled)
+        return;
+    v->sum = block->sum;
+    v->retained = below != 0;
+    v->settled = quorum_has(a->all, b, block) || !TC_RULE(SETTLED);
+}
+
 static void take_answer(struct span_round *r, const struct replica_answer *a, uint32_t chunk, uint32_t below)
 {
     const uint64_t wait_s = idle_in(r, a->look.pair.mtime);
@@ -131,16 +152,14 @@ static void take_answer(struct span_round *r, const struct replica_answer *a, ui
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         const struct chunk_block *block = &a->look.blocks[b];
         const struct block_version id = {block->vepoch, block->vseq, chunk * BLOCKS_PER_CHUNK + b};
-        struct span_version *v = block->kind == RUN_DATA ? version_of(r, &id, r->migrates && r->n_versions < SPAN_VERSIONS_MAX) : NULL;
+        const bool add = (r->migrates || block->stub) && r->n_versions < SPAN_VERSIONS_MAX;
+        struct span_version *v = block->kind == RUN_DATA ? version_of(r, &id, add) : NULL;
 
-        if (!v || (v->settled && (v->below != below || a->store != r->s->id.store)))
+        if (!v)
             continue;
-        v->replica = a->store;
-        v->sum = block->sum;
-        v->below = below;
-        v->settled = quorum_has(a->all, b, block) || !TC_RULE(SETTLED);
-        v->idle = !wait_s;
-        if (wait_s && !v->highest)
+        v->idle = v->settled ? v->idle : !wait_s;
+        take_block(r, v, a, below);
+        if (wait_s && !v->idle && !v->highest)
             r->idle_in_s = r->idle_in_s ? MIN(r->idle_in_s, wait_s) : wait_s;
     }
 }
@@ -161,6 +180,7 @@ static int survey_chunk(struct span_round *r, uint32_t chunk)
         if (!quorum_has(all, 0, NULL))
             round_repeat(r, -TC_E_QUORUM_LOST);
         for (const struct replica_answer *a = all->of; a < all->of + all->n; a++) {
+            r->unheard = r->unheard || a->status < 0;
             if (a->status < 0)
                 continue;
             take_answer(r, a, chunk, below);
@@ -231,14 +251,16 @@ int survey_replicas(struct span_round *r)
         status = survey_stripes(r);
     for (uint32_t i = 0; i < r->n_versions && status == 0; i++) {
         struct span_version *v = &r->versions[i];
-        const bool alive = v->settled && (!v->below || TC_RULE(OWN_GENERATION)); /* That saves the question. */
+        const bool alive = v->settled && (!v->retained || TC_RULE(OWN_GENERATION)); /* That saves the question. */
 
-        if (!TC_RULE(LIST_FIRST) && !v->replica)
+        if (!TC_RULE(LIST_FIRST) && !v->replica && !v->stub)
             v->dead = true;
         else if (v->highest && !alive && !v->judged && !r->paused)
             status = judge(r, &v->id);
-        if (!v->settled && !v->dead && (v->highest || !v->below))
+        if (!v->settled && !v->dead && (v->highest || !v->retained))
             round_repeat(r, -TC_E_AGAIN);
+        if (v->settled && !v->highest && !v->replica)
+            round_repeat(r, r->unlisted || r->unheard ? -TC_E_AGAIN : -TC_E_NODATA);
         work_count(WORK_ITEMS, 1);
         status = status ? status : fiber_yield(r->f);
     }

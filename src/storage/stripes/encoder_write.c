@@ -19,6 +19,7 @@ struct draft {
     struct stripe_header header;
     uint8_t header_bytes[STRIPE_HEADER_MAX];
     struct fragment_set *fragments;
+    bool unsure; /* A stripe could not be read, but may not be lost. */
     int status;
 };
 
@@ -67,15 +68,21 @@ static void fetch_from_stripes(struct draft *d)
     for (const struct span_stripe *st = d->r->stripes; st && fiber_yield(f) == 0; st = st->next) {
         const size_t mark = fiber_mark(f);
 
-        if (take_from_stripe(d, st, NULL, NULL) && holders_fetch_blocks(&st->listed, blocks, sums) == 0)
-            take_from_stripe(d, st, blocks, sums);
+        if (take_from_stripe(d, st, NULL, NULL)) {
+            const int status = holders_fetch_blocks(&st->listed, blocks, sums);
+
+            if (status == 0)
+                take_from_stripe(d, st, blocks, sums);
+            d->unsure = d->unsure || (status < 0 && status != -TC_E_NODATA);
+        }
         fiber_release(f, mark);
     }
 }
 
 static bool same_read(const struct span_version *a, const struct span_version *b)
 {
-    return a->replica == b->replica && a->below == b->below && a->id.block / BLOCKS_PER_CHUNK == b->id.block / BLOCKS_PER_CHUNK;
+    return a->replica == b->replica && a->replica_below == b->replica_below &&
+           a->id.block / BLOCKS_PER_CHUNK == b->id.block / BLOCKS_PER_CHUNK;
 }
 
 /* Reads the missing version @from, and all later ones that the same READ finds. Some may have been overwritten since the survey. */
@@ -88,7 +95,7 @@ static int fetch_from_replica(struct draft *d, uint32_t from)
     int status;
 
     rd->item = (struct chunk_read){.key = {.ino = r->ino, .index = r->span * SPAN_CHUNKS + first->id.block / BLOCKS_PER_CHUNK},
-                                   .first = first->id.block % BLOCKS_PER_CHUNK, .below = first->below};
+                                   .first = first->id.block % BLOCKS_PER_CHUNK, .below = first->replica_below};
     work_count(WORK_ITEMS, d->n - from);
     for (uint32_t i = from; i < d->n; i++) {
         if (!d->blocks[i] && same_read(d->versions[i], first))
@@ -124,7 +131,9 @@ static int fetch_blocks(struct draft *d)
         if (status < 0)
             return status;
         if (!d->blocks[i]) {
-            round_repeat(d->r, -TC_E_NODATA);
+            const bool lost = d->versions[i]->settled && !d->versions[i]->unsealed && !d->unsure && !d->r->unlisted;
+
+            round_repeat(d->r, lost ? -TC_E_NODATA : -TC_E_AGAIN);
             continue;
         }
         d->versions[n] = d->versions[i];

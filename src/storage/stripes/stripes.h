@@ -10,6 +10,7 @@ struct stripes {
     uint64_t paused_until;          /* for the sake of clients */
     uint32_t serving;               /* requests of other nodes that have a fiber */
     uint64_t serving_bytes;         /* their payloads */
+    uint32_t sealing;               /* SEAL requests that have a fiber */
     struct finder *finder;
     struct fragment_repair *repair;
     struct former_holder *former;
@@ -22,6 +23,9 @@ void stripes_map_changed(struct storage_server *s);
 
 /* holder.c */
 void handle_fragment(struct request *q);
+
+/* seal.c */
+void handle_seal(struct request *q);
 
 /* encoder.c */
 /* Runs one round. Returns 0 if nothing is left to do, except for data that is not idle yet. After any error, it must be repeated later. */
