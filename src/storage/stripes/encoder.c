@@ -65,11 +65,38 @@ static void find_refuge(struct span_round *r)
     }
 }
 
+/* Finds the positions that can take new fragments. Only an urgent round makes do with some of them. */
+static void choose_width(struct span_round *r)
+{
+    const struct holder_group *g = r->target;
+    enum holder_space limit = HOLDER_FULL;
+    uint32_t missing;
+
+    for (const struct span_stripe *st = r->stripes; st; st = st->next) {
+        if (g->shape.m * st->listed.group->shape.k > st->listed.group->shape.m * g->shape.k)
+            limit = HOLDER_TIGHT;
+    }
+    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
+        if (h->status == 0 && h->space < limit)
+            continue;
+        r->avoided |= 1U << h->position;
+        r->obstacle = h->status < 0 ? h->status : -TC_E_NOSPC;
+    }
+    missing = (uint32_t)__builtin_popcount(r->avoided);
+    r->k = g->shape.k - (r->urgent && missing < g->shape.k ? missing : 0);
+}
+
+/* Such a round rewrites no sound stripe, because the result would take more space and have to be widened again. */
+static bool is_narrowed(const struct span_round *r)
+{
+    return r->k < r->target->shape.k;
+}
+
 static bool is_worth_keeping(const struct span_round *r, const struct span_stripe *st, uint32_t needed)
 {
     const struct listed_stripe *l = &st->listed;
 
-    if (!r->target)
+    if (!r->target || is_narrowed(r))
         return is_sound(l);
     if (st->next && stripe_id_cmp(st->next->listed.key.stripe, l->key.stripe) == 0) /* It cannot replace its twin in another layout. */
         return false;
@@ -134,8 +161,8 @@ static uint32_t choose_new(struct span_round *r)
         return 0;
     for (uint32_t i = 0; i < r->n_versions; i++)
         r->versions[i].chosen = r->versions[i].chosen || is_new(&r->versions[i]);
-    for (struct span_stripe *st = r->stripes; st; st = st->next) {
-        if (st->kept > n || st->listed.header.n_blocks == r->target->shape.k * BLOCKS_PER_CHUNK)
+    for (struct span_stripe *st = r->stripes; st && !is_narrowed(r); st = st->next) {
+        if (st->kept > n || st->listed.header.n_blocks == r->k * BLOCKS_PER_CHUNK)
             continue;
         for (uint32_t i = 0; i < st->listed.header.n_blocks; i++) {
             struct span_version *v = &r->versions[st->versions[i]];
@@ -150,29 +177,12 @@ static uint32_t choose_new(struct span_round *r)
 
 /* ---- writing ---- */
 
-/* Returns the reason why a new stripe could not become complete, or should not be written for lack of space. */
-static int check_target(const struct span_round *r)
-{
-    const struct holder_group *g = r->target;
-    enum holder_space limit = HOLDER_FULL;
-
-    for (const struct span_stripe *st = r->stripes; st; st = st->next) {
-        if (g->shape.m * st->listed.group->shape.k > st->listed.group->shape.m * g->shape.k)
-            limit = HOLDER_TIGHT;
-    }
-    for (const struct holder *h = g->of; h < g->of + g->n; h++) {
-        if (h->status < 0 || h->space >= limit)
-            return h->status < 0 ? h->status : -TC_E_NOSPC;
-    }
-    return 0;
-}
-
 /* The live file comes first and in file order, for the sake of its readers. Other versions stay with those of the same origin. */
 static int write_chosen(struct span_round *r)
 {
     struct span_version **list = fiber_alloc(r->f, r->n_versions * sizeof(struct span_version *), NULL);
-    const uint32_t full = r->target->shape.k * BLOCKS_PER_CHUNK;
-    int status = check_target(r);
+    const uint32_t full = r->k * BLOCKS_PER_CHUNK;
+    int status = is_narrowed(r) ? 0 : r->obstacle;
     uint32_t n = 0;
 
     for (uint32_t b = 0; b < SPAN_BLOCKS; b++) {
@@ -271,7 +281,7 @@ static int round_begin(struct span_round *r, uint64_t class_id)
     }
     r->target = open_group_of(r, class_id);
     r->migrates = r->target != NULL;
-    r->after_s = class ? class->after_s : 0;
+    r->after_s = class && !r->urgent ? class->after_s : 0;
     r->began = r->s->map->epoch;
     r->paused = holder_paused(r->s, r->began);
     return 0;
@@ -288,6 +298,10 @@ static int round_run(struct span_round *r)
         return status;
     keep_previous_class(r);
     find_refuge(r);
+    if (r->target)
+        choose_width(r);
+    if (r->target && is_narrowed(r))
+        round_repeat(r, r->obstacle);
     for (struct span_stripe *st = r->stripes; st; st = st->next)
         chosen += keep_or_choose(r, st);
     if (r->target && chosen + choose_new(r) > 0)
@@ -312,6 +326,7 @@ int encode_span(struct fiber *f, struct storage_server *s, const struct span_enc
     r->s = s;
     r->ino = req->ino;
     r->span = req->span;
+    r->urgent = req->urgent;
     status = round_begin(r, req->class_id);
     if (status == 0)
         status = round_run(r);

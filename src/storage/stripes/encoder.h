@@ -42,6 +42,9 @@ struct span_round {
     struct holder_group *groups[LAYOUTS_MAX]; /* one in each layout */
     uint64_t class_of[LAYOUTS_MAX];           /* those layouts' classes */
     struct holder_group *target;              /* NULL if there is no open layout for the span */
+    uint32_t k;                               /* of a full stripe; below the target's if the round avoids some positions */
+    uint32_t avoided;                         /* Bit p says that a holder at position p cannot take a fragment ... */
+    int obstacle;                             /* ... for this reason. */
     bool migrates;                            /* The file has a class, so that versions without a stripe get one. */
     bool paused, urgent;
     bool unheard;   /* Some replica has not answered, and may have bytes to give up. */

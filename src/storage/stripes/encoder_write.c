@@ -27,7 +27,7 @@ uint32_t stripe_k_for(const struct span_round *r, uint32_t blocks)
 {
     const uint32_t k = r->s->cfg.tiny_stripes ? blocks : blocks / FRAGMENT_BLOCKS_MIN;
 
-    return MIN(MAX(k, 1U), r->target->shape.k);
+    return MIN(MAX(k, 1U), r->k);
 }
 
 /* ---- fetching ---- */
@@ -221,8 +221,11 @@ static int store(struct draft *d, struct span_stripe *spare)
     int status;
 
     d->header = (struct stripe_header){.ino = r->ino, .span = r->span, .k = stripe_k_for(r, d->n), .m = shape.m, .n_blocks = d->n};
-    for (uint32_t i = 0; i < d->header.k + shape.m; i++)
-        d->header.positions[i] = span_position(r->ino, r->span, shape_width(shape), i);
+    for (uint32_t i = 0, n = 0; n < d->header.k + shape.m; i++) {
+        ASSERT(i < shape_width(shape));
+        d->header.positions[n] = span_position(r->ino, r->span, shape_width(shape), i);
+        n += !(r->avoided >> d->header.positions[n] & 1);
+    }
     d->fragments = fragment_set_new(r->f);
     stripe_job(r->f, r->s, encode_job, d);
     if (d->status < 0) {
@@ -254,7 +257,7 @@ int stripe_write(struct span_round *r, struct span_version **versions, uint32_t 
     const size_t mark = fiber_mark(r->f);
     int status = r->last_number < UINT64_MAX ? stripe_turn(r->f, r->s) : -TC_E_LIMIT;
 
-    ASSERT(n > 0 && n <= r->target->shape.k * BLOCKS_PER_CHUNK);
+    ASSERT(n > 0 && n <= r->k * BLOCKS_PER_CHUNK);
     if (status == 0) {
         struct draft *d = fiber_alloc(r->f, sizeof(*d), NULL);
 
