@@ -86,6 +86,15 @@ static void choose_width(struct span_round *r)
     r->k = g->shape.k - (r->urgent && missing < g->shape.k ? missing : 0);
 }
 
+static bool target_compresses(const struct span_round *r)
+{
+    const struct classes *c = r->s->map->classes;
+    const struct layout *l = layout_by_id(c, group_layout(r->target->id));
+    const struct storage_class *class = l ? class_by_id(c, l->class_id) : NULL;
+
+    return class && !class->uncompressed;
+}
+
 /* Such a round rewrites no sound stripe, because the result would take more space and have to be widened again. */
 static bool is_narrowed(const struct span_round *r)
 {
@@ -298,8 +307,10 @@ static int round_run(struct span_round *r)
         return status;
     keep_previous_class(r);
     find_refuge(r);
-    if (r->target)
+    if (r->target) {
         choose_width(r);
+        r->compress = target_compresses(r);
+    }
     if (r->target && is_narrowed(r))
         round_repeat(r, r->obstacle);
     for (struct span_stripe *st = r->stripes; st; st = st->next)

@@ -46,7 +46,7 @@ struct span_round {
     uint32_t avoided;                         /* Bit p says that a holder at position p cannot take a fragment ... */
     int obstacle;                             /* ... for this reason. */
     bool migrates;                            /* The file has a class, so that versions without a stripe get one. */
-    bool paused, urgent;
+    bool paused, urgent, compress;
     bool unheard;   /* Some replica has not answered, and may have bytes to give up. */
     bool unlisted;  /* Some holder may have a stripe that the round has not seen. */
     uint64_t began; /* the map epoch */

@@ -194,7 +194,7 @@ static void encode_job(void *arg)
 {
     struct draft *d = arg;
 
-    d->status = stripe_encode(&d->header, d->blocks, d->sums, false, d->fragments);
+    d->status = stripe_encode(&d->header, d->blocks, d->sums, d->r->compress, d->fragments);
     if (d->status == 0)
         stripe_header_encode(&d->header, d->ids, d->header_bytes);
 }
@@ -255,9 +255,11 @@ int stripe_write(struct span_round *r, struct span_version **versions, uint32_t 
 {
     struct span_stripe *spare = fiber_alloc(r->f, sizeof(*spare), NULL);
     const size_t mark = fiber_mark(r->f);
-    int status = r->last_number < UINT64_MAX ? stripe_turn(r->f, r->s) : -TC_E_LIMIT;
+    int status = -TC_E_LIMIT;
 
     ASSERT(n > 0 && n <= r->k * BLOCKS_PER_CHUNK);
+    if (r->last_number < UINT64_MAX)
+        status = r->urgent ? stripe_turn_urgent(r->f, r->s) : stripe_turn(r->f, r->s);
     if (status == 0) {
         struct draft *d = fiber_alloc(r->f, sizeof(*d), NULL);
 
