@@ -248,6 +248,7 @@ CASES = {
     'SETTLED': ('sim/test-cases-encoder', 'only_a_quorum_settles'),
     'ALL_FRAGMENTS': ('sim/test-cases-encoder', 'one_fragment_is_missing'),
     'READ_FIRST': ('sim/test-cases-encoder', 'replacement_is_silently_corrupt'),
+    'STUB_STAYS': ('sim/test-cases-stub-reads', 'long_outage'),
     'EVERY_BLOCK': ('sim/test-cases-encoder', 'a_quarter_may_be_dead'),
     'REPLACE_FIRST': ('sim/test-cases-encoder', 'replacement_never_arrives'),
     'HIGHER_WINS': ('sim/test-cases-encoder', 'encoders_disagree_about_the_class'),

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "client/inodes/inodes.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "meta/class/class.h"
@@ -253,6 +254,11 @@ struct change {
     uint64_t ino;
     uint32_t first, blocks;
 };
+
+void client_reads_through_replicas(void)
+{
+    quorum_no_direct_reads(scene.c->clients[0].tc->link.quorum);
+}
 
 void as_client(actor_fn *fn, void *arg)
 {

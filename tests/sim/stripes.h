@@ -70,6 +70,7 @@ void file_delete(const char *name);
 void snapshot_take(const char *name);
 void snapshot_delete(const char *name);
 void as_client(actor_fn *fn, void *arg); /* for anything else */
+void client_reads_through_replicas(void); /* as release 0.3.0 does */
 
 /* ---- fragments; an @ino or @node of 0 means all ---- */
 

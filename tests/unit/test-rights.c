@@ -88,9 +88,9 @@ static const struct {
     {MSG_STORE_STATUS, 'r'},   {MSG_CHUNK_SEEK, 'r'},     {MSG_DISK_KIND, 'o'},     {MSG_SCRUB, 'r'},
     {MSG_RISK_SCAN, 's'},      {MSG_ABANDON_NODES, 's'},
     {MSG_BACKUP, 'o'},         {MSG_BACKUP_PUT, 's'},     {MSG_BACKUP_LIST, 's'},   {MSG_BACKUP_GET, 's'},
-    {MSG_EVENTS, 's'},
+    {MSG_SEAL, 's'},           {MSG_STRIPE_READ, 'r'},    {MSG_EVENTS, 's'},
     {MSG_FRAGMENT_LIST, 's'},  {MSG_FRAGMENT_PUT, 's'},   {MSG_FRAGMENT_GET, 's'},  {MSG_FRAGMENT_DROP, 's'},
-    {MSG_SPAN_ENCODE, 's'},    {MSG_SEAL, 's'},           {MSG_STRIPE_READ, 'r'},
+    {MSG_SPAN_ENCODE, 's'},
     {MSG_RAFT, 's'},           {MSG_RAFT_RAISED, 's'},
     {MSG_RELAY, 's'},
     {MSG_DIGESTS, 's'},        {MSG_RECENT_CHUNKS, 's'},
@@ -240,14 +240,14 @@ static const struct {
     {MSG_BACKUP_PUT, "-"},
     {MSG_BACKUP_LIST, "-"},
     {MSG_BACKUP_GET, "-"},
+    {MSG_SEAL, "-"},
+    {MSG_STRIPE_READ, "ino"},
     {MSG_EVENTS, "-"},
     {MSG_FRAGMENT_LIST, "-"},
     {MSG_FRAGMENT_PUT, "-"},
     {MSG_FRAGMENT_GET, "-"},
     {MSG_FRAGMENT_DROP, "-"},
     {MSG_SPAN_ENCODE, "-"},
-    {MSG_SEAL, "-"},
-    {MSG_STRIPE_READ, "ino"},
     {MSG_RAFT, "-"},
     {MSG_RAFT_RAISED, "-"},
     {MSG_RELAY, "-"},
@@ -329,7 +329,7 @@ START_TEST(for_one_directory)
             ck_assert_msg(ask_as_sharer(d->type, msg) == -TC_E_PERM, "%s", d->name);
             continue;
         }
-        if (d->type == MSG_WRITE || d->type == MSG_READ) {
+        if (d->type == MSG_WRITE || d->type == MSG_READ || d->type == MSG_STRIPE_READ) {
             ck_assert_int_eq(ask_as_sharer(d->type, msg), -TC_E_PERM);
             msg[0] = 7; /* the session */
         }

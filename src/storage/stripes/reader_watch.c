@@ -9,7 +9,7 @@
 #define PROBE_NS NS_PER_S
 #define SILENT_NS (60 * NS_PER_MS) /* in addition to two round trips */
 #define HOPELESS_NS (200 * NS_PER_MS)
-#define AVOID_SLOW_NS (3 * NS_PER_S)
+#define AVOID_SLOW_NS (5 * NS_PER_S)
 #define CALL_NS (10 * NS_PER_S)
 
 struct watched_node {
@@ -112,7 +112,7 @@ enum read_prospect reader_prospect(struct storage_server *s, uint64_t store, uin
         return READ_EXPECTED;
     n = node_of(s, store);
     if (is_silent(n, READER_TICK_NS))
-        return now < asked_at + HOPELESS_NS + 2 * n->round_trip ? READ_LATE : READ_HOPELESS;
+        return now < MAX(asked_at, n->quiet_since + HOPELESS_NS) + 2 * n->round_trip ? READ_LATE : READ_HOPELESS;
     if (now < MAX(asked_at, n->served_at) + patience_ns + 2 * n->round_trip)
         return now < asked_at + 4 * patience_ns ? READ_EXPECTED : READ_LATE; /* A bad sector may delay only this request. */
     n->slow_until = now + AVOID_SLOW_NS;
