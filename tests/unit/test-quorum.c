@@ -1483,7 +1483,7 @@ START_TEST(silent_holder_delays_one_read)
     struct world *w = striped_world();
 
     w->stores[HOLDER].silent = true;
-    finish_striped(op_read(w, 0, 8, false), 1100);
+    finish_striped(op_read(w, 0, 8, false), 250);
     finish_striped(op_read(w, 0, 8, false), 5);
     settle(w, 10000);
     w->stores[HOLDER].silent = false;

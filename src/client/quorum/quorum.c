@@ -190,6 +190,8 @@ void qstore_ping(struct qstore *s, uint64_t now)
     s->pinged = now;
     if (!s->mute_since)
         s->mute_since = now;
+    if (s->first_ping < s->mute_since)
+        s->first_ping = now;
     (void)env_send(s->port, 0, wire_encode_frame(&h, &map_get_req_schema, &body), NULL); /* no connection: no answer either */
 }
 

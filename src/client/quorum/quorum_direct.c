@@ -39,8 +39,10 @@ static bool lacks_bytes(const struct qblock *b)
 /* Whether the holder is worth waiting for. With @late, or after a silence, it is pinged. */
 static bool holder_responds(struct qstore *s, bool late)
 {
-    const uint64_t now = env_now(s->q->env);
-    const bool mute = s->mute_since && now > s->mute_since + QUORUM_SILENT_AFTER + quorum_allowance(s->q);
+    const struct quorum *q = s->q;
+    const uint64_t queued = MAX(q->blocks_reading * LINK_NS_PER_BLOCK, 2 * q->trip.reads.median); /* The answer may be behind data. */
+    const uint64_t now = env_now(q->env), wait = MIN(QUORUM_SUSPECT_AFTER + queued, QUORUM_SILENT_AFTER) + quorum_allowance(q);
+    const bool mute = s->mute_since && s->first_ping >= s->mute_since && now > s->first_ping + wait;
 
     if ((late || mute) && now >= s->pinged + QUORUM_SUSPECT_AFTER)
         qstore_ping(s, now);

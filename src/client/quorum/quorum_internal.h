@@ -50,6 +50,7 @@
 /* A node that leaves a read unanswered this long is busy, and is no longer preferred for being near. */
 #define QUORUM_BUSY_AFTER (200 * NS_PER_MS)
 #define QUORUM_RETRY_DELAY (20 * NS_PER_MS)
+#define LINK_NS_PER_BLOCK (60 * NS_PER_US) /* a link of 1 Gbit/s needs 35 */
 /* Background repairs of laggards at one time; further ones are left to the next read or to recovery. */
 #define QUORUM_REPAIRS_MAX 64u
 
@@ -171,6 +172,7 @@ struct qstore {
     uint64_t silent_since; /* something is unanswered since then; 0: nothing is */
     uint64_t mute_since;   /* nothing came from it since then, though it was asked; 0: it answers */
     uint64_t pinged;
+    uint64_t first_ping;   /* since mute_since; if it is earlier than that, there has been none */
     uint64_t last_read_reply, slow_until; /* see qstore_time_read() */
     uint32_t read_percent;                /* moving average of the time that its reads take, relative to the time allowed */
     bool other;            /* another store listens at its address: as if it were silent for long */

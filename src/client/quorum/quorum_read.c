@@ -19,7 +19,6 @@
 
 #define ALONE_NS (300 * NS_PER_MS) /* a clean file's read waits so long for a second voter */
 #define ALL_NS (3 * NS_PER_S)      /* with ask_all, a read waits this long for the last replica */
-#define LINK_NS_PER_BLOCK (60 * NS_PER_US) /* a link of 1 Gbit/s needs 35 */
 #define FIRST_WINDOW_BLOCKS 3              /* TCP sends this much without waiting for an acknowledgement. */
 
 static void read_timer(struct env_timer *t);
