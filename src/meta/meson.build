@@ -54,6 +54,7 @@ meta_fsm_sources = files(
   'quota/fsm_usage.c',
   'quota/fsm_usage_check.c',
   'class/fsm_class.c',
+  'class/fsm_class_dirs.c',
   'class/fsm_class_restore.c',
   'class/fsm_class_rows.c',
   'owners/fsm_owner_fence.c',

@@ -321,12 +321,32 @@ START_TEST(files_inherit_their_class)
 }
 END_TEST
 
+START_TEST(deleted_files_keep_their_class)
+{
+    const uint64_t dir = make(INO_ROOT, "dir", S_IFDIR), before = fsm_classes(w.f)->last_command;
+    uint64_t file;
+
+    OK(assign("archive", dir));
+    ck_assert_uint_eq(fsm_classes(w.f)->last_command, before); /* It is empty, so no node walks. */
+    ck_assert_uint_eq(class_dir_next(w.f, 0), dir);
+    file = make(dir, "file", S_IFREG);
+    OK(assign("archive", dir));
+    ck_assert_uint_gt(fsm_classes(w.f)->last_command, before);
+    OK(w_unlink(&w, dir, "file", false));
+    OK(w_unlink(&w, INO_ROOT, "dir", true));
+    OK(w_reap(&w, dir));
+    world_reopen(&w);
+    ck_assert_uint_eq(fsm_class_of(w.f, file), number_of("archive"));
+    ck_assert_uint_eq(class_dir_next(w.f, 0), UINT64_MAX);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {refusals_change_nothing, classes_and_layouts_are_limited, only_a_closed_and_unchanged_layout_is_removed,
                                   holders_stay_at_their_positions, a_replaced_holder_is_remembered_and_can_return,
                                   drains_and_removals_fit_every_table, a_delta_omits_unchanged_tables, files_inherit_their_class,
-                                  compression_changes_without_a_new_layout};
+                                  compression_changes_without_a_new_layout, deleted_files_keep_their_class};
     Suite *suite = suite_create("fsm-classes");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

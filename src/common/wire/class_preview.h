@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks the leader what a class_req with CLASS_ADD or CLASS_EDIT would do (PROTOCOL 23.4). It changes nothing, and needs no feature level. */
+/* Asks the leader what CLASS_ADD or CLASS_EDIT would do (PROTOCOL 23.4). It changes nothing, and needs no feature level. */
 #pragma once
 
 #include "common/wire/class_admin.h"

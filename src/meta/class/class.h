@@ -8,6 +8,9 @@
 #include "common/wire/class_preview.h"
 #include "meta/feature.h"
 
+struct dir_settings;
+struct inode;
+
 /* ---- fsm_class_rows.c ---- */
 
 /* NULL if there has never been a class. It is valid until the next entry. */
@@ -22,6 +25,10 @@ TC_MUST_CHECK int classes_load(struct fsm *f);
 void class_forward(struct fsm *f, uint64_t removed, uint64_t into);
 /* Follows those records to a class that exists, which may be CLASS_DEFAULT. */
 uint64_t class_resolve(struct fsm *f, uint64_t id);
+/* Stores the class of @dir, or 0 for none, and maintains the index of such directories. Other inodes are ignored. */
+void class_dir_set(struct fsm *f, struct inode *dir, uint64_t id);
+/* The lowest directory above @after that was given a class, or UINT64_MAX. */
+uint64_t class_dir_next(struct fsm *f, uint64_t after);
 
 /* ---- fsm_class.c ---- */
 
@@ -37,6 +44,14 @@ const struct layout *fsm_layout_exceeding(const struct fsm *f, uint32_t replicas
  */
 bool fsm_tables_fit_without(const struct fsm *f, uint64_t store, const uint32_t others[DISK_KINDS], bool closed_too);
 void fsm_count_kind(const struct fsm *f, uint64_t store, uint32_t counts[DISK_KINDS]);
+
+/* ---- fsm_class_dirs.c ---- */
+
+int class_assign(struct fsm *f, uint64_t ino, uint64_t id);
+/* Call this before @in loses its name in @dir, so that it keeps its class in the trash. */
+void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir);
+/* Adds the class of @dir, which is NULL if it no longer exists. The name is valid until the next entry. */
+void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out);
 /* The class of a file or directory, which it inherits through its home. */
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The entries that add, edit, assign and remove storage classes (PROTOCOL 23.2 and 23.5).
+ * The entries that add, edit and remove storage classes (PROTOCOL 23.2).
  *
  *   add or edit ──► open layout ── edit or remove ──► closed layout ── all nodes report it empty ──► removed
  */
@@ -61,7 +61,7 @@ int fsm_class_check(const struct fsm *f, const struct class_req *req)
     case CLASS_REMOVE:
         return !id || !into ? -TC_E_NOENT : id == CLASS_DEFAULT || id == into ? -TC_E_INVAL : 0;
     case CLASS_SET:
-        return req->name.n && !id ? -TC_E_NOENT : 0;
+        return !f->classes || (req->name.n && !id) ? -TC_E_NOENT : 0;
     case CLASS_RESUME:
         return f->classes ? 0 : -TC_E_NOENT;
     default:
@@ -252,21 +252,6 @@ static int class_remove(struct fsm *f, uint64_t id, uint64_t into)
     return 0;
 }
 
-/* Clients do not see a directory's class, so this changes nothing that they may have cached. */
-static int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
-{
-    struct inode *dir = ino_is_view(ino) ? NULL : fsm_inode_get(f, ino);
-
-    if (!dir || !dir->nlink)
-        return ino_is_view(ino) ? -TC_E_ROFS : -TC_E_NOENT;
-    if (!S_ISDIR(dir->mode))
-        return -TC_E_NOTDIR;
-    dir_skips_end(f, dir);
-    dir->class_id = id;
-    inode_dirty(f, dir);
-    return 0;
-}
-
 static int class_apply(struct fsm *f, const struct cmd_class *cmd)
 {
     const uint64_t id = class_number(f, cmd->req.name);
@@ -283,26 +268,22 @@ static int class_apply(struct fsm *f, const struct cmd_class *cmd)
     return class_define(f, id, cmd, r > 0);
 }
 
+/* Giving a class to an empty directory, such as a new volume, is no reason for all nodes to walk their data. */
+static bool may_move_data(struct fsm *f, const struct class_req *req)
+{
+    const struct inode *dir = req->op == CLASS_SET && req->ino != INO_ROOT ? fsm_inode_get(f, req->ino) : NULL;
+
+    return !dir || dir->size || dir->version_rows;
+}
+
 int op_class(struct fsm *f, const struct cmd_class *cmd)
 {
     const int r = class_apply(f, cmd);
 
-    if (r == 0 && f->classes) {
+    if (r == 0 && may_move_data(f, &cmd->req)) {
         struct classes *c = classes_change(f);
 
         c->last_command = f->map_epoch;
     }
     return r;
-}
-
-uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
-{
-    struct inode room;
-    const struct inode *at = f->classes && !ino_is_view(ino) ? inode_peek(f, ino, &room) : NULL;
-
-    while (at && !at->class_id && at->home && at->ino != INO_ROOT)
-        at = dir_skip(f, fsm_inode_get(f, at->home), 0);
-    if (!at || !at->class_id)
-        at = fsm_inode_get(f, INO_ROOT);
-    return class_resolve(f, at ? at->class_id : 0);
 }

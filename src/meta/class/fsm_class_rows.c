@@ -3,7 +3,7 @@
 #include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
 
-enum class_row { ROW_CLASSES, ROW_LAYOUT, ROW_FORWARD };
+enum class_row { ROW_CLASSES, ROW_LAYOUT, ROW_FORWARD, ROW_DIRECTORY };
 enum { FORWARDS_MAX = 64 }; /* A longer chain of removed classes ends in the default class, which moves no data. */
 
 static struct key class_key(enum class_row row, uint64_t id)
@@ -139,4 +139,30 @@ uint64_t class_resolve(struct fsm *f, uint64_t id)
         id = row_get_u64(f, class_key(ROW_FORWARD, id));
     }
     return CLASS_DEFAULT;
+}
+
+void class_dir_set(struct fsm *f, struct inode *dir, uint64_t id)
+{
+    if (!S_ISDIR(dir->mode) || dir->class_id == id)
+        return;
+    dir->class_id = id;
+    inode_dirty(f, dir);
+    if (id)
+        row_put(f, class_key(ROW_DIRECTORY, dir->ino), "", 0);
+    else
+        row_del(f, class_key(ROW_DIRECTORY, dir->ino));
+}
+
+uint64_t class_dir_next(struct fsm *f, uint64_t after)
+{
+    struct row_bounds bounds;
+    struct kv_iter *it;
+    uint64_t next;
+
+    if (!f->classes || after == UINT64_MAX)
+        return UINT64_MAX;
+    it = row_iter(f, &bounds, class_key(ROW_DIRECTORY, after + 1), class_key(ROW_DIRECTORY, UINT64_MAX));
+    next = kv_iter_valid(it) ? key_get_u64(kv_iter_key(it), 1 + sizeof(uint64_t)) : UINT64_MAX;
+    row_iter_end(f, it);
+    return next;
 }

@@ -131,7 +131,7 @@ static int nodes_refusal(struct meta_server *s, const struct class_req *req, boo
     if (!nodes_support_classes(s))
         return -TC_E_VERSION;
     if (req->op == CLASS_RESUME)
-        return resume_refusal(s);
+        return req->checked_at && fsm_classes(s->fsm)->paused_at > req->checked_at ? -TC_E_CHANGED : resume_refusal(s);
     if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m))
         return -TC_E_QUORUM_LOST;
     return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1) ? -TC_E_QUORUM_LOST : 0;
@@ -161,11 +161,14 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
 
 void class_request(struct meta_server *s, const struct request *q)
 {
-    int r = s->cfg.test_classes ? fsm_class_check(s->fsm, q->msg) : -TC_E_OPNOTSUPP;
+    const struct class_req *req = q->msg;
+    int r = s->cfg.test_classes ? fsm_class_check(s->fsm, req) : -TC_E_OPNOTSUPP;
+    /* Lifting a restriction that never existed must not raise the level. */
+    const bool needless = !fsm_classes(s->fsm) && req->op == CLASS_EDIT && req->shape.disks == DISK_ANY;
 
-    if (r >= 0)
+    if (r >= 0 && !needless)
         r = command_start(s, q, r > 0);
-    if (r < 0)
+    if (r < 0 || needless)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
 }
 
@@ -202,7 +205,7 @@ static void preview_layout(struct meta_server *s, struct layout_shape shape, con
 void class_preview_request(struct meta_server *s, const struct request *q)
 {
     const struct class_req *req = q->msg;
-    const bool valid = req->op == CLASS_ADD && shape_valid(req->shape);
+    const bool has_layout = shape_valid(req->shape), valid = req->op == CLASS_EDIT || (req->op == CLASS_ADD && has_layout);
     struct class_preview_res res = {.preview_only = !s->cfg.test_classes};
     struct placement_store *nodes;
     int r = fsm_class_check(s->fsm, req);
@@ -218,7 +221,10 @@ void class_preview_request(struct meta_server *s, const struct request *q)
         r = -TC_E_VERSION;
     res.refusal = tc_error_to_wire(r);
     res.replicas = MIN(fsm_genesis(s->fsm)->n, fsm_fewest_replicas(s->fsm));
-    preview_layout(s, req->shape, nodes, &res);
+    if (has_layout)
+        preview_layout(s, req->shape, nodes, &res);
+    else
+        res.nodes.n = 0;
     server_reply(s, q->peer, q->id, q->type, 0, &class_preview_res_schema, &res);
     free(res.nodes.items);
     free(nodes);

@@ -73,14 +73,18 @@ static char *describe_key(const struct key_admin_req *req)
     }
 }
 
-static char *describe_quota(struct meta_server *s, const struct quota_req *req)
+static char *with_directory(struct meta_server *s, const char *command, uint64_t dir)
 {
-    const char *command = req->remove ? "remove the quota of" : "set the quota of";
     char path[NAME_SHOWN_MAX];
 
-    if (fsm_path_of(s->fsm, req->dir, path, sizeof path) >= 0)
+    if (!ino_is_view(dir) && fsm_path_of(s->fsm, dir, path, sizeof path) >= 0)
         return with_name(command, wire_str_of(path));
-    return tc_asprintf("%s directory inode %" PRIu64, command, req->dir);
+    return tc_asprintf("%s directory inode %" PRIu64, command, dir);
+}
+
+static char *describe_quota(struct meta_server *s, const struct quota_req *req)
+{
+    return with_directory(s, req->remove ? "remove the quota of" : "set the quota of", req->dir);
 }
 
 static char *describe_settings(const struct cluster_settings *req)
@@ -104,17 +108,29 @@ static char *describe_replication(const struct replication_req *req)
                        req->to.w, req->to.r);
 }
 
-static char *describe_class(const struct class_req *req)
+/* The names need no quoting, because a request with an invalid one fails. */
+static char *describe_class(struct meta_server *s, const struct class_req *req)
 {
+    const int n = class_name_valid(req->name) ? (int)req->name.n : 0;
+    const char *name = n ? req->name.p : "", *disks = disk_kind_name(req->shape.disks);
+    char command[NAME_SHOWN_MAX];
+
     switch (req->op) {
     case CLASS_ADD:
-        return with_name("add the storage class", req->name);
     case CLASS_EDIT:
-        return with_name("edit the storage class", req->name);
+        if (!req->shape.k)
+            return tc_asprintf("edit the storage class %.*s (%s disks)", n, name, disks);
+        return tc_asprintf("%s the storage class %.*s (%" PRIu32 "+%" PRIu32 ", %s disks, after %" PRIu64 " s, compression %s)",
+                           req->op == CLASS_ADD ? "add" : "edit", n, name, req->shape.k, req->shape.m, disks, req->after_s,
+                           req->uncompressed ? "off" : "on");
     case CLASS_REMOVE:
-        return with_name("remove the storage class", req->name);
+        (void)snprintf(command, sizeof command, "remove the storage class %.*s, and replace it with", n, name);
+        return with_name(command, req->into);
     case CLASS_SET:
-        return tc_asprintf("set the storage class of directory inode %" PRIu64, req->ino);
+        (void)snprintf(command, sizeof command, "give the storage class %.*s to", n, name);
+        return with_directory(s, n ? command : "unset the storage class of", req->ino);
+    case CLASS_RESUME:
+        return tc_strdup("resume the deletion of fragments");
     default:
         return NULL;
     }
@@ -133,15 +149,12 @@ static char *describe_clock(struct meta_server *s, const struct clock_req *req)
 static char *describe_retention(struct meta_server *s, const struct retention_req *req)
 {
     const char *command = req->mode ? "set the default retention of" : "remove the default retention of";
-    char path[NAME_SHOWN_MAX];
 
     if (req->op == RETENTION_RELEASE)
         return tc_asprintf("release the legal hold of inode %" PRIu64, req->ino);
     if (req->op != RETENTION_BUCKET && req->op != RETENTION_WRITE_ONCE)
         return req->bypass_governance ? tc_asprintf("override the retention of inode %" PRIu64, req->ino) : NULL;
-    if (!ino_is_view(req->ino) && fsm_path_of(s->fsm, req->ino, path, sizeof path) >= 0)
-        return with_name(command, wire_str_of(path));
-    return tc_asprintf("%s directory inode %" PRIu64, command, req->ino);
+    return with_directory(s, command, req->ino);
 }
 
 static char *describe_lock_policy(const struct retention_policy *req)
@@ -174,7 +187,7 @@ static char *describe(struct meta_server *s, const struct request *q)
     case MSG_ABANDON_NODES:
         return describe_abandon(q->msg);
     case MSG_CLASS:
-        return describe_class(q->msg);
+        return describe_class(s, q->msg);
     case MSG_REPLICATION:
         return describe_replication(q->msg);
     case MSG_SALVAGE_ACCEPT:

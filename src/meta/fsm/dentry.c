@@ -9,6 +9,7 @@
  * A rename is a dentry_add() that names the old entry. An inode that loses its last name goes to the trash or becomes an orphan. The leader
  * can register a callback with fsm_watch_names(), which is told every name that is added (server_dir_turns.c).
  */
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/owners/owners.h"
 #include "meta/retention/retention.h"
@@ -74,6 +75,7 @@ void dentry_remove(struct fsm *f, const struct dentry *e, struct inode *in, cons
         lock_forget(f, in);
     protected_tree_deleted(f, in);
     owner_name_deleted(f, in, e->dir);
+    class_name_deleted(f, in, e->dir);
     preimage_before_move(f, in);
     if (!e->reused && !how->purge)
         dslot_del(f, e->dir->ino, e->cookie, 0);

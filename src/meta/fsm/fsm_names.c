@@ -7,6 +7,7 @@
  * because only the leader knows who still has it open.
  */
 #include "common/base/test_rules.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm_int.h"
 #include "meta/fsm/fsm_salvage.h"
 #include "meta/owners/owners.h"
@@ -481,6 +482,7 @@ int op_reap(struct fsm *f, const struct cmd_reap *cmd)
         reap_rows(f, in);
         locks_reap(f, in->ino);
         owner_reap(f, in);
+        class_dir_set(f, in, 0);
         inode_blocks_set(f, in, 0);
         f->n_inodes--;
         inode_remove(f, in);

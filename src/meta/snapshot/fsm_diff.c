@@ -13,6 +13,7 @@
  * A page ends at the work budget. Two searches can exceed it by themselves, and then *pause* the item in hand, which the next page repeats.
  * The search through the links of a file continues from the cursor, and the walk up a deep tree from the parents that it has cached.
  */
+#include "meta/class/class.h"
 #include "meta/snapshot/diff.h"
 #include "meta/snapshot/snapshot_int.h"
 #include "meta/versions/protected_tree.h"
@@ -455,6 +456,7 @@ static uint64_t next_with_settings(struct fsm *f, uint64_t after)
     struct fsm_quota quota;
 
     next = MIN(next, protected_next(f, after));
+    next = MIN(next, class_dir_next(f, after));
     if (fsm_quota_next(f, after, &quota))
         next = MIN(next, quota.dir);
     work_count(WORK_ITEMS, 1 + keys->keys.n);
@@ -482,7 +484,7 @@ static bool inherit_schedules(struct fsm *f, const struct inode *in, struct sche
     return found;
 }
 
-/* The top reports the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
+/* The top reports the class, the retention and the snapshot schedules that it inherits, because its ancestors are not copied. */
 static void emit_settings(struct query *q, uint64_t dir)
 {
     const struct inode *in = peek(q, dir), *root = dir == q->top ? protected_root(q->f, in) : in;
@@ -497,8 +499,10 @@ static void emit_settings(struct query *q, uint64_t dir)
     s.has_retention = from == dir || dir == q->top;
     if (dir == q->top && inherit_schedules(q->f, in, &s.schedule))
         s.has_schedule = true;
+    if (in->class_id || dir == q->top)
+        class_describe(q->f, in, &s);
     q->res->settings.items[q->res->settings.n++] = s;
-    q->bytes += SETTINGS_BYTES;
+    q->bytes += SETTINGS_BYTES + (s.class_name.n ? 2U * CLASS_NAME_MAX : 0);
 }
 
 static void list_settings(struct query *q, struct wire_bin cursor)

@@ -7,6 +7,7 @@
  * see fsm_preimage.c). A snapshot that was taken below LEVEL_SAFEGUARDS may have missed such changes, so its settings are reported as
  * approximate. Each later snapshot has a marker row that says that they are exact.
  */
+#include "meta/class/class.h"
 #include "meta/snapshot/snapshot_int.h"
 
 static struct key settings_key(uint64_t dir)
@@ -88,14 +89,16 @@ int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct 
     const struct inode *in = s || !ino_is_view(dir) ? fsm_inode_get(f, dir) : NULL;
     uint64_t live = s ? view_true_ino(f, dir) : dir;
     struct quota_req deleted;
+    bool kept;
 
     if (!in || !S_ISDIR(in->mode))
         return io_error_take(f, in ? -TC_E_NOTDIR : -TC_E_NOENT);
     *ret = (struct snapshot_list_res){.dir = dir, .eof = true, .has_settings = true, .approximate = s && !is_marked(f, s)};
-    if (s && read_kept(f, s, live, a, &ret->settings))
-        return io_error_take(f, 0);
-    ret->settings = dir_settings_now(f, live);
-    if (ret->approximate && trash_quota_get(f, live, &deleted)) {
+    kept = s && read_kept(f, s, live, a, &ret->settings);
+    if (!kept)
+        ret->settings = dir_settings_now(f, live);
+    class_describe(f, fsm_inode_get(f, live), &ret->settings);
+    if (!kept && ret->approximate && trash_quota_get(f, live, &deleted)) {
         ret->settings.bytes = deleted.bytes;
         ret->settings.soft_bytes = deleted.soft_bytes;
         ret->settings.files = deleted.files;

@@ -12,6 +12,7 @@
  * of the new directory. The helpers that copy an inode, add a name and tell whether a directory is in the trash also serve other code, such
  * as clones.
  */
+#include "meta/class/class.h"
 #include "meta/trash/trash_int.h"
 #include "namespace/trash_rule.h"
 
@@ -68,6 +69,7 @@ static struct inode *dir_again(struct fsm *f, const struct inode *old, uint64_t 
     if (keep)
         trash_retention_set(f, in->ino, keep->seconds);
     schedule_copy(f, old->ino, in->ino);
+    class_dir_set(f, in, old->class_id);
     if (trash_quota_get(f, old->ino, &quota)) {
         quota.dir = in->ino;
         res->quotas_lost += op_quota(f, &quota) < 0;

@@ -165,6 +165,8 @@ static int find_cluster_setting(struct fiber *f, uint64_t dir, const char **out)
         *out = "trash retention";
     else if (s->has_schedule || res.has_schedule)
         *out = "snapshot schedule";
+    else if (s->own_class)
+        *out = "storage class";
     return r;
 }
 
