@@ -148,6 +148,27 @@ START_TEST(availability_needs_quorums)
 }
 END_TEST
 
+static bool helps_on(const char *machines)
+{
+    cluster_of(machines, machines);
+    for (size_t i = 0; i < leader.nodes.n; i++) {
+        nodes[i].state = NODE_UP;
+        nodes[i].admin = ADMIN_IN;
+    }
+    ck_assert(!class_would_help(&leader));
+    leader.class_commands = true;
+    return class_would_help(&leader);
+}
+
+START_TEST(only_safe_codes_are_advertised)
+{
+    ck_assert(!helps_on("abc") && !helps_on("aabbc") && !helps_on("aaabbb"));
+    ck_assert(helps_on("abcabc") && helps_on("abcd") && helps_on("abcdef"));
+    nodes[5].state = NODE_DOWN;
+    ck_assert(!class_would_help(&leader));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("class-outlook");
@@ -158,6 +179,7 @@ int main(void)
     tcase_add_test(tc, suggestions);
     tcase_add_test(tc, small_disk_gets_a_narrower_code);
     tcase_add_test(tc, shared_devices);
+    tcase_add_test(tc, only_safe_codes_are_advertised);
     tcase_add_test(tc, availability_needs_quorums);
     suite_add_tcase(suite, tc);
     srunner_run_all(runner, CK_ENV);

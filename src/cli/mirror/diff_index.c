@@ -5,7 +5,7 @@
  * give a complete answer, and diff.c then walks both trees instead.
  *
  * This file also implements diff_settings(), which uses the same request to list the directories that have a quota, a snapshot schedule, a
- * trash retention or their own keys.
+ * trash retention, a storage class or their own keys.
  */
 #include "cli/mirror/diff_int.h"
 #include "cli/mount/mount_request.h"
@@ -69,6 +69,9 @@ static int ask(struct index *x, uint32_t query, uint64_t *inos, size_t n)
         for (uint32_t i = 0; i < res.entries.n; i++)
             take_entry(x, query, &res.entries.items[i]);
         for (uint32_t i = 0; i < res.settings.n; i++) {
+            struct wire_str *name = &res.settings.items[i].class_name;
+
+            name->p = name->n ? pool_copy(&x->d->plan->pool, name->p, name->n) : NULL; /* The next request replaces the reply. */
             x->settings = array_grow(x->settings, x->n_settings, sizeof(*x->settings));
             x->settings[x->n_settings++] = res.settings.items[i];
         }

@@ -12,6 +12,7 @@
 #include "cli/mirror/document.h"
 #include "cli/mount/mount_cluster.h"
 #include "cli/mount/mount_request.h"
+#include "common/wire/class_admin.h"
 
 #define SETTINGS_FORMAT 1
 #define SETTINGS_BYTES_MAX (WIRE_BODY_MAX - 1024)
@@ -79,6 +80,8 @@ static void add_directory(void *arg, const char *path, const struct dir_settings
     json_decref(schedule);
     if (s->has_retention)
         json_object_set_new(o, "trash_keep_seconds", json_integer((json_int_t)s->retention));
+    if (s->class_name.n)
+        json_object_set_new(o, "class", json_stringn(s->class_name.p, s->class_name.n));
     if (s->own_keys)
         json_object_set_new(o, "own_keys", json_true());
     if (json_object_size(o) > 1) /* Versioning and locks are not restored from a mirror. */
@@ -122,6 +125,7 @@ static const struct field directory_fields[] = {
     {.key = "quota", .type = FIELD_OBJECT, .members = quota_fields},
     {.key = "snapshot_schedule", .type = FIELD_OBJECT, .members = schedule_fields},
     {.key = "trash_keep_seconds", .type = FIELD_NUMBER},
+    {.key = "class", .type = FIELD_TEXT},
     {.key = "own_keys", .type = FIELD_FLAG},
     {0},
 };
@@ -194,6 +198,20 @@ static int restore_quota(struct restorer *t, uint64_t ino, const json_t *q)
     return refused("quota", context_ask(t->context, &(struct leader_request){.type = MSG_QUOTA, .body = &req}, NULL));
 }
 
+/* A cluster without classes does not know the default one either, but keeps all data in it. */
+static int restore_class(struct restorer *t, uint64_t ino, const char *name)
+{
+    const struct class_req req = {.op = CLASS_SET, .name = wire_str_of(name), .ino = ino};
+    const int r = context_ask(t->context, &(struct leader_request){.type = MSG_CLASS, .body = &req}, NULL);
+
+    if (r != -TC_E_NOENT && r != -TC_E_OPNOTSUPP && r != -TC_E_BAD_MESSAGE)
+        return refused("storage class", r);
+    if (strcmp(name, CLASS_DEFAULT_NAME) == 0)
+        return 0;
+    return mirror_fail_as(FAIL_NOT_FOUND, "this cluster has no storage class %s; add it with `tercet class add`, and run this command "
+                          "again", cli_quote(name));
+}
+
 static int restore_schedule(int fd, const json_t *schedule)
 {
     struct snapshot_req req = {.has_ctx = true, .name = wire_str_of(""), .has_schedule = true};
@@ -220,6 +238,8 @@ static int restore_directory(struct restorer *t, const char *path, const json_t 
     }
     if (quota)
         r |= restore_quota(t, st.st_ino, quota);
+    if (*json_text(o, "class", ""))
+        r |= restore_class(t, st.st_ino, json_text(o, "class", ""));
     if (schedule)
         r |= restore_schedule(fd, schedule);
     if (json_object_get(o, "trash_keep_seconds"))
