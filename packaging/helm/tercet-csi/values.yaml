@@ -117,6 +117,7 @@ storageClass:
   # The owner and the mode of a new volume's top directory, and how long its deleted files stay in the trash (a duration, or "off").
   # Quote mode and trash, or use --set-string. A pod's fsGroup replaces the gid, and adds permissions for that group.
   # Without trash, deleted files are not kept but a deleted volume is. With "off", neither is.
+  # The parameter class names a storage class from `tercet class list` for the volume's idle data.
   parameters: {} # for example, {uid: 1000, gid: 1000, mode: "0770", trash: "1d"}
 
 # This class is created only together with the snapshotter.

@@ -8,6 +8,7 @@
 
 #include "common/base/log.h"
 #include "common/base/units.h"
+#include "common/wire/classes.h"
 #include "common/wire/schema.h"
 #include "csi/capability.h"
 #include "csi/ids.h"
@@ -51,11 +52,15 @@ const char *parameter_parse(struct parameters *out, const char *key, const char 
             LOG_WARN("csi", "a parameter may not be interpreted as intended", "note=\"%s\"", note);
         return accept_if(good, key, value, "off, or a duration of at most 366 days such as 30min, 12h or 6months");
     }
+    if (strcmp(key, "class") == 0) {
+        out->class_name = value;
+        return accept_if(class_name_valid(wire_str_of(value)), key, value, "a name from `tercet class list`");
+    }
     if (strcmp(key, METADATA_PREFIX "pvc/namespace") == 0)
         out->claim_namespace = value;
     if (strcmp(key, METADATA_PREFIX "pvc/name") == 0)
         out->claim_name = value;
-    return parameter_is_metadata(key) ? NULL : tc_asprintf("unknown parameter %s: expected uid, gid, mode or trash", key);
+    return parameter_is_metadata(key) ? NULL : tc_asprintf("unknown parameter %s: expected uid, gid, mode, trash or class", key);
 }
 
 bool claim_is_valid(const char *claim)

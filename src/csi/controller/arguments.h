@@ -8,6 +8,7 @@
 struct parameters {
     uint64_t uid, gid, mode;
     uint64_t trash_s; /* the retention, or TRASH_INHERITED */
+    const char *class_name; /* the storage class, or NULL to inherit it */
     const char *claim_namespace, *claim_name; /* NULL unless the provisioner has added them */
 };
 #define TRASH_INHERITED UINT64_MAX

@@ -61,9 +61,9 @@ static char *request_text(const struct creation *c)
 {
     const struct parameters *p = &c->parameters;
 
-    return tc_asprintf("snapshot=%s volume=%s uid=%" PRIu64 " gid=%" PRIu64 " mode=%" PRIo64 " trash=%" PRId64,
+    return tc_asprintf("snapshot=%s volume=%s uid=%" PRIu64 " gid=%" PRIu64 " mode=%" PRIo64 " trash=%" PRId64 "%s%s",
                        c->from_snapshot ? c->from_snapshot : "", c->from_volume ? c->from_volume : "", p->uid, p->gid, p->mode,
-                       (int64_t)p->trash_s);
+                       (int64_t)p->trash_s, p->class_name ? " class=" : "", p->class_name ? p->class_name : "");
 }
 
 void volume_limit_trash(struct call *call, const char *id)
@@ -192,6 +192,8 @@ static int create(struct call *call, const struct creation *c)
     if (tree_sync(call) < 0 || set_quota(call, data, c->size) < 0)
         return -1;
     if (p->trash_s != TRASH_INHERITED && TERCET(call, "trash", "keep", data, tc_asprintf("%" PRIu64 "s", p->trash_s)) < 0)
+        return -1;
+    if (p->class_name && TERCET(call, "class", "set", p->class_name, data) < 0)
         return -1;
     if (mkdir(c->dir, 0700) < 0 && errno != EEXIST)
         return tree_failed(call, "create", c->dir);
