@@ -111,6 +111,7 @@ CASES = {
     'LATE_TRIM': ('unit/test-chunk-history', 'late_trim'),
     'READ_ERROR_PASSES': ('unit/test-chunk-history', 'read_errors_pass'),
     'HOLES_FREED': ('unit/test-chunk-history', 'holes_free_space'),
+    'SAME_VERSION': ('unit/test-chunk-stubs', 'late_seal'),
     'LENT_FIRST': ('unit/test-chunk-history', 'each_place'),
     'ACK_NUMBER': ('unit/test-leases', 'recall_all'),
     'COMMIT_GRANT': ('unit/test-fsm', 'test_commit'),

@@ -97,8 +97,9 @@ foreach name, other_end : {'test-tls-link-listen': link_end_src, 'test-tls-link-
 endforeach
 
 # a chunk store on a simulated disk
-lone_store_lib = static_library('lone_store', 'lone-store.c', include_directories: tests_inc, dependencies: [check_dep, storage_dep])
-foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-history', 'test-chunk-growth', 'test-fragment-store']
+lone_store_lib = static_library('lone_store', 'lone-store.c', 'chunk-life.c', include_directories: tests_inc,
+  dependencies: [check_dep, storage_dep])
+foreach name : ['test-chunk-store', 'test-chunk-batch', 'test-chunk-history', 'test-chunk-growth', 'test-chunk-stubs', 'test-fragment-store']
   test(name,
     executable(name, name + '.c', link_with: [lone_store_lib], include_directories: include_directories('..'),
       dependencies: [check_dep, storage_dep, sim_dep]),

@@ -73,14 +73,37 @@ static void seal_blocks(struct chunk_store *cs, struct chunk *live, struct chunk
     stubs_release_file(cs, owner);
 }
 
+/* A replay may find the blocks sealed in a newer row of the history, while the live chunk's row still has them as lent. */
+static int correct_lent(struct chunk_store *cs, struct chunk *c)
+{
+    bool lent[BLOCKS_PER_CHUNK] = {0};
+
+    for (uint32_t i = 0; i < c->older->n; i++) {
+        struct chunk *older;
+        const int r = older_of(cs, c, c->older->keys[i] - 1, &older);
+
+        if (r < 0)
+            return r;
+        for (uint32_t b = 0; older && b < older->n; b++)
+            lent[b] = lent[b] || block_is_lent(older, b);
+        if (older)
+            chunk_put(cs, older);
+    }
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK && !c->older->doubt; b++)
+        history_set_lent(c, b, history_is_lent(c, b) && lent[b]);
+    return 0;
+}
+
 int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it)
 {
     struct chunk *older;
-    const int r = older_of(cs, c, epoch_gen(it->vepoch), &older);
+    int r = older_of(cs, c, epoch_gen(it->vepoch), &older);
 
     if (r < 0)
         return r;
     if (older) {
+        if (!cs->journal && history_has_lent(c) && chunk_block_get(older, it->first).stub)
+            r = correct_lent(cs, c);
         seal_blocks(cs, c, older, it);
         holes_note(cs, c);
         chunk_put(cs, older);
@@ -88,7 +111,7 @@ int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *i
     seal_blocks(cs, c, c, it);
     chunk_mark_dirty(cs, c);
     chunk_audit(cs, c);
-    return 0;
+    return r;
 }
 
 static bool would_change(const struct chunk *c, uint32_t b, const struct chunk_block *v)
