@@ -476,8 +476,8 @@ static bool check_stored_stripe(struct stripe_header h)
 
     for (uint32_t b = 0; b < h.n_blocks; b++)
         versions[b] = (struct block_version){1, b, b};
-    for (uint8_t i = 0; i < STRIPE_WIDTH_MAX; i++)
-        h.positions[i] = i;
+    for (uint32_t i = 0; i < STRIPE_WIDTH_MAX; i++)
+        h.positions[i] = (uint8_t)i;
     stripe_header_encode(&h, versions, encoded);
     ck_assert_int_eq(stripe_header_decode(h.bytes, &h), 0);
     ck_assert_msg(decodes(&h, &set, 0), "%u blocks in %u+%u", h.n_blocks, h.k, h.m);
