@@ -163,6 +163,7 @@ meta_server_sources = files(
   'quota/server_usage.c',
   'class/server_class.c',
   'class/server_layouts.c',
+  'class/server_migration.c',
   'nodes/server_table_plans.c',
   'owners/server_owners.c',
   'retention/server_retention.c',

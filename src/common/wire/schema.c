@@ -18,6 +18,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/disk_kind.h"
 #include "common/wire/events.h"
+#include "common/wire/migration.h"
 #include "common/wire/lock_notice.h"
 #include "common/wire/notify.h"
 #include "common/wire/probes.h"
@@ -121,6 +122,9 @@ WIRE_DEFINE(class_info, CLASS_INFO)
 WIRE_DEFINE(layout_table, LAYOUT_TABLE)
 WIRE_DEFINE(node_kind, NODE_KIND)
 WIRE_DEFINE(class_map, CLASS_MAP)
+WIRE_DEFINE(layout_report, LAYOUT_REPORT)
+WIRE_DEFINE(class_report, CLASS_REPORT)
+WIRE_DEFINE(migration_report, MIGRATION_REPORT)
 WIRE_DEFINE(class_req, CLASS_REQ)
 WIRE_DEFINE(class_candidate, CLASS_CANDIDATE)
 WIRE_DEFINE(class_preview_res, CLASS_PREVIEW_RES)
@@ -672,6 +676,7 @@ static const struct wire_schema *const schemas[] = {
     ANY(layout_table),
     ANY(node_kind),
     ANY(class_map),
+    ANY(migration_report),
     ANY(disk_kind_req),
     ANY(class_req),
     ANY(class_candidate),

@@ -20,7 +20,7 @@ struct disk {
     uint32_t nodes; /* among which it is divided */
 };
 
-static uint64_t to_bytes(double bytes)
+uint64_t space_bytes(double bytes)
 {
     return isfinite(bytes) && bytes > 0 ? (uint64_t)fmin(bytes, 0x1p62) : 0;
 }
@@ -119,13 +119,13 @@ static void set_sizes(struct space *s, const struct disk *disks)
 
         if (!s->nodes[i].total)
             continue;
-        s->stores[i].capacity = MAX(to_bytes((d->used * s->cost + d->free) / MAX(d->nodes, 1u)), UINT64_C(1));
+        s->stores[i].capacity = MAX(space_bytes((d->used * s->cost + d->free) / MAX(d->nodes, 1u)), UINT64_C(1));
         usable += (double)s->stores[i].capacity;
         total += (double)s->nodes[i].total;
     }
     for (uint32_t i = 0; i < s->n_stores; i++) {
         if (!s->nodes[i].total)
-            s->stores[i].capacity = to_bytes((double)s->stores[i].capacity * usable / total);
+            s->stores[i].capacity = space_bytes((double)s->stores[i].capacity * usable / total);
     }
 }
 
@@ -169,9 +169,15 @@ void space_measure(struct space *s)
         available = fmin(available, headroom(s, disks, i));
     for (uint32_t pg = 0; pg < s->pg_count && writable > available; pg++)
         writable = fmin(writable, quorum_headroom(s, disks, &s->pgs[pg]));
-    s->available = to_bytes(available);
-    s->writable = MAX(s->available, to_bytes(writable));
+    s->available = space_bytes(available);
+    s->writable = MAX(s->available, space_bytes(writable));
     free(disks);
+}
+
+void space_fini(struct space *s)
+{
+    free(s->stores);
+    free(s->nodes);
 }
 
 static double replica_bytes(const struct space_node *node)
@@ -229,9 +235,41 @@ struct space_outlook space_outlook(const struct space *s, bool moving)
     }
     free(disks);
     free(seats);
-    return (struct space_outlook){.usable = to_bytes(usable), .stranded = to_bytes(size - replicas * usable),
-                                  .complete = to_bytes(complete), .stored = to_bytes(stored(s, moving)),
-                                  .striped = size > 0 ? to_bytes(usable * fragments / size) : 0};
+    return (struct space_outlook){.usable = space_bytes(usable), .stranded = space_bytes(size - replicas * usable),
+                                  .complete = space_bytes(complete), .stored = space_bytes(stored(s, moving)),
+                                  .striped = size > 0 ? space_bytes(usable * fragments / size) : 0};
+}
+
+struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m)
+{
+    const struct placement_task task = {.stores = stores, .n_stores = s->n_stores, .n = k + m, .parity = m};
+    struct placement_seat *seats = placement_holder_seats(&task, &(struct placement_limits){0}, NULL);
+    struct disk *disks = tc_calloc(s->n_stores + 1, sizeof(*disks));
+    double usable = INFINITY, available = INFINITY, size = 0;
+    uint32_t holders = 0;
+
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        struct disk *d = &disks[s->nodes[i].first];
+
+        holders += seats[i].share > 0;
+        d->fraction += seats[i].share / k;
+        d->size += seats[i].share > 0 ? (double)stores[i].capacity : 0;
+    }
+    for (uint32_t i = 0; i < s->n_stores; i++) {
+        const struct disk *d = &disks[s->nodes[i].first];
+
+        size += disks[i].size;
+        if (seats[i].share > 0)
+            usable = fmin(usable, d->size / d->fraction);
+        if (seats[i].share > 0 && s->nodes[i].total)
+            available = fmin(available, (double)s->nodes[i].free / d->fraction);
+    }
+    free(disks);
+    free(seats);
+    if (holders < k + m)
+        return (struct layout_space){0};
+    size -= usable * (k + m) / k;
+    return (struct layout_space){space_bytes(usable), space_bytes(fmin(available, usable)), size > usable / 100 ? space_bytes(size) : 0};
 }
 
 /* With a zone for each replica, a zone can use @usable bytes at most. Filling up the smallest zones takes the fewest disks. */
@@ -253,7 +291,7 @@ static void needs_of_zones(const struct space *s, const struct placement_seat *s
         }
         if (smallest == &usable)
             return;
-        ret_bytes[node] = to_bytes(fmin(lacking, usable - *smallest));
+        ret_bytes[node] = space_bytes(fmin(lacking, usable - *smallest));
         lacking -= usable - *smallest;
         *smallest = usable;
     }
@@ -279,7 +317,7 @@ bool space_needs(const struct space *s, uint64_t usable, uint64_t *ret_bytes)
     for (uint32_t i = 0; i < s->n_stores && zones < s->n; i++) { /* Otherwise each disk needs a companion to carry its present share. */
         double size = (double)s->stores[i].capacity, lacking = (double)usable * seats[i].share - size;
 
-        ret_bytes[i] = lacking > size / 1000 ? to_bytes(lacking) : 0;
+        ret_bytes[i] = lacking > size / 1000 ? space_bytes(lacking) : 0;
     }
     free(sizes);
     free(seats);

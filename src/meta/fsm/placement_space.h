@@ -41,6 +41,19 @@ struct space {
  * space, the data of other programs, and bytes for which there are no inodes.
  */
 void space_measure(struct space *s);
+void space_fini(struct space *s); /* frees `stores` and `nodes` */
+/* Converts an estimate to a size. One that is negative or infinite becomes 0. */
+uint64_t space_bytes(double bytes);
+
+/* All are 0 if there are too few nodes for the code. */
+struct layout_space {
+    uint64_t usable;   /* the bytes of files that would fit if no other table used the disks */
+    uint64_t free;     /* those that still fit beside the data of all tables */
+    uint64_t stranded; /* as below */
+};
+
+/* The space of the code @k + @m on @stores, which are those of @s with their roles for the layout. */
+struct layout_space space_of_layout(const struct space *s, const struct placement_store *stores, uint32_t k, uint32_t m);
 
 struct space_outlook {
     uint64_t usable;   /* the bytes of files that fit once every node holds its share */

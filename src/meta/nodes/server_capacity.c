@@ -8,6 +8,7 @@
 #include <math.h>
 
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/placement_space.h"
 #include "meta/server/server_internal.h"
@@ -74,10 +75,28 @@ static struct space space_now(struct meta_server *s)
     return space_measured(s, false);
 }
 
-static void space_fini(struct space *space)
+struct space capacity_space(struct meta_server *s)
 {
-    free(space->stores);
-    free(space->nodes);
+    return space_of_all_kinds(s, false);
+}
+
+struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, struct layout_shape shape)
+{
+    struct placement_store *stores = tc_calloc(space->n_stores + 1, sizeof(*stores));
+    struct layout_space fits;
+    double limit = INFINITY;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        stores[i] = space->stores[i];
+        if (space->nodes[i].held > 0 && stores[i].alive)
+            limit = fmin(limit, migration_stub_limit(store_find_health(s, stores[i].store)) / space->nodes[i].held);
+        if (!disk_kind_fits(node_disk_kind(s, stores[i].store), shape.disks))
+            stores[i].role = PLACEMENT_OUT;
+    }
+    fits = space_of_layout(space, stores, shape.k, shape.m);
+    fits.free = space_bytes(fmin((double)fits.free, limit));
+    free(stores);
+    return stores_unheard(s) ? (struct layout_space){0} : fits;
 }
 
 /* ---- weights ---- */
@@ -265,14 +284,31 @@ static double fullest_node(struct meta_server *s, const struct space *space, dou
     return most;
 }
 
-/* The trash does not count, because it gives way. While data moves, the cluster is judged by the placement that it is heading for. */
+/* The bytes of files that would leave the disks of the default class if they ran short of space. */
+static double leaving_bytes(struct meta_server *s, const struct space *space)
+{
+    double bytes = 0, held = 0;
+
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        if (space->nodes[i].total && space->stores[i].alive) {
+            bytes += (double)migration_leaving(s, store_find_health(s, space->stores[i].store));
+            held += space->nodes[i].held;
+        }
+    }
+    return held > 0 ? bytes / held : 0;
+}
+
+/*
+ * Neither those nor the trash count, because they give way. While data moves, the cluster is judged by the placement that it is heading
+ * for.
+ */
 static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
     double trash, live, taken, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
-    trash = (double)blocks * BLOCK_SIZE * space->cost;
+    trash = ((double)blocks * BLOCK_SIZE + leaving_bytes(s, space)) * space->cost;
     live = fmax((double)o->stored - trash, 0);
     taken = live + (double)o->striped;
     fill = taken / (double)o->usable;
@@ -283,7 +319,7 @@ static void add_fill(struct meta_server *s, const struct space *space, const str
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
     if (fill < FILL_WARNING && fullest <= FILL_TARGET)
         return;
-    STATUS_SET(&d->capacity, excess, whole_bytes(live * (1 - FILL_TARGET / fill) / space->cost));
+    STATUS_SET(&d->capacity, excess, whole_bytes(taken * (1 - FILL_TARGET / fill) / space->cost));
     d->capacity.to_relieve = growth_to(s, d, space, (double)o->usable * fill / FILL_TARGET);
 }
 

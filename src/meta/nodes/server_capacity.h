@@ -8,7 +8,8 @@
  */
 #pragma once
 
-#include "meta/fsm/placement.h"
+#include "common/wire/classes.h"
+#include "meta/fsm/placement_space.h"
 
 struct meta_status;
 struct meta_server;
@@ -21,5 +22,9 @@ struct placement_store *capacity_stores_now(struct meta_server *s, uint32_t *ret
 void capacity_available(struct meta_server *s, uint64_t *ret_available, uint64_t *ret_writable);
 /* An estimate of the space that one replica of all data takes, comparable with those sizes. */
 uint64_t capacity_stored(struct meta_server *s);
+/* Measures the nodes of all kinds. End with space_fini(). */
+struct space capacity_space(struct meta_server *s);
+/* The space of a layout on those nodes, as far as the replicas can store its stubs. All figures are 0 if they are not known. */
+struct layout_space capacity_of_layout(struct meta_server *s, const struct space *space, struct layout_shape shape);
 /* Adds the usable space, and what would increase it, to `capacity` and `stores` of the status document @d. */
 void capacity_status(struct meta_server *s, struct meta_status *d);

@@ -7,6 +7,7 @@
  * from its frame when the wait is over.
  */
 #include "common/wire/accept.h"
+#include "meta/class/migration.h"
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
 #include "meta/nodes/server_salvage.h"
@@ -340,6 +341,7 @@ static void statfs_run(struct meta_server *s, struct request *q)
     fsm_usage(s->fsm, &res.inodes, &blocks);
     capacity_available(s, &redundant, &res.bytes_free);
     res.bytes_used = blocks * ATTR_BLOCK;
+    migration_statfs(s, ((const struct statfs_req *)q->msg)->ino, &res, &redundant);
     res.bytes_total = res.bytes_used + redundant; /* the rest of the disks is others', or kept back */
     fsm_trash_usage(s->fsm, &names, &blocks);
     res.bytes_trash = blocks * BLOCK_SIZE;

@@ -5,6 +5,7 @@
  */
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/status/server_activity.h"
 
 #include "common/base/test_rules.h"
@@ -55,6 +56,7 @@ static void health_free(struct meta_server *s, struct meta_store *h)
     HASH_DEL(s->stores, h);
     rpc_link_close(h->link);
     free(h->ready);
+    free(h->migration);
     free(h);
 }
 
@@ -333,6 +335,7 @@ void store_beat(struct meta_server *s, const struct request *q)
     (void)machine_name_take(h->machine, req->machine);
     devices_from_beat(req, &h->devices);
     layouts_beat(h, req);
+    migration_take_beat(s, h, req);
     h->gc_done = req->gc_done;
     h->held_groups = req->held_groups;
     h->kept_chunks = req->kept_chunks;

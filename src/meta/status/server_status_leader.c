@@ -13,6 +13,7 @@
 #include "common/base/text.h"
 #include "common/wire/map_work.h"
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/replica/replica_probes.h"
 #include "meta/server/server_backup.h"
 #include "meta/nodes/server_capacity.h"
@@ -325,6 +326,7 @@ static void add_features(struct meta_server *s, struct meta_status *d)
     uint64_t inos[ORPHANS_COUNTED];
 
     capacity_status(s, d);
+    migration_status(s, d);
     keys_status(s, d);
     quotas_status(s, d);
     expiry_problems(s, d);

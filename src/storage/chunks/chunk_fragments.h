@@ -35,6 +35,8 @@ void fragment_file_name(const struct fragment_key *key, uint64_t file, char out[
 /* Returns false unless fragment_file_name() can produce @name. */
 bool fragment_file_name_parse(const char *name, struct fragment_key *ret_key, uint64_t *ret_file);
 
+struct layout_usage fragments_of_layout(const struct chunk_store *cs, uint64_t layout);
+
 /*
  * Finds the holder groups that have any row in the table, or a write whose guard has passed. This runs on a disk thread, because a single
  * seek may have to pass the tombstones of a whole layout. Zero-initialize it, and set `done`.

@@ -423,7 +423,7 @@ void file_table_row_put(struct chunk_store *cs, struct chunk *c, bool deleted); 
 void file_table_stamp(struct chunk_store *cs);                                  /* in every batch that has rows */
 
 /* span_list.c */
-void span_list_chunk_changed(struct chunk_store *cs, const struct chunk *c); /* in the batch of its row, before c->blocks_kv changes */
+void span_list_row_put(struct chunk_store *cs, const struct chunk *c, bool new_versions); /* before c->blocks_kv changes */
 
 /* chunk_file.c */
 void chunk_file_path(const struct chunk_store *cs, const struct chunk_key *key, uint64_t file, char *to, size_t n);

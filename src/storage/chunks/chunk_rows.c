@@ -347,8 +347,8 @@ void chunk_row_put(struct chunk_store *cs, struct chunk *c, bool data)
     if (c->key.gen)
         cs->n_older_kv += (uint64_t)chunk_data_blocks(c) - c->blocks_kv; /* modulo 2^64: it may be less */
     digests_row_put(cs, c);
-    if (cs->spans && c->stored.sum != old_digest)
-        span_list_chunk_changed(cs, c);
+    if (cs->spans)
+        span_list_row_put(cs, c, c->stored.sum != old_digest);
     gaps_row_put(cs, &c->key);
     file_table_row_put(cs, c, empty);
     c->exists_kv = !empty;
@@ -471,6 +471,8 @@ int cs_meta_load(struct chunk_store *cs, uint64_t *ret_pos)
 
     *ret_pos = 0;
     r = meta_read(cs, slice_of(FRAGMENT_TOTALS_KEY, 2), &cs->fragments->totals.rows, &cs->fragments->totals.bytes, &cs->fragments->losses);
+    if (r > 0)
+        r = fragment_layouts_load(cs);
     if (r < 0)
         return r;
     r = meta_read(cs, slice_of(older_key, 2), &cs->n_older_kv, &rest, &rest);
@@ -531,10 +533,8 @@ void chunk_store_recount_run(struct chunk_store *cs, struct chunk_recount *rc)
 
 static int correct_fragment_totals(struct chunk_store *cs, const struct chunk_recount *rc)
 {
-    if (!memcmp(&rc->fragments, &rc->found_fragments, sizeof rc->fragments))
+    if (!fragment_totals_correct(cs, rc))
         return 0;
-    cs->fragments->totals.rows += rc->found_fragments.rows - rc->fragments.rows;
-    cs->fragments->totals.bytes += rc->found_fragments.bytes - rc->fragments.bytes;
     fragment_totals_put(cs);
     cs_meta_put(cs, false, 0);
     return cs_index_commit(cs);

@@ -258,8 +258,16 @@ void chunk_store_absent(struct chunk_store *cs, const struct chunk_key *key, con
 /* Read the index as it is on disk: 0 or DAMAGED, or why it cannot be said. Blocking, in a job. */
 TC_MUST_CHECK int chunk_store_check_index(struct chunk_store *cs);
 
+enum { BLOCK_SHARES = 420 };      /* The fragments of a stripe of any width can divide a block into equal numbers of these. */
+enum { LAYOUT_USAGE_SLOTS = 24 }; /* twice LAYOUTS_MAX, because a node may keep fragments of removed layouts */
+
+struct layout_usage {
+    uint64_t layout, bytes, shares; /* A slot is free while both figures are 0. */
+};
+
 struct fragment_usage {
     uint64_t rows, bytes;
+    struct layout_usage layouts[LAYOUT_USAGE_SLOTS];
 };
 
 /*

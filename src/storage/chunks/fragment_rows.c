@@ -9,8 +9,11 @@
 
 #include "common/base/le.h"
 #include "common/wire/map_work.h"
+#include "storage/stripes/stripe_format.h"
 
-enum { ROW_VERSION = 1, TOTALS_VERSION = 1 };
+#define LAYOUT_TOTALS_KEY "ml"
+
+enum { ROW_VERSION = 1, TOTALS_VERSION = 1, LAYOUT_TOTALS_BYTES = 24 };
 enum { AT_STATE = 1, AT_BLOCKS = 2, AT_HEADER_BYTES = 4, AT_FILE = 8, ROW_HEAD = 16, SUM_BYTES = 8 };
 enum { RECORD_AT_ROW = REC_HEAD + FRAGMENT_KEY_BYTES };
 enum { REPLAY_SURCHARGE = 1024 }; /* This limits the number of records that a read-only index has to keep in memory. */
@@ -141,6 +144,31 @@ static uint64_t file_bytes(const struct fragment_entry *e)
     return e->sums.len ? e->sums.len / SUM_BYTES * BLOCK_SIZE + fragment_trailer_bytes(e->header.len) : 0;
 }
 
+static struct layout_usage usage_of(const struct fragment_entry *e)
+{
+    struct layout_usage u = {group_layout(e->key.group), file_bytes(e), 0};
+    struct stripe_header h;
+
+    if (e->header.len && stripe_header_decode(e->header, &h) == 0)
+        u.shares = (uint64_t)h.n_blocks * BLOCK_SHARES / (h.k + h.m);
+    return u;
+}
+
+static void usage_change(struct fragment_usage *totals, struct layout_usage u, bool add)
+{
+    struct layout_usage *slot = NULL;
+
+    for (struct layout_usage *at = totals->layouts; at < totals->layouts + LAYOUT_USAGE_SLOTS; at++) {
+        if (at->layout == u.layout || (!slot && !at->bytes && !at->shares))
+            slot = at;
+    }
+    if (!slot || (!u.bytes && !u.shares))
+        return;
+    slot->layout = u.layout;
+    slot->bytes = add ? slot->bytes + u.bytes : slot->bytes - MIN(slot->bytes, u.bytes);
+    slot->shares = add ? slot->shares + u.shares : slot->shares - MIN(slot->shares, u.shares);
+}
+
 int fragment_record_apply(struct chunk_store *cs, struct slice record)
 {
     const uint8_t *key = (const uint8_t *)record.data + REC_HEAD;
@@ -161,6 +189,8 @@ int fragment_record_apply(struct chunk_store *cs, struct slice record)
         return found;
     totals->rows += (row.len > 0) - MIN(totals->rows, (uint64_t)found);
     totals->bytes += file_bytes(&e) - MIN(totals->bytes, file_bytes(&old));
+    usage_change(totals, usage_of(&old), false);
+    usage_change(totals, usage_of(&e), true);
     buf_unref(value);
     if (e.file != FRAGMENT_FILE_UNKNOWN)
         cs->file_last = MAX(cs->file_last, e.file);
@@ -263,13 +293,58 @@ int fragment_rows_each(struct chunk_store *cs, fragment_entry_fn *fn, void *arg)
 
 void fragment_totals_put(struct chunk_store *cs)
 {
-    uint8_t row[32];
+    const struct layout_usage *all = cs->fragments->totals.layouts;
+    uint8_t row[32], layouts[LAYOUT_USAGE_SLOTS * LAYOUT_TOTALS_BYTES] = {0}, *end = layouts;
 
+    for (const struct layout_usage *u = all; u < all + LAYOUT_USAGE_SLOTS && u->layout; u++, end += LAYOUT_TOTALS_BYTES) {
+        put64(end, u->layout);
+        put64(end + 8, u->bytes);
+        put64(end + 16, u->shares);
+    }
+    kv_batch_put(cs->batch, slice_of(LAYOUT_TOTALS_KEY, 2), slice_of(layouts, (size_t)(end - layouts)));
     put64(row, TOTALS_VERSION);
     put64(row + 8, cs->fragments->totals.rows);
     put64(row + 16, cs->fragments->totals.bytes);
     put64(row + 24, cs->fragments->losses);
     kv_batch_put(cs->batch, slice_of(FRAGMENT_TOTALS_KEY, 2), slice_of(row, sizeof row));
+}
+
+int fragment_layouts_load(struct chunk_store *cs)
+{
+    struct kv_value v = {0};
+    const int r = kv_get(cs->kv, slice_of(LAYOUT_TOTALS_KEY, 2), &v);
+
+    memset(cs->fragments->totals.layouts, 0, sizeof cs->fragments->totals.layouts);
+    for (size_t at = 0; r == 0 && at + LAYOUT_TOTALS_BYTES <= v.len; at += LAYOUT_TOTALS_BYTES) {
+        const struct layout_usage u = {get64(v.data + at), get64(v.data + at + 8), get64(v.data + at + 16)};
+
+        usage_change(&cs->fragments->totals, u, true);
+    }
+    kv_value_free(&v);
+    return r == -TC_E_NOENT ? 0 : r;
+}
+
+bool fragment_totals_correct(struct chunk_store *cs, const struct chunk_recount *rc)
+{
+    struct fragment_usage *totals = &cs->fragments->totals;
+    const struct fragment_usage before = *totals;
+
+    totals->rows += rc->found_fragments.rows - rc->fragments.rows;
+    totals->bytes += rc->found_fragments.bytes - rc->fragments.bytes;
+    for (uint32_t i = 0; i < LAYOUT_USAGE_SLOTS; i++)
+        usage_change(totals, rc->found_fragments.layouts[i], true);
+    for (uint32_t i = 0; i < LAYOUT_USAGE_SLOTS; i++)
+        usage_change(totals, rc->fragments.layouts[i], false);
+    return memcmp(&before, totals, sizeof before) != 0;
+}
+
+struct layout_usage fragments_of_layout(const struct chunk_store *cs, uint64_t layout)
+{
+    for (uint32_t i = 0; i < LAYOUT_USAGE_SLOTS; i++) {
+        if (cs->fragments->totals.layouts[i].layout == layout)
+            return cs->fragments->totals.layouts[i];
+    }
+    return (struct layout_usage){.layout = layout};
 }
 
 static bool count_row(void *arg, const struct fragment_entry *e)
@@ -278,6 +353,7 @@ static bool count_row(void *arg, const struct fragment_entry *e)
 
     totals->rows++;
     totals->bytes += file_bytes(e);
+    usage_change(totals, usage_of(e), true);
     return true;
 }
 

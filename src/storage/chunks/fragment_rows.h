@@ -55,6 +55,9 @@ TC_MUST_CHECK int fragment_record_apply(struct chunk_store *cs, struct slice rec
 /* For a salvage: makes sure that there is a row which leads to @file, unless the fragment's own row has survived. */
 TC_MUST_CHECK int fragment_row_trace(struct chunk_store *cs, const struct fragment_key *key, uint64_t file);
 void fragment_totals_put(struct chunk_store *cs);
+TC_MUST_CHECK int fragment_layouts_load(struct chunk_store *cs);
+/* Corrects the totals by what a recount has found. Returns whether they have changed. */
+bool fragment_totals_correct(struct chunk_store *cs, const struct chunk_recount *rc);
 /* Blocking. */
 TC_MUST_CHECK int fragment_totals_count(struct chunk_store *cs, struct kv_snapshot *snapshot, struct fragment_usage *out);
 void fragment_records_fini(struct fragment_records *records);

@@ -15,6 +15,7 @@
 #include "common/base/le.h"
 #include "common/base/log.h"
 #include "storage/chunks/fragment_rows.h"
+#include "storage/chunks/span_list.h"
 #include "storage/stripes/stripe_format.h"
 
 #define FOOTER_MAGIC UINT32_C(0x31464354) /* "TCF1" */
@@ -388,14 +389,15 @@ static int write_run(struct file_write *w)
     return r;
 }
 
-/* A repair gives its space back at once, so it may use part of the reserve. */
+/* A repair gives its space back at once, so it may use part of the reserve. So may a node whose replicas await their stripes. */
 static int write_new_file(struct fragment_op *op, struct buf *data)
 {
     struct chunk_store *cs = op->cs;
+    const bool borrows = op->old.sums.len || span_list_loan(cs);
     int r;
 
     cs->inodes_charged++;
-    r = cs->kv_read_only ? -TC_E_NOSPC : cs_no_space(cs, op->bytes + fragment_trailer_bytes(op->header->len), NULL, op->old.sums.len > 0);
+    r = cs->kv_read_only ? -TC_E_NOSPC : cs_no_space(cs, op->bytes + fragment_trailer_bytes(op->header->len), NULL, borrows);
     if (r < 0) {
         cs->inodes_charged--;
         return r;

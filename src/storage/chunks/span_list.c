@@ -11,8 +11,10 @@
 
 #define LOOK_AHEAD_NS (60 * NS_PER_S) /* A scan ends there, because a walk can leave millions of tombstones at later times. */
 
-enum { ENTRY_KEY_BYTES = 14, QUEUE_KEY_BYTES = 22, ENTRY_BYTES = 20, WALK_BYTES = 16 };
+enum { ENTRY_KEY_BYTES = 14, QUEUE_KEY_BYTES = 23, ENTRY_BYTES = 44, WALK_BYTES = 16 };
 enum { SMALL_BLOCKS = 16 }; /* Files of up to 64 KiB are never striped. */
+enum { FREED_STEP = 32 };   /* A chunk's stripes get a round whenever it has lost about this many stubs. */
+enum { LOAN_DIVISOR = 4 };  /* of the reserve */
 
 struct row_key {
     uint8_t bytes[QUEUE_KEY_BYTES + 1];
@@ -21,15 +23,97 @@ struct row_key {
 
 static const struct row_key walk_key = {"ww", 2};
 
+struct tallies {
+    struct span_tally *of;
+    uint32_t n;
+};
+
 struct span_list {
     struct chunk_store *cs;
     struct kv_batch *batch;
-    struct row_key heads[2]; /* The ordinary and the stalled queue have no row before these. */
-    uint64_t taken_at;       /* New entries get this time, which puts them after the backlog, in file order. */
-    bool small_files;
+    struct row_key heads[SPAN_QUEUES]; /* The queues have no row before these. */
+    uint64_t taken_at;                 /* New entries get this time, which puts them after the backlog, in file order. */
+    struct tallies tallies;            /* Until the list is counted, they have only the changes, modulo 2^64. */
+    uint32_t stamp;
+    bool counted, small_files;
     void (*wake)(void *arg);
     void *arg;
 };
+
+/* ---- Tallies ---- */
+
+static struct span_tally *tally_of(struct tallies *all, uint64_t class_id)
+{
+    for (uint32_t i = 0; i < all->n; i++) {
+        if (all->of[i].class_id == class_id)
+            return &all->of[i];
+    }
+    all->of = tc_realloc(all->of, (all->n + 1) * sizeof(*all->of));
+    all->of[all->n] = (struct span_tally){.class_id = class_id};
+    return &all->of[all->n++];
+}
+
+static void tally_entry(struct tallies *all, const struct span_entry *e, int64_t sign)
+{
+    struct span_tally *t = tally_of(all, e->class_id);
+
+    if (!e->reasons)
+        return;
+    t->spans[e->queue] += (uint64_t)sign;
+    t->blocks[e->queue] += (uint64_t)(sign * e->blocks);
+    t->errors[e->error] += (uint64_t)sign;
+}
+
+static void tally_add(struct span_tally *to, const struct span_tally *t)
+{
+    for (unsigned i = 0; i < SPAN_QUEUES; i++) {
+        to->spans[i] += t->spans[i];
+        to->blocks[i] += t->blocks[i];
+    }
+    for (unsigned i = 0; i < SPAN_ERRORS; i++)
+        to->errors[i] += t->errors[i];
+    to->stuck_since = MAX(to->stuck_since, t->stuck_since);
+}
+
+/* An entry that is merely being sorted again neither starts nor ends a stall. */
+static void tally_watch(struct span_list *l, uint64_t class_id, bool progress)
+{
+    struct span_tally *t = tally_of(&l->tallies, class_id);
+    const bool due = t->blocks[SPAN_READY] || t->blocks[SPAN_STALLED];
+
+    if (progress || !t->stuck_since || (!due && !t->blocks[SPAN_NEW]))
+        t->stuck_since = due ? env_now(l->cs->env) : 0;
+}
+
+struct span_tally span_list_tally(const struct span_list *l, uint64_t class_id)
+{
+    struct span_tally sum = {.class_id = class_id};
+
+    for (uint32_t i = 0; l->counted && i < l->tallies.n; i++) {
+        if (class_id == SPAN_ALL_CLASSES || class_id == l->tallies.of[i].class_id)
+            tally_add(&sum, &l->tallies.of[i]);
+    }
+    return sum;
+}
+
+uint64_t span_tally_bytes(const struct span_tally *t)
+{
+    uint64_t blocks = 0;
+
+    for (unsigned i = 0; i < SPAN_QUEUES; i++)
+        blocks += t->blocks[i];
+    return blocks * BLOCK_SIZE;
+}
+
+uint64_t span_list_loan(const struct chunk_store *cs)
+{
+    const struct span_tally all = cs->spans ? span_list_tally(cs->spans, SPAN_ALL_CLASSES) : (struct span_tally){0};
+    const uint64_t most = span_tally_bytes(&all) ? cs->reserve / LOAN_DIVISOR : 0;
+    struct chunk_store_stats st;
+
+    chunk_store_stats(cs, &st);
+    return most - MIN(most, st.reserve - MIN(st.reserve, st.space));
+}
 
 /* ---- Rows ---- */
 
@@ -47,63 +131,49 @@ static struct row_key entry_key(uint64_t ino, uint32_t span)
     return key;
 }
 
-static struct row_key queue_key(uint64_t due, uint64_t ino, uint32_t span)
+static struct row_key queue_key(enum span_queue queue, uint64_t due, uint64_t ino, uint32_t span)
 {
-    struct row_key key = {"wq", QUEUE_KEY_BYTES};
+    struct row_key key = {{'w', 'q', (uint8_t)queue}, QUEUE_KEY_BYTES};
 
-    key_field_put(key.bytes + 2, due, 8);
-    key_field_put(key.bytes + 10, ino, 8);
-    key_field_put(key.bytes + 18, span, 4);
+    key_field_put(key.bytes + 3, due, 8);
+    key_field_put(key.bytes + 11, ino, 8);
+    key_field_put(key.bytes + 19, span, 4);
     return key;
 }
 
 static uint64_t key_due(const struct row_key *key)
 {
-    return key_field_get(key->bytes + 2, 8);
+    return key_field_get(key->bytes + 3, 8);
 }
 
 static void lower_head(struct span_list *l, const struct row_key *key)
 {
-    struct row_key *head = &l->heads[key_due(key) >= SPAN_STALLED];
+    struct row_key *head = &l->heads[key->bytes[2]];
 
     if (slice_cmp(key_slice(key), key_slice(head)) < 0)
         *head = *key;
 }
 
-/* A missing or unreadable entry has no reasons. */
+/* A missing or invalid entry has no reasons. */
+static struct span_entry entry_decode(uint64_t ino, uint32_t span, struct slice row)
+{
+    const uint8_t *v = row.data;
+
+    if (row.len != ENTRY_BYTES || v[41] >= SPAN_QUEUES || v[42] >= SPAN_ERRORS)
+        return (struct span_entry){.ino = ino, .span = span};
+    return (struct span_entry){ino, span, get64(v), get64(v + 8), get64(v + 16), get64(v + 24), get32(v + 32), get32(v + 36),
+                               v[40], v[41], v[42], v[43]};
+}
+
 static int entry_get(struct span_list *l, uint64_t ino, uint32_t span, struct span_entry *out)
 {
     const struct row_key key = entry_key(ino, span);
     struct kv_value v = {0};
     const int r = kv_get(l->cs->kv, key_slice(&key), &v);
 
-    *out = (struct span_entry){.ino = ino, .span = span};
-    if (r == 0 && v.len == ENTRY_BYTES)
-        *out = (struct span_entry){ino, span, get64(v.data), get64(v.data + 8), v.data[16], v.data[17], v.data[18], v.data[19]};
+    *out = entry_decode(ino, span, slice_of(v.data, v.len));
     kv_value_free(&v);
-    return r == -TC_E_NOENT ? 0 : r;
-}
-
-static void entry_replace(struct span_list *l, struct kv_batch *batch, const struct span_entry *old, const struct span_entry *e)
-{
-    const struct row_key key = entry_key(e->ino, e->span), from = queue_key(old->due, e->ino, e->span);
-    const struct row_key to = queue_key(e->due, e->ino, e->span);
-    const bool moves = !old->reasons || !e->reasons || old->due != e->due;
-    uint8_t v[ENTRY_BYTES] = {[16] = e->reasons, e->news, e->failures, e->postponements};
-
-    if (moves && old->reasons)
-        kv_batch_del(batch, key_slice(&from));
-    if (!e->reasons) {
-        kv_batch_del(batch, key_slice(&key));
-        return;
-    }
-    put64(v, e->due);
-    put64(v + 8, e->mtime);
-    kv_batch_put(batch, key_slice(&key), slice_of(v, sizeof v));
-    if (moves) {
-        kv_batch_put(batch, key_slice(&to), slice_of("", 0));
-        lower_head(l, &to);
-    }
+    return r == -TC_E_NOENT ? 0 : cs_kv_trouble(l->cs, r);
 }
 
 static int commit(struct span_list *l)
@@ -116,6 +186,42 @@ static int commit(struct span_list *l)
     return r;
 }
 
+static int entry_replace(struct span_list *l, const struct span_entry *old, const struct span_entry *e)
+{
+    const struct row_key key = entry_key(e->ino, e->span), from = queue_key(old->queue, old->due, e->ino, e->span);
+    const struct row_key to = queue_key(e->queue, e->due, e->ino, e->span);
+    const bool moves = !old->reasons || !e->reasons || old->due != e->due || old->queue != e->queue;
+    uint8_t v[ENTRY_BYTES] = {[40] = e->reasons, e->queue, e->error, e->failures};
+    int r;
+
+    l->stamp = MAX(l->stamp, old->stamp) + 1;
+    put64(v, e->due);
+    put64(v + 8, e->mtime);
+    put64(v + 16, e->since);
+    put64(v + 24, e->class_id);
+    put32(v + 32, e->blocks);
+    put32(v + 36, l->stamp);
+    if (moves && old->reasons)
+        kv_batch_del(l->batch, key_slice(&from));
+    if (e->reasons)
+        kv_batch_put(l->batch, key_slice(&key), slice_of(v, sizeof v));
+    else
+        kv_batch_del(l->batch, key_slice(&key));
+    if (moves && e->reasons) {
+        kv_batch_put(l->batch, key_slice(&to), slice_of("", 0));
+        lower_head(l, &to);
+        l->wake(l->arg);
+    }
+    r = commit(l);
+    if (r < 0)
+        return r;
+    tally_entry(&l->tallies, old, -1);
+    tally_entry(&l->tallies, e, 1);
+    tally_watch(l, old->class_id, e->blocks < old->blocks);
+    tally_watch(l, e->class_id, false);
+    return 0;
+}
+
 /* ---- Scans ---- */
 
 struct scan {
@@ -124,6 +230,7 @@ struct scan {
     struct row_key from, to;
     struct row_key keys[SPAN_PAGE_MAX];
     struct row_summary chunks[SPAN_PAGE_MAX]; /* if the rows are those of chunks */
+    struct tallies tallies;                   /* of a count */
     uint32_t n;
     int status;
 };
@@ -133,6 +240,7 @@ static void scan_free(void *scan)
     struct scan *sc = scan;
 
     kv_snapshot_free(sc->kv, sc->snapshot);
+    free(sc->tallies.of);
     free(sc);
 }
 
@@ -163,6 +271,16 @@ static void scan_run(void *scan)
     kv_iter_free(it);
 }
 
+static int scan_job(struct fiber *f, struct span_list *l, struct scan *sc, void (*run)(void *scan))
+{
+    sc->snapshot = kv_snapshot_new(sc->kv);
+    l->cs->busy++;
+    fiber_run_job(f, &l->cs->disk, run, sc);
+    l->cs->busy--;
+    kv_snapshot_free(sc->kv, TAKE(sc->snapshot));
+    return cs_kv_trouble(l->cs, sc->status);
+}
+
 /* Reads the next page. Returns false at the end, or if sc->status has an error. */
 static bool scan_next(struct fiber *f, struct span_list *l, struct scan *sc)
 {
@@ -172,45 +290,113 @@ static bool scan_next(struct fiber *f, struct span_list *l, struct scan *sc)
         sc->from = sc->keys[sc->n - 1];
         sc->from.len++;
     }
-    sc->snapshot = kv_snapshot_new(sc->kv);
-    l->cs->busy++;
-    fiber_run_job(f, &l->cs->disk, scan_run, sc);
-    l->cs->busy--;
-    kv_snapshot_free(sc->kv, TAKE(sc->snapshot));
-    return cs_kv_trouble(l->cs, sc->status) == 0 && sc->n;
+    return scan_job(f, l, sc, scan_run) == 0 && sc->n;
+}
+
+static void count_run(void *scan)
+{
+    struct scan *sc = scan;
+    struct kv_iter *it = kv_iter_new(sc->kv, sc->snapshot, key_slice(&sc->from), key_slice(&sc->to));
+
+    for (; kv_iter_valid(it); kv_iter_next(it)) {
+        const struct span_entry e = entry_decode(0, 0, kv_iter_value(it));
+
+        tally_entry(&sc->tallies, &e, 1);
+    }
+    sc->status = kv_iter_error(it);
+    kv_iter_free(it);
+}
+
+int span_list_count(struct fiber *f, struct span_list *l)
+{
+    struct scan *sc = scan_new(f, l, (struct row_key){"we", 2}, (struct row_key){"wf", 2});
+
+    l->counted = false;
+    l->tallies.n = 0;
+    l->counted = scan_job(f, l, sc, count_run) == 0;
+    for (uint32_t i = 0; i < sc->tallies.n; i++) {
+        tally_add(tally_of(&l->tallies, sc->tallies.of[i].class_id), &sc->tallies.of[i]);
+        tally_watch(l, sc->tallies.of[i].class_id, true);
+    }
+    return sc->status;
+}
+
+/* ---- Chunks ---- */
+
+/* Sets @older to the key generation of the chunk's history chunk number @i, or to 0. A chunk in memory may be ahead of its row. */
+static uint32_t blocks_of(struct chunk_store *cs, const struct chunk_key *key, uint32_t i, uint32_t *older)
+{
+    uint8_t bytes[CHUNK_KEY_BYTES];
+    struct row_summary row = {0};
+    struct kv_value v = {0};
+    const struct chunk *c;
+
+    *older = 0;
+    work_count(WORK_ITEMS, 4);
+    HASH_FIND(hh, cs->chunks, key, sizeof *key, c);
+    if (c) {
+        *older = c->older && i < c->older->n ? c->older->keys[i] : 0;
+        return chunk_data_blocks(c);
+    }
+    chunk_key_put(bytes, 'c', key);
+    if (kv_get(cs->kv, slice_of(bytes, sizeof bytes), &v) == 0 && chunk_row_summary(slice_of(v.data, v.len), &row) && i < row.n_older)
+        *older = get32(row.older + (size_t)4 * i);
+    kv_value_free(&v);
+    return row.blocks;
+}
+
+uint32_t span_list_measure(struct fiber *f, struct span_list *l, struct chunk_key key)
+{
+    struct chunk_key older = key;
+    uint32_t blocks = blocks_of(l->cs, &key, 0, &older.gen);
+
+    for (uint32_t i = 1; older.gen && fiber_yield(f) == 0; i++) {
+        blocks += blocks_of(l->cs, &older, 0, &(uint32_t){0});
+        (void)blocks_of(l->cs, &key, i, &older.gen);
+    }
+    return blocks;
+}
+
+uint64_t span_list_unlisted(const struct span_list *l)
+{
+    return (l->cs->n_blocks - MIN(l->cs->n_blocks, l->cs->n_blocks_kv)) * BLOCK_SIZE;
+}
+
+uint64_t span_list_catch_up(struct span_list *l)
+{
+    if (!span_list_covers(l, l->cs->applied))
+        chunk_store_checkpoint(l->cs);
+    return l->cs->applied;
+}
+
+bool span_list_covers(const struct span_list *l, uint64_t mark)
+{
+    return l->cs->flushed >= mark || (!l->cs->n_dirty && !l->cs->merge);
 }
 
 /* ---- Notes ---- */
 
-static void add_reasons(const struct span_list *l, struct span_entry *e, uint8_t reasons, uint64_t mtime)
-{
-    if (!e->reasons)
-        *e = (struct span_entry){.ino = e->ino, .span = e->span, .due = l->taken_at};
-    else if ((reasons & SPAN_WALKED) || ((reasons & SPAN_URGENT) && e->due < SPAN_STALLED))
-        e->due = MIN(e->due, l->taken_at);
-    e->reasons |= reasons;
-    e->news |= reasons;
-    e->mtime = MAX(e->mtime, mtime);
-}
-
-static void note(struct span_list *l, struct kv_batch *batch, uint64_t ino, uint32_t span, uint8_t reasons, uint64_t mtime)
+/* Without @reasons, blocks were sealed or deleted. An entry stays in its queue if sorting it again would change nothing. */
+static int note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t reasons, uint64_t mtime)
 {
     struct span_entry old, e;
+    const int r = entry_get(l, ino, span, &old);
 
-    (void)entry_get(l, ino, span, &old); /* An unreadable entry is replaced, and its row in the queue is deleted when it is due. */
+    if (r < 0 || (!reasons && old.queue != SPAN_IDLING && old.queue != SPAN_STALLED))
+        return r;
     e = old;
-    add_reasons(l, &e, reasons, mtime);
-    if (e.news != old.news || e.due != old.due || e.mtime != old.mtime)
-        entry_replace(l, batch, &old, &e);
-    if (e.due <= l->taken_at)
-        l->wake(l->arg);
+    e.reasons |= reasons;
+    e.mtime = MAX(e.mtime, mtime);
+    if (!(reasons == SPAN_URGENT && e.queue >= SPAN_STALLED) && !(reasons == SPAN_CHANGED && e.class_id == CLASS_DEFAULT)) {
+        e.due = old.reasons && e.queue == SPAN_NEW ? MIN(e.due, l->taken_at) : l->taken_at;
+        e.queue = SPAN_NEW;
+    }
+    return entry_replace(l, &old, &e);
 }
 
 int span_list_note(struct span_list *l, uint64_t ino, uint32_t span, uint8_t reasons)
 {
-    if (l->cs->spans) /* Otherwise the list is being erased. */
-        note(l, l->batch, ino, span, reasons, 0);
-    return commit(l);
+    return l->cs->spans ? note(l, ino, span, reasons, 0) : 0; /* Otherwise the list is being erased. */
 }
 
 /* Whether neither the chunk nor its previous row shows that the file is large enough for a stripe. */
@@ -220,28 +406,36 @@ static bool looks_small(const struct chunk *c)
            c->pair.size <= (uint64_t)SMALL_BLOCKS * BLOCK_SIZE;
 }
 
-void span_list_chunk_changed(struct chunk_store *cs, const struct chunk *c)
+void span_list_row_put(struct chunk_store *cs, const struct chunk *c, bool new_versions)
 {
+    const uint32_t blocks = chunk_data_blocks(c), stubs = chunk_stubs(c);
+    const bool only_gained_stubs = stubs > c->stubs_kv && !blocks; /* by a SEAL or a copy, so the stripes are in order */
+    uint8_t reasons = new_versions && !only_gained_stubs ? SPAN_CHANGED : 0;
     struct chunk_key live_key = c->key;
     const struct chunk *live = c;
 
+    if ((stubs + FREED_STEP - 1) / FREED_STEP < (c->stubs_kv + FREED_STEP - 1) / FREED_STEP)
+        reasons |= SPAN_URGENT;
+    if (was_removed(cs, c->key.ino))
+        reasons = 0;
     live_key.gen = 0;
     if (c->key.gen) /* Only the live chunk has a size and an mtime. */
         HASH_FIND(hh, cs->chunks, &live_key, sizeof live_key, live);
-    if (!was_removed(cs, c->key.ino) && (cs->spans->small_files || !looks_small(c) || !looks_small(live)))
-        note(cs->spans, cs->batch, c->key.ino, c->key.index / SPAN_CHUNKS, SPAN_CHANGED, live ? live->pair.mtime : 0);
+    if ((reasons || blocks < c->blocks_kv) && (cs->spans->small_files || !looks_small(c) || !looks_small(live)))
+        (void)note(cs->spans, c->key.ino, c->key.index / SPAN_CHUNKS, reasons, live ? live->pair.mtime : 0);
 }
 
-/* The row is an entry, or that of a @chunk. */
-static void note_row(struct span_list *l, const struct row_key *row, const struct row_summary *chunk)
+/* The row is an entry, or that of a @chunk. Stubs get a round in any class, which checks that they have stripes. */
+static int note_row(struct span_list *l, const struct row_key *row, const struct row_summary *chunk)
 {
     struct chunk_key key;
 
     chunk_key_get(row->bytes, &key);
     if (row->len == ENTRY_KEY_BYTES)
-        note(l, l->batch, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
-    else if (chunk->stubs || chunk->blocks > (l->small_files || key.index ? 0 : SMALL_BLOCKS))
-        note(l, l->batch, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED, chunk->mtime);
+        return note(l, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
+    if (!chunk->stubs && chunk->blocks <= (l->small_files || key.index ? 0 : SMALL_BLOCKS))
+        return 0;
+    return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED | (chunk->stubs ? SPAN_URGENT : 0), chunk->mtime);
 }
 
 static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, struct row_key to)
@@ -249,11 +443,10 @@ static int note_rows(struct fiber *f, struct span_list *l, struct row_key from, 
     struct scan *sc = scan_new(f, l, from, to);
 
     while (scan_next(f, l, sc)) {
-        if (cs_short(l->cs)) /* The reserve is not meant for this many rows. */
+        if (l->cs->space_free < l->cs->reserve / 2 || l->cs->fast.free < l->cs->fast.reserve / 2) /* Deletions need the rest. */
             return -TC_E_NOSPC;
         for (uint32_t i = 0; i < sc->n && sc->status == 0; i++) {
-            note_row(l, &sc->keys[i], &sc->chunks[i]);
-            sc->status = commit(l);
+            sc->status = note_row(l, &sc->keys[i], &sc->chunks[i]);
             (void)fiber_yield(f);
         }
     }
@@ -292,51 +485,46 @@ int span_list_record_walk(struct span_list *l, struct span_walk walk)
 
 bool span_list_rewind(struct span_list *l, uint64_t now)
 {
-    const struct row_key head = queue_key(now, 0, 0);
+    const bool late = l->taken_at > now + LOOK_AHEAD_NS;
 
-    if (l->taken_at <= now + LOOK_AHEAD_NS)
-        return false;
-    l->taken_at = now;
-    lower_head(l, &head);
-    return true;
+    l->taken_at = MIN(l->taken_at, now);
+    return late;
 }
 
-uint64_t span_list_next(const struct span_list *l, bool stalled)
+uint64_t span_list_next(const struct span_list *l, enum span_queue queue)
 {
-    return key_due(&l->heads[stalled]);
+    return span_list_tally(l, SPAN_ALL_CLASSES).spans[queue] ? key_due(&l->heads[queue]) : UINT64_MAX;
 }
 
 static int take_one(struct span_list *l, const struct row_key *key, struct span_page *out)
 {
     struct span_entry e;
-    const int r = entry_get(l, key_field_get(key->bytes + 10, 8), (uint32_t)key_field_get(key->bytes + 18, 4), &e);
+    const int r = entry_get(l, key_field_get(key->bytes + 11, 8), (uint32_t)key_field_get(key->bytes + 19, 4), &e);
 
     if (r < 0)
-        return cs_kv_trouble(l->cs, r);
-    if (e.reasons && e.due == key_due(key)) {
+        return r;
+    if (e.reasons && e.due == key_due(key) && e.queue == key->bytes[2])
         out->items[out->n++] = e;
-        e.news = 0;
-        entry_replace(l, l->batch, &e, &e);
-    } else {
+    else
         kv_batch_del(l->batch, key_slice(key));
-    }
     return commit(l);
 }
 
-int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, uint32_t max, struct span_page *out)
+int span_list_take(struct fiber *f, struct span_list *l, enum span_queue queue, uint64_t now, uint32_t max, struct span_page *out)
 {
-    struct scan *sc = scan_new(f, l, l->heads[stalled], queue_key(stalled ? UINT64_MAX : now + LOOK_AHEAD_NS, 0, 0));
+    struct scan *sc = scan_new(f, l, l->heads[queue], queue_key(queue, now == UINT64_MAX ? now : now + LOOK_AHEAD_NS, 0, 0));
 
     out->n = 0;
-    l->taken_at = now;
+    if (now != UINT64_MAX)
+        l->taken_at = now;
     if (key_due(&sc->from) >= key_due(&sc->to))
         return 0;
-    l->heads[stalled] = sc->to; /* Notes may lower it during the scan. */
+    l->heads[queue] = sc->to; /* Notes may lower it during the scan. */
     if (scan_next(f, l, sc))
         lower_head(l, &sc->keys[0]);
     else if (sc->status < 0)
         lower_head(l, &sc->from);
-    for (uint32_t i = 0; i < MIN(sc->n, max) && sc->status == 0 && (stalled || key_due(&sc->keys[i]) <= now); i++) {
+    for (uint32_t i = 0; i < MIN(sc->n, max) && sc->status == 0 && key_due(&sc->keys[i]) <= now; i++) {
         sc->status = take_one(l, &sc->keys[i], out);
         (void)fiber_yield(f);
     }
@@ -348,13 +536,7 @@ int span_list_settle(struct span_list *l, struct span_entry e)
     struct span_entry stored;
     const int r = entry_get(l, e.ino, e.span, &stored);
 
-    if (r < 0)
-        return cs_kv_trouble(l->cs, r);
-    e.news = 0;
-    if (stored.news)
-        add_reasons(l, &e, stored.news, stored.mtime);
-    entry_replace(l, l->batch, &stored, &e);
-    return commit(l);
+    return r < 0 || !stored.reasons || stored.stamp != e.stamp ? r : entry_replace(l, &stored, &e);
 }
 
 /* ---- The list as a whole ---- */
@@ -377,8 +559,9 @@ struct span_list *span_list_open(struct chunk_store *cs, bool small_files, void 
 {
     ASSERT(!cs->spans);
     cs->spans = tc_malloc(sizeof(*cs->spans));
-    *cs->spans = (struct span_list){.cs = cs, .batch = kv_batch_new(cs->kv), .heads = {queue_key(0, 0, 0), queue_key(SPAN_STALLED, 0, 0)},
-                                    .small_files = small_files, .wake = wake, .arg = arg};
+    *cs->spans = (struct span_list){.cs = cs, .batch = kv_batch_new(cs->kv), .small_files = small_files, .wake = wake, .arg = arg};
+    for (enum span_queue queue = 0; queue < SPAN_QUEUES; queue++)
+        cs->spans->heads[queue] = queue_key(queue, 0, 0, 0);
     return cs->spans;
 }
 
@@ -388,5 +571,6 @@ void span_list_close(struct span_list *l)
         return;
     l->cs->spans = NULL;
     kv_batch_free(l->batch);
+    free(l->tallies.of);
     free(l);
 }

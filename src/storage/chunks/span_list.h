@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The work list: the spans that an encoder should look at, and when (PROTOCOL 23.13). While it is open, a span is listed in the same batch
- * of the index as each change of one of its chunks, so a replay of the journal restores whatever a crash takes of those entries.
+ * The work list: the spans that an encoder should look at, and when (PROTOCOL 23.13). While it is open, a span is listed just before
+ * each change of one of its chunks reaches the index, so a replay of the journal restores whatever a crash takes of those entries.
  *
- * Times are cluster times in nanoseconds. Only one fiber may use the calls that wait.
+ * Times are cluster times in nanoseconds. Only one fiber at a time may take entries from each queue.
  */
 #pragma once
 
@@ -11,21 +11,47 @@
 #include "storage/chunks/chunk_store.h"
 
 enum span_reason {
-    SPAN_CHANGED = 1, /* One of its chunks has changed. An existing entry keeps its time. */
-    SPAN_WALKED = 2,  /* Its class may have changed, so the entry is due at once. */
-    SPAN_URGENT = 4,  /* Its stripes need a round even if it is not idle. The entry is due at once, unless it is stalled. */
+    SPAN_CHANGED = 1, /* One of its chunks has changed. */
+    SPAN_WALKED = 2,  /* Its class may have changed. */
+    SPAN_URGENT = 4,  /* Its stripes need a round even if it is not idle. */
 };
 
-#define SPAN_STALLED (UINT64_C(1) << 63) /* in `due`: the entry is in a second queue, for spans whose rounds keep failing */
+/* Each entry is in one queue. The first three are sorted into others when they are due, and the rest get rounds. */
+enum span_queue {
+    SPAN_NEW,     /* It was noted, so its class and size may be out of date. */
+    SPAN_IDLING,  /* Its blocks are not idle yet. */
+    SPAN_LATER,   /* It waits likewise, but has no blocks to migrate. */
+    SPAN_READY,   /* Its blocks are due. */
+    SPAN_CHECK,   /* Only its stripes need a round. */
+    SPAN_STALLED, /* It was ready, but its rounds keep failing. */
+    SPAN_REPEAT,  /* Its rounds keep failing, but it has no blocks to migrate. */
+    SPAN_QUEUES,
+};
+
+enum span_error { SPAN_NO_VERDICT, SPAN_NO_SPACE, SPAN_UNREADABLE, SPAN_ERRORS };
 
 struct span_entry {
     uint64_t ino;
     uint32_t span;
     uint64_t due;
-    uint64_t mtime;  /* the latest among the chunks that were noted */
-    uint8_t reasons; /* enum span_reason */
-    uint8_t news;    /* the reasons that were noted since the entry was last taken */
-    uint8_t failures, postponements;
+    uint64_t mtime;    /* the latest among the chunks that were noted */
+    uint64_t since;    /* when it began to wait for a round */
+    uint64_t class_id; /* 0 until it has been sorted */
+    uint32_t blocks;   /* that migration would free on this node */
+    uint32_t stamp;    /* changes whenever the entry is stored */
+    uint8_t reasons;   /* enum span_reason */
+    uint8_t queue;     /* enum span_queue */
+    uint8_t error;     /* enum span_error, of its last round */
+    uint8_t failures;
+};
+
+#define SPAN_ALL_CLASSES UINT64_MAX
+
+/* The sums over the entries of a class. */
+struct span_tally {
+    uint64_t class_id;
+    uint64_t spans[SPAN_QUEUES], blocks[SPAN_QUEUES], errors[SPAN_ERRORS];
+    uint64_t stuck_since; /* Blocks have been due since this env_now() time, and none has left. 0: none is due. */
 };
 
 enum { SPAN_PAGE_MAX = 256 };
@@ -40,7 +66,7 @@ struct span_walk {
     uint64_t command, scrub;
 };
 
-/* @wake is called when an entry becomes due through a note, and must not use the store. Close the list before the store. */
+/* @wake is called when an entry enters a queue, and must not use the store. Close the list before the store. */
 struct span_list *span_list_open(struct chunk_store *cs, bool small_files, void (*wake)(void *arg), void *arg);
 void span_list_close(struct span_list *l); /* accepts NULL */
 /* Deletes all rows of the list. */
@@ -54,9 +80,25 @@ TC_MUST_CHECK int span_list_record_walk(struct span_list *l, struct span_walk wa
 
 /* Follows a clock that was set back. Returns true if entries are now much too late, which a walk corrects. */
 bool span_list_rewind(struct span_list *l, uint64_t now);
+
+/* The tallies are zero until this has succeeded once. */
+TC_MUST_CHECK int span_list_count(struct fiber *f, struct span_list *l);
+struct span_tally span_list_tally(const struct span_list *l, uint64_t class_id);
+uint64_t span_tally_bytes(const struct span_tally *t); /* in all queues */
+/* Returns the blocks, live or retained, whose bytes this node has of a chunk. */
+uint32_t span_list_measure(struct fiber *f, struct span_list *l, struct chunk_key key);
+/* An estimate of the new bytes that the next merge will list. */
+uint64_t span_list_unlisted(const struct span_list *l);
+/* Starts a merge, and returns a mark with which span_list_covers() tells whether all earlier changes have been listed. */
+uint64_t span_list_catch_up(struct span_list *l);
+bool span_list_covers(const struct span_list *l, uint64_t mark);
+/* How much more of the reserve fragments may take, because replicas on this node are waiting to make way for them. */
+uint64_t span_list_loan(const struct chunk_store *cs);
+
 /* No entry of the queue is due before this time. UINT64_MAX means that it is empty. This does not read the index. */
-uint64_t span_list_next(const struct span_list *l, bool stalled);
-/* Returns up to @max entries that are due at @now, or else stalled ones. They stay in their queue until they are settled. */
-TC_MUST_CHECK int span_list_take(struct fiber *f, struct span_list *l, bool stalled, uint64_t now, uint32_t max, struct span_page *out);
-/* Stores an entry that was taken, together with what has been noted since. If that leaves no reasons, the entry is deleted. */
+uint64_t span_list_next(const struct span_list *l, enum span_queue queue);
+/* Returns up to @max entries that are due at @now, which may be UINT64_MAX. They stay in their queue until they are settled. */
+TC_MUST_CHECK int span_list_take(struct fiber *f, struct span_list *l, enum span_queue queue, uint64_t now, uint32_t max,
+                                 struct span_page *out);
+/* Stores an entry that was taken, or deletes it if it has no reasons. This does nothing if the span has been noted since. */
 TC_MUST_CHECK int span_list_settle(struct span_list *l, struct span_entry e);

@@ -16,6 +16,7 @@
 #include "common/env/vfs_tree.h"
 #include "storage/server/server_space.h"
 #include "storage/repair/refill.h"
+#include "storage/stripes/pressure.h"
 #include "storage/stripes/stripes.h"
 
 #define STRANGER_NS (60 * NS_PER_S) /* between two log lines about one peer */
@@ -27,7 +28,7 @@
 
 static bool may_give(const struct storage_server *s)
 {
-    return s->giving < GIVING_MIN || s->giving * PACE_ONE < pace_window(&s->pace, env_now(s->env));
+    return s->giving < GIVING_MIN || s->giving * PACE_ONE < (pressure_lifts_pacing(s) ? PACE_MAX : pace_window(&s->pace, env_now(s->env)));
 }
 
 bool request_turn(struct request *q)

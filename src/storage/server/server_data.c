@@ -17,6 +17,7 @@
 #include "storage/server/server_space.h"
 #include "storage/chunks/chunk_gaps.h"
 #include "storage/repair/look.h"
+#include "storage/stripes/pressure.h"
 #include "storage/stripes/reader.h"
 
 #define MANIFEST_MAX 4096
@@ -167,6 +168,18 @@ static void write_fill(struct chunk_write *w, const struct write_item *it, const
     }
 }
 
+/* Returns how many of a client's @n valid items may proceed. A read may depend on a repair, which therefore never waits. */
+static uint32_t wait_for_migration(struct request *q, struct write_result *results, uint32_t n)
+{
+    const struct chunk_write *first = q->items;
+
+    if (!q->payload || (first->flags & (WRITE_REPAIR | WRITE_SETTLE)) || !pressure_delays_write(q->s, q->payload->len))
+        return n;
+    for (uint32_t i = 0; i < n; i++)
+        results[q->slots[i]].status = tc_error_to_wire(-TC_E_BACKPRESSURE);
+    return 0;
+}
+
 static void handle_write(struct request *q)
 {
     struct storage_server *s = q->s;
@@ -233,6 +246,7 @@ static void handle_write(struct request *q)
     }
     if (req->recipients.n && k)
         relay_forward(q);
+    k = req->session && k ? wait_for_migration(q, results, k) : k;
     q->results = results;
     q->writing = req->session && TC_RULE(FENCED_DRAIN);
     q->op.write = (struct chunk_write_op){.items = q->items, .n = k, .payload = q->payload, .done = write_done};

@@ -13,6 +13,7 @@
 
 #include "common/store/space_marks.h"
 #include "common/wire/narrowed_sets.h"
+#include "storage/stripes/pressure.h"
 
 #define WAITING_NS (2 * NS_PER_S)   /* A refused write counts as waiting for this long, within which its client repeats it. */
 #define RETURNING_NS (2 * NS_PER_S) /* Former replicas get this long to make way for it first. */
@@ -111,6 +112,10 @@ int node_space_answer(struct storage_server *s, int status)
     if (!write_waits(n, now))
         n->refused_since = now;
     n->refused_at = now;
+    if (pressure_is_easing(s)) {
+        n->refused_since = now;
+        return -TC_E_BACKPRESSURE;
+    }
     return n->reclaims && now - n->refused_since < PATIENCE_NS ? -TC_E_BACKPRESSURE : status;
 }
 
@@ -160,11 +165,14 @@ void node_space_beat(struct storage_server *s, const struct chunk_store_stats *s
     struct node_space *n = s->space;
     uint64_t now = env_now(s->env), former = (uint64_t)((double)(st->blocks * BLOCK_SIZE) * recovery_former_share(s));
     bool waits = write_waits(n, now) && st->free < (uint64_t)FULL_BYTES * n->sharing;
+    const uint64_t relief = pressure_relief(s, st->total);
 
+    req->migration = pressure_beat(s, st);
     req->debt = debt_due(n, st, st->free + former + server_quarantined(s).bytes);
+    req->debt -= MIN(req->debt, relief);
     if (waits || st->free < FULL_BYTES)
         req->shortfall = shortfall(n, st);
-    if (waits && (!former || now - n->refused_since >= RETURNING_NS))
+    if (waits && relief <= req->shortfall && (!former || now - n->refused_since >= RETURNING_NS))
         req->notes |= STORE_WRITE_WAITS;
     reserve_check(n, st->total);
     if (n->reserve.failed >= RESERVE_CHECKS_FAILED)
@@ -176,6 +184,11 @@ void node_space_on_beat(struct storage_server *s, const struct store_beat_res *r
     s->space->retains = res->retains;
     s->space->reclaims = res->reclaims;
     s->space->sharing = MAX(res->sharing, 1U);
+}
+
+uint32_t node_space_sharing(const struct storage_server *s)
+{
+    return s->space->sharing;
 }
 
 bool node_space_spares_retained(const struct storage_server *s, const struct chunk_store_stats *st, uint64_t in_flight)

@@ -14,6 +14,7 @@ void node_space_grown(void *server, const struct chunk_write *w, uint64_t blocks
 int node_space_answer(struct storage_server *s, int status);
 void node_space_beat(struct storage_server *s, const struct chunk_store_stats *st, struct store_beat_req *req);
 void node_space_on_beat(struct storage_server *s, const struct store_beat_res *res);
+uint32_t node_space_sharing(const struct storage_server *s); /* the number of nodes on its disk */
 /* Whether the cluster's own copies must wait for the sake of the trash or of scheduled snapshots, given the bytes already @in_flight. */
 bool node_space_spares_retained(const struct storage_server *s, const struct chunk_store_stats *st, uint64_t in_flight);
 /* Whether this node must wait for space before it copies more of @g, which may be a holder group. */

@@ -1,161 +1,123 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Works through the node's list of spans, and refills it with walks (PROTOCOL 23.13). One fiber does both, so that a walk lists each span
- * once and its rounds follow in file order. The fiber exists only while the map has layouts.
- *
- *   noted ──► due ── a round leaves nothing to do ──► deleted
- *             ▲ ├─── not idle, or a first failure ──► waiting ─┐
- *             │ └─── repeated failures ─────────────► stalled ─┤
- *             └────────────────────────────────────────────────┘
+ * Schedules the node's work on its list of spans (PROTOCOL 23.13). The main fiber, which exists only while the map has layouts, sorts new
+ * entries. It starts one fiber for walks and another for rounds, so that the tallies stay current however long those take.
  */
 #include "storage/stripes/finder.h"
 
 #include "common/wire/groups.h"
 #include "storage/chunks/fragment_store.h"
-#include "storage/repair/ino_check.h"
 
-#define ASKS_MAX 32         /* at once; many replicas ask for the same spans, and every encoder should have some */
-#define INODES_MAX 64U      /* in one query to the leader */
-#define SAMPLE_MAX 32       /* in a batch of stalled entries, until most of them succeed */
-#define QUICK_RETRIES 2     /* before an entry is stalled */
-#define POSTPONEMENTS_MAX 4 /* After so many, a span that keeps changing gets a round for its idle chunks. */
-#define GATHER_MS 250       /* between small batches */
-#define DEFAULT_QUIET_S 600 /* Files of the default class rarely have stripes, so their rounds can wait. */
-#define SLACK_MAX_S UINT64_C(60)
-#define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails */
+#define ROUNDS_BATCH 128U /* from one queue, before the others have their turn */
+#define SAMPLE_MAX 32U    /* replaces that while most rounds of the queue fail */
+#define ASIDE_MAX 4U      /* replaces that for rounds that free no replicas, while others are urgent */
+#define GATHER_MS 250     /* between small batches */
+#define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails, and for stalled entries on a node that is short of space */
 #define RETRY_MAX_S 60          /* for stalled entries and failed walks */
 #define CLOSED_RETRY_MAX_S 3600 /* between walks of closed layouts */
-#define TEST_DELAY_MAX_S 4      /* replaces the longer delays with cfg.tiny_stripes */
-#define IDLE_MAX_S (UINT64_C(1) << 30) /* keeps all times below SPAN_STALLED */
+#define TEST_DELAY_MAX_S 4
 
-static uint64_t cluster_time(const struct storage_server *s)
-{
-    return s->time_off + env_now(s->env);
-}
-
-static uint64_t long_delay_ns(const struct finder *d, uint64_t seconds)
+uint64_t finder_delay_ns(const struct finder *d, uint64_t seconds)
 {
     return (d->s->cfg.tiny_stripes ? TEST_DELAY_MAX_S : seconds) * NS_PER_S;
 }
 
 static void back_off(const struct finder *d, struct finder_backoff *b, uint64_t max_s)
 {
-    b->delay_ns = MIN(2 * b->delay_ns + NS_PER_S, long_delay_ns(d, max_s));
+    b->delay_ns = MIN(2 * b->delay_ns + NS_PER_S, finder_delay_ns(d, max_s));
     b->until = env_now(d->s->env) + b->delay_ns;
 }
 
-/* ---- One entry ---- */
-
-struct visit {
-    struct finder *d;
-    struct span_entry e;
-    uint64_t class_id;
-    uint8_t state; /* enum ino_state */
-};
-
-/* Adds some slack for the chunks on other nodes. Whole seconds keep the spans that were written together in file order. */
-static uint64_t idle_time(uint64_t since, uint64_t after_s)
+static void wake(void *finder)
 {
-    return (since / NS_PER_S + MIN(after_s, IDLE_MAX_S) + MIN(after_s / 16, SLACK_MAX_S) + 2) * NS_PER_S;
+    struct finder *d = finder;
+
+    if (d->sleeper && !d->s->closing)
+        fiber_wake_soon(TAKE(d->sleeper));
 }
 
-/* Returns the time before which a round would be premature. */
-static uint64_t ready_at(const struct visit *v, uint64_t now)
-{
-    const struct storage_class *c = class_by_id(v->d->s->map->classes, v->class_id);
+/* ---- Queues ---- */
 
-    if (v->e.reasons & SPAN_URGENT)
-        return 0;
-    if (v->class_id == CLASS_DEFAULT)
-        return v->e.news & SPAN_CHANGED ? now + long_delay_ns(v->d, DEFAULT_QUIET_S) : 0;
-    if (!c || v->e.postponements >= POSTPONEMENTS_MAX || v->e.mtime > now + MIN(c->after_s, IDLE_MAX_S) * NS_PER_S)
-        return 0;
-    return idle_time(v->e.mtime, c->after_s);
+/* Returns the time up to which the entries of @queue are taken. A shortage of space brings the oldest data forward, a batch at a time. */
+static uint64_t horizon(const struct finder *d, enum span_queue queue)
+{
+    const bool early = queue == SPAN_IDLING && d->urgent && span_list_tally(d->list, SPAN_ALL_CLASSES).spans[SPAN_READY] < SPAN_PAGE_MAX;
+
+    return early || queue >= SPAN_STALLED ? UINT64_MAX : finder_time(d);
 }
 
-/* Updates v->e, unless it returns an error. */
-static int advance(struct fiber *f, struct visit *v)
+/* Returns the env_now() time of the next batch. Sorting waits for a walk, which notes a span once for each of its chunks. */
+static uint64_t next_batch(const struct finder *d, enum span_queue queue)
 {
-    struct storage_server *s = v->d->s;
-    struct span_entry *e = &v->e;
-    const uint64_t ready = ready_at(v, cluster_time(s));
-    uint64_t idle_in_s = 0;
-    int r;
+    const uint64_t due = span_list_next(d->list, queue);
 
-    if (v->state == INO_UNKNOWN && e->failures < QUICK_RETRIES) /* With asynchronous metadata, the data can precede the file. */
-        return -TC_E_AGAIN;
-    if ((v->state == INO_DEAD && !(e->reasons & SPAN_URGENT)) || (v->class_id == CLASS_DEFAULT && e->reasons == SPAN_WALKED)) {
-        e->reasons = 0; /* Nothing is to be striped, and the holders' own walks cover any stripes. */
-        return 0;
-    }
-    if (ready > cluster_time(s)) {
-        e->due = ready;
-        if (v->class_id != CLASS_DEFAULT && (e->news & SPAN_CHANGED))
-            e->postponements++;
-        return 0;
-    }
-    r = encoder_ask(f, s, (struct span_encode_req){.ino = e->ino, .span = e->span, .class_id = v->class_id}, &idle_in_s);
-    if (r == 0)
-        *e = (struct span_entry){e->ino, e->span, idle_time(cluster_time(s), idle_in_s), .reasons = idle_in_s ? SPAN_CHANGED : 0};
-    return r;
+    if (due == UINT64_MAX || (queue == SPAN_NEW && d->walking && !d->urgent))
+        return UINT64_MAX;
+    return MAX(env_now(d->s->env) + (due - MIN(due, horizon(d, queue))), d->queues[queue].until);
 }
 
-static int visit(struct fiber *f, void *arg)
+static uint64_t next_of(const struct finder *d, enum span_queue first, enum span_queue last)
 {
-    struct visit *v = arg;
+    uint64_t next = UINT64_MAX;
 
-    if (advance(f, v) == 0)
-        v->d->passed++;
-    else if (v->e.failures < QUICK_RETRIES)
-        v->e.due = cluster_time(v->d->s) + (NS_PER_S << v->e.failures++);
+    for (enum span_queue queue = first; queue <= last; queue++)
+        next = MIN(next, next_batch(d, queue));
+    return next;
+}
+
+/* The failing entries of a queue share one back-off, so their cost does not depend on their number. */
+static void ask_for_batch(struct fiber *f, struct finder *d, enum span_queue queue)
+{
+    const bool pressed = d->urgent && span_list_next(d->list, SPAN_READY) != UINT64_MAX;
+    struct finder_backoff *b = &d->queues[queue];
+    uint32_t failed, max = b->delay_ns ? SAMPLE_MAX : ROUNDS_BATCH;
+    int n;
+
+    if (pressed && (queue == SPAN_CHECK || queue == SPAN_REPEAT))
+        max = ASIDE_MAX;
+    n = finder_batch(f, d, queue, horizon(d, queue), max, &failed);
+    if (n > (int)failed)
+        b->delay_ns /= 4;
+    if (n < 0 || (queue >= SPAN_STALLED && 2 * (int)failed > n))
+        back_off(d, b, n < 0 || (d->urgent && queue == SPAN_STALLED) ? ERROR_RETRY_MAX_S : RETRY_MAX_S);
     else
-        v->e.due = cluster_time(v->d->s) | SPAN_STALLED;
-    return span_list_settle(v->d->list, v->e);
+        *b = (struct finder_backoff){.until = n < (int)max ? env_now(f->env) + (GATHER_MS * NS_PER_MS) : 0};
 }
 
-/* ---- Batches ---- */
-
-/* Returns the number of entries in the batch, or an error. */
-static int run_batch(struct fiber *f, struct finder *d, bool stalled)
+static int ask_for_rounds(struct fiber *f, void *finder)
 {
-    struct span_page *page = fiber_alloc(f, sizeof(*page), NULL);
-    struct fiber_group visits = {.parent = f, .max = ASKS_MAX};
-    int r = span_list_take(f, d->list, stalled, cluster_time(d->s), stalled && d->stalled.delay_ns ? SAMPLE_MAX : SPAN_PAGE_MAX, page);
-    const size_t mark = fiber_mark(f);
-    uint32_t at = 0;
+    struct finder *d = finder;
 
-    d->passed = 0;
-    for (; r == 0 && at < page->n; fiber_release(f, mark)) {
-        const uint32_t n = MIN(page->n - at, INODES_MAX);
-        uint64_t inos[INODES_MAX];
-        struct ino_check_res res;
-
-        for (uint32_t i = 0; i < n; i++)
-            inos[i] = page->items[at + i].ino;
-        ino_check_classes(f, d->s, inos, n, &res);
-        r = res.classes.n ? 0 : -TC_E_AGAIN;
-        for (uint32_t i = 0; r == 0 && i < MIN(n, res.classes.n); i++) {
-            const struct visit v = {d, page->items[at++], res.classes.items[i], res.states.p[i]};
-
-            r = fiber_group_start(&visits, visit, &v, sizeof v);
-            (void)fiber_yield(f);
+    d->asking = true;
+    while (!d->s->fatal_told && layout_count(d->s->map->classes) && next_of(d, SPAN_READY, SPAN_REPEAT) <= env_now(f->env)) {
+        for (enum span_queue queue = SPAN_READY; queue < SPAN_QUEUES; queue++) {
+            if (next_batch(d, queue) <= env_now(f->env))
+                ask_for_batch(f, d, queue);
         }
+        wake(d);
     }
-    return fiber_group_wait(&visits, 0) < 0 || r < 0 ? -TC_E_AGAIN : (int)at;
+    d->asking = false;
+    wake(d);
+    return 0;
 }
 
-/* The stalled entries share one back-off, so their cost does not depend on their number. */
-static int retry_stalled(struct fiber *f, struct finder *d)
+/* Returns the size of the largest batch, or an error. */
+static int sort_entries(struct fiber *f, struct finder *d)
 {
-    const int n = run_batch(f, d, true);
+    const uint64_t command = !d->walking && span_list_covers(d->list, d->mark) ? d->walked.command : d->examined;
+    int most = 0;
 
-    if (d->passed)
-        d->stalled.delay_ns /= 4;
-    if (n > 2 * (int)d->passed)
-        back_off(d, &d->stalled, RETRY_MAX_S);
-    else if (n >= 0)
-        d->stalled.delay_ns = 0;
-    return n;
+    for (enum span_queue queue = SPAN_NEW; queue < SPAN_READY; queue++) {
+        const bool due = next_batch(d, queue) <= env_now(f->env);
+        const int n = due ? finder_batch(f, d, queue, horizon(d, queue), SPAN_PAGE_MAX, &(uint32_t){0}) : 0;
+
+        if (n < 0)
+            return n;
+        if (queue == SPAN_NEW && n < SPAN_PAGE_MAX)
+            d->examined = command;
+        most = MAX(most, n);
+    }
+    return most;
 }
 
 /* ---- Walks ---- */
@@ -208,51 +170,59 @@ static uint64_t next_walk(const struct finder *d)
     return wanted.command == d->walked.command && wanted.scrub == d->walked.scrub ? UINT64_MAX : d->walks.until;
 }
 
-static void walk(struct fiber *f, struct finder *d)
+static int walk(struct fiber *f, void *finder)
 {
+    struct finder *d = finder;
     const struct span_walk wanted = walk_wanted(d);
 
-    if (span_list_walk(f, d->list) < 0 || note_fragments(f, d, false) < 0 || span_list_record_walk(d->list, wanted) < 0) {
+    d->walking = true;
+    if (next_walk(d) > env_now(f->env)) {
+        (void)note_fragments(f, d, true);
+    } else if (span_list_walk(f, d->list) < 0 || note_fragments(f, d, false) < 0 || span_list_record_walk(d->list, wanted) < 0) {
         back_off(d, &d->walks, RETRY_MAX_S);
-        return;
+    } else {
+        d->walked = wanted;
+        d->mark = span_list_catch_up(d->list);
+        d->walks.delay_ns = d->closed.delay_ns = 0;
     }
-    d->walked = wanted;
-    d->walks.delay_ns = d->closed.delay_ns = 0;
     back_off(d, &d->closed, CLOSED_RETRY_MAX_S);
+    d->walking = false;
+    wake(d);
+    return 0;
 }
 
-/* ---- The fiber ---- */
+/* ---- The main fiber ---- */
 
-static uint64_t next_retry(const struct finder *d)
+static uint64_t next_asking(const struct finder *d)
 {
-    return span_list_next(d->list, true) == UINT64_MAX ? UINT64_MAX : d->stalled.until;
+    return d->asking ? UINT64_MAX : next_of(d, SPAN_READY, SPAN_REPEAT);
+}
+
+static uint64_t next_walking(const struct finder *d)
+{
+    return d->walking ? UINT64_MAX : MIN(next_walk(d), d->asking ? UINT64_MAX : d->closed.until);
 }
 
 /* Does what is due, or waits for it. Returns the size of the largest batch, or an error. */
 static int work(struct fiber *f, struct finder *d)
 {
-    const uint64_t now = env_now(f->env), time = cluster_time(d->s);
-    const uint64_t due = MAX(span_list_next(d->list, false), time) - time + now, other = MIN(next_walk(d), next_retry(d));
-    const uint64_t next = MIN(due, other);
-    int n, retried;
+    uint64_t next;
+    int n;
 
-    if (span_list_rewind(d->list, time)) {
+    if (span_list_rewind(d->list, finder_time(d)))
         d->walked = (struct span_walk){0};
-    } else if (next > now && d->closed.until <= now) {
-        n = note_fragments(f, d, true);
-        back_off(d, &d->closed, CLOSED_RETRY_MAX_S);
-        return n;
-    } else if (next > now) {
+    next = MIN(next_of(d, SPAN_NEW, SPAN_LATER), next_asking(d));
+    next = MIN(next, next_walking(d));
+    if (next > env_now(f->env) && d->examined == d->walked.command) {
         d->sleeper = f;
-        (void)fiber_wait_until(f, MIN(next, d->closed.until));
+        (void)fiber_wait_until(f, MIN(next, env_now(f->env) + (RETRY_MAX_S * NS_PER_S))); /* The clock may be set meanwhile. */
         d->sleeper = NULL;
         return 0;
     }
-    if (next_walk(d) <= now)
-        walk(f, d);
-    n = run_batch(f, d, false);
-    retried = n >= 0 && next_retry(d) <= now ? retry_stalled(f, d) : n;
-    return retried < 0 ? retried : MAX(n, retried);
+    if (next_walking(d) <= env_now(f->env) && fiber_start(&d->s->fibers, walk, d) < 0)
+        return -TC_E_NOMEM;
+    n = sort_entries(f, d);
+    return next_asking(d) <= env_now(f->env) && fiber_start(&d->s->fibers, ask_for_rounds, d) < 0 ? -TC_E_NOMEM : n;
 }
 
 static int finder_run(struct fiber *f, void *finder)
@@ -266,11 +236,16 @@ static int finder_run(struct fiber *f, void *finder)
 
         if (!layout_count(s->map->classes)) {
             d->walked = (struct span_walk){0};
-            r = span_list_erase(f, d->list);
+            d->counted = false;
+            r = d->walking || d->asking ? -TC_E_AGAIN : span_list_erase(f, d->list);
             if (r == 0 && !layout_count(s->map->classes)) {
                 span_list_close(TAKE(d->list));
                 break;
             }
+        } else if (!d->counted) {
+            r = span_list_count(f, d->list);
+            d->counted = r == 0;
+            d->mark = span_list_catch_up(d->list);
         } else if (s->registered && s->time_off) {
             r = work(f, d);
         }
@@ -291,14 +266,6 @@ static void start_fire(struct env_timer *t)
 
     if (fiber_start(&d->s->fibers, finder_run, d) < 0)
         env_timer_set(d->s->env, t, env_now(d->s->env) + NS_PER_S);
-}
-
-static void wake(void *finder)
-{
-    struct finder *d = finder;
-
-    if (d->sleeper && !d->s->closing)
-        fiber_wake_soon(TAKE(d->sleeper));
 }
 
 static void start(struct finder *d)
@@ -322,6 +289,13 @@ void finder_scrub_ended(struct storage_server *s, uint64_t at)
     d->scrub_ended = at;
 }
 
+void finder_retry_soon(struct finder *d)
+{
+    for (struct finder_backoff *b = d->queues; b < d->queues + SPAN_QUEUES; b++)
+        *b = (struct finder_backoff){MIN(b->until, env_now(d->s->env) + NS_PER_S), MIN(b->delay_ns, NS_PER_S)};
+    wake(d);
+}
+
 void finder_map_changed(struct storage_server *s)
 {
     struct finder *d = s->stripes->finder;
@@ -334,7 +308,7 @@ void finder_map_changed(struct storage_server *s)
         changed = MAX(changed, c->layouts[i].changed);
     if (changed != d->changed) {
         d->changed = changed;
-        d->stalled = (struct finder_backoff){MIN(d->stalled.until, env_now(s->env) + NS_PER_S), MIN(d->stalled.delay_ns, NS_PER_S)};
+        finder_retry_soon(d);
     }
     wake(d);
 }
@@ -356,5 +330,6 @@ void finder_close(struct storage_server *s)
     env_timer_cancel(s->env, &d->start);
     rounds_close(d);
     span_list_close(d->list);
+    buf_unref(d->report);
     free(d);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that finder.c and finder_rounds.c share (PROTOCOL 23.13). */
+/* The state that the finder's files and pressure.c share (PROTOCOL 23.13). */
 #pragma once
 
 #include "storage/chunks/span_list.h"
@@ -15,17 +15,40 @@ struct finder {
     struct storage_server *s;
     struct span_list *list; /* NULL unless there are layouts, or its rows are still to be deleted */
     struct env_timer start;
-    struct fiber *sleeper; /* the fiber, while it has nothing to do */
+    struct fiber *sleeper;         /* the main fiber, while it has nothing to do */
+    bool counted, walking, asking; /* The list has its tallies, and the other two fibers exist. */
     struct span_walk walked;
     uint64_t scrub_ended; /* 0 until the scrub has reported it */
-    struct finder_backoff errors, walks, stalled, closed;
-    uint64_t changed; /* the map epoch of the last class command or change of a layout */
-    uint32_t passed;  /* the entries of the current batch that have not failed */
+    struct finder_backoff errors, walks, closed, queues[SPAN_QUEUES];
+    uint64_t changed;  /* the map epoch of the last class command or change of a layout */
+    uint64_t mark;     /* from span_list_catch_up(), at the last walk or start */
+    uint64_t examined; /* the last class command since which all data has been sorted */
+
+    /* pressure.c */
+    bool urgent;            /* The node is short of space. */
+    uint32_t urgent_asks;   /* in flight */
+    int64_t credit;         /* the bytes that writers may add before they have to wait */
+    uint64_t unlisted;      /* the bytes that they have written since the last merge that was started for them */
+    uint64_t freeing_until; /* env_now() */
+    struct buf *report;
 
     struct round_request *requests; /* in the order of arrival */
     uint32_t n_requests;
     struct round_request *running[ROUNDS_MAX]; /* the first request of each round */
 };
+
+static inline uint64_t finder_time(const struct finder *d)
+{
+    return d->s->time_off + env_now(d->s->env);
+}
+
+/* Returns @seconds in nanoseconds, or a short time with cfg.tiny_stripes. */
+uint64_t finder_delay_ns(const struct finder *d, uint64_t seconds);
+/* Shortens the back-off of the failed rounds, whose conditions have changed. */
+void finder_retry_soon(struct finder *d);
+/* Advances up to @max entries of @queue that are due at @time. Returns their number or an error, and counts the rounds that @failed. */
+TC_MUST_CHECK int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint64_t time, uint32_t max, uint32_t *failed);
+void pressure_note_sealed(struct finder *d, uint32_t blocks);
 
 /* Has the span's encoder run a round, and waits for it. The result is that of encode_span(), or UNREACHABLE if no holder answers. */
 TC_MUST_CHECK int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s);

@@ -72,8 +72,10 @@ static int run_round(struct fiber *f, void *arg)
     (void)fiber_sleep_ms(f, 0); /* Rounds that end without waiting would otherwise nest. */
     work_count(WORK_ITEMS, d->n_requests);
     for (struct round_request *r = first; r; r = r->next) {
-        if (!r->round && same_span(r, first) && r->req.class_id == first->req.class_id)
+        if (!r->round && same_span(r, first) && r->req.class_id == first->req.class_id) {
             r->round = first;
+            first->req.urgent = first->req.urgent || r->req.urgent;
+        }
     }
     status = encode_span(f, d->s, &first->req, &res);
     end_round(d, place, status == -TC_E_BUSY ? -TC_E_AGAIN : status, res); /* BUSY would mean that the queue is full. */

@@ -2,6 +2,7 @@
 /* Serves the requests for this node's fragments (PROTOCOL 23.7). Every condition on the map is tested again after a wait for the disk. */
 #include "common/base/test_rules.h"
 #include "common/store/space_marks.h"
+#include "storage/chunks/span_list.h"
 #include "storage/stripes/holders.h"
 #include "storage/stripes/reader.h"
 
@@ -47,13 +48,13 @@ static int check_epoch(const struct asked *a)
     return map_is_voter(g, a->s->id.store) || !TC_RULE(HOLDER_EPOCH) ? 0 : -TC_E_NOT_VOTER;
 }
 
-/* A new stripe frees no replica, so it must neither displace the trash nor make writes fail (PROTOCOL 6.13). */
+/* New stripes free replicas, so a holder accepts them until it is full (PROTOCOL 23.16). */
 static enum holder_space space_of(const struct storage_server *s, uint64_t wanted)
 {
     struct chunk_store_stats st;
 
     chunk_store_stats(s->cs, &st);
-    if (st.free < store_copies_stop_at(st.total) + s->stripes->serving_bytes + wanted)
+    if (st.free + span_list_loan(s->cs) <= wanted)
         return HOLDER_FULL;
     return st.space < store_reclaim_below(st.total) ? HOLDER_TIGHT : HOLDER_SPACIOUS;
 }

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements migration.h. Sums are floating-point numbers, so that no report can make them overflow. */
+#include "meta/class/migration.h"
+
+#include <math.h>
+
+#include "common/wire/map_work.h"
+#include "common/wire/migration.h"
+#include "meta/class/class.h"
+#include "meta/fsm/placement_space.h"
+#include "meta/nodes/server_capacity.h"
+
+#define RATE_WINDOW_S 10.0
+#define QUIET_NS (30 * NS_PER_S) /* A layout that has not grown for so long has the rate 0. */
+#define DATA_PER_STUB_BYTE 500
+
+struct layout_figures {
+    struct layout_report report;
+    double rate;
+    uint64_t grown_at;
+};
+
+/* Each array ends with a zeroed item, which lookups return for what the node has not reported. */
+struct node_migration {
+    struct layout_figures layouts[LAYOUTS_MAX + 1];
+    struct class_report classes[CLASSES_MAX + 2];
+    uint64_t at, examined, unreadable_spans, index_free;
+    bool urgent;
+};
+
+static const struct node_migration no_report;
+
+/* ---- Reports ---- */
+
+static const struct node_migration *report_of(const struct meta_store *h)
+{
+    return h && h->migration ? h->migration : &no_report;
+}
+
+static const struct layout_figures *layout_in(const struct node_migration *m, uint64_t id)
+{
+    const struct layout_figures *l = m->layouts;
+
+    while (l->report.id && l->report.id != id)
+        l++;
+    return l;
+}
+
+static const struct class_report *class_in(const struct node_migration *m, uint64_t id)
+{
+    const struct class_report *c = m->classes;
+
+    while (c->id && c->id != id)
+        c++;
+    return c;
+}
+
+static struct layout_figures layout_update(const struct node_migration *old, struct layout_report report, uint64_t now)
+{
+    const struct layout_figures *l = layout_in(old, report.id);
+    const double seconds = (double)(now - old->at) / NS_PER_S;
+    const uint64_t grown = l->report.id ? report.logical - MIN(report.logical, l->report.logical) : 0;
+
+    return (struct layout_figures){report, (l->rate * RATE_WINDOW_S + (double)grown) / (RATE_WINDOW_S + seconds),
+                                   grown || !l->report.id ? now : l->grown_at};
+}
+
+void migration_take_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req)
+{
+    struct node_migration *m = NULL;
+    struct wire_arena arena = {0};
+    struct migration_report r;
+
+    if (req->migration.n && wire_decode(slice_of(req->migration.p, req->migration.n), &migration_report_schema, &arena, &r) == 0 &&
+        r.layouts.n <= LAYOUTS_MAX && r.classes.n <= CLASSES_MAX + 1) {
+        m = tc_malloc(sizeof(*m));
+        *m = (struct node_migration){.at = env_now(s->env), .examined = r.examined, .urgent = r.urgent, .index_free = r.index_free,
+                                     .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX)};
+        for (uint32_t i = 0; i < r.layouts.n; i++)
+            m->layouts[i] = layout_update(report_of(h), r.layouts.items[i], m->at);
+        for (uint32_t i = 0; i < r.classes.n; i++)
+            m->classes[i] = r.classes.items[i];
+    }
+    wire_arena_fini(&arena);
+    free(h->migration);
+    h->migration = m;
+}
+
+uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h)
+{
+    uint64_t bytes = 0;
+
+    for (const struct class_report *c = report_of(h)->classes; c->id; c++) {
+        const struct layout *l = layout_of_class(fsm_classes(s->fsm), c->id);
+
+        if (l && !c->stalled && !disk_kind_fits(node_disk_kind(s, h->id), l->shape.disks))
+            bytes += c->pending + c->not_idle;
+    }
+    return MIN(bytes, h->used - h->fragment_bytes);
+}
+
+double migration_stub_limit(const struct meta_store *h)
+{
+    return h && h->migration ? (double)h->migration->index_free * DATA_PER_STUB_BYTE : INFINITY;
+}
+
+/* ---- Sums ---- */
+
+/* A node that is down counts with its last report, because it still has its fragments. */
+struct layout_sum {
+    double logical, stored, rate;
+    bool growing;
+};
+
+static struct layout_sum sum_layout(struct meta_server *s, uint64_t id)
+{
+    struct layout_sum sum = {0};
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    work_count(WORK_ITEMS, n / SCANNED_PER_UNIT);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct layout_figures *l = layout_in(report_of(store_find_health(s, st[i].store)), id);
+
+        if (st[i].state == STORE_REPLACED || !l->report.id)
+            continue;
+        sum.logical += (double)l->report.logical;
+        sum.stored += (double)l->report.stored;
+        if (env_now(s->env) < l->grown_at + QUIET_NS) {
+            sum.growing = true;
+            sum.rate += l->rate;
+        }
+    }
+    return sum;
+}
+
+uint64_t layout_stored(struct meta_server *s, uint64_t layout)
+{
+    return space_bytes(sum_layout(s, layout).stored);
+}
+
+/* The nodes that are up stand for all replicas, in proportion to their placement groups. */
+static void add_backlog(struct meta_server *s, const struct space *space, struct status_class *c)
+{
+    double pending = 0, not_idle = 0, held = 0;
+
+    work_count(WORK_ITEMS, space->n_stores / SCANNED_PER_UNIT);
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        const uint64_t store = space->stores[i].store;
+        const struct node_migration *m = report_of(store_find_health(s, store));
+        const struct class_report *r = class_in(m, c->id);
+
+        if (!store_up(s, store) || fsm_store(s->fsm, store)->state == STORE_REPLACED)
+            continue;
+        if (m->examined != fsm_classes(s->fsm)->last_command) {
+            c->waits |= STATUS_BIT(CLASS_WAIT_SCANNING);
+        } else if (space->nodes[i].held > 0) {
+            held += space->nodes[i].held;
+            pending += (double)r->pending;
+            not_idle += (double)r->not_idle;
+        }
+        c->waits |= (r->refused ? STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) : 0) | (r->failing ? STATUS_BIT(CLASS_WAIT_ERRORS) : 0);
+        c->settled = c->settled && !r->busy && !c->waits;
+        c->stalled = c->stalled || r->stalled;
+        c->urgent = c->urgent || (m->urgent && r->pending);
+    }
+    if (held > 0 && c->id != CLASS_DEFAULT) {
+        STATUS_SET(c, pending, space_bytes(pending / held));
+        STATUS_SET(c, not_idle, space_bytes(not_idle / held));
+    }
+}
+
+/* Returns the figures of a class whose open layout is @open, without marking its sizes as known. */
+static struct status_class class_figures(struct meta_server *s, const struct space *space, const struct layout *open)
+{
+    const struct classes *all = fsm_classes(s->fsm);
+    const struct layout_space fits = capacity_of_layout(s, space, open->shape);
+    struct status_class c = {.id = open->class_id, .usable = fits.usable, .free = fits.free, .stranded = fits.stranded, .settled = true};
+    struct layout_sum sum = sum_layout(s, open->id);
+    double recoding = 0;
+
+    add_backlog(s, space, &c);
+    for (const struct layout *l = all->layouts; l < all->layouts + all->n_layouts; l++) {
+        if (l->closed && l->class_id == c.id) {
+            const struct layout_sum closed = sum_layout(s, l->id);
+
+            recoding += closed.logical;
+            sum.stored += closed.stored;
+        }
+    }
+    c.logical = space_bytes(sum.logical + recoding);
+    c.stored = space_bytes(sum.stored);
+    c.recoding = space_bytes(recoding);
+    c.rate = c.pending || c.recoding ? space_bytes(sum.rate) : 0;
+    c.settled = c.settled && !c.recoding;
+    c.stalled = c.stalled || (c.recoding && !sum.growing && !all->paused && (c.waits & ~STATUS_BIT(CLASS_WAIT_SCANNING)));
+    return c;
+}
+
+void migration_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *res, uint64_t *redundant)
+{
+    const struct layout *l;
+    struct space space;
+
+    if (!layout_count(fsm_classes(s->fsm)))
+        return;
+    l = layout_of_class(fsm_classes(s->fsm), fsm_class_of(s->fsm, ino ? ino : INO_ROOT));
+    space = capacity_space(s);
+    if (l) {
+        const struct status_class c = class_figures(s, &space, l);
+        const uint64_t coming = c.pending + c.not_idle;
+
+        res->bytes_used = c.logical + coming;
+        if (!c.stalled && c.usable) /* On shared disks, the replicas make way for their own stripes. */
+            res->bytes_free = *redundant = c.free - (disk_kind_fits(default_disks(s), l->shape.disks) ? 0 : MIN(c.free, coming));
+    } else {
+        res->bytes_used = MIN(res->bytes_used, space_outlook(&space, false).stored);
+    }
+    space_fini(&space);
+}
+
+/* ---- Status ---- */
+
+/* A node knows only that its rounds fail. The leader names the likely causes, if it sees any. */
+static void explain_waits(const struct meta_status *d, uint32_t disks, struct status_class *c)
+{
+    unsigned causes = 0;
+
+    STATUS_FOREACH(n, d->stores) {
+        const bool holder = n->holder_groups && (disks == DISK_ANY || c->recoding || !n->kind || !strcmp(n->kind, c->disks));
+
+        if (n->state != NODE_UP && n->state != NODE_REPLACED && (holder || n->pgs > n->holder_groups))
+            causes |= STATUS_BIT(holder && c->id != CLASS_DEFAULT ? CLASS_WAIT_HOLDER_DOWN : CLASS_WAIT_NODE_DOWN);
+    }
+    c->settled = c->settled && !causes && !d->stores_unheard;
+    if (c->waits & STATUS_BIT(CLASS_WAIT_ERRORS)) {
+        causes |= d->pgs.moving || d->holder_groups.moving ? STATUS_BIT(CLASS_WAIT_TRANSITION) : 0;
+        causes |= d->deletions_paused ? STATUS_BIT(CLASS_WAIT_PAUSED) : 0;
+    }
+    if (causes)
+        c->waits = (c->waits & ~STATUS_BIT(CLASS_WAIT_ERRORS)) | causes;
+    if (c->not_idle)
+        c->waits |= STATUS_BIT(CLASS_WAIT_NOT_IDLE);
+}
+
+static void add_default(struct meta_server *s, const struct space *space, bool complete, struct meta_status *d)
+{
+    struct status_class c = {.id = CLASS_DEFAULT, .name = CLASS_DEFAULT_NAME, .k = 1, .m = d->n - 1, .disks = d->default_disks,
+                             .usable = d->capacity.usable, .free = d->capacity.available, .stranded = d->capacity.stranded, .settled = true};
+    double stored = 0, held = 0;
+
+    c.has.usable = c.has.free = c.has.stranded = d->capacity.has.usable;
+    for (uint32_t i = 0; i < space->n_stores; i++) {
+        if (space->nodes[i].total && d->stores.items[i].state != NODE_REPLACED) {
+            stored += (double)(space->nodes[i].used - space->nodes[i].fragment_bytes);
+            held += space->nodes[i].held;
+        }
+    }
+    if (complete && held > 0) {
+        STATUS_SET(&c, stored, space_bytes(stored));
+        STATUS_SET(&c, logical, space_bytes(stored / held));
+    }
+    add_backlog(s, space, &c);
+    explain_waits(d, DISK_ANY, &c);
+    *STATUS_APPEND(&d->pool, d->classes) = c;
+}
+
+static void add_class(struct meta_server *s, const struct space *space, const struct storage_class *of, bool complete, struct meta_status *d)
+{
+    const struct layout *l = layout_of_class(fsm_classes(s->fsm), of->id);
+    struct status_class c = class_figures(s, space, l);
+
+    c.name = of->name;
+    c.k = l->shape.k;
+    c.m = l->shape.m;
+    c.disks = l->shape.disks == DISK_ANY ? NULL : disk_kind_name(l->shape.disks);
+    c.compress = !of->uncompressed;
+    STATUS_SET(&c, after_s, of->after_s);
+    explain_waits(d, l->shape.disks, &c);
+    c.has.logical = c.has.stored = c.has.recoding = complete;
+    if (!complete)
+        c.logical = c.stored = c.recoding = 0;
+    c.has.rate = c.has.pending;
+    c.has.usable = c.has.free = c.has.stranded = c.usable > 0;
+    *STATUS_APPEND(&d->pool, d->classes) = c;
+}
+
+void migration_status(struct meta_server *s, struct meta_status *d)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    bool complete = true;
+    struct space space;
+
+    if (!layout_count(c))
+        return;
+    STATUS_FOREACH(n, d->stores) {
+        const struct node_migration *m = report_of(store_find_health(s, n->store));
+
+        complete = complete && (m->at >= s->lead->began || n->state == NODE_REPLACED || !n->pgs);
+        if (n->state == NODE_UP) /* Several nodes list the same span. */
+            d->unreadable_spans = MAX(d->unreadable_spans, m->unreadable_spans);
+    }
+    for (size_t i = 0; i < d->layouts.n && complete; i++) {
+        const struct layout_sum sum = sum_layout(s, d->layouts.items[i].id);
+
+        STATUS_SET(&d->layouts.items[i], logical, space_bytes(sum.logical));
+        STATUS_SET(&d->layouts.items[i], stored, space_bytes(sum.stored));
+    }
+    space = capacity_space(s);
+    add_default(s, &space, complete, d);
+    for (uint32_t i = 0; i < c->n; i++)
+        add_class(s, &space, &c->items[i], complete, d);
+    space_fini(&space);
+}
