@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The figures of storage classes, and migration on nodes that are short of space (PROTOCOL 23.16). */
+#include <sys/stat.h>
+
+#include "common/base/le.h"
+#include "common/status/status.h"
+#include "meta/fsm/fsm.h"
+#include "sim/stripes.h"
+#include "storage/stripes/finder.h"
+
+#define MIB (UINT64_C(1) << 20)
+#define SSD_BYTES (48 * MIB)
+#define LARGE_BYTES (4096 * MIB)
+
+enum { WEEK_S = 7 * 24 * 3600, SSDS = 3, TRASH_BLOCKS = 512, STEP_MS = 100 };
+
+static struct meta_status status;
+
+static void set_class(const char *name)
+{
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = INO_ROOT}));
+}
+
+static void edit_class(uint32_t k, uint64_t after_s)
+{
+    struct class_req req = class_command(CLASS_EDIT, "archive", node_at(1)->server->map->classes->layouts[0].shape);
+
+    req.shape.k = k;
+    req.after_s = after_s;
+    req.uncompressed = true;
+    OK(cluster_class(scene.c, &req));
+}
+
+static void start(uint32_t k, uint32_t m, bool separate, uint64_t replica_bytes)
+{
+    scene.ttl_ms = 10000;
+    scene.pgs = 16;
+    stripes_start((struct stripes_setup){.k = k, .m = m, .after_s = WEEK_S, .separate = separate, .real_sizes = true});
+    edit_class(k, WEEK_S);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        sim_disk_set_limit(sim_node_disk(node_at(node)->node), node <= SSDS ? replica_bytes : LARGE_BYTES);
+}
+
+/* A simulated disk frees the space of deleted files only when it commits. */
+static void step(void)
+{
+    run_ms(STEP_MS);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++) {
+        if (node_at(node)->server)
+            sim_disk_commit(sim_node_disk(node_at(node)->node));
+    }
+}
+
+static const struct status_class *archive(void)
+{
+    char *text;
+
+    step();
+    AWAIT(true);
+    text = meta_server_status_json(cluster_leader(scene.c)->server);
+    status_fini(&status);
+    meta_status_parse(json_loads(text, 0, NULL), &status);
+    free(text);
+    ck_assert_uint_eq(status.classes.n, 2);
+    return &status.classes.items[1];
+}
+
+/* In @condition, `c` is the class. */
+#define WITHIN(seconds, condition) \
+    for (int steps = 0;; steps++) { \
+        const struct status_class *c = archive(); \
+        if (condition) \
+            break; \
+        if (steps * STEP_MS >= (seconds) * 1000) \
+            ck_abort_msg("never true: %s in %s", #condition, json_dumps(c->json, 0)); \
+    }
+
+static void writer(struct actor *a)
+{
+    static uint8_t data[MIB / 8];
+
+    OK(a_make(a, INO_ROOT, a->arg, S_IFREG | 0644, true));
+    scene.ino = a->ino;
+    OK(a_open(a, a->ino, TC_OPEN_WRITE, &scene.f));
+    scene.status = 0;
+    for (scene.done = 0; scene.done < scene.n && scene.status == 0; scene.done += sizeof data) {
+        put64(data, scene.done);
+        scene.status = a_write(a, scene.f, data, sizeof data, scene.done, false);
+        if (scene.status == 0 && (scene.done + sizeof data) % MIB == 0)
+            scene.status = a_fsync(a, scene.f);
+    }
+    a_release(a, scene.f, a->cl->kills);
+}
+
+static int write_file(const char *name, uint64_t bytes)
+{
+    const struct actor *a;
+
+    AWAIT(scene.c->clients[0].ready);
+    scene.n = bytes;
+    a = actor_new(&scene.c->clients[0], writer, (void *)name);
+    WITHIN(180, a->done);
+    return scene.status;
+}
+
+static void on_statfs(void *out, int result, const struct statfs_res *res)
+{
+    OK(result);
+    *(struct statfs_res *)out = *res;
+}
+
+static void ask_statfs(struct actor *a)
+{
+    (void)tc_statfs(a->cl->tc, INO_ROOT, on_statfs, a->arg);
+    actor_sleep(a, NS_PER_S);
+}
+
+static struct statfs_res df(void)
+{
+    struct statfs_res res = {0};
+
+    as_client(ask_statfs, &res);
+    return res;
+}
+
+static void start_with_trash(uint32_t k, uint32_t m)
+{
+    scene.trash = WEEK_S;
+    start(k, m, true, SSD_BYTES);
+    (void)file_create("deleted", TRASH_BLOCKS);
+    file_delete("deleted");
+    WITHIN(5, status.trash.names == 1);
+}
+
+/* ---- Figures ---- */
+
+static int checkpoint(struct fiber *f, struct node_call *call)
+{
+    storage_server_checkpoint(call->s);
+    return fiber_sleep_ms(f, 500);
+}
+
+START_TEST(figures_follow_the_data_and_survive_restarts)
+{
+    start(2, 1, true, LARGE_BYTES);
+    OK(write_file("f", 2 * MIB));
+    snapshot_take("s");
+    file_write(scene.ino, 0, 2 * BLOCKS_PER_CHUNK);
+    WITHIN(10, c->not_idle == 4 * MIB && c->has.pending && !c->pending && c->settled && c->waits == STATUS_BIT(CLASS_WAIT_NOT_IDLE));
+    ck_assert_uint_eq(status.classes.items[0].logical, 4 * MIB);
+    edit_class(2, 0);
+    WITHIN(15, c->settled);
+    ck_assert(is_striped(scene.ino));
+    WITHIN(5, c->logical > 4 * MIB - BLOCK_SIZE && c->stored / MIB == 6 && !c->not_idle && !status.classes.items[0].stored);
+    WITHIN(0, c->usable / LARGE_BYTES == 1 && c->usable - c->free < 8 * MIB && c->has.stranded && !c->stranded);
+    ck_assert_uint_gt(df().bytes_free, LARGE_BYTES);
+    set_class("default");
+    ck_assert_uint_lt(df().bytes_free, LARGE_BYTES);
+    ck_assert_uint_eq(df().bytes_used, 0);
+
+    OK(node_call_finish(node_call_start(6, checkpoint, NULL)));
+    node_power_cut(6);
+    member_kill(&scene.c->members[0]);
+    member_boot(&scene.c->members[0]);
+    run_ms(10000);
+    WITHIN(5, !c->has.logical && !c->has.stored && !c->settled && (c->waits & STATUS_BIT(CLASS_WAIT_HOLDER_DOWN)));
+    store_boot(node_at(6));
+    WITHIN(70, c->logical > 4 * MIB - BLOCK_SIZE && c->stored / MIB == 6 && c->settled);
+    finders_enable(false);
+    edit_class(1, 0);
+    WITHIN(5, c->recoding == c->logical && status.layouts.items[0].stored == c->stored && !c->settled);
+    finders_enable(true);
+    WITHIN(60, c->settled && c->stored / MIB == 8);
+}
+END_TEST
+
+START_TEST(freed_stripes_do_not_wait_for_the_idle_time)
+{
+    start(2, 1, true, LARGE_BYTES);
+    OK(write_file("f", 6 * MIB));
+    edit_class(2, 0);
+    WITHIN(15, c->settled && c->stored / MIB == 9);
+    edit_class(2, WEEK_S);
+    await_quiet();
+    file_truncate(scene.ino, 4 * BLOCKS_PER_CHUNK);
+    WITHIN(60, c->stored / MIB == 6);
+    file_write(scene.ino, 0, 2 * BLOCKS_PER_CHUNK);
+    WITHIN(60, c->stored / MIB == 3 && c->not_idle == 2 * MIB);
+    file_delete("f");
+    WITHIN(60, !c->stored && !c->logical && !c->not_idle);
+}
+END_TEST
+
+START_TEST(copied_stubs_need_no_rounds)
+{
+    const struct trap *asks;
+
+    start(2, 1, true, LARGE_BYTES);
+    OK(write_file("f", 2 * MIB));
+    edit_class(2, 0);
+    WITHIN(15, c->settled && c->stored);
+    await_quiet();
+    asks = trap_set((struct trap){.type = MSG_SPAN_ENCODE, .pass = true});
+    node_lose_disk(1);
+    store_boot(node_at(1));
+    run_ms(60000);
+    WITHIN(60, c->settled && status.pgs.healthy == status.pgs.total && status_find_node(&status, 1)->chunks == 2);
+    ck_assert_uint_eq(asks->caught, 0);
+}
+END_TEST
+
+/* ---- Shortages ---- */
+
+static void pass_through(void)
+{
+    OK(write_file("f", 2 * SSD_BYTES));
+    WITHIN(30, !c->pending);
+    for (unsigned i = 0; i < 25; i++) {
+        run_ms(1000);
+        WITHIN(0, status.trash.names == 1 && !c->stalled && c->logical >= SSD_BYTES);
+    }
+}
+
+START_TEST(a_burst_passes_through_small_disks)
+{
+    start_with_trash(4, 2);
+    pass_through();
+}
+END_TEST
+
+START_TEST(a_burst_passes_with_a_machine_down)
+{
+    start_with_trash(4, 2);
+    node_power_cut(3);
+    node_power_cut(8);
+    node_power_cut(9);
+    pass_through();
+}
+END_TEST
+
+START_TEST(a_stall_fails_writes_and_spares_the_trash)
+{
+    start_with_trash(2, 1);
+    for (uint32_t node = 4; node <= 6; node++)
+        sim_disk_others(sim_node_disk(node_at(node)->node), true);
+    run_ms(1000);
+    FAILS(NOSPC, write_file("f", SSD_BYTES));
+    WITHIN(5, c->stalled && c->urgent && c->pending > SSD_BYTES / 3 && (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)));
+    ck_assert_uint_eq(df().bytes_free / MIB, status.capacity.available / MIB);
+    for (uint32_t node = 4; node <= 6; node++)
+        sim_disk_others(sim_node_disk(node_at(node)->node), false);
+    WITHIN(30, !c->stalled && !c->pending);
+    OK(write_file("g", MIB));
+    ck_assert_uint_eq(status.trash.names, 1);
+}
+END_TEST
+
+START_TEST(default_data_still_displaces_the_trash)
+{
+    start_with_trash(2, 1);
+    set_class("default");
+    FAILS(NOSPC, write_file("f", SSD_BYTES));
+    ck_assert_uint_eq(status.trash.names, 0);
+}
+END_TEST
+
+START_TEST(a_full_cluster_codes_itself)
+{
+    uint64_t written;
+
+    start(2, 1, false, SSD_BYTES);
+    set_class("default");
+    FAILS(NOSPC, write_file("f", SSD_BYTES));
+    written = scene.done - MIB;
+    set_class("archive");
+    OK(write_file("g", 4 * MIB));
+    WITHIN(60, c->settled && c->logical >= written);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        figures_follow_the_data_and_survive_restarts, freed_stripes_do_not_wait_for_the_idle_time, copied_stubs_need_no_rounds,
+        a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
+        default_data_still_displaces_the_trash, a_full_cluster_codes_itself,
+    };
+
+    return cases_run("class-space", tests, ARRAY_SIZE(tests));
+}
