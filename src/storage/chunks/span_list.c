@@ -10,6 +10,7 @@
 #include "storage/stripes/stripe_format.h"
 
 #define LOOK_AHEAD_NS (60 * NS_PER_S) /* A scan ends there, because a walk can leave millions of tombstones at later times. */
+#define MERGE_WAIT_NS (4 * NS_PER_S)  /* A node that is not busy merges by itself within this time. */
 
 enum { ENTRY_KEY_BYTES = 14, QUEUE_KEY_BYTES = 23, ENTRY_BYTES = 44, WALK_BYTES = 16 };
 enum { SMALL_BLOCKS = 16 }; /* Files of up to 64 KiB are never striped. */
@@ -34,6 +35,7 @@ struct span_list {
     struct row_key heads[SPAN_QUEUES]; /* The queues have no row before these. */
     uint64_t taken_at;                 /* New entries get this time, which puts them after the backlog, in file order. */
     struct tallies tallies;            /* Until the list is counted, they have only the changes, modulo 2^64. */
+    uint64_t mark, hurry_at;           /* a journal position that is still to be merged, and when to force that */
     uint32_t stamp;
     bool counted, small_files;
     void (*wake)(void *arg);
@@ -362,16 +364,21 @@ uint64_t span_list_unlisted(const struct span_list *l)
     return (l->cs->n_blocks - MIN(l->cs->n_blocks, l->cs->n_blocks_kv)) * BLOCK_SIZE;
 }
 
-uint64_t span_list_catch_up(struct span_list *l)
+void span_list_mark(struct span_list *l)
 {
-    if (!span_list_covers(l, l->cs->applied))
-        chunk_store_checkpoint(l->cs);
-    return l->cs->applied;
+    l->mark = l->cs->applied;
+    l->hurry_at = env_now(l->cs->env) + MERGE_WAIT_NS;
 }
 
-bool span_list_covers(const struct span_list *l, uint64_t mark)
+bool span_list_caught_up(struct span_list *l)
 {
-    return l->cs->flushed >= mark || (!l->cs->n_dirty && !l->cs->merge);
+    if (l->cs->flushed >= l->mark || (!l->cs->n_dirty && !l->cs->merge)) {
+        l->mark = 0;
+    } else if (env_now(l->cs->env) >= l->hurry_at) {
+        l->hurry_at = env_now(l->cs->env) + MERGE_WAIT_NS;
+        chunk_store_checkpoint(l->cs);
+    }
+    return !l->mark;
 }
 
 /* ---- Notes ---- */

@@ -89,9 +89,9 @@ uint64_t span_tally_bytes(const struct span_tally *t); /* in all queues */
 uint32_t span_list_measure(struct fiber *f, struct span_list *l, struct chunk_key key);
 /* An estimate of the new bytes that the next merge will list. */
 uint64_t span_list_unlisted(const struct span_list *l);
-/* Starts a merge, and returns a mark with which span_list_covers() tells whether all earlier changes have been listed. */
-uint64_t span_list_catch_up(struct span_list *l);
-bool span_list_covers(const struct span_list *l, uint64_t mark);
+/* Changes are listed when they are merged. The second call says whether that is true of all before the first, and hastens it. */
+void span_list_mark(struct span_list *l);
+bool span_list_caught_up(struct span_list *l);
 /* How much more of the reserve fragments may take, because replicas on this node are waiting to make way for them. */
 uint64_t span_list_loan(const struct chunk_store *cs);
 

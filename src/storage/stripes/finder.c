@@ -104,7 +104,7 @@ static int ask_for_rounds(struct fiber *f, void *finder)
 /* Returns the size of the largest batch, or an error. */
 static int sort_entries(struct fiber *f, struct finder *d)
 {
-    const uint64_t command = !d->walking && span_list_covers(d->list, d->mark) ? d->walked.command : d->examined;
+    const uint64_t command = !d->walking && span_list_caught_up(d->list) ? d->walked.command : d->examined;
     int most = 0;
 
     for (enum span_queue queue = SPAN_NEW; queue < SPAN_READY; queue++) {
@@ -182,7 +182,7 @@ static int walk(struct fiber *f, void *finder)
         back_off(d, &d->walks, RETRY_MAX_S);
     } else {
         d->walked = wanted;
-        d->mark = span_list_catch_up(d->list);
+        span_list_mark(d->list);
         d->walks.delay_ns = d->closed.delay_ns = 0;
     }
     back_off(d, &d->closed, CLOSED_RETRY_MAX_S);
@@ -245,7 +245,7 @@ static int finder_run(struct fiber *f, void *finder)
         } else if (!d->counted) {
             r = span_list_count(f, d->list);
             d->counted = r == 0;
-            d->mark = span_list_catch_up(d->list);
+            span_list_mark(d->list);
         } else if (s->registered && s->time_off) {
             r = work(f, d);
         }

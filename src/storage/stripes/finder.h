@@ -21,7 +21,6 @@ struct finder {
     uint64_t scrub_ended; /* 0 until the scrub has reported it */
     struct finder_backoff errors, walks, closed, queues[SPAN_QUEUES];
     uint64_t changed;  /* the map epoch of the last class command or change of a layout */
-    uint64_t mark;     /* from span_list_catch_up(), at the last walk or start */
     uint64_t examined; /* the last class command since which all data has been sorted */
 
     /* pressure.c */
