@@ -7,14 +7,15 @@
  * Writes, copies and DROPs arrive arbitrarily late. So do SEALs, and a version therefore counts as a stub everywhere once one was sent.
  *
  * Checked: every read quorum finds the block, and a sealed version that can win a read has a complete stripe.
- * Goal, in each case: a version is sealed and a stripe is dropped.
+ * Goal, in each case: a version is sealed and a stripe is dropped. If a truncation masks both versions, it is that of version 2, while
+ * the replicas still disagree about version 1. This is only reachable because an older generation counts as absent.
  */
 #include "model/steps.h"
 
 enum { N = 3, NEWCOMER = 3, STRIPES = 2 };
 enum { V1 = 1, V2 = 2, HOLE = 4 }; /* Versions are also bits of a set. */
 enum epoch { BEFORE, TRANSITION, AFTER };
-enum event { NO_EVENT, ABANDON, TRUNCATE, SNAPSHOT, MOVE };
+enum event { NO_EVENT, ABANDON, TRUNCATE, SNAPSHOT, TRUNCATE_BOTH, MOVE };
 enum progress { UNUSED, PARTIAL, COMPLETE, DROPPED };
 enum { SETTLED, SAME_VERSION, STUB_STAYS, REPLACE_FIRST, HIGHER_WINS, LIST_FIRST, OWN_GENERATION, ALL_REPLICAS, STABLE_GROUP, PAUSE };
 
@@ -37,6 +38,7 @@ static const struct {
 } cases[] = {
     {"an abandonment", ABANDON, 1, {0}}, {"a truncation", TRUNCATE, 1, {0}},      {"a snapshot", SNAPSHOT, 1, {0}},
     {"rival stripes", NO_EVENT, 2, {0}}, {"one new replica", MOVE, 1, {3, 1, 2}}, {"two new replicas", MOVE, 1, {0, 3, 3}},
+    {"a snapshot and a truncation", TRUNCATE_BOTH, 1, {0}},
 };
 
 /* An encoder's question whether a version is dead. Version 0 means that none is asking. */
@@ -47,7 +49,8 @@ struct round {
 struct state {
     uint8_t started, which;
     uint8_t rows[N + 1], sealed; /* sets of versions */
-    uint8_t snapshot, masked, epoch;
+    uint8_t snapshot, epoch;
+    uint8_t masked; /* the versions that a truncation hides from the live file */
     uint8_t fenced; /* the replicas that have persisted the transition's epoch */
     uint8_t version[STRIPES], progress[STRIPES];
     uint8_t doomed;             /* the stripes for which a DROP was sent */
@@ -60,6 +63,11 @@ static unsigned member(const struct state *s, unsigned epoch, unsigned i)
     return epoch == AFTER ? cases[s->which].next[i] : i;
 }
 
+static bool has_generations(unsigned which)
+{
+    return cases[which].event == SNAPSHOT || cases[which].event == TRUNCATE_BOTH;
+}
+
 static unsigned newest(unsigned versions)
 {
     return versions & V2 ? V2 : versions & V1 ? V1 : HOLE;
@@ -68,7 +76,7 @@ static unsigned newest(unsigned versions)
 static void store(struct state *s, unsigned replica, unsigned versions)
 {
     s->rows[replica] |= versions;
-    if (cases[s->which].event != SNAPSHOT)
+    if (!has_generations(s->which))
         s->rows[replica] &= newest(s->rows[replica]);
 }
 
@@ -89,9 +97,9 @@ static unsigned winners(const struct state *s)
     for (unsigned i = 0; i < N; i++) {
         const unsigned versions = s->rows[member(s, s->epoch, i)] | s->rows[member(s, s->epoch, (i + 1) % N)];
 
-        found |= newest(versions) | (s->snapshot ? newest(versions & V1) : 0);
+        found |= (newest(versions) & ~s->masked) | (s->snapshot ? newest(versions & V1) : 0);
     }
-    return s->masked ? found & V2 : found;
+    return found;
 }
 
 static unsigned stripes_with(const struct state *s, unsigned version)
@@ -109,8 +117,10 @@ static void replica(const struct state *s, unsigned r, unsigned off, struct expl
         else if (s->sealed && !ON(SAME_VERSION))
             STEP(n.sealed |= v, "SEAL frees version %u on replica %u", v, r);
     }
-    if (s->masked || (s->rows[r] == (V1 | V2) && !s->snapshot))
+    if ((s->masked || s->rows[r] == (V1 | V2)) && !s->snapshot)
         STEP(n.rows[r] &= V2, "replica %u trims version 1", r);
+    if (s->masked & V2)
+        STEP(n.rows[r] &= V1, "replica %u trims version 2", r);
 }
 
 static void events(const struct state *s, struct explorer *x)
@@ -120,7 +130,9 @@ static void events(const struct state *s, struct explorer *x)
     if (s->snapshot)
         STEP(n.snapshot = false, "the snapshot is deleted");
     if (event == TRUNCATE)
-        STEP(n.masked = true, "a truncation masks version 1");
+        STEP(n.masked = V1 | HOLE, "a truncation masks version 1");
+    if (event == TRUNCATE_BOTH)
+        STEP(n.masked = V1 | V2 | HOLE, "a truncation masks both versions");
     if (event == ABANDON)
         STEP((n.abandoned = true, n.orphans = s->sealed & winners(s), n.round = (struct round){0}, memset(n.rows, 0, sizeof n.rows)),
              "all replicas are abandoned");
@@ -153,7 +165,7 @@ static void encode(const struct state *s, unsigned id, unsigned off, struct expl
 static void ask(const struct state *s, unsigned off, struct explorer *x)
 {
     const struct round *q = &s->round;
-    const bool own = cases[s->which].event == SNAPSHOT && ON(OWN_GENERATION);
+    const bool own = has_generations(s->which) && ON(OWN_GENERATION);
     unsigned answers = 0;
 
     STEP(n.round = (struct round){0}, "the encoder dies");
@@ -192,12 +204,13 @@ static void collect(const struct state *s, unsigned off, struct explorer *x)
 static void check(const struct state *s, struct explorer *x)
 {
     const unsigned needed = s->abandoned ? s->orphans : winners(s);
+    const bool differ = s->snapshot && !(s->rows[2] & V1); /* Replica 2 has never had the older generation. */
     unsigned striped = 0;
 
     for (unsigned id = 0; id < STRIPES; id++) {
         if (s->progress[id] == COMPLETE)
             striped |= s->version[id];
-        if (s->progress[id] == DROPPED && s->sealed)
+        if (s->progress[id] == DROPPED && s->sealed && (cases[s->which].event != TRUNCATE_BOTH || (s->version[id] == V2 && differ)))
             model_goal(x, s->which);
     }
     if (needed & HOLE)
@@ -212,7 +225,7 @@ static void expand(const void *state, unsigned off, struct explorer *x)
 
     if (!s->started) {
         for (unsigned i = 0; i < ARRAY_SIZE(cases); i++)
-            STEP((n.started = true, n.which = i, n.rows[0] = n.rows[1] = V1, n.snapshot = cases[i].event == SNAPSHOT), "the case with %s",
+            STEP((n.started = true, n.which = i, n.rows[0] = n.rows[1] = V1, n.snapshot = has_generations(i)), "the case with %s",
                  cases[i].name);
         return;
     }
