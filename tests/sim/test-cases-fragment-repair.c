@@ -72,6 +72,12 @@ static void flip(struct seen_fragment f)
     ck_assert(sim_disk_flip(disk(f.node), f.path, 1, 1));
 }
 
+/* The byte is in the header's length, at the end of a trailer of one block. A second call undoes the first. */
+static void flip_trailer(struct seen_fragment f)
+{
+    ck_assert(sim_disk_flip(disk(f.node), f.path, sim_disk_file_used(disk(f.node), f.path) - 8, 1));
+}
+
 static struct store_beat_req health(uint32_t node)
 {
     struct store_beat_req beat = {0};
@@ -408,14 +414,19 @@ START_TEST(a_header_is_recovered_before_the_gap_closes)
 }
 END_TEST
 
-START_TEST(a_former_holder_recovers_the_header_of_the_last_copy)
+/* With @late, its trailer is unreadable until long after the pause. */
+static void recover_the_last_copy(bool late)
 {
+    struct seen_fragment f;
     uint64_t lost[2];
 
     scene.pgs = 1;
     start(1, 1, 3);
     node_isolate(holders[0], true);
-    lose_row(only_fragment(ino, holders[0]));
+    f = only_fragment(ino, holders[0]);
+    if (late)
+        flip_trailer(f);
+    lose_row(f);
     cluster_say(scene.c, holders[0], STORE_DRAIN);
     AWAIT(holder_at(group, 0) != holders[0]);
     node_power_cut(holders[0]);
@@ -427,8 +438,23 @@ START_TEST(a_former_holder_recovers_the_header_of_the_last_copy)
     node_isolate(holders[0], false);
     store_boot(node_at(holders[0]));
     AWAIT(cluster_class(scene.c, &(struct class_req){.op = CLASS_RESUME}) == 0);
+    if (late) {
+        run_ms(LONG_MS);
+        flip_trailer(f);
+    }
     AWAIT(!fragments_seen(ino, holders[0], NULL));
     assert_decodes(ino);
+}
+
+START_TEST(a_former_holder_recovers_the_header_of_the_last_copy)
+{
+    recover_the_last_copy(false);
+}
+END_TEST
+
+START_TEST(a_former_holder_keeps_the_last_copy_without_its_header)
+{
+    recover_the_last_copy(true);
 }
 END_TEST
 
@@ -574,25 +600,109 @@ START_TEST(a_lost_stripe_is_reported_until_it_is_rewritten)
 }
 END_TEST
 
-START_TEST(a_stripe_without_a_header_is_deleted_once_all_have_answered)
+/* Leaves both holders of a 1+1 stripe without its header, for as long as their disks return wrong bytes. */
+static void lose_headers(struct seen_fragment *out)
+{
+    struct trap *lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
+
+    for (unsigned i = 0; i < 2; i++) {
+        out[i] = only_fragment(ino, holders[i]);
+        flip_trailer(out[i]);
+        lose_row(out[i]);
+    }
+    trap_stop(lists);
+    AWAIT(!holder_has_gap(server(holders[0]), group) && !holder_has_gap(server(holders[1]), group));
+}
+
+START_TEST(a_stripe_without_a_header_stays_as_long_as_its_file)
+{
+    struct seen_fragment f[2];
+
+    start(1, 1, 0);
+    lose_headers(f);
+    run_ms(LONG_MS);
+    ck_assert(fragments_seen(ino, 0, NULL) == 2 && unrepaired(holders[0]) == 1);
+    file_delete("f0");
+    AWAIT(fragments_seen(ino, 0, NULL) == 0 && !unrepaired(holders[0]));
+}
+END_TEST
+
+START_TEST(a_header_returns_after_all_holders_have_changed)
+{
+    struct seen_fragment f[2];
+
+    scene.pgs = 1;
+    start(1, 1, 2);
+    lose_headers(f);
+    for (unsigned i = 0; i < 2; i++) {
+        cluster_say(scene.c, holders[i], STORE_DRAIN);
+        AWAIT(holder_at(group, i) != holders[i]);
+    }
+    run_ms(LONG_MS);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 4);
+    flip_trailer(f[0]);
+    AWAIT(fragments_seen(ino, 0, NULL) == 2 && only_stripe(ino).complete);
+    assert_decodes(ino);
+}
+END_TEST
+
+START_TEST(a_placeholder_goes_if_the_header_does_not_use_its_position)
+{
+    struct seen_fragment f[2];
+
+    scene.pgs = 1;
+    archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .spares = 1, .separate = true, .manual = true, .real_sizes = true});
+    ino = striped_file();
+    group = group_of_span(archive, ino, 0);
+    for (uint32_t i = 0; i < 3; i++) /* The stripe is narrow, and leaves out the last of these. */
+        holders[i] = holder_at(group, span_position(ino, 0, 3, i));
+    lose_headers(f);
+    cluster_say(scene.c, holders[2], STORE_DRAIN);
+    AWAIT(holder_at(group, span_position(ino, 0, 3, 2)) != holders[2]);
+    holders[2] = holder_at(group, span_position(ino, 0, 3, 2));
+    ck_assert_uint_eq(fragments_seen(ino, holders[2], NULL), 1);
+    flip_trailer(f[0]);
+    AWAIT(!fragments_seen(ino, holders[2], NULL) && !unrepaired(holders[1]) && !unrepaired(holders[2]));
+    assert_survives_loss_of(holders[0]);
+}
+END_TEST
+
+START_TEST(an_incomplete_stripe_without_a_header_is_deleted_once_all_have_answered)
+{
+    struct seen_fragment f;
+    struct trap *lists;
+
+    scene.pgs = 1;
+    start(1, 1, 0);
+    ino = file_create("incomplete", BLOCKS);
+    trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = holders[1], .drop = true});
+    ck_assert_int_lt(encode_on(ENCODER, ino, 0, archive), 0);
+    f = only_fragment(ino, holders[0]);
+    ck_assert(sim_disk_chop(disk(f.node), f.path, BLOCK_SIZE));
+    lose_row(f);
+    AWAIT(!holder_has_gap(server(holders[0]), group));
+    lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
+    run_ms(60000);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 1);
+    trap_stop(lists);
+    AWAIT(fragments_seen(ino, 0, NULL) == 0);
+}
+END_TEST
+
+START_TEST(the_scrub_repairs_a_trailer)
 {
     struct trap *lists;
 
     start(1, 1, 0);
+    flip_trailer(only_fragment(ino, holders[0]));
+    scrub_start(holders[0], 0);
+    run_ms(5000);
     lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
-    for (unsigned i = 0; i < 2; i++) {
-        const struct seen_fragment f = only_fragment(ino, holders[i]);
-
-        ck_assert(sim_disk_chop(disk(f.node), f.path, BLOCK_SIZE));
-        lose_row(f);
-    }
+    replace_disk(holders[1]);
+    lose_row(only_fragment(ino, holders[0]));
     trap_stop(lists);
-    AWAIT(!holder_has_gap(server(holders[0]), group));
-    lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
-    run_ms(60000);
-    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 2);
-    trap_stop(lists);
-    AWAIT(fragments_seen(ino, 0, NULL) == 0);
+    AWAIT(cluster_placed(scene.c) && only_stripe(ino).complete);
+    assert_survives_loss_of(holders[0]);
 }
 END_TEST
 
@@ -606,7 +716,10 @@ int main(void)
                                   only_the_node_that_fills_a_vacancy_has_a_gap, a_closed_layout_waits_for_rows_and_gaps,
                                   a_late_repair_leaves_nothing_in_a_removed_layout, the_scrub_keeps_its_rate_resumes_and_repairs,
                                   a_lost_stripe_is_reported_until_it_is_rewritten, a_gap_is_no_reason_to_skip_a_stripe,
-                                  a_stripe_without_a_header_is_deleted_once_all_have_answered, a_header_is_recovered_before_the_gap_closes,
+                                  an_incomplete_stripe_without_a_header_is_deleted_once_all_have_answered, the_scrub_repairs_a_trailer,
+                                  a_stripe_without_a_header_stays_as_long_as_its_file, a_header_returns_after_all_holders_have_changed,
+                                  a_placeholder_goes_if_the_header_does_not_use_its_position,
+                                  a_former_holder_keeps_the_last_copy_without_its_header, a_header_is_recovered_before_the_gap_closes,
                                   a_former_holder_recovers_the_header_of_the_last_copy, a_readmitted_holder_continues_without_a_gap};
 
     return cases_run("fragment-repair", tests, ARRAY_SIZE(tests));

@@ -329,6 +329,7 @@ static bool take_header(struct fragment_op *op, struct slice bytes)
 
     if (index < 0 || h.hash != op->key.stripe.hash || h.ino != op->key.ino || h.span != op->key.span)
         return false;
+    buf_unref(op->header);
     op->header = buf_copy(bytes.data, (uint32_t)bytes.len);
     op->hash = h.hashes[index];
     op->bytes = h.fragment_bytes;
@@ -414,11 +415,27 @@ static int commit_header(struct fragment_op *op)
     struct fragment_entry e = op->old;
     int r;
 
-    if (e.header.len)
+    if (e.header.len || (op->exists && !op->header))
         return 0;
-    e.header = slice_of(op->header->data, op->header->len);
+    if (op->header)
+        e.header = slice_of(op->header->data, op->header->len);
     r = op->cs->kv_read_only ? -TC_E_NOSPC : cs_no_space(op->cs, e.header.len, NULL, true);
     return r < 0 ? r : commit(op, &e);
+}
+
+static int store_fragment(struct fragment_op *op, struct buf *data, struct fragment_guard guard)
+{
+    int r = data ? write_new_file(op, data) : 0;
+
+    if (r == 0)
+        r = was_removed(op->cs, op->key.ino) ? -TC_E_FENCED : test_guard(op, guard);
+    if (r == 0)
+        r = data ? commit_intact(op) : commit_header(op);
+    if (op->file && r == 0)
+        delete_old_files(op);
+    else if (op->file && !op->appended)
+        (void)delete_file(op, op->file);
+    return r;
 }
 
 int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct slice header, struct buf *data,
@@ -427,19 +444,9 @@ int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragmen
     struct fragment_op *op = op_new(f, cs);
     int r = was_removed(cs, key->ino) ? -TC_E_FENCED : op_take_turn(op, key);
 
-    if (r == 0 && !take_header(op, header))
+    if (r == 0 && (data || header.len) && !take_header(op, header))
         r = -TC_E_INVAL;
-    if (r == 0 && data)
-        r = write_new_file(op, data);
-    if (r == 0)
-        r = was_removed(cs, op->key.ino) ? -TC_E_FENCED : test_guard(op, guard);
-    if (r == 0)
-        r = data ? commit_intact(op) : commit_header(op);
-    if (op->file && r == 0)
-        delete_old_files(op);
-    else if (op->file && !op->appended)
-        (void)delete_file(op, op->file);
-    return op_end(op, r);
+    return op_end(op, r < 0 ? r : store_fragment(op, data, guard));
 }
 
 int fragment_drop(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct fragment_guard guard)
@@ -624,6 +631,38 @@ int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fr
     fiber_release(f, mark);
     *ret_data = fiber_own_buf(f, part);
     return 0;
+}
+
+static int trailer_run(struct fragment_op *op)
+{
+    struct vfs_file *file = NULL;
+    int r = vfs_open(op->cs->vfs, op->path, VFS_RDONLY, &file);
+
+    if (r == 0)
+        r = read_trailer(op, file);
+    vfs_close(file);
+    return r;
+}
+
+void fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data)
+{
+    struct fragment_op *op = op_new(f, cs);
+    int r = 0;
+
+    if (op_take_turn(op, key) == 0 && op->old.state == FRAGMENT_INTACT && take_header(op, op->old.header)) {
+        fragment_file_path(cs, key, op->old.file, op->path);
+        r = op_job(op, &cs->disk, trailer_run);
+    }
+    if (r == -TC_E_IO)
+        cs_unreadable(cs, 1);
+    if (r == -TC_E_IO || r == -TC_E_CHUNK_CORRUPT) {
+        LOG_ERR("storage", "the trailer of a fragment file is corrupt; writing the file again", "file=%s", op->path);
+        op->data = buf_unref(op->data);
+        cs->corrupt++;
+        r = store_fragment(op, data, (struct fragment_guard){0});
+        cs->repaired += r == 0;
+    }
+    (void)op_end(op, r);
 }
 
 /* ---- listing ---- */

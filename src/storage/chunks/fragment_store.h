@@ -24,7 +24,7 @@ struct fragment_guard {
 /*
  * Stores @data in a new file, which replaces any earlier one. If @data is NULL, it only makes sure that there is a row with @header, and
  * keeps any file. Errors: INVAL if the header does not belong to the key, CHUNK_CORRUPT if the data does not match the header, FENCED for
- * an inode that has been deleted (chunk_store_removed()), NOSPC, IO, AGAIN, and that of the guard.
+ * an inode that has been deleted (chunk_store_removed()), NOSPC, IO, AGAIN, and that of the guard. Without data, @header may be empty.
  */
 TC_MUST_CHECK int fragment_write(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct slice header,
                                  struct buf *data, struct fragment_guard guard);
@@ -36,6 +36,8 @@ TC_MUST_CHECK int fragment_read(struct fiber *f, struct chunk_store *cs, const s
 /* The same for some blocks, which are checked against the row's checksums. It may use the page cache, so it confirms nothing. */
 TC_MUST_CHECK int fragment_read_range(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, uint32_t first,
                                       uint32_t count, struct buf **ret_data);
+/* Writes the file again if its copy of the header is corrupt. @data is what fragment_read() has just returned. */
+void fragment_check_trailer(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct buf *data);
 /* Deletes the row, if there is one, and then the file. This also works on a full disk. */
 TC_MUST_CHECK int fragment_drop(struct fiber *f, struct chunk_store *cs, const struct fragment_key *key, struct fragment_guard guard);
 

@@ -88,7 +88,7 @@ static int list_stripe(struct holder_group *g, const struct fragment_row *row, s
     if (r == 0 && page.n && stripe_id_cmp(page.items->key.stripe, row->key.stripe) == 0)
         *out = page.items[0];
     if (!out->header.k && stripe_header_decode(row->header, &out->header) < 0)
-        out->header.k = 0;
+        out->header = (struct stripe_header){0};
     return r;
 }
 
@@ -96,6 +96,12 @@ static int list_stripe(struct holder_group *g, const struct fragment_row *row, s
 static bool has_own(const struct listed_stripe *st, const uint8_t *listed, uint32_t member)
 {
     return listed[member] & 1U << st->group->of[member].position;
+}
+
+/* A stripe without a header may use any position. */
+static bool may_use(const struct listed_stripe *st, uint32_t position)
+{
+    return !st->header.k || stripe_fragment_at(&st->header, position) >= 0;
 }
 
 static bool is_garbage(const struct listed_stripe *st)
@@ -111,7 +117,7 @@ static bool is_garbage(const struct listed_stripe *st)
     return true;
 }
 
-/* Gives a member the fragment @key if that has its position. Failing that, it makes sure that the member has a placeholder. */
+/* Gives a member the fragment @key if that has its position. Failing that, it makes sure that the member has a row with the header. */
 static int give(const struct listed_stripe *st, uint32_t member, const struct fragment_key *key)
 {
     const struct holder_group *g = st->group;
@@ -132,7 +138,7 @@ static int give(const struct listed_stripe *st, uint32_t member, const struct fr
             return r;
         put.data = NULL;
     }
-    return has_own(st, st->rows, member) ? 0 : holders_call(g, &put, 1);
+    return holders_call(g, &put, 1);
 }
 
 /* Once all members at the stripe's positions have a row, neither a new holder nor a former one can take it for garbage. */
@@ -142,14 +148,14 @@ static int hand_over(struct holder_group *g, const struct fragment_row *row)
     bool recorded = false;
     int r = list_stripe(g, row, &st);
 
-    if (r < 0)
+    if (r == 0 && !st.header.k) /* The next visit finds a recovered header. */
+        r = holder_recover_header(g->f, g->s, &row->key);
+    if (r != 0)
         return r;
-    if (!st.header.k) /* The next visit finds a recovered header. Without any, the fragment cannot be used. */
-        return row->header.len ? 0 : holder_recover_header(g->f, g->s, &row->key);
     for (uint32_t i = 0; r == 0 && i < g->n; i++) {
         const struct holder *m = &g->of[i];
 
-        if (stripe_fragment_at(&st.header, m->position) < 0 || !map_store_there(g->s->map, m->store))
+        if (!may_use(&st, m->position) || !map_store_there(g->s->map, m->store))
             continue;
         r = m->status < 0 || has_own(&st, st.intact, i) ? m->status : give(&st, i, &row->key);
         recorded = recorded || m->in_c1;
@@ -169,8 +175,10 @@ static int ask_successor(struct holder_group *g, const struct fragment_row *row)
     if (r != -TC_E_NOENT && r != -TC_E_CHUNK_CORRUPT && r != -TC_E_IO)
         return r;
     r = list_stripe(g, row, &st);
-    if (r < 0 || is_garbage(&st))
+    if (r < 0 || is_garbage(&st) || !may_use(&st, key->position))
         return r;
+    if (!st.header.k && holder_recover_header(g->f, g->s, key) != 0)
+        return 1;
     for (uint32_t i = 0; i < g->n && st.header.k; i++) {
         if (!has_own(&st, st.rows, i)) /* A stripe that no member has listed is probably garbage, which must not be revived. */
             continue;

@@ -49,14 +49,14 @@ static bool uses(const struct listed_stripe *st, uint32_t position)
     return st->header.k && stripe_fragment_at(&st->header, position) >= 0;
 }
 
-/* Whether the stripe was never complete, or is being dropped. */
+/* Whether the stripe was never complete, or is being dropped. Without its header, it is only known to use more than m positions. */
 static bool is_incomplete(const struct listed_stripe *st)
 {
-    for (uint32_t i = 0; i < st->group->n; i++) {
-        if (is_witness(&st->group->of[i]) && uses(st, st->group->of[i].position) && !st->rows[i])
-            return true;
-    }
-    return false;
+    uint32_t lacking = 0;
+
+    for (uint32_t i = 0; i < st->group->n; i++)
+        lacking += is_witness(&st->group->of[i]) && !st->rows[i] && (!st->header.k || uses(st, st->group->of[i].position));
+    return lacking >= (st->header.k ? 1 : st->group->shape.k);
 }
 
 static uint32_t own_index(const struct holder_group *g)
@@ -117,15 +117,17 @@ static int store(const struct group_pass *p, const struct listed_stripe *st, str
     return r == -TC_E_FENCED ? 0 : r; /* The inode has been deleted. */
 }
 
-/* Nobody can tell which positions a stripe without a header uses, but a silent member may still know. */
+/* A stripe without a header may use any position. A silent member may still have the header, or show that the stripe is incomplete. */
 static int store_placeholder(const struct group_pass *p, const struct listed_stripe *st)
 {
     if (st->header.k)
         return store(p, st, NULL);
-    return all_answered(p->g) ? 0 : STRIPE_WAITS;
+    if (is_incomplete(st))
+        return 0;
+    return all_answered(p->g) ? store(p, st, NULL) : STRIPE_WAITS;
 }
 
-/* A new holder skips a stripe without a header, so the gap stays open until this node has looked for that in its file. */
+/* A new holder cannot copy a stripe without a header, so the gap stays open until this node has looked for that in its file. */
 static int fill_gap(const struct group_pass *p, const struct listed_stripe *st)
 {
     const struct fragment_key key = own_key(p, st);
@@ -137,14 +139,22 @@ static int fill_gap(const struct group_pass *p, const struct listed_stripe *st)
     return MIN(r, 0);
 }
 
+static int lacks_header(void *arg TC_UNUSED, const struct fragment_row *row)
+{
+    return row && !row->header.len ? 0 : -TC_E_EXIST;
+}
+
 static int still_headerless(void *group, const struct fragment_row *row)
 {
     const struct holder_group *g = group;
 
-    return row && !row->header.len && holder_group_current(g) && !holder_paused(g->s, g->began) ? 0 : -TC_E_AGAIN;
+    return holder_group_current(g) && !holder_paused(g->s, g->began) ? lacks_header(NULL, row) : -TC_E_AGAIN;
 }
 
-/* No encoder drops a stripe without a header, so its rows would keep a closed layout forever. The caller has just read the file. */
+/*
+ * Deletes a row without a header, if the stripe is incomplete or has turned out not to use this position. No encoder would, and the row
+ * would keep a closed layout forever. That a header is unreadable proves nothing, because the error may pass.
+ */
 static int drop_headerless(const struct group_pass *p, const struct listed_stripe *st)
 {
     struct holder_group *g = p->g;
@@ -153,10 +163,12 @@ static int drop_headerless(const struct group_pass *p, const struct listed_strip
 
     for (uint32_t i = 0; i < g->n; i++)
         gap = gap || g->of[i].gap;
-    if (!p->persistent || g->moving || g->paused || gap || !all_answered(g) ||
+    if (!st->header.k && !(p->persistent && is_incomplete(st)))
+        return STRIPE_WAITS;
+    if (g->moving || g->paused || gap || !all_answered(g) ||
         fragment_drop(g->f, g->s->cs, &key, (struct fragment_guard){still_headerless, g}) < 0)
         return STRIPE_WAITS;
-    LOG_WARN("storage", "deleted a corrupt fragment of a stripe whose header no holder has", "ino=%llu span=%u",
+    LOG_WARN("storage", "deleted a fragment without a header that no complete stripe needs", "ino=%llu span=%u",
              (unsigned long long)key.ino, key.span);
     finder_note(g->s, key.ino, key.span);
     return 0;
@@ -206,10 +218,14 @@ static int obtain(const struct group_pass *p, const struct listed_stripe *st)
 
     if (r < 0)
         return r;
+    if (p->kind == PASS_REPAIR && uses(st, p->position)) /* The data may be intact although the row and the trailer are not. */
+        r = fragment_write(g->f, g->s->cs, &key, st->header.bytes, NULL, (struct fragment_guard){lacks_header, NULL});
+    if (r == -TC_E_CANCELLED)
+        return r;
     r = has_own(p, st->rows) ? fragment_read(g->f, g->s->cs, &key, &data) : -TC_E_NOENT;
     if (p->kind == PASS_REPAIR && r == -TC_E_NOENT)
         return 0;
-    if (p->kind == PASS_REPAIR && r == -TC_E_CHUNK_CORRUPT && !st->header.k)
+    if (p->kind == PASS_REPAIR && r == -TC_E_CHUNK_CORRUPT && !uses(st, p->position))
         return drop_headerless(p, st);
     if (p->kind == PASS_COPY && r == -TC_E_CHUNK_CORRUPT)
         fragment_repair_note(g->s, g->id);
