@@ -144,11 +144,16 @@ void look_cancel(struct storage_server *s, struct look *l)
 
 /* ---- all replicas ---- */
 
-bool look_would_wait(struct storage_server *s, uint64_t store)
+bool peer_silent_within(struct storage_server *s, uint64_t store, uint64_t ns)
 {
     const struct rpc_link *link = store == s->id.store ? NULL : server_peer(s, store);
 
-    return link && link->silent && env_now(s->env) < link->silent + 2 * CALL_NS;
+    return link && link->silent && env_now(s->env) < link->silent + ns;
+}
+
+bool look_would_wait(struct storage_server *s, uint64_t store)
+{
+    return peer_silent_within(s, store, 2 * CALL_NS);
 }
 
 static void answered(struct look *l, int status)

@@ -6,6 +6,7 @@
  *   queued ── a place is free, and the span has no round ──► in a round, with all equal requests ──► answered
  */
 #include "common/base/work.h"
+#include "storage/repair/look.h"
 #include "storage/stripes/finder.h"
 #include "storage/stripes/stripe_format.h"
 
@@ -194,7 +195,7 @@ static int ask_peer(struct fiber *f, struct storage_server *s, const struct span
     struct span_encode_res res = {0};
     int r;
 
-    if (!link || (link->silent && env_now(s->env) < link->silent + SILENT_NS))
+    if (!link || peer_silent_within(s, req->store, SILENT_NS))
         return 1;
     rpc_batch_send(batch, link, &q, answer);
     while (!rpc_batch_next(batch, env_now(s->env) + PROBE_NS)) {

@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
 #include "common/wire/map_work.h"
+#include "storage/repair/look.h"
 
 #define SCAN_EVERY_NS (200 * NS_PER_MS)
 #define SAVE_EVERY_NS (500 * NS_PER_MS)
@@ -244,9 +245,7 @@ static struct membership *subject(const struct attempt *a)
 static void omit_silent(struct holder_group *g)
 {
     for (struct holder *h = g->of; h < g->of + g->n; h++) {
-        const struct rpc_link *l = h->store == g->s->id.store ? NULL : server_peer(g->s, h->store);
-
-        if (l && l->silent && env_now(g->s->env) < l->silent + SILENT_NS)
+        if (peer_silent_within(g->s, h->store, SILENT_NS))
             h->status = -TC_E_AGAIN;
     }
 }
