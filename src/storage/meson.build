@@ -82,6 +82,7 @@ storage_lib = static_library('tc_storage', files(
   'server/server_space.c',
   'server/server_survey.c',
   'server/server_metrics.c',
+  'stripes/audit.c',
   'stripes/finder.c',
   'stripes/finder_batch.c',
   'stripes/finder_rounds.c',

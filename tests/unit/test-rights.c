@@ -13,6 +13,7 @@
 #include "common/wire/clock.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
+#include "common/wire/stripe_audit.h"
 #include "common/wire/damage.h"
 #include "common/wire/digests.h"
 #include "common/wire/disk_kind.h"
@@ -99,7 +100,7 @@ static const struct {
     {MSG_SECRETS, 's'},
     {MSG_FILE_SIZES, 's'},
     {MSG_DAMAGED_CHUNKS, 'o'}, {MSG_FILES_OF, 'o'},
-    {MSG_VERIFY, 's'},         {MSG_ACCEPT_CHUNKS, 'o'},
+    {MSG_VERIFY, 's'},         {MSG_ACCEPT_CHUNKS, 'o'},  {MSG_CHUNK_STRIPES, 'r'}, {MSG_STRIPE_AUDIT, 'o'},
     {MSG_CLOCK, 'r'},          {MSG_CLOCK_CHANGE, 'o'},
     {MSG_NOTIFY_SYNC, 's'},    {MSG_NOTIFY_TEST, 'o'},
     {MSG_POLL_SIZES, 'r'},
@@ -264,6 +265,8 @@ static const struct {
     {MSG_FILES_OF, "-"},
     {MSG_VERIFY, "-"},
     {MSG_ACCEPT_CHUNKS, "-"},
+    {MSG_CHUNK_STRIPES, "-"},
+    {MSG_STRIPE_AUDIT, "-"},
     {MSG_CLOCK, "-"},
     {MSG_CLOCK_CHANGE, "-"},
     {MSG_NOTIFY_SYNC, "-"},

@@ -9,6 +9,7 @@
 #include "common/wire/retention.h"
 #include "common/wire/snapshot_diff.h"
 #include "common/wire/accept.h"
+#include "common/wire/stripe_audit.h"
 #include "common/wire/activity.h"
 #include "common/wire/class_admin.h"
 #include "common/wire/class_preview.h"
@@ -271,6 +272,13 @@ WIRE_DEFINE(salvage_row, SALVAGE_ROW)
 WIRE_DEFINE(salvage_file_row, SALVAGE_FILE_ROW)
 WIRE_DEFINE(chunk_id, CHUNK_ID)
 WIRE_DEFINE(accept_chunks_req, ACCEPT_CHUNKS_REQ)
+WIRE_DEFINE(chunk_stripes_req, CHUNK_STRIPES_REQ)
+WIRE_DEFINE(audited_fragment, AUDITED_FRAGMENT)
+WIRE_DEFINE(audited_stripe, AUDITED_STRIPE)
+WIRE_DEFINE(chunk_stripes_res, CHUNK_STRIPES_RES)
+WIRE_DEFINE(audit_cursor, AUDIT_CURSOR)
+WIRE_DEFINE(stripe_audit_req, STRIPE_AUDIT_REQ)
+WIRE_DEFINE(stripe_audit_res, STRIPE_AUDIT_RES)
 WIRE_DEFINE(damaged_chunks_req, DAMAGED_CHUNKS_REQ)
 WIRE_DEFINE(disk_kind_req, DISK_KIND_REQ)
 WIRE_DEFINE(fragment_id, FRAGMENT_ID)
@@ -406,6 +414,8 @@ static const struct msg_desc messages[] = { /* ascending */
     {MSG_FILES_OF, "FILES_OF", ANY(files_of_req), ANY(files_of_res), NULL, RIGHT_ADMIN},
     {MSG_VERIFY, "VERIFY", ANY(read_req), ANY(read_res), NULL, RIGHT_SERVERS},
     {MSG_ACCEPT_CHUNKS, "ACCEPT_CHUNKS", ANY(accept_chunks_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
+    {MSG_CHUNK_STRIPES, "CHUNK_STRIPES", ANY(chunk_stripes_req), ANY(chunk_stripes_res), NULL, RIGHT_READ},
+    {MSG_STRIPE_AUDIT, "STRIPE_AUDIT", ANY(stripe_audit_req), ANY(stripe_audit_res), NULL, RIGHT_ADMIN},
     {MSG_CLOCK, "CLOCK", ANY(empty_msg), ANY(clock_res), NULL, RIGHT_READ},
     {MSG_CLOCK_CHANGE, "CLOCK_CHANGE", ANY(clock_req), ANY(empty_msg), NULL, RIGHT_ADMIN},
     {MSG_NOTIFY_SYNC, "NOTIFY_SYNC", ANY(notify_sync_req), ANY(notify_sync_res), NULL, RIGHT_SERVERS},
@@ -655,6 +665,13 @@ static const struct wire_schema *const schemas[] = {
     ANY(damaged_chunks_req),
     ANY(damaged_chunks_res),
     ANY(accept_chunks_req),
+    ANY(chunk_stripes_req),
+    ANY(audited_fragment),
+    ANY(audited_stripe),
+    ANY(chunk_stripes_res),
+    ANY(audit_cursor),
+    ANY(stripe_audit_req),
+    ANY(stripe_audit_res),
     ANY(files_cursor),
     ANY(files_of_req),
     ANY(named_file),
@@ -767,6 +784,10 @@ uint64_t *request_store(uint32_t type, void *body)
         return &((struct recent_chunks_req *)body)->store;
     case MSG_ACCEPT_CHUNKS:
         return &((struct accept_chunks_req *)body)->store;
+    case MSG_CHUNK_STRIPES:
+        return &((struct chunk_stripes_req *)body)->store;
+    case MSG_STRIPE_AUDIT:
+        return &((struct stripe_audit_req *)body)->store;
     case MSG_DAMAGED_CHUNKS:
         return &((struct damaged_chunks_req *)body)->store;
     case MSG_CHUNK_SURVEY:

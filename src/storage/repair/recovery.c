@@ -421,11 +421,17 @@ void recovery_cut_off(struct storage_server *s)
  * A periodic comparison is no sign that this node has missed anything: it runs on every healthy node, and finds differences wherever a
  * write is in flight. Deleting replicas that have moved elsewhere is none either.
  */
+/* A corrupt fragment or a placeholder makes the node count as behind until its repair has been tried. */
+static uint64_t fragments_awaited(const struct fragment_totals *t)
+{
+    return MAX(t->due, (uint64_t)(t->damaged - t->unrepaired));
+}
+
 struct recovery_backlog recovery_backlog(const struct storage_server *s)
 {
     const struct recovery *r = s->recovery;
     const struct fragment_totals fragments = fragment_repair_totals(s);
-    struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r) + fragments.due};
+    struct recovery_backlog b = {.groups = r->n_want - r->n_drop, .chunks = groups_backlog(r) + fragments_awaited(&fragments)};
 
     count_table_pass(b.groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && b.groups; i++)
@@ -443,7 +449,7 @@ uint64_t recovery_behind(const struct storage_server *s)
     count_table_pass(groups ? r->n_pgs : 0, 0);
     for (uint32_t i = 0; i < r->n_pgs && groups; i++)
         groups -= r->pgs[i].quick;
-    return groups + r->n_due + fragments.groups + fragments.due;
+    return groups + r->n_due + fragments.groups + fragments_awaited(&fragments);
 }
 
 uint32_t recovery_ready(struct storage_server *s, struct pg_ready *to, uint32_t max)

@@ -507,6 +507,10 @@ void handle_data(struct request *q)
     case MSG_ACCEPT_CHUNKS:
         handle_accept_chunks(q);
         return;
+    case MSG_CHUNK_STRIPES:
+    case MSG_STRIPE_AUDIT:
+        handle_stripe_audit(q);
+        return;
     case MSG_CHUNK_SURVEY:
         handle_chunk_survey(q);
         return;

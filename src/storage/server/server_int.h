@@ -37,6 +37,7 @@
 #include "common/wire/digests.h"
 #include "common/wire/disk_kind.h"
 #include "common/wire/salvage.h"
+#include "common/wire/stripe_audit.h"
 #include "common/wire/stripes.h"
 #include "common/wire/map.h"
 #include "common/wire/recovery.h"
@@ -104,6 +105,8 @@ struct request {
         struct chunk_survey_req survey;
         struct damaged_chunks_req damaged_chunks;
         struct accept_chunks_req accept_chunks;
+        struct chunk_stripes_req chunk_stripes;
+        struct stripe_audit_req stripe_audit;
         struct recent_chunks_req recent_chunks;
     };
     union {

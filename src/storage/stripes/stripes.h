@@ -11,6 +11,7 @@ struct stripes {
     uint32_t serving;               /* requests of other nodes that have a fiber */
     uint64_t serving_bytes;         /* their payloads */
     uint32_t sealing;               /* SEAL requests that have a fiber */
+    uint32_t audits;                /* requests of commands that have one */
     struct finder *finder;
     struct fragment_repair *repair;
     struct former_holder *former;
@@ -54,6 +55,9 @@ void former_holder_map_changed(struct storage_server *s);
 void former_holder_note(struct storage_server *s, uint64_t group);
 /* Returns the epoch of the last pause in which it has handed over all such fragments, or 0. */
 uint64_t former_holder_handed_over(const struct storage_server *s);
+
+/* audit.c */
+void handle_stripe_audit(struct request *q);
 
 /* fragment_trim.c */
 /* Deletes the fragments of the inodes whose final trims are among @items, which the leader sent under the map epoch @sent. */

@@ -1,0 +1,442 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Compares stubs with stripes on behalf of commands (PROTOCOL 23.12). The node keeps nothing between two requests.
+ *
+ * The holders do not answer at the same instant, so a stripe that is being replaced can look lost. A bad verdict therefore stands only if
+ * a second listing shows the same stripes.
+ */
+#include "common/base/work.h"
+#include "storage/repair/ino_check.h"
+#include "storage/repair/look.h"
+#include "storage/stripes/holders.h"
+
+#define PAGE_NS NS_PER_S
+
+enum {
+    AUDITS_MAX = 8,    /* requests at once */
+    WORKERS_MAX = 8,   /* for each of them; every worker holds the listing of one span */
+    PAGE_CHUNKS = 256, /* bounds the reply */
+    BATCH_CHUNKS = 32,
+    LISTINGS_MAX = 4,
+};
+
+/* ---- the stripes of one chunk ---- */
+
+struct finding {
+    struct audited_stripe stripe;
+    struct audited_fragment fragments[STRIPE_WIDTH_MAX];
+    char class_name[CLASS_NAME_MAX + 1];
+    bool reported;
+};
+
+struct inquiry {
+    struct fiber *f;
+    struct storage_server *s;
+    struct chunk_stripes_req req;                /* without its versions */
+    struct chunk_block blocks[BLOCKS_PER_CHUNK]; /* Its stubs are looked for. */
+    struct finding *best[BLOCKS_PER_CHUNK];
+    uint8_t health[BLOCKS_PER_CHUNK];
+    uint64_t seen;   /* the sum of the IDs of the listed stripes */
+    bool unseen;     /* A holder is silent, and may have a stripe that no other lists. */
+    bool unreadable; /* Some stub cannot be read. */
+};
+
+static bool is_among(struct wire_u64s list, uint64_t value)
+{
+    work_count(WORK_ITEMS, list.n / 64);
+    for (uint32_t i = 0; i < list.n; i++) {
+        if (list.items[i] == value)
+            return true;
+    }
+    return false;
+}
+
+static bool is_silent(const struct holder_group *g, const struct holder *h)
+{
+    return h->gap || (h->status < 0 && map_store_there(g->s->map, h->store));
+}
+
+/* Replaces what the rows say by what the disks have. */
+static void read_fragments(struct listed_stripe *st)
+{
+    struct holder_group *g = st->group;
+    const size_t mark = fiber_mark(g->f);
+    struct holder_call calls[HOLDERS_MAX];
+    uint32_t members[HOLDERS_MAX], n = 0;
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        if (!(st->rows[i] >> g->of[i].position & 1))
+            continue;
+        calls[n] = (struct holder_call){.store = g->of[i].store, .type = MSG_FRAGMENT_GET, .flags = FRAGMENT_CONFIRM, .key = st->key};
+        calls[n].key.position = g->of[i].position;
+        members[n++] = i;
+    }
+    (void)holders_call(g, calls, n);
+    for (uint32_t i = 0; i < n; i++) {
+        const unsigned bit = 1U << calls[i].key.position;
+
+        st->intact[members[i]] = (uint8_t)((st->intact[members[i]] & ~bit) | (calls[i].status == 0 ? bit : 0));
+        if (calls[i].status < 0 && calls[i].status != -TC_E_CHUNK_CORRUPT && calls[i].status != -TC_E_NOENT)
+            g->of[members[i]].status = calls[i].status;
+    }
+    fiber_release(g->f, mark);
+}
+
+static struct audited_fragment fragment_at(const struct listed_stripe *st, uint32_t position)
+{
+    const struct holder_group *g = st->group;
+    struct audited_fragment best = {0};
+
+    for (uint32_t i = 0; i < g->n; i++) {
+        const struct map_store *node = map_store_there(g->s->map, g->of[i].store);
+        uint32_t health = st->rows[i] >> position & 1 ? FRAGMENT_IS_CORRUPT : FRAGMENT_IS_MISSING;
+
+        if (st->intact[i] >> position & 1)
+            health = FRAGMENT_IS_INTACT;
+        else if (g->of[i].position != position)
+            continue;
+        else if (is_silent(g, &g->of[i]))
+            health = FRAGMENT_IS_SILENT;
+        if (!best.node || health > best.health)
+            best = (struct audited_fragment){node ? node->node : 0, health};
+    }
+    return best;
+}
+
+static struct finding *describe(const struct listed_stripe *st, uint64_t id)
+{
+    const struct classes *c = st->group->s->map->classes;
+    const struct layout *l = layout_by_id(c, group_layout(st->group->id));
+    const struct storage_class *owner = l ? class_by_id(c, l->class_id) : NULL;
+    struct finding *x = fiber_alloc(st->group->f, sizeof(*x), NULL);
+    const uint32_t k = st->header.k, width = k + st->header.m;
+    uint32_t intact = 0, silent = 0;
+
+    if (owner)
+        memcpy(x->class_name, owner->name, sizeof x->class_name);
+    for (uint32_t i = 0; i < width; i++) {
+        x->fragments[i] = fragment_at(st, st->header.positions[i]);
+        intact += x->fragments[i].health == FRAGMENT_IS_INTACT;
+        silent += x->fragments[i].health == FRAGMENT_IS_SILENT;
+    }
+    x->stripe = (struct audited_stripe){.id = id, .class_name = wire_str_of(x->class_name), .k = k,
+                                        .fragment_bytes = st->header.fragment_bytes, .fragments = {x->fragments, width}};
+    if (intact >= k)
+        x->stripe.health = intact == width ? STRIPE_IS_INTACT : STRIPE_IS_DEGRADED;
+    else
+        x->stripe.health = intact + silent >= k ? STRIPE_IS_UNAVAILABLE : STRIPE_IS_LOST;
+    return x;
+}
+
+static void match_stripe(struct inquiry *q, struct listed_stripe *st, struct block_version *versions)
+{
+    const uint64_t id = st->key.stripe.hash + st->key.stripe.number + st->group->id;
+    struct finding *x = NULL;
+
+    q->seen += id;
+    stripe_header_versions(&st->header, versions);
+    work_count(WORK_ITEMS, 1 + st->header.n_blocks / 16);
+    for (const struct block_version *v = versions; v < versions + st->header.n_blocks; v++) {
+        const uint32_t b = v->block % BLOCKS_PER_CHUNK;
+
+        if (v->block / BLOCKS_PER_CHUNK != q->req.index % SPAN_CHUNKS || !q->blocks[b].stub || q->blocks[b].vepoch != v->vepoch ||
+            q->blocks[b].vseq != v->vseq)
+            continue;
+        if (!x && q->req.verify && !is_among(q->req.verified, id))
+            read_fragments(st);
+        x = x ? x : describe(st, id);
+        if (!q->best[b] || x->stripe.health >= q->best[b]->stripe.health)
+            q->best[b] = x;
+    }
+}
+
+static int match_group(struct inquiry *q, struct holder_group *g, struct block_version *scratch)
+{
+    struct fragment_key cursor = {.ino = q->req.ino, .span = q->req.index / SPAN_CHUNKS};
+    struct stripe_page page = {.more = true};
+    int r = 0;
+
+    for (struct holder *h = g->of; h < g->of + g->n; h++)
+        h->status = is_among(q->req.down, h->store) || look_would_wait(q->s, h->store) ? -TC_E_UNREACHABLE : 0;
+    while (r == 0 && page.more) {
+        r = holders_list(g, &cursor, true, &page);
+        for (uint32_t i = 0; r == 0 && i < page.n; i++) {
+            if (page.items[i].header.k)
+                match_stripe(q, &page.items[i], scratch);
+            r = fiber_yield(q->f);
+        }
+    }
+    for (uint32_t i = 0; i < g->n; i++)
+        q->unseen = q->unseen || is_silent(g, &g->of[i]);
+    return r;
+}
+
+static int match_layouts(struct inquiry *q)
+{
+    const uint32_t n = layout_count(q->s->map->classes);
+    struct block_version *scratch = fiber_alloc(q->f, STRIPE_BLOCKS_MAX * sizeof(*scratch), NULL);
+    struct holder_group *groups[LAYOUTS_MAX];
+    int r = 0;
+
+    memset(q->best, 0, sizeof q->best);
+    q->seen = 0;
+    q->unseen = q->unreadable = false;
+    for (uint32_t i = 0; i < n; i++)
+        groups[i] = holder_group_new(q->f, q->s, span_group(&q->s->map->classes->layouts[i], q->req.ino, q->req.index / SPAN_CHUNKS));
+    for (uint32_t i = 0; i < n && r == 0; i++)
+        r = match_group(q, groups[i], scratch);
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        const uint32_t least = !q->blocks[b].stub ? STRIPE_IS_INTACT : q->unseen ? STRIPE_IS_UNAVAILABLE : STRIPE_IS_LOST;
+
+        q->health[b] = (uint8_t)(q->best[b] ? MAX(q->best[b]->stripe.health, least) : least);
+        q->unreadable = q->unreadable || q->health[b] < STRIPE_IS_DEGRADED;
+    }
+    return r;
+}
+
+static int inquire(struct inquiry *q)
+{
+    const size_t mark = fiber_mark(q->f);
+
+    for (unsigned i = 0; i < LISTINGS_MAX; i++) {
+        const uint64_t before = q->seen;
+        const int r = match_layouts(q);
+
+        if (r < 0 || !q->unreadable || (i > 0 && q->seen == before))
+            return r;
+        fiber_release(q->f, mark);
+    }
+    return -TC_E_AGAIN;
+}
+
+static struct inquiry *inquiry_new(struct fiber *f, struct storage_server *s, struct chunk_stripes_req req)
+{
+    struct inquiry *q = fiber_alloc(f, sizeof(*q), NULL);
+
+    q->f = f;
+    q->s = s;
+    q->req = req;
+    return q;
+}
+
+static int chunk_stripes(struct fiber *f, struct storage_server *s, struct chunk_stripes_req *req, struct chunk_stripes_res *res)
+{
+    struct inquiry *q = inquiry_new(f, s, *req);
+    struct ino_check_res leader;
+    int r;
+
+    if (!req->versions.n) {
+        ino_check_classes(f, s, &req->ino, 1, &leader);
+        res->class_id = leader.classes.n ? MAX(leader.classes.items[0], (uint64_t)CLASS_DEFAULT) : 0;
+        return 0;
+    }
+    if (req->versions.n != 2 * BLOCKS_PER_CHUNK)
+        return -TC_E_INVAL;
+    for (size_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        const uint64_t *v = &req->versions.items[2 * b];
+
+        q->blocks[b] = (struct chunk_block){.vepoch = v[0], .vseq = v[1], .stub = v[0] != 0};
+    }
+    r = inquire(q);
+    res->health = (struct wire_bin){q->health, BLOCKS_PER_CHUNK};
+    res->stripes.items = fiber_alloc(f, BLOCKS_PER_CHUNK * sizeof(*res->stripes.items), NULL);
+    for (uint32_t b = 0; r == 0 && b < BLOCKS_PER_CHUNK; b++) {
+        if (q->best[b] && !q->best[b]->reported) {
+            q->best[b]->reported = true;
+            res->stripes.items[res->stripes.n++] = q->best[b]->stripe;
+        }
+    }
+    return r;
+}
+
+/* ---- this node's stubs ---- */
+
+struct audit {
+    struct storage_server *s;
+    const struct stripe_audit_req *req;
+    struct stripe_audit_res *res;
+    struct chunk_key key;
+};
+
+struct own_look {
+    struct look look;
+    struct storage_server *s;
+    struct fiber *f;
+    int status; /* positive while it is under way */
+};
+
+static void own_look_done(struct look *l, int status)
+{
+    struct own_look *own = container_of(l, struct own_look, look);
+
+    own->status = status;
+    fiber_wake_soon(own->f);
+}
+
+static void own_look_free(void *object)
+{
+    struct own_look *own = object;
+
+    look_cancel(own->s, &own->look);
+    free(own);
+}
+
+/* Reads the chunk's versions below the generation *@below into @q, and advances that. Returns whether there are stubs among them. */
+static bool next_generation(struct inquiry *q, const struct chunk_key *key, uint32_t *below)
+{
+    struct own_look *own = fiber_hold(q->f, own_look_free, tc_calloc(1, sizeof(*own)));
+    bool any = false;
+
+    own->look.done = own_look_done;
+    own->s = q->s;
+    own->f = q->f;
+    own->status = look_start(q->s, &own->look, q->s->id.store, &(struct look_query){.key = *key, .below = *below}) == 0;
+    while (own->status > 0)
+        fiber_wait(q->f);
+    memcpy(q->blocks, own->look.blocks, sizeof q->blocks); /* A row that cannot be read is left to DAMAGED_CHUNKS. */
+    *below = !*below || own->look.older < *below ? own->look.older : 0;
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
+        any = any || q->blocks[b].stub;
+    return any;
+}
+
+static int audit_chunk(struct fiber *f, void *arg)
+{
+    const struct audit *a = arg;
+    struct inquiry *q = inquiry_new(f, a->s, (struct chunk_stripes_req){.ino = a->key.ino, .index = a->key.index, .down = a->req->down});
+    const size_t mark = fiber_mark(f);
+    uint32_t below = 0;
+    int r;
+
+    do {
+        r = next_generation(q, &a->key, &below) ? inquire(q) : 0;
+        fiber_release(f, mark);
+    } while (r == 0 && below && !q->unreadable);
+    if (r == 0 && q->unreadable)
+        a->res->found.items[a->res->found.n++] = (struct chunk_id){a->key.ino, a->key.index};
+    return r;
+}
+
+static int audit_stubs(struct fiber *f, struct audit a)
+{
+    struct fiber_group *workers = fiber_alloc(f, sizeof(*workers), NULL);
+    const uint64_t until = env_now(f->env) + PAGE_NS;
+    struct audit_cursor *at = &a.res->next;
+    struct chunk_store_stats stats;
+    int r = 0;
+
+    *workers = (struct fiber_group){.parent = f, .max = WORKERS_MAX};
+    chunk_store_stats(a.s->cs, &stats);
+    a.res->has_next = stats.stubs && at->group < a.s->map->pg_count;
+    for (uint32_t begun = 0; r == 0 && a.res->has_next && begun + BATCH_CHUNKS <= PAGE_CHUNKS && env_now(f->env) < until;) {
+        const struct chunk_key after = {at->group, at->ino, at->index, 0};
+        struct chunk_digest rows[BATCH_CHUNKS];
+        uint32_t n = map_is_c1(groups_find(groups_of_map(a.s->map), at->group), a.s->id.store) ? BATCH_CHUNKS : 0;
+        bool eof = true;
+
+        if (n)
+            r = chunk_store_manifest(a.s->cs, at->group, at->ino ? &after : NULL, rows, &n, &eof);
+        for (uint32_t i = 0; r == 0 && i < n; i++, begun++) {
+            a.key = rows[i].key;
+            r = fiber_group_start(workers, audit_chunk, &a, sizeof a);
+        }
+        *at = (struct audit_cursor){.group = at->group + eof, .ino = eof ? 0 : a.key.ino, .index = a.key.index};
+        a.res->has_next = at->group < a.s->map->pg_count;
+        work_count(WORK_GROUPS, 1);
+        r = r ? r : fiber_yield(f);
+    }
+    return fiber_group_wait(workers, r);
+}
+
+/* ---- this node's stripes ---- */
+
+static bool may_know(const struct replica_answers *all, uint32_t b)
+{
+    for (const struct replica_answer *a = all->of; a < all->of + all->n; a++) {
+        if (a->status < 0 ? map_store_there(all->s->map, a->store) != NULL : a->look.older || a->look.blocks[b].kind != RUN_NONE)
+            return true;
+    }
+    return false;
+}
+
+/* Returns 1 if the stripe has a block of which no replica has any version, although the file was neither deleted nor truncated. */
+static int is_unknown(struct fiber *f, struct storage_server *s, struct stripe_header *h)
+{
+    struct block_version *versions = fiber_alloc(f, h->n_blocks * sizeof(*versions), NULL);
+    const struct replica_answers *all = NULL;
+    struct ino_check_res leader;
+
+    stripe_header_versions(h, versions);
+    for (const struct block_version *v = versions; v < versions + h->n_blocks; v++) {
+        if (v == versions || v[-1].block / BLOCKS_PER_CHUNK != v->block / BLOCKS_PER_CHUNK) {
+            const int r = look_at_replicas(f, s, h->ino, h->span * SPAN_CHUNKS + v->block / BLOCKS_PER_CHUNK, 0, &all);
+
+            if (r < 0)
+                return r;
+        }
+        if (may_know(all, v->block % BLOCKS_PER_CHUNK))
+            continue;
+        ino_check(f, s, &h->ino, 1, &leader);
+        return leader.states.p[0] != INO_DEAD &&
+               (!leader.facts.n || leader.kept.n || leader.facts.items[0].size > ((uint64_t)h->span * SPAN_BLOCKS + v->block) * BLOCK_SIZE);
+    }
+    return 0;
+}
+
+static int audit_stripes(struct fiber *f, struct audit a)
+{
+    struct audit_cursor *at = &a.res->next;
+    const struct fragment_key from = fragment_key_after((struct fragment_key){at->group, at->ino, {at->number, at->hash}, at->index, 0});
+    const uint64_t until = env_now(f->env) + PAGE_NS;
+    struct fragment_page page = {0};
+    int r = fragment_list(f, a.s->cs, &from, FRAGMENTS_ALL, &page);
+    const size_t mark = fiber_mark(f);
+    uint32_t i = 0;
+
+    for (; r >= 0 && i < MIN(page.n, (uint32_t)PAGE_CHUNKS) && (i == 0 || env_now(f->env) < until); i++) {
+        const struct fragment_key *key = &page.rows[i].key;
+        struct stripe_header h;
+
+        *at = (struct audit_cursor){key->group, key->ino, key->span, key->stripe.number, key->stripe.hash};
+        if (stripe_header_decode(page.rows[i].header, &h) < 0)
+            continue;
+        r = is_unknown(f, a.s, &h);
+        if (r > 0)
+            a.res->found.items[a.res->found.n++] = (struct chunk_id){key->ino, (uint32_t)key->stripe.hash};
+        fiber_release(f, mark);
+    }
+    a.res->has_next = page.more || i < page.n;
+    return MIN(r, 0);
+}
+
+/* ---- requests ---- */
+
+static int stripe_audit(struct fiber *f, struct storage_server *s, const struct stripe_audit_req *req, struct stripe_audit_res *res)
+{
+    const struct audit a = {.s = s, .req = req, .res = res};
+
+    res->found.items = fiber_alloc(f, PAGE_CHUNKS * sizeof(*res->found.items), NULL);
+    res->next = req->at;
+    return req->kind == AUDIT_STUBS ? audit_stubs(f, a) : req->kind == AUDIT_STRIPES ? audit_stripes(f, a) : -TC_E_INVAL;
+}
+
+static int serve(struct fiber *f, void *arg)
+{
+    struct request *q = arg;
+    void *res = fiber_alloc(f, MAX(sizeof(struct chunk_stripes_res), sizeof(struct stripe_audit_res)), NULL);
+    int r;
+
+    q->s->stripes->audits++;
+    r = q->type == MSG_CHUNK_STRIPES ? chunk_stripes(f, q->s, &q->chunk_stripes, res) : stripe_audit(f, q->s, &q->stripe_audit, res);
+    q->s->stripes->audits--;
+    request_reply(q, r, r == 0 ? schema_of(q->type, WIRE_REPLY) : NULL, res, NULL);
+    return 0;
+}
+
+void handle_stripe_audit(struct request *q)
+{
+    if (request_admit(q, 0, 0, q->type == MSG_CHUNK_STRIPES ? q->chunk_stripes.barrier : q->stripe_audit.barrier))
+        return;
+    if (q->s->stripes->audits >= AUDITS_MAX || fiber_start(&q->s->fibers, serve, q) < 0)
+        request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
+}
