@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 web_files = custom_target('web_files', output: 'web_files.c',
   input: files('web/index.html', 'web/icon.svg', 'web/page.css', 'web/actions.js', 'web/activity.js',
-    'web/api.js', 'web/chart.js', 'web/clients.js',
+    'web/api.js', 'web/chart.js', 'web/classes.js', 'web/clients.js',
     'web/damaged.js', 'web/dialogs.js', 'web/directory.js', 'web/errors.js', 'web/events.js', 'web/file-operations.js', 'web/files.js', 'web/format.js',
     'web/health.js', 'web/listing.js', 'web/login.js', 'web/overview.js', 'web/page.js', 'web/paths.js', 'web/performance.js',
     'web/preview.js', 'web/public.js', 'web/quotas.js', 'web/replicas.js', 'web/servers.js', 'web/snapshots.js', 'web/trash.js',

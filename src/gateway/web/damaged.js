@@ -39,7 +39,7 @@ function files({files: list, complete}) {
 // The search is repeated early when the number of unrepaired chunks changes, because the address changes with it.
 /** @param {Leader} leader */
 export function damagedPanel(leader) {
-  const unrepaired = leader.stores.reduce((sum, node) => sum + (node.scrub?.unrepaired ?? 0), 0);
+  const unrepaired = leader.stores.reduce((sum, node) => sum + (node.scrub?.unrepaired ?? 0), leader.unreadable_spans ?? 0);
   if (!unrepaired || !may('admin')) return null;
   /** @type {Polled<DamageReport>} */
   const {value, error} = poll(`damaged ${Math.min(unrepaired, 100)}`, EVERY, async () => awaitJob(await fetchJson('/api/v1/damaged')));

@@ -22,6 +22,9 @@ const holdersDown = leader => nodesOf(leader).filter(s => s.state !== 'up' && re
 const shortOfReplicas = leader => Math.max(leader.pgs.degraded, ...holdersDown(leader).map(replicasOn));
 /** @param {Leader} leader */
 const nodesBehind = leader => nodesOf(leader).filter(s => s.state === 'up' && s.behind > 0).length;
+/** @param {Leader} leader */
+const shortOfFragments = leader => leader.holder_groups?.degraded || nodesOf(leader).some(s => s.state !== 'up' && s.holder_groups) ||
+  leader.protection?.problems.some(p => p.code === 'node_lacks_fragments');
 
 // Returns [kind, value, explanation] for the replication of the data that is worst off.
 /** @param {Leader} leader @returns {Figure} */
@@ -30,10 +33,14 @@ export function replication(leader) {
   if (!pgs?.total) return ['error', 'Data unavailable', 'Waiting for storage nodes to register'];
   if (pgs.unavailable) return ['error', 'Data unavailable', pgs.unavailable === pgs.total ? 'Too few replicas are online'
     : `${percent(pgs.unavailable / pgs.total)} of the data has too few replicas online`];
+  if (leader.holder_groups?.unavailable || leader.unreadable_spans)
+    return ['error', 'Data unavailable', 'Some stripes have too few fragments'];
   if (lacking) return ['warning', `${Math.max(w, r, n - Math.max(1, holdersDown(leader).length))} of ${n} replicas`,
     `Affects ${lacking === pgs.total ? 'all' : `${percent(lacking / pgs.total)} of the`} data${pgs.moving ? '; rebuilding' : ''}`];
+  if (shortOfFragments(leader)) return ['warning', 'Degraded', 'Some stripes lack a fragment'];
   if (behind) return ['warning', 'Recovering', are(behind, 'storage node', 'catching up')];
-  return ['', `${n} of ${plural(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress' : 'All data is fully replicated'];
+  return ['', `${n} of ${plural(n, 'replica')}`, pgs.moving ? 'Rebalancing is in progress'
+    : leader.classes ? 'Striped data has all its fragments' : 'All data is fully replicated'];
 }
 
 /** @param {string} cause @param {string} detail @param {Health} [more] @returns {Health} */
@@ -73,6 +80,7 @@ function withLeader(status, leader) {
     : `${percent(pgs.unavailable / pgs.total)} of the data cannot be read or written. Files can still be listed.`, {noData: true});
   if (leader.holder_groups?.unavailable)
     return unavailable(nodesDown || 'too few fragments are online', 'Some data in storage classes cannot be read.', {noData: true});
+  if (leader.unreadable_spans) return unavailable('stripes have lost too many fragments', 'Parts of some files cannot be read.');
   if (leader.refuses_new) return {kind: 'error', badge: 'Full', title: 'Files cannot be created: the metadata servers are out of space',
     detail: 'Existing files can still be read and deleted.'};
   if (pgs.full ?? full > leader.n - leader.w)
@@ -80,8 +88,9 @@ function withLeader(status, leader) {
       detail: 'Files can still be read and deleted.'};
   if (count('error')) return {kind: 'error', badge: 'Errors', title: 'Some reads or writes may fail',
     detail: `${plural(count('error'), 'error')} ${count('error') === 1 ? 'needs' : 'need'} your attention.`};
-  if (shortOfReplicas(leader) || serversDown)
-    return {kind: 'warning', badge: 'Degraded', title: `Degraded: ${down || 'some data lacks a replica'}`,
+  if (shortOfReplicas(leader) || shortOfFragments(leader) || serversDown)
+    return {kind: 'warning', badge: 'Degraded',
+      title: `Degraded: ${down || `some data lacks a ${shortOfReplicas(leader) ? 'replica' : 'fragment'}`}`,
       detail: `${available} Another failure could interrupt access.`};
   if (nodesDown) return {kind: 'warning', badge: 'Warning', title: `Available: ${nodesDown}`,
     detail: 'All files are available and fully replicated on the other nodes.'};

@@ -2,6 +2,7 @@
 // activity, servers, backups and public buckets.
 import {draining} from './actions.js';
 import {chart} from './chart.js';
+import {classesPanel} from './classes.js';
 import {damagedPanel} from './damaged.js';
 import {DASH, duration, number, opsRate, percent, plural, sentence, size, throughput, timestamp} from './format.js';
 import {nodesOf, replication} from './health.js';
@@ -105,6 +106,7 @@ export function overview({status, leader, error, health: {kind = '', title, deta
     leader && !error && damagedPanel(leader),
     progressPanel(leader),
     status && (error ? figures(null, 'Unknown') : figures(leader, 'Unknown without a leader')),
+    leader && !error && classesPanel(leader),
     !error && activity(),
     status && !error && servers(status, leader),
     leader && !error && [backups(leader), publicPanel()],

@@ -62,8 +62,14 @@ interface Leader {
   name?: string, n: number, w: number, r: number, bytes: number, inodes: number, sessions: number, unclean: number,
   history?: string, stores_unheard?: number, refuses_new?: boolean, stores: StorageNode[], newcomers: {node: number}[],
   members: {id: number, lag: number}[], capacity: Capacity, snapshots?: {mirrors?: Mirror[]},
-  pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number}, holder_groups?: {unavailable: number},
+  pgs: {total: number, degraded: number, unavailable: number, moving: number, full?: number},
+  holder_groups?: {unavailable: number, degraded: number}, classes?: StorageClass[], unreadable_spans?: number,
+  protection?: {problems: {code: string}[]},
   backup?: {copies: number, time: number, current: boolean, interval_s: number},
+}
+interface StorageClass {
+  name: string, k: number, m: number, disks?: string, logical?: number, stored?: number, free?: number, pending?: number,
+  recoding?: number, waits: string[], stalled: boolean, settled: boolean,
 }
 interface Capacity {total: number, usable?: number, available: number, stranded: number, percent_full: number, to_relieve?: number}
 interface Mirror {name: string, directory: string, copied: number, lag_s: number, late: boolean, run_failed?: boolean,
@@ -140,10 +146,17 @@ interface Snapshot {
 type Schedule = Record<string, number | string>;
 
 interface Replica {node: number, state: string, version: unknown, verified: number}
+interface FileStorage {
+  class?: string, striped_bytes: number, replicated_bytes: number, saved_bytes?: number, waiting?: string, unreadable_bytes: number,
+  bad_fragments: number, stripes: {k: number, m: number, fragments: {node?: number, state: string}[]}[],
+}
 interface ExplainedFile {
+  storage?: FileStorage,
   chunks: {copies: Replica[]}[], if_died: {node: number, waits: number, alone: number, text: string}[], waiting: number, next?: number,
 }
-interface VerifiedFile {alike: boolean, copies_read: number, problems: {node: number, chunk: number, block: number, what: string}[]}
+interface VerifiedFile {
+  alike: boolean, copies_read: number, problems: {node: number, chunk: number, block: number, what: string}[], storage?: FileStorage,
+}
 
 type LimitName = 'hard_bytes' | 'soft_bytes' | 'hard_files' | 'soft_files';
 interface Usage extends Partial<Record<LimitName, number>> {bytes: number, deleted_bytes?: number, files: number, directories: number}
