@@ -31,6 +31,27 @@ groups:
         annotations:
           summary: "{{ $value }} placement groups have no quorum, so reads and writes of their data block."
           cure: Start the storage nodes that are down. tercet status shows which.
+      - alert: TercetHoldersUnavailable
+        expr: max(tercet_holder_groups{state="unavailable"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} holder groups have too few nodes up, so reads of their striped data block."
+          cure: Start the storage nodes that are down. tercet status shows which.
+      - alert: TercetStripesUnreadable
+        expr: max(tercet_stripes_unreadable) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Some stripes have lost too many fragments, so reads of their data fail.
+          cure: Keep all old disks, and run tercet damaged to list the files.
+      - alert: TercetMigrationStalled
+        expr: max(tercet_classes_stalled) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Data cannot move into {{ $value }} storage classes."
+          cure: Run tercet status for the cause and a suggested action.
       - alert: TercetNotFaultTolerant
         expr: min(tercet_fault_tolerant) == 0 and max(tercet_redundancy_expected) == 1
         for: 10m

@@ -5,6 +5,7 @@
  * may see another version, and a clone may have overwritten it.
  */
 #include "admin/damaged.h"
+#include "admin/stripe_scan.h"
 #include "namespace/version_id.h"
 
 STATUS_DEFINE(damaged_range, DAMAGED_RANGE)
@@ -94,7 +95,8 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
     struct damage_search *s = arg;
     struct damaged_file *f = &s->file;
     struct damaged_range *last = f->ranges.n ? &f->ranges.items[f->ranges.n - 1] : NULL;
-    struct damaged_range r = {.offset = offset, .length = MIN((uint64_t)BLOCK_SIZE, f->size - offset), .lost = fate == FATE_LOST,
+    struct damaged_range r = {.offset = offset, .length = MIN((uint64_t)BLOCK_SIZE, f->size - offset),
+                              .lost = fate == FATE_LOST || fate == FATE_STRIPE_LOST, .striped = fate == FATE_STRIPE_LOST,
                               .unconfirmed = fate == FATE_UNCONFIRMED || fate == FATE_UNCONFIRMED_HOLE};
 
     if (r.unconfirmed) {
@@ -102,7 +104,8 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
         STATUS_SET(&r, of_inode, ino);
     }
     *(r.lost ? &f->lost_bytes : r.unconfirmed ? &f->unconfirmed_bytes : &f->unavailable_bytes) += r.length;
-    if (last && last->offset + last->length == offset && last->lost == r.lost && last->hole == r.hole && last->of_inode == r.of_inode)
+    if (last && last->offset + last->length == offset && last->lost == r.lost && last->hole == r.hole && last->of_inode == r.of_inode &&
+        last->striped == r.striped)
         last->length += r.length;
     else if (f->ranges.n < DAMAGED_RANGES_MAX)
         *STATUS_APPEND(s->pool, f->ranges) = r;
@@ -178,7 +181,8 @@ static uint32_t take_inodes(const struct damage_search *s, uint32_t *next, uint6
     return n;
 }
 
-static int compare_files(struct damage_search *s, const char *leader)
+/* Calls @fn for each name of the listed inodes, until it returns false. */
+static int visit_files(struct damage_search *s, const char *leader, bool (*fn)(struct damage_search *s, const struct named_file *named))
 {
     uint64_t inos[FILES_OF_INODES_MAX];
     struct files_of_req body = {.at.pass = FILES_END};
@@ -195,7 +199,7 @@ static int compare_files(struct damage_search *s, const char *leader)
             body = (struct files_of_req){.inos = {inos, take_inodes(s, &next, inos)}, .has_at = true};
         r = rpc_ask_one(s->query->f, leader, &req, &page);
         for (uint32_t i = 0; r == 0 && room && i < page.files.n; i++)
-            room = compare_file(s, &page.files.items[i]);
+            room = fn(s, &page.files.items[i]);
         body.at = page.next;
         fiber_release(s->query->f, mark);
     }
@@ -256,6 +260,15 @@ static void chunks_sort(struct damage_search *s)
     s->d->report.corrupt_chunks = s->n_chunks = damaged_chunks_limit(chunks, n, DAMAGED_CHUNKS_MAX);
 }
 
+static void add_chunk(void *search, struct chunk_id id)
+{
+    struct damage_search *s = search;
+
+    if (s->n_chunks == 2 * DAMAGED_CHUNKS_MAX)
+        chunks_sort(s);
+    s->d->chunks[s->n_chunks++] = id;
+}
+
 static int list_chunks(struct damage_search *s, const struct map_store *node)
 {
     const size_t mark = fiber_mark(s->query->f);
@@ -265,11 +278,8 @@ static int list_chunks(struct damage_search *s, const struct map_store *node)
         struct damaged_chunks_res res = {0};
         int r = storage_query_call(s->query, node, MSG_DAMAGED_CHUNKS, &body, &res);
 
-        for (uint32_t i = 0; r == 0 && i < res.chunks.n; i++) {
-            if (s->n_chunks == 2 * DAMAGED_CHUNKS_MAX)
-                chunks_sort(s);
-            s->d->chunks[s->n_chunks++] = res.chunks.items[i];
-        }
+        for (uint32_t i = 0; r == 0 && i < res.chunks.n; i++)
+            add_chunk(s, res.chunks.items[i]);
         fiber_release(s->query->f, mark);
         if (r < 0 || !res.has_next)
             return r;
@@ -277,19 +287,73 @@ static int list_chunks(struct damage_search *s, const struct map_store *node)
     }
 }
 
+/* ---- stripes ---- */
+
+static void scan_failed(void *search, uint32_t node, int status TC_UNUSED)
+{
+    note_unanswered(search, node);
+}
+
+static void scan_stripes(struct damage_search *s, enum audit_kind kind)
+{
+    const struct storage_query *q = s->query;
+
+    stripe_scan_run(q->f, &(struct stripe_scan){.map = q->map, .tag = q->tag, .found = add_chunk, .failed = scan_failed, .arg = s,
+                                                .req = {.kind = kind, .down = storage_query_down(q), .barrier = q->map->epoch}});
+}
+
+/* Checking every stub takes long, so it needs a reason. A walk is one, because it follows a scrub or a pause, and may yet find a loss. */
+static bool stripes_are_suspect(const struct meta_status *leader)
+{
+    bool suspect = leader->deletions_paused || leader->unreadable_spans || leader->holder_groups.healthy < leader->holder_groups.total;
+
+    STATUS_FOREACH(p, leader->protection.problems)
+        suspect = suspect || p->code == PROBLEM_NODE_LACKS_FRAGMENTS;
+    STATUS_FOREACH(n, leader->nodes)
+        suspect = suspect || (n->holder_groups && n->behind);
+    STATUS_FOREACH(c, leader->classes)
+        suspect = suspect || (c->waits & (STATUS_BIT(CLASS_WAIT_SCANNING) | STATUS_BIT(CLASS_WAIT_ERRORS)));
+    return suspect;
+}
+
+static bool name_unknown(struct damage_search *s, const struct named_file *named)
+{
+    struct damage_report *report = &s->d->report;
+
+    *STATUS_APPEND(s->pool, report->unknown_files) = status_format(s->pool, "%.*s", (int)named->path.n, named->path.p);
+    report->truncated = report->truncated || report->unknown_files.n == DAMAGED_FILES_MAX;
+    return report->unknown_files.n < DAMAGED_FILES_MAX;
+}
+
+/* This borrows the empty list of chunks. */
+static int find_unknown_stripes(struct damage_search *s, const char *leader)
+{
+    int r;
+
+    scan_stripes(s, AUDIT_STRIPES);
+    chunks_sort(s);
+    STATUS_SET(&s->d->report, unknown_stripes, s->n_chunks);
+    r = visit_files(s, leader, name_unknown);
+    s->n_chunks = 0;
+    return r;
+}
+
 static int search(struct damage_search *s)
 {
     const char *leader = status_format(s->pool, "%s", s->query->members.endpoints[s->query->status.leader]);
     const struct map *map = s->query->map;
+    int r;
 
     STATUS_FOREACH(n, storage_query_leader(s->query)->nodes) {
         if (n->state != NODE_REPLACED && node_has_flag(n, NODE_INDEX_GAPS))
             *STATUS_APPEND(s->pool, s->d->report.nodes_with_gaps) = n->node;
     }
     storage_query_probe(s->query, true);
+    r = storage_query_leader(s->query)->deletions_paused ? find_unknown_stripes(s, leader) : 0;
+    if (r < 0)
+        return r;
     for (const struct map_store *node = map->stores; node < map->stores + map->n_stores; node++) {
-        int r = map_store_there(map, node->store) ? list_chunks(s, node) : 0;
-
+        r = map_store_there(map, node->store) ? list_chunks(s, node) : 0;
         if (r == -TC_E_PERM) {
             s->d->why = "listing damaged files requires an administrator's key";
             return r;
@@ -297,8 +361,10 @@ static int search(struct damage_search *s)
         if (r < 0)
             note_unanswered(s, node->node);
     }
+    if (storage_query_leader(s->query)->level >= LEVEL_CLASSES && (s->d->thorough || stripes_are_suspect(storage_query_leader(s->query))))
+        scan_stripes(s, AUDIT_STUBS);
     chunks_sort(s);
-    return compare_files(s, leader);
+    return visit_files(s, leader, compare_file);
 }
 
 int damaged_find(struct fiber *f, const struct tool_members *m, struct damaged *d)

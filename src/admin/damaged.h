@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists the files that have blocks without an intact replica, for `tercet damaged` and the gateway. It knows only the corruption that reads
- * and scrubs have found so far, and reads no file data itself.
+ * Lists the files that have blocks without an intact replica or stripe, for `tercet damaged` and the gateway. It knows only the corruption
+ * that reads and scrubs have found so far, and reads no file data itself.
  */
 #pragma once
 
@@ -15,7 +15,7 @@
 /* The flags stand for enum block_fate, and a range without any is unavailable. The chunks of `of_inode` store an unconfirmed range. */
 #define DAMAGED_RANGE(F) \
     F(ALWAYS, u64, offset) F(ALWAYS, u64, length) F(ALWAYS, flag, lost) F(ALWAYS, flag, unconfirmed) F(OPTIONAL, flag, hole) \
-    F(OPTIONAL, u64, of_inode)
+    F(OPTIONAL, u64, of_inode) F(OPTIONAL, flag, striped) /* It is lost because its stripe is. */
 STATUS_DECLARE(damaged_range, DAMAGED_RANGE)
 
 #define DAMAGED_FILE(F) \
@@ -36,6 +36,7 @@ STATUS_DECLARE(damaged_file, DAMAGED_FILE)
 STATUS_DECLARE(damage_report, DAMAGE_REPORT)
 
 struct damaged {
+    bool thorough; /* The caller sets this to have all stubs checked, even if the status shows no sign of lost fragments. */
     struct damage_report report;
     struct chunk_id *chunks; /* the report's `corrupt_chunks`, in the order of chunk_id_cmp() */
     const char *why;         /* why there is no report */

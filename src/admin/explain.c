@@ -82,6 +82,28 @@ static void conclude(struct explain *e, const struct chunk_replicas *k, const st
     }
 }
 
+/* The same for the holders of a stripe's fragments. */
+static void conclude_stripe(struct explain *e, const struct audited_stripe *st)
+{
+    const uint64_t at = e->chunks.n + 1;
+    uint32_t intact = 0;
+
+    STATUS_FOREACH(fragment, st->fragments)
+        intact += fragment->health == FRAGMENT_IS_INTACT;
+    STATUS_FOREACH(fragment, st->fragments) {
+        struct explain_node *x = fragment->node ? node_of(e, fragment->node) : NULL;
+
+        if (!x)
+            continue;
+        x->striped += x->striped_at != at;
+        x->striped_at = at;
+        if (intact - (fragment->health == FRAGMENT_IS_INTACT) < st->k) {
+            x->needed += x->needed_at != at;
+            x->needed_at = at;
+        }
+    }
+}
+
 static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 {
     struct explain *e = container_of(c, struct explain, c);
@@ -91,17 +113,25 @@ static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
     for (unsigned i = 0; i < k->n; i++)
         *STATUS_APPEND(&c->pool, chunk.copies) = copy_of(e, &k->versions[i], &k->scrubs[i], k->stores[i]);
     conclude(e, k, k->versions);
+    STATUS_FOREACH(st, k->stubs->found.stripes)
+        conclude_stripe(e, st);
     *STATUS_APPEND(&c->pool, e->chunks) = chunk;
 }
 
-const char *explain_fate(const struct explain_node *x)
+const char *explain_fate(const struct explain *e, const struct explain_node *x)
 {
+    if (e->c.storage.unreadable_bytes)
+        return "part of the file would still be unreadable";
     if (x->lost && x->only)
         return "the file would be lost, because it has only one replica";
     if (x->lost)
         return "the latest writes to some chunks would be unavailable until it returns, because no other replica is up to date";
+    if (x->needed)
+        return "reads of some chunks would block, because their stripes would have too few fragments";
     if (x->waits)
         return "reads and writes of some chunks would block until a node returns";
+    if (x->striped)
+        return "the file would remain available, with less redundancy until its fragments are rebuilt on a spare or new disk";
     if (x->stuck)
         return "the file would remain available, but may lack a replica until the node is replaced, because spare capacity is short";
     return "the file would remain available, and the missing replicas would be rebuilt";
@@ -109,15 +139,18 @@ const char *explain_fate(const struct explain_node *x)
 
 json_t *explain_json(const struct explain *e, const char *name)
 {
+    json_t *doc;
     json_t *fates = json_array();
 
-    for (unsigned k = 0; k < e->n_nodes; k++)
-        json_array_append_new(fates, json_pack("{s:I, s:I, s:I, s:I, s:s}", "node", (json_int_t)e->nodes[k].node, "chunks",
-                                               (json_int_t)e->nodes[k].chunks, "waits", (json_int_t)e->nodes[k].waits, "alone",
-                                               (json_int_t)e->nodes[k].lost, "text", explain_fate(&e->nodes[k])));
-    return json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "file", json_name(name), "inode", (json_int_t)e->c.file.ino, "size",
-                     (json_int_t)e->c.file.size, "waiting", (json_int_t)e->waiting, "chunks",
-                     status_write_list(chunk_view_schema(), e->chunks.items, e->chunks.n), "if_died", fates);
+    for (const struct explain_node *x = e->nodes; x < e->nodes + e->n_nodes; x++)
+        json_array_append_new(fates, json_pack("{s:I, s:I, s:I, s:I, s:s, s:o*}", "node", (json_int_t)x->node, "chunks",
+                                               (json_int_t)x->chunks, "waits", (json_int_t)MAX(x->waits, x->needed), "alone",
+                                               (json_int_t)x->lost, "text", explain_fate(e, x), "striped",
+                                               x->striped ? json_integer((json_int_t)x->striped) : NULL));
+    doc = json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "file", json_name(name), "inode", (json_int_t)e->c.file.ino, "size",
+                    (json_int_t)e->c.file.size, "waiting", (json_int_t)e->waiting, "chunks",
+                    status_write_list(chunk_view_schema(), e->chunks.items, e->chunks.n), "if_died", fates);
+    return stripe_walk_json(&e->c, doc);
 }
 
 void explain_init(struct explain *e, const struct data_file *f)

@@ -26,8 +26,11 @@ static void on_chunk(struct replica_walk *c, const struct chunk_replicas *k)
 
 json_t *locate_json(const struct locate *l, const char *name)
 {
-    return json_pack("{s:o, s:I, s:I, s:o}", "file", json_name(name), "inode", (json_int_t)l->c.file.ino, "size",
-                     (json_int_t)l->c.file.size, "chunks", status_write_list(chunk_view_schema(), l->chunks.items, l->chunks.n));
+    json_t *doc;
+
+    doc = json_pack("{s:o, s:I, s:I, s:o}", "file", json_name(name), "inode", (json_int_t)l->c.file.ino, "size",
+                    (json_int_t)l->c.file.size, "chunks", status_write_list(chunk_view_schema(), l->chunks.items, l->chunks.n));
+    return stripe_walk_json(&l->c, doc);
 }
 
 void locate_init(struct locate *l, const struct data_file *f)

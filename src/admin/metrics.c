@@ -11,6 +11,7 @@
 
 #include "admin/mount_rates.h"
 #include "admin/status_documents.h"
+#include "common/wire/classes.h"
 
 #define ID_SIZE 24
 
@@ -70,6 +71,15 @@ static void health(struct metrics *m, const struct report *r)
     }
 }
 
+static void groups(struct metrics *m, const char *name, const struct status_pg_counts *c, const char *help)
+{
+    metrics_family(m, name, METRIC_GAUGE, help);
+    metrics_value(m, LABELS("state", "healthy"), (double)c->healthy);
+    metrics_value(m, LABELS("state", "degraded"), (double)c->degraded);
+    metrics_value(m, LABELS("state", "moving"), (double)c->moving);
+    metrics_value(m, LABELS("state", "unavailable"), (double)c->unavailable);
+}
+
 static void files(struct metrics *m, const struct meta_status *leader)
 {
     const struct status_capacity *c = &leader->capacity;
@@ -92,13 +102,36 @@ static void files(struct metrics *m, const struct meta_status *leader)
     metrics_family(m, "quotas_over", METRIC_GAUGE, "Directories whose quota is full, or that are over their soft limit; at most 20.");
     metrics_value(m, LABELS("limit", "hard"), full);
     metrics_value(m, LABELS("limit", "soft"), soft);
+    if (leader->present)
+        groups(m, "groups", &leader->pgs, "Placement groups by state; unavailable groups have no quorum.");
+}
+
+#define CLASS_GAUGE(family, field, value, help) \
+    EACH(m, family, METRIC_GAUGE, c, leader->classes, c->has.field, LABELS("class", c->name), value, help)
+
+static void classes(struct metrics *m, const struct meta_status *leader)
+{
+    unsigned stalled = 0;
+
     if (!leader->present)
         return;
-    metrics_family(m, "groups", METRIC_GAUGE, "Placement groups by state; unavailable groups have no quorum.");
-    metrics_value(m, LABELS("state", "healthy"), (double)leader->pgs.healthy);
-    metrics_value(m, LABELS("state", "degraded"), (double)leader->pgs.degraded);
-    metrics_value(m, LABELS("state", "moving"), (double)leader->pgs.moving);
-    metrics_value(m, LABELS("state", "unavailable"), (double)leader->pgs.unavailable);
+    groups(m, "holder_groups", &leader->holder_groups, "Holder groups by state; unavailable groups have too few nodes up to be read.");
+    CLASS_GAUGE("class_logical_bytes", logical, c->logical, "File data in the storage class, before coding and compression.");
+    CLASS_GAUGE("class_stored_bytes", stored, c->stored, "Disk space that the storage class takes.");
+    CLASS_GAUGE("class_saved_bytes", stored, class_saved_bytes(leader, c), "Disk space that the storage class saves over replicas.");
+    CLASS_GAUGE("class_free_bytes", free, c->free, "File data that still fits into the storage class, before compression.");
+    CLASS_GAUGE("class_pending_bytes", pending, c->pending + c->recoding, "File data that is due to move into the storage class.");
+    metrics_family(m, "class_waiting", METRIC_GAUGE, "1 for each reason why data has not moved into the storage class yet.");
+    STATUS_FOREACH(c, leader->classes) {
+        stalled += c->stalled && c->id != CLASS_DEFAULT;
+        for (unsigned why = 1; class_wait_words[why]; why++)
+            metrics_value(m, LABELS("class", c->name, "reason", class_wait_words[why]), (c->waits & STATUS_BIT(why)) != 0);
+    }
+    gauge(m, "classes_stalled", true, stalled, "Storage classes into which data cannot move.");
+    gauge(m, "stripes_unreadable", true, leader->unreadable_spans > 0, "1 if some stripes are known to have lost too many fragments.");
+    gauge(m, "deletions_paused", true, leader->deletions_paused, "1 from a restore or recovery until tercet class resume.");
+    EACH(m, "store_fragment_bytes", METRIC_GAUGE, n, leader->nodes, true, LABELS("node", ID(n->node), "zone", n->zone), n->fragment_bytes,
+         "Part of the storage node's file data that is fragments of stripes.");
 }
 
 static void locks(struct metrics *m, const struct status_locks *l)
@@ -268,6 +301,7 @@ void metrics_cluster(struct metrics *m, const struct facts *facts)
     stores_by_leader(m, r->leader);
     stores_by_themselves(m, &facts->nodes);
     files(m, r->leader);
+    classes(m, r->leader);
     backups(m, r->leader);
     locks(m, &r->leader->locks);
     clocks(m, r);

@@ -23,6 +23,7 @@ static struct replica_version version_of(struct rpc_answer *a)
         const struct version_run *run = &v.res.items.items[0].runs.items[i];
 
         v.blocks += run->kind == RUN_DATA ? run->count : 0;
+        v.stubs += run->kind == RUN_DATA && run->stub ? run->count : 0;
         v.unknown += run->kind == RUN_UNKNOWN ? run->count : 0;
         if (run->vepoch > v.epoch || (run->vepoch == v.epoch && run->vseq > v.seq)) {
             v.epoch = run->vepoch;
@@ -64,7 +65,7 @@ static bool read_replicas(struct replica_walk *c, const struct data_layer *y, st
     struct storage_query *d = &c->d;
     uint64_t ids[PG_VOTERS_MAX], index = c->at, pg = map_pg_of(d->map, y->ino, c->at);
     struct read_item item = {.pg = pg, .pg_epoch = d->map->pgs[pg].epoch, .ino = y->ino, .index = c->at, .count = DATA_CHUNK_BLOCKS,
-                             .data = c->data, .below = y->below};
+                             .data = c->data, .below = y->below, .stubs = true};
     const struct read_req read = {.barrier = d->map->epoch, .items = {&item, 1}};
     const struct rpc_request req = {.type = MSG_READ, .cluster = d->tag, .body = &read, .stores = ids,
                                     .timeout_ms = c->data ? READ_TIMEOUT_MS : DATA_TIMEOUT_MS};
@@ -91,21 +92,37 @@ static bool read_replicas(struct replica_walk *c, const struct data_layer *y, st
     return true;
 }
 
+struct replica_version replica_walk_fetch(struct replica_walk *c, const struct chunk_replicas *k, unsigned i, struct rpc_answer *answer)
+{
+    struct read_item item = {.pg = k->pg, .pg_epoch = k->p->epoch, .ino = k->layer->ino, .index = k->index, .count = DATA_CHUNK_BLOCKS,
+                             .data = true, .below = k->layer->below};
+    const struct read_req read = {.barrier = c->d.map->epoch, .items = {&item, 1}};
+    const struct rpc_request req = {.type = MSG_READ, .cluster = c->d.tag, .body = &read, .stores = &k->stores[i]->store,
+                                    .timeout_ms = READ_TIMEOUT_MS};
+
+    storage_query_send(&c->d, (const char *const *)&k->stores[i]->endpoint, 1, &req, answer);
+    return version_of(answer);
+}
+
 void replica_walk_visit(struct replica_walk *c)
 {
     const struct data_layer *end = c->file.layers + c->file.n_layers;
+    const size_t mark = fiber_mark(c->d.f);
 
+    memset(c->hidden, 0, sizeof c->hidden);
     /* No layer is longer than the one above. */
     for (const struct data_layer *y = c->file.layers; y < end && y->size > (uint64_t)c->at * DATA_CHUNK_BYTES; y++) {
         struct chunk_replicas k;
 
         while (!read_replicas(c, y, &k))
             rpc_answers_fini(k.answers, k.n);
+        stripe_walk_chunk(c, &k);
         if (c->file.n_layers == 1 || !is_nothing(&k))
             c->chunk(c, &k);
         for (unsigned i = 0; i < k.n; i++)
             status_fini(&k.scrubs[i]);
         rpc_answers_fini(k.answers, k.n);
+        fiber_release(c->d.f, mark);
     }
     if (c->chunk_end)
         c->chunk_end(c);
@@ -113,7 +130,8 @@ void replica_walk_visit(struct replica_walk *c)
     c->n++;
 }
 
-bool replica_walk_next(struct replica_walk *c)
+/* Advances c->at to the next chunk that may have data, if there is one. */
+static bool seek(struct replica_walk *c)
 {
     uint32_t first = c->file.chunks;
 
@@ -127,10 +145,18 @@ bool replica_walk_next(struct replica_walk *c)
             first = MIN(first, found);
     }
     c->at = first;
-    if (first == c->file.chunks)
-        return false;
-    replica_walk_visit(c);
-    return true;
+    return first < c->file.chunks;
+}
+
+bool replica_walk_next(struct replica_walk *c)
+{
+    const bool more = seek(c);
+
+    if (more)
+        replica_walk_visit(c);
+    else
+        stripe_walk_end(c);
+    return more;
 }
 
 void replica_walk_fini(struct replica_walk *c)
@@ -148,6 +174,7 @@ struct replica_view replica_view_of(struct replica_walk *c, const struct map_sto
     if (v->status == 0) {
         STATUS_SET(&view, blocks, v->blocks);
         STATUS_SET(&view, damaged, v->unknown);
+        view.stubs = v->stubs;
         *STATUS_APPEND(&c->pool, view.version) = v->epoch;
         *STATUS_APPEND(&c->pool, view.version) = v->seq;
     }

@@ -11,12 +11,24 @@
 #pragma once
 
 #include "admin/storage_query.h"
+#include "common/wire/stripe_audit.h"
 
 /* A summary of one node's reply to READ: its numbers of data blocks and corrupt blocks (@unknown), and its newest block version. */
 struct replica_version {
     int status; /* 0, or the error that the request failed with */
     uint64_t blocks, unknown, epoch, seq;
+    uint64_t stubs;      /* those of @blocks whose bytes it has given up */
     struct read_res res; /* the decoded reply, which has one item if @status is 0 */
+};
+
+/* The newest version of each block that the file shows in one layer of a chunk, and the stripes of those that are stubs. */
+struct chunk_stubs {
+    uint32_t n, unreadable;
+    uint64_t versions[DATA_CHUNK_BLOCKS][2]; /* of the stubs, as in chunk_stripes_req */
+    bool stub[DATA_CHUNK_BLOCKS];            /* on some replica */
+    bool replicated[DATA_CHUNK_BLOCKS];      /* Some replica has the bytes. */
+    uint8_t health[DATA_CHUNK_BLOCKS];       /* enum stripe_health; INTACT for a block that needs no stripe */
+    struct chunk_stripes_res found;
 };
 
 /*
@@ -34,19 +46,35 @@ struct chunk_replicas {
     struct rpc_answer answers[PG_VOTERS_MAX];
     struct replica_version versions[PG_VOTERS_MAX];
     struct scrub_status scrubs[PG_VOTERS_MAX]; /* each node's scrub report, if the walk has `scrubbed` set */
+    struct chunk_stubs *stubs;
 };
 
 /* The results of `explain` and `locate`. A replica has a `version` if its node has answered, and `of_inode` is chunk_replicas.of. */
 #define REPLICA_VIEW(F) \
     F(OPTIONAL, u32, node) F(OPTIONAL, text, endpoint) F(OPTIONAL, text, zone) F(ALWAYS, text, state) F(OPTIONAL, text, answers) \
     F(OPTIONAL, u64, verified) F(OPTIONAL, text, verified_text) F(OPTIONAL, u64, blocks) F(OPTIONAL, u64, damaged) \
-    F(OPTIONAL, numbers, version)
+    F(OPTIONAL, numbers, version) F(OPTIONAL, u64, stubs)
 STATUS_DECLARE(replica_view, REPLICA_VIEW)
 
 #define CHUNK_VIEW(F) \
     F(ALWAYS, u32, index) F(ALWAYS, u64, pg) F(ALWAYS, u64, pg_epoch) F(OPTIONAL, flag, moving) F(OPTIONAL, flag, alike) \
     F(OPTIONAL, list, copies, replica_view) F(OPTIONAL, list, replicas, replica_view) F(OPTIONAL, u64, of_inode)
 STATUS_DECLARE(chunk_view, CHUNK_VIEW)
+
+#define FRAGMENT_VIEW(F) F(OPTIONAL, u32, node) F(ALWAYS, text, state)
+STATUS_DECLARE(fragment_view, FRAGMENT_VIEW)
+
+#define STRIPE_VIEW(F) \
+    F(ALWAYS, hex, id) F(ALWAYS, u32, first_chunk) F(ALWAYS, u32, last_chunk) F(ALWAYS, text, class) F(ALWAYS, u32, k) F(ALWAYS, u32, m) \
+    F(ALWAYS, u64, stored_bytes) F(ALWAYS, text, state) F(ALWAYS, list, fragments, fragment_view)
+STATUS_DECLARE(stripe_view, STRIPE_VIEW)
+
+/* It is `present` in a cluster with classes. @own_bytes are the replicated bytes that no other file shares, and @mtime is theirs. */
+#define FILE_STORAGE(F) \
+    F(OPTIONAL, text, class) F(ALWAYS, u64, striped_bytes) F(ALWAYS, u64, replicated_bytes) F(ALWAYS, u64, stored_bytes) \
+    F(OPTIONAL, u64, saved_bytes) F(OPTIONAL, text, waiting) F(ALWAYS, u64, unreadable_bytes) F(ALWAYS, u64, bad_fragments) \
+    F(ALWAYS, list, stripes, stripe_view)
+STATUS_DECLARE(file_storage, FILE_STORAGE, uint64_t class_id, own_bytes, mtime;)
 
 struct replica_walk {
     /* The caller sets these before it starts the walk. */
@@ -61,6 +89,8 @@ struct replica_walk {
     uint32_t at, n;         /* the index of the next chunk, and the number of chunks visited */
     struct storage_query d; /* The walk replaces it if the cluster map is outdated. */
     struct status_pool pool; /* for the results of its consumer */
+    struct file_storage storage;
+    bool hidden[DATA_CHUNK_BLOCKS]; /* the blocks of the chunk that an upper layer has */
 };
 
 /* Visits the chunk c->at, and advances. */
@@ -68,6 +98,20 @@ void replica_walk_visit(struct replica_walk *c);
 /* Visits the next chunk that may have data. Returns false instead at the end of the walk, or if the fiber is cancelled. */
 bool replica_walk_next(struct replica_walk *c);
 void replica_walk_fini(struct replica_walk *c);
+
+/* Reads the chunk's bytes from replica @i as a client without direct reads would, and so through its stubs. */
+struct replica_version replica_walk_fetch(struct replica_walk *c, const struct chunk_replicas *k, unsigned i, struct rpc_answer *answer);
+
+/* stripe_walk.c. The walk calls these for each layer of a chunk, which sets k->stubs, and at its end. */
+void stripe_walk_chunk(struct replica_walk *c, struct chunk_replicas *k);
+void stripe_walk_end(struct replica_walk *c);
+/* Adds the key `storage` to @doc, and returns that. */
+json_t *stripe_walk_json(const struct replica_walk *c, json_t *doc);
+
+static inline bool stripes_intact(const struct file_storage *s)
+{
+    return !s->unreadable_bytes && !s->bad_fragments;
+}
 
 /* Describes the replica on @store. Its `state` is "ok" or the name of the error. */
 struct replica_view replica_view_of(struct replica_walk *c, const struct map_store *store, const struct replica_version *v);
@@ -85,13 +129,16 @@ struct explain {
         uint64_t lost;   /* how many would have no up-to-date replica without it */
         bool only;       /* It holds the only replica of some chunk. */
         uint64_t stuck;  /* how many could not be rebuilt, because no other node has the space */
+        uint64_t striped; /* the number of chunks of whose stripes it holds a fragment */
+        uint64_t needed;  /* how many of those could not be decoded without it */
+        uint64_t striped_at, needed_at; /* the last entries of `chunks` that these have counted, from 1 */
     } nodes[EXPLAIN_NODES_MAX];
     unsigned n_nodes;
     uint64_t waiting; /* the number of chunks that have no quorum now */
 };
 void explain_init(struct explain *e, const struct data_file *f);
 /* Describes for the user what would happen to the file if node @x failed. */
-const char *explain_fate(const struct explain_node *x);
+const char *explain_fate(const struct explain *e, const struct explain_node *x);
 /* Returns a new document with the result. @name is the file's path as it should be shown. */
 json_t *explain_json(const struct explain *e, const char *name);
 
@@ -102,7 +149,8 @@ STATUS_DECLARE(verify_problem, VERIFY_PROBLEM)
 
 enum block_fate {
     FATE_READABLE,
-    FATE_UNAVAILABLE,      /* A replica that has not answered may have it. */
+    FATE_UNAVAILABLE,      /* A node that has not answered may have it. */
+    FATE_STRIPE_LOST,      /* It is a stub, and no stripe with its version has enough fragments. */
     FATE_LOST,             /* The newest known version has no intact replica. */
     FATE_UNCONFIRMED,      /* It has one, but too few replicas vote to rule out a newer version (PROTOCOL 4.13). */
     FATE_UNCONFIRMED_HOLE, /* The same, and that replica has no data there. */
@@ -128,7 +176,7 @@ struct verify {
 };
 void verify_init(struct verify *v, const struct data_file *f);
 bool verify_same(const struct verify *v); /* the replicas that could be read are intact and identical */
-bool verify_ok(const struct verify *v);   /* in addition, all replicas could be read */
+bool verify_ok(const struct verify *v);   /* in addition, all replicas and fragments could be read */
 json_t *verify_json(const struct verify *v, const char *name);
 
 /* ---- tercet locate: lists the version that each replica has ---- */

@@ -106,6 +106,7 @@ static void check_cluster(struct report *r)
     const struct meta_status *leader = r->leader;
 
     report_space(r);
+    report_classes(r);
     report_storage(r);
     if (r->tolerance.level == TOLERANCE_AT_RISK) {
         struct status_problem *p = problem_add(r, PROBLEM_AT_RISK, r->tolerance.node, "%s", r->tolerance.text);

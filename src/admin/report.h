@@ -85,6 +85,17 @@ void report_clocks(struct report *r);
 json_t *report_clocks_json(const struct report *r);
 void report_print_clocks(const struct report *r);
 
+/* ---- report_classes.c ---- */
+
+void report_classes(struct report *r);
+/* Why the migration into a class is stalled, as a clause, and the suggested action. */
+struct class_stall {
+    const char *cause, *action;
+};
+struct class_stall class_stall_of(const struct status_class *c);
+/* How much more disk space the data in its stripes would take as replicas. */
+uint64_t class_saved_bytes(const struct meta_status *leader, const struct status_class *c);
+
 /* ---- report_devices.c ---- */
 
 void report_smart(struct report *r, const struct status_node *n);

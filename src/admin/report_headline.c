@@ -61,6 +61,8 @@ char *report_headline(const struct report *r)
     else if (pgs->unavailable || holders->unavailable)
         line = tc_asprintf("%s is unavailable: %s", pgs->unavailable == pgs->total ? "Data" : "Some data",
                            down ? down : "too few storage nodes respond");
+    else if (r->leader->unreadable_spans)
+        line = tc_strdup("Some data is unavailable: stripes have lost too many fragments");
     else if (pgs->full && !down)
         line = tc_strdup("Data can be read, but writes fail: disks are full");
     else if (r->problems.n && r->problems.items[0].severity == SEVERITY_ERROR)

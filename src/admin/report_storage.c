@@ -92,6 +92,10 @@ static void check_admin(struct report *r, const struct status_node *n)
         p = problem_add(r, PROBLEM_NODE_MAINTENANCE, n->node, "storage node %u is in maintenance: no new data is placed on it, and its "
                         "replicas are not rebuilt elsewhere while it is down", n->node);
         p->cure = report_text(r, "when the work is done, run `tercet node maintenance %u off`", n->node);
+    } else if (n->admin == ADMIN_DRAIN && !left && n->fragment_bytes && n->state == NODE_UP && r->leader->deletions_paused) {
+        p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "the drain of storage node %u cannot finish, because the node keeps its "
+                        "fragments while deletions are paused", n->node);
+        p->cure = CURE_CLASS_RESUME;
     } else if (n->admin == ADMIN_DRAIN && !left) {
         p = problem_add(r, PROBLEM_NODE_DRAINED, n->node, "storage node %u is drained", n->node);
         p->cure = report_text(r, "remove it with `tercet node remove %u`, or return it to service with `tercet node add %u`", n->node,
@@ -247,13 +251,11 @@ static void check_holders(struct report *r, bool nodes_absent)
     const char *add_disks = "add disks of the kind that their class uses with `tercet join`";
     struct status_problem *p;
 
-    if (r->leader->deletions_paused)
-        problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes keep all their data and earlier layouts after a restore or recovery");
     if (c->unavailable) {
         p = problem_add(r, PROBLEM_HOLDERS_UNAVAILABLE, 0, "%" PRIu64 " of %" PRIu64 " holder groups have too few nodes up to be read",
                         c->unavailable, c->total);
-        if (!nodes_absent)
-            p->cure = add_disks;
+        p->cure = nodes_absent ? report_text(r, "%s. If those are permanently lost, `tercet recover` shows how to continue", p->cure)
+                               : add_disks;
     }
     if (c->degraded) {
         p = problem_add(r, PROBLEM_HOLDERS_DEGRADED, 0, "%" PRIu64 " of %" PRIu64 " holder groups are degraded (missing a node)",

@@ -23,6 +23,15 @@ struct data_layer data_layer_of(const struct base *b)
     return layer;
 }
 
+bool data_layer_shows(const struct data_layer *layer, uint64_t start, uint64_t epoch)
+{
+    for (uint32_t h = 0; h < layer->n_horizons; h++) {
+        if (start >= layer->horizons[h].size && epoch < layer->horizons[h].epoch)
+            return false;
+    }
+    return start < layer->size && epoch >= layer->since;
+}
+
 /* ---- the cached status ---- */
 
 const struct meta_status *storage_query_leader(const struct storage_query *d)
@@ -61,6 +70,17 @@ bool storage_query_is_down(const struct storage_query *d, uint64_t store)
     const struct status_node *n = storage_query_node(d, store);
 
     return n && n->state == NODE_DOWN;
+}
+
+struct wire_u64s storage_query_down(const struct storage_query *d)
+{
+    struct wire_u64s down = {fiber_alloc(d->f, (storage_query_leader(d)->nodes.n + 1) * sizeof(uint64_t), NULL), 0};
+
+    STATUS_FOREACH(n, storage_query_leader(d)->nodes) {
+        if (n->state == NODE_DOWN)
+            down.items[down.n++] = n->store;
+    }
+    return down;
 }
 
 static bool *mute_of(const struct storage_query *d, uint64_t store)

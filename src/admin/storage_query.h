@@ -49,6 +49,8 @@ struct data_file {
 /* Describes a file that has only one layer. */
 struct data_file data_file_of(uint64_t ino, uint64_t size);
 struct data_layer data_layer_of(const struct base *b);
+/* Whether a block at the byte @start with a version of @epoch is part of the layer, and not masked by a truncate. */
+bool data_layer_shows(const struct data_layer *layer, uint64_t start, uint64_t epoch);
 
 /* Fetches the status and the whole cluster map. On failure it sets d->why and returns false. Call storage_query_fini() in either case. */
 bool storage_query_open(struct fiber *f, const struct tool_members *m, struct storage_query *d);
@@ -60,6 +62,8 @@ const struct meta_status *storage_query_leader(const struct storage_query *d);
 const struct status_node *storage_query_node(const struct storage_query *d, uint64_t store);
 /* Returns true if the leader reports the node as down. */
 bool storage_query_is_down(const struct storage_query *d, uint64_t store);
+/* The IDs of all such nodes. The list belongs to the fiber. */
+struct wire_u64s storage_query_down(const struct storage_query *d);
 /* Returns true if this host has found the node to be unreachable. */
 bool storage_query_is_unreachable(const struct storage_query *d, uint64_t store);
 /* Fills @ret with the nodes in the map that hold the replicas of @pg, sorted by node number, and returns their count. */

@@ -106,6 +106,14 @@ static uint32_t storage_machines(const struct topology *t)
 
 static void describe_holders(const struct topology *t, struct tolerance *v)
 {
+    for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
+        if (d->lacks_fragments) {
+            append(v, "storage node %u %s", d->id, fault_lacks_fragments);
+            v->node = d->id;
+            v->action = "repair that first, and do not stop any other machine";
+            return;
+        }
+    }
     v->settling = t->leader->holder_groups.moving > 0;
     if (v->settling) {
         append(v, "holder groups are being rebuilt or moved");

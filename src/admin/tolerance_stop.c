@@ -57,6 +57,8 @@ static void explain_outage(const struct topology *t, struct stop_answer *answer)
     for (const struct daemon *d = t->daemons; d < t->daemons + t->n_daemons; d++) {
         if (d->fault && !d->stopped && (d->node ? o.stops_data && d->votes : o.stops_metadata))
             add_reason(answer, "%s %u (%s) %s", daemon_kind(d), d->id, d->machine, d->fault);
+        else if (d->lacks_fragments && !d->stopped && o.holders)
+            add_reason(answer, "storage node %u (%s) %s", d->id, d->machine, fault_lacks_fragments);
     }
 }
 
@@ -165,8 +167,8 @@ static const char *fault_of(struct topology *t, const struct daemon *d)
 {
     if (d->node && !d->votes && d->drained && d->node->state == NODE_UP)
         return NULL; /* Nothing depends on its disk. */
-    if (d->fault)
-        return d->fault;
+    if (d->fault || d->lacks_fragments)
+        return d->fault ? d->fault : fault_lacks_fragments;
     if (!d->node)
         return weakens_election(t, d) ? "has not confirmed that it can reach the other metadata servers" : NULL;
     if (!t->leader->pgs.total)

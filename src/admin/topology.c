@@ -15,6 +15,7 @@
 #define SERVER_BEHIND_ENTRIES 10000
 
 const char fault_catching_up[] = "is catching up";
+const char fault_lacks_fragments[] = "has corrupt or missing fragments";
 static const char not_heard[] = "has not been heard from since this check began";
 static const char not_understood[] = "is in a state that this version of the command does not know";
 
@@ -245,7 +246,7 @@ static void read_holders(struct topology *t, const struct status_layout *layout,
             const uint32_t daemon = daemon_of(t, t->leader->holder_sets.nodes.items[from.members[i]]);
 
             to->quorum = layout->k;
-            to->daemons[to->n++] = daemon;
+            to->daemons[to->n++] = daemon != NOBODY && t->daemons[daemon].lacks_fragments ? NOBODY : daemon;
             t->holder_missing = t->holder_missing || daemon == NOBODY;
         }
     }
@@ -265,6 +266,10 @@ void topology_init(struct topology *t, const struct meta_status *leader, const s
         d->fault = d->node ? node_fault(leader, d->node) : server_fault(leader, d->member, answers);
         d->fault = d->fault ? d->fault : topology_stale(d, heard_within_ms);
         tolerance_machine_of(leader, from->endpoint, from->machine, d->machine);
+    }
+    STATUS_FOREACH(p, leader->protection.problems) {
+        if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS && daemon_of(t, p->subject.id) != NOBODY)
+            t->daemons[daemon_of(t, p->subject.id)].lacks_fragments = true;
     }
     STATUS_FOREACH(n, leader->stores)
         t->replaced += n->state == NODE_REPLACED && n->pgs + n->coming > n->holder_groups;

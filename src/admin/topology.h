@@ -18,6 +18,7 @@ struct daemon {
     bool votes; /* it votes in Raft, or is in a placement or holder group */
     bool stopped;
     bool drained; /* or being drained */
+    bool lacks_fragments; /* It has failed to rebuild some, and so counts in no holder group. Its replicas still count. */
     char machine[MACHINE_NAME_SIZE];
 };
 
@@ -59,7 +60,7 @@ struct weak_link {
     bool down;
 };
 
-extern const char fault_catching_up[];
+extern const char fault_catching_up[], fault_lacks_fragments[];
 
 /* The key of a field of @leader on which the model relies, but which is missing or malformed. If there is one, no answer may be given. */
 const char *topology_gap(const struct meta_status *leader);

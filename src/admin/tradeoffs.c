@@ -145,6 +145,8 @@ static void choice_n(struct sums *s)
     rebuild = speed > 0 ? (double)most / speed : 0;
     c.said = TEXT(s, "%s of file data uses %s of disk space. At the rate measured, rebuilding the %" PRIu64 " chunks of a failed storage "
                   "node would take %.1f minutes", format_bytes(bytes, a), format_bytes(used, b), most, rebuild / 60);
+    if (s->facts->report.leader->layouts.n)
+        c.said = TEXT(s, "%s, and its fragments longer. The redundancy of striped data also depends on its class", c.said);
     add_ratio(s, &c, "disk bytes per byte of data", bytes ? (double)used / (double)bytes : 0);
     add_seconds(s, &c, "time to rebuild a storage node", rebuild);
     add(s, c);

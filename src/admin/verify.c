@@ -5,6 +5,8 @@
  * document that counts the corrupt, outdated, conflicting and unreadable replicas and lists the first 1000 problems. It repairs nothing
  * itself, but a storage node repairs any corruption that it notices during these reads.
  *
+ * Striped data is read through one replica only, and the holders check all its fragments on their own disks.
+ *
  * Blocks that are not part of the file are ignored: those past its end, those that a truncate has masked, and those that a clone shared
  * with its source but has since overwritten. Storage nodes delete the first two kinds at different times, so their replicas may differ.
  */
@@ -19,6 +21,7 @@
 struct copy { /* one node's replica of a chunk */
     int status;
     uint8_t kind[DATA_CHUNK_BLOCKS];
+    bool stub[DATA_CHUNK_BLOCKS]; /* Its bytes have not been read. */
     uint64_t epoch[DATA_CHUNK_BLOCKS], seq[DATA_CHUNK_BLOCKS], sum[DATA_CHUNK_BLOCKS];
 };
 
@@ -37,22 +40,25 @@ static int copy_decode(const struct read_res *res, bool with_data, const struct 
     uint32_t at = 0;
 
     STATUS_FOREACH(run, res->items.items[0].runs) {
+        const bool has_bytes = with_data && !run->stub;
+
         for (uint32_t k = 0; k < run->count; k++, at++) {
             if (at >= DATA_CHUNK_BLOCKS || run->kind > RUN_UNKNOWN)
                 return -TC_E_BAD_MESSAGE;
             c->kind[at] = (uint8_t)run->kind;
             c->epoch[at] = run->vepoch;
             c->seq[at] = run->vseq;
+            c->stub[at] = run->stub;
             if (run->kind != RUN_DATA)
                 continue;
-            if (sums + 8 > s->n || (with_data && (!payload || data + BLOCK_SIZE > payload->len)))
+            if (sums + 8 > s->n || (has_bytes && (!payload || data + BLOCK_SIZE > payload->len)))
                 return -TC_E_BAD_MESSAGE;
             memcpy(&c->sum[at], s->p + sums, 8);
             c->sum[at] = le64toh(c->sum[at]);
-            if (with_data && block_sum(payload->data + data) != c->sum[at])
+            if (has_bytes && block_sum(payload->data + data) != c->sum[at])
                 c->kind[at] = RUN_UNKNOWN;
             sums += 8;
-            data += BLOCK_SIZE;
+            data += has_bytes ? BLOCK_SIZE : 0;
         }
     }
     return 0;
@@ -78,11 +84,7 @@ static const struct copy *newest(const struct copy *c, unsigned n, uint32_t b)
 /* Block @b, at byte @start of the file, counts as absent if it was written before a truncate below that. */
 static void mask_block(struct copy *c, uint32_t b, uint64_t start, const struct data_layer *layer)
 {
-    bool masked = c->epoch[b] < layer->since;
-
-    for (uint32_t h = 0; h < layer->n_horizons; h++)
-        masked = masked || (start >= layer->horizons[h].size && c->epoch[b] < layer->horizons[h].epoch);
-    if (masked && c->epoch[b]) {
+    if (c->epoch[b] && !data_layer_shows(layer, start, c->epoch[b])) {
         c->kind[b] = RUN_NONE;
         c->epoch[b] = c->seq[b] = c->sum[b] = 0;
     }
@@ -107,6 +109,8 @@ static enum block_fate fate_of(const struct copy *c, const struct chunk_replicas
         else
             votes++;
     }
+    if (k->stubs->health[b] < STRIPE_IS_DEGRADED)
+        return silent || k->stubs->health[b] == STRIPE_IS_UNAVAILABLE ? FATE_UNAVAILABLE : FATE_STRIPE_LOST;
     if (!corrupt || votes >= (clean && !above ? 1 : map_read_quorum(k->p)))
         return FATE_READABLE;
     if (silent)
@@ -146,7 +150,7 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
             problem(v, index, b, k->stores[i]->node, "damaged");
             continue;
         }
-        v->read += c[i].kind[b] == RUN_DATA;
+        v->read += c[i].kind[b] == RUN_DATA && !c[i].stub[b];
         if (newer(best, &c[i], b)) {
             v->behind++;
             problem(v, index, b, k->stores[i]->node, "older than another copy");
@@ -155,18 +159,34 @@ static void compare_block(struct verify *v, uint32_t index, uint32_t b, const st
             problem(v, index, b, k->stores[i]->node, "another content under the same version");
         }
     }
-    v->lost += !best;
+    v->lost += !best || v->fate[b] == FATE_STRIPE_LOST;
+}
+
+/* Returns the replica through which to read the chunk's stripes, or k->n if there is nothing to read. */
+static unsigned stripe_reader(const struct chunk_replicas *k)
+{
+    unsigned best = k->n;
+
+    for (unsigned i = 0; i < k->n && k->stubs->n && !k->stubs->unreadable; i++) {
+        if (k->versions[i].status == 0 && (best == k->n || k->versions[i].stubs > k->versions[best].stubs))
+            best = i;
+    }
+    return best;
 }
 
 static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k)
 {
     struct verify *v = container_of(copies, struct verify, c);
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
+    const unsigned reader = copies->data ? stripe_reader(k) : k->n;
+    struct rpc_answer *fetched = rpc_answer_new(copies->d.f);
 
     for (unsigned i = 0; i < k->n; i++) {
-        c[i].status = k->versions[i].status;
+        const struct replica_version got = i == reader ? replica_walk_fetch(copies, k, i, fetched) : k->versions[i];
+
+        c[i].status = got.status;
         if (c[i].status == 0)
-            c[i].status = copy_decode(&k->versions[i].res, copies->data, k->answers[i].payload, &c[i]);
+            c[i].status = copy_decode(&got.res, copies->data, i == reader ? fetched->payload : k->answers[i].payload, &c[i]);
         if (c[i].status == 0)
             continue;
         v->unanswered++;
@@ -194,16 +214,19 @@ bool verify_same(const struct verify *v)
 
 bool verify_ok(const struct verify *v)
 {
-    return verify_same(v) && !v->unanswered;
+    return verify_same(v) && !v->unanswered && stripes_intact(&v->c.storage);
 }
 
 json_t *verify_json(const struct verify *v, const char *name)
 {
-    return json_pack("{s:o, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "file", json_name(name), "alike", verify_ok(v),
-                     "size", (json_int_t)v->c.file.size, "chunks", (json_int_t)v->c.file.chunks, "blocks", (json_int_t)v->blocks,
-                     "copies_read", (json_int_t)v->read, "damaged", (json_int_t)v->damaged, "behind", (json_int_t)v->behind, "clash",
-                     (json_int_t)v->clash, "unanswered", (json_int_t)v->unanswered, "lost", (json_int_t)v->lost, "problems",
-                     status_write_list(verify_problem_schema(), v->problems.items, v->problems.n));
+    json_t *doc;
+
+    doc = json_pack("{s:o, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "file", json_name(name), "alike", verify_ok(v),
+                    "size", (json_int_t)v->c.file.size, "chunks", (json_int_t)v->c.file.chunks, "blocks", (json_int_t)v->blocks,
+                    "copies_read", (json_int_t)v->read, "damaged", (json_int_t)v->damaged, "behind", (json_int_t)v->behind, "clash",
+                    (json_int_t)v->clash, "unanswered", (json_int_t)v->unanswered, "lost", (json_int_t)v->lost, "problems",
+                    status_write_list(verify_problem_schema(), v->problems.items, v->problems.n));
+    return stripe_walk_json(&v->c, doc);
 }
 
 void verify_init(struct verify *v, const struct data_file *f)

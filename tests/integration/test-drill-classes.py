@@ -104,7 +104,7 @@ def lose_hard_disks(d: Drill) -> None:
     assert 'Nothing to recover' in d['m1'].sh('tercet recover')
     status, said = d['m1'].attempt('tercet status')
     assert status != 0 and 'holder group' in said, said
-    assert 'add disks of the kind' in said and 'nodes that are down' not in said and 'storage classes keep all their data' in said, said
+    assert 'add disks of the kind' in said and 'nodes that are down' not in said and 'tercet class resume' in said, said
     classes.resume()
     print('ok: recover --lost')
 

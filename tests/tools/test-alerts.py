@@ -21,7 +21,7 @@ HEALTHY = {
     'quotas_over{limit="hard"}': (0, 0), 'quotas_over{limit="soft"}': (1, 0), 'mount_errors_total{mount="a",op="read"}': (7, 0),
     OFFSET: (0.01, 0), 'clock_error_seconds{server="meta-1"}': (0.001, 0), 'backup_stale': (0, 0),
     LATE: (0, 0), RUN_FAILED: (0, 0), VERIFY_FAILED: (0, 0), 'fill_ratio': (0.7, 0), 'backup_log_stale': (0, 0),
-    'rebuild_paused': (0, 0),
+    'rebuild_paused': (0, 0), 'holder_groups{state="unavailable"}': (0, 0), 'stripes_unreadable': (0, 0), 'classes_stalled': (0, 0),
 }
 HOUR, DAY = 3600, 86400
 STEP = 120  # seconds between samples
@@ -35,6 +35,9 @@ CASES = [
     ('TercetMemberDown', HOUR, {'member_up{member="2"}': (0, 0)}),
     ('TercetLeaderFlapping', HOUR, {'elections_total{member="1"}': (1, 1)}),
     ('TercetGroupsWithoutQuorum', HOUR, {'groups{state="unavailable"}': (4, 0)}),
+    ('TercetHoldersUnavailable', HOUR, {'holder_groups{state="unavailable"}': (4, 0)}),
+    ('TercetStripesUnreadable', HOUR, {'stripes_unreadable': (1, 0)}),
+    ('TercetMigrationStalled', HOUR, {'classes_stalled': (1, 0)}),
     ('TercetStoreDown', HOUR, {'store_up{node="1"}': (0, 0)}),
     ('TercetClusterFilling', HOUR, {'fill_ratio': (0.8, 0)}),
     ('TercetClusterFilling', HOUR, {'fill_ratio': '0.6+0.0001x30'}),

@@ -7,12 +7,14 @@
 
 #define RANGES_SHOWN 8u
 
-static bool all, yes;
+static bool all, yes, thorough;
 
 static const char *range_state(const struct damaged_range *r)
 {
     if (r->unconfirmed)
         return r->hole ? "unconfirmed; the surviving replica has no data here" : "unconfirmed; an intact replica survives";
+    if (r->striped)
+        return "lost; too few fragments of its stripe are left";
     return r->lost ? "lost" : "unavailable; a node that did not answer may have them";
 }
 
@@ -46,11 +48,16 @@ static void print_report(const struct damage_report *r)
     }
     if (r->files.n)
         printf("\n%zu damaged file%s.\n", r->files.n, plural(r->files.n));
-    else
+    else if (!r->unknown_stripes)
         printf("No damaged files were found%s.\n", r->complete ? "" : " so far");
     if (unconfirmed)
         printf("Reading an unconfirmed range fails with EIO, because the other replicas can no longer confirm that the surviving one\n"
                "is up to date. To use it anyway, run `tercet damaged accept PATH` or `tercet damaged accept --all`.\n");
+    if (r->unknown_stripes)
+        printf("%" PRIu64 " stripe%s data whose replicas are all lost. It reads as zeros, and `tercet class resume` deletes it.\n",
+               r->unknown_stripes, r->unknown_stripes == 1 ? " has" : "s have");
+    STATUS_FOREACH(path, r->unknown_files)
+        printf("  %s\n", cli_quote(*path));
     if (lost)
         printf("Reading a lost range fails with EIO; the rest of the file is readable. If a disk or its cable may be at fault, fix that\n"
                "and run `tercet scrub`. Otherwise restore the file from a snapshot that is not listed, a mirror or a backup, or\n"
@@ -77,14 +84,16 @@ int damaged_search(struct context *c, struct damaged *out)
 static int run_list(struct context *c)
 {
     struct damaged *d = tc_calloc(1, sizeof(*d));
-    int status = damaged_search(c, d);
+    int status;
 
+    d->thorough = thorough;
+    status = damaged_search(c, d);
     if (status == 0) {
         if (c->json)
             json_print(damaged_json(d));
         else
             print_report(&d->report);
-        status = d->report.files.n || !d->report.complete ? CLI_FAILED : 0;
+        status = d->report.files.n || d->report.unknown_stripes || !d->report.complete ? CLI_FAILED : 0;
     }
     damaged_fini(d);
     free(d);
@@ -100,13 +109,14 @@ static int run_accept(struct context *c)
 
 static const struct cli_option options[] = {
     {.name = "all", .text = "accept every unconfirmed range", .flag = &all},
+    {.name = "thorough", .text = "look for the stripes of all striped data, even without a sign of trouble", .flag = &thorough},
     {.name = "yes", .text = "carry out the plan, although the surviving replica may be out of date", .flag = &yes},
     {0},
 };
 
 /* A path must not select the cluster for `accept`, where it would look like a limit on --all, so those rows connect by themselves. */
 static const struct subcommand commands[] = {
-    {"list", NULL, "list the damaged files and ranges", .needs = NEEDS_CLUSTER, .run = run_list},
+    {"list", NULL, "list the damaged files and ranges", "thorough", .needs = NEEDS_CLUSTER, .run = run_list},
     {"accept", "PATH...", "repair the unconfirmed ranges at or below these paths from the surviving replica", "yes servers",
      .needs = NEEDS_MOUNT, .changes = true, .run = run_accept},
     {"accept --all", NULL, "repair all corrupt chunks from their surviving replicas", "yes servers", .needs = NEEDS_MOUNT, .changes = true,
@@ -120,7 +130,7 @@ const struct family damaged_command = {
     .summary = "List the files and byte ranges that corruption has made unreadable, also in snapshots, clones and the trash.\n"
                "Paths start at the root of the filesystem. Only corruption that a read or a scrub has found is known.\n"
                "The exit status is 1 if a file is damaged or the list is incomplete.",
-    .notes = "A lost range has no intact replica. An unconfirmed range has one, but nothing confirms that it is the newest.\n"
+    .notes = "A lost range has no intact replica or stripe. An unconfirmed one has a replica, but nothing confirms that it is the newest.\n"
              "Accepting it requires that all storage nodes respond and that no client is writing the file.",
     .examples = "tercet damaged\n"
                 "tercet scrub; tercet damaged          # check all data first\n"

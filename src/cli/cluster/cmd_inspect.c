@@ -53,6 +53,48 @@ static int print_chunk(const struct chunk_view *chunk, const struct replica_view
     return width;
 }
 
+static const char *stubs_text(const struct replica_view *r, char out[32])
+{
+    *out = '\0';
+    if (r->stubs)
+        (void)snprintf(out, 32, " (%" PRIu64 " in stripes)", r->stubs);
+    return out;
+}
+
+/* Without @all, it lists only the stripes that lack a fragment. */
+static void print_storage(const struct file_storage *s, bool all)
+{
+    char size[16], other[16], stored[16];
+
+    STATUS_FOREACH(st, s->stripes) {
+        if (!all && strcmp(st->state, "ok") == 0)
+            continue;
+        printf("  stripe of chunks %u to %u: %s, class %s, %u+%u, %s on storage nodes", st->first_chunk, st->last_chunk, st->state,
+               *st->class ? cli_quote(st->class) : "-", st->k, st->m, format_bytes(st->stored_bytes, size));
+        STATUS_FOREACH(x, st->fragments) {
+            if (x->node)
+                printf(" %u", x->node);
+            else
+                printf(" -");
+            if (strcmp(x->state, "ok") != 0)
+                printf(" (%s)", x->state);
+        }
+        putchar('\n');
+    }
+    if (s->unreadable_bytes)
+        printf("Unavailable: %s cannot be read for lack of fragments; see `tercet status` and `tercet damaged --thorough`\n",
+               format_bytes(s->unreadable_bytes, size));
+    if (!s->present || !all)
+        return;
+    printf("Class %s: %s in stripes and %s replicated", s->class ? cli_quote(s->class) : "-", format_bytes(s->striped_bytes, size),
+           format_bytes(s->replicated_bytes, other));
+    if (s->has.saved_bytes)
+        printf(", in %s of disk space, saving %s", format_bytes(s->stored_bytes, stored), format_bytes(s->saved_bytes, size));
+    putchar('\n');
+    if (s->waiting)
+        printf("The replicated data has not moved: %s\n", s->waiting);
+}
+
 /* ---- locate ---- */
 
 static void print_locate(const struct locate *l, const char *path)
@@ -67,12 +109,13 @@ static void print_locate(const struct locate *l, const char *path)
         STATUS_FOREACH(r, c->replicas) {
             printf("    storage node %-4u %-*s ", r->node, width, r->endpoint ? r->endpoint : "?");
             if (r->version.n)
-                printf("%-12s %3" PRIu64 " block%s, version (%" PRIu64 ",%" PRIu64 ")\n", r->state, r->blocks, plural(r->blocks),
-                       r->version.items[0], r->version.items[1]);
+                printf("%-12s %3" PRIu64 " block%s%s, version (%" PRIu64 ",%" PRIu64 ")\n", r->state, r->blocks, plural(r->blocks),
+                       stubs_text(r, (char[32]){0}), r->version.items[0], r->version.items[1]);
             else
                 printf("%s\n", no_answer(r->state, ""));
         }
     }
+    print_storage(&l->c.storage, true);
     print_mute(&l->c.d);
 }
 
@@ -87,7 +130,7 @@ static int locate(struct context *c, const struct data_file *f)
         json_print(locate_json(&l, c->cli->args[0]));
     else
         print_locate(&l, c->cli->args[0]);
-    status = l.bad > 0 ? CLI_FAILED : CLI_OK;
+    status = l.bad > 0 || !stripes_intact(&l.c.storage) ? CLI_FAILED : CLI_OK;
     replica_walk_fini(&l.c);
     return status;
 }
@@ -108,19 +151,24 @@ static void print_explain(const struct explain *e, const char *path)
         STATUS_FOREACH(r, c->copies) {
             printf("    storage node %-4u %-*s ", r->node, width, r->endpoint);
             if (r->version.n)
-                printf("%-8s %3" PRIu64 " block%s, version (%" PRIu64 ",%" PRIu64 ")%s; last scrubbed: %s\n", r->state, r->blocks,
-                       plural(r->blocks), r->version.items[0], r->version.items[1], r->damaged ? ", CORRUPT blocks" : "", r->verified_text);
+                printf("%-8s %3" PRIu64 " block%s%s, version (%" PRIu64 ",%" PRIu64 ")%s; last scrubbed: %s\n", r->state, r->blocks,
+                       plural(r->blocks), stubs_text(r, (char[32]){0}), r->version.items[0], r->version.items[1],
+                       r->damaged ? ", CORRUPT blocks" : "", r->verified_text);
             else
                 printf("%s\n", no_answer(r->answers, r->state));
         }
     }
+    print_storage(&e->c.storage, true);
     print_mute(&e->c.d);
     if (e->waiting)
         printf("Unavailable: no quorum for %" PRIu64 " chunk%s%s, so reads and writes there block\n", e->waiting, plural(e->waiting),
                e->c.d.any_mute ? " as seen from this host" : "");
-    for (unsigned k = 0; k < e->n_nodes; k++)
-        printf("If storage node %" PRIu64 " (%" PRIu64 " chunk%s) failed now: %s\n", e->nodes[k].node, e->nodes[k].chunks,
-               plural(e->nodes[k].chunks), explain_fate(&e->nodes[k]));
+    for (const struct explain_node *x = e->nodes; x < e->nodes + e->n_nodes; x++) {
+        printf("If storage node %" PRIu64 " (%" PRIu64 " chunk%s", x->node, x->chunks, plural(x->chunks));
+        if (x->striped)
+            printf(", and fragments of %" PRIu64, x->striped);
+        printf(") failed now: %s\n", explain_fate(e, x));
+    }
 }
 
 static int explain(struct context *c, const struct data_file *f)
@@ -134,7 +182,7 @@ static int explain(struct context *c, const struct data_file *f)
         json_print(explain_json(&e, c->cli->args[0]));
     else
         print_explain(&e, c->cli->args[0]);
-    status = e.waiting ? CLI_FAILED : CLI_OK;
+    status = e.waiting || e.c.storage.unreadable_bytes ? CLI_FAILED : CLI_OK;
     replica_walk_fini(&e.c);
     return status;
 }
@@ -157,7 +205,9 @@ static const char *describe(const char *what)
 
 static void print_verify(const struct verify *v, const char *path)
 {
-    bool same = verify_same(v), ok = verify_ok(v);
+    const struct file_storage *s = &v->c.storage;
+    const bool ok = verify_ok(v);
+    const char *verdict = ok ? "all replicas match" : "SOME REPLICAS ARE UNAVAILABLE; the others match";
 
     for (size_t i = 0; i < MIN(v->problems.n, (size_t)20); i++) {
         const struct verify_problem *p = &v->problems.items[i];
@@ -166,11 +216,20 @@ static void print_verify(const struct verify *v, const char *path)
     }
     if (v->problems.n > 20)
         printf("  ... and more; use --json to list them\n");
+    print_storage(&v->c.storage, false);
     print_mute(&v->c.d);
-    printf("%s: %s\n", cli_quote(path),
-           ok ? "all replicas match" : same ? "SOME REPLICAS ARE UNAVAILABLE; the others match" : "REPLICAS DIFFER");
+    if (s->unreadable_bytes)
+        verdict = "SOME STRIPES CANNOT BE READ";
+    else if (!verify_same(v))
+        verdict = "REPLICAS DIFFER";
+    else if (s->bad_fragments)
+        verdict = "SOME FRAGMENTS ARE CORRUPT OR UNAVAILABLE";
+    printf("%s: %s%s\n", cli_quote(path), verdict, ok && s->stripes.n ? ", and all fragments are intact" : "");
     printf("  checked %" PRIu64 " block%s in %" PRIu32 " chunk%s (%" PRIu64 " block replica%s)\n", v->blocks, plural(v->blocks),
            v->c.file.chunks, plural(v->c.file.chunks), v->read, plural(v->read));
+    if (s->stripes.n)
+        printf("  checked %zu stripe%s, with %" PRIu64 " bad fragment%s\n", s->stripes.n, plural(s->stripes.n), s->bad_fragments,
+               plural(s->bad_fragments));
     if (!ok)
         printf("  block replicas: %" PRIu64 " corrupt, %" PRIu64 " outdated, %" PRIu64 " conflicting\n"
                "  unavailable chunk replicas: %" PRIu64 "\n  blocks without a good replica: %" PRIu64 "\n",
@@ -215,6 +274,7 @@ const struct family locate_command = {
     .brief = "show which storage nodes hold each chunk of a file",
     .summary = "Show which storage nodes hold each chunk of a file, and whether the replicas have the same version. It does not\n"
                "read the data; tercet verify does. The exit status is 1 if any replica differs or is unavailable.",
+    .notes = "With storage classes, it also shows the stripes and the space that they save. A bad fragment counts as a bad replica.",
     .examples = "tercet locate /mnt/tercet/vm/disk.img",
     .commands = ONE_ROW(.args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run, .op = LOCATE),
 };
@@ -248,6 +308,7 @@ const struct family verify_command = {
     .brief = "read all replicas of a file and compare their contents",
     .summary = "Read all replicas of a file and compare their versions, checksums and contents. Replicas can differ briefly\n"
                "while the file is being written. The exit status is 1 if any replica differs, is corrupt or is unavailable.",
+    .notes = "Striped data is read once, and each of its fragments is checked on its node. A bad fragment counts as a bad replica.",
     .examples = "tercet verify /mnt/tercet/vm/disk.img",
     .commands = ONE_ROW(.args = "FILE", .options = "servers", .needs = NEEDS_MOUNT, .run = run, .op = VERIFY),
 };

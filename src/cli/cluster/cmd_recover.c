@@ -374,6 +374,7 @@ static json_t *command_json(const struct recover *r, const json_t *nodes)
 static int report_make(struct recover *r, json_t **report)
 {
     json_t *nodes = lost_nodes_json(r);
+    const struct stripe_scan stripes = {.map = r->map, .tag = map_cluster_tag(r->map->cluster), .req.down = r->lost};
     int status;
 
     json_decref(*report);
@@ -382,7 +383,8 @@ static int report_make(struct recover *r, json_t **report)
                         "without_quorum", (json_int_t)r->without_quorum, "without_replica", (json_int_t)r->without_replica, "write_quorum",
                         (json_int_t)r->map->w);
     recover_add_holders(*report, r->holders);
-    status = recover_list_files(r->c, r->endpoint, (struct risk_scan_req){.pgs = {r->risks, r->map->pg_count}}, *report);
+    status = recover_list_files(r->c, r->endpoint, (struct risk_scan_req){.pgs = {r->risks, r->map->pg_count}},
+                                r->holders.total && must_abandon(r) ? &stripes : NULL, *report);
     if (!r->has_leader) {
         json_t *own = json_object_get(*report, "known_until"), *saved = json_time(r->saved_until);
         bool newer = r->saved_until && strcmp(json_string_value(saved), json_text(*report, "known_until", "")) > 0; /* Both are in UTC. */

@@ -87,6 +87,8 @@ static void print_plan(const struct replicas_cmd *c)
     print_bytes("Replicas to copy:", c->plan.has.copy_bytes, c->plan.copy_bytes);
     print_bytes("Replicas to delete:", c->plan.has.delete_bytes, c->plan.delete_bytes);
     print_bytes("Resulting capacity:", c->plan.has.capacity_bytes, c->plan.capacity_bytes);
+    if (c->leader.layouts.n)
+        printf("Data in stripes keeps its code, and survives no more failures than that allows; see `tercet class list`.\n");
     fflush(stdout);
 }
 

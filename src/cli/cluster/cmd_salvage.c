@@ -51,7 +51,7 @@ json_t *salvage_report(struct context *c)
     STATUS_PASS_ON(report, found, generation);
     STATUS_PASS_ON(report, found, blocked);
     if ((found->deleted_files || found->files || found->saved) &&
-        recover_list_files(c, c->members.endpoints[s->leader], (struct risk_scan_req){.salvage = true}, report) != 0)
+        recover_list_files(c, c->members.endpoints[s->leader], (struct risk_scan_req){.salvage = true}, NULL, report) != 0)
         json_object_update_new(report, json_pack("{s:s,s:s}", "state", "unknown", "blocked", "the files could not be listed"));
     json_object_set_new(report, "deleted_files", json_integer((json_int_t)(found->deleted_files + json_u64(report, "deleted_files", 0))));
     return report;

@@ -127,6 +127,23 @@ static void print_groups(const char *label, const struct status_pg_counts *c)
            c->total, c->healthy, c->degraded, c->moving, c->unavailable);
 }
 
+static void print_classes(const struct meta_status *leader)
+{
+    char size[16], stored[16], saved[16];
+
+    for (size_t i = 1; i < leader->classes.n; i++) {
+        const struct status_class *c = &leader->classes.items[i];
+
+        printf("  %-19s%s (%u+%u)", i == 1 ? "Storage classes:" : "", cli_quote(c->name), c->k, c->m);
+        if (c->has.stored)
+            printf(": %s in %s of disk space, saving %s", format_bytes(c->logical, size), format_bytes(c->stored, stored),
+                   format_bytes(class_saved_bytes(leader, c), saved));
+        if (c->pending + c->recoding)
+            printf("; %s still to move (see `tercet class list`)", format_bytes(c->pending + c->recoding, size));
+        putchar('\n');
+    }
+}
+
 static void print_cluster(const struct meta_status *leader, const struct tolerance *tolerance)
 {
     char size[16], count[32];
@@ -140,6 +157,7 @@ static void print_cluster(const struct meta_status *leader, const struct toleran
     if (leader->holder_groups.total)
         print_groups("Holder groups:", &leader->holder_groups);
     print_capacity(&leader->capacity);
+    print_classes(leader);
     printf("  Data:              %s in %s inode%s\n", format_bytes(leader->bytes, size), format_count(leader->inodes, count),
            plural(leader->inodes));
     if (leader->trash.names)

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "admin/stripe_scan.h"
 #include "cli/tercet.h"
 #include "common/wire/recovery.h"
 
@@ -19,9 +20,11 @@ json_t *salvage_report(struct context *c);
 
 /*
  * Asks the metadata server at @endpoint for the files at risk or, with req.salvage, for those that the comparison has found. Sets "files"
- * and "deleted_files" in @report, and for the former also "known_until".
+ * and "deleted_files" in @report, and for the former also "known_until". Unless @stripes is NULL, that scan adds the files
+ * with too few fragments, and "unexamined_nodes" has the nodes on which it has failed.
  */
-int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, json_t *report);
+int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, const struct stripe_scan *stripes,
+                       json_t *report);
 
 /* ---- recover_report.c: the report is the document that --json prints (docs/reference/commands.md) ---- */
 

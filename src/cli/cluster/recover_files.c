@@ -26,6 +26,8 @@ struct scan {
     struct entry *copies; /* the files in lost+found, by origin */
     struct entry **files;
     size_t n_files;
+    struct entry *no_stripe; /* the inodes with stubs that the surviving fragments cannot supply */
+    json_t *unexamined;
 };
 
 static struct entry *dir_find(const struct scan *l, uint64_t ino)
@@ -36,10 +38,41 @@ static struct entry *dir_find(const struct scan *l, uint64_t ino)
     return dir;
 }
 
-static void scan_add(struct scan *l, const struct risk_item *item)
+static bool lacks_stripe(const struct scan *l, uint64_t ino)
 {
     struct entry *e;
 
+    HASH_FIND(hh, l->no_stripe, &ino, sizeof(ino), e);
+    return e;
+}
+
+static void stub_found(void *scan, struct chunk_id id)
+{
+    struct scan *l = scan;
+    struct entry *e;
+
+    if (lacks_stripe(l, id.ino))
+        return;
+    e = tc_calloc(1, sizeof(*e));
+    e->item.ino = id.ino;
+    HASH_ADD(hh, l->no_stripe, item.ino, sizeof(e->item.ino), e);
+}
+
+static void node_failed(void *scan, uint32_t node, int status TC_UNUSED)
+{
+    json_array_append_new(((struct scan *)scan)->unexamined, json_integer(node));
+}
+
+static void scan_add(struct scan *l, struct risk_item *item)
+{
+    struct entry *e;
+
+    STATUS_FOREACH(ino, item->layers) {
+        if (item->risk != RISK_NO_REPLICA && lacks_stripe(l, *ino))
+            item->risk = RISK_NO_STRIPE;
+    }
+    if (item->risk == RISK_NONE && item->layers.n)
+        return;
     if (item->risk == RISK_NONE && dir_find(l, item->ino))
         return; /* it was moved during the scan */
     e = tc_calloc(1, sizeof(*e) + item->name.n + 1);
@@ -56,18 +89,24 @@ static void scan_add(struct scan *l, const struct risk_item *item)
         HASH_ADD(hh, l->copies, item.origin, sizeof(e->item.origin), e);
 }
 
+static void table_free(struct entry *table)
+{
+    struct entry *e = table;
+
+    HASH_CLEAR(hh, table);
+    while (e) {
+        struct entry *next = e->hh.next;
+
+        free(e);
+        e = next;
+    }
+}
+
 static void scan_fini(struct scan *l)
 {
-    struct entry *dir = l->dirs;
-
-    HASH_CLEAR(hh, l->dirs);
     HASH_CLEAR(hh, l->copies);
-    while (dir) {
-        struct entry *next = dir->hh.next;
-
-        free(dir);
-        dir = next;
-    }
+    table_free(l->dirs);
+    table_free(l->no_stripe);
     for (size_t i = 0; i < l->n_files; i++) {
         free(l->files[i]->path);
         free(l->files[i]);
@@ -120,7 +159,7 @@ static json_t *file_json(const struct scan *l, const struct entry *e)
 {
     static const char *const reasons[] = {[RISK_UNCONFIRMED] = "unconfirmed", [RISK_OPEN] = "open", [RISK_NO_REPLICA] = "no_replica",
                                           [RISK_MODIFIED] = "modified", [RISK_MISSING] = "missing", [RISK_SOURCE] = "source",
-                                          [RISK_SAVED] = "nameless", [RISK_JOURNAL] = "journal"};
+                                          [RISK_SAVED] = "nameless", [RISK_JOURNAL] = "journal", [RISK_NO_STRIPE] = "no_stripe"};
     const char *reason = reasons[e->item.risk < ARRAY_SIZE(reasons) ? e->item.risk : RISK_MODIFIED];
     const struct entry *copy = copy_of(l, e);
     char id[VERSION_ID_SIZE];
@@ -175,12 +214,19 @@ static int page_read(struct fiber *f, const char *endpoint, struct risk_scan_req
     return r;
 }
 
-int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, json_t *report)
+int recover_list_files(const struct context *c, const char *endpoint, struct risk_scan_req req, const struct stripe_scan *stripes,
+                       json_t *report)
 {
     struct risk_scan_res res = {0};
     struct scan l = {0};
     int r = 0;
 
+    if (stripes) {
+        l.unexamined = json_array();
+        stripe_scan_run(c->f, &(struct stripe_scan){stripes->map, stripes->tag, stripes->req, stub_found, node_failed, &l});
+        json_object_set_new(report, "unexamined_nodes", l.unexamined);
+        req.layers = l.no_stripe != NULL;
+    }
     for (unsigned failures = 0; !res.eof && failures < ATTEMPTS; failures = r < 0 ? failures + 1 : 0)
         r = page_read(c->f, endpoint, &req, &l, &res);
     if (r == 0)

@@ -109,12 +109,15 @@ static void print_files(const json_t *report)
     size_t n = print_group(report, "no_replica",
                            "Files with data that has no surviving replica, and that reads as zeros after the recovery");
 
+    n += print_group(report, "no_stripe", "Files with data that has too few surviving fragments, and whose reads fail with EIO");
     n += print_group(report, "open", "Files that were open for writing, and may have lost recent writes");
     n += print_group(report, "unconfirmed", "Files with writes that not every replica confirmed, which the surviving replicas may lack");
     printf("Files that may have lost data: %zu", n);
     if (deleted)
         printf(", and %" PRIu64 " more in deleted directories", deleted);
     printf(". Snapshots and the trash are not examined.\n");
+    if (json_array_size(json_object_get(report, "unexamined_nodes")))
+        printf("THE LIST IS NOT COMPLETE: some surviving storage nodes could not check their striped data.\n");
     if (json_u64(holders, "without_quorum", 0))
         printf("In the storage classes, %" PRIu64 " of %" PRIu64 " holder groups have too few surviving nodes to be rebuilt. They continue "
                "with empty nodes.\n", json_u64(holders, "without_quorum", 0), json_u64(holders, "total", 0));
@@ -203,14 +206,18 @@ void recover_print_plan(const json_t *report)
 
 void recover_print_result(const json_t *report, const char *dir)
 {
+    const bool classes = json_object_get(report, "holder_groups") != NULL;
+
     print_files(report);
     print_unknown(json_object_get(report, "metadata"));
     salvage_print(json_object_get(report, "salvage"));
     printf("This report is saved in %s.\n\nThe cluster has been recovered, but has not regained its redundancy yet.\n",
            cli_quote(path_in(dir)));
     if (json_array_size(json_object_get(report, "lost_nodes")))
-        printf("All files can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",
-               json_u64(report, "write_quorum", 0));
+        printf("%s can be read. Writes wait until the data has %" PRIu64 " replicas on different servers again.\n",
+               classes ? "Data with a replica and enough fragments" : "All files", json_u64(report, "write_quorum", 0));
+    if (classes)
+        printf("Keep the old disks, check `tercet damaged`, and run `tercet class resume` once the servers have been replaced.\n");
     printf("Add a new server for each lost one with `tercet join`, and follow the rebuild with `tercet status`.\n");
     if (json_array_size(json_object_get(json_object_get(report, "metadata"), "abandoned")) &&
         !json_array_size(json_object_get(report, "lost_nodes")))

@@ -17,6 +17,7 @@ STATUS_ENUM(severity, SEVERITY_UNKNOWN, SEVERITIES)
 STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
+#define CURE_CLASS_RESUME "start or remove any storage nodes that are down, check your files, and run `tercet class resume`"
 #define CURE_NODE_DISK "delete files, add storage nodes or install a larger disk"
 #define CURE_EMPTY_TRASH "empty the trash with `tercet trash empty MOUNT`"
 #define CURE_RESERVE "free up space on the filesystem that holds its data directory, and check that it can write to `ballast` there"
@@ -101,7 +102,8 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_NODE_CORRUPT, "node_corrupt", STORAGE, ERROR, \
       "start any storage nodes that are down; `tercet damaged` lists the affected files and how to recover them") \
     P(PROBLEM_NODE_LACKS_FRAGMENTS, "node_lacks_fragments", STORAGE, WARNING, \
-      "start any storage nodes that are down, and check this node's disk and its free space; it retries automatically") \
+      "start any storage nodes that are down, and check this node's disk and its free space; it retries automatically. If the " \
+      "warning stays, restore or delete the files that `tercet damaged` lists") \
     P(PROBLEM_NODE_QUARANTINE, "node_quarantine", STORAGE, INFO, \
       "check its disk; `tercet clean node N` deletes the files if the other replicas are complete") \
     P(PROBLEM_NODE_INDEX_GAPS, "node_index_gaps", STORAGE, WARNING, \
@@ -135,7 +137,12 @@ STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
     P(PROBLEM_HOLDERS_UNAVAILABLE, "holders_unavailable", CLUSTER, ERROR, "start the storage nodes that are down, and keep their disks") \
     P(PROBLEM_HOLDERS_DEGRADED, "holders_degraded", CLUSTER, WARNING, "start or replace the storage nodes that are down") \
     P(PROBLEM_HOLDERS_MOVING, "holders_moving", CLUSTER, WARNING, "no action is needed; the data is copied in the background") \
-    P(PROBLEM_DELETIONS_PAUSED, "deletions_paused", CLUSTER, INFO, "keep the old disks until you have checked your files") \
+    P(PROBLEM_DELETIONS_PAUSED, "deletions_paused", CLUSTER, WARNING, CURE_CLASS_RESUME) \
+    P(PROBLEM_MIGRATION_STALLED, "migration_stalled", CLUSTER, WARNING, NULL) \
+    P(PROBLEM_STRIPES_UNREADABLE, "stripes_unreadable", CLUSTER, ERROR, \
+      "start any storage nodes that are down, and keep all old disks; `tercet damaged` lists the files and how to recover them") \
+    P(PROBLEM_CLASSES_SUGGESTED, "classes_suggested", CLUSTER, INFO, \
+      "`tercet class add archive --dry-run` shows the capacity and the fault tolerance that a storage class would have") \
     P(PROBLEM_REBUILD_PAUSED, "rebuild_paused", STORAGE, WARNING, NULL) \
     P(PROBLEM_EXPIRED_EARLY, "expired_early", CLUSTER, WARNING, NULL) \
     P(PROBLEM_LOCK_BLOCKED, "lock_blocked", CLUSTER, WARNING, \

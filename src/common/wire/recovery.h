@@ -30,6 +30,7 @@ enum file_risk {
     RISK_SOURCE,   /* it is a clone of a file with another finding */
     RISK_SAVED,    /* it was created in lost+found */
     RISK_JOURNAL,  /* it is a database's outdated journal, and was renamed (PROTOCOL 1.14) */
+    RISK_NO_STRIPE, /* Only the command sets this: part of the file is in a stripe with too few surviving fragments. */
 };
 
 /* One page of a scan of all directory entries. Any metadata server answers it from the state that it has applied. */
@@ -37,7 +38,8 @@ enum file_risk {
     F(bin, pgs, 1, true)     /* an enum pg_risk for each placement group; ignored with salvage */ \
     F(u64, parent, 2, false) /* where to continue, from the previous reply */                  \
     F(u64, cookie, 3, false)                                                                   \
-    F(boolean, salvage, 4, false) /* list the findings of the comparison after a restore instead */
+    F(boolean, salvage, 4, false) /* list the findings of the comparison after a restore instead */ \
+    F(boolean, layers, 5, false)  /* list all files that are not empty, with their `layers` */
 WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
 /* A file at risk, or any directory, from which the caller builds the paths. */
 #define RISK_ITEM(F, S, L)                                                                     \
@@ -48,7 +50,8 @@ WIRE_DECLARE(risk_scan_req, RISK_SCAN_REQ)
     F(u64, size, 5, false)                                                                     \
     F(u64, mtime, 6, false)                                                                    \
     F(u64, origin, 7, false) /* RISK_SAVED: the inode whose data it has */ \
-    F(u64, version, 8, false) /* of a noncurrent version, whose name is its key */
+    F(u64, version, 8, false) /* of a noncurrent version, whose name is its key */ \
+    F(u64s, layers, 9, false) /* the inodes that store its blocks; such a file may have RISK_NONE */
 WIRE_DECLARE(risk_item, RISK_ITEM)
 #define RISK_SCAN_RES(F, S, L)                                                                 \
     L(risk_item, items, 1, false)                                                              \

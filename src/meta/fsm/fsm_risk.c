@@ -38,6 +38,7 @@ struct scan {
     uint32_t worst; /* of all groups */
     uint64_t chunks;
     const struct salvage_row *salvage; /* not NULL: its findings are listed instead */
+    struct wire_arena *layers;         /* for those of every file, or NULL */
 };
 
 /* The risk to the first @size bytes that the nodes store for @file. @doubt is what a missing quorum means for them. */
@@ -70,7 +71,7 @@ static enum file_risk file_risk(struct scan *s, const struct attr *a)
     return risk;
 }
 
-/* Fills in @item, which has its inode number. Returns whether the file is at risk. */
+/* Fills in @item, which has its inode number. Returns whether the file is to be listed. */
 static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
 {
     struct wire_arena scratch = {0};
@@ -87,8 +88,15 @@ static bool file_examine(struct fsm *f, struct scan *s, struct risk_item *item)
         item->risk = file_risk(s, &attr);
     item->size = attr.size;
     item->mtime = attr.mtime;
+    if (s->layers && (attr.size || item->risk != RISK_NONE)) {
+        item->layers.items = wire_arena_alloc(s->layers, (attr.bases.n + 1) * sizeof(uint64_t));
+        ASSERT(item->layers.items);
+        item->layers.items[item->layers.n++] = item->ino;
+        for (uint32_t i = 0; i < attr.bases.n; i++)
+            item->layers.items[item->layers.n++] = attr.bases.items[i].file;
+    }
     wire_arena_fini(&scratch);
-    return item->risk != RISK_NONE;
+    return item->risk != RISK_NONE || item->layers.n;
 }
 
 /* Examines up to @max versions from the inode @from on, and lists the noncurrent ones that are at risk. */
@@ -126,7 +134,8 @@ int fsm_risk_scan(struct fsm *f, const struct risk_scan_req *req, struct wire_ar
     struct risk_scan_res res = {.items.items = wire_arena_alloc(a, PAGE_ENTRIES * sizeof(struct risk_item)), .clock = f->clock};
     char *names = wire_arena_alloc(a, (size_t)PAGE_ENTRIES * NAME_LEN_MAX);
     const struct salvage_row salvage = fsm_salvage(f);
-    struct scan s = {.map.pg_count = f->genesis.pg_count, .pgs = req->pgs.p, .salvage = req->salvage ? &salvage : NULL};
+    struct scan s = {.map.pg_count = f->genesis.pg_count, .pgs = req->pgs.p, .salvage = req->salvage ? &salvage : NULL,
+                     .layers = req->layers ? a : NULL};
     struct row_bounds bounds;
     struct kv_iter *it;
 

@@ -37,6 +37,7 @@ struct newcomer {
     uint32_t node, wait;
     bool granted; /* An operator has approved the replacement. */
     bool corrupt; /* It stands in for the old node, whose corrupt files are still in its directory (PROTOCOL 4.15). */
+    bool fragments; /* Other nodes have failed to rebuild fragments, which waiting may not change, but an operator can overrule. */
     uint64_t since, asked_at, looked_at;
     uint64_t held, groups, lacking; /* the old node's bytes, its groups, and those of them that lack a quorum without it */
     const char *kinds;              /* of those groups, for messages */
@@ -156,6 +157,18 @@ static struct newcomer *newcomer_ask(struct meta_server *s, const struct store_r
     return c;
 }
 
+static bool others_lack_fragments(struct meta_server *s)
+{
+    uint32_t n;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (copy_good(s, st[i].store, false, 0) && (store_find_health(s, st[i].store)->notes & STORE_LACKS_FRAGMENTS))
+            return true;
+    }
+    return false;
+}
+
 /* Returns the reason why the newcomer has to wait (enum store_wait), or 0. */
 static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fsm_store *old,
                       const struct store_register_req *req)
@@ -164,6 +177,7 @@ static uint32_t judge(struct meta_server *s, struct newcomer *c, const struct fs
     uint64_t lacking = groups_lacking(s, old->store, true, c->since, &c->groups);
 
     c->lacking = lacking;
+    c->fragments = lacking && others_lack_fragments(s) && !groups_lacking(s, old->store, false, c->since, NULL);
     c->held = h ? h->used : 0;
     if (!c->groups && old->admin == STORE_DRAIN)
         return 0;
@@ -216,6 +230,11 @@ static void cure_text(const struct newcomer *c, char out[TEXT_MAX])
 {
     const char *mounted = "check that its disk is mounted; the node resumes automatically once it is";
 
+    if (c->fragments && c->wait == STORE_WAIT_COPIES) {
+        snprintf(out, TEXT_MAX, "bring its old disk back if you can, because other nodes may need it to rebuild their fragments. If the "
+                 "disk is lost, run `tercet node replace %u`, and then `tercet damaged` to list the files that have lost data", c->node);
+        return;
+    }
     if (c->corrupt && c->wait == STORE_WAIT_COPIES) {
         snprintf(out, TEXT_MAX, "keep its files: %llu %s groups have no quorum of complete replicas without them. Start the other "
                  "storage nodes, and the node is rebuilt once they have caught up. If the error may have been temporary, restart it. If "
