@@ -138,14 +138,24 @@ END_TEST
 START_TEST(a_removed_class_is_repaired_elsewhere)
 {
     const struct class_req removal = {.op = CLASS_REMOVE, .name = wire_str_of("archive"), .into = wire_str_of(CLASS_DEFAULT_NAME)};
-    const struct seen_stripe sound = start_striped(2, 1);
-    const uint64_t broken = file_create("broken", BLOCKS);
-    struct trap *lost = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = HOLDER, .drop = true});
+    struct trap *reports, *lost;
+    struct seen_stripe sound;
+    uint64_t broken;
 
-    AWAIT(encode_on(1, broken, 0, archive) < 0 && lost->caught);
-    trap_stop(lost);
-    OK(cluster_class(scene.c, &removal));
+    start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
+    broken = file_create("broken", BLOCKS);
     class_code(CLASS_ADD, "other", 1, 1);
+    reports = trap_set((struct trap){.type = MSG_STORE_BEAT, .drop = true}); /* The leader takes the class for empty. */
+    settle();
+    sound = only_stripe(ino);
+    lost = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = HOLDER, .drop = true});
+    (void)encode_start(2, broken, 0, archive);
+    AWAIT(lost->caught);
+    OK(cluster_class(scene.c, &removal));
+    trap_stop(reports);
+    run_ms(5000);
+    trap_stop(lost);
+    ck_assert(!only_stripe(broken).complete);
     archive = CLASS_DEFAULT;
     settle();
     ck_assert(is_complete(sound));
@@ -153,6 +163,25 @@ START_TEST(a_removed_class_is_repaired_elsewhere)
     settle();
     ck_assert(only_stripe(ino).complete);
     assert_decodes(ino);
+}
+END_TEST
+
+START_TEST(a_class_with_stripes_needs_a_successor)
+{
+    const struct class_req removal = {.op = CLASS_REMOVE, .name = wire_str_of("archive"), .into = wire_str_of(CLASS_DEFAULT_NAME)};
+
+    start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
+    settle();
+    run_ms(5000);
+    ck_assert_int_eq(cluster_class(scene.c, &removal), -TC_E_NOTEMPTY);
+    for (uint32_t node = HOLDER; node < HOLDER + 3; node++)
+        node_power_cut(node);
+    for (unsigned i = 0; i < scene.c->opt.n_meta; i++) {
+        member_kill(&scene.c->members[i]);
+        member_boot(&scene.c->members[i]);
+    }
+    run_ms(20000);
+    ck_assert_int_eq(cluster_class(scene.c, &removal), -TC_E_QUORUM_LOST); /* This leader has had no report from a holder. */
 }
 END_TEST
 
@@ -497,6 +526,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         code_follows_size, busy_data_waits, appends_are_merged, failed_attempts_do_not_pile_up, undecodable_stripe_is_rewritten,
+        a_class_with_stripes_needs_a_successor,
         a_removed_class_is_repaired_elsewhere, recoding_needs_no_replica, only_a_quorum_settles, a_silent_node_is_asked_once,
         a_block_is_corrupted_on_its_way, a_span_with_many_stripes_and_generations, one_fragment_is_missing, replacement_never_arrives,
         replacement_is_silently_corrupt, encoders_disagree_about_the_class, twins_are_replaced, a_holder_learns_where_the_data_went,

@@ -318,6 +318,11 @@ START_TEST(files_inherit_their_class)
     for (uint32_t i = 0; i < layout_count(fsm_classes(w.f)); i++)
         ck_assert_uint_eq(layout_at(i)->class_id, number_of("archive"));
     ck_assert_uint_eq(fsm_class_of(w.f, top), number_of("archive"));
+
+    OK(remove_class("archive", "default"));
+    OK(define(CLASS_ADD, "next", coded)); /* It gets the layouts that have no successor, but not the directories. */
+    ck_assert_uint_eq(layout_at(0)->class_id, number_of("next"));
+    ck_assert_uint_eq(fsm_class_of(w.f, top), CLASS_DEFAULT);
 }
 END_TEST
 

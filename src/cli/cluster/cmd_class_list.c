@@ -71,7 +71,7 @@ static bool show_progress(const struct meta_status *leader, const char *name, un
     char text[PROGRESS_TEXT];
 
     STATUS_FOREACH(k, leader->classes) {
-        if (k->id == CLASS_DEFAULT || (name && strcmp(k->name, name) != 0) || (k->settled && !k->recoding))
+        if (k->id == CLASS_DEFAULT || (name && strcmp(k->name, name) != 0) || k->settled)
             continue;
         if (k->waits & ~*told)
             progress_end();

@@ -199,6 +199,16 @@ static struct storage_class *class_change(struct fsm *f, uint64_t id)
     return (struct storage_class *)class_by_id(classes_change(f), id);
 }
 
+/* A layout's class says where the stripes of files in the default class go. */
+static void layouts_pass_on(struct fsm *f, uint64_t from, uint64_t to)
+{
+    for (uint32_t i = 0; i < f->classes->n_layouts; i++) {
+        if (f->classes->layouts[i].class_id == from)
+            layout_change(f, f->classes->layouts[i].id)->class_id = to;
+    }
+}
+
+/* The new class takes over any stripes that were written just as their own class was removed. */
 static uint64_t class_insert(struct fsm *f, struct wire_str name)
 {
     struct classes *c = classes_change(f);
@@ -207,6 +217,7 @@ static uint64_t class_insert(struct fsm *f, struct wire_str name)
     ASSERT(c->n <= CLASSES_MAX && f->map_epoch > CLASS_DEFAULT);
     *added = (struct storage_class){.id = f->map_epoch};
     memcpy(added->name, name.p, name.n);
+    layouts_pass_on(f, CLASS_DEFAULT, added->id);
     return added->id;
 }
 
@@ -245,10 +256,7 @@ static int class_remove(struct fsm *f, uint64_t id, uint64_t into)
     memmove(c, c + 1, (size_t)(last - c) * sizeof(*c));
     layout_close(f, id);
     class_forward(f, id, into);
-    for (uint32_t i = 0; i < f->classes->n_layouts; i++) { /* This says where the stripes of files in the default class go. */
-        if (f->classes->layouts[i].class_id == id)
-            layout_change(f, f->classes->layouts[i].id)->class_id = into;
-    }
+    layouts_pass_on(f, id, into);
     return 0;
 }
 

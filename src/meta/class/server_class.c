@@ -4,6 +4,7 @@
  * layout, and proposes one entry. The entry takes the planner's turn, so that no plan is applied under other settings than it was made for.
  */
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/nodes/server_capacity.h"
 #include "meta/nodes/server_plan_job.h"
@@ -122,6 +123,25 @@ static bool nodes_support_classes(struct meta_server *s)
     return true;
 }
 
+/* The default class has no layout in which stripes could be rewritten. A complete stripe is on more than m nodes. */
+static int removal_refusal(struct meta_server *s, uint64_t class_id)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    uint32_t n, silent = 0;
+    const struct fsm_store *st = fsm_stores(s->fsm, &n);
+    int r = 0;
+
+    for (uint32_t i = 0; i < n; i++)
+        silent += st[i].state != STORE_REPLACED && !store_up(s, st[i].store);
+    for (const struct layout *l = c->layouts; l < c->layouts + c->n_layouts; l++) {
+        if (l->class_id == class_id && layout_stored(s, l->id))
+            return -TC_E_NOTEMPTY;
+        if (l->class_id == class_id && silent > l->shape.m)
+            r = -TC_E_QUORUM_LOST;
+    }
+    return r;
+}
+
 /* Returns the error with which the state of the nodes refuses the command, or 0. @nodes are its candidates. */
 static int nodes_refusal(struct meta_server *s, const struct class_req *req, bool new_layout, const struct placement_store *nodes,
                          uint32_t n)
@@ -132,6 +152,8 @@ static int nodes_refusal(struct meta_server *s, const struct class_req *req, boo
         return -TC_E_VERSION;
     if (req->op == CLASS_RESUME)
         return req->checked_at && fsm_classes(s->fsm)->paused_at > req->checked_at ? -TC_E_CHANGED : resume_refusal(s);
+    if (req->op == CLASS_REMOVE && !class_by_name(fsm_classes(s->fsm), req->into))
+        return removal_refusal(s, class_by_name(fsm_classes(s->fsm), req->name)->id);
     if (new_layout && !zones_suffice(nodes, n, shape_width(req->shape), req->shape.m))
         return -TC_E_QUORUM_LOST;
     return restricts && !zones_suffice(nodes, n, fsm_genesis(s->fsm)->n, 1) ? -TC_E_QUORUM_LOST : 0;
