@@ -2,15 +2,20 @@
 """Reads stripes from the fragment files of storage nodes, as DISK_FORMAT.md describes them. It shares no code with Tercet or ISA-L."""
 import collections
 import contextlib
+import ctypes
 import functools
+import glob
+import io
 import os
 import re
 import struct
 
 BLOCK = 4096
+FRAME_BLOCKS = 4
 SPAN_BLOCKS = 2048
 UNSTRIPED_BLOCKS = 16  # A span with no more new data than this gets no stripe for it.
 NAME = re.compile('s' + '-'.join(['([0-9a-f]+)'] * 6) + r'\.[0-9a-f]+')
+ZSTD = ctypes.CDLL('libzstd.so.1')
 
 Key = collections.namedtuple('Key', 'layout group inode span number hash')
 File = collections.namedtuple('File', 'key position disk path')
@@ -54,6 +59,14 @@ def decoding_matrix(k, indexes):
     return [row[k:] for row in rows]
 
 
+def unpack(frame, size):
+    if len(frame) == size:
+        return frame
+    data = ctypes.create_string_buffer(size)
+    assert ZSTD.ZSTD_decompress(data, ctypes.c_size_t(size), frame, ctypes.c_size_t(len(frame))) == size, 'a frame does not decompress'
+    return data.raw
+
+
 class Stripe:
     """@versions has the number in the file and the version of each block. @fragments maps (disk, index in the code) to data."""
 
@@ -61,10 +74,11 @@ class Stripe:
         self.key, self.header, self.fragments = key, header, {}
         form, self.k, self.m, span, inode, _, _, runs, frames = struct.unpack_from('<HBBIQQIHH', header)
         end = 32 + 9 * (self.k + self.m)
-        assert (form, frames, inode, span, len(header)) == (1, 0, key.inode, key.span, end + 20 * runs), key
+        assert (form, inode, span, len(header)) == (1, key.inode, key.span, end + 20 * runs + 2 * frames), key
+        self.frames = struct.unpack_from('<%dH' % frames, header, end + 20 * runs)
         self.positions = header[32:end:9]
         self.versions = [(span * SPAN_BLOCKS + first + i, (epoch, sequence))
-                         for first, count, epoch, sequence in struct.iter_unpack('<HHQQ', header[end:]) for i in range(count)]
+                         for first, count, epoch, sequence in struct.iter_unpack('<HHQQ', header[end:end + 20 * runs]) for i in range(count)]
 
     def is_complete(self):
         """Whether every fragment exists exactly once, on a disk of its own."""
@@ -81,6 +95,10 @@ class Stripe:
             data = sources[0]
         else:
             data = b''.join(left.get(i) or combine(row, sources) for i, row in enumerate(decoding_matrix(self.k, indexes)))
+        if self.frames:
+            packed = io.BytesIO(data)
+            data = b''.join(unpack(packed.read(length), BLOCK * min(FRAME_BLOCKS, len(self.versions) - FRAME_BLOCKS * i))
+                            for i, length in enumerate(self.frames))
         return [(number, version, data[i * BLOCK:(i + 1) * BLOCK]) for i, (number, version) in enumerate(self.versions)]
 
 
@@ -93,6 +111,21 @@ def fragment_files(disks):
                 group, *rest, position = (int(field, 16) for field in match.groups())
                 found.append(File(Key(*divmod(group, 1 << 16), *rest), position, disk, os.path.join(directory, match[0])))
     return found
+
+
+def allocated(paths):
+    """The bytes that these files take on their disks. The nodes may be deleting some of them."""
+    total = 0
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            total += os.stat(path).st_blocks * 512
+    return total
+
+
+def replica_bytes(disks, inode=None):
+    """The space that the chunk files take in the data directories @disks, or only those of one inode."""
+    paths = (path for top in disks for path in glob.glob(top + '/data/*/[0-9a-f]*-*'))
+    return allocated(path for path in paths if inode in (None, int(os.path.basename(path).split('-')[1], 16)))
 
 
 def split(content):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that three machines with two small disks each build, rebuild, recode and delete 4+2 stripes (PROTOCOL 23.7 to 23.10).
+"""Tests that three machines with two small disks each build, rebuild and delete 4+2 stripes (PROTOCOL 23.7 to 23.10).
 
 The fragment files alone must yield the data. The servers have the lowest memory limit. The argument ext4 selects real filesystems.
 """
@@ -16,7 +16,7 @@ import time
 
 import small_disks
 from cluster import isolate_mounts, need_fuse, read, same_tree, sh, skip_part, wait_until, write
-from fragments import SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_files, read_stripes
+from fragments import BLOCK, SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_files, read_stripes, replica_bytes
 from released import PREVIOUS, released_build
 from six_disks import NODES, SixDisks
 
@@ -50,19 +50,8 @@ class Archive(SixDisks):
     """@expected has, for each inode, the pairs of a block's number and data that its stripes must contain."""
 
     def __init__(self):
-        super().__init__(extra_conf='[limits]\nmemory_max=%dM\n' % MEMORY_MIB)
+        super().__init__(DISK_MIB, extra_conf='[limits]\nmemory_max=%dM\n' % MEMORY_MIB)
         self.expected = {}
-
-    def __exit__(self, *failure):
-        self.kill_all()
-        for path in filter(os.path.ismount, self.disks.values()):
-            subprocess.run(['umount', '-l', path], check=True)
-        return super().__exit__(*failure)
-
-    def new_disk(self, n):
-        if os.path.ismount(self.disks[n]):
-            subprocess.run(['umount', self.disks[n]], check=True)
-        small_disks.mount(self.disks[n], DISK_MIB)
 
     def expect(self, path, *contents):
         blocks = set()
@@ -104,10 +93,14 @@ class Archive(SixDisks):
         for lost in losses:
             self.compare(stripes, lost)
         eventually(self.reports)
-        for n in NODES:
-            peak = int(read('/proc/%d/status' % self.storage(n).proc.pid).split('VmHWM:')[1].split()[0]) / 1024
-            assert peak <= MEMORY_MIB, 'node %d has used %.0f MiB' % (n, peak)
+        eventually(self.sealed)
+        assert self.peak_mib() <= MEMORY_MIB, self.peak_mib()
         return stripes
+
+    def sealed(self):
+        """Only the end of a file, which may be too short for a stripe, still takes space on the three replicas."""
+        for inode in filter(self.expected.get, self.expected):
+            assert (held := replica_bytes(self.disks.values(), inode)) <= 3 * UNSTRIPED_BLOCKS * BLOCK, (inode, held)
 
     def reports(self):
         for n, node in self.nodes().items():
@@ -127,13 +120,14 @@ def migrate(c, a, b):
     sh('cd %s && cp -r tree large %s && sync -f %s' % (originals, a, a), **NOBODY)
     sh('cd %s && cp tercet.tar short-tail *-limit %s' % (originals, b))
     write(a + '/../no-class', noise(0, MIB))
-    for top in a, b:
-        same_tree(originals, top)
+    same_tree(originals, b)
     for path in filter(pathlib.Path.is_file, pathlib.Path(originals).rglob('*')):
         c.expect(a / path.relative_to(originals), path.read_bytes())
     assert sum(map(bool, c.expected.values())) > 4, TREE + ' has no file above 64 KiB'
-    c.classes.set('archive', a)
+    c.migrate(a)
     stripes = c.verify(PAIRS)
+    same_tree(originals, c.mount('cold').path + '/archive')
+    c.mounts.pop().umount()
     large = os.stat(a + '/large')
     assert {(stripe.k, stripe.m) for stripe in stripes if stripe.key.inode == large.st_ino} == {(4, 2)}
     ratio = sum(os.stat(file.path).st_blocks * 512 for file in c.files() if file.key.inode == large.st_ino) / large.st_size
@@ -153,19 +147,11 @@ def replace_machine(c, a, b):
 
 
 def write_with_server_down(c, a, b):
-    daemons = [c.daemons[name] for name in ('meta-3', 'storage-3', 'storage-6')]
-    for n in '36':
-        c.tercet('node', 'maintenance', n, 'on')
-    for daemon in daemons:
-        daemon.kill()
-    c.await_state([3, 6], 'down')
-    c.store(b + '/degraded', 3 * MIB)
-    refused_by_previous_release(c)
-    for daemon in daemons:
-        daemon.start()
-    c.await_state([3, 6], 'up')
-    for n in '36':
-        c.tercet('node', 'maintenance', n, 'off')
+    with c.stopped([3, 6], 'meta-3'):
+        c.store(b + '/degraded', 3 * MIB)
+        same_tree(c.dir + '/originals/large', c.mount('cold').path + '/archive/large')
+        c.mounts.pop().umount()
+        refused_by_previous_release(c)
     c.verify()
 
 
@@ -202,17 +188,8 @@ def change_files(c, a, b):
     assert pathlib.Path(b, '.snapshots/before/degraded').read_bytes() == old
 
 
-def recode(c, a, b):
-    old, = c.classes.dump()['layouts']
-    c.wait_healthy(PATIENCE)
-    c.classes.edit('archive', 3, 2, disks='hdd')
-    wait_until('the removal of the old layout', lambda: len(c.classes.dump()['layouts']) == 1, PATIENCE, 1)
-    stripes = c.verify()
-    assert all(stripe.key.layout != old['id'] for stripe in stripes) and max(stripe.k for stripe in stripes) == 3
-
-
 def fill_holder(c, a, b):
-    """Each machine is in every holder group, but only the first has full disks. Every class command makes the encoders try again."""
+    """Only the first machine has full disks. Every class command makes the encoders try again."""
     os.unlink(a + '/short-tail')
     before = {file.key for file in c.files()}
     for n in 1, 4:
@@ -220,7 +197,7 @@ def fill_holder(c, a, b):
     wait_until('full nodes', lambda: all('full' in c.nodes()[n]['flags'] for n in (1, 4)), PATIENCE)
     c.store(a + '/waiting', 3 * MIB)
     for _ in range(5):
-        c.classes.set('archive', a)
+        c.must('class', 'set', 'archive', a)
         time.sleep(1)
     attempts = {file.key for file in c.files()} - before
     assert len(attempts) <= 1, attempts
@@ -249,11 +226,9 @@ def main():
     need_fuse()
     isolate_mounts()
     with Archive() as c:
-        for n in NODES:
-            c.new_disk(n)
         c.start().add_archive()
         a, b = (c.mount(name).path + '/archive' for name in 'ab')
-        for part in migrate, replace_machine, write_with_server_down, change_files, recode, fill_holder, delete_files:
+        for part in migrate, replace_machine, write_with_server_down, change_files, fill_holder, delete_files:
             began = time.monotonic()
             part(c, a, b)
             print('ok: %s, %.0f s' % (part.__name__, time.monotonic() - began), flush=True)

@@ -1,32 +1,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Steps for storage classes. Clients must not notice them, and the fragment files must decode to what the model has."""
 import collections
-import contextlib
-import json
 import os
 
 import allowances
-from classes import ADD, EDIT, SET, Classes
 from cluster import wait_until
-from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, read_stripes
-from model import DIRECTORY, FILE
+from compare import same_filesystem
+from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, read_stripes, replica_bytes
+from model import DIRECTORY, FILE, ROOT
 from rig import AMPLE, PATIENCE
 from run import expect, require, step
-from system import closing, launch
+from system import launch
 
 NAMES = ['archive', 'bulk']
 
 
-def change(rig, *also_fine, **request):
-    """The leader refuses until it has heard from the servers that were just started."""
-    wait_until('the leader accepts %s' % request, lambda: launch(Classes(rig.conf).run, json.dumps(request)) in ('OK', *also_fine),
-               PATIENCE)
-
-
-def assign(rig, directory, name):
-    with closing(os.open(directory, os.O_RDONLY)) as fd:
-        os.fsync(fd)
-        change(rig, op=SET, name=name, ino=os.fstat(fd).st_ino)
+def change(rig, *args):
+    """The leader refuses until it has heard from the servers that were just started. An attempt that timed out may have added the class."""
+    def accepted():
+        result = rig.tercet_as(ROOT, 'class', *args)
+        return result.returncode == 0 or 'already' in result.stdout
+    wait_until('tercet class %s succeeds' % ' '.join(args), accepted, PATIENCE)
 
 
 @step('classes', 1, name=NAMES, k=[1, 2])
@@ -36,9 +30,9 @@ def define_class(run, name, k):
     require(rig.classes.get(name) != k)
     rig.revive()
     rig.restore_redundancy()
-    change(rig, 'EXIST', op=EDIT if name in rig.classes else ADD, name=name, k=k, m=1)
+    change(rig, 'edit' if name in rig.classes else 'add', name, '--code=2+1' if k == 2 else '--replicas=2', '--after=0', '--yes')
     if not rig.classes:
-        assign(rig, rig.clients['A'].path, name)
+        change(rig, 'set', name, rig.clients['A'].path)
     rig.classes[name] = k
 
 
@@ -46,7 +40,7 @@ def define_class(run, name, k):
 def set_class(run, mount, path, name):
     run.existing(path, DIRECTORY)
     require(name in run.rig.classes if name else run.rig.classes)
-    assign(run.rig, run.at(mount, path), name)
+    change(run.rig, *(['set', name] if name else ['unset']), run.at(mount, path))
 
 
 def unstriped(run):
@@ -69,16 +63,36 @@ def unstriped(run):
     return lacking
 
 
-@step('classes', 0)
-def check_stripes(run):
-    """Follows check_all on both mounts, which flushes all data. Nodes that are short of space write no stripes."""
+@step('classes', 1.5)
+def read_sealed(run):
+    """Waits for the migration, so that the following steps meet stubs. A new mount then reads everything, because it has no cache."""
     rig = run.rig
     require(rig.classes and rig.free_space() >= AMPLE)
     rig.revive()
     rig.restore_redundancy()
-    assign(rig, rig.clients['A'].path, min(rig.classes))    # With two replicas, the nodes have passed over data that a code cannot shrink.
-    with contextlib.suppress(TimeoutError):
-        wait_until('the stripes', lambda: not unstriped(run), PATIENCE, 0.5)
-        return
-    lacking = unstriped(run)
-    expect(not lacking, 'blocks are in no stripe', lacking)
+    change(rig, 'set', min(rig.classes), rig.clients['A'].path, '--wait')
+    mount = rig.mount_with('cold', wait=True)
+    same_filesystem(os.path.join(mount.path, run.top), run.model)
+    launch(mount.umount)
+
+
+def unsealed(run):
+    """Counts the blocks of each file that its replicas still store."""
+    disks, held = [run.rig.data('storage-%d' % n) for n in (1, 2, 3)], {}
+    for path in run.model.paths(FILE):
+        count = replica_bytes(disks, os.stat(run.at('A', path)).st_ino) // BLOCK // len(disks)
+        if count and not allowances.SMALL_REMAINDERS.covers(count <= UNSTRIPED_BLOCKS):
+            held[path] = count
+    return held
+
+
+@step('classes', 0)
+def check_stripes(run):
+    """Follows check_all on both mounts, which flushes all data. Nodes that are short of space may write no stripes."""
+    read_sealed(run)
+    for find, symptom in (unstriped, 'blocks are in no stripe'), (unsealed, 'replicas keep the bytes of striped blocks'):
+        try:
+            wait_until(symptom, lambda: not find(run), PATIENCE, 0.5)
+        except TimeoutError:
+            found = find(run)
+            expect(not found, symptom, found)
