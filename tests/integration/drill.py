@@ -435,10 +435,10 @@ class Drill(WithSsh, Lan):
 class Writer:
     """A program on a client that keeps writing and records what it has fsynced. It exits at its first error."""
 
-    def __init__(self, host, name):
+    def __init__(self, host, name, program=WRITER):
         self.host, self.boot, self.record = host, host.proc, '%s/%s' % (host.lan.dir, name)
         write(self.record, '')
-        self.proc = host.start('exec ' + python(WRITER, MOUNT + '/' + name, self.record))
+        self.proc = host.start('exec ' + python(program, MOUNT + '/' + name, self.record))
 
     def continues(self):
         """Waits until a file that it creates after this call has been fsynced."""

@@ -164,6 +164,9 @@ full_tests = [
   'drill-keys',
   'drill-classes',
   'stripes ext4',
+  'class-story',
+  'class-story old-backup',
+  'class-clients',
   'drill-rebuild moved',
   'drill-rebuild missing',
   'drill-rebuild single',
@@ -281,7 +284,7 @@ sanitized_tests += ['csi-node', 's3-versions']
 ram_tests = [
   's3-reads', 's3-versions',
   'csi-node', 'csi-static', 'versions-kept',
-  'locked-backups',
+  'locked-backups', 'class-clients',
   'bucket-history', 'snapshot-locks', 'csi-handover',
   'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
   'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
