@@ -12,10 +12,12 @@ import shutil
 import signal
 import subprocess
 import uuid
+from collections.abc import Iterable
 
 from fsops import Failed, run
 from harness import cl
-from testbed import WITH_PARENT, Testbed, stop, unmount
+from six_disks import set_zones
+from testbed import WITH_PARENT, Host, Testbed, stop, unmount
 
 
 def output(*command: str) -> str:
@@ -72,17 +74,22 @@ class Local(Filesystem):
 
 
 class TercetCluster(cl.Cluster):
-    """Each server runs a metadata server and a storage node. With keys, Tercet encrypts its connections."""
+    """Each server runs a metadata server and a storage node for each of its disks. With keys, Tercet encrypts its connections."""
 
     def __init__(self, bed: Testbed, settings: str) -> None:
         self.bed = bed
-        super().__init__(keys=bed.keys, cluster_conf=settings)
+        super().__init__(storages=len(bed.disks), keys=bed.keys, cluster_conf=settings)
+        if len(bed.disks) > len(bed.servers):
+            set_zones(self.conf)
+
+    def host(self, name: str) -> Host:
+        return self.bed.servers[(int(name[-1]) - 1) % len(self.bed.servers)]
 
     def endpoint(self, name: str, port: int) -> str:
-        return 'tcp://%s:%d' % (self.bed.servers[int(name[-1]) - 1].address if self.bed.link else '127.0.0.1', port)
+        return 'tcp://%s:%d' % (self.host(name).address if self.bed.link else '127.0.0.1', port)
 
     def within(self, name: str) -> list[str]:
-        return WITH_PARENT + (self.bed.servers[int(name[-1]) - 1].enter if name.startswith(('meta-', 'storage-')) else [])
+        return WITH_PARENT + (self.host(name).enter if name.startswith(('meta-', 'storage-')) else [])
 
     def data(self, name: str) -> str:
         return self.bed.disks[int(name[-1]) - 1] if name.startswith('storage-') else super().data(name)
@@ -157,12 +164,8 @@ class CephFS(Filesystem):
         run(['ceph-mon', '-c', self.conf, '--mkfs', '-i', 'a', '--monmap', bed.dir + '/monmap'])
         bed.start(first, 'ceph-mon', '-f', '-c', self.conf, '-i', 'a')
         bed.start(first, 'ceph-mgr', '-f', '-c', self.conf, '-i', 'a')
-        for host in bed.servers:
-            osd_uuid = str(uuid.uuid4())
-            osd = ['ceph-osd', '-c', self.conf, '-i', self.ceph('osd', 'new', osd_uuid).strip()]
-            run([*osd, '--mkfs', '--osd-uuid', osd_uuid])
-            bed.start(host, *osd, '-f', '--public-addr', host.address, '--cluster-addr', host.address)
-        cl.wait_until('three Ceph OSDs', lambda: json.loads(self.ceph('osd', 'stat', '-f', 'json'))['num_up_osds'] == 3, 180, 1)
+        self.osds: dict[int, subprocess.Popen] = {}
+        self.add_osds()
         self.ceph('osd', 'pool', 'create', 'metadata', '16')
         self.ceph('osd', 'pool', 'create', 'data', '32')
         self.ceph('fs', 'new', 'bench', 'metadata', 'data')
@@ -170,6 +173,23 @@ class CephFS(Filesystem):
         cl.wait_until('a healthy CephFS', self.ready, 180, 1)
         self.client = ['ceph-fuse', '-f', '-c', self.conf, '--id', 'admin']
         self.mount()
+
+    def add_osds(self) -> None:
+        for i in range(len(self.bed.disks)):
+            self.format_osd(i)
+        self.start_osds(range(len(self.bed.disks)))
+
+    def format_osd(self, i: int) -> None:
+        osd_uuid = str(uuid.uuid4())
+        self.ceph('osd', 'new', osd_uuid, str(i))
+        run(['ceph-osd', '-c', self.conf, '-i', str(i), '--mkfs', '--osd-uuid', osd_uuid])
+
+    def start_osds(self, numbers: Iterable[int]) -> None:
+        for i in numbers:
+            host = self.bed.servers[i % len(self.bed.servers)]
+            self.osds[i] = self.bed.start(host, 'ceph-osd', '-c', self.conf, '-i', str(i), '-f', '--public-addr', host.address,
+                                          '--cluster-addr', host.address)
+        cl.wait_until('the Ceph OSDs', lambda: json.loads(self.ceph('osd', 'stat', '-f', 'json'))['num_up_osds'] == len(self.osds), 300, 1)
 
     def configure(self, fsid: str, monitor: str) -> str:
         bed = self.bed

@@ -2,6 +2,7 @@
 """The file operations that the benchmarks are built from. They work on any filesystem and need only the standard library."""
 import contextlib
 import os
+import random
 import shutil
 import sqlite3
 import subprocess
@@ -90,6 +91,21 @@ def read_file(path: str, mib: int) -> None:
             total += n
     if total != mib * MIB:
         raise Failed('%s: read %d bytes of %d' % (path, total, mib * MIB))
+
+
+def synced_writes(path: str, more: Callable[[], bool]) -> list[float]:
+    """Overwrites and syncs random blocks of 4 KiB for as long as more() is true. Returns the seconds that each took."""
+    took: list[float] = []
+    blocks = os.path.getsize(path) // 4096
+    with open(path, 'r+b', buffering=0) as f:
+        while not took or more():
+            took.append(seconds(os.pwrite, f.fileno(), os.urandom(4096), 4096 * random.randrange(blocks)) + seconds(os.fsync, f.fileno()))
+    return took
+
+
+def lasting(duration: float) -> Callable[[], bool]:
+    end = time.monotonic() + duration
+    return lambda: time.monotonic() < end
 
 
 def drop_cache(path: str) -> None:

@@ -11,6 +11,7 @@ import shlex
 import signal
 import subprocess
 import tempfile
+import time
 from dataclasses import dataclass, field
 
 from fsops import Failed, run
@@ -53,13 +54,14 @@ class Testbed(contextlib.ExitStack):
 
     With @server_links, every server has such a link too. Tercet uses keys behind a link, where it requires them, and with @keys.
     @rtt_ms is added to every TCP round trip between any two processes, on the same host or not.
-    .disks are the servers' data directories. With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
+    .disks are the servers' data directories, which belong to the servers in turn.
+    With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
     With @fast, .fast is a directory on the machine's own disk that Tercet uses as its fast device.
     Leaving the `with` block stops every process that start() has started, and deletes .dir.
     """
 
     def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False,
-                 fast: bool = False, clients: int = 1, keys: bool = False, rtt_ms: float = 0) -> None:
+                 fast: bool = False, clients: int = 1, keys: bool = False, rtt_ms: float = 0, disks: int = 3) -> None:
         super().__init__()
         self.link, self.spinning, self.keys = link, spinning, keys or bool(link)
         self.devices: list[str] = []
@@ -69,7 +71,7 @@ class Testbed(contextlib.ExitStack):
             self.switch = self.make_switch()
             self.clients = [self.make_host(100 + i) if link else self.switch for i in range(clients)]
             self.servers = [self.make_host(i) if server_links else self.switch for i in (1, 2, 3)]
-            self.disks = [self.directory(f'disk{i}') for i in (1, 2, 3)]
+            self.disks = [self.directory(f'disk{i + 1}') for i in range(disks)]
             self.fast = self.directory('fast') if fast else None
             if rtt_ms:
                 self.add_latency(rtt_ms)
@@ -162,6 +164,24 @@ class Testbed(contextlib.ExitStack):
             os.rmdir(disk + '/lost+found')
             device = os.stat(disk).st_dev
             self.devices.append(f'/sys/dev/block/{os.major(device)}:{os.minor(device)}')
+
+    def raw_device(self, disk: str) -> str:
+        """Gives up the filesystem on a modelled disk, and returns its block device."""
+        device = '/dev/' + os.path.basename(os.readlink(self.devices[self.disks.index(disk)]))
+        self.enter_context(open(device, 'rb'))  # The loop device disappears with its last user.
+        unmount(disk)
+        return device
+
+    def wait_idle(self) -> None:
+        """Waits until the modelled disks transfer less than 1 MiB in two seconds."""
+        def sectors() -> int:
+            return sum(int(cl.read(device + '/stat').split()[field]) for device in self.devices for field in (2, 6))
+
+        def idle() -> bool:
+            before = sectors()
+            time.sleep(2)
+            return sectors() - before < 2048
+        cl.wait_until('idle disks', idle, 600)
 
     def counters(self) -> dict[str, float]:
         """What the limited links and the modelled disks have carried. Unlike times, these figures do not depend on the machine's load."""
