@@ -470,12 +470,11 @@ bool checks_replicas(struct checks *k)
 static void on_arrived(void *arg, struct sim_node *from, struct sim_node *to, struct buf *head)
 {
     struct wire_header h;
-    struct slice body;
 
-    if (wire_check_frame(slice_of(head->data, head->len), &h, &body) < 0)
+    if (!wire_peek_header(slice_of(head->data, head->len), &h)) /* on_message() has checked the whole frame. */
         return;
     if (sim_node_host(to)[0] == 'm')
-        coverage_arrived(&h, body);
+        coverage_arrived(&h, slice_of(head->data + WIRE_HEADER_SIZE, h.body_len));
     keyring_arrived(((struct checks *)arg)->c, from, to, &h);
 }
 

@@ -685,7 +685,8 @@ static int64_t sim_pread(struct vfs_file *vf, void *data, size_t len, uint64_t o
         uint64_t i = (off + done) / PAGE, at = (off + done) % PAGE;
         size_t n = MIN(len - done, (size_t)(PAGE - at));
 
-        memcpy(out + done, bytes_or_zeros(i < f->ino->n_pages ? f->ino->pages[i].now : NULL) + at, n);
+        /* GCC would inline memcpy() here, with much slower code. */
+        memmove(out + done, bytes_or_zeros(i < f->ino->n_pages ? f->ino->pages[i].now : NULL) + at, n);
         done += n;
     }
     r = f->ino->d->on_read ? f->ino->d->on_read(f->ino->d->on_read_arg, f->path, data, len) : 0;

@@ -6,6 +6,7 @@
  * is looked at, never what the dead life's pointers point to.
  */
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -75,12 +76,9 @@ static void heap_remove(struct sim *s, struct sim_event *ev)
 
 struct sim_event *sim_schedule(struct sim *s, enum sim_kind kind, struct sim_env *env, uint64_t at)
 {
-    struct sim_event *ev = tc_calloc(1, sizeof *ev);
+    struct sim_event *ev = tc_malloc(sizeof *ev); /* calloc() bypasses the allocator's cache of small blocks. */
 
-    ev->at = MAX(at, s->now);
-    ev->seq = s->seq++;
-    ev->kind = kind;
-    ev->env = env;
+    *ev = (struct sim_event){.at = MAX(at, s->now), .seq = s->seq++, .kind = kind, .env = env, .u.msg = {0}};
     heap_add(s, ev);
     return ev;
 }
@@ -118,7 +116,7 @@ static uint64_t node_local(const struct sim_node *n)
 {
     uint64_t d = n->sim->now - n->true_base;
 
-    return n->local_base + d + (uint64_t)((__int128)d * n->drift_ppm / 1000000);
+    return n->local_base + d + (n->drift_ppm ? (uint64_t)((__int128)d * n->drift_ppm / 1000000) : 0);
 }
 
 static uint64_t node_true(const struct sim_node *n, uint64_t local)
@@ -128,7 +126,7 @@ static uint64_t node_true(const struct sim_node *n, uint64_t local)
     if (local <= now)
         return n->sim->now;
     d = local - now;
-    return n->sim->now + (uint64_t)((__int128)d * 1000000 / (1000000 + n->drift_ppm));
+    return n->sim->now + (n->drift_ppm ? (uint64_t)((__int128)d * 1000000 / (1000000 + n->drift_ppm)) : d);
 }
 
 static uint64_t sim_env_now(struct env *e)
@@ -672,6 +670,10 @@ struct sim *sim_new(uint64_t seed)
     struct sim *s = tc_calloc(1, sizeof *s);
 
     work_strict(true);
+    /* Large buffers come and go all the time. Otherwise each would cause page faults, and a consolidation of the small free blocks. */
+    (void)mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    (void)mallopt(M_TRIM_THRESHOLD, 64 << 20);
+    (void)mallopt(M_MXFAST, 0);
     s->seed = seed;
     s->rng = sim_stream(seed, 1, 0);
     s->net_rng = sim_stream(seed, 2, 0);

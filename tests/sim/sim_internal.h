@@ -83,7 +83,7 @@ struct sim_port {
     uint64_t conn; /* of a connected port: id, or 0 */
     bool stale;    /* Its encrypted connection has ended, and it has not noticed yet. */
     struct env_timer reset;
-    struct sim_port *next;
+    struct sim_port *next, *next_listener;
 };
 
 struct sim {
@@ -113,6 +113,7 @@ struct sim {
     struct sim_conn *conns;
     uint32_t n_conns, conns_cap;
     struct sim_port **ports; /* by id - 1 */
+    struct sim_port *listeners; /* Closed ones stay until a search passes them. */
     uint32_t ports_cap;
     struct sim_net_stats stats;
 };

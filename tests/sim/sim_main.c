@@ -360,7 +360,8 @@ int main(int argc, char **argv)
     if (!options_parse(argc, argv, &o))
         return o.status;
     tc_test_rules_set(&o.base.rules_off[RULE_DATA]);
-    coverage_init();
+    if (o.coverage)
+        coverage_init();
     end = time(NULL) + (time_t)(o.minutes * 60);
     for (; o.minutes ? time(NULL) < end : n < o.runs; n++) {
         int r = run_seed(&o, o.base.seed + n, argv[0]);

@@ -72,6 +72,10 @@ static int port_new(struct env *e, const char *endpoint, net_on_msg_fn *fn, void
     p->id = ++s->next_port;
     p->next = se->ports;
     se->ports = p;
+    if (listening) {
+        p->next_listener = s->listeners;
+        s->listeners = p;
+    }
     if (s->next_port > s->ports_cap) {
         s->ports_cap = s->ports_cap ? 2 * s->ports_cap : 64;
         s->ports = tc_realloc(s->ports, s->ports_cap * sizeof(struct sim_port *));
@@ -83,12 +87,13 @@ static int port_new(struct env *e, const char *endpoint, net_on_msg_fn *fn, void
 
 static struct sim_port *listener_find(struct sim *s, const char *endpoint)
 {
-    for (uint32_t i = 0; i < s->n_nodes; i++) {
-        struct sim_env *se = s->nodes[i]->env;
-
-        for (struct sim_port *p = se ? se->ports : NULL; p; p = p->next)
-            if (p->listening && !p->closed && strcmp(p->endpoint, endpoint) == 0)
-                return p;
+    for (struct sim_port **at = &s->listeners, *p; (p = *at);) {
+        if (p->closed)
+            *at = p->next_listener;
+        else if (strcmp(p->endpoint, endpoint) == 0)
+            return p;
+        else
+            at = &p->next_listener;
     }
     return NULL;
 }

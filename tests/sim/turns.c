@@ -236,10 +236,12 @@ static void wrote_after_loss(struct turns *t, uint32_t off, uint32_t len)
 static void write_at(struct actor *a, struct turns *t, struct handle *h, uint32_t off, uint32_t len, bool append)
 {
     struct image *i = push(t);
+    struct sim_rng rng = a->rng; /* A copy can stay in a register. */
     int r;
 
-    for (uint32_t k = 0; k < len; k++)
-        i->bytes[off + k] = (uint8_t)(1 + sim_below(&a->rng, 255));
+    for (uint8_t *p = i->bytes + off, *end = p + len; p < end; p++)
+        *p = (uint8_t)(1 + sim_below(&rng, 255));
+    a->rng = rng;
     i->size = MAX(i->size, off + len);
     r = a_write(a, h->f, i->bytes + off, len, t->base + off, append);
     if (r) {
