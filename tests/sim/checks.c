@@ -229,6 +229,15 @@ static void check_state(struct checks *k, struct member *m)
     }
 }
 
+/* A third of the clients read stubs through the replicas, as those of release 0.3 do. */
+static void restrict_clients(struct cluster *c)
+{
+    for (const struct client *cl = c->clients; cl < c->clients + c->opt.n_client; cl++) {
+        if (cl->tc && cl->tc->link.quorum && (sim_mix(c->opt.seed) + cl->index) % 3 == 0)
+            quorum_no_direct_reads(cl->tc->link.quorum);
+    }
+}
+
 static void on_tick(void *arg)
 {
     struct checks *k = arg;
@@ -253,6 +262,7 @@ static void on_tick(void *arg)
         if (c->clients[i].tc && c->clients[i].tc->link.quorum)
             quorum_relay_everything(c->clients[i].tc->link.quorum);
     }
+    restrict_clients(c);
     k->ticks++;
     sim_at(c->s, sim_now(c->s) + TICK_MS * NS_PER_MS, on_tick, k);
 }

@@ -7,6 +7,7 @@
 #include <sys/mman.h>
 
 #include "common/wire/digests.h"
+#include "common/wire/stripes.h"
 #include "common/wire/wire.h"
 #include "meta/replica/raft_wire.h"
 
@@ -62,6 +63,10 @@
     X("stripes replaced", "oracle: stripe replaced")                                                   \
     X("stripes recoded", "oracle: stripe recoded")                                                     \
     X("dead stripes dropped", "oracle: dead stripe dropped")                                           \
+    X("compressed stripes written", "oracle: stripe written with compression")                         \
+    X("chunks sealed", "oracle: chunk sealed")                                                         \
+    X("older generations sealed", "oracle: history sealed")                                            \
+    X("stubs copied", "oracle: stubs copied")                                                          \
     X("fragments destroyed by faults", "oracle: fragment destroyed")                                   \
     X("fragments rebuilt", "oracle: fragment rebuilt")                                                 \
     X("fragments moved", "oracle: fragment moved")                                                     \
@@ -116,7 +121,12 @@
     X(LOCKS_REGISTERED, "locks registered at the end of L")                                            \
     X(LOCKS_WAITED, "locks found in the way")                                                          \
     X(BACKFILL, "blocks copied to a newcomer")                                                         \
-    X(PG_EPOCH, "writes below a PG's epoch refused")
+    X(PG_EPOCH, "writes below a PG's epoch refused")                                                   \
+    X(STUB_READ, "stubs read through a node") /* This and the rest are about stripes. */               \
+    X(STUB_DIRECT, "stubs read directly by a client")                                                  \
+    X(STUB_PAST, "stubs read in a snapshot or clone")                                                  \
+    X(STUB_DECODED, "reads of stubs that needed parity")                                               \
+    X(URGENT, "urgent rounds requested")
 
 enum {
 #define X(id, text) SEEN_##id,
@@ -153,6 +163,7 @@ static struct {
     uint64_t logged[ARRAY_SIZE(logged)], sent[ARRAY_SIZE(sent)], seen[N_SEEN];
 } *counts;
 static uint64_t replies[REPLIES]; /* ids of the last mutations answered, by hash */
+static uint64_t past_reads[REPLIES]; /* likewise of the last READs of data in older generations */
 static struct watermark {
     uint64_t session, seq;
 } watermarks[WATERMARKS]; /* the highest that came, by hash */
@@ -285,6 +296,40 @@ static void look_recall(struct slice body)
             saw(SEEN_LOCKS_RECALL);
 }
 
+static void look_read(const struct sim_node *from, const struct wire_header *h, struct slice body)
+{
+    uint64_t *slot = &past_reads[sim_mix(h->id) % REPLIES];
+    struct read_req req;
+    struct read_res res;
+
+    if (sim_node_host(from)[0] == 'c' && wire_decode(body, &read_req_schema, &arena, &req) == 0 && req.items.n && req.items.items->below)
+        *slot = h->id;
+    if (h->kind != WIRE_REPLY || *slot != h->id || wire_decode(body, &read_res_schema, &arena, &res) < 0)
+        return;
+    if (res.items.n && res.items.items->holder)
+        saw(SEEN_STUB_PAST);
+}
+
+static void look_stripes(const struct sim_node *from, const struct wire_header *h, struct slice body)
+{
+    struct span_encode_req req;
+
+    if (h->type == MSG_READ)
+        look_read(from, h, body);
+    if (h->kind != WIRE_REQUEST)
+        return;
+    if (h->type == MSG_STRIPE_READ)
+        saw(sim_node_host(from)[0] == 'c' ? SEEN_STUB_DIRECT : SEEN_STUB_READ);
+    if (h->type == MSG_SPAN_ENCODE && wire_decode(body, &span_encode_req_schema, &arena, &req) == 0 && req.urgent)
+        saw(SEEN_URGENT);
+}
+
+void coverage_decoded(uint64_t n)
+{
+    if (counts)
+        counts->seen[SEEN_STUB_DECODED] += n;
+}
+
 void coverage_message(const struct sim_node *from, const struct wire_header *h, struct slice body)
 {
     if (!counts)
@@ -294,6 +339,7 @@ void coverage_message(const struct sim_node *from, const struct wire_header *h, 
         if (sent[i].type == h->type && sent[i].kind == h->kind &&
             (h->kind != WIRE_REPLY || h->status == tc_error_to_wire(-sent[i].status)))
             counts->sent[i]++;
+    look_stripes(from, h, body);
     if (h->type == MSG_RAFT)
         look_raft(body);
     else if (h->kind == WIRE_REPLY && h->status == 0 && h->type >= MSG_MAKE && h->type <= MSG_COMMIT)
@@ -361,6 +407,10 @@ bool coverage_of_stripes(void)
 {
     for (size_t i = 0; i < ARRAY_SIZE(logged); i++) {
         if (strstr(logged[i][1], "oracle: ") && !counts->logged[i])
+            return false;
+    }
+    for (size_t i = SEEN_STUB_READ; i < N_SEEN; i++) {
+        if (!counts->seen[i])
             return false;
     }
     return true;

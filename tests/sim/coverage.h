@@ -21,3 +21,5 @@ void coverage_arrived(const struct wire_header *h, struct slice body);
 bool coverage_print(void);
 /* Whether stripes have gone through everything that their oracle reports. */
 bool coverage_of_stripes(void);
+/* Counts reads that had to decode a fragment from others, which no message shows. */
+void coverage_decoded(uint64_t n);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "sim/actor.h"
+#include "sim/classes.h"
 #include "sim/oracle.h"
 
 #define CUSTODY_DISK_BYTES (UINT64_C(64) << 20)
@@ -37,6 +38,7 @@ struct custody {
     struct sim_rng rng;
     uint32_t faults; /* a bit for each enum custody_fault */
     struct oracle_options options;
+    struct layout_shape code; /* of the root's class; zero in a run without classes */
     uint64_t tally[TALLIES];
     /* the workload */
     bool loaded;   /* The initial files are written. */
@@ -84,4 +86,4 @@ bool custody_placed(struct custody *k);
 void custody_scrub(struct custody *k, unsigned node, uint32_t action);
 /* Does what `tercet damaged accept` does, but only for chunks that the oracle finds without a quorum of votes. */
 void custody_accept(struct custody *k);
-struct replication custody_draw_factor(struct sim_rng *rng, unsigned nodes);
+struct replication custody_draw_factor(struct custody *k, unsigned nodes);

@@ -9,6 +9,7 @@
 #include "common/wire/accept.h"
 #include "meta/fsm/fsm.h"
 #include "sim/custody.h"
+#include "sim/stripe_faults.h"
 #include "storage/chunks/chunk_store.h"
 
 #define TICK_NS (250 * NS_PER_MS)
@@ -134,6 +135,8 @@ static void rot(struct custody *k)
     unsigned node = any_node(k);
     struct oracle_version *v = NULL;
 
+    if (k->c->stripes)
+        stripes_strike(k->c, &k->rng, NULL);
     for (uint64_t n = 1 + below(k, 4); n && (v = any_version(k, node)); n--)
         corrupt_copy(k, v, node);
     if (!v || below(k, 6))
@@ -286,21 +289,21 @@ void custody_accept(struct custody *k)
     }
 }
 
-struct replication custody_draw_factor(struct sim_rng *rng, unsigned nodes)
+struct replication custody_draw_factor(struct custody *k, unsigned nodes)
 {
     static const uint32_t factors[] = {1, 1, 2, 3, 3, 3, 5, 5};
     uint32_t n;
 
     do
-        n = factors[sim_below(rng, ARRAY_SIZE(factors))];
-    while (n > nodes);
+        n = factors[below(k, ARRAY_SIZE(factors))];
+    while (n > nodes || n <= k->code.m);
     return (struct replication){n, n / 2 + 1, n - n / 2};
 }
 
 static void change_factor(struct custody *k)
 {
     struct cluster_options *opt = &k->c->opt;
-    struct replication to = custody_draw_factor(&k->rng, opt->n_store - (k->draining != 0));
+    struct replication to = custody_draw_factor(k, opt->n_store - (k->draining != 0));
 
     if (to.n == opt->n)
         return;

@@ -17,6 +17,7 @@
 #include "sim/custody.h"
 #include "sim/kv_faults.h"
 #include "sim/nemesis.h"
+#include "sim/stripe_oracle.h"
 
 #define HOUR_S 3600U
 #define FIRST_HOUR_S 2800U /* A simulated wall clock shows the first full hour at this true time. */
@@ -37,7 +38,7 @@ struct arguments {
     const char *faults; /* NULL: each seed chooses */
     uint32_t fault_bits, without_bits;
     const char *without;
-    bool keep_going, verbose, coverage, require_coverage, exhaustive;
+    bool keep_going, verbose, coverage, require_coverage, exhaustive, classes;
 };
 
 struct totals {
@@ -90,6 +91,19 @@ static bool clients_ready(struct cluster *c)
     return c->clients[0].ready && c->clients[1].ready;
 }
 
+static void add_class(struct custody *k)
+{
+    struct class_req add = class_command(CLASS_ADD, "archive", k->code);
+    struct cluster *c = k->c;
+
+    add.after_s = sim_below(&k->rng, 8); /* Some data is then sealed in the middle of the faults. */
+    stripe_oracle_start(c, PROMPT_NS);
+    c->stripes->budgeted = true;
+    if (!cluster_run(c, sim_now(c->s) + PROMPT_NS, cluster_placed) || cluster_class(c, &add) < 0 ||
+        cluster_class(c, &(struct class_req){.op = CLASS_SET, .name = add.name, .ino = INO_ROOT}) < 0)
+        cluster_fail(c, "the class is refused");
+}
+
 /* The clocks are set so that a full hour, and with it a scheduled snapshot, comes soon. In a third of the runs it is the second one. */
 static void prepare(struct custody *k)
 {
@@ -110,6 +124,8 @@ static void prepare(struct custody *k)
         wait_ms(k, 20);
     if (!a->done)
         cluster_fail(c, "the directory cannot be prepared");
+    if (k->code.k)
+        add_class(k);
     k->o = oracle_new(c, &k->options);
     if (!second_hour || c->failed)
         return;
@@ -279,7 +295,12 @@ static void run(const struct arguments *args, uint64_t seed, struct totals *tota
     k->faults = (args->faults ? args->fault_bits : k->faults) & ~args->without_bits;
     k->options.exhaustive = args->exhaustive;
     nodes = 3 + (unsigned)sim_below(&k->rng, 3);
-    first = custody_draw_factor(&k->rng, nodes);
+    if (args->classes) { /* One node can always be drained. */
+        k->code.m = 1 + (uint32_t)sim_below(&k->rng, MIN(nodes - 2, 2U));
+        k->code.k = 1 + (uint32_t)sim_below(&k->rng, nodes - 1 - k->code.m);
+        opt.tiny_stripes = true;
+    }
+    first = custody_draw_factor(k, nodes);
     opt.n = first.n;
     opt.w = first.w;
     opt.r = first.r;
@@ -351,7 +372,7 @@ static bool parse_argument(const char *arg, struct arguments *out)
         const char *name;
         bool *value;
     } flags[] = {{"--keep-going", &out->keep_going}, {"--verbose", &out->verbose}, {"--coverage", &out->coverage},
-                 {"--require-coverage", &out->require_coverage}, {"--exhaustive", &out->exhaustive}};
+                 {"--require-coverage", &out->require_coverage}, {"--exhaustive", &out->exhaustive}, {"--classes", &out->classes}};
 
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++) {
         if (strcmp(arg, flags[i].name) != 0)
@@ -414,16 +435,17 @@ int main(int argc, char **argv)
         if (parse_argument(argv[i], &args))
             continue;
         (void)fprintf(stderr, "usage: %s [--seed=N] [--runs=N] [--time=SECONDS] [--faults=LIST] [--without=LIST] [--keep-going] "
-                      "[--coverage] [--require-coverage] [--exhaustive] [--verbose]\nLIST: all, none, or some of rot,rows,index,"
-                      "read-errors,full,clock,reboot,replicas,move\n", argv[0]);
+                      "[--coverage] [--require-coverage] [--exhaustive] [--classes] [--verbose]\nLIST: all, none, or some of rot,"
+                      "rows,index,read-errors,full,clock,reboot,replicas,move\n", argv[0]);
         return 2;
     }
     for (uint64_t seed = args.seed; seed < args.seed + args.runs && (args.keep_going || !failed); seed++) {
         if (run_in_child(&args, seed, totals))
             continue;
         failed = true;
-        printf("replay: %s --seed=%" PRIu64 " --time=%" PRIu64 " --verbose%s%s%s%s\n", argv[0], seed, args.seconds, args.faults ? " " : "",
-               args.faults ? args.faults : "", args.without ? " " : "", args.without ? args.without : "");
+        printf("replay: %s --seed=%" PRIu64 " --time=%" PRIu64 " --verbose%s%s%s%s%s\n", argv[0], seed, args.seconds,
+               args.classes ? " --classes" : "", args.faults ? " " : "", args.faults ? args.faults : "", args.without ? " " : "",
+               args.without ? args.without : "");
     }
     print_totals(totals, args.coverage);
     return failed || (args.require_coverage && !is_covered(totals));

@@ -104,7 +104,7 @@ struct entry {
     struct block_version id;
     uint64_t sum;
     uint32_t replica; /* as a bit */
-    bool data;
+    bool data, stub;
 };
 
 struct survey {
@@ -133,7 +133,8 @@ static void add_entry(void *arg, uint32_t block, const struct block *b)
         v->capacity = 2 * v->capacity + BLOCKS_PER_CHUNK;
         v->entries = tc_realloc(v->entries, v->capacity * sizeof(*v->entries));
     }
-    v->entries[v->n++] = (struct entry){{b->vepoch, b->vseq, v->first_block + block}, b->sum, 1U << v->replica, b->kind == RUN_DATA};
+    v->entries[v->n++] = (struct entry){{b->vepoch, b->vseq, v->first_block + block}, b->sum, 1U << v->replica, b->kind == RUN_DATA,
+                                        b->stub};
 }
 
 /* Whether a reader of the generations below @below could get @e. A replica that is down is not known to have anything newer. */
@@ -157,7 +158,6 @@ static bool can_win(const struct survey *v, const struct entry *e, uint64_t belo
 static void add_versions(const struct survey *v, struct seen_span *out)
 {
     struct seen_version *last = NULL;
-    uint32_t copies = 0;
 
     qsort(v->entries, v->n, sizeof(*v->entries), version_order);
     out->versions = tc_realloc(out->versions, (out->n + v->n) * sizeof(*out->versions));
@@ -167,9 +167,9 @@ static void add_versions(const struct survey *v, struct seen_span *out)
         if (!last || version_order(last, e) != 0) {
             last = &out->versions[out->n++];
             *last = (struct seen_version){.id = e->id, .sum = e->sum};
-            copies = 0;
         }
-        last->settled = ++copies >= v->pg->quorums.w;
+        last->stubs += e->stub;
+        last->settled = ++last->copies >= v->pg->quorums.w;
         last->live = last->live || (v->alive && can_win(v, e, UINT64_MAX));
         last->readable = last->readable || last->live;
         for (uint32_t i = 0; i < v->n_kept && !last->readable; i++)

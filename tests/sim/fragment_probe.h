@@ -43,6 +43,7 @@ struct seen_version {
     bool live;     /* Some read quorum would return it for the live file ... */
     bool readable; /* ... or for a snapshot or a clone. */
     bool settled;  /* A write quorum has it. */
+    uint32_t stubs, copies; /* how many members have it as a stub, and in any form */
 };
 
 struct seen_span {

@@ -24,10 +24,10 @@ endif
 
 # The oracles, which judge whether Tercet's own actions destroy data.
 oracle_lib = static_library('oracle', 'oracle.c', 'oracle_probe.c', 'oracle_retention.c', 'kv_faults.c', 'fragment_probe.c',
-  'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
+  'stripe_faults.c', 'stub_oracle.c', 'stripe_oracle.c', 'stripe_tidy.c', include_directories: tests_inc, dependencies: [sim_dep])
 
 sim_exe = executable('sim', 'sim_main.c', 'sim_options.c', 'checks.c', 'check_digests.c', 'check_fence.c', 'check_issued.c', 'check_raft.c', 'coverage.c',
-  'restore_work.c', 'stripe_work.c', link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
+  'restore_work.c', 'stripe_archive.c', 'stripe_work.c', link_with: [oracle_lib, cluster_lib], include_directories: tests_inc,
   dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 
 scene_lib = static_library('scene', 'scene.c', 'everyday.c', 'stripes.c', 'stripes_calls.c', link_with: oracle_lib,
@@ -122,6 +122,8 @@ test('sim life', sim_life, args: ['--runs=6'] + fewer, suite: 'sim', timeout: 60
 sim_custody = executable('sim-custody', 'custody_main.c', 'custody_faults.c', 'custody_work.c', link_with: [oracle_lib, cluster_lib],
   include_directories: tests_inc, dependencies: [sim_dep, meta_dep, storage_dep, client_dep])
 test('sim custody', sim_custody, args: sanitized ? ['--runs=3'] : ['--runs=60', '--require-coverage'], suite: 'sim', timeout: 600,
+  env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
+test('sim custody classes', sim_custody, args: ['--classes', '--runs=12'] + fewer_varied, suite: 'sim', timeout: 600,
   env: {'ASAN_OPTIONS': 'detect_leaks=0:abort_on_error=1'})
 
 # A few seeds in every test run; `sim --runs=N --seed=M` is the soak. The same seeds each time: a failure replays.

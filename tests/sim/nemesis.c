@@ -383,6 +383,8 @@ static void rot_tick(struct nemesis *n)
     if (!p.name[0])
         return;
     snprintf(path + strlen(path), sizeof path - strlen(path), "/%s", p.name);
+    if (!classes_can_lose(n, &c->stores[c->opt.seed % c->opt.n_store], path))
+        return;
     for (unsigned k = 0; k < 16; k++) {
         uint64_t off = sim_below(&n->rot_rng, 256) * 4096 + sim_below(&n->rot_rng, 4096);
 

@@ -22,6 +22,7 @@ static struct class_req draw_command(struct nemesis *n, enum class_op op, const 
     req.shape.m = 1 + (uint32_t)sim_below(rng, c->opt.n - 1);
     req.shape.k = 1 + (uint32_t)sim_below(rng, MIN(c->opt.n_store, (unsigned)PG_VOTERS_MAX) - req.shape.m);
     req.after_s = sim_below(rng, 4) == 0;
+    req.uncompressed = sim_below(rng, 3) == 0;
     req.into = wire_str_of(names[sim_below(rng, ARRAY_SIZE(names))]);
     req.ino = n->archive && sim_below(rng, 2) ? n->archive : INO_ROOT;
     cluster_log(c, "operator: class %s op=%u code=%u+%u into=%s dir=%llu", name, op, req.shape.k, req.shape.m, req.into.p,
@@ -57,4 +58,9 @@ void classes_tick(struct nemesis *n)
     op = ops[sim_below(rng, ARRAY_SIZE(ops))];
     req = draw_command(n, op, names[op == CLASS_SET && sim_below(rng, 6) == 0 ? 2 : sim_below(rng, 2)]);
     cluster_say_class(n->c, &req);
+}
+
+bool classes_can_lose(const struct nemesis *n, struct store *s, const char *path)
+{
+    return !n->can_lose || n->can_lose(s, path, n->hurt.store);
 }

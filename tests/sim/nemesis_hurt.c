@@ -105,7 +105,8 @@ static void hurt_store(struct nemesis *n)
     struct damage d;
     bool live;
 
-    if (!id || s == n->nodes.s || n->hurt.emptied[i] >= EMPTIED_MAX || !sim_node_alive(s->node) || !cluster_placed(c))
+    if (!id || s == n->nodes.s || n->hurt.emptied[i] >= EMPTIED_MAX || !sim_node_alive(s->node) || !cluster_placed(c) ||
+        !classes_can_lose(n, s, NULL))
         return;
     live = sim_below(&n->hurt.rng, 3) == 0;
     if (live) {

@@ -89,6 +89,7 @@ struct nemesis {
     struct evict evict;
     struct replication replicas; /* what the operator asks for */
     uint64_t archive;            /* a directory that gets classes of its own, or 0 */
+    bool (*can_lose)(struct store *s, const char *path, const struct store *doomed); /* stripe_faults.h; NULL without classes */
     uint64_t take_back_until; /* all stores are told to take part */
     uint64_t until;
     uint64_t back_at[NODES];   /* a killed node boots then; 0: it lives */
@@ -125,5 +126,6 @@ void replicas_tick(struct nemesis *n);
 /* nemesis_classes.c */
 void classes_prepare(struct nemesis *n); /* runs the cluster until the root has a class */
 void classes_tick(struct nemesis *n);
+bool classes_can_lose(const struct nemesis *n, struct store *s, const char *path); /* A NULL @path is the whole disk. */
 void sync_tick(struct nemesis *n);
 void sync_heal(struct nemesis *n);

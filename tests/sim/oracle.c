@@ -16,6 +16,7 @@
 #include "common/base/block_checksum.h"
 #include "common/base/le.h"
 #include "meta/fsm/fsm.h"
+#include "sim/stripe_oracle.h"
 
 #define FULL_SCAN_NS (10 * NS_PER_S)
 
@@ -185,6 +186,15 @@ static bool has_bytes(const struct probe_block *b, enum probe_source source, con
     return b->bytes[source] && memcmp(b->bytes[source], v->data, BLOCK_SIZE) == 0;
 }
 
+/* A stub is as good as a copy for as long as its stripe is protected. The stripe oracle decodes that, and compares the checksums. */
+static bool has_stripe(const struct probe_block *b)
+{
+    const struct fragment_key span = {.ino = b->chunk.ino, .span = b->chunk.index / SPAN_CHUNKS};
+    const struct block_version id = {b->vepoch, b->vseq, b->chunk.index % SPAN_CHUNKS * BLOCKS_PER_CHUNK + b->block};
+
+    return b->store->c->stripes && stripes_protect(b->store->c->stripes, &span, &id);
+}
+
 static void see_block(void *arg, const struct probe_block *b)
 {
     struct oracle_version *v = ((struct oracle_chunk *)arg)->versions[b->block];
@@ -195,7 +205,9 @@ static void see_block(void *arg, const struct probe_block *b)
     copy = v ? &v->copies[b->store - b->store->c->stores] : NULL;
     if (copy)
         copy->listed = true;
-    for (enum probe_source source = 0; copy && !copy->seen && source < PROBE_SOURCES; source++)
+    if (copy && b->stub)
+        copy->seen = copy->seen || has_stripe(b);
+    for (enum probe_source source = 0; copy && !b->stub && !copy->seen && source < PROBE_SOURCES; source++)
         copy->seen = has_bytes(b, source, v);
 }
 
@@ -276,7 +288,8 @@ static enum occasion follow_life(struct oracle_node *n, struct store *s)
     if (n->life == sim_node_env(s->node) && n->index == probe_index(s))
         return AFTER_EVENT;
     storage_server_status(s->server, &status);
-    sim_disk_on_change(sim_node_disk(s->node), see_change, n);
+    if (!s->c->stripes)
+        sim_disk_on_change(sim_node_disk(s->node), see_change, n);
     n->life = sim_node_env(s->node);
     n->index = probe_index(s);
     n->store = status.store;
@@ -309,12 +322,27 @@ static void scan_node(struct oracle *o, unsigned node)
     n->stale = false;
 }
 
+/* The deletion of a stripe may void stubs on any node. */
+static void follow_stripes(struct oracle *o, struct sim_node *ran)
+{
+    struct cluster *c = o->c;
+
+    c->after_event(c, ran);
+    for (unsigned i = 0; i < c->opt.n_store && o->stripes_released != c->stripes->n_released; i++) {
+        o->nodes[i].stale = true;
+        scan_node(o, i);
+    }
+    o->stripes_released = c->stripes->n_released;
+}
+
 static void after_event(void *arg, struct sim_node *ran)
 {
     struct oracle *o = arg;
     struct cluster *c = o->c;
 
     ASSERT(c->opt.n_store <= ORACLE_NODES);
+    if (c->stripes)
+        follow_stripes(o, ran);
     for (unsigned i = 0; i < c->opt.n_store; i++) {
         if (c->stores[i].node == ran || sim_node_env(c->stores[i].node) != o->nodes[i].life)
             scan_node(o, i);
@@ -336,6 +364,10 @@ struct oracle *oracle_new(struct cluster *c, const struct oracle_options *opt)
     o->opt = *opt;
     for (unsigned i = 0; i < ORACLE_NODES; i++)
         o->nodes[i].o = o;
+    for (unsigned i = 0; i < ORACLE_NODES && c->stripes; i++) {
+        c->stripes->nodes[i].on_change = see_change;
+        c->stripes->nodes[i].on_change_arg = &o->nodes[i];
+    }
     sim_set_after_event(c->s, after_event, o);
     return o;
 }
@@ -454,7 +486,7 @@ static void strike_block(void *arg, const struct probe_block *b)
 {
     struct strike *s = arg;
 
-    if (b->sum != s->v->sum || b->bytes[PROBE_JOURNAL])
+    if (b->sum != s->v->sum || b->stub || b->bytes[PROBE_JOURNAL])
         return;
     for (enum probe_source source = PROBE_PACKED; source < PROBE_SOURCES; source++) {
         if (!has_bytes(b, source, s->v))

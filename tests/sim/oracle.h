@@ -80,7 +80,7 @@ extern const char *const oracle_verdict_names[VERDICTS];
 extern const char *const oracle_count_names[COUNTS];
 
 struct oracle_copy {
-    bool intact;        /* The node's index lists the version, and the disk has exactly its bytes. */
+    bool intact;        /* The node's index lists the version, and the disk has exactly its bytes or it is a stub with a stripe. */
     bool listed;        /* The index lists it, whatever the disk has. */
     bool seen;          /* by the scan in progress */
     bool read_failed;   /* The node's last attempt to read it failed. */
@@ -174,9 +174,10 @@ struct oracle {
     bool writing;                /* A user's write is in progress. */
     uint64_t written_at, low_at; /* when one last was, and when a disk was last low on space */
     bool users_need_space;
+    uint64_t stripes_released; /* as of the last scan */
 };
 
-/* The cluster must be formatted. The oracle lives as long as the process. */
+/* The cluster must be formatted, and have its stripe oracle if it is to get classes. The oracle lives as long as the process. */
 struct oracle *oracle_new(struct cluster *c, const struct oracle_options *opt);
 /* Ends the run with @verdict, unless it has failed already. */
 void oracle_fail(struct oracle *o, enum oracle_verdict verdict, const char *fmt, ...) TC_PRINTF(3, 4);

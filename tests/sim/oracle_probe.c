@@ -90,6 +90,7 @@ static bool report(struct look *l, const struct chunk *c)
     for (uint32_t i = 0; i < c->n; i++) {
         const struct block *blk = &c->blocks[i];
         struct probe_block b = {.store = l->store, .chunk = {c->key.ino, c->key.index}, .gen = c->key.gen, .block = i, .sum = blk->sum,
+                                .vepoch = blk->vepoch, .vseq = blk->vseq, .stub = blk->stub,
                                 .paths = {[PROBE_OWN_FILE] = path, [PROBE_LIVE_FILE] = l->live_path}};
         uint8_t packed[BLOCK_SIZE];
 

@@ -20,6 +20,8 @@ struct probe_block {
     struct store *store;
     struct probe_chunk chunk;
     uint32_t gen, block;
+    uint64_t vepoch, vseq;
+    bool stub;
     uint64_t sum;                        /* according to the index */
     const uint8_t *bytes[PROBE_SOURCES]; /* BLOCK_SIZE bytes each, or NULL */
     const char *paths[PROBE_SOURCES];    /* of the files */

@@ -1126,6 +1126,19 @@ static struct inode *disk_file(struct sim_disk *d, const char *path)
     return ino;
 }
 
+bool sim_disk_is_durable(struct sim_disk *d, const char *path)
+{
+    struct inode *dir, *ino;
+
+    if (disk_walk(d, path, &dir, NULL, &ino) < 0 || !ino || ino->n_dirty || ino->size != ino->safe_size)
+        return false;
+    for (uint32_t i = 0; i < dir->n_safe_entries; i++) {
+        if (dir->safe_entries[i].ino == ino)
+            return true;
+    }
+    return false;
+}
+
 const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page)
 {
     const struct inode *ino = disk_file(d, path);

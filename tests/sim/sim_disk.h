@@ -73,6 +73,8 @@ bool sim_disk_chop(struct sim_disk *d, const char *path, uint64_t size);
 const uint8_t *sim_disk_peek(struct sim_disk *d, const char *path, uint64_t page);
 /* Likewise returns the name of entry number @i of a directory, or NULL. */
 const char *sim_disk_peek_name(struct sim_disk *d, const char *dir, uint32_t i);
+/* Whether a power loss would leave the file's name, size and contents as they are. */
+bool sim_disk_is_durable(struct sim_disk *d, const char *path);
 /* @fn is called before a file is written, truncated or deleted. For a rename, which may move any number of files, @path is NULL. */
 typedef void sim_disk_change_fn(void *arg, const char *path);
 void sim_disk_on_change(struct sim_disk *d, sim_disk_change_fn *fn, void *arg);

@@ -102,6 +102,7 @@ static struct member *member_in(struct cluster *c, unsigned i)
 
 static void verify_without_store(struct cluster *c, struct workload *w, unsigned i)
 {
+    stripe_work_await_spare(&c->stores[i]);
     cluster_log(c, "verification without store %u", c->stores[i].id);
     c->stores[i].down = true;
     store_kill(&c->stores[i]);
@@ -120,6 +121,23 @@ static void verify_without_member(struct cluster *c, struct workload *w, struct 
     if (!c->failed)
         member_boot(m);
     m->down = false;
+}
+
+/* Everything is read once more when it is sealed. In every other run, a node is down meanwhile, so that its fragments are decoded. */
+static void verify_stripes(struct cluster *c, struct workload *w)
+{
+    struct store *s = &c->stores[opt.seed / 2 % opt.n_store];
+
+    stripe_work_verify(c);
+    if (c->failed || opt.restores)
+        return;
+    if (opt.seed % 2 && opt.n > opt.w && s->server) {
+        cluster_log(c, "verification of stubs without store %u", s->id);
+        s->down = true;
+        store_kill(s);
+    }
+    stripe_archive_verify(c);
+    (void)workload_verify(w);
 }
 
 /* After faults that take copies away: all are there again. */
@@ -163,6 +181,7 @@ static void lose_store_disk(struct cluster *c, struct workload *w)
 
     if (opt.faults & (FAULT_ROT | FAULT_DAMAGE))
         i = (unsigned)(opt.seed % opt.n_store); /* no other copy is rotten */
+    stripe_work_await_spare(&c->stores[i]);
     c->lost_store = cluster_store_of(c, c->stores[i].id);
     cluster_log(c, "store %u loses its disk", c->stores[i].id);
     c->stores[i].down = true;
@@ -273,7 +292,7 @@ static bool run_one(void)
             check_members(c);
     }
     if (c->stripes && !c->failed)
-        stripe_work_verify(c);
+        verify_stripes(c, w);
     check_digests(c);
     ok = !c->failed;
     for (unsigned i = 0; !ok && i < opt.n_client; i++) {

@@ -22,17 +22,6 @@ struct tally {
     uint32_t c1, c2; /* positions, as bits */
 };
 
-/* Versions whose last sound stripe Tercet has begun to delete. Nobody must be able to read them, then or later. */
-struct release {
-    struct release *next;
-    struct fragment_key key;
-    char *stripe;
-    uint64_t at, paused_at; /* the true time, and the last pause that the node knew of */
-    bool judged;
-    uint32_t node, n;
-    struct block_version versions[];
-};
-
 /* ---- stripes ---- */
 
 struct known_stripe *stripe_find(const struct stripe_oracle *o, struct fragment_key key)
@@ -60,6 +49,7 @@ static struct known_stripe *stripe_learn(struct stripe_oracle *o, struct fragmen
     }
     if (!st->header.k && stripe_header_decode(header, &h) == 0 && h.hash == key.stripe.hash) {
         st->versions = tc_malloc(h.n_blocks * sizeof(*st->versions) + header.len);
+        st->sealed = tc_calloc(h.n_blocks, sizeof(*st->sealed));
         stripe_header_versions(&h, st->versions);
         h.bytes.data = memcpy(st->versions + h.n_blocks, header.data, header.len);
         h.frames.data = (const uint8_t *)h.bytes.data + header.len - h.frames.len;
@@ -142,7 +132,7 @@ static void note(const struct stripe_oracle *o, const char *what, const struct k
     cluster_log(o->c, "oracle: %s: %s", what, stripe_describe(st));
 }
 
-/* A stripe is protected once each of its holders has had its fragment while it knew the same epoch of the group. */
+/* A stripe is protected once each of its holders has had a durable fragment while it knew the same epoch of the group. */
 static void count_holder(struct stripe_oracle *o, struct known_stripe *st, const struct storage_server *s, uint32_t position)
 {
     const struct map_pg *g = s->map ? groups_find(groups_of_map(s->map), st->key.group) : NULL;
@@ -162,31 +152,64 @@ static void count_holder(struct stripe_oracle *o, struct known_stripe *st, const
         return;
     st->protected = o->due = true;
     forget_tallies(st);
-    note(o, "stripe written", st);
+    note(o, st->header.frames.len ? "stripe written with compression" : "stripe written", st);
 }
 
 /* ---- judging ---- */
 
-static const struct known_stripe *sound_stripe_with(const struct stripe_oracle *o, const struct fragment_key *span,
-                                                    const struct block_version *id)
+bool stripe_is_sound(const struct stripe_oracle *o, const struct known_stripe *st)
+{
+    return st->protected && trusted_positions(o, st) == used_positions(st);
+}
+
+static bool is_decodable(const struct stripe_oracle *o TC_UNUSED, const struct known_stripe *st)
+{
+    return st->protected && (uint32_t)__builtin_popcount(stripe_intact_positions(st)) >= st->header.k;
+}
+
+/* Returns a protected stripe that has the version, and passes @test unless that is NULL. */
+static const struct known_stripe *stripe_with(const struct stripe_oracle *o, const struct fragment_key *span,
+                                              const struct block_version *id,
+                                              bool (*test)(const struct stripe_oracle *o, const struct known_stripe *st))
 {
     for (const struct known_stripe *st = o->stripes; st; st = st->hh.next) {
-        if (st->protected && stripe_has(st, span, id) && trusted_positions(o, st) == used_positions(st))
+        if (st->protected && stripe_has(st, span, id) && (!test || test(o, st)))
             return st;
     }
     return NULL;
 }
 
-/* @node has deleted, overwritten or forgotten the last intact fragment of one position. */
-static void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t node)
+bool stripes_protect(const struct stripe_oracle *o, const struct fragment_key *span, const struct block_version *id)
+{
+    return stripe_with(o, span, id, NULL) != NULL;
+}
+
+struct release *release_new(struct stripe_oracle *o, const struct known_stripe *st, const char *verdict, uint32_t node, const char *did)
 {
     const struct storage_server *s = o->c->stores[node - 1].server;
     struct release *r = tc_calloc(1, sizeof(*r) + st->header.n_blocks * sizeof(*r->versions));
+
+    r->key = st->key;
+    r->at = sim_now(o->c->s);
+    r->cause = tc_asprintf("%s: at %.3f, s%u %s %s", verdict, (double)r->at / 1e9, node, did, stripe_describe(st));
+    r->paused_at = s && s->map && s->map->classes ? s->map->classes->paused_at : 0;
+    LL_PREPEND(o->releases, r);
+    o->due = true;
+    return r;
+}
+
+/* @node has deleted, overwritten or forgotten the last intact fragment of one position. */
+static void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t node)
+{
+    struct release *r = release_new(o, st, "fragment-deleted", node, "gave up an intact fragment of");
     const char *what = "dead stripe dropped";
 
     st->protected = false;
+    st->released = true;
+    st->released_in = r->paused_at;
+    o->n_released++;
     for (uint32_t i = 0; i < st->header.n_blocks; i++) {
-        const struct known_stripe *other = sound_stripe_with(o, &st->key, &st->versions[i]);
+        const struct known_stripe *other = stripe_with(o, &st->key, &st->versions[i], stripe_is_sound);
 
         if (other)
             what = other->key.group == st->key.group ? "stripe replaced" : "stripe recoded";
@@ -194,13 +217,18 @@ static void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uin
             r->versions[r->n++] = st->versions[i];
     }
     note(o, what, st);
-    r->key = st->key;
-    r->stripe = tc_strdup(stripe_describe(st));
-    r->node = node;
-    r->at = sim_now(o->c->s);
-    r->paused_at = s && s->map && s->map->classes ? s->map->classes->paused_at : 0;
-    LL_PREPEND(o->releases, r);
-    o->due = true;
+}
+
+/* A fault on @node has left the stripe with fewer than k fragments. */
+static void lose_stripe(struct stripe_oracle *o, const struct known_stripe *st, uint32_t node)
+{
+    struct release *r = release_new(o, st, "stub-lost", node, "lost one fragment too many of");
+
+    r->only_stubs = true;
+    for (uint32_t i = 0; i < st->header.n_blocks; i++) {
+        if (!stripe_with(o, &st->key, &st->versions[i], is_decodable))
+            r->versions[r->n++] = st->versions[i];
+    }
 }
 
 /* Later reviews cover only the live file, because the truncation records of a snapshot are not known once the file has newer ones. */
@@ -211,10 +239,9 @@ static void judge_release(struct stripe_oracle *o, struct fsm *state, struct rel
     for (uint32_t i = 0; i < r->n; i++) {
         const struct seen_version *v = span_find(&span, &r->versions[i]);
 
-        if (v && (r->judged ? v->live : v->readable))
-            cluster_fail(o->c, "fragment-deleted: at %.3f, s%u gave up an intact fragment of %s, but version %" PRIx64 ".%" PRIu64
-                         " of block %u was in no other complete stripe, and %s can read it", (double)r->at / 1e9, r->node, r->stripe,
-                         v->id.vepoch, v->id.vseq, v->id.block, v->live ? "the live file" : "a snapshot or clone");
+        if (v && (r->judged ? v->live : v->readable) && (v->stubs || !r->only_stubs))
+            cluster_fail(o->c, "%s, but version %" PRIx64 ".%" PRIu64 " of block %u was in no other complete stripe, and %s can read it",
+                         r->cause, v->id.vepoch, v->id.vseq, v->id.block, v->live ? "the live file" : "a snapshot or clone");
     }
     r->judged = true;
     r->n = span.dead ? 0 : r->n;
@@ -245,7 +272,7 @@ static void release_free(struct release **at)
     struct release *r = *at;
 
     *at = r->next;
-    free(r->stripe);
+    free(r->cause);
     free(r);
 }
 
@@ -256,7 +283,7 @@ static void judge(struct stripe_oracle *o, struct fsm *state)
     const bool review = now >= o->review_at;
 
     for (struct known_stripe *st = o->stripes; st; st = st->hh.next) {
-        if (st->protected && !st->verified && (uint32_t)__builtin_popcount(stripe_intact_positions(st)) >= st->header.k)
+        if (!st->verified && is_decodable(o, st))
             verify(o, state, st);
     }
     for (struct release **at = &o->releases; *at;) {
@@ -335,8 +362,12 @@ static void touch(struct watched_node *n, const char *path, bool struck)
 
 static void see_change(void *arg, const char *path)
 {
+    struct watched_node *n = arg;
+
+    if (n->on_change)
+        n->on_change(n->on_change_arg, path);
     if (!path || strstr(path, "/data/"))
-        touch(arg, path, false);
+        touch(n, path, false);
 }
 
 static void see_damage(void *arg, const char *path)
@@ -385,6 +416,8 @@ static void examine(struct watched_node *n, struct known_stripe *st, struct know
     if (was_intact && struck) {
         st->struck_at[position] = sim_now(o->c->s);
         note(o, "fragment destroyed by a fault", st);
+        if (o->budgeted && st->protected && !is_decodable(o, st))
+            lose_stripe(o, st, f->seen.node);
     } else if (!st->protected) {
         return;
     } else if (!was_intact) {
@@ -406,7 +439,7 @@ static void scan_stripe(struct watched_node *n, struct known_stripe *st, bool li
             f->listed = false;
             if (f->stale || !f->seen.row)
                 examine(n, st, f);
-            if (listed && f->seen.intact && !st->protected)
+            if (listed && f->seen.intact && !st->protected && sim_disk_is_durable(n->disk, f->seen.path))
                 count_holder(n->o, st, s->server, f->seen.key.position);
         }
         if (f->seen.row) {
@@ -453,6 +486,10 @@ static void after_event(struct cluster *c, struct sim_node *ran)
         if (!ran || ran == c->stores[i].node || o->nodes[i].stale)
             follow_node(&o->nodes[i], &c->stores[i]);
     }
+    for (unsigned i = 0; i < c->opt.n_store; i++) {
+        if (!ran || ran == c->stores[i].node)
+            stubs_follow(&o->nodes[i], &c->stores[i]);
+    }
     state = newest_state(o);
     if (state && (o->due || sim_now(c->s) >= o->review_at))
         judge(o, state);
@@ -491,7 +528,7 @@ void stripe_oracle_start(struct cluster *c, uint64_t grace_ns)
     o->grace_ns = grace_ns;
     for (unsigned i = 0; i < STORES_MAX; i++) {
         o->nodes[i].o = o;
-        if (probe_index(&c->stores[i]))
+        if (probe_index(&c->stores[i]) && !c->index_opened)
             kv_faults_install(storage_server_chunks(c->stores[i].server)->kv);
     }
     c->index_opened = kv_faults_install;
@@ -517,6 +554,7 @@ void stripe_oracle_stop(struct cluster *c)
         }
         forget_tallies(st);
         free(st->versions);
+        free(st->sealed);
         free(st);
     }
     while (o->releases)

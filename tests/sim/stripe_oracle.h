@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Judges after every event whether Tercet's own actions have destroyed a fragment that is still needed. TESTING.md states the rules. It
- * works with any workload, because it reads the stripes from the disks, and what can still be read from the replicas and the metadata.
+ * Judges after every event whether Tercet's own actions have destroyed a fragment that is still needed, or left a stub without a stripe.
+ * TESTING.md states the rules. It works with any workload, because it reads the stripes from the disks, and what can still be read from the
+ * replicas and the metadata.
  */
 #pragma once
 
@@ -25,11 +26,14 @@ struct known_stripe {
     struct fragment_key key; /* with position 0 */
     struct stripe_header header;
     struct block_version *versions;
+    bool *sealed; /* for each of those, whether a replica has had a stub of it */
     struct known_fragment *fragments;
     uint64_t struck_at[STRIPE_WIDTH_MAX]; /* for each position, when a fault last destroyed a fragment */
     struct tally *tallies;                /* who has had a fragment under which epoch, while the stripe is not protected */
     bool protected;                       /* It has been complete, and Tercet has not begun to delete it. */
     bool verified;                        /* It has been decoded. */
+    bool released;                        /* It has been protected, and Tercet has begun to delete it ... */
+    uint64_t released_in;                 /* ... on a node that knew of this pause. */
     bool layout_removed;
     uint32_t missed_removal; /* a bit for each node that was not up at that time */
 };
@@ -37,6 +41,7 @@ struct known_stripe {
 struct stripe_oracle {
     struct cluster *c;
     uint64_t grace_ns;
+    bool budgeted; /* Faults stay within what each code tolerates (stripe_faults.h), so they excuse no unreadable stub. */
     struct known_stripe *stripes; /* all that there have ever been */
     struct release *releases;
     struct watched_node {
@@ -44,6 +49,9 @@ struct stripe_oracle {
         struct sim_disk *disk;
         const struct env *life, *struck_life;
         uint64_t store, changes;
+        uint64_t applied, blocks, stubs; /* of its chunk store, when the stubs were last examined */
+        sim_disk_change_fn *on_change; /* for another oracle, because a disk has only one such hook */
+        void *on_change_arg;
         bool stale;
         bool struck; /* A fault has hit its index, journal or identity, and it has not yet started with the consequences. */
     } nodes[STORES_MAX];
@@ -51,6 +59,8 @@ struct stripe_oracle {
     uint64_t changed_at;         /* when a fragment last appeared or disappeared */
     bool due;                    /* A stripe or a release is waiting to be judged. */
     uint64_t review_at;
+    uint64_t n_released;
+    uint64_t judged_stubs[1024]; /* fingerprints of the chunks whose stubs were judged last */
 };
 
 /*
@@ -72,10 +82,38 @@ bool stripe_read(struct cluster *c, const struct known_stripe *st, struct fragme
 /* The text is valid until the next call. */
 const char *stripe_describe(const struct known_stripe *st);
 
+/* Whether the version is in a stripe that has been complete, and that Tercet has not begun to delete. */
+bool stripes_protect(const struct stripe_oracle *o, const struct fragment_key *span, const struct block_version *id);
+
+/* ---- between stripe_oracle.c and stub_oracle.c ---- */
+
+/* Versions that have lost their last stripe. Nobody must be able to read them, then or later. */
+struct release {
+    struct release *next;
+    struct fragment_key key;
+    char *cause;
+    uint64_t at, paused_at; /* the true time, and the last pause that the node knew of */
+    bool judged;
+    bool only_stubs; /* A version may stay readable if no replica has sealed it. */
+    uint32_t n;
+    struct block_version versions[];
+};
+
+/* Returns a release with room for the versions of @st, which the caller adds. The verdict would say that @node @did it to the stripe. */
+struct release *release_new(struct stripe_oracle *o, const struct known_stripe *st, const char *verdict, uint32_t node, const char *did);
+/* Whether the stripe is protected, and Tercet may take all of its fragments for intact. */
+bool stripe_is_sound(const struct stripe_oracle *o, const struct known_stripe *st);
+/* Judges the stubs that the node has gained. */
+void stubs_follow(struct watched_node *n, struct store *s);
+
 /* ---- stripe_tidy.c: what must hold some time after the last fault; these return NULL, or a text that says what does not ---- */
 
+/* Whether every member at @position, in both sets of @g, has its fragment intact. */
+bool stripe_is_held(struct cluster *c, const struct known_stripe *st, const struct map_pg *g, uint32_t position);
 bool stripe_is_complete(struct cluster *c, const struct known_stripe *st);
 /* All readable data of a class is in complete stripes of its open layout. An @ino of 0 means all files. */
 const char *stripes_missing(struct cluster *c, uint64_t ino);
+/* In addition, all replicas of that data are stubs, and have freed its bytes. */
+const char *stubs_missing(struct cluster *c, uint64_t ino);
 /* In addition, all stripes are complete, and no fragment or layout is left that should have been deleted. */
 const char *stripes_untidy(struct cluster *c);

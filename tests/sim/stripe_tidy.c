@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "common/base/block_checksum.h"
 #include "meta/class/class.h"
 #include "sim/stripe_oracle.h"
 
@@ -16,6 +17,8 @@ struct audit {
     uint64_t ino;
     struct fragment_key *spans; /* that have been checked */
     uint32_t n_spans;
+    bool sealed; /* Striped data must also be sealed and freed. */
+    struct store *node; /* whose chunks are being visited */
     const char *complaint; /* the first */
 };
 
@@ -47,15 +50,18 @@ static bool holds(struct cluster *c, const struct known_stripe *st, uint64_t sto
     return false;
 }
 
+bool stripe_is_held(struct cluster *c, const struct known_stripe *st, const struct map_pg *g, uint32_t position)
+{
+    return holds(c, st, g->voters[position], position) && (!g->n_next || holds(c, st, g->next[position], position));
+}
+
 bool stripe_is_complete(struct cluster *c, const struct known_stripe *st)
 {
     const struct member *leader = cluster_leader(c);
     const struct map_pg *g = leader ? groups_find(fsm_groups(meta_server_fsm(leader->server)), st->key.group) : NULL;
 
     for (uint32_t i = 0; g && i < st->header.k + st->header.m; i++) {
-        const uint32_t p = st->header.positions[i];
-
-        if (!holds(c, st, g->voters[p], p) || (g->n_next && !holds(c, st, g->next[p], p)))
+        if (!stripe_is_held(c, st, g, st->header.positions[i]))
             return false;
     }
     return g && st->header.k;
@@ -97,15 +103,52 @@ static void check_span(struct audit *a, struct fragment_key key)
     for (uint32_t i = 0; i < span.n; i++) {
         const struct seen_version *v = &span.versions[i];
 
-        if (v->readable && v->settled && !is_striped_in(a, &key, &v->id)) {
+        if (!v->readable || !v->settled)
+            continue;
+        if (!is_striped_in(a, &key, &v->id)) {
             missing++;
             last = v->id.block;
+        } else if (a->sealed && v->stubs < v->copies) {
+            complain(a, "only %u of %u replicas have sealed version %" PRIx64 ".%" PRIu64 " of ino=%" PRIu64 " span=%u block=%u", v->stubs,
+                     v->copies, v->id.vepoch, v->id.vseq, key.ino, key.span, v->id.block);
         }
     }
     if (!may_stay(a, l->shape, missing, key.span == 0 && last < UNSTRIPED_BLOCKS_MAX))
         complain(a, "%u versions of ino=%" PRIu64 " span=%u, up to block %u, are in no complete stripe of layout %" PRIu64, missing,
                  key.ino, key.span, last, l->id);
     free(span.versions);
+}
+
+struct leftovers {
+    bool found[BLOCKS_PER_CHUNK];  /* The node still has the bytes of a stub ... */
+    bool needed[BLOCKS_PER_CHUNK]; /* ... unless they belong to another version of the block. */
+};
+
+static void see_block(void *arg, const struct probe_block *b)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    struct leftovers *l = arg;
+
+    l->needed[b->block] = l->needed[b->block] || !b->stub;
+    for (enum probe_source source = 0; source < PROBE_SOURCES && b->stub; source++) {
+        if (b->bytes[source] && memcmp(b->bytes[source], zeros, BLOCK_SIZE) != 0 && block_sum(b->bytes[source]) == b->sum)
+            l->found[b->block] = true;
+    }
+}
+
+static void check_freed(void *arg, struct probe_chunk chunk)
+{
+    struct leftovers l = {0};
+    struct audit *a = arg;
+
+    if (a->complaint || (a->ino && a->ino != chunk.ino))
+        return;
+    (void)probe_blocks(a->node, chunk, see_block, &l);
+    for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
+        if (l.found[b] && !l.needed[b])
+            complain(a, "%s has not freed the stub ino=%" PRIu64 " index=%u block=%u", sim_node_host(a->node->node), chunk.ino,
+                     chunk.index, b);
+    }
 }
 
 static void see_chunk(void *arg, struct probe_chunk chunk)
@@ -132,14 +175,30 @@ static struct audit audit_begin(struct cluster *c, uint64_t ino)
     return (struct audit){c, state, state ? fsm_classes(state) : NULL, ino, .complaint = state ? NULL : "there is no leader"};
 }
 
+static void visit_chunks(struct audit *a, void (*fn)(void *arg, struct probe_chunk chunk))
+{
+    for (a->node = a->c->stores; a->node < a->c->stores + a->c->opt.n_store; a->node++) {
+        if (probe_index(a->node))
+            probe_chunks(a->node, fn, a);
+    }
+}
+
 const char *stripes_missing(struct cluster *c, uint64_t ino)
 {
     struct audit a = audit_begin(c, ino);
 
-    for (struct store *s = c->stores; s < c->stores + c->opt.n_store; s++) {
-        if (probe_index(s))
-            probe_chunks(s, see_chunk, &a);
-    }
+    visit_chunks(&a, see_chunk);
+    free(a.spans);
+    return a.complaint;
+}
+
+const char *stubs_missing(struct cluster *c, uint64_t ino)
+{
+    struct audit a = audit_begin(c, ino);
+
+    a.sealed = true;
+    visit_chunks(&a, see_chunk);
+    visit_chunks(&a, check_freed);
     free(a.spans);
     return a.complaint;
 }
@@ -239,5 +298,5 @@ const char *stripes_untidy(struct cluster *c)
     }
     for (uint32_t i = 0; i < layout_count(a.classes); i++)
         check_layout(&a, &a.classes->layouts[i]);
-    return a.complaint ? a.complaint : stripes_missing(c, 0);
+    return a.complaint ? a.complaint : stubs_missing(c, 0);
 }

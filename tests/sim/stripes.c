@@ -130,6 +130,7 @@ uint64_t class_code(enum class_op op, const char *name, uint32_t k, uint32_t m)
     struct class_req req = class_command(op, name, (struct layout_shape){k, m, stage.setup.separate ? DISK_HDD : DISK_ANY});
 
     req.after_s = stage.setup.after_s;
+    req.uncompressed = stage.setup.uncompressed;
     OK(cluster_class(scene.c, &req));
     await_maps();
     return class_by_name(fsm_classes(leader_state()), req.name)->id;
@@ -486,6 +487,11 @@ void fragment_corrupt_row(struct seen_fragment f)
 bool is_striped(uint64_t ino)
 {
     return !stripes_missing(scene.c, ino);
+}
+
+bool is_sealed(uint64_t ino)
+{
+    return !stubs_missing(scene.c, ino);
 }
 
 void await_tidy(void)

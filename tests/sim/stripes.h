@@ -34,6 +34,7 @@ struct stripes_setup {
     bool separate;    /* Nodes 1 to 3 are additional SSDs that have all replicas and no fragments. */
     bool manual;      /* Only encode_on() runs rounds, until finders_enable(). */
     bool real_sizes;  /* without storage_config.tiny_stripes */
+    bool uncompressed; /* Otherwise the blocks of file_write() shrink to almost nothing. */
 };
 
 /*
@@ -87,7 +88,9 @@ void fragment_corrupt_row(struct seen_fragment f);
 
 /* Whether all readable versions of the file are in complete stripes of its class's open layout. */
 bool is_striped(uint64_t ino);
-/* Waits until all groups are stable, all data is striped, and no surplus fragment is left. */
+/* Whether they are also stubs on all running replicas, which have freed their bytes. */
+bool is_sealed(uint64_t ino);
+/* Waits until all groups are stable, all data is sealed, and no surplus fragment is left. */
 void await_tidy(void);
 /* Waits until no request about stripes has been sent, and no fragment has changed, for 5 seconds. */
 void await_quiet(void);

@@ -58,7 +58,7 @@ START_TEST(code_follows_size)
         uint32_t blocks, k, fragment_blocks;
     } files[] = {{"a", 17, 1, 17}, {"b", 63, 1, 63}, {"c", 64, 2, 32}, {"d", 100, 3, 34}, {"e", 1024, 4, 256}};
 
-    start_with((struct stripes_setup){.k = 4, .m = 2, .real_sizes = true}, BLOCKS);
+    start_with((struct stripes_setup){.k = 4, .m = 2, .real_sizes = true, .uncompressed = true}, BLOCKS);
     snapshot_take("before");
     file_write(ino, 0, BLOCKS);
     settle();
@@ -123,9 +123,15 @@ START_TEST(failed_attempts_do_not_pile_up)
 }
 END_TEST
 
+/* One replica has missed the SEAL, and so has the last copy. */
 START_TEST(undecodable_stripe_is_rewritten)
 {
-    start_striped(2, 1);
+    struct trap *lost;
+
+    start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
+    lost = trap_set((struct trap){.type = MSG_SEAL, .to = 3, .drop = true});
+    FAILS(DEADLINE, round_on(1));
+    trap_stop(lost);
     fragment_corrupt(only_fragment(ino, HOLDER));
     fragment_lose_file(only_fragment(ino, HOLDER + 1));
     class_code(CLASS_EDIT, "archive", 1, 1);
@@ -204,7 +210,7 @@ START_TEST(only_a_quorum_settles)
     FAILS(QUORUM_LOST, round_on(1));
     ck_assert_uint_eq(stripes_seen(ino, NULL), 0);
     node_power_cut(1);
-    OK(round_on(2));
+    FAILS(UNREACHABLE, round_on(2)); /* That replica has yet to be sealed. */
     assert_decodes(ino);
 }
 END_TEST
@@ -215,7 +221,7 @@ START_TEST(a_silent_node_is_asked_once)
 
     start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
     lost = trap_set((struct trap){.type = MSG_READ, .from = 1, .to = 2, .drop = true});
-    OK(round_on(1));
+    FAILS(UNREACHABLE, round_on(1));
     ck_assert_uint_eq(lost->caught, 1);
     assert_decodes(ino);
     lost = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .from = 1, .to = HOLDER, .drop = true});

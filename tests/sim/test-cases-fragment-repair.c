@@ -30,7 +30,8 @@ static uint64_t striped_file(void)
 
 static void start(uint32_t k, uint32_t m, unsigned spares)
 {
-    archive = stripes_start((struct stripes_setup){.k = k, .m = m, .spares = spares, .separate = true, .manual = true});
+    archive = stripes_start((struct stripes_setup){.k = k, .m = m, .spares = spares, .separate = true, .manual = true,
+                                                   .uncompressed = true});
     ino = striped_file();
     group = group_of_span(archive, ino, 0);
     for (uint32_t p = 0; p < k + m; p++)
@@ -575,14 +576,17 @@ static void assert_warnings(unsigned expected)
     status_fini(&d);
 }
 
+/* One replica has missed the SEAL, and so has the last copy. */
 START_TEST(a_lost_stripe_is_reported_until_it_is_rewritten)
 {
-    struct trap *attempts;
+    struct trap *attempts, *seals;
 
+    scene.pgs = 1;
     start(2, 1, 0);
-    finders_enable(true);
-    await_quiet();
-    finders_enable(false);
+    ino = file_create("lost", BLOCKS);
+    seals = trap_set((struct trap){.type = MSG_SEAL, .to = 3, .drop = true});
+    FAILS(DEADLINE, encode_on(ENCODER, ino, 0, archive));
+    trap_stop(seals);
     attempts = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .from = holders[0], .to = holders[2], .pass = true});
     flip(only_fragment(ino, holders[0]));
     flip(only_fragment(ino, holders[1]));

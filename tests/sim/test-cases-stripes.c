@@ -3,7 +3,10 @@
 #include <sys/stat.h>
 
 #include "meta/class/class.h"
+#include "sim/stripe_faults.h"
 #include "sim/stripes.h"
+#include "storage/chunks/chunk_place.h"
+#include "storage/chunks/chunk_seal.h"
 
 START_TEST(data_that_is_not_idle_has_no_fragments)
 {
@@ -82,6 +85,132 @@ START_TEST(older_generations_do_not_keep_a_version_alive)
 }
 END_TEST
 
+enum { OUTAGE_BLOCKS = 24, OUTAGE_BYTES = OUTAGE_BLOCKS * BLOCK_SIZE };
+
+struct reading {
+    const char *snapshot;
+    uint8_t bytes[OUTAGE_BYTES];
+};
+
+static void read_whole(struct actor *a)
+{
+    struct reading *r = a->arg;
+    struct tc_file *f;
+
+    if (r->snapshot)
+        OK(a_lookup(a, INO_VIEW | INO_ROOT, r->snapshot));
+    OK(a_lookup(a, r->snapshot ? a->ino : INO_ROOT, "f"));
+    OK(a_open(a, a->ino, TC_OPEN_READ, &f));
+    OK(a_read(a, f, 0, OUTAGE_BYTES));
+    ck_assert_uint_eq(a->len, OUTAGE_BYTES);
+    memcpy(r->bytes, a->data, OUTAGE_BYTES);
+    a_release(a, f, a->cl->kills);
+}
+
+static void assert_stubs(uint64_t stubs)
+{
+    for (uint32_t node = 1; node <= 3; node++) {
+        struct chunk_store_stats stats;
+
+        chunk_store_stats(storage_server_chunks(node_at(node)->server), &stats);
+        ck_assert_uint_eq(stats.stubs, stubs);
+    }
+}
+
+/* The live file is read directly and the snapshot through the replicas, which scrub every minute and lose power once. */
+START_TEST(five_minutes_without_holders_lose_nothing)
+{
+    static struct reading before[2] = {{0}, {.snapshot = "s"}}, during[2] = {{0}, {.snapshot = "s"}};
+    const struct actor *readers[2];
+    uint64_t ino;
+
+    stripes_start((struct stripes_setup){.k = 4, .m = 2, .separate = true, .manual = true});
+    ino = file_create("f", OUTAGE_BLOCKS);
+    snapshot_take("s");
+    file_write(ino, 4, 8);
+    for (unsigned i = 0; i < 2; i++)
+        as_client(read_whole, &before[i]);
+    finders_enable(true);
+    await_tidy();
+    client_kill(&scene.c->clients[0]);
+    client_boot(&scene.c->clients[0]);
+    AWAIT(scene.c->clients[0].ready);
+    for (uint32_t node = 4; node <= scene.stores; node++)
+        node_power_cut(node);
+    for (unsigned i = 0; i < 2; i++) {
+        readers[i] = actor_new(&scene.c->clients[0], read_whole, &during[i]);
+        run_ms(500);
+        client_reads_through_replicas();
+    }
+    for (uint32_t minute = 1; minute <= 5; minute++) {
+        cluster_say_scrub(scene.c);
+        run_ms(60000);
+        ck_assert(!readers[0]->done && !readers[1]->done);
+        assert_stubs(OUTAGE_BLOCKS + 8);
+        if (minute <= 3) {
+            node_power_cut(minute);
+            store_boot(node_at(minute));
+        }
+    }
+    for (uint32_t node = 4; node <= scene.stores; node++)
+        store_boot(node_at(node));
+    AWAIT(readers[0]->done && readers[1]->done);
+    for (unsigned i = 0; i < 2; i++)
+        ck_assert_mem_eq(during[i].bytes, before[i].bytes, OUTAGE_BYTES);
+    await_tidy();
+    assert_stubs(OUTAGE_BLOCKS + 8);
+    assert_decodes(ino);
+}
+END_TEST
+
+static void add_stub(void *blocks, uint32_t block, const struct block *b)
+{
+    ((struct chunk_block *)blocks)[block] = (struct chunk_block){.vepoch = b->vepoch, .vseq = b->vseq, .sum = b->sum, .kind = b->kind,
+                                                                 .stub = 1};
+}
+
+static int seal_unasked(struct fiber *f, struct node_call *call)
+{
+    static struct chunk_block blocks[BLOCKS_PER_CHUNK];
+    const uint64_t ino = *(uint64_t *)call->arg;
+    const struct chunk_key key = {.pg = map_pg_of(storage_server_map(call->s), ino, 0), .ino = ino};
+
+    ck_assert(probe_versions(node_at(1), (struct probe_chunk){ino, 0}, add_stub, blocks));
+    return chunk_seal(f, storage_server_chunks(call->s), &key, blocks);
+}
+
+START_TEST(the_oracle_objects_to_a_stub_of_an_incomplete_stripe)
+{
+    const uint64_t archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true});
+    uint64_t ino = file_create("f", 4);
+
+    trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = 3, .drop = true});
+    ck_assert_int_lt(encode_on(1, ino, 0, archive), 0);
+    assert_decodes(ino);
+    node_call_start(1, seal_unasked, &ino);
+    scene_run(&scene, 1000);
+    ck_assert_msg(strstr(scene.c->why, "sealed-early"), "%s", scene.c->why);
+}
+END_TEST
+
+START_TEST(the_fault_budget_allows_m_losses)
+{
+    uint64_t ino;
+
+    stripes_start((struct stripes_setup){.k = 2, .m = 2});
+    ino = file_create("f", 4);
+    await_tidy();
+    scene.c->stripes->budgeted = true;
+    for (uint32_t node = 1; node <= 3; node++) {
+        ck_assert_int_eq(stripes_can_lose(node_at(node), NULL, NULL), node <= 2);
+        ck_assert_int_eq(stripes_can_lose(node_at(node), only_fragment(ino, node).path, node_at(4)), node == 1);
+        ck_assert_msg(!scene.c->failed, "%s", scene.c->why);
+        fragment_corrupt(only_fragment(ino, node));
+    }
+    ck_assert_msg(strstr(scene.c->why, "stub-lost"), "%s", scene.c->why);
+}
+END_TEST
+
 /* Deletes a fragment as the node itself would, and returns whether the oracle objects. */
 static bool deletion_is_noticed(uint64_t ino)
 {
@@ -138,7 +267,8 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {data_that_is_not_idle_has_no_fragments, a_change_of_code_leaves_no_fragment_behind,
-                                  older_generations_do_not_keep_a_version_alive,
+                                  older_generations_do_not_keep_a_version_alive, five_minutes_without_holders_lose_nothing,
+                                  the_oracle_objects_to_a_stub_of_an_incomplete_stripe, the_fault_budget_allows_m_losses,
                                   the_oracle_protects_what_only_a_snapshot_can_read, the_oracle_protects_what_only_a_clone_can_read};
 
     return cases_run("stripes", tests, ARRAY_SIZE(tests));
