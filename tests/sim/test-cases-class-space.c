@@ -39,6 +39,7 @@ static void start(uint32_t k, uint32_t m, bool separate, uint64_t replica_bytes)
     edit_class(k, WEEK_S);
     for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
         sim_disk_set_limit(sim_node_disk(node_at(node)->node), node <= SSDS ? replica_bytes : LARGE_BYTES);
+    run_ms(1000); /* The nodes measure their disks. */
 }
 
 /* A simulated disk frees the space of deleted files only when it commits. */
@@ -273,6 +274,7 @@ START_TEST(a_full_cluster_codes_itself)
     FAILS(NOSPC, write_file("f", SSD_BYTES));
     written = scene.done - MIB;
     set_class("archive");
+    WITHIN(5, status.stores.items[0].map_epoch == status.map_epoch && status.stores.items[1].map_epoch == status.map_epoch);
     OK(write_file("g", 4 * MIB));
     WITHIN(60, c->settled && c->logical >= written);
 }

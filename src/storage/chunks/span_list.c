@@ -543,7 +543,9 @@ int span_list_settle(struct span_list *l, struct span_entry e)
     struct span_entry stored;
     const int r = entry_get(l, e.ino, e.span, &stored);
 
-    return r < 0 || !stored.reasons || stored.stamp != e.stamp ? r : entry_replace(l, &stored, &e);
+    if (r < 0 || (stored.reasons && stored.stamp == e.stamp))
+        return r < 0 ? r : entry_replace(l, &stored, &e);
+    return e.reasons & ~stored.reasons & SPAN_URGENT ? note(l, e.ino, e.span, SPAN_URGENT, e.mtime) : 0;
 }
 
 /* ---- The list as a whole ---- */

@@ -100,5 +100,5 @@ uint64_t span_list_next(const struct span_list *l, enum span_queue queue);
 /* Returns up to @max entries that are due at @now, which may be UINT64_MAX. They stay in their queue until they are settled. */
 TC_MUST_CHECK int span_list_take(struct fiber *f, struct span_list *l, enum span_queue queue, uint64_t now, uint32_t max,
                                  struct span_page *out);
-/* Stores an entry that was taken, or deletes it if it has no reasons. This does nothing if the span has been noted since. */
+/* Stores an entry that was taken, or deletes it if it has no reasons. If it has changed since, only SPAN_URGENT is carried over. */
 TC_MUST_CHECK int span_list_settle(struct span_list *l, struct span_entry e);

@@ -3,6 +3,7 @@
 #include "storage/repair/look.h"
 
 #include "common/base/le.h"
+#include "storage/stripes/reader.h"
 
 #define CALL_NS (5 * NS_PER_S)
 
@@ -153,7 +154,10 @@ bool peer_silent_within(struct storage_server *s, uint64_t store, uint64_t ns)
 
 bool look_would_wait(struct storage_server *s, uint64_t store)
 {
-    return peer_silent_within(s, store, 2 * CALL_NS);
+    if (!peer_silent_within(s, store, 2 * CALL_NS))
+        return false;
+    (void)reader_avoids(s, store); /* Its probe renews or ends the silence, so that no round has to wait for a deadline again. */
+    return true;
 }
 
 static void answered(struct look *l, int status)

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Schedules the node's work on its list of spans (PROTOCOL 23.13). The main fiber, which exists only while the map has layouts, sorts new
- * entries. It starts one fiber for walks and another for rounds, so that the tallies stay current however long those take.
+ * entries. It starts a fiber for each walk and each batch of rounds, so that slow rounds delay neither the tallies nor other queues.
  */
 #include "storage/stripes/finder.h"
 
 #include "common/wire/groups.h"
 #include "storage/chunks/fragment_store.h"
 
-#define ROUNDS_BATCH 128U /* from one queue, before the others have their turn */
-#define SAMPLE_MAX 32U    /* replaces that while most rounds of the queue fail */
-#define ASIDE_MAX 4U      /* replaces that for rounds that free no replicas, while others are urgent */
+#define SAMPLE_MAX 32U    /* in a batch, while most rounds of the queue fail */
+#define ASIDE_MAX 4U      /* in a batch of rounds that free no replicas, while others are urgent */
 #define GATHER_MS 250     /* between small batches */
 #define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails, and for stalled entries on a node that is short of space */
 #define RETRY_MAX_S 60          /* for stalled entries and failed walks */
@@ -51,52 +50,37 @@ static uint64_t next_batch(const struct finder *d, enum span_queue queue)
 {
     const uint64_t due = span_list_next(d->list, queue);
 
-    if (due == UINT64_MAX || (queue == SPAN_NEW && d->walking && !d->urgent))
+    if (due == UINT64_MAX || (d->asking >> queue & 1) || (queue == SPAN_NEW && d->walking && !d->urgent))
         return UINT64_MAX;
     return MAX(env_now(d->s->env) + (due - MIN(due, horizon(d, queue))), d->queues[queue].until);
 }
 
-static uint64_t next_of(const struct finder *d, enum span_queue first, enum span_queue last)
-{
-    uint64_t next = UINT64_MAX;
-
-    for (enum span_queue queue = first; queue <= last; queue++)
-        next = MIN(next, next_batch(d, queue));
-    return next;
-}
+struct batch_start { /* valid until the new fiber first waits */
+    struct finder *d;
+    enum span_queue queue;
+};
 
 /* The failing entries of a queue share one back-off, so their cost does not depend on their number. */
-static void ask_for_batch(struct fiber *f, struct finder *d, enum span_queue queue)
+static int ask_for_batch(struct fiber *f, void *arg)
 {
+    struct finder *d = ((struct batch_start *)arg)->d;
+    const enum span_queue queue = ((struct batch_start *)arg)->queue;
     const bool pressed = d->urgent && span_list_next(d->list, SPAN_READY) != UINT64_MAX;
     struct finder_backoff *b = &d->queues[queue];
-    uint32_t failed, max = b->delay_ns ? SAMPLE_MAX : ROUNDS_BATCH;
+    uint32_t failed, max = b->delay_ns ? SAMPLE_MAX : SPAN_PAGE_MAX;
     int n;
 
     if (pressed && (queue == SPAN_CHECK || queue == SPAN_REPEAT))
         max = ASIDE_MAX;
+    d->asking |= 1U << queue;
     n = finder_batch(f, d, queue, horizon(d, queue), max, &failed);
+    d->asking &= ~(1U << queue);
     if (n > (int)failed)
         b->delay_ns /= 4;
     if (n < 0 || (queue >= SPAN_STALLED && 2 * (int)failed > n))
         back_off(d, b, n < 0 || (d->urgent && queue == SPAN_STALLED) ? ERROR_RETRY_MAX_S : RETRY_MAX_S);
     else
-        *b = (struct finder_backoff){.until = n < (int)max ? env_now(f->env) + (GATHER_MS * NS_PER_MS) : 0};
-}
-
-static int ask_for_rounds(struct fiber *f, void *finder)
-{
-    struct finder *d = finder;
-
-    d->asking = true;
-    while (!d->s->fatal_told && layout_count(d->s->map->classes) && next_of(d, SPAN_READY, SPAN_REPEAT) <= env_now(f->env)) {
-        for (enum span_queue queue = SPAN_READY; queue < SPAN_QUEUES; queue++) {
-            if (next_batch(d, queue) <= env_now(f->env))
-                ask_for_batch(f, d, queue);
-        }
-        wake(d);
-    }
-    d->asking = false;
+        b->delay_ns = 0;
     wake(d);
     return 0;
 }
@@ -193,11 +177,6 @@ static int walk(struct fiber *f, void *finder)
 
 /* ---- The main fiber ---- */
 
-static uint64_t next_asking(const struct finder *d)
-{
-    return d->asking ? UINT64_MAX : next_of(d, SPAN_READY, SPAN_REPEAT);
-}
-
 static uint64_t next_walking(const struct finder *d)
 {
     return d->walking ? UINT64_MAX : MIN(next_walk(d), d->asking ? UINT64_MAX : d->closed.until);
@@ -211,8 +190,9 @@ static int work(struct fiber *f, struct finder *d)
 
     if (span_list_rewind(d->list, finder_time(d)))
         d->walked = (struct span_walk){0};
-    next = MIN(next_of(d, SPAN_NEW, SPAN_LATER), next_asking(d));
-    next = MIN(next, next_walking(d));
+    next = next_walking(d);
+    for (enum span_queue queue = SPAN_NEW; queue < SPAN_QUEUES; queue++)
+        next = MIN(next, next_batch(d, queue));
     if (next > env_now(f->env) && d->examined == d->walked.command) {
         d->sleeper = f;
         (void)fiber_wait_until(f, MIN(next, env_now(f->env) + (RETRY_MAX_S * NS_PER_S))); /* The clock may be set meanwhile. */
@@ -222,7 +202,11 @@ static int work(struct fiber *f, struct finder *d)
     if (next_walking(d) <= env_now(f->env) && fiber_start(&d->s->fibers, walk, d) < 0)
         return -TC_E_NOMEM;
     n = sort_entries(f, d);
-    return next_asking(d) <= env_now(f->env) && fiber_start(&d->s->fibers, ask_for_rounds, d) < 0 ? -TC_E_NOMEM : n;
+    for (enum span_queue queue = SPAN_READY; queue < SPAN_QUEUES; queue++) {
+        if (next_batch(d, queue) <= env_now(f->env) && fiber_start(&d->s->fibers, ask_for_batch, &(struct batch_start){d, queue}) < 0)
+            return -TC_E_NOMEM;
+    }
+    return n;
 }
 
 static int finder_run(struct fiber *f, void *finder)

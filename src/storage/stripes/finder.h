@@ -15,8 +15,9 @@ struct finder {
     struct storage_server *s;
     struct span_list *list; /* NULL unless there are layouts, or its rows are still to be deleted */
     struct env_timer start;
-    struct fiber *sleeper;         /* the main fiber, while it has nothing to do */
-    bool counted, walking, asking; /* The list has its tallies, and the other two fibers exist. */
+    struct fiber *sleeper; /* the main fiber, while it has nothing to do */
+    bool counted, walking;
+    unsigned asking; /* a bit for each queue that has a batch of rounds under way */
     struct span_walk walked;
     uint64_t scrub_ended; /* 0 until the scrub has reported it */
     struct finder_backoff errors, walks, closed, queues[SPAN_QUEUES];

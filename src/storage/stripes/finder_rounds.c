@@ -12,7 +12,6 @@
 
 #define QUEUED_MAX (REQUESTS_MAX / 4) /* The rest is left to clients. */
 #define PROBE_NS (2 * NS_PER_S)
-#define SILENT_NS (20 * NS_PER_S) /* for which a node that did not answer is passed over, unless it is heard again */
 #define QUEUE_FULL_MS 500
 
 struct round_request {
@@ -195,7 +194,7 @@ static int ask_peer(struct fiber *f, struct storage_server *s, const struct span
     struct span_encode_res res = {0};
     int r;
 
-    if (!link || peer_silent_within(s, req->store, SILENT_NS))
+    if (!link || look_would_wait(s, req->store))
         return 1;
     rpc_batch_send(batch, link, &q, answer);
     while (!rpc_batch_next(batch, env_now(s->env) + PROBE_NS)) {

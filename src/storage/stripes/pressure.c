@@ -23,6 +23,12 @@ static struct finder *active(const struct storage_server *s)
     return s->stripes && s->stripes->finder->list && layout_count(s->map->classes) ? s->stripes->finder : NULL;
 }
 
+/* Whether the tallies are incomplete for now. A walk that fails must not make anybody wait. */
+static bool is_examining(const struct finder *d)
+{
+    return d->examined != d->s->map->classes->last_command && !d->walks.delay_ns && !d->errors.delay_ns;
+}
+
 static uint64_t due_bytes(const struct span_tally *t)
 {
     return (t->blocks[SPAN_READY] + t->blocks[SPAN_STALLED]) * BLOCK_SIZE;
@@ -91,7 +97,7 @@ bool pressure_is_easing(const struct storage_server *s)
 {
     const struct finder *d = active(s);
 
-    return d && (d->walking || env_now(s->env) < d->freeing_until || movable_bytes(d));
+    return d && (is_examining(d) || env_now(s->env) < d->freeing_until || movable_bytes(d));
 }
 
 uint64_t pressure_relief(const struct storage_server *s, uint64_t total)
@@ -101,7 +107,7 @@ uint64_t pressure_relief(const struct storage_server *s, uint64_t total)
 
     if (!d)
         return 0;
-    if (!d->counted || d->walking || env_now(s->env) < d->freeing_until)
+    if (is_examining(d) || env_now(s->env) < d->freeing_until)
         return total;
     all = span_list_tally(d->list, SPAN_ALL_CLASSES);
     return span_tally_bytes(&all) + (all.spans[SPAN_NEW] * SPAN_BLOCKS * BLOCK_SIZE) + span_list_unlisted(d->list);

@@ -16,6 +16,8 @@ struct stripe_read_totals {
 };
 
 struct stripe_read_totals stripe_read_totals(const struct storage_server *s);
+/* Whether @store is silent or has just been slow, so that a reader should prefer any other. This does not wait. */
+bool reader_avoids(struct storage_server *s, uint64_t store);
 
 void stripe_reader_open(struct storage_server *s);
 void stripe_reader_close(struct storage_server *s);

@@ -69,8 +69,6 @@ TC_MUST_CHECK int holder_read_range(struct fiber *f, struct storage_server *s, c
 
 /* ---- reader_watch.c ---- */
 
-/* Whether @store is silent or has just been slow, so that a reader should prefer any other. This does not wait. */
-bool reader_avoids(struct storage_server *s, uint64_t store);
 /* Sends a request, and returns its future answer, which belongs to the fiber. */
 struct rpc_answer *reader_ask(struct fiber *f, struct storage_server *s, struct rpc_batch *batch, uint64_t store, uint16_t type,
                               const void *body);
