@@ -82,7 +82,7 @@ static struct io read_blocks(uint32_t first, uint32_t count)
 static void seal(void)
 {
     run_ms(500);
-    AWAIT(encode_on(1, ino, 0, archive) == 0);
+    AWAIT(encode_on(1, ino, 0, archive) == 0 && is_sealed(ino));
 }
 
 static void start(uint32_t k, uint32_t m, uint32_t blocks)

@@ -32,6 +32,7 @@ void read_share_claim(struct fiber *f, struct storage_server *s, struct read_sha
     DL_APPEND(share->waiting, c);
     while (share->waiting != c || (share->used && share->used + bytes > s->cfg.memory.reads / 2))
         fiber_wait(f);
+    ASSERT(c->next || c->prev == c);
     DL_DELETE(share->waiting, c);
     c->bytes = bytes;
     share->used += bytes;

@@ -3,6 +3,7 @@
  * Finds the stripes that have the versions of stubs: among the cached headers, then in this node's rows, and then on all members of all
  * layouts. Stripes never change, so a stale cache only costs a failed attempt, after which the span is listed again.
  */
+#include "common/base/block_checksum.h"
 #include "common/base/work.h"
 #include "storage/stripes/reader_int.h"
 
@@ -52,12 +53,17 @@ static void span_unref(void *object)
     free(span);
 }
 
+static unsigned key_hash(const uint64_t key[2])
+{
+    return (unsigned)bytes_sum(key, 2 * sizeof(*key));
+}
+
 static struct known_span *cache_find(const struct stripe_reader *r, const struct stub_read *rd)
 {
     const uint64_t key[2] = {rd->ino, rd->index / SPAN_CHUNKS};
     struct known_span *span;
 
-    HASH_FIND(hh, r->spans, key, sizeof key, span);
+    HASH_FIND_BYHASHVALUE(hh, r->spans, key, sizeof key, key_hash(key), span);
     return span;
 }
 
@@ -66,6 +72,7 @@ static void cache_remove(struct stripe_reader *r, struct known_span *span)
     if (!span)
         return;
     HASH_DEL(r->spans, span);
+    ASSERT(r->spans != span);
     r->span_bytes -= span->bytes;
     span_unref(span);
 }
@@ -79,7 +86,7 @@ static void cache_put(struct storage_server *s, const struct stub_read *rd, stru
         cache_remove(r, r->spans);
     span->refs++;
     r->span_bytes += span->bytes;
-    HASH_ADD(hh, r->spans, key, sizeof span->key, span);
+    HASH_ADD_BYHASHVALUE(hh, r->spans, key, sizeof span->key, key_hash(span->key), span);
 }
 
 void reader_forget_spans(struct stripe_reader *r)
@@ -147,7 +154,8 @@ static bool try_page(struct search *x, struct member *m, int status, const struc
         try_row(x, m->req.group, it);
         (void)fiber_yield(x->f);
     }
-    return status == 0 && page->more && !is_complete(x->rd) && stripe_id_cmp(from, (struct stripe_id){m->req.id.number, m->req.id.hash}) < 0;
+    return status == 0 && page->more && !is_complete(x->rd) &&
+           stripe_id_cmp(from, (struct stripe_id){m->req.id.number, m->req.id.hash}) < 0;
 }
 
 static void find_members(struct search *x)

@@ -80,7 +80,8 @@ static void find_sources(struct range *r)
 static struct fragment_req request_for(const struct range *r, const struct source *src)
 {
     const struct known_stripe *st = r->x->st;
-    struct fragment_req req = {.group = st->key.group, .id = fragment_id_of(&st->key), .has_id = true, .first = r->first, .count = r->count};
+    struct fragment_req req = {.group = st->key.group, .id = fragment_id_of(&st->key), .has_id = true,
+                               .first = r->first, .count = r->count};
 
     req.id.position = st->header.positions[src->index];
     return req;
@@ -260,7 +261,8 @@ static uint32_t locate(struct stripe_reader *r, const struct stripe_header *h, c
     stripe_header_versions(h, r->versions);
     work_count(WORK_ITEMS, 1 + h->n_blocks / 32);
     for (uint32_t b = 0; b < rd->count; in_data += rd->blocks[b++].stub != 0) {
-        const struct block_version v = {rd->blocks[b].vepoch, rd->blocks[b].vseq, rd->index % SPAN_CHUNKS * BLOCKS_PER_CHUNK + rd->first + b};
+        const struct block_version v = {rd->blocks[b].vepoch, rd->blocks[b].vseq,
+                                        rd->index % SPAN_CHUNKS * BLOCKS_PER_CHUNK + rd->first + b};
 
         for (; rd->missing[b] && in_stripe < h->n_blocks && r->versions[in_stripe].block <= v.block; in_stripe++) {
             if (r->versions[in_stripe].block == v.block && block_version_cmp(&r->versions[in_stripe], &v) == 0)
