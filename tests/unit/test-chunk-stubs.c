@@ -422,14 +422,21 @@ START_TEST(stubs_overtake_a_direct_write)
 }
 END_TEST
 
-/* The replay names a file that the SEAL has deleted, and the newer row has other data. The chunk must not take that file for durable. */
+/* The replay names a file that a SEAL (0), a trim (1) or a hole (2) has deleted, and the newer row has other data. */
 START_TEST(replay_over_a_newer_row)
 {
     struct wop w = {0};
 
     begin(1);
     write_one(l, 1, 0, 64, false);
-    seal(1, 0, 64);
+    if (_i == 0) {
+        seal(1, 0, 64);
+    } else if (_i == 1) {
+        trim(l, 0, false);
+        run_us(200000);
+    } else {
+        write_one(l, 1, 0, 64, true);
+    }
     wop_start(l, &w, 1, 20, 1, false);
     run_s(1);
     (void)listed_digest();
@@ -566,7 +573,7 @@ int main(void)
         int variants;
     } cases[] = {{frees_each_place, 2 * PLACES}, {power_fails_at_each_point, PLACES}, {late_seal, 2}, {formats, 1},
                  {copies_replace_only_corrupt_bytes, 3}, {purge_and_copy_into_the_history, 1}, {data_for_quotas_but_not_for_the_disk, 1},
-                 {seal_during_a_merge, 2}, {stubs_overtake_a_direct_write, 2}, {replay_over_a_newer_row, 1}, {replay_over_a_newer_history, 1},
+                 {seal_during_a_merge, 2}, {stubs_overtake_a_direct_write, 2}, {replay_over_a_newer_row, 3}, {replay_over_a_newer_history, 1},
                  {a_lost_row_is_not_a_hole, 3}, {only_losing_a_stub_is_work, 1}, {crash_anywhere, 1}};
     const char *only = getenv("TC_CASE");
     Suite *s = suite_create("chunk-stubs");

@@ -163,7 +163,7 @@ static void set(struct chunk_store *cs, struct chunk *c, uint32_t b, struct bloc
     if (buf)
         chunk_pend_set(cs, p, b, buf, data);
     if (v.stub)
-        stubs_release_file(cs, p);
+        drop_unused_file(cs, p);
     cs->n_chunks += was_empty;
     chunk_mark_dirty(cs, p);
     link_key(cs, c, key);

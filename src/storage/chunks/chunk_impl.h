@@ -559,6 +559,7 @@ bool rec_purge_keeps(struct slice purge, const struct chunk *c, uint32_t b);
 /* Some of it was taken away; @was_empty: it had nothing before. Counts, and drops a file without data. */
 void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty);
 void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed); /* the same, if a trim may have found nothing */
+void drop_unused_file(struct chunk_store *cs, struct chunk *c);
 int rec_replay(void *arg, uint64_t pos, struct slice rec);
 TC_MUST_CHECK int rec_apply_write(struct chunk_store *cs, const uint8_t *p, size_t len); /* a whole WRITE or SEAL record */
 /* Ends the append of a WRITE, SEAL or FRAGMENT record, and applies it if @status is 0. Returns the result. */
@@ -581,8 +582,6 @@ void lost_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *
 
 /* chunk_seal.c */
 TC_MUST_CHECK int seal_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it);
-/* Deletes the chunk's file if stubs have left nothing in it. */
-void stubs_release_file(struct chunk_store *cs, struct chunk *c);
 
 /* chunk_merge.c */
 void merge_kick(struct chunk_store *cs);

@@ -127,22 +127,16 @@ bool rec_is_superseded(const struct chunk *c, const struct rec_item *it)
     return superseded;
 }
 
-/* A file without a block of data in it only takes space. */
-static bool file_is_unused(const struct chunk *c)
+/*
+ * A merge may be writing pending blocks to the file. A replay has no merge, and must let go of a file that was deleted before the crash,
+ * whatever data a newer row has elsewhere. Otherwise a later write would create the file again without syncing its name.
+ */
+void drop_unused_file(struct chunk_store *cs, struct chunk *c)
 {
-    if (!c->file || c->direct_n || history_has_lent(c))
-        return false;
-    for (uint32_t b = 0; b < c->n; b++) {
-        if (block_is_stored(c->blocks[b]) || block_in_own_file(c, b))
-            return false;
-    }
-    return true;
-}
-
-static void drop_unused_file(struct chunk_store *cs, struct chunk *c)
-{
-    if (file_is_unused(c))
-        chunk_file_retire(cs, c);
+    if (!c->file || c->direct_n || (c->n_pend && cs->journal) || chunk_any_in_file(c))
+        return;
+    chunk_file_retire(cs, c);
+    chunk_mark_dirty(cs, c);
 }
 
 uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_item *it, struct buf *buf,
@@ -205,10 +199,8 @@ uint32_t rec_apply(struct chunk_store *cs, struct chunk *c, const struct rec_ite
     if (was_empty && !chunk_is_empty(c))
         cs->n_chunks++;
     chunk_mark_dirty(cs, c);
-    if (rec_kind(it) != RUN_DATA)
+    if (!it->inl)
         drop_unused_file(cs, c);
-    if (it->stub || (it->file && cs->n_stubs))
-        stubs_release_file(cs, c);
     chunk_audit(cs, c);
     return fresh;
 }
@@ -226,7 +218,8 @@ void chunk_changed(struct chunk_store *cs, struct chunk *c, bool was_empty)
 
 void chunk_trimmed(struct chunk_store *cs, struct chunk *c, bool was_empty, bool changed)
 {
-    if (changed || file_is_unused(c) || chunk_is_empty(c)) /* The row of an empty chunk is to be deleted. */
+    drop_unused_file(cs, c);
+    if (changed || chunk_is_empty(c)) /* The row of an empty chunk is to be deleted. */
         chunk_changed(cs, c, was_empty);
 }
 

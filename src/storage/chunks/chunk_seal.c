@@ -20,18 +20,6 @@ struct seal {
     uint8_t record[REC_HEAD + BLOCKS_PER_CHUNK * (REC_ITEM + 8)];
 };
 
-/*
- * A merge may be writing pending blocks to the file. A replay has no merge, and must let go of a file that was deleted before the crash,
- * because a later write would create it again without syncing its name.
- */
-void stubs_release_file(struct chunk_store *cs, struct chunk *c)
-{
-    if (!c->file || c->direct_n || (c->n_pend && cs->journal) || chunk_any_in_file(c))
-        return;
-    chunk_file_retire(cs, c);
-    chunk_mark_dirty(cs, c);
-}
-
 /* A block that was recorded as lost has no checksum. */
 static bool matches(struct block blk, const struct chunk_block *v)
 {
@@ -70,7 +58,7 @@ static void seal_blocks(struct chunk_store *cs, struct chunk *live, struct chunk
         block_store(cs, owner, b, block_as_written(sealed, false, false));
         chunk_mark_dirty(cs, owner);
     }
-    stubs_release_file(cs, owner);
+    drop_unused_file(cs, owner);
 }
 
 /* A replay may find the blocks sealed in a newer row of the history, while the live chunk's row still has them as lent. */

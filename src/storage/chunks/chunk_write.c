@@ -460,7 +460,7 @@ static void direct_finish(struct direct *d, int status)
     c->direct_n--;
     if (cs->n_stubs && chunk_stubs(c)) { /* Stubs may have overtaken this write. */
         holes_note(cs, c);
-        stubs_release_file(cs, c);
+        drop_unused_file(cs, c);
     }
     merge_unblock(cs, c);
     free(d->record);
