@@ -275,6 +275,42 @@ static void recoding_overtakes_case(void)
 }
 BOTH_WAYS(recoding_overtakes)
 
+/* Queues between the servers delay the probes as much as the data. */
+static void congested_links_case(void)
+{
+    struct io io = {.count = BLOCKS};
+    const struct actor *reader;
+
+    start(2, 1, BLOCKS);
+    for (uint32_t from = REPLICAS + 1; from <= REPLICAS + 3; from++) {
+        for (uint32_t to = 1; to <= REPLICAS + 3; to++)
+            sim_net_lag(scene.c->s, node_at(from)->node, node_at(to)->node, 1500 * NS_PER_MS);
+    }
+    reader = actor_new(&scene.c->clients[0], do_read, &io);
+    AWAIT(reader->done);
+    OK(io.status);
+}
+BOTH_WAYS(congested_links)
+
+static void one_replica_has_the_bytes_case(void)
+{
+    start(2, 1, BLOCKS);
+    for (uint32_t node = 1; node <= REPLICAS; node++) {
+        struct trap *seals = trap_set((struct trap){.type = MSG_SEAL, .to = node, .drop = true});
+
+        write_blocks(0, BLOCKS);
+        run_ms(15000);
+        FAILS(DEADLINE, encode_on(node % REPLICAS + 1, ino, 0, archive));
+        trap_stop(seals);
+        for (uint32_t holder = REPLICAS + 1; holder <= REPLICAS + 3; holder++)
+            node_power_cut(holder);
+        OK(read_blocks(0, BLOCKS).status);
+        for (uint32_t holder = REPLICAS + 1; holder <= REPLICAS + 3; holder++)
+            store_boot(node_at(holder));
+    }
+}
+BOTH_WAYS(one_replica_has_the_bytes)
+
 /* ---- single requests, which node 2 sends to node 1 ---- */
 
 static int ask(struct fiber *f, struct storage_server *s, uint16_t type, const void *req, void *res)
@@ -358,9 +394,53 @@ START_TEST(odd_requests)
 }
 END_TEST
 
+static unsigned replies_with_data;
+
+static void count_replies(void *arg TC_UNUSED, struct sim_node *from, struct buf *head TC_UNUSED, struct buf *payload)
+{
+    replies_with_data += from == node_at(1)->node && payload;
+}
+
+static bool full_after_one_reply(struct net_port *p TC_UNUSED, uint64_t peer TC_UNUSED, uint64_t bytes TC_UNUSED)
+{
+    return replies_with_data > 0;
+}
+
+static int fetch_last_block(struct fiber *f, struct node_call *call)
+{
+    const struct chunk_block *b = call->arg;
+    struct version_run run = {1, RUN_DATA, b->vepoch, b->vseq, 1};
+    const struct stripe_read_req req = {.ino = ino, .first = BLOCKS - 1, .count = 1, .has_blocks = true,
+                                        .blocks = {.runs = {&run, 1}, .sums = {(const uint8_t *)&b->sum, sizeof b->sum}}};
+
+    return ask(f, call->s, MSG_STRIPE_READ, &req, NULL);
+}
+
+/* All requests are admitted before the first reply. The simulated network has no send queue, so the case supplies its limit. */
+START_TEST(replies_do_not_pile_up_for_a_stalled_peer)
+{
+    static struct env_ops ops;
+    static struct chunk_block block;
+
+    start(2, 1, BLOCKS);
+    OK(node_call_finish(node_call_start(2, read_last_block, &block)));
+    ops = *node_at(1)->server->env->ops;
+    ops.backlogged = full_after_one_reply;
+    node_at(1)->server->env->ops = &ops;
+    sim_net_set_tap(scene.c->s, count_replies, NULL);
+    sim_node_stall(node_at(holder_of(1))->node, 100 * NS_PER_MS);
+    for (unsigned i = 0; i < 8; i++)
+        node_call_start(2, fetch_last_block, &block);
+    run_ms(500);
+    ck_assert_uint_eq(replies_with_data, 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
+        congested_links, congested_links_for_old_clients, one_replica_has_the_bytes, one_replica_has_the_bytes_for_old_clients,
+        replies_do_not_pile_up_for_a_stalled_peer,
         mixed_ranges, mixed_ranges_for_old_clients, frozen_holders, frozen_holders_for_old_clients, hung_disk, hung_disk_for_old_clients,
         a_busy_disk_gets_one_read, a_read_gets_corruption_repaired, long_outage, long_outage_for_old_clients, lost_data,
         lost_data_for_old_clients, recoding_overtakes, recoding_overtakes_for_old_clients, a_late_stub_is_garbage, odd_requests};

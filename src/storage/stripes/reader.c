@@ -100,6 +100,14 @@ static void start_serving(struct request *q, const struct read_share *share, uin
         request_reply(q, -TC_E_BACKPRESSURE, NULL, NULL, NULL);
 }
 
+/* The requests that were admitted together may have far more data than the send queue is allowed to hold. */
+static void reply_data(struct request *q, int status, const struct wire_schema *schema, const void *res, struct buf *data)
+{
+    if (status == 0 && env_backlogged(q->s->port, q->peer, q->s->cfg.memory.unsent + q->s->cfg.memory.reads / 2))
+        status = -TC_E_BACKPRESSURE;
+    request_reply(q, status, schema, res, status == 0 ? buf_ref(data) : NULL);
+}
+
 int holder_read_range(struct fiber *f, struct storage_server *s, const struct fragment_req *req, struct buf **ret_data)
 {
     const struct fragment_key key = fragment_key_of(req->group, &req->id);
@@ -126,7 +134,7 @@ static int serve_range(struct fiber *f, void *arg)
     read_share_claim(f, q->s, share, (uint64_t)q->fragment.count * BLOCK_SIZE);
     r = holder_read_range(f, q->s, &q->fragment, &data);
     share->requests--;
-    request_reply(q, r, &fragment_res_schema, &(struct fragment_res){0}, r == 0 ? buf_ref(data) : NULL);
+    reply_data(q, r, &fragment_res_schema, &(struct fragment_res){0}, data);
     return 0;
 }
 
@@ -152,7 +160,7 @@ static int serve_stripe_read(struct fiber *f, void *arg)
     share->requests--;
     if (r == 0 && q->begun)
         counts_served(q->s, PACE_READ, env_now(f->env) - q->begun, rd.data->len);
-    request_reply(q, r == -TC_E_NODATA ? -TC_E_NOENT : r, &empty_msg_schema, &(struct empty_msg){0}, r == 0 ? buf_ref(rd.data) : NULL);
+    reply_data(q, r == -TC_E_NODATA ? -TC_E_NOENT : r, &empty_msg_schema, &(struct empty_msg){0}, rd.data);
     return 0;
 }
 

@@ -51,13 +51,15 @@ static int probe(struct fiber *f, void *arg)
 {
     struct watched_node *n = arg;
     const struct map_get_req req = {.have = UINT64_MAX, .store = n->store};
-    const struct rpc_query q = {.type = MSG_MAP_GET, .body = &req, .deadline = env_now(f->env) + PROBE_NS, .retry_ns = READER_TICK_NS};
+    const struct rpc_query q = {.type = MSG_MAP_GET, .body = &req, .deadline = env_now(f->env) + CALL_NS, .retry_ns = READER_TICK_NS,
+                                .resend_ns = PROBE_NS};
 
     n->probing = true;
     n->probed_at = env_now(f->env);
     n->quiet_since = n->quiet_since ? n->quiet_since : n->probed_at;
     if (rpc(f, server_peer(n->s, n->store), &q, NULL) == 0) {
-        n->round_trip = (n->round_trip + env_now(f->env) - n->probed_at) / 2;
+        /* One late answer may only mark the end of an outage, so the estimate grows in steps. */
+        n->round_trip = (n->round_trip + MIN(env_now(f->env) - n->probed_at, PROBE_NS + 2 * n->round_trip)) / 2;
         n->quiet_since = 0;
     }
     n->probing = false;
