@@ -44,6 +44,7 @@ default_tests = [
   'replicas',
   'replicas corrupt',
   'class-preview',
+  'class-commands',
   'lost-disk',
   'scrub',
   'damaged',

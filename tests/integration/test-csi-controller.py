@@ -9,6 +9,7 @@ snapshots, after which no directory, snapshot or quota may remain."""
 import errno, fcntl, glob, itertools, json, os, random, shutil, signal, sys, time
 
 from csi import Driver, capability, fails, grpc
+from classes import allow_classes
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
                      sh, wait_until, write)
 
@@ -683,7 +684,24 @@ def model(r):
     assert len(outcomes) >= 9, outcomes
 
 
+def storage_classes(r):
+    def make(name, parameters, **more):
+        r.d.CreateVolume(name=name, volume_capabilities=[capability()], parameters=parameters, **more)
+        return r.json('class', 'get', r.path(name))['class']
+
+    fails('INVALID_ARGUMENT', make, 'a', {'class': '--wait'})
+    assert 'no class cold' in fails('INTERNAL', make, 'a', {'class': 'cold'})
+    wait_until('the class', lambda: r.tercet('class', 'add', 'cold', '--replicas=3', '--yes'), 60)
+    assert make('a', {'class': 'cold'}) == make('a', {'class': 'cold'}) == 'cold'
+    fails('ALREADY_EXISTS', make, 'a', {})
+    snapshot = r.d.CreateSnapshot(name='s', source_volume_id='a').snapshot.snapshot_id
+    assert make('restored', {'class': 'cold'}, volume_content_source={'snapshot': {'snapshot_id': snapshot}}) == 'cold'
+    assert make('clone', {}, volume_content_source={'volume': {'volume_id': 'a'}}) == 'default'
+    r.tercet('class', 'remove', 'cold')
+
+
 def main():
+    allow_classes()
     need_fuse()
     need_root('changing owners and mounting a tmpfs')
     isolate_mounts()
@@ -691,7 +709,7 @@ def main():
         r.begin()
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
                    access_modes, overtaken, long_chain, trash_limits, recovery,
-                   wrong_mounts, command_failures, server_down, full_disks)
+                   storage_classes, wrong_mounts, command_failures, server_down, full_disks)
         for case in [globals()[name] for name in sys.argv[1:]] or default:
             print(case.__name__, flush=True)
             case(r)

@@ -29,8 +29,10 @@ static const char *progress_text(const struct status_class *k, char out[PROGRESS
     const uint64_t unit = seconds < 120 ? 1 : seconds < 7200 ? 60 : 3600;
     char bytes[16], rate[16], time[DURATION_TEXT];
 
-    if (k->stalled || !k->rate || !left)
-        (void)snprintf(out, PROGRESS_TEXT, "%s to move%s", figure(k->has.pending || left, left, bytes), k->stalled ? ", stalled" : "");
+    if (!left)
+        return "waiting for the storage nodes";
+    if (k->stalled || !k->rate)
+        (void)snprintf(out, PROGRESS_TEXT, "%s to move%s", format_bytes(left, bytes), k->stalled ? ", stalled" : "");
     else
         (void)snprintf(out, PROGRESS_TEXT, "%s to move at %s/s, about %s remaining", format_bytes(left, bytes),
                        format_bytes(k->rate, rate), format_duration(seconds / unit + 1, unit * NS_PER_S, time));

@@ -60,8 +60,9 @@ static int report_busy(const struct context *c)
     STATUS_FOREACH(number, context_leader(c)->resume_awaits)
         (void)cli_fail(c->cli, FAIL_AGAIN, "storage node %" PRIu64 " is still handing over fragments", (uint64_t)*number);
     if (l)
-        return cli_fail(c->cli, FAIL_AGAIN, "some may have nowhere to go until the code %u+%u has %u %s nodes again; replace the lost "
-                        "disks with `tercet join`, and run this command again", l->k, l->m, l->k + l->m, *l->disks ? l->disks : "storage");
+        return cli_fail(c->cli, FAIL_AGAIN, "the fragments may have nowhere to go until the code %u+%u has %u %s nodes again; add disks "
+                        "with `tercet join`, or end a drain with `tercet node add`", l->k, l->m, l->k + l->m,
+                        *l->disks ? l->disks : "storage");
     return cli_fail(c->cli, FAIL_AGAIN, "check `tercet status`, and run this command again later");
 }
 
