@@ -87,6 +87,9 @@ void report_print_clocks(const struct report *r);
 
 /* ---- report_classes.c ---- */
 
+#define CURE_CLASS_DISKS \
+    "add disks of the kind that the class uses to its fullest servers with `tercet join`, or delete files and then " CURE_EMPTY_TRASH
+
 void report_classes(struct report *r);
 /* Why the migration into a class is stalled, as a clause, and the suggested action. */
 struct class_stall {

@@ -6,12 +6,12 @@
 #include "admin/report.h"
 
 #define SUGGEST_FROM_PERCENT 50
+#define WARN_FROM_PERCENT 85 /* as for the cluster */
 
 struct class_stall class_stall_of(const struct status_class *c)
 {
     if (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL))
-        return (struct class_stall){"its disks are full",
-                                    "add disks of the kind that the class uses with `tercet join`, or delete files and " CURE_EMPTY_TRASH};
+        return (struct class_stall){"its disks are full", CURE_CLASS_DISKS};
     if (c->waits & (STATUS_BIT(CLASS_WAIT_HOLDER_DOWN) | STATUS_BIT(CLASS_WAIT_NODE_DOWN)))
         return (struct class_stall){"a storage node is down or missing", "start or replace the storage nodes that are down"};
     if (c->waits & STATUS_BIT(CLASS_WAIT_TRANSITION))
@@ -29,6 +29,20 @@ uint64_t class_saved_bytes(const struct meta_status *leader, const struct status
     return as_replicas - MIN(as_replicas, c->stored);
 }
 
+/* The cluster's fill level covers only the disks of the class `default`. A class also has less free space while a node is missing. */
+static void check_fill(struct report *r, const struct status_class *c)
+{
+    const struct meta_status *leader = r->leader;
+    const double percent = c->usable && c->has.free ? 100 - 100 * (double)c->free / (double)c->usable : 0;
+    char size[16];
+
+    if (percent >= WARN_FROM_PERCENT && *leader->default_disks && strcmp(c->disks, leader->default_disks) != 0 &&
+        leader->holder_groups.healthy == leader->holder_groups.total)
+        problem_add(r, PROBLEM_CLUSTER_FULL, 0, "the class %s is %.0f%% full, with %s available", c->name, percent,
+                    format_bytes(c->free, size))
+            ->cure = CURE_CLASS_DISKS;
+}
+
 void report_classes(struct report *r)
 {
     const struct meta_status *leader = r->leader;
@@ -38,6 +52,7 @@ void report_classes(struct report *r)
         problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes free no space of overwritten or moved data, because a restore or "
                     "recovery has paused that");
     STATUS_FOREACH(c, leader->classes) {
+        check_fill(r, c);
         if (c->stalled && c->id != CLASS_DEFAULT)
             problem_add(r, PROBLEM_MIGRATION_STALLED, 0, "%s cannot move into the class %s, because %s",
                         c->pending + c->recoding ? format_bytes(c->pending + c->recoding, size) : "data", c->name, class_stall_of(c).cause)

@@ -71,6 +71,8 @@ char *report_headline(const struct report *r)
         line = tc_strdup("A new leader is still waiting to hear from some storage nodes");
     else if (r->unhealthy && (down || pgs->degraded || catching_up))
         line = tc_asprintf("All data is available, but the cluster is degraded: %s", down ? down : "some replicas are not up to date");
+    else if (holders->degraded)
+        line = tc_strdup("All data is available, but the cluster is degraded: some stripes lack a fragment");
     else if (r->tolerance.level == TOLERANCE_AT_RISK)
         line = tc_strdup("All data is available, but the cluster may not survive the failure of a machine");
     else if (r->tolerance.level == TOLERANCE_NOT_REDUNDANT && !r->unhealthy)

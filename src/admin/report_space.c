@@ -103,6 +103,8 @@ static const char *node_action(struct report *r, const struct status_node *n)
         text = CURE_NODE_DISK;
     else if (n->admin == ADMIN_DRAIN)
         text = "complete its drain";
+    else if (n->holder_groups && n->pgs == n->holder_groups && !n->leaving)
+        text = CURE_CLASS_DISKS;
     else if (n->crowded)
         text = report_text(r, "Tercet can use only %s of this disk, so remove any other data from it, or add a disk of at least %s and run "
                            "`tercet node drain %u`", format_bytes(n->usable, size), disk_beside(r, n, n->usable + n->usable / 2), n->node);

@@ -92,7 +92,7 @@ static void check_admin(struct report *r, const struct status_node *n)
         p = problem_add(r, PROBLEM_NODE_MAINTENANCE, n->node, "storage node %u is in maintenance: no new data is placed on it, and its "
                         "replicas are not rebuilt elsewhere while it is down", n->node);
         p->cure = report_text(r, "when the work is done, run `tercet node maintenance %u off`", n->node);
-    } else if (n->admin == ADMIN_DRAIN && !left && n->fragment_bytes && n->state == NODE_UP && r->leader->deletions_paused) {
+    } else if (n->admin == ADMIN_DRAIN && !n->holder_groups && n->fragment_bytes && n->state == NODE_UP && r->leader->deletions_paused) {
         p = problem_add(r, PROBLEM_NODE_DRAINING, n->node, "the drain of storage node %u cannot finish, because the node keeps its "
                         "fragments while deletions are paused", n->node);
         p->cure = CURE_CLASS_RESUME;

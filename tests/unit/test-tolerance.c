@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "admin/class_needs.h"
-#include "admin/tolerance.h"
+#include "admin/report.h"
 #include "common/status/holder_sets.h"
 #include "common/wire/classes.h"
 
@@ -230,6 +230,47 @@ START_TEST(a_class_needs_its_holder_of_another_kind)
 }
 END_TEST
 
+#define ARCHIVE(figures) "{'default_disks':'ssd', 'classes':[{'id':9, 'name':'archive', 'disks':'hdd', " figures "}]}"
+
+static const struct {
+    const char *cluster, *node; /* changes to the status, and to its last node */
+    enum problem_code code;
+    const char *advice; /* NULL if there is no such problem */
+} class_cases[] = {
+    {"{'deletions_paused':true}", "{'admin':'drain', 'fragment_bytes':1}", PROBLEM_NODE_DRAINING, "`tercet class resume`"},
+    {"{}", "{'admin':'drain', 'fragment_bytes':1}", PROBLEM_NODE_DRAINING, "follow the progress"},
+    {"{'capacity':{'usable':1}}", "{'holder_groups':8, 'flags':['full']}", PROBLEM_NODE_FULL, "that the class uses"},
+    {ARCHIVE("'usable':100, 'free':10"), "{}", PROBLEM_CLUSTER_FULL, "that the class uses"},
+    {ARCHIVE("'usable':100, 'free':20"), "{}", PROBLEM_CLUSTER_FULL, NULL},
+    {ARCHIVE("'usable':100"), "{}", PROBLEM_CLUSTER_FULL, NULL},
+    {ARCHIVE("'stalled':true, 'waits':['holders_full']"), "{}", PROBLEM_MIGRATION_STALLED, "add disks"},
+    {"{'class_commands':true, 'capacity':{'percent_full':60}}", "{}", PROBLEM_CLASSES_SUGGESTED, "--dry-run"},
+    {"{'class_commands':true, 'capacity':{'percent_full':10}}", "{}", PROBLEM_CLASSES_SUGGESTED, NULL},
+    {"{'capacity':{'percent_full':60}}", "{}", PROBLEM_CLASSES_SUGGESTED, NULL},
+};
+
+START_TEST(advises_on_classes)
+{
+    struct meta_status base, status;
+    struct report r = {.leader = &status};
+    const char *advice = NULL;
+
+    with_layouts(3, 6, 0, "", &base);
+    json_object_update_new(base.json, parse(class_cases[_i].cluster));
+    json_object_update_new(base.stores.items[5].json, parse(class_cases[_i].node));
+    meta_status_parse(json_deep_copy(base.json), &status);
+    report_storage(&r);
+    report_space(&r);
+    report_classes(&r);
+    STATUS_FOREACH(p, r.problems)
+        advice = p->code == class_cases[_i].code ? p->cure : advice;
+    ck_assert_msg(class_cases[_i].advice ? advice && strstr(advice, class_cases[_i].advice) : !advice, "%s", advice ? advice : "no advice");
+    status_pool_fini(&r.pool);
+    status_fini(&status);
+    status_fini(&base);
+}
+END_TEST
+
 int main(void)
 {
     Suite *s = suite_create("tolerance");
@@ -242,6 +283,7 @@ int main(void)
     tcase_add_test(tc, finds_one_crowded_group_among_all);
     tcase_add_test(tc, a_class_needs_its_holder_of_another_kind);
     tcase_add_loop_test(tc, a_server_leaves_only_if_the_classes_fit, 0, 3);
+    tcase_add_loop_test(tc, advises_on_classes, 0, (int)ARRAY_SIZE(class_cases));
     tcase_set_timeout(tc, 60);
     suite_add_tcase(s, tc);
     srunner_run_all(sr, CK_ENV);

@@ -53,11 +53,11 @@ static int print_chunk(const struct chunk_view *chunk, const struct replica_view
     return width;
 }
 
-static const char *stubs_text(const struct replica_view *r, char out[32])
+static const char *stubs_text(const struct replica_view *r, char out[40])
 {
     *out = '\0';
     if (r->stubs)
-        (void)snprintf(out, 32, " (%" PRIu64 " in stripes)", r->stubs);
+        (void)snprintf(out, 40, " (%" PRIu64 " in stripes)", r->stubs);
     return out;
 }
 
@@ -110,7 +110,7 @@ static void print_locate(const struct locate *l, const char *path)
             printf("    storage node %-4u %-*s ", r->node, width, r->endpoint ? r->endpoint : "?");
             if (r->version.n)
                 printf("%-12s %3" PRIu64 " block%s%s, version (%" PRIu64 ",%" PRIu64 ")\n", r->state, r->blocks, plural(r->blocks),
-                       stubs_text(r, (char[32]){0}), r->version.items[0], r->version.items[1]);
+                       stubs_text(r, (char[40]){0}), r->version.items[0], r->version.items[1]);
             else
                 printf("%s\n", no_answer(r->state, ""));
         }
@@ -152,7 +152,7 @@ static void print_explain(const struct explain *e, const char *path)
             printf("    storage node %-4u %-*s ", r->node, width, r->endpoint);
             if (r->version.n)
                 printf("%-8s %3" PRIu64 " block%s%s, version (%" PRIu64 ",%" PRIu64 ")%s; last scrubbed: %s\n", r->state, r->blocks,
-                       plural(r->blocks), stubs_text(r, (char[32]){0}), r->version.items[0], r->version.items[1],
+                       plural(r->blocks), stubs_text(r, (char[40]){0}), r->version.items[0], r->version.items[1],
                        r->damaged ? ", CORRUPT blocks" : "", r->verified_text);
             else
                 printf("%s\n", no_answer(r->answers, r->state));
