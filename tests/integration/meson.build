@@ -48,6 +48,7 @@ default_tests = [
   'lost-disk',
   'scrub',
   'damaged',
+  'stripe-health',
   'lost-blocks',
   'index',
   'gone',
