@@ -188,6 +188,46 @@ START_TEST(urgent_rounds_avoid_silent_holders)
 }
 END_TEST
 
+START_TEST(an_urgent_round_replaces_an_interrupted_attempt)
+{
+    start((struct stripes_setup){.k = 4, .m = 2});
+    trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = HOLDER, .drop = true});
+    FAILS(DEADLINE, round_on(1));
+    node_power_cut(HOLDER);
+    ck_assert_int_lt(urgent_round(), 0);
+    ck_assert(replicas_have(0, BLOCKS) && only_stripe(ino).header.k == 3);
+    node_isolate(HOLDER + 1, true);
+    ck_assert_int_lt(urgent_round(), 0);
+    ck_assert_uint_eq(only_stripe(ino).header.k, 3);
+}
+END_TEST
+
+START_TEST(urgent_rounds_avoid_a_hung_disk)
+{
+    start((struct stripes_setup){.k = 4, .m = 2});
+    sim_node_stall(node_at(HOLDER)->node, 600 * NS_PER_S);
+    for (unsigned i = 0; i < 6; i++, run_ms(2000))
+        ck_assert_int_lt(urgent_round(), 0);
+    ck_assert(replicas_have(0, BLOCKS));
+}
+END_TEST
+
+/* The slow round lists no stripe, and then finds stubs. */
+START_TEST(an_overtaken_round_reports_no_loss)
+{
+    struct node_call *slow;
+    struct trap *looks;
+
+    start((struct stripes_setup){.k = 2, .m = 1});
+    looks = trap_set((struct trap){.type = MSG_READ, .from = HOLDER});
+    slow = encode_start(HOLDER, ino, 0, archive);
+    AWAIT(looks->caught == 3);
+    OK(round_on(1));
+    trap_release(looks);
+    OK(node_call_finish(slow));
+}
+END_TEST
+
 START_TEST(urgency_never_reduces_the_parity)
 {
     start((struct stripes_setup){.k = 2, .m = 2});
@@ -250,6 +290,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
+        an_urgent_round_replaces_an_interrupted_attempt, urgent_rounds_avoid_a_hung_disk, an_overtaken_round_reports_no_loss,
         every_generation_is_sealed_once, an_incomplete_stripe_seals_nothing, a_later_seal_reads_the_fragments_again, a_replica_is_down,
         a_lost_stripe_is_reported, one_replica_rescues_a_lost_stripe, urgent_rounds_avoid_silent_holders, urgency_never_reduces_the_parity,
         a_rebuild_copies_stubs_in_batches, a_former_replica_keeps_its_bytes_while_the_stripe_is_unreadable,

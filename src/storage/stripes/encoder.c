@@ -95,10 +95,23 @@ static bool target_compresses(const struct span_round *r)
     return class && !class->uncompressed;
 }
 
-/* Such a round rewrites no sound stripe, because the result would take more space and have to be widened again. */
+/* Such a round rewrites only what it must, because the result would take more space and have to be widened again. */
 static bool is_narrowed(const struct span_round *r)
 {
     return r->k < r->target->shape.k;
+}
+
+/* Whether nothing has been sealed in the stripe, and a silent holder now prevents that. */
+static bool is_interrupted(const struct span_round *r, const struct span_stripe *st)
+{
+    const struct listed_stripe *l = &st->listed;
+    bool interrupted = false;
+
+    for (const struct holder *h = l->group->of; h < l->group->of + l->group->n; h++)
+        interrupted = interrupted || (h->status < 0 && stripe_fragment_at(&l->header, h->position) >= 0);
+    for (uint32_t i = 0; i < l->header.n_blocks && interrupted; i++)
+        interrupted = !r->versions[st->versions[i]].stub;
+    return interrupted;
 }
 
 static bool is_worth_keeping(const struct span_round *r, const struct span_stripe *st, uint32_t needed)
@@ -106,7 +119,7 @@ static bool is_worth_keeping(const struct span_round *r, const struct span_strip
     const struct listed_stripe *l = &st->listed;
 
     if (!r->target || is_narrowed(r))
-        return is_sound(l);
+        return is_sound(l) && !(r->target && is_interrupted(r, st));
     if (st->next && stripe_id_cmp(st->next->listed.key.stripe, l->key.stripe) == 0) /* It cannot replace its twin in another layout. */
         return false;
     return l->group == r->target && is_sound(l) && l->header.k >= stripe_k_for(r, l->header.n_blocks) &&
@@ -327,7 +340,7 @@ static int round_run(struct span_round *r)
     return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
 }
 
-int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
+static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
 {
     const size_t mark = fiber_mark(f);
     struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
@@ -344,4 +357,12 @@ int encode_span(struct fiber *f, struct storage_server *s, const struct span_enc
     *res = (struct span_encode_res){.idle_in_s = r->idle_in_s};
     fiber_release(f, mark);
     return status;
+}
+
+/* Data also seems lost to a round whose listing another encoder has outdated, so that verdict takes two rounds. */
+int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
+{
+    const int status = one_round(f, s, req, res);
+
+    return status == -TC_E_NODATA ? one_round(f, s, req, res) : status;
 }
