@@ -16,7 +16,9 @@ import urllib.request
 import zipfile
 from urllib.parse import quote
 
+from classes import allow_classes
 from cluster import Cluster, Daemon, free_ports, program, skip, wait_until
+from fragments import fragment_files
 from keys import add
 from s3 import Client, S3Gateway, make_key
 from webdriver import KEYS, Browser, installed
@@ -675,6 +677,32 @@ def damaged(page, c):
     wait_until('the list is gone', lambda: 'Damaged files' not in page.text(), 90)
 
 
+def classes(page):
+    """This has a cluster of its own, because the other steps expect one without classes."""
+    allow_classes()
+    with Cluster(metas=1, cluster_conf='pg_count=16') as c:
+        c.start().wait_healthy()
+        own = Page(page.b, start_gateway(c))
+        ask(own.url + '/files/cold.bin', 'PUT', os.urandom(2 << 20))
+        c.tercet('class', 'add', 'archive', '--code=2+1', '--after=0', '--yes')
+        c.tercet('class', 'set', 'archive', c.mount().path, '--wait')
+        own.b.open(own.url + '/')
+        own.see('Storage classes', 'Up to date', '3.01 MiB')  # Each fragment also has a block for its header.
+        assert own.texts('.classes tr:last-child td')[:3] == ['2 MiB', '3.01 MiB', '2.99 MiB'], own.text()
+        for width in (360, 1280):
+            own.b.look(width)
+            assert own.b.run(LAYOUT_FAULTS) == [], (width, own.b.run(LAYOUT_FAULTS))
+        own.go('/files/cold.bin', 'Replicas')
+        own.press('Replicas')
+        own.see('2 MiB in 1 stripe (2+1)', 'saving 3 MiB', 'stays available')
+        for file in fragment_files({n: c.data('storage-%d' % n) for n in (1, 2)}):
+            os.truncate(file.path, 0)
+        own.press('Verify')
+        own.see('2 MiB cannot be read for lack of fragments')
+        own.go('/', 'stripes have lost too many fragments', '/cold.bin', '2 MiB lost')
+        page.b.open(page.url + '/')
+
+
 def main():
     if not installed():
         skip('chromium and chromedriver are not installed (Debian: chromium, chromium-driver)')
@@ -701,7 +729,7 @@ def main():
                                (quiet, ()), (several, ()), (errors, ()), (error_codes, ()),
                                (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
                                (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)),
-                               (public_buckets, (c,)), (outage, (c,)),
+                               (public_buckets, (c,)), (classes, ()), (outage, (c,)),
                                (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
                 if sys.argv[1:] and what.__name__ not in sys.argv:
                     continue

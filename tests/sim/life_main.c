@@ -2,7 +2,7 @@
 /*
  * sim-life: simulates the life cycle of a cluster with unequal disks. In each episode the cluster runs out of bytes or inodes, and then
  * suffers failures while it is full. An operator who does only what status suggests must make it HEALTHY and writable again, with every
- * synced file on three disks.
+ * synced file on three disks. With an odd seed, the files also have a storage class.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,6 +11,7 @@
 
 #include "admin/status_documents.h"
 #include "sim/actor.h"
+#include "sim/classes.h"
 #include "sim/life.h"
 #include "sim/nemesis.h"
 #include "sim/seed_runner.h"
@@ -302,6 +303,20 @@ static void episode(struct life_story *l)
     (void)perform(l, verify_files, 0, "reading the synced files");
 }
 
+/* Every cluster of the story has three servers, which is enough for 2+1. */
+static void add_class(struct life_story *l)
+{
+    struct class_req req = class_command(CLASS_ADD, "archive", (struct layout_shape){.k = 2, .m = 1});
+    int r;
+
+    req.uncompressed = true; /* The disks would never fill up otherwise. */
+    r = cluster_class(l->c, &req);
+    if (r == 0)
+        r = cluster_class(l->c, &(struct class_req){.op = CLASS_SET, .name = req.name, .ino = INO_ROOT});
+    if (r < 0)
+        cluster_fail(l->c, "the class is refused: %s", tc_error_name(r));
+}
+
 static bool story(uint64_t seed, bool verbose)
 {
     struct cluster_options opt = {.seed = seed, .n_meta = 3, .n_client = 1, .n = 3, .w = 2, .r = 2, .pg_count = 128, .ttl_ms = 60000,
@@ -325,6 +340,8 @@ static bool story(uint64_t seed, bool verbose)
         actor_new(&l.c->clients[0], user_main, NULL);
         life_follow_advice(&l);
     }
+    if (seed % 2 && !l.c->failed)
+        add_class(&l);
     for (unsigned i = 0; i < EPISODES && !l.c->failed; i++) {
         user.chunk_bytes = inodes && i == 0 ? BLOCK_SIZE : DENSE_BYTES;
         episode(&l);

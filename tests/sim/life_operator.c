@@ -99,6 +99,26 @@ static void add_disks(struct life_story *l, const char *list)
     }
 }
 
+/* Adds a disk to the server with the @fewest disks in service, or else to the one with the least free space on them. */
+static void add_class_disk(struct life_story *l, bool fewest)
+{
+    json_t *status = life_status(l);
+    uint64_t has[STORES_MAX + 1] = {0};
+    struct meta_status leader;
+    unsigned least = 1;
+
+    meta_status_parse(json_deep_copy(json_object_get(status, "cluster")), &leader);
+    STATUS_FOREACH(n, leader.nodes) {
+        if (n->state == NODE_UP && n->admin == ADMIN_IN)
+            has[l->server_of[n->node - 1]] += fewest ? 1 : n->free;
+    }
+    for (unsigned server = 2; server <= l->servers; server++)
+        least = has[server] < has[least] ? server : least;
+    life_add_disk(l, least, life_random_disk(l));
+    status_fini(&leader);
+    json_decref(status);
+}
+
 /* Returns whether the problem asked for an action. */
 static bool act(struct life_story *l, const char *what, const char *advice)
 {
@@ -107,7 +127,7 @@ static bool act(struct life_story *l, const char *what, const char *advice)
     struct store *s = node ? &l->c->stores[node - 1] : NULL;
     bool first = sim_below(&l->rng, 2);
 
-    if (s && strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
+    if (node && strstr(advice, "remove any other data") && l->other_data[node - 1] && first) {
         l->other_data[node - 1] = false;
         sim_disk_others(sim_node_disk(s->node), false);
     } else if (files && first) {
@@ -119,6 +139,8 @@ static bool act(struct life_story *l, const char *what, const char *advice)
         life_wait(l, 3000);
         if (strstr(advice, "run `tercet node drain "))
             cluster_say(l->c, node, STORE_DRAIN);
+    } else if (strstr(advice, "add disks of the kind that")) {
+        add_class_disk(l, !strstr(advice, "fullest"));
     } else if (strstr(advice, "empty the trash with `tercet trash empty") && first) {
         life_empty_trash(l);
     } else if (strstr(advice, "add a disk with `tercet join`")) {
@@ -127,7 +149,7 @@ static bool act(struct life_story *l, const char *what, const char *advice)
         life_add_disk(l, 0, life_random_disk(l));
     } else if (strstr(advice, "`tercet node remove ") && first) {
         cluster_say(l->c, node, STORE_REMOVE);
-    } else if (s && strstr(advice, "If its disk has failed, mount a new one") && s->down) {
+    } else if (node && strstr(advice, "If its disk has failed, mount a new one") && s->down) {
         s->down = false;
         s->disk_bytes = life_random_disk(l);
         store_boot(s);
