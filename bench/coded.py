@@ -81,7 +81,7 @@ class CodedTercet(Coded, Tercet):
         """Ends when the replicas have given up 99% of the bytes, by the evidence of their disks."""
         files = [entry.stat() for entry in os.scandir(self.top)]
         self.change_class('edit', '--after=0')
-        cl.wait_until('the migration', lambda: all(replica_bytes(self.bed.disks, f.st_ino) < 0.03 * f.st_size for f in files), PATIENCE, 0.5)
+        cl.wait_until('migration', lambda: all(replica_bytes(self.bed.disks, f.st_ino) < 0.03 * f.st_size for f in files), PATIENCE, 0.5)
 
     def code(self) -> float:
         took = seconds(self.migrate)

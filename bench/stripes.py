@@ -187,7 +187,7 @@ def ssd() -> None:
     with Testbed(disks=6) as bed:
         fs, coded, replicated = two_files(bed)
         for jobs in 1, 16:
-            report_ratio(f'random reads per second at depth {jobs}, coded / replicated', *alternate(read_rate, coded, replicated), least=0.4)
+            report_ratio(f'random reads per second, depth {jobs}, coded / replicated', *alternate(read_rate, coded, replicated), least=0.4)
         report_synced_writes(fs, coded, replicated)
 
 
@@ -220,7 +220,7 @@ def latency() -> None:
             migration = pool.submit(seconds, fs.change_class, 'edit', '--after=0', '--wait')
             busy = synced_writes(fs.path + '/busy', lambda: not migration.done())
             report(f'{kind}: migration under that load, MiB/s', scaled(1024) / migration.result())
-            report_ratio(f'{kind}: 99th percentile in ms, migrating / quiet', 1000 * pct(sorted(busy), 99), 1000 * pct(sorted(quiet), 99), most=2)
+            report_ratio(f'{kind}: 99th percentile in ms, migrating / quiet', *(1000 * pct(sorted(t), 99) for t in (busy, quiet)), most=2)
 
 
 def tier(c: SixDisks, after: str) -> None:
@@ -250,7 +250,8 @@ def tiering(down: bool = False) -> None:
             verify(c, top)
             report('evicted files and snapshots', max(0, before - retained()), most=0)
             shutil.rmtree(top)
-            report('seconds until deleted space is free', seconds(wait_until, 'free space', lambda: data_bytes(c) <= empty + 12 * MIB, 600, 1), most=60)
+            took = seconds(wait_until, 'free space', lambda: data_bytes(c) <= empty + 12 * MIB, 600, 1)
+            report('seconds until deleted space is free', took, most=60)
 
 
 def tiering_down() -> None:
@@ -262,7 +263,7 @@ def full() -> None:
     """a cluster whose disks of 2 GiB are 93% full codes itself"""
     def use() -> float:
         return statistics.mean(100 * disk.used / (disk.used + disk.free) for disk in map(shutil.disk_usage, c.disks.values()))
-    with cluster(scaled(2048, 260)) as (c, top):
+    with cluster(scaled(2048, 1024)) as (c, top):
         for i in itertools.takewhile(lambda _: use() < 93, itertools.count()):
             write_files(top, 8, i)
         report('use of the disks before, %', use(), least=93)

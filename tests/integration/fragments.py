@@ -77,8 +77,9 @@ class Stripe:
         assert (form, inode, span, len(header)) == (1, key.inode, key.span, end + 20 * runs + 2 * frames), key
         self.frames = struct.unpack_from('<%dH' % frames, header, end + 20 * runs)
         self.positions = header[32:end:9]
+        runs = struct.iter_unpack('<HHQQ', header[end:end + 20 * runs])
         self.versions = [(span * SPAN_BLOCKS + first + i, (epoch, sequence))
-                         for first, count, epoch, sequence in struct.iter_unpack('<HHQQ', header[end:end + 20 * runs]) for i in range(count)]
+                         for first, count, epoch, sequence in runs for i in range(count)]
 
     def is_complete(self):
         """Whether every fragment exists exactly once, on a disk of its own."""

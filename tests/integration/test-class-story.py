@@ -21,7 +21,7 @@ import time
 
 from classes import allow_classes
 from cluster import is_ongoing, read, sh, skip, wait_until
-from drill import MOUNT, Drill, Writer, drop_log, python
+from drill import MOUNT, Drill, Writer, drop_log
 from fragments import allocated, fragment_files, read_stripes, replica_bytes
 
 MIB = 1 << 20
@@ -48,7 +48,7 @@ AUDIT = 'pragma integrity_check; select sum(money) from accounts; select count f
 class Story(Drill):
     def __init__(self, options):
         self.long, self.random = options.long, random.Random(options.seed)
-        self.disk_mib, self.file_mib, self.patience = (1024, 64, 1800) if self.long else (160, 8, 300)
+        self.disk_mib, self.file_mib, self.patience = (1024, 64, 1800) if self.long else (320, 8, 300)
         self.banks = []
         super().__init__(settings='' if self.long else 'pg_count = 64')
 
@@ -109,7 +109,9 @@ class Story(Drill):
             raise
 
     def healthy(self):
-        self.until('a healthy cluster', lambda: not any(map(is_ongoing, json.loads(self['m1'].attempt('tercet status --json')[1])['problems'])))
+        def problems():
+            return json.loads(self['m1'].attempt('tercet status --json')[1])['problems']
+        self.until('a healthy cluster', lambda: not any(map(is_ongoing, problems())))
 
     def migrate(self, directory):
         """The disks must confirm what the command says."""

@@ -15,7 +15,7 @@ import subprocess
 import time
 
 import small_disks
-from cluster import isolate_mounts, need_fuse, read, same_tree, sh, skip_part, wait_until, write
+from cluster import isolate_mounts, need_fuse, same_tree, sh, skip_part, wait_until, write
 from fragments import BLOCK, SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_files, read_stripes, replica_bytes
 from released import PREVIOUS, released_build
 from six_disks import NODES, SixDisks
