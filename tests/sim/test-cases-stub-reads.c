@@ -361,6 +361,29 @@ START_TEST(a_late_stub_is_garbage)
 }
 END_TEST
 
+/* Nobody reads the stub, which one replica has, or a quorum. */
+START_TEST(a_late_stub_does_not_stall_the_rounds)
+{
+    struct chunk_block block;
+
+    start(2, 1, BLOCKS);
+    OK(node_call_finish(node_call_start(2, read_last_block, &block)));
+    file_truncate(ino, 8);
+    AWAIT(encode_on(1, ino, 0, archive) == 0 && only_stripe(ino).header.n_blocks == 8);
+    for (uint32_t replicas = 1; replicas <= 2; replicas++) {
+        run_ms(5000); /* The trim reaches the index. */
+        finders_enable(false);
+        for (uint32_t node = 1; node <= replicas; node++)
+            OK(node_call_finish(node_call_start(node, copy_last_stub, &block)));
+        ck_assert_int_lt(encode_on(1, ino, 0, archive), 0);
+        finders_enable(true);
+        run_ms(15000);
+        OK(encode_on(1, ino, 0, archive));
+    }
+    assert_decodes(ino);
+}
+END_TEST
+
 static int send_odd_requests(struct fiber *f, struct node_call *call)
 {
     const struct chunk_block *b = call->arg;
@@ -443,6 +466,7 @@ int main(void)
         replies_do_not_pile_up_for_a_stalled_peer,
         mixed_ranges, mixed_ranges_for_old_clients, frozen_holders, frozen_holders_for_old_clients, hung_disk, hung_disk_for_old_clients,
         a_busy_disk_gets_one_read, a_read_gets_corruption_repaired, long_outage, long_outage_for_old_clients, lost_data,
+        a_late_stub_does_not_stall_the_rounds,
         lost_data_for_old_clients, recoding_overtakes, recoding_overtakes_for_old_clients, a_late_stub_is_garbage, odd_requests};
 
     return cases_run("stub-reads", tests, ARRAY_SIZE(tests));

@@ -416,8 +416,8 @@ static bool looks_small(const struct chunk *c)
 void span_list_row_put(struct chunk_store *cs, const struct chunk *c, bool new_versions)
 {
     const uint32_t blocks = chunk_data_blocks(c), stubs = chunk_stubs(c);
-    const bool only_gained_stubs = stubs > c->stubs_kv && !blocks; /* by a SEAL or a copy, so the stripes are in order */
-    uint8_t reasons = new_versions && !only_gained_stubs ? SPAN_CHANGED : 0;
+    const bool only_copied_stubs = stubs && !blocks && !c->exists_kv; /* A rebuild needs no rounds. */
+    uint8_t reasons = new_versions && !only_copied_stubs ? SPAN_CHANGED : 0;
     struct chunk_key live_key = c->key;
     const struct chunk *live = c;
 

@@ -86,3 +86,31 @@ struct chunk_trim_op *ino_trim_new(const struct storage_server *s, const struct 
                                  .pg_count = s->map->pg_count, .kept = kept, .n_kept = seen.kept.n, .made = seen.made};
     return op;
 }
+
+bool ino_trim_masks(const struct ino_trim *t, uint32_t index, const struct chunk_block *blocks, uint32_t count)
+{
+    for (uint64_t b = 0; b < count; b++) {
+        if (blocks[b].vepoch && blocks[b].vepoch < t->epoch && (uint64_t)index * CHUNK_SIZE + b * BLOCK_SIZE >= t->size)
+            return true;
+    }
+    return false;
+}
+
+static void on_trimmed(struct chunk_trim_op *op, int status)
+{
+    fiber_complete(op->owner, status, (struct fiber_reply){0});
+}
+
+int ino_trim_apply(struct fiber *f, struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,
+                   const struct ino_trim *t)
+{
+    struct chunk_trim_op *op = ino_trim_new(s, key, inos, 0, t->size, t->epoch);
+    int r;
+
+    if (!op)
+        return 0;
+    op->done = on_trimmed;
+    op->owner = f;
+    r = chunk_store_trim(s->cs, fiber_own(f, op));
+    return r < 0 ? r : fiber_await(f);
+}

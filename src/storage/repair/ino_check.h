@@ -28,3 +28,8 @@ TC_MUST_CHECK bool ino_check_decode(const struct rpc_reply *reply, uint32_t n, s
  */
 struct chunk_trim_op *ino_trim_new(const struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,
                                    uint32_t at, uint64_t size, uint64_t epoch);
+/* Whether the truncation record @t masks any of the first @count @blocks of the chunk @index. */
+bool ino_trim_masks(const struct ino_trim *t, uint32_t index, const struct chunk_block *blocks, uint32_t count);
+/* Applies @t, a record of the first inode in @inos, to the chunk @key on this node, and waits for that. */
+TC_MUST_CHECK int ino_trim_apply(struct fiber *f, struct storage_server *s, const struct chunk_key *key, const struct ino_check_res *inos,
+                                 const struct ino_trim *t);

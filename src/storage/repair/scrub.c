@@ -159,15 +159,10 @@ static void trim(struct scrub *c, const struct chunk_key *key, const struct ino_
 /* Trims the blocks that a truncate left behind, or that came back from a node which had not trimmed yet, and history that nobody sees. */
 static void trim_left(struct scrub *c, const struct chunk_read *rd, const struct ino_check_res *inos, uint32_t at)
 {
-    uint64_t start = (uint64_t)rd->key.index * CHUNK_SIZE;
-
     for (uint32_t i = 0; i < inos->trims.n; i++) {
         const struct ino_trim *t = &inos->trims.items[i];
-        bool any = false;
 
-        for (uint32_t b = 0; t->at == at && b < rd->count; b++)
-            any = any || (rd->blocks[b].vepoch && rd->blocks[b].vepoch < t->epoch && start + (uint64_t)b * BLOCK_SIZE >= t->size);
-        if (any)
+        if (t->at == at && ino_trim_masks(t, rd->key.index, rd->blocks, rd->count))
             trim(c, &rd->key, inos, at, t->size, t->epoch);
     }
     if (rd->older)

@@ -6,6 +6,7 @@
  *                                     └── repeated failures ──► stalled or repeat
  */
 #include "storage/repair/ino_check.h"
+#include "storage/repair/look.h"
 #include "storage/stripes/finder.h"
 #include "storage/stripes/stripe_format.h"
 
@@ -23,6 +24,7 @@ struct visit {
     struct finder *d;
     struct span_entry e;
     uint8_t state; /* enum ino_state */
+    bool truncated; /* The inode has truncation records. */
     uint32_t *failed;
 };
 
@@ -110,6 +112,38 @@ static void round_failed(struct visit *v, int status)
     e->due += e->failures <= QUICK_RETRIES ? e->failures * NS_PER_S : 0;
 }
 
+static int trim_chunk(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t index, const struct ino_check_res *res)
+{
+    const struct chunk_key key = {.pg = map_pg_of(s->map, ino, index), .ino = ino, .index = index};
+    const struct replica_answers *all;
+    int r = look_at_replicas(f, s, ino, index, 0, &all);
+
+    for (uint32_t i = 0; r == 0 && i < all->n; i++) {
+        const struct replica_answer *a = &all->of[i];
+
+        for (uint32_t t = 0; r == 0 && a->store == s->id.store && a->status == 0 && t < res->trims.n; t++) {
+            if (ino_trim_masks(&res->trims.items[t], index, a->look.blocks, BLOCKS_PER_CHUNK))
+                r = ino_trim_apply(f, s, &key, res, &res->trims.items[t]);
+        }
+    }
+    return r;
+}
+
+/* Truncated blocks can return from a replica that trims later. Every round would then fail, at worst until the next scrub. */
+static void trim_span(struct fiber *f, struct visit *v)
+{
+    struct ino_check_res res;
+    int r = 0;
+
+    ino_check(f, v->d->s, &v->e.ino, 1, &res);
+    for (uint32_t i = 0; r == 0 && res.states.p[0] == INO_ALIVE && res.trims.n && i < SPAN_CHUNKS; i++) {
+        const size_t mark = fiber_mark(f);
+
+        r = trim_chunk(f, v->d->s, v->e.ino, v->e.span * SPAN_CHUNKS + i, &res);
+        fiber_release(f, mark);
+    }
+}
+
 static void run_round(struct fiber *f, struct visit *v)
 {
     struct finder *d = v->d;
@@ -121,6 +155,8 @@ static void run_round(struct fiber *f, struct visit *v)
     d->urgent_asks += req.urgent;
     r = encoder_ask(f, d->s, req, &idle_in_s);
     d->urgent_asks -= req.urgent;
+    if (v->truncated && (r == -TC_E_AGAIN || r == -TC_E_NODATA))
+        trim_span(f, v);
     if (e->blocks)
         measure(f, v);
     if (r < 0) {
@@ -179,8 +215,10 @@ int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint6
         ino_check_classes(f, d->s, inos, n, &res);
         r = res.classes.n ? 0 : -TC_E_AGAIN;
         for (uint32_t i = 0; r == 0 && i < MIN(n, res.classes.n); i++) {
-            struct visit v = {d, page->items[at++], res.states.p[i], failed};
+            struct visit v = {d, page->items[at++], res.states.p[i], false, failed};
 
+            for (uint32_t t = 0; t < res.trims.n; t++)
+                v.truncated = v.truncated || res.trims.items[t].at == i;
             v.e.class_id = res.classes.items[i];
             r = fiber_group_start(&visits, visit, &v, sizeof v);
             (void)fiber_yield(f);

@@ -127,11 +127,6 @@ static void heal_free(void *h)
     free(h);
 }
 
-static void on_trimmed(struct chunk_trim_op *op, int status)
-{
-    fiber_complete(op->owner, status, (struct fiber_reply){0});
-}
-
 static bool truncates_missing(const struct ino_trim *t, const struct stub_read *rd)
 {
     for (uint64_t b = 0; b < rd->count; b++) {
@@ -159,13 +154,8 @@ static int refresh_chunk(struct fiber *f, void *arg)
     ino_check(f, s, &x->rd.ino, 1, &res);
     for (uint32_t i = 0; i < res.trims.n && res.states.p[0] == INO_ALIVE; i++) {
         const struct ino_trim *t = &res.trims.items[i];
-        struct chunk_trim_op *op = truncates_missing(t, &x->rd) ? ino_trim_new(s, &x->item->key, &res, 0, t->size, t->epoch) : NULL;
 
-        if (!op)
-            continue;
-        op->done = on_trimmed;
-        op->owner = f;
-        if (chunk_store_trim(s->cs, fiber_own(f, op)) < 0 || fiber_await(f) < 0)
+        if (truncates_missing(t, &x->rd) && ino_trim_apply(f, s, &x->item->key, &res, t) < 0)
             return -TC_E_AGAIN;
     }
     return res.states.p[0] == INO_UNKNOWN ? -TC_E_AGAIN : r;
