@@ -246,7 +246,8 @@ static void explain_waits(const struct meta_status *d, uint32_t disks, struct st
 static void add_default(struct meta_server *s, const struct space *space, bool complete, struct meta_status *d)
 {
     struct status_class c = {.id = CLASS_DEFAULT, .name = CLASS_DEFAULT_NAME, .k = 1, .m = d->n - 1, .disks = d->default_disks,
-                             .usable = d->capacity.usable, .free = d->capacity.available, .stranded = d->capacity.stranded, .settled = true};
+                             .usable = d->capacity.usable, .free = d->capacity.available, .stranded = d->capacity.stranded,
+                             .settled = true};
     double stored = 0, held = 0;
 
     c.has.usable = c.has.free = c.has.stranded = d->capacity.has.usable;
@@ -265,7 +266,8 @@ static void add_default(struct meta_server *s, const struct space *space, bool c
     *STATUS_APPEND(&d->pool, d->classes) = c;
 }
 
-static void add_class(struct meta_server *s, const struct space *space, const struct storage_class *of, bool complete, struct meta_status *d)
+static void add_class(struct meta_server *s, const struct space *space, const struct storage_class *of, bool complete,
+                      struct meta_status *d)
 {
     const struct layout *l = layout_of_class(fsm_classes(s->fsm), of->id);
     struct status_class c = class_figures(s, space, l);
