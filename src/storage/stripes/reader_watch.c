@@ -7,6 +7,7 @@
 
 #define PROBE_EVERY_NS (200 * NS_PER_MS)
 #define PROBE_NS NS_PER_S
+#define PROBE_DEADLINE_NS (4 * NS_PER_S) /* It must renew a silence well before look_would_wait() forgets that. */
 #define SILENT_NS (60 * NS_PER_MS) /* in addition to two round trips */
 #define HOPELESS_NS (200 * NS_PER_MS)
 #define AVOID_SLOW_NS (5 * NS_PER_S)
@@ -51,8 +52,8 @@ static int probe(struct fiber *f, void *arg)
 {
     struct watched_node *n = arg;
     const struct map_get_req req = {.have = UINT64_MAX, .store = n->store};
-    const struct rpc_query q = {.type = MSG_MAP_GET, .body = &req, .deadline = env_now(f->env) + CALL_NS, .retry_ns = READER_TICK_NS,
-                                .resend_ns = PROBE_NS};
+    const struct rpc_query q = {.type = MSG_MAP_GET, .body = &req, .deadline = env_now(f->env) + PROBE_DEADLINE_NS,
+                                .retry_ns = READER_TICK_NS, .resend_ns = PROBE_NS};
 
     n->probing = true;
     n->probed_at = env_now(f->env);
