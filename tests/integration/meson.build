@@ -165,6 +165,7 @@ full_tests = [
   'drill-clients repair',
   'drill-keys',
   'drill-classes',
+  'sealed-files',
   'stripes ext4',
   'class-story',
   'class-story old-backup',
