@@ -4,6 +4,7 @@
 
 #include "common/base/le.h"
 #include "common/status/status.h"
+#include "meta/class/class.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
 #include "storage/stripes/finder.h"
@@ -62,7 +63,7 @@ static const struct status_class *archive(void)
     status_fini(&status);
     meta_status_parse(json_loads(text, 0, NULL), &status);
     free(text);
-    ck_assert_uint_eq(status.classes.n, 2);
+    ck_assert_uint_eq(status.classes.n, 1 + fsm_classes(leader_state())->n);
     return &status.classes.items[1];
 }
 
@@ -280,12 +281,56 @@ START_TEST(a_full_cluster_codes_itself)
 }
 END_TEST
 
+static void churn(bool separate)
+{
+    scene.trash = WEEK_S;
+    start(2, 1, separate, SSD_BYTES);
+    for (uint32_t node = 1; node <= scene.c->opt.n_store; node++)
+        sim_disk_set_limit(sim_node_disk(node_at(node)->node), SSD_BYTES);
+    for (unsigned i = 0; i < 8; i++) {
+        OK(write_file("f", SSD_BYTES / 3));
+        file_delete("f");
+    }
+    WITHIN(60, !c->pending && status.trash.names);
+}
+
+START_TEST(striped_trash_gives_way_on_shared_disks)
+{
+    churn(false);
+}
+END_TEST
+
+START_TEST(striped_trash_gives_way_on_separate_disks)
+{
+    churn(true);
+}
+END_TEST
+
+START_TEST(a_move_between_classes_shows_its_stall)
+{
+    const struct class_req other = class_command(CLASS_ADD, "other", (struct layout_shape){1, 1, DISK_HDD});
+
+    start(2, 1, true, LARGE_BYTES);
+    OK(cluster_class(scene.c, &other));
+    set_class("other");
+    OK(write_file("f", 2 * MIB));
+    AWAIT(is_sealed(scene.ino));
+    sim_disk_others(sim_node_disk(node_at(4)->node), true);
+    run_ms(1000);
+    set_class("archive");
+    WITHIN(60, c->stalled && (c->waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)));
+    sim_disk_others(sim_node_disk(node_at(4)->node), false);
+    WITHIN(90, c->settled && !c->stalled && c->logical > MIB);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
         figures_follow_the_data_and_survive_restarts, freed_stripes_do_not_wait_for_the_idle_time, copied_stubs_need_no_rounds,
         a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
         default_data_still_displaces_the_trash, a_full_cluster_codes_itself,
+        striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -27,5 +27,6 @@ WIRE_DECLARE(class_report, CLASS_REPORT)
     F(u64, examined, 3, true) /* `classes` covers all data that the node had at the class command with this map epoch. */ \
     F(boolean, urgent, 4, false) \
     F(u64, unreadable_spans, 5, false) \
-    F(u64, index_free, 6, false) /* the space that is left for stubs */
+    F(u64, index_free, 6, false) /* the space that is left for stubs */ \
+    F(boolean, starved, 7, false) /* Users need more space on it, unless its data migrates. */
 WIRE_DECLARE(migration_report, MIGRATION_REPORT)

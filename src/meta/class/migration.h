@@ -9,6 +9,8 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
 uint64_t layout_stored(struct meta_server *s, uint64_t layout);
 /* The bytes of a node's replicas that would move to another kind of disk if it ran short of space. */
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h);
+/* Returns a bit for each enum disk_kind whose full holders keep data on a node where users need its space. */
+unsigned migration_blocking_kinds(struct meta_server *s);
 /* The bytes of replicas whose stubs a node could still store. */
 double migration_stub_limit(const struct meta_store *h);
 /* Adds `classes` and the sizes of `layouts` to a status that has its nodes and its capacity. */

@@ -25,7 +25,7 @@ struct node_migration {
     struct layout_figures layouts[LAYOUTS_MAX + 1];
     struct class_report classes[CLASSES_MAX + 2];
     uint64_t at, examined, unreadable_spans, index_free;
-    bool urgent;
+    bool urgent, starved;
 };
 
 static const struct node_migration no_report;
@@ -75,7 +75,7 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
         r.layouts.n <= LAYOUTS_MAX && r.classes.n <= CLASSES_MAX + 1) {
         m = tc_malloc(sizeof(*m));
         *m = (struct node_migration){.at = env_now(s->env), .examined = r.examined, .urgent = r.urgent, .index_free = r.index_free,
-                                     .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX)};
+                                     .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX), .starved = r.starved};
         for (uint32_t i = 0; i < r.layouts.n; i++)
             m->layouts[i] = layout_update(report_of(h), r.layouts.items[i], m->at);
         for (uint32_t i = 0; i < r.classes.n; i++)
@@ -97,6 +97,23 @@ uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h)
             bytes += c->pending + c->not_idle;
     }
     return MIN(bytes, h->used - h->fragment_bytes);
+}
+
+unsigned migration_blocking_kinds(struct meta_server *s)
+{
+    unsigned kinds = 0;
+
+    for (const struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (!report_of(h)->starved || !store_up(s, h->id))
+            continue;
+        for (const struct class_report *c = report_of(h)->classes; c->id; c++) {
+            const struct layout *l = layout_of_class(fsm_classes(s->fsm), c->id);
+
+            if (l && c->refused && c->pending)
+                kinds |= l->shape.disks == DISK_ANY ? ~0U : 1U << l->shape.disks;
+        }
+    }
+    return kinds;
 }
 
 double migration_stub_limit(const struct meta_store *h)
@@ -191,8 +208,10 @@ static struct status_class class_figures(struct meta_server *s, const struct spa
     c.logical = space_bytes(sum.logical + recoding);
     c.stored = space_bytes(sum.stored);
     c.recoding = space_bytes(recoding);
-    c.rate = c.pending || c.recoding ? space_bytes(sum.rate) : 0;
     c.settled = c.settled && !c.recoding;
+    c.rate = c.settled ? 0 : space_bytes(sum.rate);
+    /* Stripes that come from another class are neither pending nor recoding. */
+    c.stalled = c.stalled || (!c.pending && !sum.growing && (c.waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)));
     c.stalled = c.stalled || (c.recoding && !sum.growing && !all->paused && (c.waits & ~STATUS_BIT(CLASS_WAIT_SCANNING)));
     return c;
 }

@@ -13,6 +13,7 @@
 #include "common/wire/narrowed_sets.h"
 #include "common/wire/schedule.h"
 #include "meta/class/class.h"
+#include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
 #include "meta/fsm/fsm_salvage.h"
 
@@ -35,28 +36,30 @@ bool shortage_concerns(struct meta_server *s, uint64_t store)
     return disk_kind_fits(node_disk_kind(s, store), default_disks(s)) || (h && h->chunks);
 }
 
-static uint64_t node_need(struct meta_server *s, const struct meta_store *h)
+static uint64_t node_need(struct meta_server *s, const struct meta_store *h, unsigned blocking_kinds)
 {
     bool blocks_data = (h->notes & STORE_WRITE_WAITS) && s->lead->shortage.writes_fail;
     bool blocks_metadata = shortage_refuses_metadata(s) && s->full && h->disk && h->disk == s->data_disk;
+    bool blocks_migration = (blocking_kinds >> node_disk_kind(s, h->id) & 1) && h->fragment_bytes >= h->shortfall;
 
     if (!store_up(s, h->id))
         return 0;
     if (h->level < LEVEL_EVIDENCE || !TC_RULE(EXPIRY_EVIDENCE)) /* An older node cannot tell who has filled it. */
         return h->free < store_tight_below(h->capacity) ? store_relieved_at(h->capacity) - h->free : 0;
-    return MAX(h->debt, blocks_data || blocks_metadata ? h->shortfall : 0);
+    return MAX(h->debt, blocks_data || blocks_metadata || blocks_migration ? h->shortfall : 0);
 }
 
 /* A need counts only once the node has done the trims that were pending when it arose, and while it has no backlog of them. */
 struct space_need shortage_need(struct meta_server *s)
 {
+    const unsigned blocking_kinds = migration_blocking_kinds(s);
     struct space_need most = {0};
     uint64_t first, last;
 
     fsm_gc_range(s->fsm, &first, &last);
     for (struct meta_store *h = s->stores; h; h = h->hh.next) {
         const struct fsm_store *st = fsm_store(s->fsm, h->id);
-        uint64_t bytes = st ? node_need(s, h) : 0, next = MAX(h->gc_done + 1, first);
+        uint64_t bytes = st ? node_need(s, h, blocking_kinds) : 0, next = MAX(h->gc_done + 1, first);
 
         if (!bytes || !h->needs_after)
             h->needs_after = bytes ? last + 1 : 0;

@@ -167,8 +167,8 @@ void node_space_beat(struct storage_server *s, const struct chunk_store_stats *s
     bool waits = write_waits(n, now) && st->free < (uint64_t)FULL_BYTES * n->sharing;
     const uint64_t relief = pressure_relief(s, st->total);
 
-    req->migration = pressure_beat(s, st);
     req->debt = debt_due(n, st, st->free + former + server_quarantined(s).bytes);
+    req->migration = pressure_beat(s, st, (req->debt && n->retains) || (waits && n->reclaims));
     req->debt -= MIN(req->debt, relief);
     if (waits || st->free < FULL_BYTES)
         req->shortfall = shortfall(n, st);

@@ -129,7 +129,7 @@ static struct class_report report_class(const struct finder *d, uint64_t id)
                                  .stalled = is_stalled(d, &t)};
 }
 
-struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store_stats *st)
+struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store_stats *st, bool starved)
 {
     struct finder *d = active(s);
     struct layout_report layouts[LAYOUTS_MAX];
@@ -150,6 +150,9 @@ struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store
         classes[r.classes.n] = report_class(d, r.classes.n < c->n ? c->items[r.classes.n].id : CLASS_DEFAULT);
     r.examined = d->examined;
     r.urgent = d->urgent;
+    r.starved = starved;
+    if (starved && span_list_tally(d->list, SPAN_ALL_CLASSES).errors[SPAN_NO_SPACE]) /* The leader is making room on the holders. */
+        finder_retry_soon(d);
     r.unreadable_spans = span_list_tally(d->list, SPAN_ALL_CLASSES).errors[SPAN_UNREADABLE];
     r.index_free = st->fast_total ? st->fast_free : st->free + movable_bytes(d);
     buf_unref(d->report);

@@ -5,7 +5,7 @@
 #include "storage/server/server_int.h"
 
 /* Returns the encoded migration_report, which is valid until the next call. It is empty without layouts. */
-struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store_stats *st);
+struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store_stats *st, bool starved);
 /* Whether a client's write of @bytes must wait for migration. Otherwise it is counted as accepted. */
 bool pressure_delays_write(struct storage_server *s, uint64_t bytes);
 /* Whether migration is about to free space, so that a write which does not fit should wait instead of failing. */
