@@ -6,6 +6,7 @@
 #include "common/wire/classes.h"
 
 #define SMALL_BYTES (UINT64_C(64) << 10) /* Less than this gets no stripe (PROTOCOL 23.7). */
+#define CODED_BYTES (4 * SMALL_BYTES)    /* Less than this would only be copied. */
 #define RECENT_STRIPES 256U              /* among which those of the current span are looked for */
 
 STATUS_DEFINE(fragment_view, FRAGMENT_VIEW)
@@ -105,15 +106,21 @@ static void find_stripes(struct replica_walk *c, struct chunk_replicas *k)
 static const char *why_replicated(struct replica_walk *c, const struct status_class *class)
 {
     const uint64_t idle_at = c->storage.mtime + class->after_s * NS_PER_S;
+    const struct meta_status *leader = storage_query_leader(&c->d);
+    const bool copies_help = 1 + class->m < leader->n || (*class->disks && strcmp(class->disks, leader->default_disks) != 0);
     char when[TIME_TEXT];
 
-    if (c->storage.own_bytes <= SMALL_BYTES)
+    if (class->k == 1 && !copies_help)
+        return "its class would keep as many replicas on the same disks";
+    if (c->storage.own_bytes <= (copies_help ? SMALL_BYTES : CODED_BYTES - BLOCK_SIZE))
         return "it is too little for a stripe";
-    if (idle_at > storage_query_leader(&c->d)->clock && !class->urgent)
+    if (idle_at > leader->clock && !class->urgent)
         return status_format(&c->pool, "it is not idle until %s", format_time(idle_at, when));
     if (class->stalled)
         return status_format(&c->pool, "migration is stalled, because %s", class_stall_of(class).cause);
-    return "it is waiting for its turn, or a stripe would save no space";
+    if (class->waits & (STATUS_BIT(CLASS_WAIT_HOLDER_DOWN) | STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)))
+        return status_format(&c->pool, "migration waits, because %s", class_stall_of(class).cause);
+    return "it is waiting for its turn, or is too scattered for a stripe. A renamed file waits for a scrub or `tercet class set`";
 }
 
 void stripe_walk_chunk(struct replica_walk *c, struct chunk_replicas *k)

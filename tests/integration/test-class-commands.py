@@ -35,10 +35,10 @@ def listed(c, name):
     return next(k for k in document(c, 'list')['classes'] if k['name'] == name)
 
 
-def store(path):
+def store(path, data=DATA):
     os.makedirs(os.path.dirname(path), exist_ok=True)
     with open(path, 'wb') as f:
-        f.write(DATA)
+        f.write(data)
         os.fsync(f)
 
 
@@ -131,12 +131,22 @@ def restored_directories(c, top):
     assert [run(c, 'get %s/%s' % (top, path)) for path in ('back', 'back/hot')] == ['copies\n', 'default\n']
 
 
+def reasons_to_stay(c, top):
+    run(c, 'add coded --code=4+2 --yes')
+    run(c, 'set coded %s/back/hot' % top)
+    for path, reason in ('/back/file', 'as many replicas'), ('/back/hot/file', 'too little'):
+        store(top + path, DATA[:200 << 10])
+        said = c.tercet('locate', top + path, check=False).stdout
+        assert reason in said, said
+
+
 def pause(c):
     c.tercet('meta', 'dump', c.dir + '/dump')
     c.storage(6).kill()
     c.empty_members()
     c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', '--placement=own', timeout=120)
     c.await_state([6], 'down')
+    assert 'node 6 does not respond' in run(c, 'add other --dry-run')
     refused(c, 'resume --yes', 'unreachable', 'storage node 6 is down')
     c.storage(6).start()
     c.await_state(NODES, 'up')
@@ -158,6 +168,7 @@ def main():
         bucket(c, mount.path)
         migration(c)
         restored_directories(c, mount.path)
+        reasons_to_stay(c, mount.path)
         mount.umount()
         pause(c)
         with open(c.mount('again').path + '/d/sub/file', 'rb') as f:

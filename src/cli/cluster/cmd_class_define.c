@@ -73,6 +73,11 @@ static void print_outlook(const struct class_outlook *o, const struct meta_statu
         printf("Files can become unavailable when one machine is down");
     printf("%s.\n", o->machines_down < o->machines.survived ? ", because they also need a quorum of replicas and of metadata servers" : "");
     print_warnings(o);
+    STATUS_FOREACH(n, leader->nodes) {
+        if (n->state == NODE_DOWN || n->state == NODE_SUSPECT)
+            printf("Warning: storage node %u does not respond, so these figures%s leave it out.\n", n->node,
+                   state.suggested ? " and the suggestion" : "");
+    }
     (void)fflush(stdout);
 }
 
@@ -264,6 +269,8 @@ int class_run_edit(struct context *c, const struct class_arguments *args)
     const char *name = c->cli->args[0];
     const struct status_class *now;
     struct class_outlook o = {0};
+    uint64_t compressed;
+    char bytes[2][16];
     bool new_layout;
     int status = begin(c, args);
 
@@ -275,6 +282,10 @@ int class_run_edit(struct context *c, const struct class_arguments *args)
     if (!now)
         return class_not_found(c, name);
     new_layout = keep_settings(c->cli, now);
+    compressed = MIN(now->logical, now->stored / MAX(now->k + now->m, 1U) * now->k);
     status = preview(c, state.req.shape, &o);
+    if (!status && new_layout && !o.refusal && o.usable && compressed > o.usable && !args->yes)
+        return cli_fail(c->cli, FAIL_UNCONFIRMED, "the class has %s of data after compression, but would hold only %s; add disks first, or "
+                        "add --yes to rewrite as much as fits", format_bytes(compressed, bytes[0]), format_bytes(o.usable, bytes[1]));
     return status ? status : define(c, args, &o, new_layout);
 }

@@ -11,11 +11,12 @@ static const char *const wait_reasons[] = {
     [CLASS_WAIT_UNKNOWN] = "data waits for a reason that this version of the command does not know",
     [CLASS_WAIT_SCANNING] = "the storage nodes are still looking for data to move",
     [CLASS_WAIT_NODE_DOWN] = "a storage node is down, so its replicas have to wait; see `tercet status`",
-    [CLASS_WAIT_HOLDER_DOWN] = "a storage node of this class is down; see `tercet status`",
-    [CLASS_WAIT_HOLDERS_FULL] = "the disks of this class are full; add disks or delete files",
+    [CLASS_WAIT_HOLDER_DOWN] = "a storage node of this class is down; start it, or replace or drain it if it is lost",
+    [CLASS_WAIT_HOLDERS_FULL] = "the disks of this class are full, or too full to rewrite data in a code that takes more space; add "
+                                "disks or delete files",
     [CLASS_WAIT_TRANSITION] = "data waits for a rebuild or for rebalancing",
     [CLASS_WAIT_PAUSED] = "old fragments are kept until you run `tercet class resume`",
-    [CLASS_WAIT_ERRORS] = "moving data fails; see `tercet status` and the storage nodes' logs",
+    [CLASS_WAIT_ERRORS] = "some moves have failed and will be retried; if this persists, see `tercet status` and the nodes' logs",
 };
 
 static const char *figure(bool known, uint64_t bytes, char out[16])
@@ -29,9 +30,12 @@ static const char *progress_text(const struct status_class *k, char out[PROGRESS
     const uint64_t unit = seconds < 120 ? 1 : seconds < 7200 ? 60 : 3600;
     char bytes[16], rate[16], time[DURATION_TEXT];
 
-    if (!left)
-        return "waiting for the storage nodes";
-    if (k->stalled || !k->rate)
+    if (!left && !k->rate)
+        return k->stalled ? "stalled" : "waiting for the storage nodes to check its stripes";
+    if (!left) /* Nobody has counted the stripes that come from another class. */
+        (void)snprintf(out, PROGRESS_TEXT, "%s so far, growing by %s/s", figure(k->has.logical, k->logical, bytes),
+                       format_bytes(k->rate, rate));
+    else if (k->stalled || !k->rate)
         (void)snprintf(out, PROGRESS_TEXT, "%s to move%s", format_bytes(left, bytes), k->stalled ? ", stalled" : "");
     else
         (void)snprintf(out, PROGRESS_TEXT, "%s to move at %s/s, about %s remaining", format_bytes(left, bytes),
@@ -133,7 +137,7 @@ static void print_notes(const struct meta_status *leader, const struct status_cl
     if (k->has.stored && k->logical * leader->n > k->stored)
         printf("%s: saves %s of disk space compared with %u replicas.\n", k->name, format_bytes(k->logical * leader->n - k->stored, text),
                leader->n);
-    if (k->pending || k->recoding)
+    if (!k->settled)
         printf("%s: %s.\n", k->name, progress_text(k, text));
     print_not_idle(k);
     print_reasons(stdout, k, k->waits);
