@@ -306,6 +306,37 @@ START_TEST(striped_trash_gives_way_on_separate_disks)
 }
 END_TEST
 
+START_TEST(striped_trash_does_not_hide_replicas)
+{
+    uint64_t before;
+
+    scene.trash = WEEK_S;
+    start(2, 1, true, SSD_BYTES);
+    edit_class(2, 0);
+    OK(write_file("f", 24 * MIB));
+    WITHIN(30, c->settled && c->logical > 23 * MIB && !status.classes.items[0].stored);
+    set_class("default");
+    OK(write_file("g", 8 * MIB));
+    WITHIN(5, status.classes.items[0].logical == 8 * MIB);
+    before = status.capacity.percent_full;
+    file_delete("f");
+    WITHIN(5, status.trash.names == 1);
+    ck_assert_uint_gt(status.capacity.percent_full, before * 3 / 4);
+}
+END_TEST
+
+START_TEST(a_cluster_full_of_stripes_says_so)
+{
+    scene.trash = WEEK_S;
+    start(2, 1, false, SSD_BYTES);
+    FAILS(NOSPC, write_file("f", 2 * SSD_BYTES));
+    run_ms(30000);
+    WITHIN(0, !(c->waits & STATUS_BIT(CLASS_WAIT_ERRORS)) && status.capacity.percent_full > 90);
+    file_delete("f");
+    WITHIN(5, status.trash.names == 1 && status.capacity.percent_full < 20);
+}
+END_TEST
+
 START_TEST(a_move_between_classes_shows_its_stall)
 {
     const struct class_req other = class_command(CLASS_ADD, "other", (struct layout_shape){1, 1, DISK_HDD});
@@ -331,6 +362,7 @@ int main(void)
         a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
         default_data_still_displaces_the_trash, a_full_cluster_codes_itself,
         striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
+        striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -7,6 +7,8 @@
 void migration_take_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req);
 /* The bytes that the fragments of a layout take on the nodes that have reported. */
 uint64_t layout_stored(struct meta_server *s, uint64_t layout);
+/* The bytes of file data in the stripes of all layouts. */
+double migration_striped(struct meta_server *s);
 /* The bytes of a node's replicas that would move to another kind of disk if it ran short of space. */
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h);
 /* Returns a bit for each enum disk_kind whose full holders keep data on a node where users need its space. */

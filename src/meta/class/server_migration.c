@@ -156,6 +156,16 @@ uint64_t layout_stored(struct meta_server *s, uint64_t layout)
     return space_bytes(sum_layout(s, layout).stored);
 }
 
+double migration_striped(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+    double bytes = 0;
+
+    for (uint32_t i = 0; i < layout_count(c); i++)
+        bytes += sum_layout(s, c->layouts[i].id).logical;
+    return bytes;
+}
+
 /* The nodes that are up stand for all replicas, in proportion to their placement groups. */
 static void add_backlog(struct meta_server *s, const struct space *space, struct status_class *c)
 {
@@ -254,6 +264,7 @@ static void explain_waits(const struct meta_status *d, uint32_t disks, struct st
     c->settled = c->settled && !causes && !d->stores_unheard;
     if (c->waits & STATUS_BIT(CLASS_WAIT_ERRORS)) {
         causes |= d->pgs.moving || d->holder_groups.moving ? STATUS_BIT(CLASS_WAIT_TRANSITION) : 0;
+        causes |= c->usable && !c->free ? STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) : 0;
         causes |= d->deletions_paused ? STATUS_BIT(CLASS_WAIT_PAUSED) : 0;
     }
     if (causes)

@@ -271,15 +271,16 @@ static bool is_crowded(const struct space *space, uint32_t i)
 }
 
 /* The highest fill level among the nodes that Tercet's own data has made nearly full, or 0. */
-static double fullest_node(struct meta_server *s, const struct space *space, double trash)
+static double fullest_node(struct meta_server *s, const struct space *space, double trash, double deleted_stripes)
 {
     double most = 0;
 
     for (uint32_t i = 0; i < space->n_stores; i++) {
         const struct space_node *node = &space->nodes[i];
+        const double used = (double)node->used - (double)node->fragment_bytes * deleted_stripes;
 
         if (space->stores[i].role == PLACEMENT_FULL && store_find_health(s, space->stores[i].store)->filled && !is_crowded(space, i))
-            most = fmax(most, ((double)node->used * space->cost - trash * node->held) / (double)space->stores[i].capacity);
+            most = fmax(most, (used * space->cost - trash * node->held) / (double)space->stores[i].capacity);
     }
     return most;
 }
@@ -300,20 +301,22 @@ static double leaving_bytes(struct meta_server *s, const struct space *space)
 
 /*
  * Neither those nor the trash count, because they give way. While data moves, the cluster is judged by the placement that it is heading
- * for.
+ * for. Nobody knows how much of the trash is in stripes, so the replicas get credit only for what cannot be.
  */
 static void add_fill(struct meta_server *s, const struct space *space, const struct space_outlook *o, bool moving, struct meta_status *d)
 {
     uint64_t names, blocks;
-    double trash, live, taken, fill, fullest = 0;
+    const double striped = migration_striped(s);
+    double deleted_stripes, trash, live, taken, fill, fullest = 0;
 
     fsm_trash_usage(s->fsm, &names, &blocks);
-    trash = ((double)blocks * BLOCK_SIZE + leaving_bytes(s, space)) * space->cost;
+    deleted_stripes = fmin((double)blocks * BLOCK_SIZE / (striped + 1), 1); /* a fraction */
+    trash = (fmax((double)blocks * BLOCK_SIZE - striped, 0) + leaving_bytes(s, space)) * space->cost;
     live = fmax((double)o->stored - trash, 0);
-    taken = live + (double)o->striped;
+    taken = live + (double)o->striped * (1 - deleted_stripes);
     fill = taken / (double)o->usable;
     if (!moving) {
-        fullest = fullest_node(s, space, trash);
+        fullest = fullest_node(s, space, trash, deleted_stripes);
         fill = fmax(fmax(fill, fullest), taken / (double)(o->stored + o->striped + space->available + 1));
     }
     STATUS_SET(&d->capacity, percent_full, (uint64_t)(100 * fmin(fill, 1) + 0.5));
