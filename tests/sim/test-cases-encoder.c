@@ -508,6 +508,8 @@ static int send_malformed(struct fiber *f, struct node_call *call)
         struct rpc_query q = {.payload = wrong & 64 ? fiber_own_buf(f, buf_copy("x", 1)) : NULL, .retry_ns = NS_PER_MS};
 
         for (q.type = MSG_FRAGMENT_LIST; q.type <= MSG_SPAN_ENCODE; q.type++) {
+            if (q.type == MSG_FRAGMENT_PUT && req.flags && !req.header.n && !q.payload && req.group == group && !req.id.position)
+                continue; /* This is a valid request for a placeholder without a header (PROTOCOL 23.8). */
             q.body = q.type == MSG_SPAN_ENCODE ? (const void *)&encode : &req;
             if (rpc(f, server_peer(call->s, store), &q, NULL) == 0)
                 ck_assert_msg(q.type != MSG_FRAGMENT_PUT && q.type != MSG_FRAGMENT_GET, "type %u accepted the variant %u", q.type, wrong);
