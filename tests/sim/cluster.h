@@ -51,6 +51,7 @@ struct cluster_options {
     uint64_t wait_ms;      /* of clients, for servers; 0: for ever */
     uint32_t level;        /* the highest feature level that metadata servers know when they start; 0: the newest */
     bool tiny_stripes;     /* as in struct storage_config */
+    bool relaxed;          /* Actors pause ten times as long between their turns. */
     bool verbose;
     bool messages; /* print them all */
 };

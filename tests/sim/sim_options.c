@@ -212,6 +212,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
         fprintf(stderr, " --backups");
     rules_print(o->rules_off, rules, sizeof rules);
     fprintf(stderr, "%s", o->quota ? " --quota" : "");
+    fprintf(stderr, "%s", o->relaxed ? " --relaxed" : "");
     fprintf(stderr, "%s", o->evict ? " --evict" : "");
     fprintf(stderr, "%s", o->relay ? " --relay" : "");
     fprintf(stderr, "%s", o->distant ? " --distant" : "");
@@ -225,7 +226,7 @@ void options_print_replay(const char *program, const struct cluster_options *o, 
 enum { O_SEED = 256, O_RUNS, O_MINUTES, O_TIME, O_METAS, O_STORES, O_CLIENTS, O_ACTORS, O_FAULTS, O_WORK, O_STRIKE,
        O_RULES, O_LIST, O_SWARM, O_COVERAGE, O_REQUIRE, O_VERBOSE, O_MESSAGES, O_KEEP, O_EXPECT, O_TTL, O_HURT,
        O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_KERNEL, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_CLONES,
-       O_EVICT, O_RELAY, O_DISTANT, O_RESTORES, O_BACKUPS, O_QUOTA, O_HELP };
+       O_EVICT, O_RELAY, O_DISTANT, O_RESTORES, O_BACKUPS, O_QUOTA, O_RELAXED, O_HELP };
 
 static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"runs", 1, NULL, O_RUNS},
@@ -261,6 +262,7 @@ static const struct option options[] = {{"seed", 1, NULL, O_SEED},
                                         {"restores", 0, NULL, O_RESTORES},
                                         {"backups", 0, NULL, O_BACKUPS},
                                         {"quota", 0, NULL, O_QUOTA},
+                                        {"relaxed", 0, NULL, O_RELAXED},
                                         {"coverage", 0, NULL, O_COVERAGE},
                                         {"require-coverage", 0, NULL, O_REQUIRE},
                                         {"verbose", 0, NULL, O_VERBOSE},
@@ -275,7 +277,7 @@ static const char usage[] =
     "           [--swarm [--lockers] | [--metas=M] [--stores=S] [--clients=C] [--actors=A] [--faults=LIST] [--work=LIST]\n"
     "           [--strike=N] [--hurt=N] [--change=N] [--move=N] [--cut=N] [--keep-entries=N]\n"
     "           [--ttl-ms=N]] [--outlive] [--kernel] [--evict] [--relay] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
-    "           [--restores] [--backups] [--quota] [--distant] [--coverage [--require-coverage]]\n"
+    "           [--restores] [--backups] [--quota] [--distant] [--relaxed] [--coverage [--require-coverage]]\n"
     "           [--rules-off=LIST [--expect-failure]]\n"
     "       sim --list-rules\n"
     "Simulate a cluster under faults, from seed N on, K seeds or as many as fit into M minutes. --time is simulated\n"
@@ -285,6 +287,7 @@ static const char usage[] =
     "--swarm --faults=classes: every seed has storage classes and stripes, besides the faults that it draws.\n"
     "--kernel: repeated reads are answered from a page cache until the client invalidates it.\n"
     "--quota: everything is below a quota, which is set again every second.\n"
+    "--relaxed: actors pause ten times as long between their turns, so that more data becomes idle.\n"
     "--evict: clients cache only a few inodes.\n"
     "--relay: writes of any size are relayed, not only large ones.\n"
     "--distant: the round trip from each client to the servers takes 20 to 100 ms.\n"
@@ -337,6 +340,7 @@ static bool set(struct run_options *o, int option, const char *text)
     case O_TRASH: b->trash = TRASH_KEPT_S; return true;
     case O_COVERAGE: o->coverage = true; return true;
     case O_REQUIRE: o->coverage = o->require_coverage = true; return true;
+    case O_RELAXED: b->relaxed = true; return true;
     case O_VERBOSE: b->verbose = true; return true;
     case O_MESSAGES: b->messages = true; return true;
     case O_KEEP: o->keep_going = true; return true;

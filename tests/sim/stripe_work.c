@@ -2,6 +2,7 @@
 /* Implements stripe_work.h, except for the archive. */
 #include "sim/stripe_work.h"
 
+#include "meta/class/class.h"
 #include "sim/classes.h"
 #include "sim/coverage.h"
 #include "sim/nemesis_int.h"
@@ -76,6 +77,16 @@ bool stripe_work_start(struct cluster *c, struct nemesis *n)
 
 /* ---- the final check ---- */
 
+/* A stripe can slip into the last class while that is removed. If it is incomplete, only a new class can take it (PROTOCOL 23.2). */
+static void provide_a_class(struct cluster *c)
+{
+    const struct class_req add = class_command(CLASS_ADD, "refuge", (struct layout_shape){.k = 1, .m = 1});
+    const struct classes *classes = cluster_leader(c) ? fsm_classes(meta_server_fsm(cluster_leader(c)->server)) : NULL;
+
+    if (layout_count(classes) && !classes->n && cluster_class(c, &add) < 0)
+        cluster_fail(c, "no class can be added for the stripes of a removed one");
+}
+
 void stripe_work_await_spare(struct store *s)
 {
     struct cluster *c = s->c;
@@ -104,6 +115,7 @@ void stripe_work_verify(struct cluster *c)
 
     if (c->restores && cluster_class(c, &(struct class_req){.op = CLASS_RESUME}) < 0)
         cluster_fail(c, "the deletion of fragments cannot be resumed");
+    provide_a_class(c);
     why = await_tidy(c);
     if (why && !c->failed && c->opt.faults != FAULT_CLASSES) { /* The work list is only a hint, which a fault can make incomplete. */
         cluster_log(c, "stripes need a scrub: %s", why);

@@ -210,7 +210,7 @@ static void work_main(struct actor *a)
         if (!(kind & work))
             continue;
         a->doing = "thinking";
-        actor_sleep(a, sim_latency(&a->rng, 5 * NS_PER_MS));
+        actor_sleep(a, sim_latency(&a->rng, (w->c->opt.relaxed ? 50 : 5) * NS_PER_MS));
         if (w->c->stopping)
             break;
         if (kind == WORK_SHARED)
