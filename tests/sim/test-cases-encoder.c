@@ -220,6 +220,7 @@ START_TEST(a_silent_node_is_asked_once)
     const struct trap *lost;
 
     start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
+    trap_set((struct trap){.type = MSG_MAP_GET, .from = 1, .to = 2, .drop = true}); /* An answer to a probe would end the silence. */
     lost = trap_set((struct trap){.type = MSG_READ, .from = 1, .to = 2, .drop = true});
     FAILS(UNREACHABLE, round_on(1));
     ck_assert_uint_eq(lost->caught, 1);
