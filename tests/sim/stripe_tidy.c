@@ -67,6 +67,22 @@ bool stripe_is_complete(struct cluster *c, const struct known_stripe *st)
     return g && st->header.k;
 }
 
+/* A restore can revive a deleted file whose stripe was dropped while a replica kept its stubs. That data is lost, and its remains stay. */
+static bool was_dropped_before_restore(const struct audit *a, const struct known_stripe *st)
+{
+    return st->released && !st->protected && st->released_in != a->classes->paused_at &&
+           (uint32_t)__builtin_popcount(stripe_intact_positions(st)) < st->header.k;
+}
+
+static bool is_revived_stub(const struct audit *a, const struct fragment_key *span, const struct seen_version *v)
+{
+    for (const struct known_stripe *st = a->c->stripes->stripes; st && v->stubs == v->copies; st = st->hh.next) {
+        if (stripe_has(st, span, &v->id) && was_dropped_before_restore(a, st))
+            return !stripes_protect(a->c->stripes, span, &v->id);
+    }
+    return false;
+}
+
 /* ---- nothing is missing ---- */
 
 static bool is_striped_in(const struct audit *a, const struct fragment_key *span, const struct block_version *id)
@@ -103,7 +119,7 @@ static void check_span(struct audit *a, struct fragment_key key)
     for (uint32_t i = 0; i < span.n; i++) {
         const struct seen_version *v = &span.versions[i];
 
-        if (!v->readable || !v->settled)
+        if (!v->readable || !v->settled || is_revived_stub(a, &key, v))
             continue;
         if (!is_striped_in(a, &key, &v->id)) {
             missing++;
@@ -232,7 +248,7 @@ static const char *why_surplus(const struct audit *a, const struct known_stripe 
     if (!needed)
         return "a dead or replaced stripe";
     wanted = wanted ? wanted : layout_of_class(a->classes, l->class_id);
-    return wanted && wanted != l ? "a stripe in the wrong layout" : NULL;
+    return wanted && wanted != l && !was_dropped_before_restore(a, st) ? "a stripe in the wrong layout" : NULL;
 }
 
 static void check_stripe(struct audit *a, const struct known_stripe *st)
@@ -252,7 +268,7 @@ static void check_stripe(struct audit *a, const struct known_stripe *st)
     }
     if (present && !why)
         why = why_surplus(a, st, l);
-    if (present && !why && !stripe_is_complete(a->c, st))
+    if (present && !why && !stripe_is_complete(a->c, st) && !was_dropped_before_restore(a, st))
         why = "an incomplete stripe";
     if (why)
         complain(a, "%s is left: %s", why, stripe_describe(st));
