@@ -12,8 +12,7 @@ static const char *const wait_reasons[] = {
     [CLASS_WAIT_SCANNING] = "the storage nodes are still looking for data to move",
     [CLASS_WAIT_NODE_DOWN] = "a storage node is down, so its replicas have to wait; see `tercet status`",
     [CLASS_WAIT_HOLDER_DOWN] = "a storage node of this class is down; start it, or replace or drain it if it is lost",
-    [CLASS_WAIT_HOLDERS_FULL] = "the disks of this class are full, or too full to rewrite data in a code that takes more space; add "
-                                "disks or delete files",
+    [CLASS_WAIT_HOLDERS_FULL] = "the disks of this class are full, or too full for a less efficient code; add disks or delete files",
     [CLASS_WAIT_TRANSITION] = "data waits for a rebuild or for rebalancing",
     [CLASS_WAIT_PAUSED] = "old fragments are kept until you run `tercet class resume`",
     [CLASS_WAIT_ERRORS] = "some moves have failed and will be retried; if this persists, see `tercet status` and the nodes' logs",
