@@ -228,6 +228,21 @@ START_TEST(an_overtaken_round_reports_no_loss)
 }
 END_TEST
 
+START_TEST(only_one_round_waits_for_a_frozen_holder)
+{
+    const struct trap *lists;
+
+    start((struct stripes_setup){.k = 2, .m = 1});
+    lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .from = 1, .to = HOLDER, .pass = true});
+    sim_node_pause(node_at(HOLDER)->node, true);
+    for (unsigned i = 0; i < 25; i++, run_ms(1000))
+        ck_assert_int_lt(round_on(1), 0);
+    ck_assert_uint_eq(lists->caught, 1);
+    sim_node_pause(node_at(HOLDER)->node, false);
+    AWAIT(round_on(1) == 0);
+}
+END_TEST
+
 START_TEST(urgency_never_reduces_the_parity)
 {
     start((struct stripes_setup){.k = 2, .m = 2});
@@ -291,6 +306,7 @@ int main(void)
 {
     const TTest *const tests[] = {
         an_urgent_round_replaces_an_interrupted_attempt, urgent_rounds_avoid_a_hung_disk, an_overtaken_round_reports_no_loss,
+        only_one_round_waits_for_a_frozen_holder,
         every_generation_is_sealed_once, an_incomplete_stripe_seals_nothing, a_later_seal_reads_the_fragments_again, a_replica_is_down,
         a_lost_stripe_is_reported, one_replica_rescues_a_lost_stripe, urgent_rounds_avoid_silent_holders, urgency_never_reduces_the_parity,
         a_rebuild_copies_stubs_in_batches, a_former_replica_keeps_its_bytes_while_the_stripe_is_unreadable,

@@ -62,6 +62,11 @@ static int probe(struct fiber *f, void *arg)
         /* One late answer may only mark the end of an outage, so the estimate grows in steps. */
         n->round_trip = (n->round_trip + MIN(env_now(f->env) - n->probed_at, PROBE_NS + 2 * n->round_trip)) / 2;
         n->quiet_since = 0;
+    } else {
+        struct rpc_link *link = server_peer(n->s, n->store);
+
+        if (link && link->silent)
+            link->silent = env_now(f->env);
     }
     n->probing = false;
     return 0;
