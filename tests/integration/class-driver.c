@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends the class requests that `tercet class` does not offer, and prints the classes and layouts of the leader's map (see classes.py).
+ * Sends class requests without the checks of `tercet class`, and prints the classes and layouts of the leader's map (see classes.py).
  * The argument is a class_req as a JSON object. The output is a JSON document: the request's status, or the map's part without a request.
  */
 #include <stdio.h>

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Storage classes on a real cluster, through class-driver.c. Call allow_classes() before the metadata servers start."""
+"""Class requests without the checks of `tercet class`, and the tables of layouts, through class-driver.c.
+
+Call allow_classes() before the metadata servers start.
+"""
 import json
 import os
 import subprocess
@@ -8,7 +11,7 @@ from cluster import BUILD, wait_until
 
 DRIVER = os.path.join(BUILD, 'tests', 'integration', 'class-driver')
 DISKS = ('any', 'ssd', 'hdd')
-ADD, EDIT, REMOVE, SET, RESUME = range(1, 6)
+ADD, RESUME = 1, 5
 
 
 def allow_classes():
@@ -27,25 +30,9 @@ class Classes:
     def run(self, *args):
         return json.loads(subprocess.check_output(self.wrap([DRIVER, '--config=' + self.conf, *args]), timeout=120))
 
-    def change(self, expect, **request):
-        status = self.run(json.dumps(request))
-        assert status == expect, (request, status)
-
-    def add(self, name, k, m, disks='any', after_s=0, expect='OK'):
-        self.change(expect, op=ADD, name=name, k=k, m=m, disks=DISKS.index(disks), after_s=after_s)
-
-    def edit(self, name, k=0, m=0, disks='any', after_s=0, expect='OK'):
-        self.change(expect, op=EDIT, name=name, k=k, m=m, disks=DISKS.index(disks), after_s=after_s)
-
-    def remove(self, name, into='default', expect='OK'):
-        self.change(expect, op=REMOVE, name=name, into=into)
-
-    def set(self, name, directory, expect='OK'):
-        """@directory is an inode number, or a path on a mount. An empty @name makes it inherit its class again."""
-        if not isinstance(directory, int):
-            subprocess.run(['sync', directory], check=True)
-            directory = os.stat(directory).st_ino
-        self.change(expect, op=SET, name=name, ino=directory)
+    def add(self, name, k, m, expect='OK'):
+        status = self.run(json.dumps({'op': ADD, 'name': name, 'k': k, 'm': m}))
+        assert status == expect, (name, status)
 
     def resume(self, expect='OK'):
         """Repeats the request, because the leader refuses it until all nodes are up and have handed over their fragments."""

@@ -268,8 +268,10 @@ def rebuild(d):
             drop_log(disk, backups=True)
             shutil.copytree(d.dir + '/backup', disk + '/backup')
         d.add(name, disks[name], key=True)
-    for name in reversed(disks):
-        d.admin('rebuild %s %s%s' % (','.join(disks), DISKS, ' --yes' * (name == 'm1')), on=name)
+    command = 'rebuild %s %s' % (','.join(disks), DISKS)
+    for name in [name for name in disks if d[name].attempt('tercet ' + command)[0] != 0]:  # A host without a backup needs the others.
+        d.admin(command, on=name)
+    d.admin(command + ' --yes')
     d.accept_restore('m1')
     d.admin('mount m1 ' + MOUNT, on='c1')
     assert d.status('m1').get('deletions_paused')

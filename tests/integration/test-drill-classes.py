@@ -116,7 +116,7 @@ def main() -> None:
         d.wait_healthy('m1')
         d['m1'].sh('set -e; tercet meta backup; cp -a /srv/disk1/backup %s; tercet meta dump %s' % (backup, dump))
         d['m1'].sh('set -e; for n in 1 2 3; do tercet node kind $n ssd; done')
-        classes_of(d).edit('default', disks='ssd')
+        d['m1'].sh('tercet class edit default --disks=ssd')
         for node, name in (4, 'm2'), (5, 'm3'):
             d[name].mount_disk(at='/srv/disk2')
             d[name].sh('tercet join m1 /srv/disk2 && tercet node kind %d hdd' % node)
