@@ -74,18 +74,14 @@ void probe_fragment_files(struct store *s, probe_fragment_fn *fn, void *arg)
 struct buf *probe_fragment_data(struct cluster *c, const struct seen_fragment *f, const struct stripe_header *h)
 {
     const int index = h->k ? stripe_fragment_at(h, f->key.position) : -1;
+    struct sim_disk *disk = sim_node_disk(c->stores[f->node - 1].node);
     struct buf *data;
 
-    if (index < 0)
+    if (index < 0 || sim_disk_file_size(disk, f->path) < h->fragment_bytes) /* The hash would not show that padding was cut off. */
         return NULL;
     data = buf_new(h->fragment_bytes);
-    for (data->len = 0; data->len < h->fragment_bytes; data->len += BLOCK_SIZE) {
-        const uint8_t *page = sim_disk_peek(sim_node_disk(c->stores[f->node - 1].node), f->path, data->len / BLOCK_SIZE);
-
-        if (!page)
-            return buf_unref(data);
-        memcpy(data->data + data->len, page, BLOCK_SIZE);
-    }
+    for (data->len = 0; data->len < h->fragment_bytes; data->len += BLOCK_SIZE)
+        memcpy(data->data + data->len, sim_disk_peek(disk, f->path, data->len / BLOCK_SIZE), BLOCK_SIZE);
     return fragment_hash(data->data, h->fragment_bytes) == h->hashes[index] ? data : buf_unref(data);
 }
 

@@ -1189,6 +1189,13 @@ bool sim_disk_flip(struct sim_disk *d, const char *path, uint64_t off, uint8_t m
     return true;
 }
 
+uint64_t sim_disk_file_size(struct sim_disk *d, const char *path)
+{
+    const struct inode *ino = disk_file(d, path);
+
+    return ino ? ino->size : 0;
+}
+
 uint64_t sim_disk_file_used(struct sim_disk *d, const char *path)
 {
     const struct inode *ino = disk_file(d, path);

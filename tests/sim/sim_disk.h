@@ -92,4 +92,5 @@ uint64_t sim_disk_cost(struct sim_disk *d);       /* simulated ns of work since 
 uint64_t sim_disk_waited(struct sim_disk *d);     /* and of sim_disk_slow() */
 uint64_t sim_disk_used(const struct sim_disk *d); /* bytes */
 uint64_t sim_disk_file_used(struct sim_disk *d, const char *path); /* bytes, without its holes */
+uint64_t sim_disk_file_size(struct sim_disk *d, const char *path); /* 0 if it does not exist */
 uint64_t sim_disk_hash(struct sim_disk *d);       /* of everything, as the process sees it */

@@ -205,7 +205,8 @@ START_TEST(the_fault_budget_allows_m_losses)
         ck_assert_int_eq(stripes_can_lose(node_at(node), NULL, NULL), node <= 2);
         ck_assert_int_eq(stripes_can_lose(node_at(node), only_fragment(ino, node).path, node_at(4)), node == 1);
         ck_assert_msg(!scene.c->failed, "%s", scene.c->why);
-        fragment_corrupt(only_fragment(ino, node));
+        ck_assert(sim_disk_chop(sim_node_disk(node_at(node)->node), only_fragment(ino, node).path, BLOCK_SIZE - 1)); /* only padding */
+        stripe_oracle_update(scene.c);
     }
     ck_assert_msg(strstr(scene.c->why, "stub-lost"), "%s", scene.c->why);
 }
