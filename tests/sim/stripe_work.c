@@ -20,6 +20,30 @@ enum { TICKS_PER_FAULT = 8 };
 
 /* ---- during the run ---- */
 
+/* Within the budget, this can happen only to a stripe that was never complete, or is being dropped. */
+static bool is_beyond_repair(const struct known_stripe *st)
+{
+    bool corrupt = false;
+
+    for (const struct known_fragment *f = st->fragments; f; f = f->next)
+        corrupt = corrupt || !f->seen.intact;
+    return corrupt && !st->protected && (uint32_t)__builtin_popcount(stripe_intact_positions(st)) < MAX(st->header.k, 1U);
+}
+
+/* A node is not replaced automatically while its old disk might save a stripe (PROTOCOL 6.1), so the operator has to give that up. */
+static void replace_if_stuck(struct store *s)
+{
+    struct storage_status status;
+
+    storage_server_status(s->server, &status);
+    for (const struct known_stripe *st = s->c->stripes->stripes; st && !status.registered; st = st->hh.next) {
+        if (is_beyond_repair(st)) {
+            cluster_say(s->c, s->id, STORE_REPLACE);
+            return;
+        }
+    }
+}
+
 static void count_decodes(struct cluster *c)
 {
     static uint64_t before[STORES_MAX]; /* Each run is a process of its own. */
@@ -45,6 +69,8 @@ static void tick(void *arg)
         stripes_strike(c, &n->classes_rng, n->hurt.store);
     for (unsigned i = 0; i < c->opt.n_store && c->stopping && !(c->opt.faults & FAULT_FULL); i++)
         sim_disk_others(sim_node_disk(c->stores[i].node), false);
+    if (c->stopping && s->server)
+        replace_if_stuck(s);
     count_decodes(c);
     sim_at(c->s, sim_now(c->s) + TICK_NS, tick, n);
 }
