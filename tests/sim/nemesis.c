@@ -101,7 +101,7 @@ unsigned nemesis_node_of(struct nemesis *n, const struct member *m)
 static void node_boot(struct nemesis *n, unsigned i)
 {
     n->back_at[i] = 0;
-    if (held_down(n, i))
+    if (held_down(n, i) || sim_node_alive(cluster_node(n->c, i))) /* A final check may have started it. */
         return;
     if (member_at(n, i))
         member_boot(member_at(n, i));
