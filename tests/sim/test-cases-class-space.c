@@ -211,6 +211,35 @@ START_TEST(copied_stubs_need_no_rounds)
 }
 END_TEST
 
+static void small_writer(struct actor *a)
+{
+    OK(a_make(a, INO_ROOT, "busy", S_IFREG | 0644, true));
+    OK(a_open(a, a->ino, TC_OPEN_WRITE, &scene.f));
+    while (!scene.ended) {
+        OK(a_write(a, scene.f, "x", 1, 0, false));
+        OK(a_fsync(a, scene.f));
+        actor_sleep(a, 20 * NS_PER_MS);
+    }
+}
+
+START_TEST(migration_gives_way_to_delayed_writes)
+{
+    start(2, 1, true, LARGE_BYTES);
+    OK(write_file("f", 64 * MIB));
+    actor_new(&scene.c->clients[0], small_writer, NULL);
+    WITHIN(30, c->not_idle == 64 * MIB);
+    run_ms(2000);
+    edit_class(2, 0);
+    WITHIN(10, c->logical);
+    for (uint32_t node = 1; node <= SSDS; node++)
+        sim_disk_slow(sim_node_disk(node_at(node)->node), SIM_DISK_SYNC, 30 * NS_PER_MS);
+    run_ms(4000);
+    WITHIN(0, c->logical <= 48 * MIB && !c->stalled);
+    scene.ended = true;
+    WITHIN(10, c->settled && !c->pending);
+}
+END_TEST
+
 /* ---- Shortages ---- */
 
 static void pass_through(void)
@@ -360,7 +389,7 @@ int main(void)
     const TTest *const tests[] = {
         figures_follow_the_data_and_survive_restarts, freed_stripes_do_not_wait_for_the_idle_time, copied_stubs_need_no_rounds,
         a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
-        default_data_still_displaces_the_trash, a_full_cluster_codes_itself,
+        default_data_still_displaces_the_trash, a_full_cluster_codes_itself, migration_gives_way_to_delayed_writes,
         striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so,
     };

@@ -81,6 +81,8 @@ static void served(struct request *q, enum pace_kind kind, const struct buf *dat
     if (!q->begun)
         return;
     pace_served(&q->s->pace, kind, now, now - q->begun);
+    if (kind == PACE_WRITE && data)
+        finder_write_served(q->s, data->len, now - q->begun);
     counts_served(q->s, kind, now - q->begun, data ? data->len : 0);
 }
 

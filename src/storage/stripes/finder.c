@@ -8,7 +8,7 @@
 #include "common/wire/groups.h"
 #include "storage/chunks/fragment_store.h"
 
-#define SAMPLE_MAX 32U    /* in a batch, while most rounds of the queue fail */
+#define SAMPLE_MAX 32U    /* in a batch, while most rounds of the queue fail, or clients come first */
 #define ASIDE_MAX 4U      /* in a batch of rounds that free no replicas, while others are urgent */
 #define GATHER_MS 250     /* between small batches */
 #define ERROR_RETRY_MAX_S 8     /* while the leader or the index fails, and for stalled entries on a node that is short of space */
@@ -67,7 +67,7 @@ static int ask_for_batch(struct fiber *f, void *arg)
     const enum span_queue queue = ((struct batch_start *)arg)->queue;
     const bool pressed = d->urgent && span_list_next(d->list, SPAN_READY) != UINT64_MAX;
     struct finder_backoff *b = &d->queues[queue];
-    uint32_t failed, max = b->delay_ns ? SAMPLE_MAX : SPAN_PAGE_MAX;
+    uint32_t failed, max = b->delay_ns || finder_gives_way(d) ? SAMPLE_MAX : SPAN_PAGE_MAX;
     int n;
 
     if (pressed && (queue == SPAN_CHECK || queue == SPAN_REPEAT))
@@ -203,6 +203,8 @@ static int work(struct fiber *f, struct finder *d)
         return -TC_E_NOMEM;
     n = sort_entries(f, d);
     for (enum span_queue queue = SPAN_READY; queue < SPAN_QUEUES; queue++) {
+        if (queue == SPAN_READY && finder_pauses(d))
+            continue;
         if (next_batch(d, queue) <= env_now(f->env) && fiber_start(&d->s->fibers, ask_for_batch, &(struct batch_start){d, queue}) < 0)
             return -TC_E_NOMEM;
     }

@@ -157,8 +157,10 @@ static void run_round(struct fiber *f, struct visit *v)
     d->urgent_asks -= req.urgent;
     if (v->truncated && (r == -TC_E_AGAIN || r == -TC_E_NODATA))
         trim_span(f, v);
-    if (e->blocks)
+    if (e->blocks) {
+        d->pace.round_at = env_now(f->env);
         measure(f, v);
+    }
     if (r < 0) {
         round_failed(v, r);
         return;
@@ -202,7 +204,7 @@ int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint6
     struct span_page *page = fiber_alloc(f, sizeof(*page), NULL);
     struct fiber_group visits = {.parent = f, .max = ASKS_MAX};
     int r = span_list_take(f, d->list, queue, time, max, page);
-    uint32_t at = 0;
+    uint32_t at = 0, blocks = 0;
 
     *failed = 0;
     for (const size_t query = fiber_mark(f); r == 0 && at < page->n; fiber_release(f, query)) {
@@ -214,13 +216,16 @@ int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint6
             inos[i] = page->items[at + i].ino;
         ino_check_classes(f, d->s, inos, n, &res);
         r = res.classes.n ? 0 : -TC_E_AGAIN;
-        for (uint32_t i = 0; r == 0 && i < MIN(n, res.classes.n); i++) {
+        for (uint32_t i = 0; r == 0 && i < MIN(n, res.classes.n) && at < page->n; i++) {
             struct visit v = {d, page->items[at++], res.states.p[i], false, failed};
 
             for (uint32_t t = 0; t < res.trims.n; t++)
                 v.truncated = v.truncated || res.trims.items[t].at == i;
             v.e.class_id = res.classes.items[i];
             r = fiber_group_start(&visits, visit, &v, sizeof v);
+            blocks += visits.running ? v.e.blocks : 0;
+            if (queue == SPAN_READY && blocks >= BLOCKS_PER_CHUNK && finder_gives_way(d))
+                page->n = at;
             (void)fiber_yield(f);
         }
     }

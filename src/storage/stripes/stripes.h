@@ -38,6 +38,7 @@ void finder_close(struct storage_server *s);
 void finder_map_changed(struct storage_server *s);
 void finder_scrub_ended(struct storage_server *s, uint64_t at); /* Each new time starts a walk. */
 void handle_span_encode(struct request *q);
+void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns); /* for a client */
 /* Puts a span on this node's work list, so that an encoder looks at it. */
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
 
