@@ -104,7 +104,8 @@ def lose_hard_disks(d: Drill) -> None:
     assert 'Nothing to recover' in d['m1'].sh('tercet recover')
     status, said = d['m1'].attempt('tercet status')
     assert status != 0 and 'holder group' in said, said
-    assert 'add disks of the kind' in said and 'nodes that are down' not in said and 'tercet class resume' in said, said
+    others = [line for line in said.splitlines() if 'tercet class resume' not in line]  # That advice names its general precondition.
+    assert 'add disks of the kind' in said and 'nodes that are down' not in ''.join(others) and 'tercet class resume' in said, said
     classes.resume()
     print('ok: recover --lost')
 
