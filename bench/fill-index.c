@@ -116,14 +116,14 @@ static void put_large_chunk(struct chunk_store *cs, struct chunk_key key, uint32
                       .pair = {1, number, (key.index + UINT64_C(1)) * CHUNK_SIZE, 1}};
 
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
-        blocks[b] = (struct block){1, number, noise(number, b), RUN_DATA, PLACE_FILE};
+        blocks[b] = (struct block){1, number, noise(number, b), RUN_DATA, PLACE_FILE, 0};
     chunk_row_put(cs, &c, false);
 }
 
 static void put_small_chunk(struct chunk_store *cs, struct chunk_key key, uint32_t number, char table)
 {
     uint8_t data[BLOCK_SIZE] = {0}, data_key[CHUNK_KEY_BYTES + 1] = {0};
-    struct block block = {1, number, 0, RUN_DATA, PLACE_KV};
+    struct block block = {1, number, 0, RUN_DATA, PLACE_KV, 0};
 
     for (uint32_t at = 0; at < SMALL_BYTES; at += 8)
         put64(data + at, noise(number, at));

@@ -452,7 +452,7 @@ END_TEST
 
 START_TEST(version_that_a_quorum_disproves)
 {
-    const struct chunk_block own = {2, 1, 0, RUN_DATA}, corrupt = {2, 1, 0, RUN_UNKNOWN}, older = {1, 1, 0, RUN_DATA};
+    const struct chunk_block own = {2, 1, 0, RUN_DATA, 0}, corrupt = {2, 1, 0, RUN_UNKNOWN, 0}, older = {1, 1, 0, RUN_DATA, 0};
     struct block_verdict v = retire_judge(&own, (struct chunk_block[]){corrupt, older, older}, 3, 2);
 
     ck_assert(v.need == RETIRE_NOT_NEEDED && v.foreign && v.give == 0);
