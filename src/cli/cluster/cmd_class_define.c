@@ -74,7 +74,7 @@ static void print_outlook(const struct class_outlook *o, const struct meta_statu
     printf("%s.\n", o->machines_down < o->machines.survived ? ", because they also need a quorum of replicas and of metadata servers" : "");
     print_warnings(o);
     STATUS_FOREACH(n, leader->nodes) {
-        if (n->state == NODE_DOWN || n->state == NODE_SUSPECT)
+        if (n->state == NODE_DOWN)
             printf("Warning: storage node %u does not respond, so these figures%s leave it out.\n", n->node,
                    state.suggested ? " and the suggestion" : "");
     }
