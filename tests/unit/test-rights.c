@@ -315,6 +315,8 @@ static void fill_lists(const struct wire_schema *schema, void *msg, void *room)
     for (uint32_t i = 0; i < schema->n_fields; i++) {
         if (schema->fields[i].kind == WIRE_LIST)
             *(struct wire_list *)((uint8_t *)msg + schema->fields[i].offset) = (struct wire_list){room, 1};
+        if (schema->fields[i].kind == WIRE_SUB)
+            fill_lists(schema->fields[i].sub, (uint8_t *)msg + schema->fields[i].offset, room);
     }
 }
 
