@@ -179,14 +179,14 @@ static void on_chunk(struct replica_walk *copies, const struct chunk_replicas *k
     struct verify *v = container_of(copies, struct verify, c);
     struct copy *c = tc_calloc(k->n + 1, sizeof *c);
     const unsigned reader = copies->data ? stripe_reader(k) : k->n;
-    struct rpc_answer *fetched = rpc_answer_new(copies->d.f);
+    struct rpc_answer *fetched = reader < k->n ? rpc_answer_new(copies->d.f) : NULL;
 
     for (unsigned i = 0; i < k->n; i++) {
         const struct replica_version got = i == reader ? replica_walk_fetch(copies, k, i, fetched) : k->versions[i];
 
         c[i].status = got.status;
         if (c[i].status == 0)
-            c[i].status = copy_decode(&got.res, copies->data, i == reader ? fetched->payload : k->answers[i].payload, &c[i]);
+            c[i].status = copy_decode(&got.res, copies->data, fetched && i == reader ? fetched->payload : k->answers[i].payload, &c[i]);
         if (c[i].status == 0)
             continue;
         v->unanswered++;

@@ -15,12 +15,15 @@ static const struct {
     {"o?-", false, "unavailable"}, {"???", true, "lost"},      {"ooC", false, "readable"},   {"oCC", true, "lost"},
     {"oC-", true, "unavailable"},  {"oC?", true, "lost"},      {"cR-", true, "unavailable"}, {"ccR", true, "lost"},
     {"o?R", false, "unconfirmed"}, {"c??", false, "lost"},     {"oC?", false, "lost"},       {"_??", false, "hole"}, /* _ is absent */
+    /* A fourth letter says that the intact blocks are stubs, whose stripe is lost, unavailable or degraded. */
+    {"oool", true, "stripe lost"}, {"oo-l", true, "unavailable"}, {"ooou", true, "unavailable"}, {"oood", true, "readable"},
 };
 
 static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint64_t ino)
 {
     static const char *const names[] = {
-        [FATE_UNAVAILABLE] = "unavailable", [FATE_LOST] = "lost", [FATE_UNCONFIRMED] = "unconfirmed", [FATE_UNCONFIRMED_HOLE] = "hole"};
+        [FATE_UNAVAILABLE] = "unavailable", [FATE_LOST] = "lost", [FATE_UNCONFIRMED] = "unconfirmed", [FATE_UNCONFIRMED_HOLE] = "hole",
+        [FATE_STRIPE_LOST] = "stripe lost"};
 
     ck_assert_uint_eq(ino, 7);
     ck_assert_uint_eq(offset, 0);
@@ -32,13 +35,17 @@ START_TEST(agrees_with_readers)
     const struct data_file file = data_file_of(7, BLOCK_SIZE);
     const struct map_pg pg = {.n = 3, .quorums = {.w = 2, .r = 2}};
     struct verify *v = tc_calloc(1, sizeof *v);
-    struct chunk_replicas k = {.layer = v->c.file.layers, .p = &pg, .n = 3};
+    const char stripe = cases[_i].replicas[3];
+    struct chunk_stubs stubs = {.health = {STRIPE_IS_INTACT}};
+    struct chunk_replicas k = {.layer = v->c.file.layers, .p = &pg, .n = 3, .stubs = &stubs};
     const char *verdict = "readable";
     const uint8_t sum[8] = {0};
     struct map_store stores[3];
     struct version_run runs[3];
     struct read_result results[3];
 
+    if (stripe)
+        stubs.health[0] = stripe == 'l' ? STRIPE_IS_LOST : stripe == 'u' ? STRIPE_IS_UNAVAILABLE : STRIPE_IS_DEGRADED;
     verify_init(v, &file);
     v->c.data = false;
     v->c.arg = (void *)&verdict;
