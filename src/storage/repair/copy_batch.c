@@ -45,7 +45,7 @@ static void add_writes(struct copy_batch *b, uint32_t item, const struct chunk_b
         if (v->kind != RUN_DATA || (!v->stub && !b->items[item].blocks) || n == ARRAY_SIZE(b->writes))
             return;
         put64(sum, v->sum);
-        if (!i || !same_write(v - 1, v)) {
+        if (!i || !blocks_share_run(v - 1, v)) {
             b->item_of[n] = item;
             b->writes[n++] = (struct chunk_write){.key = b->items[item].key, .first = i, .vepoch = v->vepoch, .vseq = v->vseq,
                                                   .flags = repair_flags(v), .stub = v->stub, .pair = pair, .sums = sum,

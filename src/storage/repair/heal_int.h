@@ -65,12 +65,6 @@ static inline int version_cmp(const struct chunk_block *a, const struct chunk_bl
     return a->vseq == b->vseq ? 0 : a->vseq < b->vseq ? -1 : 1;
 }
 
-/* Whether one write can carry both blocks. */
-static inline bool same_write(const struct chunk_block *a, const struct chunk_block *b)
-{
-    return a->kind == b->kind && a->stub == b->stub && version_cmp(a, b) == 0;
-}
-
 /* The flags of a write that copies @b to another replica. */
 static inline uint32_t repair_flags(const struct chunk_block *b)
 {

@@ -155,7 +155,7 @@ static uint32_t gather(struct heal_work *w, struct party *p, struct out_run *run
         if (!p->lacks[b])
             continue;
         ASSERT(v->vepoch && (v->kind == RUN_ZERO || (v->kind == RUN_DATA && (v->stub || w->data[b]))));
-        if (last && last->first + last->count == b && same_write(&w->newest[b - 1], v))
+        if (last && last->first + last->count == b && blocks_share_run(&w->newest[b - 1], v))
             last->count++;
         else
             runs[n++] = (struct out_run){b, 1, p->outgoing ? p->outgoing->len : 0};

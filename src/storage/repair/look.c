@@ -31,9 +31,7 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
 
 static bool starts_run(const struct chunk_block *blocks, uint32_t i)
 {
-    const struct chunk_block *b = &blocks[i];
-
-    return !i || b[-1].kind != b->kind || b[-1].vepoch != b->vepoch || b[-1].vseq != b->vseq || b[-1].stub != b->stub;
+    return !i || !blocks_share_run(&blocks[i - 1], &blocks[i]);
 }
 
 bool read_result_encode(struct read_result *r, const struct chunk_block *blocks, uint32_t count, struct wire_arena *arena)

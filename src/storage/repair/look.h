@@ -10,6 +10,12 @@ struct look_query {
     uint32_t below; /* It asks for the newest versions of the generations below this one, or of all if it is 0. */
 };
 
+/* Whether one run of a reply, or one item of a write, can describe both blocks. */
+static inline bool blocks_share_run(const struct chunk_block *a, const struct chunk_block *b)
+{
+    return a->kind == b->kind && a->stub == b->stub && a->vepoch == b->vepoch && a->vseq == b->vseq;
+}
+
 /* ---- one replica ---- */
 
 struct look {
