@@ -19,7 +19,7 @@ def change(rig, *args):
     """The leader refuses until it has heard from the servers that were just started. An attempt that timed out may have added the class."""
     def accepted():
         result = rig.tercet_as(ROOT, 'class', *args)
-        return result.returncode == 0 or 'already' in result.stdout
+        return result.returncode == 0 or (args[0] == 'add' and 'already' in result.stdout)
     wait_until('tercet class %s succeeds' % ' '.join(args), accepted, PATIENCE)
 
 
