@@ -2,6 +2,7 @@
 /* When replicas give up their bytes, and how stubs move between them (PROTOCOL 23.7). Nodes 1 to 3 have the replicas. */
 #include <stdio.h>
 
+#include "common/wire/verify.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
 #include "storage/stripes/stripes.h"
@@ -302,6 +303,55 @@ START_TEST(a_former_replica_keeps_its_bytes_while_the_stripe_is_unreadable)
 }
 END_TEST
 
+/* The node that has missed the SEAL leaves the group, and then the stripe is lost. With @traceless, so are its rows and the file's class. */
+static void rescue_by_a_former_replica(bool traceless)
+{
+    const struct class_req move = class_command(CLASS_EDIT, CLASS_DEFAULT_NAME, (struct layout_shape){.disks = DISK_HDD});
+    struct trap *questions;
+    uint32_t lagging;
+
+    start((struct stripes_setup){.k = 1, .m = 1, .spares = 3});
+    snapshot_take("before");
+    file_write(ino, 0, 1);
+    lagging = replica(2);
+    trap_set((struct trap){.type = MSG_SEAL, .to = lagging, .drop = true});
+    FAILS(DEADLINE, round_on(replica(0)));
+    questions = trap_set((struct trap){.type = MSG_VERIFY, .from = lagging, .drop = true});
+    OK(cluster_class(scene.c, &move));
+    AWAIT(replica(0) >= HOLDER && replica(1) >= HOLDER && replica(2) >= HOLDER && questions->caught);
+    ck_assert(has(lagging, BLOCKS + 1, 0));
+    for (uint32_t i = 0; i < 3; i++)
+        ck_assert(has(replica(i), 0, BLOCKS + 1));
+    if (traceless) {
+        struct map_pg lost = *group_now(group_of_span(archive, ino, 0));
+
+        OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = move.name, .ino = INO_ROOT}));
+        for (uint32_t i = 0; i < 2; i++)
+            node_lose_disk(node_of_store(lost.voters[i]));
+        AWAIT(!fsm_store(leader_state(), lost.voters[0]) || (cluster_say_abandon(scene.c, (struct wire_u64s){lost.voters, 2}), false));
+    } else {
+        for (uint32_t i = 0; i < 2; i++)
+            fragment_corrupt(only_fragment(ino, holder_at(group_of_span(archive, ino, 0), i)));
+    }
+    trap_stop(questions);
+    finders_enable(true);
+    AWAIT(has(lagging, 0, 0));
+    ck_assert(only_stripe(ino).complete);
+    assert_decodes(ino);
+}
+
+START_TEST(a_former_replica_rescues_a_corrupt_stripe)
+{
+    rescue_by_a_former_replica(false);
+}
+END_TEST
+
+START_TEST(a_former_replica_rescues_a_stripe_without_rows)
+{
+    rescue_by_a_former_replica(true);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -310,6 +360,7 @@ int main(void)
         every_generation_is_sealed_once, an_incomplete_stripe_seals_nothing, a_later_seal_reads_the_fragments_again, a_replica_is_down,
         a_lost_stripe_is_reported, one_replica_rescues_a_lost_stripe, urgent_rounds_avoid_silent_holders, urgency_never_reduces_the_parity,
         a_rebuild_copies_stubs_in_batches, a_former_replica_keeps_its_bytes_while_the_stripe_is_unreadable,
+        a_former_replica_rescues_a_corrupt_stripe, a_former_replica_rescues_a_stripe_without_rows,
         a_seal_from_before_the_pause_is_refused};
 
     return cases_run("seal", tests, ARRAY_SIZE(tests));

@@ -21,6 +21,8 @@
 #include "common/wire/verify.h"
 #include "storage/repair/heal_int.h"
 #include "storage/repair/quarantine_blocks.h"
+#include "storage/stripes/stripe_format.h"
+#include "storage/stripes/stripes.h"
 
 #define SPARED_MAX (16 * BLOCKS_PER_CHUNK) /* They are all in memory, and then in the queue of the journal. */
 
@@ -50,6 +52,7 @@ struct retire_work {
     struct chunk_pair pair;
     bool pair_in_use;      /* A member has the same size record. */
     bool any_scarce;       /* Some block is scarce: see is_scarce(). */
+    bool stripe_lost;      /* A member has found no stripe for its stubs. */
     bool collecting;       /* This is the pass that collects them. */
     uint32_t below;        /* of the local view; 0: the newest versions */
     uint32_t next_below;   /* of the view after this one; 0: there is none */
@@ -173,7 +176,7 @@ static bool relies_on_stripe(const struct member *m, uint32_t b)
 /* Returns 1 if the member has to be asked again, for the bytes of its stubs. Those that it cannot fetch then count as corrupt. */
 static int take_answer(struct member *m, const struct read_res *res)
 {
-    const struct retire_work *w = m->w;
+    struct retire_work *w = m->w;
     const struct read_result *newest = res->items.items;
     int r = 0;
 
@@ -184,6 +187,8 @@ static int take_answer(struct member *m, const struct read_res *res)
     m->pair = (struct chunk_pair){newest->pair_epoch, newest->pair_seq, newest->size, newest->mtime};
     if (!m->fetching || !res->items.items[1].status)
         r = look_decode(&res->items.items[1], w->count, w->generation + 1, m->blocks + w->first);
+    else if (tc_error_from_wire(res->items.items[1].status) == -TC_E_NODATA)
+        w->stripe_lost = true;
     for (uint32_t b = w->first; b < w->first + w->count && r == 0; b++) {
         if (!relies_on_stripe(m, b))
             continue;
@@ -243,6 +248,7 @@ static void ask_one(struct member *m)
 static void ask(struct retire_work *w, enum retire_state state)
 {
     w->state = state;
+    w->stripe_lost = false;
     w->left = w->r->n_members;
     for (uint32_t i = 0; i < w->r->n_members; i++)
         ask_one(&w->members[i]);
@@ -325,6 +331,18 @@ static void give_one(struct retire_work *w, uint32_t member)
     free(req.items.items);
 }
 
+/* A stub does not take its bytes back, so they go into a new stripe. */
+static int give_as_stripe(struct fiber *f, void *arg)
+{
+    struct retire_work *w = arg;
+
+    w->left++;
+    (void)fiber_sleep_ms(f, 0); /* give() must see this part outstanding. */
+    rescue_span(f, w->s, w->r->key.ino, w->r->key.index / SPAN_CHUNKS);
+    part_done(w, 0);
+    return 0;
+}
+
 /* Returns false if there is nothing to give. */
 static bool give(struct retire_work *w)
 {
@@ -332,6 +350,8 @@ static bool give(struct retire_work *w)
     w->state = RETIRE_GIVE;
     for (uint32_t i = 0; i < w->r->n_members; i++)
         give_one(w, i);
+    if (w->stripe_lost)
+        (void)fiber_start(&w->s->fibers, give_as_stripe, w);
     return w->left > 0;
 }
 

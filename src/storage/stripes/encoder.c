@@ -9,6 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "storage/repair/ino_check.h"
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
 static void passed(const struct span_round *r, uint32_t n)
@@ -59,10 +60,12 @@ static bool is_sound(const struct listed_stripe *l)
 /* A class that was removed into `default` has no layout in which a stripe could be written again, so the oldest open one takes over. */
 static void find_refuge(struct span_round *r)
 {
-    for (const struct span_stripe *st = r->stripes; st && !r->target; st = st->next) {
-        for (uint32_t i = 0; i < r->n_groups && !r->target && !is_sound(&st->listed); i++)
-            r->target = r->groups[i]->closed ? NULL : r->groups[i];
-    }
+    bool needed = r->rescue;
+
+    for (const struct span_stripe *st = r->stripes; st && !r->target; st = st->next)
+        needed = needed || !is_sound(&st->listed);
+    for (uint32_t i = 0; i < r->n_groups && !r->target && needed; i++)
+        r->target = r->groups[i]->closed ? NULL : r->groups[i];
 }
 
 /* Finds the positions that can take new fragments. Only an urgent round makes do with some of them. */
@@ -314,7 +317,7 @@ static int round_run(struct span_round *r)
     int status = TC_RULE(LIST_FIRST) ? survey_stripes(r) : 0;
     uint32_t chosen = 0;
 
-    if (status == 0 && (r->stripes || r->migrates))
+    if (status == 0 && (r->stripes || r->migrates || r->rescue))
         status = survey_replicas(r);
     if (status < 0)
         return status;
@@ -340,7 +343,7 @@ static int round_run(struct span_round *r)
     return fiber_cancelled(r->f) ? -TC_E_CANCELLED : r->status;
 }
 
-static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
+static int one_round(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, bool rescue, struct span_encode_res *res)
 {
     const size_t mark = fiber_mark(f);
     struct span_round *r = fiber_hold(f, round_free, tc_calloc(1, sizeof(*r)));
@@ -351,6 +354,7 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
     r->ino = req->ino;
     r->span = req->span;
     r->urgent = req->urgent;
+    r->rescue = rescue;
     status = round_begin(r, req->class_id);
     if (status == 0)
         status = round_run(r);
@@ -362,7 +366,17 @@ static int one_round(struct fiber *f, struct storage_server *s, const struct spa
 /* Data also seems lost to a round whose listing another encoder has outdated, so that verdict takes two rounds. */
 int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res)
 {
-    const int status = one_round(f, s, req, res);
+    const int status = one_round(f, s, req, false, res);
 
-    return status == -TC_E_NODATA ? one_round(f, s, req, res) : status;
+    return status == -TC_E_NODATA ? one_round(f, s, req, false, res) : status;
+}
+
+void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span)
+{
+    struct span_encode_res res;
+    struct ino_check_res leader;
+
+    ino_check_classes(f, s, &ino, 1, &leader);
+    if (leader.classes.n && leader.states.p[0] == INO_ALIVE)
+        (void)one_round(f, s, &(struct span_encode_req){.ino = ino, .span = span, .class_id = leader.classes.items[0]}, true, &res);
 }

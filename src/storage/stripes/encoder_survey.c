@@ -259,6 +259,10 @@ int survey_replicas(struct span_round *r)
             status = judge(r, &v->id);
         if (!v->settled && !v->dead && (v->highest || !v->retained))
             round_repeat(r, -TC_E_AGAIN);
+        if (v->settled && !v->replica && r->rescue) { /* The read shows whether this node has the version. */
+            v->replica = r->s->id.store;
+            v->replica_below = epoch_gen(v->id.vepoch) + 1;
+        }
         if (v->settled && !v->highest && !v->replica)
             round_repeat(r, r->unlisted || r->unheard ? -TC_E_AGAIN : -TC_E_NODATA);
         work_count(WORK_ITEMS, 1);

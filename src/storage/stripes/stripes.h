@@ -31,6 +31,8 @@ void handle_seal(struct request *q);
 /* encoder.c */
 /* Runs one round. Returns 0 if nothing is left to do, except for data that is not idle yet. After any error, it must be repeated later. */
 TC_MUST_CHECK int encode_span(struct fiber *f, struct storage_server *s, const struct span_encode_req *req, struct span_encode_res *res);
+/* Runs a round in which this node's former replicas supply the bytes of lost stripes. The caller finds out whether that has helped. */
+void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32_t span);
 
 /* finder.c, finder_rounds.c */
 void finder_open(struct storage_server *s);
