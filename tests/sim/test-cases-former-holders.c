@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "sim/restore.h"
+#include "sim/sim_disk.h"
 #include "sim/stripes.h"
 #include "storage/server/server_int.h"
 #include "storage/stripes/stripes.h"
@@ -93,6 +94,27 @@ START_TEST(drain_waits_for_the_fragments)
     ck_assert_uint_eq(fragments_seen(0, first, NULL), 0);
     ck_assert(only_stripe(ino).complete);
     await_quiet();
+}
+END_TEST
+
+/* The successor cannot rebuild the fragment, so the node keeps it. That delays the drain only while it has something to give. */
+START_TEST(last_resort)
+{
+    struct seen_fragment f;
+    struct trap *copies;
+
+    start(1, 1);
+    f = only_fragment(ino, first);
+    ck_assert(sim_disk_flip(sim_node_disk(node_at(first)->node), f.path, 1, 1));
+    fragment_corrupt(only_fragment(ino, second));
+    move(0);
+    AWAIT(is_drained(first));
+    ck_assert_uint_eq(fragments_seen(ino, first, NULL), 1);
+    copies = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .from = first, .drop = true});
+    ck_assert(sim_disk_flip(sim_node_disk(node_at(first)->node), f.path, 1, 1));
+    AWAIT(!is_drained(first));
+    trap_stop(copies);
+    AWAIT(is_drained(first) && only_stripe(ino).complete);
 }
 END_TEST
 
@@ -491,7 +513,7 @@ int main(void)
                                   other_position_after_a_restart, late_confirmation, missed_trim, only_the_final_trim, many_fragments,
                                   trim_while_down_and_full, trim_in_every_layout, all_replicas_abandoned, drop_from_before_the_pause,
                                   last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup, silent_successor,
-                                  grown_after_a_snapshot, grown_after_a_clone};
+                                  grown_after_a_snapshot, grown_after_a_clone, last_resort};
 
     return cases_run("former-holders", tests, ARRAY_SIZE(tests));
 }

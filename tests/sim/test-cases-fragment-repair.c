@@ -631,6 +631,14 @@ START_TEST(a_stripe_without_a_header_stays_as_long_as_its_file)
 }
 END_TEST
 
+static bool is_drained(uint32_t node, uint64_t kept)
+{
+    struct store_beat_req beat = {0};
+
+    recovery_beat(server(node), &beat);
+    return !beat.held_groups && beat.kept_chunks == kept;
+}
+
 START_TEST(a_header_returns_after_all_holders_have_changed)
 {
     struct seen_fragment f[2];
@@ -644,8 +652,10 @@ START_TEST(a_header_returns_after_all_holders_have_changed)
     }
     run_ms(LONG_MS);
     ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 4);
+    AWAIT(is_drained(holders[0], 1) && is_drained(holders[1], 1));
     flip_trailer(f[0]);
     AWAIT(fragments_seen(ino, 0, NULL) == 2 && only_stripe(ino).complete);
+    AWAIT(is_drained(holders[0], 0) && is_drained(holders[1], 0));
     assert_decodes(ino);
 }
 END_TEST

@@ -21,7 +21,7 @@ static void judge_stored(struct recovery *r)
     struct holders *h = &r->holders;
     uint32_t at = 0;
 
-    h->n_former = h->n_empty = 0;
+    h->n_former = h->n_last_resorts = h->n_empty = 0;
     h->uncounted = h->emptying = false;
     count_table_pass(h->stored.n, 1);
     for (uint32_t i = 0; i < layout_count(m->classes); i++) {
@@ -31,19 +31,22 @@ static void judge_stored(struct recovery *r)
 
         for (; at < h->stored.n && group_layout(h->stored.items[at]) <= l->id; at++) {
             const uint32_t number = group_number(h->stored.items[at]);
+            uint32_t last_resorts;
 
             if (group_layout(h->stored.items[at]) != l->id)
                 continue;
             any = true;
             if (number < l->n_groups && map_is_voter(&l->groups[number], r->s->id.store))
                 continue;
-            h->n_former++;
+            last_resorts = former_holder_last_resorts(r->s, h->stored.items[at]);
+            h->n_last_resorts += last_resorts;
+            h->n_former += !last_resorts;
             former_holder_note(r->s, h->stored.items[at]);
         }
         if (l->closed && ((counted && !any) || !TC_RULE(ALL_EMPTY)))
             h->empty[h->n_empty++] = l->id;
         h->uncounted = h->uncounted || !counted;
-        h->emptying = h->emptying || h->n_former || (l->closed && any);
+        h->emptying = h->emptying || h->n_former || h->n_last_resorts || (l->closed && any);
     }
     h->vacated = (h->vacated || (layout_count(m->classes) && !h->uncounted)) && !h->n_member && !h->stored.n;
 }
@@ -117,6 +120,7 @@ uint32_t holders_ready(struct recovery *r, struct pg_ready *to, uint32_t max)
 void holders_beat(struct holders *h, struct store_beat_req *req)
 {
     req->held_groups += h->n_member + h->n_former;
+    req->kept_chunks += h->n_last_resorts;
     if (h->uncounted && !h->vacated && !req->held_groups)
         req->held_groups = 1;
     req->empty_layouts = (struct wire_u64s){.items = h->empty, .n = h->n_empty};

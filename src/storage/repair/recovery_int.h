@@ -61,6 +61,7 @@ struct holders {
     uint32_t n_joining, cursor;  /* The next heartbeat continues at the cursor. */
     uint32_t n_member;           /* holder groups that have this node in either set */
     uint32_t n_former;           /* other groups of the map's layouts, of which it still has fragments */
+    uint32_t n_last_resorts;     /* unreadable fragments in groups that it has left, which n_former omits */
     uint32_t n_empty;
     uint64_t empty[LAYOUTS_MAX]; /* the closed layouts of which it has none */
     bool uncounted;              /* A layout has changed since the last census began, or that has failed. */

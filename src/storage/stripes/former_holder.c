@@ -20,6 +20,7 @@ enum {
 
 struct tracked {
     uint64_t id, epoch, retry_at;
+    uint32_t last_resorts; /* the number of its former fragments, if the last visit has left no others */
     uint8_t position, failures;
     bool moving;
     bool due;        /* There is reason to expect former fragments. */
@@ -41,6 +42,7 @@ struct former_holder {
 struct visit {
     struct storage_server *s;
     uint64_t pause;
+    uint32_t last_resorts;
     bool found, unfinished;
 };
 
@@ -74,6 +76,8 @@ static bool is_former(const struct storage_server *s, const struct fragment_key 
 }
 
 /* ---- One fragment. These return 0 when it is done, 1 if it must wait, or an error if the rest of its group should wait too. ---- */
+
+enum { LAST_RESORT = 2 }; /* It is unreadable here too, and the successor has a row. It waits only because the error may pass. */
 
 /* Finds the members' rows for the stripe of @row. The header is that of @row if they have none. */
 static int list_stripe(struct holder_group *g, const struct fragment_row *row, struct listed_stripe *out)
@@ -179,12 +183,16 @@ static int ask_successor(struct holder_group *g, const struct fragment_row *row)
         return r;
     if (!st.header.k && holder_recover_header(g->f, g->s, key) != 0)
         return 1;
+    if (!st.header.k && has_own(&st, st.rows, key->position))
+        return LAST_RESORT;
     for (uint32_t i = 0; i < g->n && st.header.k; i++) {
         if (!has_own(&st, st.rows, i)) /* A stripe that no member has listed is probably garbage, which must not be revived. */
             continue;
         r = give(&st, key->position, key);
         finder_note(g->s, key->ino, key->span); /* The stripe may be half dropped, or beyond repair. */
-        return r < 0 || holders_call(g, &confirm, 1) < 0;
+        if (r == 0 && holders_call(g, &confirm, 1) == 0)
+            return 0;
+        return r == 0 && holder_recover_header(g->f, g->s, key) == 0 ? LAST_RESORT : 1;
     }
     for (uint32_t i = 0; i < g->n && r == 0; i++)
         r = g->of[i].status;
@@ -212,7 +220,8 @@ static int retire_fragment(struct fiber *f, void *arg)
     r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
-    v->unfinished = v->unfinished || r > 0;
+    v->unfinished = v->unfinished || r == 1;
+    v->last_resorts += r == LAST_RESORT;
     return MIN(r, 0);
 }
 
@@ -258,10 +267,12 @@ static void visit_group(struct fiber *f, struct former_holder *h, struct tracked
     t = tracked_of(h, was.id);
     if (!t)
         return;
+    t->last_resorts = failed || t->epoch != was.epoch || h->pause ? 0 : v.last_resorts;
+    failed = failed || v.last_resorts;
     t->due = t->due || failed || (v.pause && v.found);
     t->owed = t->owed || (h->pause && t->due && (failed || t->epoch != was.epoch || h->pause != v.pause));
     if (t->epoch == was.epoch && h->pause == v.pause) {
-        if (v.unfinished && t->failures == DOUBLINGS_MAX - 1)
+        if ((v.unfinished || v.last_resorts) && t->failures == DOUBLINGS_MAX - 1)
             LOG_WARN("storage", "keeping fragments of a former position, because the current holders are corrupt or incomplete",
                      "layout=%llu group=%u", (unsigned long long)group_layout(t->id), group_number(t->id));
         t->retry_at = env_now(f->env) + (RETRY_NS << t->failures);
@@ -332,6 +343,13 @@ void former_holder_note(struct storage_server *s, uint64_t group)
     env_timer_set(s->env, &h->timer, env_now(s->env));
 }
 
+uint32_t former_holder_last_resorts(const struct storage_server *s, uint64_t group)
+{
+    const struct tracked *t = s->stripes && s->stripes->former ? tracked_of(s->stripes->former, group) : NULL;
+
+    return t ? t->last_resorts : 0;
+}
+
 /* Returns the state of a group under a new map, which has the pause @pause. @old is NULL if the previous map lacked the group. */
 static struct tracked track(const struct former_holder *h, const struct tracked *old, const struct group_iter *it, uint64_t pause)
 {
@@ -347,7 +365,7 @@ static struct tracked track(const struct former_holder *h, const struct tracked 
         t.unsearched = stored && it->group->epoch > 1;
     if (t.epoch != it->group->epoch || pause != h->pause) {
         t.owed = pause && (t.owed || t.due || t.unsearched || (stored && position != NO_POSITION && !map_is_c1(it->group, h->s->id.store)));
-        t.retry_at = t.failures = 0;
+        t.retry_at = t.last_resorts = t.failures = 0;
     }
     t.epoch = it->group->epoch;
     t.position = position;
