@@ -695,6 +695,7 @@ START_TEST(an_incomplete_stripe_without_a_header_is_deleted_once_all_have_answer
     ck_assert(sim_disk_chop(disk(f.node), f.path, BLOCK_SIZE));
     lose_row(f);
     AWAIT(!holder_has_gap(server(holders[0]), group));
+    run_ms(14000); /* An encoder could still be waiting for the other holder. */
     lists = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .drop = true});
     run_ms(60000);
     ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 1);

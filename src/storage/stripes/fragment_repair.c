@@ -322,7 +322,7 @@ static void attempt(struct fiber *f, struct fragment_repair *r, struct membershi
     int completed, repaired;
 
     a.pass = (struct group_pass){.g = holder_group_new(f, r->s, m->group), .totals = &r->totals, .kind = m->in_c1 ? PASS_GAP : PASS_COPY,
-                                 .position = m->position, .persistent = m->complete && m->failures >= PERSISTENT,
+                                 .position = m->position, .persistent = m->complete && m->failures == DOUBLINGS_MAX,
                                  .confirmed = m->confirmed};
     ASSERT(a.pass.g && a.pass.g->epoch == m->epoch);
     m->running = true;

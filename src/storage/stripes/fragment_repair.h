@@ -39,7 +39,7 @@ struct group_pass {
     struct fragment_totals *totals; /* The pass updates `due`, `done` and `repaired`. */
     enum pass_kind kind;
     uint8_t position;
-    bool persistent;               /* Several repairs of the group have failed in a row. */
+    bool persistent;               /* Repairs of the group have been failing for longer than an encoder waits for a PUT. */
     struct fragment_key confirmed; /* The intact fragments before this key have been read or written under this epoch. */
 };
 
