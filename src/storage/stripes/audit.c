@@ -350,37 +350,67 @@ static int audit_stubs(struct fiber *f, struct audit a)
 
 /* ---- this node's stripes ---- */
 
-static bool may_know(const struct replica_answers *all, uint32_t b)
+/* Returns 1 if a replica has the version @v or a newer one, or may have it but is down. An older one would not make up for its loss. */
+static int may_know(const struct audit *a, const struct replica_answers *all, const struct block_version *v)
 {
-    for (const struct replica_answer *a = all->of; a < all->of + all->n; a++) {
-        if (a->status < 0 ? map_store_there(all->s->map, a->store) != NULL : a->look.older || a->look.blocks[b].kind != RUN_NONE)
-            return true;
+    int r = 0;
+
+    for (const struct replica_answer *x = all->of; x < all->of + all->n; x++) {
+        const struct chunk_block *b = &x->look.blocks[v->block % BLOCKS_PER_CHUNK];
+        const struct block_version theirs = {b->vepoch, b->vseq, v->block};
+
+        if (!map_store_there(a->s->map, x->store))
+            continue;
+        if (x->status < 0 && !is_among(a->req->down, x->store))
+            r = -TC_E_AGAIN;
+        else if (x->status < 0 || b->kind == RUN_UNKNOWN || block_version_cmp(&theirs, v) >= 0)
+            return 1;
     }
-    return false;
+    return r;
 }
 
-/* Returns 1 if the stripe has a block of which no replica has any version, although the file was neither deleted nor truncated. */
-static int is_unknown(struct fiber *f, struct storage_server *s, struct stripe_header *h)
+/* Finds the first block of the stripe that no replica knows, in the live file or in its own generation. Returns 0 if there is none. */
+static int find_unknown(struct fiber *f, const struct audit *a, const struct stripe_header *h, uint32_t *ret_block)
 {
     struct block_version *versions = fiber_alloc(f, h->n_blocks * sizeof(*versions), NULL);
-    const struct replica_answers *all = NULL;
-    struct ino_check_res leader;
+    bool *known = fiber_alloc(f, h->n_blocks * sizeof(*known), NULL);
+    const size_t mark = fiber_mark(f);
 
     stripe_header_versions(h, versions);
-    for (const struct block_version *v = versions; v < versions + h->n_blocks; v++) {
-        if (v == versions || v[-1].block / BLOCKS_PER_CHUNK != v->block / BLOCKS_PER_CHUNK) {
-            const int r = look_at_replicas(f, s, h->ino, h->span * SPAN_CHUNKS + v->block / BLOCKS_PER_CHUNK, 0, &all);
+    for (uint32_t i = 0; i < h->n_blocks; i++) {
+        const uint32_t chunk = versions[i].block / BLOCKS_PER_CHUNK, below[] = {0, epoch_gen(versions[i].vepoch) + 1};
+        int failure = 0;
+
+        for (uint32_t view = 0; view < ARRAY_SIZE(below) && !known[i]; view++, fiber_release(f, mark)) {
+            const struct replica_answers *all;
+            const int r = look_at_replicas(f, a->s, h->ino, h->span * SPAN_CHUNKS + chunk, below[view], &all);
 
             if (r < 0)
                 return r;
+            for (uint32_t k = i; k < h->n_blocks && versions[k].block / BLOCKS_PER_CHUNK == chunk; k++)
+                known[k] = known[k] || may_know(a, all, &versions[k]) > 0;
+            failure = failure ? failure : may_know(a, all, &versions[i]);
         }
-        if (may_know(all, v->block % BLOCKS_PER_CHUNK))
-            continue;
-        ino_check(f, s, &h->ino, 1, &leader);
-        return leader.states.p[0] != INO_DEAD &&
-               (!leader.facts.n || leader.kept.n || leader.facts.items[0].size > ((uint64_t)h->span * SPAN_BLOCKS + v->block) * BLOCK_SIZE);
+        if (!known[i]) {
+            *ret_block = versions[i].block;
+            return failure ? failure : 1;
+        }
     }
     return 0;
+}
+
+/* Returns 1 if the stripe has a block that no replica knows, although the file was neither deleted nor truncated. */
+static int is_unknown(struct fiber *f, const struct audit *a, struct stripe_header *h)
+{
+    struct ino_check_res leader;
+    uint32_t block = 0;
+    const int r = find_unknown(f, a, h, &block);
+
+    if (r <= 0)
+        return r;
+    ino_check(f, a->s, &h->ino, 1, &leader);
+    return leader.states.p[0] != INO_DEAD &&
+           (!leader.facts.n || leader.kept.n || leader.facts.items[0].size > ((uint64_t)h->span * SPAN_BLOCKS + block) * BLOCK_SIZE);
 }
 
 static int audit_stripes(struct fiber *f, struct audit a)
@@ -400,7 +430,7 @@ static int audit_stripes(struct fiber *f, struct audit a)
         *at = (struct audit_cursor){key->group, key->ino, key->span, key->stripe.number, key->stripe.hash};
         if (stripe_header_decode(page.rows[i].header, &h) < 0)
             continue;
-        r = is_unknown(f, a.s, &h);
+        r = is_unknown(f, &a, &h);
         if (r > 0)
             a.res->found.items[a.res->found.n++] = (struct chunk_id){key->ino, (uint32_t)key->stripe.hash};
         fiber_release(f, mark);
