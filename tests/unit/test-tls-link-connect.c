@@ -202,6 +202,40 @@ START_TEST(failed_send_is_reported)
 }
 END_TEST
 
+static uint64_t handshakes, frozen_at;
+
+/* Each handshake draws its own number. */
+static uint64_t count_handshake(struct env *e TC_UNUSED)
+{
+    return ++handshakes;
+}
+
+static uint64_t frozen_clock(struct env *e TC_UNUSED)
+{
+    return frozen_at;
+}
+
+START_TEST(sends_to_a_dead_peer_share_one_handshake)
+{
+    const struct env_ops *real = env->ops;
+    struct env_ops ops = *real;
+
+    send_text("one");
+    shake();
+    (void)zmq_close(TAKE(other_end));
+    while (env_send(port, 0, buf_copy("two", 3), NULL) == 0)
+        pass();
+    frozen_at = env_now(env) + NS_PER_S;
+    ops.random = count_handshake;
+    ops.now = frozen_clock;
+    env->ops = &ops;
+    for (int i = 0; i < 100; i++)
+        send_text("three");
+    env->ops = real;
+    ck_assert_uint_eq(handshakes, 1);
+}
+END_TEST
+
 /* A server that was connected to has handshakes of its own, before it has asked for one. */
 START_TEST(address_of_a_server)
 {
@@ -400,6 +434,7 @@ int main(void)
     tcase_add_test(c, dies_while_shaking);
     tcase_add_test(c, reset_is_reported);
     tcase_add_test(c, failed_send_is_reported);
+    tcase_add_test(c, sends_to_a_dead_peer_share_one_handshake);
     tcase_add_test(c, address_of_a_server);
     tcase_add_loop_test(c, secret_replaced, 0, (int)ARRAY_SIZE(replaced));
     tcase_add_test(c, replaced_while_shaking);

@@ -35,6 +35,7 @@
 #define HELLO_AGAIN_NS (500 * NS_PER_MS)
 #define HELLO_AGAIN_MAX_NS (2 * NS_PER_S)
 #define SOON_NS (20 * NS_PER_MS)  /* while a connection is being made */
+#define NO_PEER_NS (100 * NS_PER_MS) /* Without a connection, sends start a handshake this rarely, because each costs a key pair. */
 #define OLDER_NS NS_PER_S         /* A connected peer that ignores HELLO for this long is an older release. */
 #define TRIAL_NS (10 * NS_PER_S)  /* the interval between trials, in plaintext or with an old key */
 #define NOT_LET_IN_NS (5 * NS_PER_S)
@@ -81,6 +82,7 @@ struct secure_port {
     bool holds_nothing;
     uint64_t asked_at;  /* first HELLO without an answer; 0: none */
     uint64_t not_until; /* After a refusal, no HELLO is sent before this time. */
+    uint64_t unsent_at; /* when a HELLO last found no connection */
     uint64_t hold_until;
     uint64_t awaited_since; /* the first request since the peer was last heard; 0: none */
     struct {
@@ -148,6 +150,7 @@ static void hello(struct secure_port *p)
         return;
     if (os_net_send(p->raw, 0, link_connect(&p->next, p->keys), NULL) < 0) {
         link_free(&p->next); /* There is no connection yet. */
+        p->unsent_at = now;
         try_at(p, now + (now < p->hold_until ? SOON_NS : HELLO_AGAIN_NS));
         return;
     }
@@ -425,9 +428,12 @@ static int connected_send(struct secure_port *p, struct buf *head, struct buf *p
     if (p->plain || p->now.tls)
         return send_now(p, head, payload);
     if (!p->next.tls) {
-        if (os_net_stands(p->raw)) /* The connection exists, and only the handshake is missing. */
+        const bool connected = os_net_stands(p->raw);
+
+        if (connected) /* Only the handshake is missing. */
             p->hold_until = now + p->keys->env->hold_ns;
-        hello(p);
+        if (connected || !p->unsent_at || now >= p->unsent_at + NO_PEER_NS)
+            hello(p);
     }
     if (p->holds_nothing || now >= p->hold_until || p->n_held == HELD_MAX || now < p->not_until) {
         buf_unref(head);
