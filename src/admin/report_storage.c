@@ -141,8 +141,8 @@ static void check_node(struct report *r, const struct status_node *n)
         problem_add(r, PROBLEM_NODE_CORRUPT, n->node, "storage node %u (%s) has %" PRIu64 " corrupt chunks that cannot currently be "
                     "repaired", n->node, n->endpoint, n->scrub.unrepaired);
     if (n->kept_chunks && n->state == NODE_UP)
-        problem_add(r, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u (%s) keeps %" PRIu64 " chunk%s of placement groups that it has "
-                    "left, because their current replicas are corrupt or incomplete", n->node, n->endpoint, n->kept_chunks,
+        problem_add(r, PROBLEM_NODE_KEEPS_CHUNKS, n->node, "storage node %u (%s) keeps %" PRIu64 " chunk%s of groups that it has "
+                    "left, because their current replicas or fragments are corrupt or incomplete", n->node, n->endpoint, n->kept_chunks,
                     plural(n->kept_chunks));
     if (n->scrub.aside)
         check_aside(r, n);
