@@ -689,9 +689,14 @@ def storage_classes(r):
         r.d.CreateVolume(name=name, volume_capabilities=[capability()], parameters=parameters, **more)
         return r.json('class', 'get', r.path(name))['class']
 
+    def capacity(name):
+        return r.d.GetCapacity(parameters={'class': name}).available_capacity
+
+    assert capacity('default') > capacity('cold') == 0
     fails('INVALID_ARGUMENT', make, 'a', {'class': '--wait'})
     assert 'no class cold' in fails('INTERNAL', make, 'a', {'class': 'cold'})
-    wait_until('the class', lambda: r.tercet('class', 'add', 'cold', '--replicas=3', '--yes'), 60)
+    wait_until('the class', lambda: r.tercet('class', 'add', 'cold', '--replicas=2', '--yes'), 60)
+    wait_until('two replicas leave more space than three', lambda: capacity('cold') > 1.2 * capacity('default'), 60)
     assert make('a', {'class': 'cold'}) == make('a', {'class': 'cold'}) == 'cold'
     fails('ALREADY_EXISTS', make, 'a', {})
     snapshot = r.d.CreateSnapshot(name='s', source_volume_id='a').snapshot.snapshot_id

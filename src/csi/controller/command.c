@@ -4,17 +4,21 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The failure in the JSON document in the file @output. A command that has crashed may have left none. */
-static enum failure failure_in(int output)
+/* A command that has crashed may have left no document. */
+static json_t *document_in(int output)
 {
-    json_t *doc = lseek(output, 0, SEEK_SET) == 0 ? json_loadfd(output, 0, NULL) : NULL;
+    return lseek(output, 0, SEEK_SET) == 0 ? json_loadfd(output, 0, NULL) : NULL;
+}
+
+/* Releases @doc. */
+static enum failure failure_in(json_t *doc)
+{
     enum failure failure = failure_named(json_string_value(json_object_get(doc, "code")));
 
     json_decref(doc);
@@ -23,7 +27,7 @@ static enum failure failure_in(int output)
 
 static enum grpc_code code_of(int output)
 {
-    switch (failure_in(output)) {
+    switch (failure_in(document_in(output))) {
     case FAIL_LIMIT:
     case FAIL_QUOTA:
     case FAIL_NO_SPACE:
@@ -73,16 +77,26 @@ static int run_into(struct call *call, int output, int errors, const char *const
 }
 
 /* The command writes to files in memory, which unlike pipes never block it, however much it prints. */
-int command_run(struct call *call, const char *const argv[], enum failure *out)
+int command_query(struct call *call, const char *const argv[], json_t **ret)
 {
     int output = memfd_create("output", MFD_CLOEXEC), errors = memfd_create("errors", MFD_CLOEXEC);
     int r = run_into(call, output, errors, argv);
 
-    if (r < 0 && out)
-        *out = failure_in(output);
+    *ret = document_in(output);
     if (output >= 0)
         (void)close(output);
     if (errors >= 0)
         (void)close(errors);
+    return r;
+}
+
+int command_run(struct call *call, const char *const argv[], enum failure *out)
+{
+    json_t *doc;
+    const int r = command_query(call, argv, &doc);
+    const enum failure failure = failure_in(doc);
+
+    if (r < 0 && out)
+        *out = failure;
     return r;
 }

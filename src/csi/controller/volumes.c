@@ -11,6 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "common/wire/classes.h"
 #include "csi/capability.h"
 #include "csi/controller/arguments.h"
 #include "csi/controller/command.h"
@@ -335,6 +336,29 @@ int controller_validate_volume(struct call *call, const void *request)
     return call_reply(call, &res.base);
 }
 
+/* Replaces *@bytes with the free space of a class. As in `df`, a stalled class has that of the default class, which is listed first. */
+static int class_capacity(struct call *call, const char *name, int64_t *bytes)
+{
+    json_t *doc, *item;
+    const int r = command_query(call, (const char *const[]){"tercet", "class", "list", "--json", NULL}, &doc);
+    bool exists = strcmp(name, CLASS_DEFAULT_NAME) == 0;
+    size_t i;
+
+    json_array_foreach(json_object_get(doc, "classes"), i, item) {
+        const char *listed = json_string_value(json_object_get(item, "name"));
+        const json_t *space = json_object_get(item, "free");
+        const bool wanted = listed && strcmp(listed, name) == 0;
+
+        if (space && (i == 0 || (wanted && !json_is_true(json_object_get(item, "stalled")))))
+            *bytes = json_integer_value(space);
+        exists = exists || wanted;
+    }
+    if (!exists)
+        *bytes = 0;
+    json_decref(doc);
+    return r;
+}
+
 /* Volumes are thinly provisioned, so this is the free space and not what the sizes of the volumes leave over. */
 int controller_get_capacity(struct call *call, const void *request)
 {
@@ -351,7 +375,10 @@ int controller_get_capacity(struct call *call, const void *request)
         return -1;
     if (statvfs(".", &st) < 0)
         return tree_failed(call, "measure", "");
-    if (!capabilities_problem(req->volume_capabilities, req->n_volume_capabilities))
-        res.available_capacity = (int64_t)(st.f_bavail * st.f_frsize);
+    if (capabilities_problem(req->volume_capabilities, req->n_volume_capabilities))
+        return call_reply(call, &res.base);
+    res.available_capacity = (int64_t)(st.f_bavail * st.f_frsize);
+    if (parameters.class_name && class_capacity(call, parameters.class_name, &res.available_capacity) < 0)
+        return -1;
     return call_reply(call, &res.base);
 }
