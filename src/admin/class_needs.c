@@ -2,6 +2,7 @@
 /* Implements class_needs.h by counting the nodes as the leader does for a drain (PROTOCOL 23.3). */
 #include "admin/class_needs.h"
 
+#include "common/base/units.h"
 #include "common/env/resolver.h"
 #include "common/status/holder_sets.h"
 #include "common/wire/classes.h"
@@ -72,6 +73,45 @@ static char *table_needs(const struct meta_status *leader, const struct departur
     return NULL;
 }
 
+/*
+ * Returns a lower bound for the space that the layouts on the disks of @of would lack. A node takes at most one fragment of each stripe,
+ * however large it is. A node that is down or failing may always leave, because every fragment that moves is then a gain.
+ */
+static uint64_t missing_bytes(const struct meta_status *leader, const struct departure *d, const struct status_layout *of)
+{
+    uint64_t needed = 0, per_node = 0;
+    bool moves = false;
+
+    STATUS_FOREACH(l, leader->layouts) {
+        const uint64_t width = (uint64_t)l->k + l->m, share = width && strcmp(l->disks, of->disks) == 0 ? l->stored / width : 0;
+
+        per_node += share;
+        needed += share * width;
+    }
+    STATUS_FOREACH(n, leader->nodes) {
+        const bool sound = n->state == NODE_UP && !(n->flags & STATUS_BIT(NODE_DISK_ERROR)) && n->smart != SMART_FAILING;
+
+        if (d->leaves(n, d->arg))
+            moves = moves || (sound && n->fragment_bytes && fits(n, of->disks));
+        else if (n->state == NODE_UP && n->admin != ADMIN_DRAIN && fits(n, of->disks))
+            needed -= MIN(needed, MIN(per_node, n->free + n->fragment_bytes));
+    }
+    return moves && count_remaining(leader, d, of->disks, UINT32_MAX) >= of->k + of->m ? needed : 0;
+}
+
+char *class_lacks_space(const struct meta_status *leader, const struct departure *d)
+{
+    char size[16];
+
+    STATUS_FOREACH(l, leader->layouts) {
+        const uint64_t missing = l->stored && *l->name ? missing_bytes(leader, d, l) : 0;
+
+        if (missing)
+            return tc_asprintf("the class %s would lack at least %s of disk space", l->name, format_bytes(missing, size));
+    }
+    return NULL;
+}
+
 char *class_needs(const struct meta_status *leader, const struct departure *d)
 {
     const struct status_layout replicas = {.name = CLASS_DEFAULT_NAME, .k = 1, .m = leader->n - 1, .disks = leader->default_disks};
@@ -79,5 +119,5 @@ char *class_needs(const struct meta_status *leader, const struct departure *d)
 
     for (size_t i = 0; !reason && i < MIN(leader->layouts.n, leader->holder_sets.tables.n); i++)
         reason = table_needs(leader, d, &leader->layouts.items[i], leader->holder_sets.tables.items[i]);
-    return reason;
+    return reason ? reason : class_lacks_space(leader, d);
 }

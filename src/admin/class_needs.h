@@ -12,3 +12,5 @@ struct departure {
 
 /* Returns a clause such as "the class archive needs 6 hdd nodes, and only 5 would remain", which the caller frees, or NULL. */
 char *class_needs(const struct meta_status *leader, const struct departure *d);
+/* The same if enough nodes would remain, but their disks are too small. Only the commands check this. */
+char *class_lacks_space(const struct meta_status *leader, const struct departure *d);

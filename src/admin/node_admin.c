@@ -81,6 +81,15 @@ static char *class_refusal(const struct meta_status *leader, const struct status
     return text;
 }
 
+static char *space_refusal(const struct meta_status *leader, const struct status_node *n)
+{
+    char *need = class_lacks_space(leader, &(struct departure){.leaves = is_node, .arg = n});
+    char *text = need ? tc_asprintf("refused: %s without storage node %u; add a disk or delete files first", need, n->node) : NULL;
+
+    free(need);
+    return text;
+}
+
 static char *said(uint32_t node, enum node_action verb)
 {
     switch (verb) {
@@ -133,6 +142,9 @@ static struct node_admin_result check(struct fiber *f, struct tool_members *m, c
 
     if (!found && !tool_status_refused(&s)) {
         result = refuse(id, verb, -TC_E_NO_QUORUM);
+    } else if (verb == NODE_DRAIN) {
+        result.text = node && now != ADMIN_DRAIN ? space_refusal(tool_leader(&s), node) : NULL;
+        result.refused = result.text != NULL;
     } else if (verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
         result.idle = true;
         result.text = tc_asprintf("storage node %u is not being drained", id);
@@ -169,7 +181,7 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
     struct tool_members own;
 
     tool_members_copy(m, &own);
-    if (verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)
+    if (verb == NODE_DRAIN || verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)
         result = check(f, &own, &search, node, verb);
     if (!result.text)
         result = say(f, &own, &search, node, verb);

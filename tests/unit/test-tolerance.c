@@ -214,6 +214,31 @@ START_TEST(a_server_leaves_only_if_the_classes_fit)
 }
 END_TEST
 
+START_TEST(a_server_leaves_only_if_its_fragments_fit)
+{
+    const struct departure first = {.leaves = is_on, .arg = "m0"};
+    const uint64_t mib = 1 << 20;
+    struct meta_status status;
+    char *need;
+
+    with_layouts(4, 11, 1, "040506070809;", &status);
+    status.layouts.items[0].stored = 48 * mib;
+    for (size_t i = 3; i < status.nodes.n; i++) {
+        status.nodes.items[i].fragment_bytes = 6 * mib;
+        status.nodes.items[i].free = 100 * mib;
+    }
+    ck_assert_ptr_null(class_needs(&status, &first));
+    status.nodes.items[4].free = mib; /* Each of the six remaining nodes needs 8 MiB, whatever the others have. */
+    need = class_needs(&status, &first);
+    ck_assert_pstr_eq(need, "the class archive would lack at least 1.0 MiB of disk space");
+    status.nodes.items[3].state = NODE_DOWN;
+    status.nodes.items[7].smart = SMART_FAILING;
+    ck_assert_ptr_null(class_needs(&status, &first));
+    free(need);
+    status_fini(&status);
+}
+END_TEST
+
 /* Node 3 is an SSD, and there are only five hard disks. */
 START_TEST(a_class_needs_its_holder_of_another_kind)
 {
@@ -281,6 +306,7 @@ int main(void)
     tcase_add_test(tc, blames_the_machine);
     tcase_add_loop_test(tc, judges_holder_groups, 0, (int)ARRAY_SIZE(holder_cases));
     tcase_add_test(tc, finds_one_crowded_group_among_all);
+    tcase_add_test(tc, a_server_leaves_only_if_its_fragments_fit);
     tcase_add_test(tc, a_class_needs_its_holder_of_another_kind);
     tcase_add_loop_test(tc, a_server_leaves_only_if_the_classes_fit, 0, 3);
     tcase_add_loop_test(tc, advises_on_classes, 0, (int)ARRAY_SIZE(class_cases));
