@@ -46,11 +46,15 @@ static void check_fill(struct report *r, const struct status_class *c)
 void report_classes(struct report *r)
 {
     const struct meta_status *leader = r->leader;
+    bool down = false;
     char size[16];
 
+    STATUS_FOREACH(n, leader->nodes)
+        down = down || n->state == NODE_DOWN || n->state == NODE_SUSPECT;
     if (leader->deletions_paused)
         problem_add(r, PROBLEM_DELETIONS_PAUSED, 0, "storage classes free no space of overwritten or moved data, because a restore or "
-                    "recovery has paused that");
+                    "recovery has paused that")
+            ->cure = down ? "start or remove the storage nodes that are down, " CURE_CLASS_RESUME : CURE_CLASS_RESUME;
     STATUS_FOREACH(c, leader->classes) {
         check_fill(r, c);
         if (c->stalled && c->id != CLASS_DEFAULT)

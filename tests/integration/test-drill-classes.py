@@ -104,10 +104,20 @@ def lose_hard_disks(d: Drill) -> None:
     assert 'Nothing to recover' in d['m1'].sh('tercet recover')
     status, said = d['m1'].attempt('tercet status')
     assert status != 0 and 'holder group' in said, said
-    others = [line for line in said.splitlines() if 'tercet class resume' not in line]  # That advice names its general precondition.
-    assert 'add disks of the kind' in said and 'nodes that are down' not in ''.join(others) and 'tercet class resume' in said, said
+    assert 'add disks of the kind' in said and 'nodes that are down' not in said and 'tercet class resume' in said, said
     classes.resume()
     print('ok: recover --lost')
+
+
+def join_suggests_coding() -> None:
+    with Drill(clients=0, settings='pg_count = 8') as d:
+        d.wait_healthy('m1')
+        for name in HOSTS:
+            d[name].mount_disk(at='/srv/disk2')
+            said = d[name].sh('tercet join m1 /srv/disk2')
+            assert ('tercet class add' in said) == (name == 'm3'), said  # Only the sixth disk allows a safe code.
+        advice = next(line for line in said.splitlines() if 'tercet class add' in line)
+        wait_until('the advice shows the code', lambda: '4+2' in d['m3'].attempt(advice)[1], 60, 0.3)
 
 
 def main() -> None:
@@ -126,6 +136,7 @@ def main() -> None:
             d['m1'].sh('tercet rebuild m1,m2,m3 /srv/disk1 --yes')
         load_and_recover(d, dump)
         lose_hard_disks(d)
+    join_suggests_coding()
 
 
 main()

@@ -334,14 +334,14 @@ static void tell_text(const struct join *j, uint64_t missing, const struct toler
                "    tercet replicas %u\n", j->doc.replication.suggested);
     else if (j->doc.n == 1)
         printf("Each disk holds the only replica of part of the data. Once there are three servers, run `tercet replicas 3`.\n");
-    else if (!j->replace && class_would_help(&j->doc))
-        printf("With erasure coding, these disks could hold more idle data. To see how much, run:\n"
-               "    tercet class add archive --dry-run\n");
     if (missing || j->replace || verdict->level == TOLERANCE_UNAVAILABLE)
         return;
     if (verdict->level != TOLERANCE_ONE_MACHINE)
         printf("Files can be read and written.%s", own_key()->n > 0 ? "\n" : " On each client, run:\n");
     setup_print_clients(j->host);
+    if (class_would_help(&j->doc))
+        printf("With erasure coding, these disks could hold more idle data. To see how much, run:\n"
+               "    tercet class add archive --dry-run\n");
 }
 
 static int tell(struct join *j)

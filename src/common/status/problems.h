@@ -17,7 +17,7 @@ STATUS_ENUM(severity, SEVERITY_UNKNOWN, SEVERITIES)
 STATUS_ENUM(subject_kind, SUBJECT_UNKNOWN, SUBJECT_KINDS)
 
 #define CURE_SERVER_DISK "free up space on the filesystem that holds its data directory, or move the directory to a larger disk"
-#define CURE_CLASS_RESUME "start or remove any storage nodes that are down, check your files, and run `tercet class resume`"
+#define CURE_CLASS_RESUME "check your files, and run `tercet class resume`"
 #define CURE_NODE_DISK "delete files, add storage nodes or install a larger disk"
 #define CURE_EMPTY_TRASH "empty the trash with `tercet trash empty MOUNT`"
 #define CURE_RESERVE "free up space on the filesystem that holds its data directory, and check that it can write to `ballast` there"
