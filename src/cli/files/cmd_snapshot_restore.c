@@ -189,7 +189,8 @@ static void print_notes(const struct restore *c)
     if (notes && c->r.s3_notes_truncated)
         cli_note(c->cli, "the notes on the S3 access of further files are omitted");
     if (c->r.top_settings_differ && !c->json)
-        cli_note(c->cli, "%s itself keeps its present quota, snapshot schedule and trash retention, which differ from the snapshot's",
+        cli_note(c->cli, "%s itself keeps its present quota, class, snapshot schedule and trash retention, which differ from the "
+                 "snapshot's",
                  cli_quote(c->r.path));
     if (c->r.settings_unrecorded)
         cli_note(c->cli, "this snapshot was taken before the cluster recorded directory settings; check the quotas, snapshot schedules and "

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The part of a snapshot rollback (rollback.h) that restores the quotas, snapshot schedules and trash retentions of subdirectories.
- * Changing a quota requires an admin key, and a setting that cannot be restored is reported as a problem. While the rollback plans, this
+ * The part of a snapshot rollback (rollback.h) that restores the quotas, classes, snapshot schedules and trash retentions of subdirectories.
+ * Quotas and classes require an admin key, and a setting that cannot be restored is reported as a problem. While the rollback plans, this
  * file also adds up the usage under each quota that stays in force (a quota_scope), so that a rollback that would exceed one is refused.
  *
  * The top directory keeps its settings, like those above it. A quota below it that has to change is removed when the walk enters its
@@ -10,11 +10,13 @@
 #include "cli/files/rollback_int.h"
 
 #include <fcntl.h>
+#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "cli/cluster/data.h"
 #include "common/base/units.h"
+#include "common/wire/class_admin.h"
 #include "namespace/quota_rule.h"
 
 #define QUOTA_TRIES 10 /* Each waits a few seconds for a leader. Giving up leaves a directory without its quota. */
@@ -23,6 +25,7 @@
 struct known_settings {
     uint64_t ino;
     struct dir_settings s;
+    char class_name[CLASS_NAME_MAX + 1]; /* empty if it inherits its class */
     bool approximate; /* They could not be read, or the snapshot did not record them. */
     const char *quota_path; /* The quota in @s has yet to be set on the live directory, which has this path. */
     UT_hash_handle hh;
@@ -79,6 +82,8 @@ static struct known_settings *settings_of(struct run *x, int dir, uint64_t ino, 
     }
     k = pool_alloc(&x->walk.pool, sizeof(*k));
     *k = (struct known_settings){.ino = ino, .s = res.settings, .approximate = !res.has_settings || res.approximate};
+    if (k->s.own_class && class_name_valid(k->s.class_name))
+        (void)snprintf(k->class_name, sizeof(k->class_name), "%.*s", (int)k->s.class_name.n, k->s.class_name.p);
     HASH_ADD(hh, x->settings, ino, sizeof(k->ino), k);
     return k;
 }
@@ -107,7 +112,7 @@ static bool same_retention(const struct dir_settings *a, const struct dir_settin
 struct comparison {
     const struct known_settings *then;
     struct known_settings *now, none;
-    bool quota, schedule, retention;
+    bool quota, schedule, retention, class;
 };
 
 static bool compare(struct run *x, bool is_new, struct comparison *c)
@@ -124,6 +129,7 @@ static bool compare(struct run *x, bool is_new, struct comparison *c)
     c->quota = !same_quota(then, now);
     c->schedule = !same_schedule(&then->schedule, &now->schedule) && !now->schedule.lock; /* A rollback neither ends nor sets a lock. */
     c->retention = !same_retention(then, now);
+    c->class = !c->then->approximate && strcmp(c->then->class_name, c->now->class_name) != 0;
     if (c->then->approximate) { /* They only fill the gaps of a directory that takes the place of a deleted one. */
         bool replaced = c->now->ino != ino_count(l->saved_ino);
 
@@ -136,18 +142,25 @@ static bool compare(struct run *x, bool is_new, struct comparison *c)
 
 /* ---- changing quotas ---- */
 
-static int quota_send(struct run *x, const struct quota_req *req)
+static int admin_send(struct run *x, uint16_t type, const void *req)
 {
     int r, tries = 0;
 
     do
-        r = context_ask(x->r->context, &(struct leader_request){.type = MSG_QUOTA, .body = req}, NULL);
+        r = context_ask(x->r->context, &(struct leader_request){.type = type, .body = req}, NULL);
     while ((r == -TC_E_DEADLINE || r == -TC_E_UNREACHABLE || r == -TC_E_AGAIN) && ++tries < QUOTA_TRIES);
+    return r;
+}
+
+static int quota_send(struct run *x, const struct quota_req *req)
+{
+    const int r = admin_send(x, MSG_QUOTA, req);
+
     return req->remove && r == -TC_E_NODATA ? 0 : r;
 }
 
 /* Only the leader knows whether a key is an admin key. A request that names no limit changes nothing. */
-static bool may_change_quotas(struct run *x)
+static bool has_admin_key(struct run *x)
 {
     const struct cli *cli = x->r->context->cli;
     struct quota_req req = {0};
@@ -185,7 +198,7 @@ static bool quota_lift(struct run *x, struct comparison *c)
     const struct dir_settings *then = &c->then->s;
     int r;
 
-    if (!may_change_quotas(x)) {
+    if (!has_admin_key(x)) {
         quota_not_restored(x, walk_path(&x->walk, NULL), then, "that requires an admin key");
         return false;
     }
@@ -334,6 +347,28 @@ static void count_change(struct run *x)
         p->counted = true;
 }
 
+/* This precedes the files of a new directory, so that they get the class without a walk (PROTOCOL 23.13). */
+static void class_restore(struct run *x, struct comparison *c)
+{
+    const char *name = c->then->class_name, *why = has_admin_key(x) ? NULL : "that requires an admin key";
+
+    if (!why && is_real(x)) {
+        int r;
+
+        (void)ioctl(x->r->live, TERCET_IOC_SYNC); /* The request fails if the leader does not know the directory. */
+        r = admin_send(x, MSG_CLASS, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = c->now->ino});
+        if (r < 0)
+            why = tc_strerror(r);
+        else
+            memcpy(c->now->class_name, name, sizeof(c->now->class_name));
+    }
+    if (why)
+        rollback_problem(x->r, walk_path(&x->walk, NULL), tc_asprintf("cannot restore its class: %s; an administrator can run 'tercet "
+                                                                      "class %s%s' on it", why, *name ? "set " : "unset", name));
+    else
+        count_change(x);
+}
+
 void settings_enter(struct run *x, bool is_new)
 {
     struct walk_level *l = walk_here(&x->walk);
@@ -344,8 +379,10 @@ void settings_enter(struct run *x, bool is_new)
     if (l->has[SAVED] && !is_top)
         scope_count(x, 0);
     if (l->has[SAVED] && compare(x, is_new, &c)) {
+        if (c.class && !is_top)
+            class_restore(x, &c);
         if (is_top)
-            x->r->top_settings_differ = c.quota || c.schedule || c.retention;
+            x->r->top_settings_differ = c.quota || c.schedule || c.retention || c.class;
         else if (c.quota && quota_lift(x, &c))
             count_change(x);
         else
@@ -412,7 +449,7 @@ bool settings_replaceable(struct run *x, const char *name)
     const struct known_settings *k = fd < 0 ? NULL : settings_of(x, fd, st.st_ino, false);
 
     close_fd(&fd);
-    return !k || !has_quota(&k->s) || may_change_quotas(x);
+    return !k || !has_quota(&k->s) || has_admin_key(x);
 }
 
 void settings_free(struct run *x)

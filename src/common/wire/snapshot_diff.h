@@ -48,7 +48,7 @@ WIRE_DECLARE(diff_entry, DIFF_ENTRY)
     F(u64, retention, 8, false) /* of the trash, in seconds */                                 \
     F(boolean, own_keys, 9, false)                                                             \
     F(boolean, versioned, 10, false) /* DIFF_SETTINGS: it is a versioned directory, or it is the top and lies in one */ \
-    F(str, class_name, 11, false)    /* its storage class, if it or an ancestor was given one; snapshots do not preserve this */ \
+    F(str, class_name, 11, false)    /* its storage class, if it or an ancestor was given one */ \
     F(boolean, own_class, 12, false)
 WIRE_DECLARE(dir_settings, DIR_SETTINGS)
 

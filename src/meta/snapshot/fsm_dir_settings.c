@@ -97,7 +97,8 @@ int dir_settings_list(struct fsm *f, uint64_t dir, struct wire_arena *a, struct 
     kept = s && read_kept(f, s, live, a, &ret->settings);
     if (!kept)
         ret->settings = dir_settings_now(f, live);
-    class_describe(f, fsm_inode_get(f, live), &ret->settings);
+    class_describe(f, in->class_id ? in : fsm_inode_get(f, live), &ret->settings);
+    ret->settings.own_class = ret->settings.own_class && in->class_id;
     if (!kept && ret->approximate && trash_quota_get(f, live, &deleted)) {
         ret->settings.bytes = deleted.bytes;
         ret->settings.soft_bytes = deleted.soft_bytes;
