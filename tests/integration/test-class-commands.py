@@ -131,6 +131,21 @@ def restored_directories(c, top):
     assert [run(c, 'get %s/%s' % (top, path)) for path in ('back', 'back/hot')] == ['copies\n', 'default\n']
 
 
+def rollback(c, top):
+    paths = [top + '/rolled/' + name for name in ('deleted', 'changed', 'plain')]
+    for path in paths:
+        store(path + '/file', b'data')
+    run(c, 'set copies ' + paths[0])
+    run(c, 'set default ' + paths[1])
+    os.mkdir(top + '/rolled/.snapshots/before')
+    shutil.rmtree(paths[0])
+    for path in paths[1:]:
+        run(c, 'set copies ' + path)
+    c.tercet('snapshot', 'restore', top + '/rolled', 'before')
+    found = [run(c, 'get ' + path) for path in paths]
+    assert found == ['copies\n', 'default\n', 'default (inherited)\n'], found
+
+
 def reasons_to_stay(c, top):
     run(c, 'add coded --code=4+2 --yes')
     run(c, 'set coded %s/back/hot' % top)
@@ -138,6 +153,13 @@ def reasons_to_stay(c, top):
         store(top + path, DATA[:200 << 10])
         said = c.tercet('locate', top + path, check=False).stdout
         assert reason in said, said
+
+
+def latest_writes(c, top):
+    run(c, 'edit coded --after=0s --wait')
+    store(top + '/back/hot/latest')
+    run(c, 'list --wait')
+    assert listed(c, 'coded')['logical'] > len(DATA) / 2, run(c, 'list')
 
 
 def pause(c):
@@ -148,6 +170,7 @@ def pause(c):
     c.await_state([6], 'down')
     assert 'node 6 does not respond' in run(c, 'add other --dry-run')
     refused(c, 'resume --yes', 'unreachable', 'storage node 6 is down')
+    assert 'nodes that are down, check your files' in c.tercet('status', check=False).stdout
     c.storage(6).start()
     c.await_state(NODES, 'up')
     wait_until('a complete check', lambda: 'No file is unreadable' in c.tercet('class', 'resume', '--dry-run').stdout, 120)
@@ -168,7 +191,9 @@ def main():
         bucket(c, mount.path)
         migration(c)
         restored_directories(c, mount.path)
+        rollback(c, mount.path)
         reasons_to_stay(c, mount.path)
+        latest_writes(c, mount.path)
         mount.umount()
         pause(c)
         with open(c.mount('again').path + '/d/sub/file', 'rb') as f:

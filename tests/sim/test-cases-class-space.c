@@ -16,6 +16,7 @@
 enum { WEEK_S = 7 * 24 * 3600, SSDS = 3, TRASH_BLOCKS = 512, STEP_MS = 100 };
 
 static struct meta_status status;
+static uint64_t write_dir = INO_ROOT;
 
 static void set_class(const char *name)
 {
@@ -81,7 +82,7 @@ static void writer(struct actor *a)
 {
     static uint8_t data[MIB / 8];
 
-    OK(a_make(a, INO_ROOT, a->arg, S_IFREG | 0644, true));
+    OK(a_make(a, write_dir, a->arg, S_IFREG | 0644, true));
     scene.ino = a->ino;
     OK(a_open(a, a->ino, TC_OPEN_WRITE, &scene.f));
     scene.status = 0;
@@ -125,13 +126,18 @@ static struct statfs_res df(void)
     return res;
 }
 
+static void fill_trash(void)
+{
+    (void)file_create("deleted", TRASH_BLOCKS);
+    file_delete("deleted");
+    WITHIN(5, status.trash.names == 1);
+}
+
 static void start_with_trash(uint32_t k, uint32_t m)
 {
     scene.trash = WEEK_S;
     start(k, m, true, SSD_BYTES);
-    (void)file_create("deleted", TRASH_BLOCKS);
-    file_delete("deleted");
-    WITHIN(5, status.trash.names == 1);
+    fill_trash();
 }
 
 /* ---- Figures ---- */
@@ -173,6 +179,43 @@ START_TEST(figures_follow_the_data_and_survive_restarts)
     WITHIN(5, c->recoding == c->logical && status.layouts.items[0].stored == c->stored && !c->settled);
     finders_enable(true);
     WITHIN(60, c->settled && c->stored / MIB == 8);
+}
+END_TEST
+
+static void add_other_class(void)
+{
+    struct class_req other = class_command(CLASS_ADD, "other", (struct layout_shape){1, 1, DISK_HDD});
+
+    other.uncompressed = true;
+    OK(cluster_class(scene.c, &other));
+}
+
+/* Holds the move up before and after it writes the new stripes. */
+static void follow_move(struct class_req command)
+{
+    struct trap *held = trap_set((struct trap){.type = MSG_FRAGMENT_PUT});
+
+    OK(cluster_class(scene.c, &command));
+    WITHIN(10, c->has.pending && (c->pending + c->recoding + BLOCK_SIZE) / MIB == 4 && !c->settled);
+    trap_release(held);
+    held = trap_set((struct trap){.type = MSG_FRAGMENT_DROP});
+    WITHIN(10, c->rate && c->recoding);
+    trap_release(held);
+    WITHIN(30, c->settled && !c->recoding && (c->logical + BLOCK_SIZE) / MIB == 4);
+}
+
+START_TEST(every_move_shows_what_is_left)
+{
+    start(2, 1, true, LARGE_BYTES);
+    add_other_class();
+    set_class("other");
+    OK(write_file("f", 4 * MIB));
+    AWAIT(is_sealed(scene.ino));
+    follow_move((struct class_req){.op = CLASS_SET, .name = wire_str_of("archive"), .ino = INO_ROOT});
+    follow_move(class_command(CLASS_EDIT, "archive", (struct layout_shape){1, 2, DISK_HDD}));
+    set_class("other");
+    WITHIN(30, !c->stored);
+    follow_move((struct class_req){.op = CLASS_REMOVE, .name = wire_str_of("other"), .into = wire_str_of("archive")});
 }
 END_TEST
 
@@ -240,6 +283,95 @@ START_TEST(migration_gives_way_to_delayed_writes)
 }
 END_TEST
 
+START_TEST(figures_say_which_writes_they_cover)
+{
+    start(2, 1, true, LARGE_BYTES);
+    edit_class(2, 0);
+    WITHIN(15, c->settled);
+    OK(write_file("f", MIB));
+    actor_new(&scene.c->clients[0], small_writer, NULL); /* The nodes never become idle. */
+    WITHIN(90, c->settled && json_integer_value(json_object_get(c->json, "lag_ms")) <= (json_int_t)steps * STEP_MS);
+    ck_assert(is_striped(scene.ino));
+}
+END_TEST
+
+/* ---- Uploads and removals ---- */
+
+static uint64_t uploads_dir, bucket_dir;
+
+static void make_directories(struct actor *a)
+{
+    OK(a_make(a, INO_ROOT, "bucket", S_IFDIR | 0755, true));
+    bucket_dir = a->ino;
+    OK(a_make(a, INO_ROOT, ".tercet", S_IFDIR | 0700, true));
+    OK(a_make(a, a->ino, "s3", S_IFDIR | 0700, true));
+    OK(a_make(a, a->ino, "id", S_IFDIR | 0700, true));
+    uploads_dir = a->ino;
+    actor_sleep(a, NS_PER_S);
+}
+
+static void set_bucket_class(const char *name)
+{
+    as_client(make_directories, NULL);
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_SET, .name = wire_str_of(name), .ino = bucket_dir}));
+}
+
+static void complete_upload(struct actor *a)
+{
+    OK(a_rename(a, uploads_dir, "data", bucket_dir, "object", 0));
+}
+
+static void upload_slowly(const char *root_class, uint64_t bytes)
+{
+    start(2, 1, true, SSD_BYTES);
+    edit_class(2, 0);
+    add_other_class();
+    set_class(root_class);
+    set_bucket_class("archive");
+    write_dir = uploads_dir;
+    OK(write_file("data", bytes));
+    run_ms(strcmp(root_class, "default") == 0 ? 620000 : 10000); /* The default class waits for ten minutes. */
+    WITHIN(0, (status.classes.items[2].stored > 0) == (bytes >= SSD_BYTES));
+    as_client(complete_upload, NULL);
+    for (unsigned i = 0; i < 61 && archive()->logical + BLOCK_SIZE < bytes; i++)
+        run_ms(10000);
+    WITHIN(10, c->logical + BLOCK_SIZE >= bytes && !status.classes.items[2].stored);
+}
+
+START_TEST(an_upload_gets_the_class_of_its_bucket)
+{
+    upload_slowly("default", MIB);
+}
+END_TEST
+
+START_TEST(an_upload_avoids_the_class_of_the_root)
+{
+    upload_slowly("other", MIB);
+}
+END_TEST
+
+START_TEST(an_upload_passes_through_small_disks)
+{
+    upload_slowly("other", SSD_BYTES);
+}
+END_TEST
+
+START_TEST(stripes_that_race_with_a_removal_get_a_class)
+{
+    const uint64_t removed = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true}), ino = file_create("f", 64);
+    struct trap *reports = trap_set((struct trap){.type = MSG_STORE_BEAT, .drop = true});
+
+    OK(encode_on(1, ino, 0, removed));
+    OK(cluster_class(scene.c, &(struct class_req){.op = CLASS_REMOVE, .name = wire_str_of("archive"), .into = wire_str_of("default")}));
+    trap_stop(reports);
+    finders_enable(true);
+    AWAIT(fsm_classes(leader_state())->n == 1);
+    WITHIN(60, c->settled && c->logical && c->k == 2 && c->m == 1 && status.layouts.n == 1);
+    ck_assert_uint_eq(fsm_class_of(leader_state(), ino), CLASS_DEFAULT);
+    assert_decodes(ino);
+}
+END_TEST
+
 /* ---- Shortages ---- */
 
 static void pass_through(void)
@@ -288,10 +420,24 @@ END_TEST
 
 START_TEST(default_data_still_displaces_the_trash)
 {
-    start_with_trash(2, 1);
+    scene.trash = WEEK_S;
+    start(2, 1, true, SSD_BYTES);
     set_class("default");
+    fill_trash();
     FAILS(NOSPC, write_file("f", SSD_BYTES));
     ck_assert_uint_eq(status.trash.names, 0);
+}
+END_TEST
+
+START_TEST(default_data_spares_the_trash_on_other_disks)
+{
+    start_with_trash(2, 1);
+    edit_class(2, 0);
+    WITHIN(15, c->settled && c->logical > MIB);
+    set_bucket_class("default");
+    write_dir = bucket_dir;
+    FAILS(NOSPC, write_file("f", SSD_BYTES));
+    ck_assert_uint_eq(status.trash.names, 1);
 }
 END_TEST
 
@@ -368,10 +514,8 @@ END_TEST
 
 START_TEST(a_move_between_classes_shows_its_stall)
 {
-    const struct class_req other = class_command(CLASS_ADD, "other", (struct layout_shape){1, 1, DISK_HDD});
-
     start(2, 1, true, LARGE_BYTES);
-    OK(cluster_class(scene.c, &other));
+    add_other_class();
     set_class("other");
     OK(write_file("f", 2 * MIB));
     AWAIT(is_sealed(scene.ino));
@@ -391,6 +535,9 @@ int main(void)
         a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
         default_data_still_displaces_the_trash, a_full_cluster_codes_itself, migration_gives_way_to_delayed_writes,
         striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
+        every_move_shows_what_is_left, figures_say_which_writes_they_cover, default_data_spares_the_trash_on_other_disks,
+        an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,
+        stripes_that_race_with_a_removal_get_a_class,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so,
     };
 

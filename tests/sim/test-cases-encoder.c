@@ -146,11 +146,13 @@ START_TEST(a_removed_class_is_repaired_elsewhere)
     const struct class_req removal = {.op = CLASS_REMOVE, .name = wire_str_of("archive"), .into = wire_str_of(CLASS_DEFAULT_NAME)};
     struct trap *reports, *lost;
     struct seen_stripe sound;
+    char taken[CLASS_NAME_MAX];
     uint64_t broken;
 
     start_with((struct stripes_setup){.k = 2, .m = 1}, BLOCKS);
     broken = file_create("broken", BLOCKS);
-    class_code(CLASS_ADD, "other", 1, 1);
+    (void)snprintf(taken, sizeof taken, "removed-%llu", (unsigned long long)archive); /* The leader cannot add its own class. */
+    class_code(CLASS_ADD, taken, 1, 1);
     reports = trap_set((struct trap){.type = MSG_STORE_BEAT, .drop = true}); /* The leader takes the class for empty. */
     settle();
     sound = only_stripe(ino);

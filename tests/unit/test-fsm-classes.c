@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "common/wire/replication.h"
+#include "common/wire/schedule.h"
 #include "meta/class/class.h"
 #include "unit/fsm-world.h"
 
@@ -129,6 +130,7 @@ static uint64_t make(uint64_t parent, const char *name, uint32_t type)
 static void start(void)
 {
     follower = map_new();
+    w.snapshots = true;
     world_open(&w, false);
     world_format(&w, 1);
     w.session = 1;
@@ -346,12 +348,56 @@ START_TEST(deleted_files_keep_their_class)
 }
 END_TEST
 
+START_TEST(snapshots_give_way_only_on_their_own_disks)
+{
+    const uint64_t dirs[] = {make(INO_ROOT, "cold", S_IFDIR), make(INO_ROOT, "hot", S_IFDIR)};
+    struct cmd_schedule spare;
+    uint32_t cursor = 0;
+
+    OK(assign("archive", dirs[0]));
+    for (size_t i = 0; i < ARRAY_SIZE(dirs); i++) {
+        ck_assert(!fsm_schedule_spare_on(w.f, 1U << DISK_SSD, &cursor, &spare));
+        OK(APPLY(MSG_SNAPSHOT, snapshot_req, .ctx = world_ctx(&w), .ino = dirs[i], .name = wire_str_of(""), .has_schedule = true,
+                 .schedule.hourly = 24));
+        for (unsigned hour = 0; hour < 2; hour++) {
+            w.now += 3600 * NS_PER_S;
+            OK(APPLY(CMD_SCHEDULE, cmd_schedule, .dir = dirs[i]));
+        }
+    }
+    ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_SSD, &cursor, &spare) && spare.dir == dirs[1]);
+    ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_HDD, &cursor, &spare) && spare.dir == dirs[0]);
+}
+END_TEST
+
+static uint64_t evictable(enum disk_kind kind)
+{
+    struct fsm_shortage need = {.now = w.now, .wanted = UINT64_MAX, .kinds = 1U << kind};
+    uint64_t pairs[2 * TRASH_PAIRS_MAX];
+
+    return fsm_trash_evict(w.f, &need, pairs, TRASH_PAIRS_MAX) ? need.freed : 0;
+}
+
+START_TEST(trash_gives_way_only_on_its_own_disks)
+{
+    OK(define(CLASS_EDIT, "default", (struct layout_shape){.disks = DISK_SSD}));
+    OK(assign("archive", INO_ROOT));
+    OK(APPLY(MSG_TRASH, trash_req, .ctx = world_ctx(&w), .op = TRASH_KEEP, .dir = INO_ROOT, .keep = 3600));
+    for (char name[] = "a"; name[0] <= 'f'; name[0]++) {
+        OK(w_truncate(&w, make(INO_ROOT, name, S_IFREG), name[0] == 'f' ? BLOCK_SIZE : CHUNK_SIZE, 0));
+        OK(w_unlink(&w, INO_ROOT, name, false));
+    }
+    ck_assert_uint_eq(evictable(DISK_SSD), BLOCK_SIZE);
+    ck_assert_uint_eq(evictable(DISK_HDD), UINT64_C(5) * CHUNK_SIZE);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {refusals_change_nothing, classes_and_layouts_are_limited, only_a_closed_and_unchanged_layout_is_removed,
                                   holders_stay_at_their_positions, a_replaced_holder_is_remembered_and_can_return,
                                   drains_and_removals_fit_every_table, a_delta_omits_unchanged_tables, files_inherit_their_class,
-                                  compression_changes_without_a_new_layout, deleted_files_keep_their_class};
+                                  compression_changes_without_a_new_layout, deleted_files_keep_their_class,
+                                  snapshots_give_way_only_on_their_own_disks, trash_gives_way_only_on_its_own_disks};
     Suite *suite = suite_create("fsm-classes");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

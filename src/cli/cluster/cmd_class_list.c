@@ -29,12 +29,11 @@ static const char *progress_text(const struct status_class *k, char out[PROGRESS
     const uint64_t unit = seconds < 120 ? 1 : seconds < 7200 ? 60 : 3600;
     char bytes[16], rate[16], time[DURATION_TEXT];
 
-    if (!left && !k->rate)
+    if (k->settled)
+        return "waiting for the storage nodes to count the latest writes";
+    if (!left)
         return k->stalled ? "stalled" : "waiting for the storage nodes to check its stripes";
-    if (!left) /* Nobody has counted the stripes that come from another class. */
-        (void)snprintf(out, PROGRESS_TEXT, "%s so far, growing by %s/s", figure(k->has.logical, k->logical, bytes),
-                       format_bytes(k->rate, rate));
-    else if (k->stalled || !k->rate)
+    if (k->stalled || !k->rate)
         (void)snprintf(out, PROGRESS_TEXT, "%s to move%s", format_bytes(left, bytes), k->stalled ? ", stalled" : "");
     else
         (void)snprintf(out, PROGRESS_TEXT, "%s to move at %s/s, about %s remaining", format_bytes(left, bytes),
@@ -70,13 +69,13 @@ static unsigned nodes_to_vacate(const struct meta_status *leader)
 }
 
 /* Returns false if nothing is left to move. *@told has the reasons for waiting that have been printed. */
-static bool show_progress(const struct meta_status *leader, const char *name, unsigned *told)
+static bool show_progress(const struct meta_status *leader, const char *name, uint64_t waited_ms, unsigned *told)
 {
     const unsigned nodes = !name || strcmp(name, CLASS_DEFAULT_NAME) == 0 ? nodes_to_vacate(leader) : 0;
     char text[PROGRESS_TEXT];
 
     STATUS_FOREACH(k, leader->classes) {
-        if (k->id == CLASS_DEFAULT || (name && strcmp(k->name, name) != 0) || k->settled)
+        if (k->id == CLASS_DEFAULT || (name && strcmp(k->name, name) != 0) || (k->settled && k->lag_ms <= waited_ms))
             continue;
         if (k->waits & ~*told)
             progress_end();
@@ -94,11 +93,15 @@ int class_await(struct context *c, const char *name)
 {
     unsigned told = STATUS_BIT(CLASS_WAIT_SCANNING);
     const struct status_class *k;
+    const uint64_t began = env_now(c->f->env);
+    uint64_t waited_ms = 0;
     int status;
 
     (void)fflush(stdout);
-    while ((status = context_find_leader(c)) == 0 && show_progress(context_leader(c), name, &told))
+    while ((status = context_find_leader(c)) == 0 && show_progress(context_leader(c), name, waited_ms, &told)) {
         (void)fiber_sleep_ms(c->f, POLL_MS);
+        waited_ms = (env_now(c->f->env) - began) / NS_PER_MS;
+    }
     progress_end();
     if (status)
         cli_note(c->cli, "data continues to move when the cluster is back; follow it with `tercet class list --wait`");
@@ -126,7 +129,7 @@ static void print_row(const struct status_class *k, int width)
     printf("%-*s  %-10s  %-5s  %-10s  %-8s %10s %10s %10s %10s\n", width, k->name, code, *k->disks ? k->disks : "any",
            replicas ? "-" : format_duration(k->after_s, NS_PER_S, after), k->compress ? "on" : "off",
            figure(k->has.logical, k->logical, bytes[0]), figure(k->has.stored, k->stored, bytes[1]),
-           figure(k->has.pending && !replicas, k->pending + k->recoding, bytes[2]), figure(k->has.free, k->free, bytes[3]));
+           figure(k->has.pending || k->recoding, k->pending + k->recoding, bytes[2]), figure(k->has.free, k->free, bytes[3]));
 }
 
 static void print_notes(const struct meta_status *leader, const struct status_class *k)
@@ -163,7 +166,7 @@ static void print_classes(const struct meta_status *leader)
     }
     STATUS_FOREACH(l, leader->layouts) {
         if (!*l->name && l->stored)
-            printf("A removed class still occupies %s. The next class that you add takes that data over.\n",
+            printf("A removed class still occupies %s. A new class takes that data over once enough nodes are up.\n",
                    format_bytes(l->stored, bytes));
     }
     if (nodes)

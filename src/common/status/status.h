@@ -159,7 +159,7 @@ STATUS_ENUM(class_wait, CLASS_WAIT_UNKNOWN, CLASS_WAITS)
     F(ALWAYS, u64, id) F(ALWAYS, text, name) F(ALWAYS, u32, k) F(ALWAYS, u32, m) F(OPTIONAL, text, disks) F(OPTIONAL, u64, after_s) \
     F(ALWAYS, flag, compress) F(OPTIONAL, u64, logical) F(OPTIONAL, u64, stored) \
     F(OPTIONAL, u64, usable) F(OPTIONAL, u64, free) F(OPTIONAL, u64, stranded) \
-    F(OPTIONAL, u64, pending) F(OPTIONAL, u64, not_idle) F(OPTIONAL, u64, recoding) F(OPTIONAL, u64, rate) \
+    F(OPTIONAL, u64, pending) F(OPTIONAL, u64, not_idle) F(OPTIONAL, u64, recoding) F(OPTIONAL, u64, rate) F(OPTIONAL, u64, lag_ms) \
     F(ALWAYS, bits, waits, class_wait) F(ALWAYS, flag, stalled) F(ALWAYS, flag, urgent) F(ALWAYS, flag, settled)
 STATUS_DECLARE(status_class, STATUS_CLASS)
 

@@ -54,6 +54,10 @@ void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir
 void class_describe(struct fsm *f, const struct inode *dir, struct dir_settings *out);
 /* The class of a file or directory, which it inherits through its home. */
 uint64_t fsm_class_of(struct fsm *f, uint64_t ino);
+/* Whether that class, or the default class if @ino is 0, may use one of @kinds. That has a bit for each enum disk_kind, and 0 means all. */
+bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds);
+/* Whether the file is in the directory in which gateways assemble uploads. */
+bool fsm_is_upload(struct fsm *f, uint64_t ino);
 
 /* ---- fsm_cluster.c ---- */
 
@@ -64,6 +68,8 @@ void fsm_map_without_classes(struct fsm *f, uint64_t have, struct wire_arena *a,
 
 void class_request(struct meta_server *s, const struct request *q);
 void class_preview_request(struct meta_server *s, const struct request *q);
+/* Starts to add a class for the stripes of a layout that has none, if that is possible now. */
+void class_adopt_stripes(struct meta_server *s);
 void class_lead_end(struct lead *l);
 
 /* ---- server_layouts.c ---- */

@@ -4,6 +4,9 @@
 #include "meta/fsm/fsm_int.h"
 #include "meta/versions/version_rows.h"
 
+#define UPLOADS_NAME ".tercet" /* in the root, or in the top directory of a share */
+enum { UPLOADS_DEPTH = 3 };    /* The deepest files are those in .tercet/s3/ID. */
+
 /* Clients do not cache a directory's class, so this recalls no lease. */
 int class_assign(struct fsm *f, uint64_t ino, uint64_t id)
 {
@@ -46,6 +49,41 @@ uint64_t fsm_class_of(struct fsm *f, uint64_t ino)
     struct inode room;
 
     return f->classes ? class_resolve(f, class_inherited(f, ino_is_view(ino) ? NULL : inode_peek(f, ino, &room))) : CLASS_DEFAULT;
+}
+
+static bool is_among(uint32_t disks, unsigned kinds)
+{
+    return disks == DISK_ANY || (kinds >> disks & 1);
+}
+
+bool fsm_class_uses(struct fsm *f, uint64_t ino, unsigned kinds)
+{
+    uint64_t id;
+
+    if (!kinds || !layout_count(f->classes))
+        return true;
+    id = ino ? fsm_class_of(f, ino) : CLASS_DEFAULT;
+    for (const struct layout *l = f->classes->layouts; l < f->classes->layouts + f->classes->n_layouts; l++) {
+        if (l->class_id == id && is_among(l->shape.disks, kinds))
+            return true;
+    }
+    return id == CLASS_DEFAULT && is_among(f->classes->default_disks, kinds);
+}
+
+bool fsm_is_upload(struct fsm *f, uint64_t ino)
+{
+    struct inode room;
+    const struct inode *in = ino_is_view(ino) ? NULL : inode_peek(f, ino, &room);
+    struct dslot slot;
+
+    for (unsigned depth = 0; in && in->home && depth <= UPLOADS_DEPTH; depth++) {
+        const struct inode *home = fsm_inode_get(f, in->home);
+
+        if (home && (home->ino == INO_ROOT || ino_share(home->ino) != ino_share(home->parent)))
+            return depth > 0 && dslot_find(f, in->home, wire_str_of(UPLOADS_NAME), &slot) == 0 && slot.ino == in->ino;
+        in = home;
+    }
+    return false;
 }
 
 void class_name_deleted(struct fsm *f, struct inode *in, const struct inode *dir)

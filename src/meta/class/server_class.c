@@ -3,6 +3,9 @@
  * The leader's part in a class command (PROTOCOL 23.2). It checks what only heartbeats show, has the planner make the table of a new
  * layout, and proposes one entry. The entry takes the planner's turn, so that no plan is applied under other settings than it was made for.
  */
+#include <inttypes.h>
+#include <stdio.h>
+
 #include "meta/class/class.h"
 #include "meta/class/migration.h"
 #include "meta/fsm/fsm_replication.h"
@@ -23,7 +26,7 @@ static void command_applied(struct meta_server *s, int status TC_UNUSED)
     placement_soon(s);
 }
 
-/* Unless this fails, @waiter is answered when the entry has been applied. */
+/* Unless this fails, @waiter is answered when the entry has been applied. The leader's own commands have no peer. */
 static int command_propose(struct meta_server *s, struct waiter waiter, const struct class_req *req, struct wire_u64s holders)
 {
     struct cmd_class cmd = {.req = *req, .has_req = true, .holders = holders};
@@ -38,7 +41,7 @@ static int command_propose(struct meta_server *s, struct waiter waiter, const st
         cmd.kinds.items[i] = (struct node_kind){st[i].store, node_disk_kind(s, st[i].store)};
     r = proposal_submit(s, turn, CMD_CLASS, &cmd_class_schema, &cmd, command_applied);
     free(cmd.kinds.items);
-    if (r == 0) {
+    if (r == 0 && waiter.peer) {
         turn->waiter = waiter;
         turn->reply_type = MSG_CLASS;
     }
@@ -51,7 +54,7 @@ static void table_planned(struct meta_server *s, const struct plan_job *job)
     const struct wire_u64s holders = {job->voters, job->task.pg_count * job->task.n};
     int r = job->voters ? command_propose(s, c->waiter, &c->req, holders) : -TC_E_QUORUM_LOST;
 
-    if (r < 0)
+    if (r < 0 && c->waiter.peer)
         server_reply(s, c->waiter.peer, c->waiter.id, MSG_CLASS, r, NULL, NULL);
     free(c);
 }
@@ -192,6 +195,25 @@ void class_request(struct meta_server *s, const struct request *q)
         r = command_start(s, q, r > 0);
     if (r < 0 || needless)
         server_reply(s, q->peer, q->id, q->type, r, NULL, NULL);
+}
+
+void class_adopt_stripes(struct meta_server *s)
+{
+    const struct classes *c = fsm_classes(s->fsm);
+
+    for (const struct layout *l = c->layouts; l < c->layouts + c->n_layouts; l++) {
+        struct class_req req = {.op = CLASS_ADD, .shape = l->shape, .has_shape = true};
+        char name[CLASS_NAME_MAX];
+
+        if (l->class_id != CLASS_DEFAULT || !layout_stored(s, l->id))
+            continue;
+        (void)snprintf(name, sizeof name, "removed-%" PRIu64, l->id);
+        req.name = wire_str_of(name);
+        if (fsm_class_check(s->fsm, &req) > 0 && command_start(s, &(struct request){.msg = &req}, true) == 0) {
+            LOG_INFO("meta", "adding a class for the stripes that were written while their own was being removed", "class=%s", name);
+            return;
+        }
+    }
 }
 
 /* ---- Previews ---- */

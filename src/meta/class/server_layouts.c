@@ -191,4 +191,5 @@ void layouts_tick(struct meta_server *s)
         (void)proposal_submit(s, &s->lead->layouts, CMD_LAYOUTS, &cmd_layouts_schema, &cmd, layouts_applied);
     free(cmd.kinds.items);
     free(cmd.takers.items);
+    class_adopt_stripes(s);
 }

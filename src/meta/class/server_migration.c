@@ -24,7 +24,7 @@ struct layout_figures {
 struct node_migration {
     struct layout_figures layouts[LAYOUTS_MAX + 1];
     struct class_report classes[CLASSES_MAX + 2];
-    uint64_t at, examined, unreadable_spans, index_free;
+    uint64_t at, examined, unreadable_spans, index_free, lag_ms;
     bool urgent, starved;
 };
 
@@ -75,7 +75,8 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
         r.layouts.n <= LAYOUTS_MAX && r.classes.n <= CLASSES_MAX + 1) {
         m = tc_malloc(sizeof(*m));
         *m = (struct node_migration){.at = env_now(s->env), .examined = r.examined, .urgent = r.urgent, .index_free = r.index_free,
-                                     .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX), .starved = r.starved};
+                                     .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX), .starved = r.starved,
+                                     .lag_ms = MIN(r.lag_ms, SILENT_MS_MAX)};
         for (uint32_t i = 0; i < r.layouts.n; i++)
             m->layouts[i] = layout_update(report_of(h), r.layouts.items[i], m->at);
         for (uint32_t i = 0; i < r.classes.n; i++)
@@ -169,7 +170,7 @@ double migration_striped(struct meta_server *s)
 /* The nodes that are up stand for all replicas, in proportion to their placement groups. */
 static void add_backlog(struct meta_server *s, const struct space *space, struct status_class *c)
 {
-    double pending = 0, not_idle = 0, held = 0;
+    double pending = 0, not_idle = 0, recoding = 0, held = 0;
 
     work_count(WORK_ITEMS, space->n_stores / SCANNED_PER_UNIT);
     for (uint32_t i = 0; i < space->n_stores; i++) {
@@ -186,11 +187,14 @@ static void add_backlog(struct meta_server *s, const struct space *space, struct
             pending += (double)r->pending;
             not_idle += (double)r->not_idle;
         }
+        recoding += (double)r->recoding;
+        c->lag_ms = MAX(c->lag_ms, m->lag_ms + (env_now(s->env) - m->at) / NS_PER_MS);
         c->waits |= (r->refused ? STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) : 0) | (r->failing ? STATUS_BIT(CLASS_WAIT_ERRORS) : 0);
         c->settled = c->settled && !r->busy && !c->waits;
         c->stalled = c->stalled || r->stalled;
         c->urgent = c->urgent || (m->urgent && r->pending);
     }
+    c->recoding = space_bytes(recoding);
     if (held > 0 && c->id != CLASS_DEFAULT) {
         STATUS_SET(c, pending, space_bytes(pending / held));
         STATUS_SET(c, not_idle, space_bytes(not_idle / held));
@@ -217,10 +221,10 @@ static struct status_class class_figures(struct meta_server *s, const struct spa
     }
     c.logical = space_bytes(sum.logical + recoding);
     c.stored = space_bytes(sum.stored);
-    c.recoding = space_bytes(recoding);
+    c.recoding = space_bytes(recoding + (double)c.recoding);
     c.settled = c.settled && !c.recoding;
     c.rate = c.settled ? 0 : space_bytes(sum.rate);
-    /* Stripes that come from another class are neither pending nor recoding. */
+    /* Stripes that are rewritten within their layout are neither pending nor recoding. */
     c.stalled = c.stalled || (!c.pending && !sum.growing && (c.waits & STATUS_BIT(CLASS_WAIT_HOLDERS_FULL)));
     c.stalled = c.stalled || (c.recoding && !sum.growing && !all->paused && (c.waits & ~STATUS_BIT(CLASS_WAIT_SCANNING)));
     return c;

@@ -245,6 +245,7 @@ struct fsm_shortage {
     uint64_t now;    /* entries that have expired by this time are not chosen, because fsm_trash_due() gives them */
     uint64_t wanted; /* to be freed */
     uint64_t spare;  /* a trash no larger than this is left alone */
+    unsigned kinds;  /* of the disks that lack the bytes (fsm_class_uses()) */
     uint64_t cursor; /* the directory at which the next call continues its search; 0 at first */
     uint64_t freed;  /* result: what the chosen entries hold */
     bool spent;      /* result: the trash has nothing more to give */
@@ -277,6 +278,8 @@ bool fsm_snapshot_ended(const struct fsm *f, struct fsm_snapshot *ret); /* the f
 bool fsm_schedule_due(struct fsm *f, uint64_t now, uint64_t after, uint64_t *ret_dir, uint64_t *ret_since);
 struct cmd_schedule;
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret); /* the oldest scheduled one that is not its directory's newest */
+/* The same, if its directory's class uses @kinds of disks. A search that exceeds the work budget continues at *@cursor in the next call. */
+bool fsm_schedule_spare_on(struct fsm *f, unsigned kinds, uint32_t *cursor, struct cmd_schedule *ret);
 struct snapshot_list_req;
 struct snapshot_list_res;
 /* Advances req->after to the last snapshot that it has examined, because a page may be empty without being the last. */

@@ -49,6 +49,12 @@ static uint64_t node_need(struct meta_server *s, const struct meta_store *h, uns
     return MAX(h->debt, blocks_data || blocks_metadata || blocks_migration ? h->shortfall : 0);
 }
 
+/* Until its replicas have left, a node also counts as the kind to which the default class is restricted. */
+static unsigned kinds_of(struct meta_server *s, const struct meta_store *h)
+{
+    return 1U << node_disk_kind(s, h->id) | (h->chunks ? 1U << default_disks(s) : 0);
+}
+
 /* A need counts only once the node has done the trims that were pending when it arose, and while it has no backlog of them. */
 struct space_need shortage_need(struct meta_server *s)
 {
@@ -65,8 +71,8 @@ struct space_need shortage_need(struct meta_server *s)
             h->needs_after = bytes ? last + 1 : 0;
         if (first <= last && (next < MIN(h->needs_after, last + 1) || next + GC_BATCH <= last))
             continue;
-        if (bytes > most.bytes && fsm_store_holds_groups(s->fsm, h->id))
-            most = (struct space_need){bytes, st->node};
+        if ((bytes > most.bytes || (bytes && (kinds_of(s, h) & ~most.kinds))) && fsm_store_holds_groups(s->fsm, h->id))
+            most = (struct space_need){MAX(bytes, most.bytes), bytes > most.bytes ? st->node : most.node, most.kinds | kinds_of(s, h)};
     }
     return most;
 }

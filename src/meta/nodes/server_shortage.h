@@ -9,6 +9,7 @@
 struct space_need {
     uint64_t bytes; /* that users need on the storage node with the greatest need; 0: none */
     uint32_t node;
+    unsigned kinds; /* a bit for the enum disk_kind of each node with a need */
 };
 
 /* Only this justifies expiring trash or scheduled snapshots early for the sake of a storage node. */

@@ -7,6 +7,7 @@
  * from its frame when the wait is over.
  */
 #include "common/wire/accept.h"
+#include "common/wire/migration.h"
 #include "meta/class/migration.h"
 #include "meta/server/server_internal.h"
 #include "meta/class/class.h"
@@ -401,8 +402,11 @@ static void classes_of_inos(struct meta_server *s, const struct ino_check_req *r
     struct wire_u64s *classes = &res->classes;
 
     classes->items = wire_arena_alloc(&s->arena, (req->inos.n + 1) * sizeof(*classes->items));
-    for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++)
-        classes->items[classes->n] = fsm_class_of(s->fsm, req->inos.items[classes->n]);
+    for (; classes->items && classes->n < req->inos.n && work_left(&budget); classes->n++) {
+        const uint64_t ino = req->inos.items[classes->n];
+
+        classes->items[classes->n] = fsm_class_of(s->fsm, ino) | (fsm_is_upload(s->fsm, ino) ? CLASS_PROVISIONAL : 0);
+    }
 }
 
 static void ino_check(struct meta_server *s, struct request *q)

@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "meta/class/class.h"
 #include "meta/events/early_expiry.h"
 #include "meta/fsm/fsm_expiry.h"
 #include "meta/snapshot/snapshot_lock.h"
@@ -506,12 +507,35 @@ static bool has_newer_scheduled(const struct past *p, const struct snapshot *s)
     return false;
 }
 
+static bool is_spare(const struct fsm *f, const struct snapshot *s)
+{
+    return s->state == SNAPSHOT_LIVE && s->scheduled && !snapshot_is_locked(f, s) && has_newer_scheduled(f->past, s);
+}
+
+bool fsm_schedule_spare_on(struct fsm *f, unsigned kinds, uint32_t *cursor, struct cmd_schedule *ret)
+{
+    const struct work_budget budget = work_budget();
+    uint32_t i = f->past ? snapshot_from(f->past, *cursor) : 0;
+
+    for (*cursor = 0; f->past && i < f->past->n && !*cursor; i++) {
+        const struct snapshot *s = f->past->list[i];
+
+        if (!is_spare(f, s))
+            continue;
+        *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
+        if (fsm_class_uses(f, s->dir, kinds))
+            return true;
+        *cursor = work_left(&budget) ? 0 : s->k + 1;
+    }
+    return false;
+}
+
 bool fsm_schedule_spare(const struct fsm *f, struct cmd_schedule *ret)
 {
     for (uint32_t i = 0; f->past && i < f->past->n; i++) {
         const struct snapshot *s = f->past->list[i];
 
-        if (s->state != SNAPSHOT_LIVE || !s->scheduled || snapshot_is_locked(f, s) || !has_newer_scheduled(f->past, s))
+        if (!is_spare(f, s))
             continue;
         *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
         return true;

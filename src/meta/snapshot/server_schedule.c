@@ -59,7 +59,7 @@ static void make_room(struct meta_server *s, uint64_t now)
     bool trash_first;
 
     if (!need.bytes || s->lead->shortage.nothing_retained || reap_waits(s)) {
-        l->schedule.lacks_since = 0;
+        l->schedule.lacks_since = l->schedule.room_cursor = 0;
         return;
     }
     trash_first = trash_can_free_space(s);
@@ -67,7 +67,7 @@ static void make_room(struct meta_server *s, uint64_t now)
         l->schedule.lacks_since = now;
     if (trash_first || now < l->schedule.room_next || now < l->schedule.lacks_since + TRASH_NS)
         return;
-    if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare(s->fsm, &cmd))
+    if (fsm_snapshot_ended(s->fsm, &ended) || !fsm_schedule_spare_on(s->fsm, need.kinds, &l->schedule.room_cursor, &cmd))
         return;
     cmd.node = need.node;
     LOG_INFO("meta", "space is low; deleting a scheduled snapshot early", "snapshot=%u", cmd.drop);

@@ -12,6 +12,7 @@
  */
 #include <xxhash.h>
 
+#include "meta/class/class.h"
 #include "meta/trash/trash_int.h"
 
 #define HOLDERS_MAX 320u  /* directories that are compared */
@@ -20,6 +21,7 @@
 #define SMALL_DIVISOR 8u  /* an entry is small below this fraction of the directory's average */
 /* A file weighs at least its size up to here, because its block count omits what a dead client wrote and the inodes of sparse chunks. */
 #define BY_SIZE_MAX (UINT64_C(128) << 20)
+#define UNSTRIPED_MAX (UINT64_C(64) << 10) /* Files of up to this size stay in the default class. */
 
 struct holder {
     uint64_t dir;
@@ -50,7 +52,13 @@ struct eviction {
 
 /* ---- weights ---- */
 
-/* The names or bytes that the entry holds. Every name counts as at least one block. */
+/* Whether @files with so many @bytes in the class of @ino are on the disks that lack space. */
+static bool would_help(const struct eviction *e, uint64_t ino, uint64_t files, uint64_t bytes)
+{
+    return fsm_class_uses(e->f, bytes > files * UNSTRIPED_MAX ? ino : 0, e->s->kinds);
+}
+
+/* The names or bytes that the entry holds, or 0 if they are on other disks. Every name counts as at least one block. */
 static uint64_t entry_weight(struct eviction *e, const struct fsm_trash *t)
 {
     const struct inode *in = inode_peek(e->f, t->ino, &e->room);
@@ -63,6 +71,8 @@ static uint64_t entry_weight(struct eviction *e, const struct fsm_trash *t)
         bytes = in->nlink ? 0 : MAX((in->blocks + in->base.blocks) * BLOCK_SIZE, in->has_lease ? bytes : MIN(in->size, BY_SIZE_MAX));
     }
     files = MAX(files, 1);
+    if (!would_help(e, t->ino, files, bytes))
+        return 0;
     return e->s->names ? files : MAX(bytes, files * BLOCK_SIZE);
 }
 
@@ -83,6 +93,8 @@ static void holder_add(struct eviction *e, uint64_t ino)
             return;
     }
     totals = dir->trash;
+    if (!would_help(e, ino, totals.files, totals.bytes)) /* Some of its entries may still help. */
+        totals.bytes = (uint64_t)totals.held * BLOCK_SIZE;
     it = trash_oldest(e->f, &bounds, ino, 1);
     for (struct fsm_trash t; n < SAMPLE && kv_iter_valid(it) && trash_decode(kv_iter_value(it), &t); kv_iter_next(it), n++)
         h.weight += entry_weight(e, &t);
@@ -205,7 +217,7 @@ static bool give_next(struct eviction *e, struct holder *h)
         uint64_t weight = entry_weight(e, &t), name = XXH3_64bits_withSeed(t.name.p, t.name.n, h->dir) | 1;
 
         t.id = h->after = key_get_u64(kv_iter_key(it), 10);
-        found = weight >= h->small || t.until <= e->s->now;
+        found = (weight && weight >= h->small) || t.until <= e->s->now;
         if (found) {
             give(e, h, &t, name, weight);
             continue;
@@ -220,7 +232,7 @@ static bool give_next(struct eviction *e, struct holder *h)
         return true;
     if (h->passed && h->gave)
         return false;
-    if (h->passed) /* no large entry is within reach, so the oldest go after all */
+    if (h->passed && h->small) /* no large entry is within reach, so the oldest go after all */
         *h = (struct holder){.dir = h->dir, .weight = h->weight};
     else
         lighten(e, h, h->weight);

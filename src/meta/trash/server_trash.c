@@ -281,6 +281,7 @@ void trash_tick(struct meta_server *s, uint64_t now)
     }
     need = shortage_need(s);
     bytes = shortage_of_bytes(s, now, need.bytes);
+    bytes.kinds = need.kinds;
     names = shortage_of_names(s, now, &names_cause);
     cursors_rewind(s);
     n = expired(s, pairs);

@@ -12,7 +12,7 @@
 #define LOOK_AHEAD_NS (60 * NS_PER_S) /* A scan ends there, because a walk can leave millions of tombstones at later times. */
 #define MERGE_WAIT_NS (4 * NS_PER_S)  /* A node that is not busy merges by itself within this time. */
 
-enum { ENTRY_KEY_BYTES = 14, QUEUE_KEY_BYTES = 23, ENTRY_BYTES = 44, WALK_BYTES = 16 };
+enum { ENTRY_KEY_BYTES = 14, QUEUE_KEY_BYTES = 23, ENTRY_BYTES = 48, WALK_BYTES = 16 };
 enum { SMALL_BLOCKS = 16 }; /* Files of up to 64 KiB are never striped. */
 enum { FREED_STEP = 32 };   /* A chunk's stripes get a round whenever it has lost about this many stubs. */
 enum { LOAN_DIVISOR = 4 };  /* of the reserve */
@@ -36,6 +36,7 @@ struct span_list {
     uint64_t taken_at;                 /* New entries get this time, which puts them after the backlog, in file order. */
     struct tallies tallies;            /* Until the list is counted, they have only the changes, modulo 2^64. */
     uint64_t mark, hurry_at;           /* a journal position that is still to be merged, and when to force that */
+    uint64_t sorted_to, between;       /* env_now() times: all earlier changes are sorted, and no merge was running */
     uint32_t stamp;
     bool counted, small_files;
     void (*wake)(void *arg);
@@ -63,6 +64,7 @@ static void tally_entry(struct tallies *all, const struct span_entry *e, int64_t
         return;
     t->spans[e->queue] += (uint64_t)sign;
     t->blocks[e->queue] += (uint64_t)(sign * e->blocks);
+    t->shares += (uint64_t)(sign * e->shares);
     t->errors[e->error] += (uint64_t)sign;
 }
 
@@ -74,6 +76,7 @@ static void tally_add(struct span_tally *to, const struct span_tally *t)
     }
     for (unsigned i = 0; i < SPAN_ERRORS; i++)
         to->errors[i] += t->errors[i];
+    to->shares += t->shares;
     to->stuck_since = MAX(to->stuck_since, t->stuck_since);
 }
 
@@ -164,7 +167,7 @@ static struct span_entry entry_decode(uint64_t ino, uint32_t span, struct slice 
     if (row.len != ENTRY_BYTES || v[41] >= SPAN_QUEUES || v[42] >= SPAN_ERRORS)
         return (struct span_entry){.ino = ino, .span = span};
     return (struct span_entry){ino, span, get64(v), get64(v + 8), get64(v + 16), get64(v + 24), get32(v + 32), get32(v + 36),
-                               v[40], v[41], v[42], v[43]};
+                               v[40], v[41], v[42], v[43], get32(v + 44)};
 }
 
 static int entry_get(struct span_list *l, uint64_t ino, uint32_t span, struct span_entry *out)
@@ -203,6 +206,7 @@ static int entry_replace(struct span_list *l, const struct span_entry *old, cons
     put64(v + 24, e->class_id);
     put32(v + 32, e->blocks);
     put32(v + 36, l->stamp);
+    put32(v + 44, e->shares);
     if (moves && old->reasons)
         kv_batch_del(l->batch, key_slice(&from));
     if (e->reasons)
@@ -379,6 +383,21 @@ bool span_list_caught_up(struct span_list *l)
         chunk_store_checkpoint(l->cs);
     }
     return !l->mark;
+}
+
+uint64_t span_list_lag_ns(struct span_list *l)
+{
+    const struct chunk_store *cs = l->cs;
+    const uint64_t now = env_now(cs->env);
+
+    if (l->counted && !span_list_tally(l, SPAN_ALL_CLASSES).spans[SPAN_NEW]) {
+        if (!cs->n_dirty && !cs->merge)
+            l->sorted_to = now;
+        else if (cs->last_merge > l->between)
+            l->sorted_to = l->between;
+        l->between = cs->merge ? MAX(l->between, cs->last_merge) : now;
+    }
+    return now - l->sorted_to;
 }
 
 /* ---- Notes ---- */

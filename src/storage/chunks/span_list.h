@@ -43,6 +43,7 @@ struct span_entry {
     uint8_t queue;     /* enum span_queue */
     uint8_t error;     /* enum span_error, of its last round */
     uint8_t failures;
+    uint32_t shares;   /* of blocks (BLOCK_SHARES), in the node's fragments that have to move from another class */
 };
 
 #define SPAN_ALL_CLASSES UINT64_MAX
@@ -50,7 +51,7 @@ struct span_entry {
 /* The sums over the entries of a class. */
 struct span_tally {
     uint64_t class_id;
-    uint64_t spans[SPAN_QUEUES], blocks[SPAN_QUEUES], errors[SPAN_ERRORS];
+    uint64_t spans[SPAN_QUEUES], blocks[SPAN_QUEUES], errors[SPAN_ERRORS], shares;
     uint64_t stuck_since; /* Blocks have been due since this env_now() time, and none has left. 0: none is due. */
 };
 
@@ -92,6 +93,8 @@ uint64_t span_list_unlisted(const struct span_list *l);
 /* Changes are listed when they are merged. The second call says whether that is true of all before the first, and hastens it. */
 void span_list_mark(struct span_list *l);
 bool span_list_caught_up(struct span_list *l);
+/* All changes that are older than this have been listed and sorted. Call it regularly, because it has to observe the merges. */
+uint64_t span_list_lag_ns(struct span_list *l);
 /* How much more of the reserve fragments may take, because replicas on this node are waiting to make way for them. */
 uint64_t span_list_loan(const struct chunk_store *cs);
 

@@ -6,6 +6,7 @@
  * a second listing shows the same stripes.
  */
 #include "common/base/work.h"
+#include "common/wire/migration.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/holders.h"
@@ -227,7 +228,7 @@ static int chunk_stripes(struct fiber *f, struct storage_server *s, struct chunk
 
     if (!req->versions.n) {
         ino_check_classes(f, s, &req->ino, 1, &leader);
-        res->class_id = leader.classes.n ? MAX(leader.classes.items[0], (uint64_t)CLASS_DEFAULT) : 0;
+        res->class_id = leader.classes.n ? MAX(leader.classes.items[0] & ~CLASS_PROVISIONAL, (uint64_t)CLASS_DEFAULT) : 0;
         return 0;
     }
     if (req->versions.n != 2 * BLOCKS_PER_CHUNK)

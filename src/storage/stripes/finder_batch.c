@@ -5,6 +5,8 @@
  *   new ──► idling or later ──► ready or check ── a round leaves nothing to do ──► deleted
  *                                     └── repeated failures ──► stalled or repeat
  */
+#include "common/wire/migration.h"
+#include "storage/chunks/fragment_store.h"
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/finder.h"
@@ -15,6 +17,7 @@
 #define QUICK_RETRIES 2     /* before an entry is stalled */
 #define POSTPONEMENTS_MAX 4 /* After so many idle times, a span that keeps changing gets a round for its idle chunks. */
 #define QUIET_S 600         /* for rounds that can wait: those of the default class, and failed ones of spans that are not idle */
+#define UPLOAD_POLL_NS (4 * NS_PER_S)
 #define SLACK_MAX_S UINT64_C(60)
 #define IDLE_MAX_S (UINT64_C(1) << 30) /* keeps all times from overflowing */
 #define UNSTRIPED_BLOCKS 16            /* The encoder leaves so many alone, ... */
@@ -26,6 +29,7 @@ struct visit {
     uint8_t state; /* enum ino_state */
     bool truncated; /* The inode has truncation records. */
     uint32_t *failed;
+    bool upload; /* Its class is provisional. */
 };
 
 /* Adds some slack for the chunks on other nodes. Whole seconds keep the spans that were written together in file order. */
@@ -77,6 +81,37 @@ static void measure(struct fiber *f, struct visit *v)
     v->e.blocks = blocks;
 }
 
+static uint32_t shares_in(struct fiber *f, const struct visit *v, const struct layout *l)
+{
+    const struct fragment_key from = {.group = span_group(l, v->e.ino, v->e.span), .ino = v->e.ino, .span = v->e.span};
+    const size_t mark = fiber_mark(f);
+    struct fragment_page page = {0};
+    const int r = fragment_list(f, v->d->s->cs, &from, FRAGMENTS_OF_SPAN, &page);
+    struct stripe_header h;
+    uint32_t shares = 0;
+
+    for (uint32_t i = 0; r == 0 && i < page.n && fiber_yield(f) == 0; i++) {
+        if (page.rows[i].header.len && stripe_header_decode(page.rows[i].header, &h) == 0)
+            shares += h.n_blocks * BLOCK_SHARES / (h.k + h.m);
+    }
+    fiber_release(f, mark);
+    return shares;
+}
+
+/* Updates what this node holds of the span in other classes. Closed layouts are left out, because the leader counts them whole. */
+static void measure_fragments(struct fiber *f, struct visit *v)
+{
+    const struct storage_server *s = v->d->s;
+
+    v->e.shares = 0;
+    for (uint32_t i = 0; v->e.class_id != CLASS_DEFAULT && (v->e.reasons & SPAN_URGENT) && i < layout_count(s->map->classes); i++) {
+        const struct layout *l = &s->map->classes->layouts[i];
+
+        if (!l->closed && l->class_id != v->e.class_id && fragments_of_layout(s->cs, l->id).shares)
+            v->e.shares += shares_in(f, v, l);
+    }
+}
+
 /* Chooses the entry's queue and time. */
 static void sort(struct visit *v, uint64_t now)
 {
@@ -85,7 +120,10 @@ static void sort(struct visit *v, uint64_t now)
     const bool urgent = e->reasons & SPAN_URGENT, failing = e->failures > QUICK_RETRIES;
 
     e->due = urgent ? now : MAX(ready, now);
-    if (e->blocks && (ready <= now || v->d->urgent || !after_of(v))) {
+    if (v->upload && !urgent && !(e->blocks && v->d->urgent)) {
+        e->queue = e->blocks ? SPAN_IDLING : SPAN_LATER;
+        e->due = now + MIN(UPLOAD_POLL_NS + now - MIN(now, e->since), finder_delay_ns(v->d, QUIET_S));
+    } else if (e->blocks && (ready <= now || v->d->urgent || !after_of(v))) {
         e->queue = failing ? SPAN_STALLED : SPAN_READY;
     } else if (e->blocks && (failing || !urgent)) { /* Only from this queue can a shortage of space bring it forward. */
         e->queue = SPAN_IDLING;
@@ -165,7 +203,8 @@ static void run_round(struct fiber *f, struct visit *v)
         round_failed(v, r);
         return;
     }
-    e->reasons = idle_in_s ? SPAN_CHANGED : 0;
+    e->shares = 0;
+    e->reasons = idle_in_s || v->upload ? SPAN_CHANGED : 0;
     e->blocks = idle_in_s ? e->blocks : 0;
     e->failures = e->error = 0;
     e->since = finder_time(d);
@@ -181,7 +220,7 @@ static int visit(struct fiber *f, void *arg)
     const uint64_t now = finder_time(v->d);
 
     if (v->state == INO_UNKNOWN && e->failures < QUICK_RETRIES) { /* With asynchronous metadata, the data can precede the file. */
-        e->class_id = e->blocks = 0;
+        e->class_id = e->blocks = e->shares = 0;
         e->queue = SPAN_NEW;
         e->due = now + (++e->failures * NS_PER_S);
     } else if ((v->state == INO_DEAD && !(e->reasons & SPAN_URGENT)) || (e->class_id == CLASS_DEFAULT && e->reasons == SPAN_WALKED)) {
@@ -191,6 +230,8 @@ static int visit(struct fiber *f, void *arg)
         if (from < SPAN_READY && e->failures > QUICK_RETRIES) /* Its circumstances have changed, so it gets one more quick try. */
             e->failures = QUICK_RETRIES;
         measure(f, v);
+        if (from < SPAN_READY || e->failures)
+            measure_fragments(f, v);
         sort(v, now);
         if (from >= SPAN_READY && e->queue == from && e->due <= now)
             run_round(f, v);
@@ -217,11 +258,11 @@ int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint6
         ino_check_classes(f, d->s, inos, n, &res);
         r = res.classes.n ? 0 : -TC_E_AGAIN;
         for (uint32_t i = 0; r == 0 && i < MIN(n, res.classes.n) && at < page->n; i++) {
-            struct visit v = {d, page->items[at++], res.states.p[i], false, failed};
+            struct visit v = {d, page->items[at++], res.states.p[i], false, failed, res.classes.items[i] & CLASS_PROVISIONAL};
 
             for (uint32_t t = 0; t < res.trims.n; t++)
                 v.truncated = v.truncated || res.trims.items[t].at == i;
-            v.e.class_id = res.classes.items[i];
+            v.e.class_id = res.classes.items[i] & ~CLASS_PROVISIONAL;
             r = fiber_group_start(&visits, visit, &v, sizeof v);
             blocks += visits.running ? v.e.blocks : 0;
             if (queue == SPAN_READY && blocks >= BLOCKS_PER_CHUNK && finder_gives_way(d))

@@ -126,7 +126,7 @@ static struct class_report report_class(const struct finder *d, uint64_t id)
     return (struct class_report){.id = id, .pending = due_bytes(&t), .not_idle = span_tally_bytes(&t) - due_bytes(&t),
                                  .busy = repeated || t.spans[SPAN_READY] || t.spans[SPAN_CHECK] || t.spans[SPAN_NEW],
                                  .refused = t.errors[SPAN_NO_SPACE] > 0, .failing = repeated > t.errors[SPAN_NO_SPACE],
-                                 .stalled = is_stalled(d, &t)};
+                                 .stalled = is_stalled(d, &t), .recoding = t.shares * BLOCK_SIZE / BLOCK_SHARES};
 }
 
 struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store_stats *st, bool starved)
@@ -149,6 +149,7 @@ struct wire_bin pressure_beat(struct storage_server *s, const struct chunk_store
     for (; r.classes.n <= c->n; r.classes.n++)
         classes[r.classes.n] = report_class(d, r.classes.n < c->n ? c->items[r.classes.n].id : CLASS_DEFAULT);
     r.examined = d->examined;
+    r.lag_ms = span_list_lag_ns(d->list) / NS_PER_MS;
     r.urgent = d->urgent;
     r.starved = starved;
     if (starved && span_list_tally(d->list, SPAN_ALL_CLASSES).errors[SPAN_NO_SPACE]) /* The leader is making room on the holders. */
