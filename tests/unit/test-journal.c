@@ -242,6 +242,25 @@ static void seg_name(char *out, uint64_t id)
     sprintf(out, "j/%016" PRIx64 ".seg", id);
 }
 
+/* The first write to a page covers all of it, so that the kernel need not read it, and no more than that. */
+START_TEST(new_pages_are_written_whole)
+{
+    struct world *w = world_new(1);
+    struct sim_disk *d = sim_node_disk(w->n);
+    char name[64];
+
+    ck_assert_int_eq(world_open(w), 0);
+    seg_name(name, journal_begin(w->j) / SEG);
+    ck_assert(sim_disk_poke(d, name, 3 * 4096 - 1, "xx", 2));
+    want_len(w, 5001);
+    append_n(w, 1);
+    ck_assert_uint_eq(sim_disk_peek(d, name, 2)[4095], 0);
+    ck_assert_uint_eq(sim_disk_peek(d, name, 3)[0], 'x');
+    world_shut(w);
+    world_free(w);
+}
+END_TEST
+
 /* Records come back in order with their positions; reading one by one gives the same. */
 START_TEST(append_and_replay)
 {
@@ -854,6 +873,7 @@ int main(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, append_and_replay);
     tcase_add_test(tc, group_commit);
+    tcase_add_test(tc, new_pages_are_written_whole);
     tcase_add_test(tc, closed_at_once);
     tcase_add_loop_test(tc, crash_everywhere, 0, 3);
     tcase_add_loop_test(tc, torn_tail, 0, 6);

@@ -23,6 +23,7 @@ enum {
     BATCH_BYTES_MAX = 8 << 20,   /* what one sync carries: bounds the wait of the next batch */
     QUEUED_BYTES_MAX = 64 << 20, /* beyond: BACKPRESSURE */
     QUEUED_REQS_MAX = 65536,
+    PAGE_BYTES = 4096,
 };
 
 static uint64_t segment_of(const struct journal *j, uint64_t pos)
@@ -62,8 +63,25 @@ static int batch_wipe(struct batch *b)
     return r == -TC_E_NOSPC ? -TC_E_IO : r;
 }
 
+/*
+ * Fills the rest of a page that the batch is the first to reach, and returns the number of vectors. The kernel would otherwise read that
+ * page from the disk whenever it has evicted the segment, which costs a spinning disk a rotation for each sync.
+ */
+static uint32_t batch_pad(struct batch *b)
+{
+    static const uint8_t zeros[PAGE_BYTES];
+    const struct batch_record *last = &b->records[b->n_records - 1];
+    const uint64_t size = b->j->segment_bytes, end = (last->pos + JOURNAL_FRAME_BYTES + last->len) % size, used = end % PAGE_BYTES;
+
+    if (!used || end - used < b->start % size)
+        return b->n_iov;
+    b->iov[b->n_iov] = (struct iovec){(void *)(uintptr_t)zeros, MIN(PAGE_BYTES - used, size - end)};
+    return b->n_iov + 1;
+}
+
 static int batch_write(struct batch *b)
 {
+    const uint32_t n_iov = batch_pad(b);
     uint64_t off = b->start % b->j->segment_bytes;
     int r;
 
@@ -74,8 +92,8 @@ static int batch_write(struct batch *b)
         frame_encode(b->j->id, rec->pos, b->synced, rec->len, v + 1, rec->iov_n, rec->raw + JOURNAL_ALIGN);
         v->iov_base = rec->raw + JOURNAL_ALIGN - rec->pad;
     }
-    for (uint32_t i = 0; i < b->n_iov;) {
-        uint32_t n = MIN(b->n_iov - i, (uint32_t)IOV_MAX);
+    for (uint32_t i = 0; i < n_iov;) {
+        uint32_t n = MIN(n_iov - i, (uint32_t)IOV_MAX);
 
         r = vfs_pwritev(b->seg->file, b->iov + i, (int)n, off);
         if (r < 0)
@@ -154,7 +172,7 @@ static void batch_add(struct batch *b, uint64_t pos, uint32_t len, const struct 
 {
     struct batch_record *rec;
 
-    if (b->n_iov + n + 1 > b->iov_cap) {
+    if (b->n_iov + n + 2 > b->iov_cap) { /* with the frame and the padding */
         b->iov_cap = MAX(2 * b->iov_cap, b->n_iov + n + 64);
         b->iov = tc_realloc(b->iov, b->iov_cap * sizeof *b->iov);
     }
