@@ -126,15 +126,22 @@ static uint64_t idle_in(const struct span_round *r, uint64_t mtime)
     return r->after_s - MIN(r->after_s, now - then);
 }
 
-/* Prefers a replica that agrees with a write quorum, and among those this node. */
-static void take_block(const struct span_round *r, struct span_version *v, const struct replica_answer *a, uint32_t below)
+static bool is_nearby(const struct storage_server *s, uint64_t store)
+{
+    const struct map_store *node = map_store(s->map, store);
+
+    return store == s->id.store || (node && s->zone[0] && !strcmp(node->zone, s->zone));
+}
+
+/* Prefers a replica that agrees with a write quorum, and among those one that is @nearby, which saves network traffic. */
+static void take_block(struct span_version *v, const struct replica_answer *a, uint32_t below, bool nearby)
 {
     const uint32_t b = v->id.block % BLOCKS_PER_CHUNK;
     const struct chunk_block *block = &a->look.blocks[b];
 
     v->unsealed = v->unsealed || !block->stub || (v->stub && v->stub != block->stub);
     v->stub = block->stub ? block->stub : v->stub;
-    if (!block->stub && (!v->replica || !v->settled || (v->replica_below == below && a->store == r->s->id.store))) {
+    if (!block->stub && (!v->replica || !v->settled || (v->replica_below == below && nearby))) {
         v->replica = a->store;
         v->replica_below = below;
     }
@@ -148,6 +155,7 @@ static void take_block(const struct span_round *r, struct span_version *v, const
 static void take_answer(struct span_round *r, const struct replica_answer *a, uint32_t chunk, uint32_t below)
 {
     const uint64_t wait_s = idle_in(r, a->look.pair.mtime);
+    const bool nearby = is_nearby(r->s, a->store);
 
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         const struct chunk_block *block = &a->look.blocks[b];
@@ -158,7 +166,7 @@ static void take_answer(struct span_round *r, const struct replica_answer *a, ui
         if (!v)
             continue;
         v->idle = v->settled ? v->idle : !wait_s;
-        take_block(r, v, a, below);
+        take_block(v, a, below, nearby);
         if (wait_s && !v->idle && !v->highest)
             r->idle_in_s = r->idle_in_s ? MIN(r->idle_in_s, wait_s) : wait_s;
     }
