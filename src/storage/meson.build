@@ -88,6 +88,7 @@ storage_lib = static_library('tc_storage', files(
   'stripes/finder_pace.c',
   'stripes/finder_rounds.c',
   'stripes/seal.c',
+  'stripes/shifts.c',
   'stripes/stripe_codec.c',
   'stripes/stripe_format.c',
   'stripes/fragment_repair.c',

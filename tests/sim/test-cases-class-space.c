@@ -283,6 +283,49 @@ START_TEST(migration_gives_way_to_delayed_writes)
 }
 END_TEST
 
+/* Codes a file on three nodes, and changes its code. Returns in how many periods of 100 ms several nodes were asked for disk work. */
+static unsigned overlaps(bool with_writer)
+{
+    static const uint16_t types[] = {MSG_FRAGMENT_PUT, MSG_FRAGMENT_GET, MSG_FRAGMENT_DROP, MSG_SEAL};
+    struct trap *traps[3 * ARRAY_SIZE(types)];
+    unsigned n = 0, seen = 0;
+
+    start(2, 1, false, LARGE_BYTES);
+    OK(write_file("f", 4 * MIB));
+    if (with_writer)
+        actor_new(&scene.c->clients[0], small_writer, NULL);
+    for (unsigned i = 0; i < ARRAY_SIZE(traps); i++)
+        traps[i] = trap_set((struct trap){.type = types[i / 3], .to = 1 + i % 3, .pass = true});
+    for (unsigned period = 0; period < 600; period++) {
+        unsigned nodes = 0;
+
+        if (period % 300 == 0)
+            edit_class(period ? 1 : 2, 0);
+        run_ms(100);
+        for (unsigned i = 0; i < ARRAY_SIZE(traps); i++) {
+            nodes |= (unsigned)(traps[i]->caught > 0) << i % 3;
+            seen |= (unsigned)(traps[i]->caught > 0) << i / 3;
+            traps[i]->caught = 0;
+        }
+        n += __builtin_popcount(nodes) > 1;
+    }
+    ck_assert_uint_eq(seen, (1U << ARRAY_SIZE(types)) - 1);
+    WITHIN(0, c->logical == 4 * MIB && !c->recoding);
+    return n;
+}
+
+START_TEST(nodes_take_turns_while_clients_write)
+{
+    ck_assert_uint_eq(overlaps(true), 0);
+}
+END_TEST
+
+START_TEST(idle_nodes_work_together)
+{
+    ck_assert_uint_gt(overlaps(false), 0);
+}
+END_TEST
+
 START_TEST(figures_say_which_writes_they_cover)
 {
     start(2, 1, true, LARGE_BYTES);
@@ -534,6 +577,7 @@ int main(void)
         figures_follow_the_data_and_survive_restarts, freed_stripes_do_not_wait_for_the_idle_time, copied_stubs_need_no_rounds,
         a_burst_passes_through_small_disks, a_burst_passes_with_a_machine_down, a_stall_fails_writes_and_spares_the_trash,
         default_data_still_displaces_the_trash, a_full_cluster_codes_itself, migration_gives_way_to_delayed_writes,
+        nodes_take_turns_while_clients_write, idle_nodes_work_together,
         striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
         every_move_shows_what_is_left, figures_say_which_writes_they_cover, default_data_spares_the_trash_on_other_disks,
         an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,

@@ -312,6 +312,15 @@ static int round_begin(struct span_round *r, uint64_t class_id)
     return 0;
 }
 
+/* With a node missing, some writes need all their other replicas, and shifts would only spread the delay over more of them. */
+static void choose_pace(struct span_round *r)
+{
+    for (uint32_t i = 0; i < r->n_groups; i++)
+        r->in_shifts = r->in_shifts || (r->groups[i]->has_writers && !r->urgent && !r->unheard && !r->unlisted);
+    for (uint32_t i = 0; i < r->n_groups; i++)
+        r->groups[i]->in_shifts = r->in_shifts;
+}
+
 static int round_run(struct span_round *r)
 {
     int status = TC_RULE(LIST_FIRST) ? survey_stripes(r) : 0;
@@ -321,6 +330,7 @@ static int round_run(struct span_round *r)
         status = survey_replicas(r);
     if (status < 0)
         return status;
+    choose_pace(r);
     keep_previous_class(r);
     find_refuge(r);
     if (r->target) {

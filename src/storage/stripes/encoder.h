@@ -47,6 +47,7 @@ struct span_round {
     int obstacle;                             /* ... for this reason. */
     bool migrates;                            /* The file has a class, so that versions without a stripe get one. */
     bool paused, urgent, compress;
+    bool in_shifts; /* Requests that need a disk wait for their node's shift. */
     bool rescue;    /* This node is a former replica, and may have the bytes of stubs. */
     bool unheard;   /* Some replica has not answered, and may have bytes to give up. */
     bool unlisted;  /* Some holder may have a stripe that the round has not seen. */

@@ -101,6 +101,8 @@ static int fetch_from_replica(struct draft *d, uint32_t from)
         if (!d->blocks[i] && same_read(d->versions[i], first))
             rd->item.count = d->versions[i]->id.block - first->id.block + 1;
     }
+    if (r->in_shifts)
+        (void)shift_await(r->f, r->s, &first->replica, 1);
     do {
         status = replica_fetch(rd, first->replica);
     } while (status == -TC_E_BACKPRESSURE && stripe_back_off(r->f, &tries));
@@ -259,7 +261,7 @@ int stripe_write(struct span_round *r, struct span_version **versions, uint32_t 
 
     ASSERT(n > 0 && n <= r->k * BLOCKS_PER_CHUNK);
     if (r->last_number < UINT64_MAX)
-        status = r->urgent ? stripe_turn_urgent(r->f, r->s) : stripe_turn(r->f, r->s);
+        status = stripe_turn_for_round(r->f, r->s, r->urgent);
     if (status == 0) {
         struct draft *d = fiber_alloc(r->f, sizeof(*d), NULL);
 

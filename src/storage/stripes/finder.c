@@ -75,6 +75,8 @@ static int ask_for_batch(struct fiber *f, void *arg)
     d->asking |= 1U << queue;
     n = finder_batch(f, d, queue, horizon(d, queue), max, &failed);
     d->asking &= ~(1U << queue);
+    if (queue == SPAN_READY && finder_gives_way(d))
+        finder_batch_ended(d);
     if (n > (int)failed)
         b->delay_ns /= 4;
     if (n < 0 || (queue >= SPAN_STALLED && 2 * (int)failed > n))

@@ -15,6 +15,7 @@ struct finder_pace {
     uint64_t written_at, round_at; /* env_now() at a client's last small write, and at the end of the last round that had blocks */
     uint64_t tail_ns;              /* the 95th percentile of such writes without migration */
     uint32_t owed;                 /* So many more must pass undisturbed. */
+    uint32_t batch_blocks;         /* what a batch may have beyond one chunk while it gives way */
 };
 
 struct finder {
@@ -56,9 +57,10 @@ void finder_retry_soon(struct finder *d);
 /* Advances up to @max entries of @queue that are due at @time. Returns their number or an error, and counts the rounds that @failed. */
 TC_MUST_CHECK int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint64_t time, uint32_t max, uint32_t *failed);
 void pressure_note_sealed(struct finder *d, uint32_t blocks);
-/* Whether migration proceeds a span at a time for the sake of clients, and whether it waits altogether. */
+/* Whether migration proceeds in small batches for the sake of clients, and whether it waits altogether. */
 bool finder_gives_way(const struct finder *d);
 bool finder_pauses(const struct finder *d);
+void finder_batch_ended(struct finder *d); /* of ready spans */
 
 /* Has the span's encoder run a round, and waits for it. The result is that of encode_span(), or UNREACHABLE if no holder answers. */
 TC_MUST_CHECK int encoder_ask(struct fiber *f, struct storage_server *s, struct span_encode_req req, uint64_t *out_idle_in_s);

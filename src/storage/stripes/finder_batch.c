@@ -265,7 +265,7 @@ int finder_batch(struct fiber *f, struct finder *d, enum span_queue queue, uint6
             v.e.class_id = res.classes.items[i] & ~CLASS_PROVISIONAL;
             r = fiber_group_start(&visits, visit, &v, sizeof v);
             blocks += visits.running ? v.e.blocks : 0;
-            if (queue == SPAN_READY && blocks >= BLOCKS_PER_CHUNK && finder_gives_way(d))
+            if (queue == SPAN_READY && blocks >= BLOCKS_PER_CHUNK + d->pace.batch_blocks && finder_gives_way(d))
                 page->n = at;
             (void)fiber_yield(f);
         }

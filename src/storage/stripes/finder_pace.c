@@ -14,6 +14,8 @@
 #define PAUSE_MAX_S UINT64_C(20)
 #define BACKLOG_BLOCKS_PER_S 1024U /* A small backlog pauses less, because it will soon be over. */
 #define BACKLOG_BLOCKS_MIN 4096U
+#define BATCH_STEP_BLOCKS 2048U
+#define BATCH_BLOCKS_MAX (16 * BATCH_STEP_BLOCKS)
 
 void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns)
 {
@@ -27,7 +29,7 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns)
     if (!p->tail_ns)
         p->tail_ns = ns;
     if ((d->asking >> SPAN_READY & 1) || p->written_at < MAX(p->round_at, s->pace.copied) + AFTERMATH_NS) {
-        if (ns > p->tail_ns + p->tail_ns / 2)
+        if (ns > p->tail_ns + p->tail_ns / 2 && !shift_is_own(s))
             p->owed = MIN(p->owed + WRITES_PER_DELAY, OWED_MAX);
     } else if (ns > p->tail_ns) { /* These steps balance where one write in twenty takes longer. Quorums hide the rest of the tail. */
         p->tail_ns += p->tail_ns / TAIL_STEP + 1;
@@ -36,11 +38,18 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns)
     }
 }
 
+bool finder_has_writers(const struct storage_server *s)
+{
+    const uint64_t at = s->stripes->finder->pace.written_at;
+
+    return at && env_now(s->env) < at + ACTIVE_NS;
+}
+
 static uint64_t longest_pause_ns(const struct finder *d)
 {
     const uint64_t backlog = span_list_tally(d->list, SPAN_ALL_CLASSES).blocks[SPAN_READY];
 
-    if (d->urgent || backlog < BACKLOG_BLOCKS_MIN || env_now(d->s->env) >= d->pace.written_at + ACTIVE_NS)
+    if (d->urgent || backlog < BACKLOG_BLOCKS_MIN || !finder_has_writers(d->s))
         return 0;
     return MIN(backlog / BACKLOG_BLOCKS_PER_S, PAUSE_MAX_S) * NS_PER_S;
 }
@@ -48,6 +57,13 @@ static uint64_t longest_pause_ns(const struct finder *d)
 bool finder_gives_way(const struct finder *d)
 {
     return longest_pause_ns(d) > 0;
+}
+
+void finder_batch_ended(struct finder *d)
+{
+    struct finder_pace *p = &d->pace;
+
+    p->batch_blocks = p->owed > 2 * WRITES_PER_DELAY ? p->batch_blocks / 2 : MIN(p->batch_blocks + BATCH_STEP_BLOCKS, BATCH_BLOCKS_MAX);
 }
 
 bool finder_pauses(const struct finder *d)

@@ -95,7 +95,8 @@ static int list(struct fiber *f, const struct asked *a, const struct fragment_ke
     if (r < 0)
         return r;
     *res = (struct fragment_res){.items = {fiber_alloc(f, (page.n + 1) * sizeof(*res->items.items), NULL), page.n}, .more = page.more,
-                                 .gap = had_gap || holder_has_gap(a->s, from->group), .space = space_of(a->s, CHUNK_SIZE)};
+                                 .gap = had_gap || holder_has_gap(a->s, from->group), .space = space_of(a->s, CHUNK_SIZE),
+                                 .has_writers = finder_has_writers(a->s)};
     for (uint32_t i = 0; i < page.n; i++) {
         const struct fragment_row *row = &page.rows[i];
 

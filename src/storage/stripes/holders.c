@@ -57,8 +57,8 @@ static void take_answer(struct storage_server *s, struct holder_call *c, struct 
     c->status = c->data ? 0 : -TC_E_BAD_MESSAGE;
 }
 
-/* Makes the calls that have the status BACKPRESSURE. This node serves its own while the others work on theirs. */
-static void call_once(const struct holder_group *g, struct holder_call *calls, uint32_t n)
+/* Makes the calls that have a bit in @due. This node serves its own while the others work on theirs. */
+static void call_once(const struct holder_group *g, struct holder_call *calls, uint32_t n, uint32_t due)
 {
     struct rpc_answer **answers = fiber_alloc(g->f, (n + 1) * sizeof(struct rpc_answer *), NULL);
     struct rpc_batch *batch = rpc_batch_new(g->f);
@@ -70,7 +70,7 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
         const struct rpc_query q = {.type = c->type, .body = &req, .payload = c->type == MSG_FRAGMENT_PUT ? c->data : NULL,
                                     .deadline = env_now(s->env) + (c->type == MSG_FRAGMENT_LIST ? LIST_NS : CALL_NS)};
 
-        if (c->status != -TC_E_BACKPRESSURE || c->store == s->id.store)
+        if (!(due >> i & 1) || c->store == s->id.store)
             continue;
         answers[i] = rpc_answer_new(g->f);
         rpc_batch_send(batch, server_peer(s, c->store), &q, answers[i]);
@@ -78,7 +78,7 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
     for (struct holder_call *c = calls; c < calls + n; c++) {
         const struct fragment_req req = request_of(g, c);
 
-        if (c->status == -TC_E_BACKPRESSURE && c->store == s->id.store)
+        if ((due >> (c - calls) & 1) && c->store == s->id.store)
             c->status = holder_serve(g->f, s, c->type, &req, &c->data, &c->res);
     }
     while (rpc_batch_next(batch, 0))
@@ -91,21 +91,25 @@ static void call_once(const struct holder_group *g, struct holder_call *calls, u
 
 int holders_call(const struct holder_group *g, struct holder_call *calls, uint32_t n)
 {
+    uint64_t stores[HOLDERS_MAX];
+    uint32_t left = (1U << n) - 1;
     unsigned tries = 0;
-    bool refused;
     int status;
 
+    ASSERT(n <= HOLDERS_MAX);
     for (uint32_t i = 0; i < n; i++)
-        calls[i].status = -TC_E_BACKPRESSURE;
+        stores[i] = calls[i].store;
     do {
-        call_once(g, calls, n);
-        refused = false;
+        for (uint32_t due; left; left &= ~due) {
+            due = g->in_shifts ? shift_await(g->f, g->s, stores, left) : left;
+            call_once(g, calls, n, due);
+        }
         status = 0;
         for (uint32_t i = 0; i < n; i++) {
-            refused = refused || calls[i].status == -TC_E_BACKPRESSURE;
+            left |= (uint32_t)(calls[i].status == -TC_E_BACKPRESSURE) << i;
             status = status ? status : calls[i].status;
         }
-    } while (refused && stripe_back_off(g->f, &tries));
+    } while (left && stripe_back_off(g->f, &tries));
     return status;
 }
 
@@ -199,6 +203,7 @@ int holders_list(struct holder_group *g, struct fragment_key *cursor, bool one_s
         if (h->status < 0)
             continue;
         h->gap = h->gap || calls[i].res.gap;
+        g->has_writers = g->has_writers || calls[i].res.has_writers;
         h->space = (uint8_t)MIN(calls[i].res.space, (uint32_t)HOLDER_FULL);
         pages[members[i]] = calls[i].res;
         rows += calls[i].res.items.n;

@@ -30,6 +30,8 @@ struct holder_group {
     uint64_t began; /* the map epoch */
     struct layout_shape shape;
     bool closed, moving, paused;
+    bool has_writers; /* The listing of some member says so. */
+    bool in_shifts;   /* Calls wait for their holder's shift. */
     uint32_t n;
     struct holder of[HOLDERS_MAX]; /* C1 in the order of the positions, and then the nodes that are only in C2 */
 };
@@ -87,8 +89,8 @@ struct fragment_set *fragment_set_new(struct fiber *f);
 
 /* Waits until memory and the pacer allow work on one more stripe. The turn lasts until the fiber releases it, and must not be nested. */
 TC_MUST_CHECK int stripe_turn(struct fiber *f, struct storage_server *s);
-/* The same for a node that is short of space. Only memory limits such turns. */
-TC_MUST_CHECK int stripe_turn_urgent(struct fiber *f, struct storage_server *s);
+/* The same for the encoder. Only memory limits an @urgent turn, which is for a node that is short of space. */
+TC_MUST_CHECK int stripe_turn_for_round(struct fiber *f, struct storage_server *s, bool urgent);
 /* Runs @fn on a worker thread, and waits for it. */
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg);
 /* Waits after a peer's BACKPRESSURE. *@tries starts at 0. Returns false if the caller should give up instead. */

@@ -53,15 +53,27 @@ struct sealing {
     struct chunk_block blocks[BLOCKS_PER_CHUNK];
 };
 
-static void send_to(struct fiber *f, struct span_round *r, struct rpc_batch *batch, const struct seal_req *req, uint64_t store)
+/* Sends @req to the @stores that have a bit in @due. A failure only makes the round repeat, so that the other replicas get their space. */
+static void send_to(struct fiber *f, struct span_round *r, const struct seal_req *req, const uint64_t *stores, uint32_t due)
 {
-    const struct rpc_query q = {.type = MSG_SEAL, .body = req, .store = store, .deadline = env_now(f->env) + CALL_NS};
+    struct rpc_batch *batch = rpc_batch_new(f);
+    bool local = false;
 
-    if (store != r->s->id.store)
-        rpc_batch_send(batch, look_would_wait(r->s, store) ? NULL : server_peer(r->s, store), &q, rpc_answer_new(f));
+    for (; due; due &= due - 1) {
+        const uint64_t store = stores[__builtin_ctz(due)];
+        const struct rpc_query q = {.type = MSG_SEAL, .body = req, .store = store, .deadline = env_now(f->env) + CALL_NS};
+
+        if (store == r->s->id.store)
+            local = true;
+        else
+            rpc_batch_send(batch, look_would_wait(r->s, store) ? NULL : server_peer(r->s, store), &q, rpc_answer_new(f));
+    }
+    if (local)
+        round_repeat(r, serve(f, r->s, req));
+    for (const struct rpc_answer *a = rpc_batch_next(batch, 0); a; a = rpc_batch_next(batch, 0))
+        round_repeat(r, a->status);
 }
 
-/* A failure only makes the round repeat, so that a replica that is down does not keep the others full. */
 static int seal_chunk(struct fiber *f, void *arg)
 {
     const struct sealing *job = arg;
@@ -69,19 +81,19 @@ static int seal_chunk(struct fiber *f, void *arg)
     const struct map_pg pg = r->s->map->pgs[map_pg_of(r->s->map, r->ino, job->index)];
     struct seal_req req = {.barrier = r->s->map->epoch, .began = r->began, .ino = r->ino, .index = job->index, .has_blocks = true};
     const bool encoded = read_result_encode(&req.blocks, job->blocks, BLOCKS_PER_CHUNK, &rpc_answer_new(f)->arena);
-    struct rpc_batch *batch = rpc_batch_new(f);
+    uint64_t stores[2 * PG_VOTERS_MAX];
+    uint32_t n = pg.n;
 
     ASSERT(encoded);
-    for (uint32_t i = 0; i < pg.n; i++)
-        send_to(f, r, batch, &req, pg.voters[i]);
+    memcpy(stores, pg.voters, n * sizeof(*stores));
     for (uint32_t i = 0; i < pg.n_next; i++) {
         if (!map_is_c1(&pg, pg.next[i]))
-            send_to(f, r, batch, &req, pg.next[i]);
+            stores[n++] = pg.next[i];
     }
-    if (map_is_voter(&pg, r->s->id.store))
-        round_repeat(r, serve(f, r->s, &req));
-    for (const struct rpc_answer *a = rpc_batch_next(batch, 0); a; a = rpc_batch_next(batch, 0))
-        round_repeat(r, a->status);
+    for (uint32_t left = (1U << n) - 1, due; left; left &= ~due) {
+        due = r->in_shifts ? shift_await(f, r->s, stores, left) : left;
+        send_to(f, r, &req, stores, due);
+    }
     return 0;
 }
 
@@ -124,7 +136,7 @@ static void gather(struct sealing *job, struct span_round *r, struct span_versio
 void seal_versions(struct span_round *r)
 {
     struct sealing *job = fiber_alloc(r->f, sizeof(*job), NULL);
-    struct fiber_group jobs = {.parent = r->f, .max = SPAN_CHUNKS / 2};
+    struct fiber_group jobs = {.parent = r->f, .max = SPAN_CHUNKS};
 
     for (uint32_t i = 0; i < r->n_versions && fiber_yield(r->f) == 0; i++) {
         struct span_version *v = &r->versions[i];

@@ -6,6 +6,7 @@
 
 #define TURN_BYTES (UINT64_C(16) << 20) /* Recoding 4+2 holds the blocks, an old stripe and a new one. */
 #define TURNS_MAX UINT64_C(4)
+#define HURRY_NS (10 * NS_PER_S) /* After a repair or an urgent round wants a turn, no round holds one while it awaits a shift. */
 #define BACK_OFF_MS UINT64_C(10)
 #define BACK_OFF_TRIES 8
 
@@ -76,12 +77,15 @@ static int take_turn(struct fiber *f, struct storage_server *s, bool urgent)
 
 int stripe_turn(struct fiber *f, struct storage_server *s)
 {
+    s->stripes->shifts.suspended_until = env_now(s->env) + HURRY_NS;
     return take_turn(f, s, false);
 }
 
-int stripe_turn_urgent(struct fiber *f, struct storage_server *s)
+int stripe_turn_for_round(struct fiber *f, struct storage_server *s, bool urgent)
 {
-    return take_turn(f, s, true);
+    if (urgent)
+        s->stripes->shifts.suspended_until = env_now(s->env) + HURRY_NS;
+    return take_turn(f, s, urgent);
 }
 
 void stripe_job(struct fiber *f, struct storage_server *s, void (*fn)(void *arg), void *arg)
@@ -108,6 +112,7 @@ void stripes_open(struct storage_server *s)
 
 void stripes_map_changed(struct storage_server *s)
 {
+    shifts_map_changed(s);
     former_holder_map_changed(s);
     finder_map_changed(s);
 }

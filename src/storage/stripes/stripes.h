@@ -3,6 +3,7 @@
 #pragma once
 
 #include "storage/server/server_int.h"
+#include "storage/stripes/shifts.h"
 
 struct stripes {
     struct env_queue queue;         /* for coding */
@@ -12,6 +13,7 @@ struct stripes {
     uint64_t serving_bytes;         /* their payloads */
     uint32_t sealing;               /* SEAL requests that have a fiber */
     uint32_t audits;                /* requests of commands that have one */
+    struct shifts shifts;
     struct finder *finder;
     struct fragment_repair *repair;
     struct former_holder *former;
@@ -41,6 +43,7 @@ void finder_map_changed(struct storage_server *s);
 void finder_scrub_ended(struct storage_server *s, uint64_t at); /* Each new time starts a walk. */
 void handle_span_encode(struct request *q);
 void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns); /* for a client */
+bool finder_has_writers(const struct storage_server *s); /* whether clients are sending it small writes */
 /* Puts a span on this node's work list, so that an encoder looks at it. */
 void finder_note(struct storage_server *s, uint64_t ino, uint32_t span);
 
