@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The part of a snapshot rollback (rollback.h) that restores the quotas, classes, snapshot schedules and trash retentions of subdirectories.
+ * The part of a rollback (rollback.h) that restores the quotas, classes, snapshot schedules and trash retentions of subdirectories.
  * Quotas and classes require an admin key, and a setting that cannot be restored is reported as a problem. While the rollback plans, this
  * file also adds up the usage under each quota that stays in force (a quota_scope), so that a rollback that would exceed one is refused.
  *

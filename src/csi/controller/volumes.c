@@ -11,6 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "common/status/status.h"
 #include "common/wire/classes.h"
 #include "csi/capability.h"
 #include "csi/controller/arguments.h"
@@ -339,23 +340,22 @@ int controller_validate_volume(struct call *call, const void *request)
 /* Replaces *@bytes with the free space of a class. As in `df`, a stalled class has that of the default class, which is listed first. */
 static int class_capacity(struct call *call, const char *name, int64_t *bytes)
 {
-    json_t *doc, *item;
+    json_t *doc;
     const int r = command_query(call, (const char *const[]){"tercet", "class", "list", "--json", NULL}, &doc);
     bool exists = strcmp(name, CLASS_DEFAULT_NAME) == 0;
-    size_t i;
+    struct meta_status list;
 
-    json_array_foreach(json_object_get(doc, "classes"), i, item) {
-        const char *listed = json_string_value(json_object_get(item, "name"));
-        const json_t *space = json_object_get(item, "free");
-        const bool wanted = listed && strcmp(listed, name) == 0;
+    meta_status_parse(doc, &list); /* The list has the same `classes` as the leader's status. */
+    STATUS_FOREACH(c, list.classes) {
+        const bool wanted = strcmp(c->name, name) == 0;
 
-        if (space && (i == 0 || (wanted && !json_is_true(json_object_get(item, "stalled")))))
-            *bytes = json_integer_value(space);
+        if (c->has.free && (c->id == CLASS_DEFAULT || (wanted && !c->stalled)))
+            *bytes = (int64_t)c->free;
         exists = exists || wanted;
     }
     if (!exists)
         *bytes = 0;
-    json_decref(doc);
+    status_fini(&list);
     return r;
 }
 
