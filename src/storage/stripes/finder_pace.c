@@ -21,6 +21,7 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns)
 {
     struct finder *d = s->stripes->finder;
     struct finder_pace *p = &d->pace;
+    bool delayed;
 
     if (!d->list || bytes > SMALL_WRITE_BYTES)
         return;
@@ -28,14 +29,17 @@ void finder_write_served(struct storage_server *s, uint32_t bytes, uint64_t ns)
     p->owed -= p->owed > 0;
     if (!p->tail_ns)
         p->tail_ns = ns;
+    delayed = ns > p->tail_ns + p->tail_ns / 2 && !shift_is_own(s);
     if ((d->asking >> SPAN_READY & 1) || p->written_at < MAX(p->round_at, s->pace.copied) + AFTERMATH_NS) {
-        if (ns > p->tail_ns + p->tail_ns / 2 && !shift_is_own(s))
-            p->owed = MIN(p->owed + WRITES_PER_DELAY, OWED_MAX);
-    } else if (ns > p->tail_ns) { /* These steps balance where one write in twenty takes longer. Quorums hide the rest of the tail. */
-        p->tail_ns += p->tail_ns / TAIL_STEP + 1;
-    } else {
-        p->tail_ns -= p->tail_ns / (20 * TAIL_STEP);
+        p->owed = MIN(p->owed + (delayed ? WRITES_PER_DELAY : 0), OWED_MAX);
+        return;
     }
+    if (delayed) /* Some writes are that slow anyway, and waiting would not help them. */
+        p->owed -= MIN(p->owed, WRITES_PER_DELAY);
+    if (ns > p->tail_ns) /* These steps balance where one write in twenty takes longer. Quorums hide the rest of the tail. */
+        p->tail_ns += p->tail_ns / TAIL_STEP + 1;
+    else
+        p->tail_ns -= p->tail_ns / (20 * TAIL_STEP);
 }
 
 bool finder_has_writers(const struct storage_server *s)
