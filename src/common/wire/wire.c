@@ -36,7 +36,7 @@ struct sink {
     size_t len, cap;
 };
 
-static int sink_write(void *data, const char *p, size_t n)
+static inline int sink_write(void *data, const char *p, size_t n)
 {
     struct sink *s = data;
 
@@ -46,7 +46,13 @@ static int sink_write(void *data, const char *p, size_t n)
     return 0;
 }
 
-bool wire_present(const struct wire_field *f, const void *in)
+/* Most values are integers. With a constant callback, the compiler turns each of their writes into a store. */
+static inline void pack_uint(const msgpack_packer *pk, uint64_t v)
+{
+    msgpack_pack_uint64(&(msgpack_packer){pk->data, sink_write}, v);
+}
+
+static inline bool is_present(const struct wire_field *f, const void *in)
 {
     const void *m = wire_member(f, in);
 
@@ -75,6 +81,11 @@ bool wire_present(const struct wire_field *f, const void *in)
     return false;
 }
 
+bool wire_present(const struct wire_field *f, const void *in)
+{
+    return is_present(f, in);
+}
+
 static const void *list_item(const struct wire_field *f, const struct wire_list *l, uint32_t i)
 {
     return (const uint8_t *)l->items + (size_t)i * f->sub->size;
@@ -89,7 +100,7 @@ static size_t bound_struct(const struct wire_schema *s, const void *in)
         const struct wire_field *f = &s->fields[i];
         const void *m = wire_member(f, in);
 
-        if (!wire_present(f, in))
+        if (!is_present(f, in))
             continue;
         sum += 3 + 9; /* key; scalar, or the head of a longer value */
         switch ((enum wire_kind)f->kind) {
@@ -132,13 +143,13 @@ static void encode_member(msgpack_packer *pk, const struct wire_field *f, const 
     switch ((enum wire_kind)f->kind) {
     case WIRE_u64:
     case WIRE_ino:
-        msgpack_pack_uint64(pk, *(const uint64_t *)m);
+        pack_uint(pk, *(const uint64_t *)m);
         break;
     case WIRE_i64:
         msgpack_pack_int64(pk, *(const int64_t *)m);
         break;
     case WIRE_u32:
-        msgpack_pack_uint32(pk, *(const uint32_t *)m);
+        pack_uint(pk, *(const uint32_t *)m);
         break;
     case WIRE_boolean:
         if (*(const bool *)m)
@@ -159,7 +170,7 @@ static void encode_member(msgpack_packer *pk, const struct wire_field *f, const 
     case WIRE_u64s:
         msgpack_pack_array(pk, u64s->n);
         for (uint32_t i = 0; i < u64s->n; i++)
-            msgpack_pack_uint64(pk, u64s->items[i]);
+            pack_uint(pk, u64s->items[i]);
         break;
     case WIRE_SUB:
         encode_struct(pk, f->sub, m, depth + 1);
@@ -174,19 +185,18 @@ static void encode_member(msgpack_packer *pk, const struct wire_field *f, const 
 
 static void encode_struct(msgpack_packer *pk, const struct wire_schema *s, const void *in, int depth)
 {
+    const struct wire_field *present[64];
     uint32_t n = 0;
 
-    ASSERT(depth <= WIRE_DEPTH_MAX); /* or the peer would refuse it */
-    for (uint32_t i = 0; i < s->n_fields; i++)
-        n += wire_present(&s->fields[i], in);
-    msgpack_pack_map(pk, n);
+    ASSERT(depth <= WIRE_DEPTH_MAX && s->n_fields <= ARRAY_SIZE(present)); /* or the peer would refuse it */
     for (uint32_t i = 0; i < s->n_fields; i++) {
-        const struct wire_field *f = &s->fields[i];
-
-        if (!wire_present(f, in))
-            continue;
-        msgpack_pack_uint16(pk, f->key);
-        encode_member(pk, f, wire_member(f, in), depth);
+        present[n] = &s->fields[i];
+        n += is_present(&s->fields[i], in);
+    }
+    msgpack_pack_map(pk, n);
+    for (uint32_t i = 0; i < n; i++) {
+        pack_uint(pk, present[i]->key);
+        encode_member(pk, present[i], wire_member(present[i], in), depth);
     }
 }
 

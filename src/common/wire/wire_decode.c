@@ -105,10 +105,12 @@ static bool take(struct cursor *c, unsigned n, uint64_t *ret)
 
     if (left(c) < n)
         return false;
-    for (unsigned i = 0; i < n; i++)
-        v = v << 8 | c->p[i];
+    if (left(c) >= sizeof v)
+        memcpy(&v, c->p, sizeof v); /* A constant size makes this one load. */
+    else
+        memcpy(&v, c->p, n);
     c->p += n;
-    *ret = v;
+    *ret = be64toh(v) >> (64 - 8 * n);
     return true;
 }
 
@@ -177,7 +179,7 @@ static bool take_long_head(struct cursor *c, uint8_t b, struct head *ret)
 
 /* Reads the head of the next value; the cursor then is at a string's bytes or a container's first
  * member. False if the body ends too early for it, or for what it counts, or the type is not allowed. */
-static bool take_head(struct cursor *c, struct head *ret)
+static bool take_any_head(struct cursor *c, struct head *ret)
 {
     uint8_t b;
 
@@ -199,6 +201,15 @@ static bool take_head(struct cursor *c, struct head *ret)
     if (ret->token == T_STR || ret->token == T_BIN || ret->token == T_ARRAY)
         return ret->v <= left(c);
     return ret->token != T_MAP || ret->v <= left(c) / 2;
+}
+
+/* The same, with a shortcut for the small integers that all keys and most values are. */
+static inline bool take_head(struct cursor *c, struct head *ret)
+{
+    if (c->p == c->end || *c->p > 0x7f)
+        return take_any_head(c, ret);
+    *ret = (struct head){T_UINT, *c->p++};
+    return true;
 }
 
 int wire_shape_check(struct slice body)
