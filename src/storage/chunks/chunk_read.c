@@ -268,7 +268,7 @@ static void look_up(struct chunk_store *cs, struct chunk_read *rd)
     rd->pair = c->pair;
     /* A node that copies this chunk must look at the history to learn that it is in doubt. */
     rd->older = c->older ? MAX(history_below(c, UINT32_MAX), (uint32_t)c->older->doubt) : 0;
-    for (uint32_t i = 0; i < rd->count; i++) {
+    for (uint32_t i = 0; i < rd->count && rd->first + i < c->n; i++) {
         struct block blk = chunk_block_get(c, rd->first + i);
 
         rd->blocks[i] = (struct chunk_block){blk.vepoch, blk.vseq, blk.sum, blk.kind, blk.stub};

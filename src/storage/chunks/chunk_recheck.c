@@ -144,6 +144,8 @@ bool recheck_start(struct chunk_store *cs, const struct chunk_read *rd, bool alw
     uint32_t n = 0;
     bool any = false;
 
+    if (all_zeros((const uint8_t *)rd->blocks, rd->count * sizeof(*rd->blocks)))
+        return false;
     for (uint32_t i = 0; i < rd->count; i++)
         n += may_be_suspect(&rd->blocks[i]);
     if (!n || chunk_get(cs, &key, false, &live) < 0)

@@ -16,6 +16,11 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
 
         if (run->count > count - at || run->kind > RUN_UNKNOWN || run->stub > (run->kind == RUN_DATA ? UINT8_MAX : 0U))
             return false;
+        if (run->kind == RUN_NONE && !run->vepoch && !run->vseq) {
+            memset(out + at, 0, run->count * sizeof(*out));
+            at += run->count;
+            continue;
+        }
         for (uint32_t k = 0; k < run->count; k++, at++) {
             out[at] = (struct chunk_block){run->vepoch, run->vseq, 0, (uint8_t)run->kind, (uint8_t)run->stub};
             if (run->kind != RUN_DATA)
@@ -29,19 +34,27 @@ bool read_result_blocks(const struct read_result *r, uint32_t count, struct chun
     return at == count;
 }
 
-static bool starts_run(const struct chunk_block *blocks, uint32_t i)
+/* Most chunks end with blocks that were never written, which one comparison finds. */
+static uint32_t run_length(const struct chunk_block *blocks, uint32_t count)
 {
-    return !i || !blocks_share_run(&blocks[i - 1], &blocks[i]);
+    uint32_t n = 1;
+
+    if (blocks->kind == RUN_NONE && all_zeros((const uint8_t *)blocks, count * sizeof(*blocks)))
+        return count;
+    while (n < count && blocks_share_run(blocks, &blocks[n]))
+        n++;
+    return n;
 }
 
 bool read_result_encode(struct read_result *r, const struct chunk_block *blocks, uint32_t count, struct wire_arena *arena)
 {
-    uint32_t runs = 0, sums = 0;
+    uint32_t lengths[BLOCKS_PER_CHUNK], runs = 0, sums = 0;
     uint8_t *sum;
 
-    for (uint32_t i = 0; i < count; i++) {
-        sums += blocks[i].kind == RUN_DATA ? 8 : 0;
-        runs += starts_run(blocks, i);
+    ASSERT(count <= BLOCKS_PER_CHUNK);
+    for (uint32_t i = 0; i < count; i += lengths[runs++]) {
+        lengths[runs] = run_length(blocks + i, count - i);
+        sums += blocks[i].kind == RUN_DATA ? 8 * lengths[runs] : 0;
     }
     r->runs.items = wire_arena_alloc(arena, runs * sizeof(*r->runs.items) + 1);
     r->runs.n = 0;
@@ -49,16 +62,10 @@ bool read_result_encode(struct read_result *r, const struct chunk_block *blocks,
     if (!r->runs.items || !sum)
         return false;
     r->sums = (struct wire_bin){sum, sums};
-    for (uint32_t i = 0; i < count; i++) {
-        const struct chunk_block *b = &blocks[i];
-
-        if (starts_run(blocks, i))
-            r->runs.items[r->runs.n++] = (struct version_run){0, b->kind, b->vepoch, b->vseq, b->stub};
-        r->runs.items[r->runs.n - 1].count++;
-        if (b->kind == RUN_DATA) {
-            put64(sum, b->sum);
-            sum += 8;
-        }
+    for (const struct chunk_block *b = blocks; r->runs.n < runs; b += lengths[r->runs.n++]) {
+        r->runs.items[r->runs.n] = (struct version_run){lengths[r->runs.n], b->kind, b->vepoch, b->vseq, b->stub};
+        for (uint32_t i = 0; b->kind == RUN_DATA && i < lengths[r->runs.n]; i++, sum += 8)
+            put64(sum, b[i].sum);
     }
     return true;
 }

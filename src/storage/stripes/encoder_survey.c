@@ -157,6 +157,8 @@ static void take_answer(struct span_round *r, const struct replica_answer *a, ui
     const uint64_t wait_s = idle_in(r, a->look.pair.mtime);
     const bool nearby = is_nearby(r->s, a->store);
 
+    if (all_zeros((const uint8_t *)a->look.blocks, sizeof a->look.blocks)) /* Most chunks of a small file's span do not exist. */
+        return;
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++) {
         const struct chunk_block *block = &a->look.blocks[b];
         const struct block_version id = {block->vepoch, block->vseq, chunk * BLOCKS_PER_CHUNK + b};
