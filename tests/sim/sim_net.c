@@ -212,7 +212,7 @@ static struct sim_node *node_of_endpoint(struct sim *s, const char *endpoint)
     host = host ? host + 3 : endpoint;
     n = strcspn(host, ":");
     for (uint32_t i = 0; i < s->n_nodes; i++)
-        if (strlen(s->nodes[i]->host) == n && strncmp(s->nodes[i]->host, host, n) == 0)
+        if (s->nodes[i]->host[0] == host[0] && strncmp(s->nodes[i]->host, host, n) == 0 && !s->nodes[i]->host[n])
             return s->nodes[i];
     return NULL;
 }

@@ -480,9 +480,11 @@ static void follow_node(struct watched_node *n, struct store *s)
 static void after_event(struct cluster *c, struct sim_node *ran)
 {
     struct stripe_oracle *o = c->stripes;
+    bool due, on_store = false;
     struct fsm *state;
 
     for (unsigned i = 0; i < c->opt.n_store; i++) {
+        on_store = on_store || ran == c->stores[i].node;
         if (!ran || ran == c->stores[i].node || o->nodes[i].stale)
             follow_node(&o->nodes[i], &c->stores[i]);
     }
@@ -490,8 +492,9 @@ static void after_event(struct cluster *c, struct sim_node *ran)
         if (!ran || ran == c->stores[i].node)
             stubs_follow(&o->nodes[i], &c->stores[i]);
     }
-    state = newest_state(o);
-    if (state && (o->due || sim_now(c->s) >= o->review_at))
+    due = o->due || sim_now(c->s) >= o->review_at;
+    state = due || !on_store ? newest_state(o) : NULL; /* An event on a storage node leaves the metadata as it is. */
+    if (state && due)
         judge(o, state);
 }
 

@@ -32,6 +32,7 @@ struct kv_mem {
     pthread_mutex_t lock; /* of root, against a flush that begins on another thread */
     struct kv_node *root;
     struct kv_node *deleted; /* the keys deleted since the last flush, which iterators are charged for as they are on RocksDB */
+    uint64_t changes;        /* of that tree */
     atomic_ullong disk_bytes;
     struct kv_gap unreadable; /* see kv_mem_spoil() */
 };
@@ -52,6 +53,8 @@ struct mem_iter {
     struct kv_iter iter;
     struct kv_node *root;
     struct kv_tree_pos pos;
+    struct kv_tree_pos tombstone; /* the first that has not been counted, ... */
+    uint64_t changes;             /* ... while this equals that of the store */
     struct slice from, to; /* copies; data NULL: no bound */
 };
 
@@ -175,6 +178,7 @@ static int mem_write(struct kv *kv, struct kv_batch *batch)
     struct mem_batch *b = batch_of(batch);
 
     pthread_mutex_lock(&m->lock);
+    m->changes++;
     for (size_t off = 0; off < b->len;) {
         struct op_head h;
         struct slice key, value;
@@ -209,18 +213,23 @@ static struct slice slice_dup(struct slice s)
     return slice_of(p, s.len);
 }
 
-/* Counts the deleted keys in [@from, @to) that are within the bounds of @it. A key without data stands for the bound. */
-static void count_tombstones(struct kv *kv, const struct mem_iter *it, struct slice from, struct slice to)
+/*
+ * Counts the deleted keys in [@from, @to) that are within the bounds of @it. A key without data stands for the bound. With @continues, the
+ * previous count ended at @from.
+ */
+static void count_tombstones(struct kv *kv, struct mem_iter *it, struct slice from, struct slice to, bool continues)
 {
     struct kv_mem *m = mem_of(kv);
-    struct kv_tree_pos pos;
+    struct kv_tree_pos *pos = &it->tombstone;
     uint64_t n = 0;
 
     if (!to.data || (it->to.data && slice_cmp(it->to, to) < 0))
         to = it->to;
     pthread_mutex_lock(&m->lock);
-    kv_tree_seek(&pos, m->deleted, from.data ? from : it->from);
-    for (; pos.depth > 0 && (!to.data || slice_cmp(kv_tree_key(&pos), to) < 0); kv_tree_next(&pos))
+    if (!continues || it->changes != m->changes)
+        kv_tree_seek(pos, m->deleted, from.data ? from : it->from);
+    it->changes = m->changes;
+    for (; pos->depth > 0 && (!to.data || slice_cmp(kv_tree_key(pos), to) < 0); kv_tree_next(pos))
         n++;
     pthread_mutex_unlock(&m->lock);
     work_count(WORK_TOMBSTONES, n);
@@ -240,7 +249,7 @@ static struct kv_iter *mem_iter_new(struct kv *kv, struct kv_snapshot *snap, str
     it->from = slice_dup(from);
     it->to = slice_dup(to);
     kv_tree_seek(&it->pos, it->root, it->from);
-    count_tombstones(kv, it, it->from, position_of(it));
+    count_tombstones(kv, it, it->from, position_of(it), false);
     return &it->iter;
 }
 
@@ -274,7 +283,7 @@ static void mem_iter_next(struct kv_iter *iter)
     struct slice left = position_of(it);
 
     kv_tree_next(&it->pos);
-    count_tombstones(iter->kv, it, left, position_of(it));
+    count_tombstones(iter->kv, it, left, position_of(it), true);
 }
 
 static void mem_iter_seek(struct kv_iter *iter, struct slice key)
@@ -284,7 +293,7 @@ static void mem_iter_seek(struct kv_iter *iter, struct slice key)
     if (it->from.data && slice_cmp(key, it->from) < 0)
         key = it->from;
     kv_tree_seek(&it->pos, it->root, key);
-    count_tombstones(iter->kv, it, key, position_of(it));
+    count_tombstones(iter->kv, it, key, position_of(it), false);
 }
 
 static void mem_iter_seek_before(struct kv_iter *iter, struct slice key)
@@ -294,7 +303,8 @@ static void mem_iter_seek_before(struct kv_iter *iter, struct slice key)
     kv_tree_seek_before(&it->pos, it->root, key);
     if (it->pos.depth && it->from.data && slice_cmp(kv_tree_key(&it->pos), it->from) < 0)
         it->pos.depth = 0;
-    count_tombstones(iter->kv, it, position_of(it), key);
+    count_tombstones(iter->kv, it, position_of(it), key, false);
+    it->changes = UINT64_MAX; /* That count did not end at the position. */
 }
 
 static void mem_iter_prev(struct kv_iter *it)
@@ -443,6 +453,7 @@ static int mem_flush(struct kv *kv)
         atomic_store(&m->disk_bytes, size);
         pthread_mutex_lock(&m->lock);
         kv_tree_unref(TAKE(m->deleted));
+        m->changes++;
         pthread_mutex_unlock(&m->lock);
     }
     kv_tree_unref(root);

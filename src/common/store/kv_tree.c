@@ -3,6 +3,8 @@
 
 #include <xxhash.h>
 
+#include "common/base/le.h"
+
 /* Key and value, shared by the copies of a node. */
 struct entry {
     atomic_uint refs;
@@ -41,6 +43,23 @@ static void entry_unref(struct entry *e)
 static struct slice node_key(const struct kv_node *n)
 {
     return slice_of(n->entry->data, n->entry->key_len);
+}
+
+/* As slice_cmp(). Keys are short, so that calling memcmp() would cost more than comparing them. */
+static inline int key_cmp(struct slice a, struct slice b)
+{
+    const uint8_t *p = a.data, *q = b.data;
+    size_t n = MIN(a.len, b.len);
+
+    for (; n >= 8; n -= 8, p += 8, q += 8) {
+        if (get64(p) != get64(q))
+            return __builtin_bswap64(get64(p)) < __builtin_bswap64(get64(q)) ? -1 : 1;
+    }
+    for (; n > 0; n--, p++, q++) {
+        if (*p != *q)
+            return *p - *q;
+    }
+    return (a.len > b.len) - (a.len < b.len);
 }
 
 static struct slice node_value(const struct kv_node *n)
@@ -110,7 +129,7 @@ static void split(struct kv_node *n, struct slice key, struct kv_node **ret_l, s
         return;
     }
     n = own(n);
-    if (slice_cmp(node_key(n), key) < 0) {
+    if (key_cmp(node_key(n), key) < 0) {
         split(n->right, key, &n->right, ret_r);
         *ret_l = fix(n);
     } else {
@@ -137,7 +156,7 @@ static struct kv_node *merge(struct kv_node *l, struct kv_node *r)
 bool kv_tree_get(const struct kv_node *n, struct slice key, struct slice *ret_value)
 {
     while (n) {
-        int c = slice_cmp(key, node_key(n));
+        int c = key_cmp(key, node_key(n));
 
         if (c == 0) {
             *ret_value = node_value(n);
@@ -157,7 +176,7 @@ static struct kv_node *insert(struct kv_node *n, struct kv_node *add)
         return fix(add);
     }
     n = own(n);
-    if (slice_cmp(node_key(add), node_key(n)) < 0)
+    if (key_cmp(node_key(add), node_key(n)) < 0)
         n->left = insert(n->left, add);
     else
         n->right = insert(n->right, add);
@@ -169,7 +188,7 @@ static struct kv_node *replace(struct kv_node *n, struct slice key, struct entry
     int c;
 
     n = own(n);
-    c = slice_cmp(key, node_key(n));
+    c = key_cmp(key, node_key(n));
     if (c == 0) {
         entry_unref(n->entry);
         n->entry = e;
@@ -200,7 +219,7 @@ static struct kv_node *erase(struct kv_node *n, struct slice key)
     int c;
 
     n = own(n);
-    c = slice_cmp(key, node_key(n));
+    c = key_cmp(key, node_key(n));
     if (c == 0) {
         struct kv_node *rest = merge(TAKE(n->left), TAKE(n->right));
 
@@ -231,7 +250,7 @@ void kv_tree_seek(struct kv_tree_pos *p, const struct kv_node *root, struct slic
 {
     p->depth = 0;
     while (root) {
-        if (!key.data || slice_cmp(node_key(root), key) >= 0) {
+        if (!key.data || key_cmp(node_key(root), key) >= 0) {
             push(p, root);
             root = root->left;
         } else {
@@ -245,7 +264,7 @@ void kv_tree_seek_before(struct kv_tree_pos *p, const struct kv_node *root, stru
     const struct kv_node *last = NULL;
 
     for (const struct kv_node *n = root; n;) {
-        bool before = slice_cmp(node_key(n), key) < 0;
+        bool before = key_cmp(node_key(n), key) < 0;
 
         last = before ? n : last;
         n = before ? n->right : n->left;
