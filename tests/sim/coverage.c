@@ -159,9 +159,9 @@ static const char *const seen[] = {
 
 enum { REPLIES = 4096, WATERMARKS = 4096 };
 
-static struct {
+static struct counts {
     uint64_t logged[ARRAY_SIZE(logged)], sent[ARRAY_SIZE(sent)], seen[N_SEEN];
-} *counts;
+} *counts, before_run, runs; /* The last counts the runs in which each state was reached. */
 static uint64_t replies[REPLIES]; /* ids of the last mutations answered, by hash */
 static uint64_t past_reads[REPLIES]; /* likewise of the last READs of data in older generations */
 static struct watermark {
@@ -384,9 +384,22 @@ void coverage_arrived(const struct wire_header *h, struct slice body)
     w->seq = MAX(w->seq, ctx->watermark);
 }
 
-static bool print_one(const char *text, uint64_t n)
+void coverage_run_ended(void)
 {
-    printf("  %10" PRIu64 "  %s%s\n", n, text, n ? "" : "   <- never reached");
+    if (!counts)
+        return;
+    for (size_t i = 0; i < ARRAY_SIZE(logged); i++)
+        runs.logged[i] += counts->logged[i] > before_run.logged[i];
+    for (size_t i = 0; i < ARRAY_SIZE(sent); i++)
+        runs.sent[i] += counts->sent[i] > before_run.sent[i];
+    for (size_t i = 0; i < N_SEEN; i++)
+        runs.seen[i] += counts->seen[i] > before_run.seen[i];
+    before_run = *counts;
+}
+
+static bool print_one(const char *text, uint64_t n, uint64_t in_runs)
+{
+    printf("  %10" PRIu64 " in %5" PRIu64 " runs  %s%s\n", n, in_runs, text, n ? "" : "   <- never reached");
     return n > 0;
 }
 
@@ -395,11 +408,11 @@ bool coverage_print(void)
     bool all = true;
 
     for (size_t i = 0; i < ARRAY_SIZE(logged); i++)
-        all &= print_one(logged[i][0], counts->logged[i]);
+        all &= print_one(logged[i][0], counts->logged[i], runs.logged[i]);
     for (size_t i = 0; i < ARRAY_SIZE(sent); i++)
-        all &= print_one(sent[i].text, counts->sent[i]);
+        all &= print_one(sent[i].text, counts->sent[i], runs.sent[i]);
     for (size_t i = 0; i < N_SEEN; i++)
-        all &= print_one(seen[i], counts->seen[i]) || i == SEEN_UNCLEAN_END;
+        all &= print_one(seen[i], counts->seen[i], runs.seen[i]) || i == SEEN_UNCLEAN_END;
     return all;
 }
 

@@ -12,6 +12,7 @@
 struct wire_header;
 
 void coverage_init(void); /* before the first fork */
+void coverage_run_ended(void); /* in the parent process */
 void coverage_log(const char *line);
 /* A message as it is sent; @body is that of the frame. */
 void coverage_message(const struct sim_node *from, const struct wire_header *h, struct slice body);

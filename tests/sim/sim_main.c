@@ -387,6 +387,7 @@ int main(int argc, char **argv)
 
         if (r == 2)
             return 2;
+        coverage_run_ended();
         failed += (uint64_t)r;
         if (failed && !o.keep_going) {
             n++;
