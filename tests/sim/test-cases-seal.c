@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When replicas give up their bytes, and how stubs move between them (PROTOCOL 23.7). Nodes 1 to 3 have the replicas. */
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "common/wire/verify.h"
 #include "meta/fsm/fsm.h"
@@ -310,7 +311,6 @@ static void rescue_by_a_former_replica(bool traceless)
     struct trap *questions;
     uint32_t lagging;
 
-    start((struct stripes_setup){.k = 1, .m = 1, .spares = 3});
     snapshot_take("before");
     file_write(ino, 0, 1);
     lagging = replica(2);
@@ -342,13 +342,29 @@ static void rescue_by_a_former_replica(bool traceless)
 
 START_TEST(a_former_replica_rescues_a_corrupt_stripe)
 {
+    start((struct stripes_setup){.k = 1, .m = 1, .spares = 3});
     rescue_by_a_former_replica(false);
 }
 END_TEST
 
 START_TEST(a_former_replica_rescues_a_stripe_without_rows)
 {
+    start((struct stripes_setup){.k = 1, .m = 1, .spares = 3});
     rescue_by_a_former_replica(true);
+}
+END_TEST
+
+static void move_to_uploads(struct actor *a)
+{
+    OK(a_make(a, INO_ROOT, ".tercet", S_IFDIR | 0700, true));
+    OK(a_rename(a, INO_ROOT, "file", a->ino, "file", 0));
+}
+
+START_TEST(a_former_replica_rescues_an_upload)
+{
+    start((struct stripes_setup){.k = 1, .m = 1, .spares = 3});
+    as_client(move_to_uploads, NULL);
+    rescue_by_a_former_replica(false);
 }
 END_TEST
 
@@ -360,7 +376,7 @@ int main(void)
         every_generation_is_sealed_once, an_incomplete_stripe_seals_nothing, a_later_seal_reads_the_fragments_again, a_replica_is_down,
         a_lost_stripe_is_reported, one_replica_rescues_a_lost_stripe, urgent_rounds_avoid_silent_holders, urgency_never_reduces_the_parity,
         a_rebuild_copies_stubs_in_batches, a_former_replica_keeps_its_bytes_while_the_stripe_is_unreadable,
-        a_former_replica_rescues_a_corrupt_stripe, a_former_replica_rescues_a_stripe_without_rows,
+        a_former_replica_rescues_a_corrupt_stripe, a_former_replica_rescues_a_stripe_without_rows, a_former_replica_rescues_an_upload,
         a_seal_from_before_the_pause_is_refused};
 
     return cases_run("seal", tests, ARRAY_SIZE(tests));

@@ -9,6 +9,7 @@
 
 #include "common/base/test_rules.h"
 #include "common/base/work.h"
+#include "common/wire/migration.h"
 #include "storage/repair/ino_check.h"
 
 /* Accounts for a pass over @n versions, and lets the loop run if the budget is used up. */
@@ -387,6 +388,9 @@ void rescue_span(struct fiber *f, struct storage_server *s, uint64_t ino, uint32
     struct ino_check_res leader;
 
     ino_check_classes(f, s, &ino, 1, &leader);
-    if (leader.classes.n && leader.states.p[0] == INO_ALIVE)
-        (void)one_round(f, s, &(struct span_encode_req){.ino = ino, .span = span, .class_id = leader.classes.items[0]}, true, &res);
+    if (leader.classes.n && leader.states.p[0] == INO_ALIVE) {
+        const struct span_encode_req req = {.ino = ino, .span = span, .class_id = leader.classes.items[0] & ~CLASS_PROVISIONAL};
+
+        (void)one_round(f, s, &req, true, &res);
+    }
 }
