@@ -348,6 +348,16 @@ START_TEST(deleted_files_keep_their_class)
 }
 END_TEST
 
+static void take_scheduled_snapshots(uint64_t dir)
+{
+    OK(APPLY(MSG_SNAPSHOT, snapshot_req, .ctx = world_ctx(&w), .ino = dir, .name = wire_str_of(""), .has_schedule = true,
+             .schedule.hourly = 24));
+    for (unsigned hour = 0; hour < 2; hour++) {
+        w.now += 3600 * NS_PER_S;
+        OK(APPLY(CMD_SCHEDULE, cmd_schedule, .dir = dir));
+    }
+}
+
 START_TEST(snapshots_give_way_only_on_their_own_disks)
 {
     const uint64_t dirs[] = {make(INO_ROOT, "cold", S_IFDIR), make(INO_ROOT, "hot", S_IFDIR)};
@@ -357,15 +367,23 @@ START_TEST(snapshots_give_way_only_on_their_own_disks)
     OK(assign("archive", dirs[0]));
     for (size_t i = 0; i < ARRAY_SIZE(dirs); i++) {
         ck_assert(!fsm_schedule_spare_on(w.f, 1U << DISK_SSD, &cursor, &spare));
-        OK(APPLY(MSG_SNAPSHOT, snapshot_req, .ctx = world_ctx(&w), .ino = dirs[i], .name = wire_str_of(""), .has_schedule = true,
-                 .schedule.hourly = 24));
-        for (unsigned hour = 0; hour < 2; hour++) {
-            w.now += 3600 * NS_PER_S;
-            OK(APPLY(CMD_SCHEDULE, cmd_schedule, .dir = dirs[i]));
-        }
+        take_scheduled_snapshots(dirs[i]);
     }
     ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_SSD, &cursor, &spare) && spare.dir == dirs[1]);
     ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_HDD, &cursor, &spare) && spare.dir == dirs[0]);
+}
+END_TEST
+
+START_TEST(snapshots_of_the_root_give_way_on_all_disks)
+{
+    struct cmd_schedule spare;
+    uint32_t cursor = 0;
+
+    OK(assign("archive", INO_ROOT));
+    OK(assign("default", make(INO_ROOT, "database", S_IFDIR)));
+    take_scheduled_snapshots(INO_ROOT);
+    ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_SSD, &cursor, &spare));
+    ck_assert(fsm_schedule_spare_on(w.f, 1U << DISK_HDD, &cursor, &spare));
 }
 END_TEST
 
@@ -397,7 +415,8 @@ int main(void)
                                   holders_stay_at_their_positions, a_replaced_holder_is_remembered_and_can_return,
                                   drains_and_removals_fit_every_table, a_delta_omits_unchanged_tables, files_inherit_their_class,
                                   compression_changes_without_a_new_layout, deleted_files_keep_their_class,
-                                  snapshots_give_way_only_on_their_own_disks, trash_gives_way_only_on_its_own_disks};
+                                  snapshots_give_way_only_on_their_own_disks, trash_gives_way_only_on_its_own_disks,
+                                  snapshots_of_the_root_give_way_on_all_disks};
     Suite *suite = suite_create("fsm-classes");
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);

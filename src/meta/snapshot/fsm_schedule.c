@@ -523,7 +523,7 @@ bool fsm_schedule_spare_on(struct fsm *f, unsigned kinds, uint32_t *cursor, stru
         if (!is_spare(f, s))
             continue;
         *ret = (struct cmd_schedule){.dir = s->dir, .drop = s->k};
-        if (fsm_class_uses(f, s->dir, kinds))
+        if (s->dir == INO_ROOT || fsm_class_uses(f, s->dir, kinds)) /* The root contains the data of every class. */
             return true;
         *cursor = work_left(&budget) ? 0 : s->k + 1;
     }
