@@ -461,6 +461,23 @@ START_TEST(a_stall_fails_writes_and_spares_the_trash)
 }
 END_TEST
 
+START_TEST(full_replicas_do_not_make_empty_holders_full)
+{
+    start(2, 1, true, SSD_BYTES);
+    for (uint32_t node = 5; node <= 6; node++) {
+        cluster_say(scene.c, node, STORE_MAINTENANCE);
+        run_ms(1000);
+        node_power_cut(node);
+    }
+    edit_class(2, 0);
+    OK(write_file("f", MIB));
+    WITHIN(90, c->stalled);
+    for (uint32_t node = 1; node <= SSDS; node++)
+        sim_disk_others(sim_node_disk(node_at(node)->node), true);
+    WITHIN(10, c->usable && !c->free && c->waits == STATUS_BIT(CLASS_WAIT_HOLDER_DOWN));
+}
+END_TEST
+
 START_TEST(default_data_still_displaces_the_trash)
 {
     scene.trash = WEEK_S;
@@ -581,7 +598,7 @@ int main(void)
         striped_trash_gives_way_on_shared_disks, striped_trash_gives_way_on_separate_disks, a_move_between_classes_shows_its_stall,
         every_move_shows_what_is_left, figures_say_which_writes_they_cover, default_data_spares_the_trash_on_other_disks,
         an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,
-        stripes_that_race_with_a_removal_get_a_class,
+        stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so,
     };
 

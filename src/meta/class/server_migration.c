@@ -257,6 +257,7 @@ void migration_statfs(struct meta_server *s, uint64_t ino, struct statfs_res *re
 /* A node knows only that its rounds fail. The leader names the likely causes, if it sees any. */
 static void explain_waits(const struct meta_status *d, uint32_t disks, struct status_class *c)
 {
+    const bool separate = disks != DISK_ANY && d->default_disks && strcmp(d->default_disks, c->disks) != 0;
     unsigned causes = 0;
 
     STATUS_FOREACH(n, d->stores) {
@@ -268,7 +269,8 @@ static void explain_waits(const struct meta_status *d, uint32_t disks, struct st
     c->settled = c->settled && !causes && !d->stores_unheard;
     if (c->waits & STATUS_BIT(CLASS_WAIT_ERRORS)) {
         causes |= d->pgs.moving || d->holder_groups.moving ? STATUS_BIT(CLASS_WAIT_TRANSITION) : 0;
-        causes |= c->usable && !c->free ? STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) : 0;
+        /* `free` is also 0 if the replicas have no room for stubs, which says nothing about holders on separate disks. */
+        causes |= c->usable && c->free < (uint64_t)c->k * CHUNK_SIZE && !separate ? STATUS_BIT(CLASS_WAIT_HOLDERS_FULL) : 0;
         causes |= d->deletions_paused ? STATUS_BIT(CLASS_WAIT_PAUSED) : 0;
     }
     if (causes)
