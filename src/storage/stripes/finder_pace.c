@@ -8,7 +8,7 @@
 #define SMALL_WRITE_BYTES (128U << 10)
 #define ACTIVE_NS NS_PER_S           /* A client that wrote so recently will write again. */
 #define AFTERMATH_NS (2 * NS_PER_S)  /* A round disturbs the disks for so long after its end. */
-#define WRITES_PER_DELAY 200U        /* One write in so many may be delayed. */
+#define WRITES_PER_DELAY 400U        /* One write in so many may be delayed. */
 #define OWED_MAX (50 * WRITES_PER_DELAY)
 #define TAIL_STEP UINT64_C(8)
 #define PAUSE_MAX_S UINT64_C(20)
