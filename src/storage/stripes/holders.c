@@ -97,8 +97,10 @@ int holders_call(const struct holder_group *g, struct holder_call *calls, uint32
     int status;
 
     ASSERT(n <= HOLDERS_MAX);
-    for (uint32_t i = 0; i < n; i++)
+    for (uint32_t i = 0; i < n; i++) {
         stores[i] = calls[i].store;
+        calls[i].status = -TC_E_BACKPRESSURE;
+    }
     do {
         for (uint32_t due; left; left &= ~due) {
             due = g->in_shifts ? shift_await(g->f, g->s, stores, left) : left;
