@@ -53,8 +53,8 @@ WIRE_DECLARE(fragment_item, FRAGMENT_ITEM)
     L(fragment_item, items, 1, false) /* in key order; a page has all of the node's rows of each of its stripes */ \
     F(boolean, more, 2, false)        /* Further rows may follow the last item. */ \
     F(boolean, gap, 3, false)         /* The node may lack rows that it should have (PROTOCOL 23.8). */ \
-    F(u32, space, 4, false)           /* enum holder_space */ \
-    F(boolean, has_writers, 5, false) /* Clients are sending the node small writes. */
+    F(boolean, has_writers, 4, false) /* Clients are sending the node small writes. */ \
+    F(u32, space, 5, false)           /* enum holder_space */
 WIRE_DECLARE(fragment_res, FRAGMENT_RES)
 
 enum holder_space {
