@@ -182,19 +182,26 @@ static double optimum(struct limits most)
     return low;
 }
 
-static bool costs_at_most(double fraction, uint32_t per_zone, uint32_t per_machine)
+static bool is_replicated(void)
 {
-    return optimum((struct limits){per_zone, per_machine}) >= (1 - fraction) * optimum((struct limits){parity, parity});
+    return width == parity + 1;
 }
 
-/* The limits that survive the most failures for at most 2% of the capacity. */
+static bool affordable(uint32_t per_zone, uint32_t per_machine)
+{
+    if (is_replicated())
+        return possible(per_zone, per_machine);
+    return optimum((struct limits){per_zone, per_machine}) >= 0.98 * optimum((struct limits){parity, parity});
+}
+
+/* The limits that survive the most failures, for at most 2% of the capacity unless the layout is replicated. */
 static struct limits required(void)
 {
     struct limits most = {1, 1};
 
-    while (!costs_at_most(0.02, most.zone, width) || parity / (most.zone + 1) == parity / most.zone)
+    while (!affordable(most.zone, width) || parity / (most.zone + 1) == parity / most.zone)
         most.zone++;
-    while (!costs_at_most(0.02, most.zone, most.machine) || parity / (most.machine + 1) == parity / most.machine)
+    while (!affordable(most.zone, most.machine) || parity / (most.machine + 1) == parity / most.machine)
         most.machine++;
     return most;
 }
@@ -330,7 +337,7 @@ START_TEST(random_histories)
         random_history();
         EXPECT(required().zone <= parity);
         fits = capacity_within(required());
-        ratio = fits / optimum((struct limits){parity, parity});
+        ratio = fits / optimum(is_replicated() ? required() : (struct limits){parity, parity});
         ck_assert_msg(ratio >= 0.95 && ratio < 1.0001, "history %u has %.4f of the optimal capacity", history, ratio);
         worst = fmin(worst, ratio);
     }
@@ -351,6 +358,18 @@ START_TEST(small_machine_adds_capacity)
     add_node(3, 1000);
     settle();
     ck_assert_double_gt(capacity_within((struct limits){2, 2}), 10000.0 * GIB);
+}
+END_TEST
+
+START_TEST(new_disk_keeps_replicas_apart)
+{
+    begin(1, 2);
+    for (uint32_t i = 0; i < 6; i++)
+        add_node(i / 2, 1000);
+    first_table();
+    add_node(0, 1000);
+    settle();
+    ck_assert_double_gt(capacity_within((struct limits){1, 1}), 1940.0 * GIB);
 }
 END_TEST
 
@@ -438,6 +457,7 @@ int main(void)
     tcase_set_timeout(tc, 600);
     tcase_add_test(tc, random_histories);
     tcase_add_test(tc, small_machine_adds_capacity);
+    tcase_add_test(tc, new_disk_keeps_replicas_apart);
     tcase_add_test(tc, six_machines_survive_two);
     tcase_add_test(tc, small_sixth_machine_adds_capacity);
     tcase_add_test(tc, drifting_weights_move_little);

@@ -166,11 +166,15 @@ static bool table_is_within(const struct placement_task *t, const struct placeme
     return t->pgs != NULL;
 }
 
-/* Sets the limits under which a group survives the loss of the most zones, and then machines, among those that cost little capacity. */
+/*
+ * Sets the limits under which a group survives the loss of the most zones, and then machines, among those that cost little capacity.
+ * Whole copies are kept apart at any cost, because users expect them to be as safe as ordinary replicas.
+ */
 static struct placement_limits choose_limits(struct domain *cluster, const struct placement_task *t, const struct placement_seat *seats,
                                              struct placement_limits *tightest)
 {
     const bool possible = t->parity && set_limits(cluster, (struct placement_limits){t->parity, t->parity}) >= t->n;
+    const bool replicated = t->n == t->parity + 1;
     const double rate = possible ? lowest_rate(cluster) : 0;
 
     *tightest = (struct placement_limits){0};
@@ -182,7 +186,7 @@ static struct placement_limits choose_limits(struct domain *cluster, const struc
                 continue;
             if (!tightest->zone)
                 *tightest = limits;
-            if (offer(cluster, rate / (1 - COST_TO_TIGHTEN)) >= t->n ||
+            if (replicated || offer(cluster, rate / (1 - COST_TO_TIGHTEN)) >= t->n ||
                 (offer(cluster, rate / (1 - COST_TO_KEEP)) >= t->n && table_is_within(t, seats, limits)))
                 return limits;
         }
