@@ -4,6 +4,7 @@
 
 #include "admin/status_documents.h"
 #include "admin/tolerance.h"
+#include "common/status/holder_sets.h"
 
 const struct layout_shape class_codes[CLASS_CODES] = {{.k = 4, .m = 2}, {.k = 3, .m = 2}, {.k = 2, .m = 2}, {.k = 2, .m = 1}};
 
@@ -178,6 +179,58 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
             best = o;
     }
     return best;
+}
+
+/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up. */
+static uint32_t group_survives(const struct status_layout *l, const struct holder_set *set, char (*machines)[MACHINE_NAME_SIZE])
+{
+    uint32_t holders[PG_VOTERS_MAX] = {0}, left = 0, survived = 0;
+
+    for (uint32_t i = 0; i < l->k + l->m; i++) {
+        uint32_t first = 0;
+
+        if (!*machines[set->members[i]])
+            continue;
+        while (strcmp(machines[set->members[first]], machines[set->members[i]]) != 0)
+            first++;
+        holders[first]++;
+        left++;
+    }
+    for (uint32_t most = PG_VOTERS_MAX; most > 0; most--) {
+        for (uint32_t i = 0; i < PG_VOTERS_MAX; i++) {
+            if (holders[i] != most)
+                continue;
+            left -= most;
+            survived += left >= l->k;
+        }
+    }
+    return survived;
+}
+
+int class_machines_survived(const struct meta_status *leader, const char *name)
+{
+    char (*machines)[MACHINE_NAME_SIZE];
+    uint32_t survived = UINT32_MAX;
+
+    if (leader->stores_unheard || !holder_sets_valid(leader))
+        return -1;
+    machines = tc_calloc(leader->holder_sets.nodes.n + 1, sizeof(*machines));
+    for (size_t i = 0; i < leader->holder_sets.nodes.n; i++) {
+        const struct status_node *n = status_find_node(leader, leader->holder_sets.nodes.items[i]);
+
+        if (n && n->state == NODE_UP)
+            tolerance_machine_of(leader, n->endpoint, n->machine, machines[i]);
+    }
+    for (size_t i = 0; i < leader->layouts.n; i++) {
+        const struct status_layout *l = &leader->layouts.items[i];
+        const char *table = leader->holder_sets.tables.items[i];
+        struct holder_set set;
+
+        while (strcmp(l->name, name) == 0 && holder_set_read(&table, leader, l, &set))
+            survived = MIN(survived, group_survives(l, &set, machines));
+    }
+    free(machines);
+    return survived == UINT32_MAX ? -1 : (int)survived;
 }
 
 /* The codes with two parity fragments that would be suggested need four machines, or three with two nodes each. */

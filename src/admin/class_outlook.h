@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which failures a proposed storage class would survive, and which code to suggest. The functions are pure. They assume the worst group
- * that the planner's limits allow, because rebalancing may produce any such group.
+ * Which failures a storage class survives, and which code to suggest. The functions are pure. For a proposed class, they assume the worst
+ * group that the planner's limits allow, because rebalancing may produce any such group.
  */
 #pragma once
 
@@ -34,6 +34,9 @@ extern const struct layout_shape class_codes[CLASS_CODES];
 struct class_outlook class_outlook_of(struct layout_shape shape, const struct class_preview_res *preview, const struct meta_status *leader);
 /* Chooses among the outlooks of class_codes. If all are refused, it returns the last, which needs the least. */
 const struct class_outlook *class_suggest(const struct class_outlook outlooks[CLASS_CODES]);
+
+/* How many machines the worst holder group of an existing class can lose besides the nodes that are not up, or -1 if that is unknown. */
+int class_machines_survived(const struct meta_status *leader, const char *name);
 
 /* Whether a first class could be added, and would save space while surviving the loss of a machine or of two disks. */
 bool class_would_help(const struct meta_status *leader);

@@ -105,6 +105,7 @@ def migration(c):
     assert round(k['logical'] / len(DATA), 2) == 4, k  # a file, a deleted one, and two versions of an object
     assert (k['k'], k['m'], k['disks'], k['compress']) == (4, 2, 'hdd', False), k
     assert 'cold: saves 5.9 MiB' in text, text
+    assert 'survives the loss of 1 machine.' in text and k['machine_losses_survived'] == 1, (text, k)
     refused(c, 'edit cold --code=2+1', 'confirmation_required', '--yes')
     refused(c, 'remove cold', 'refused', '--into')
     run(c, 'add unused --replicas=2 --yes')

@@ -169,6 +169,38 @@ START_TEST(only_safe_codes_are_advertised)
 }
 END_TEST
 
+/* @table has two groups of the code 2+2, as in holder_sets.h. The index 5 is a vacant position. */
+static int survives(const char *table, const char *name)
+{
+    static uint64_t numbers[] = {1, 2, 3, 4, 5, 0};
+    struct status_layout layout = {.name = "cold", .k = 2, .m = 2};
+    struct meta_status status = leader;
+
+    status.layouts = (struct status_layout_list){.items = &layout, .n = 1};
+    status.holder_groups.total = 2;
+    status.holder_sets.nodes = (struct status_numbers){.items = numbers, .n = ARRAY_SIZE(numbers)};
+    status.holder_sets.tables = (struct status_texts){.items = &table, .n = 1};
+    return class_machines_survived(&status, name);
+}
+
+START_TEST(worst_group_decides)
+{
+    cluster_of("abcdd", "abcdd");
+    for (uint32_t i = 0; i < leader.nodes.n; i++) {
+        nodes[i].node = i + 1;
+        nodes[i].state = NODE_UP;
+    }
+    ck_assert_int_eq(survives("00010203;00010204;", "cold"), 2);
+    ck_assert_int_eq(survives("00010203;00030204;", "cold"), 1);
+    ck_assert_int_eq(survives("00010203;0003020400010204;", "cold"), 1); /* The move has yet to end. */
+    ck_assert_int_eq(survives("00010203;05030204;", "cold"), 0);
+    ck_assert_int_eq(survives("00010203;00010204;", "default"), -1);
+    ck_assert_int_eq(survives("00010203;0001", "cold"), -1);
+    nodes[4].state = NODE_DOWN;
+    ck_assert_int_eq(survives("00010203;00010204;", "cold"), 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("class-outlook");
@@ -179,6 +211,7 @@ int main(void)
     tcase_add_test(tc, suggestions);
     tcase_add_test(tc, small_disk_gets_a_narrower_code);
     tcase_add_test(tc, shared_devices);
+    tcase_add_test(tc, worst_group_decides);
     tcase_add_test(tc, only_safe_codes_are_advertised);
     tcase_add_test(tc, availability_needs_quorums);
     suite_add_tcase(suite, tc);

@@ -2,6 +2,7 @@
 /* tercet class list, and the option --wait. Both only read the leader's status (PROTOCOL 23.16), so they can be interrupted at any time. */
 #include <stdio.h>
 
+#include "admin/class_outlook.h"
 #include "cli/cluster/cmd_class.h"
 #include "cli/progress.h"
 
@@ -134,8 +135,13 @@ static void print_row(const struct status_class *k, int width)
 
 static void print_notes(const struct meta_status *leader, const struct status_class *k)
 {
+    const int survived = class_machines_survived(leader, k->name);
     char text[PROGRESS_TEXT];
 
+    if (survived > 0)
+        printf("%s: its current placement survives the loss of %d machine%s.\n", k->name, survived, plural((unsigned)survived));
+    else if (survived == 0)
+        printf("%s: its current placement may not survive the loss of a machine; see `tercet status`.\n", k->name);
     if (k->has.stored && k->logical * leader->n > k->stored)
         printf("%s: saves %s of disk space compared with %u replicas.\n", k->name, format_bytes(k->logical * leader->n - k->stored, text),
                leader->n);
@@ -179,8 +185,13 @@ static json_t *classes_json(const struct meta_status *leader)
 {
     json_t *classes = json_array(), *layouts = json_array();
 
-    STATUS_FOREACH(k, leader->classes)
-        json_array_append(classes, k->json);
+    STATUS_FOREACH(k, leader->classes) {
+        const int survived = class_machines_survived(leader, k->name);
+        json_t *entry = json_copy(k->json);
+
+        json_object_set_new(entry, "machine_losses_survived", survived < 0 ? json_null() : json_integer(survived));
+        json_array_append_new(classes, entry);
+    }
     STATUS_FOREACH(l, leader->layouts)
         json_array_append(layouts, l->json);
     return json_pack("{s:o,s:o,s:s,s:b}", "classes", classes, "layouts", layouts, "default_disks",
