@@ -233,6 +233,11 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
     return survived == UINT32_MAX ? -1 : (int)survived;
 }
 
+bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks)
+{
+    return 1 + m < leader->n || (*disks && strcmp(disks, leader->default_disks) != 0);
+}
+
 /* The codes with two parity fragments that would be suggested need four machines, or three with two nodes each. */
 bool class_would_help(const struct meta_status *leader)
 {

@@ -38,5 +38,8 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
 /* How many machines the worst holder group of an existing class can lose besides the nodes that are not up, or -1 if that is unknown. */
 int class_machines_survived(const struct meta_status *leader, const char *name);
 
+/* Whether 1 + @m whole copies on @disks, which is empty for any kind, save space or leave the disks of the class default. */
+bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks);
+
 /* Whether a first class could be added, and would save space while surviving the loss of a machine or of two disks. */
 bool class_would_help(const struct meta_status *leader);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The part of a replica walk that follows stubs to their stripes, and sums up how the file is stored (see replica_walk.h). */
+#include "admin/class_outlook.h"
 #include "admin/replica_walk.h"
 #include "admin/report.h"
 #include "admin/stripe_scan.h"
@@ -107,7 +108,7 @@ static const char *why_replicated(struct replica_walk *c, const struct status_cl
 {
     const uint64_t idle_at = c->storage.mtime + class->after_s * NS_PER_S;
     const struct meta_status *leader = storage_query_leader(&c->d);
-    const bool copies_help = 1 + class->m < leader->n || (*class->disks && strcmp(class->disks, leader->default_disks) != 0);
+    const bool copies_help = class_copies_help(leader, class->m, class->disks);
     char when[TIME_TEXT];
 
     if (class->k == 1 && !copies_help)

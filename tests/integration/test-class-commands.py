@@ -108,9 +108,9 @@ def migration(c):
     assert 'survives the loss of 1 machine.' in text and k['machine_losses_survived'] == 1, (text, k)
     refused(c, 'edit cold --code=2+1', 'confirmation_required', '--yes')
     refused(c, 'remove cold', 'refused', '--into')
-    run(c, 'add unused --replicas=2 --yes')
+    assert 'not moved' not in run(c, 'add unused --replicas=2 --yes')
     run(c, 'remove unused --wait')
-    run(c, 'add copies --replicas=3 --yes')
+    assert 'not moved' in run(c, 'add copies --replicas=3 --yes') and 'copies: replicated data is not moved' in run(c, 'list')
     run(c, 'remove cold --into=copies --wait')
     assert listed(c, 'copies')['stored'] // len(DATA) == 4 * 3, run(c, 'list')
     events = c.tercet('events', '--type=command').stdout

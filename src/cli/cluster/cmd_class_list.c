@@ -145,6 +145,8 @@ static void print_notes(const struct meta_status *leader, const struct status_cl
     if (k->has.stored && k->logical * leader->n > k->stored)
         printf("%s: saves %s of disk space compared with %u replicas.\n", k->name, format_bytes(k->logical * leader->n - k->stored, text),
                leader->n);
+    if (k->k == 1 && !class_copies_help(leader, k->m, k->disks))
+        printf("%s: " CLASS_MOVES_NO_REPLICAS ".\n", k->name);
     if (!k->settled)
         printf("%s: %s.\n", k->name, progress_text(k, text));
     print_not_idle(k);
