@@ -34,7 +34,7 @@ static const char *progress_text(const struct status_class *k, char out[PROGRESS
         return "waiting for the storage nodes to count the latest writes";
     if (!left)
         return k->stalled ? "stalled" : "waiting for the storage nodes to check its stripes";
-    if (k->stalled || !k->rate)
+    if (k->stalled || !k->rate || k->waits & STATUS_BIT(CLASS_WAIT_HOLDER_DOWN))
         (void)snprintf(out, PROGRESS_TEXT, "%s to move%s", format_bytes(left, bytes), k->stalled ? ", stalled" : "");
     else
         (void)snprintf(out, PROGRESS_TEXT, "%s to move at %s/s, about %s remaining", format_bytes(left, bytes),
