@@ -588,6 +588,34 @@ START_TEST(a_move_between_classes_shows_its_stall)
 }
 END_TEST
 
+static void set_admin(uint32_t node, uint32_t admin)
+{
+    AWAIT(fsm_store(leader_state(), cluster_store_of(scene.c, node))->admin == admin || (cluster_say(scene.c, node, admin), false));
+}
+
+/* Node 6 ends up down and without groups, as after an automatic rebuild. It still has a fragment of the only file. */
+static void rebuild_without_node_6(void)
+{
+    start(2, 1, true, LARGE_BYTES);
+    OK(write_file("f", 2 * MIB));
+    edit_class(2, 0);
+    WITHIN(20, c->settled && c->stored / MIB == 3);
+    node_power_cut(6);
+    run_ms(10000);
+    node_add();
+    set_admin(6, STORE_DRAIN);
+    AWAIT(!fsm_store_holds_groups(leader_state(), cluster_store_of(scene.c, 6)));
+    set_admin(6, STORE_IN);
+    run_ms(10000);
+}
+
+START_TEST(rebuilt_fragments_count_once)
+{
+    rebuild_without_node_6();
+    WITHIN(5, c->settled && c->stored / MIB == 3);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -599,7 +627,7 @@ int main(void)
         every_move_shows_what_is_left, figures_say_which_writes_they_cover, default_data_spares_the_trash_on_other_disks,
         an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
-        striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so,
+        striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

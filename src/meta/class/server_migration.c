@@ -25,6 +25,7 @@ struct node_migration {
     struct layout_figures layouts[LAYOUTS_MAX + 1];
     struct class_report classes[CLASSES_MAX + 2];
     uint64_t at, examined, unreadable_spans, index_free, lag_ms;
+    uint64_t checked_at; /* by migration_tick() */
     bool urgent, starved;
 };
 
@@ -87,6 +88,21 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
     h->migration = m;
 }
 
+void migration_tick(struct meta_server *s)
+{
+    struct meta_store *next = NULL;
+
+    for (struct meta_store *h = s->stores; h; h = h->hh.next) {
+        if (h->migration && !store_may_live(s, h->id) && (!next || h->migration->checked_at < next->migration->checked_at))
+            next = h;
+    }
+    if (!next)
+        return;
+    next->migration->checked_at = env_now(s->env);
+    if (!fsm_store_holds_groups(s->fsm, next->id))
+        free(TAKE(next->migration));
+}
+
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h)
 {
     uint64_t bytes = 0;
@@ -124,7 +140,7 @@ double migration_stub_limit(const struct meta_store *h)
 
 /* ---- Sums ---- */
 
-/* A node that is down counts with its last report, because it still has its fragments. */
+/* A node that is down counts with its last report, until its fragments have been rebuilt elsewhere. */
 struct layout_sum {
     double logical, stored, rate;
     bool growing;

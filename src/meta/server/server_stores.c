@@ -426,6 +426,7 @@ void stores_tick(struct meta_server *s)
     if (now - s->stores_swept >= s->cfg.sweep_ms * NS_PER_MS) {
         s->stores_swept = now;
         gc_tick(s);
+        migration_tick(s);
         layouts_tick(s);
     }
 }
