@@ -304,17 +304,29 @@ static void judge(struct stripe_oracle *o, struct fsm *state)
 
 /* ---- following the metadata ---- */
 
+static bool is_given_up(const struct cluster *c, const struct fsm_store *known)
+{
+    bool running = false;
+
+    for (const struct store *s = c->stores; s < c->stores + c->opt.n_store; s++)
+        running = running || (s->server && s->server->id.store == known->store);
+    return known->state == STORE_REPLACED || (known->admin == STORE_DRAIN && !running);
+}
+
 static void follow_layouts(struct stripe_oracle *o, struct fsm *state)
 {
+    uint32_t n;
+    const struct fsm_store *all = fsm_stores(state, &n);
+
     for (struct known_stripe *st = o->stripes; st; st = st->hh.next) {
         if (st->layout_removed || groups_find(fsm_groups(state), st->key.group))
             continue;
         st->layout_removed = true;
-        for (unsigned i = 0; i < o->c->opt.n_store; i++) {
-            const struct storage_server *s = o->c->stores[i].server;
-            const struct fsm_store *known = s ? fsm_store(state, s->id.store) : NULL;
-
-            st->missed_removal |= !known || known->state != STORE_UP ? 1U << i : 0;
+        for (const struct fsm_store *known = all; known < all + n; known++) {
+            if (is_given_up(o->c, known))
+                continue;
+            ASSERT(st->n_awaited < ARRAY_SIZE(st->awaited));
+            st->awaited[st->n_awaited++] = known->store;
         }
     }
 }

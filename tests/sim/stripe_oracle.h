@@ -35,7 +35,8 @@ struct known_stripe {
     bool released;                        /* It has been protected, and Tercet has begun to delete it ... */
     uint64_t released_in;                 /* ... on a node that knew of this pause. */
     bool layout_removed;
-    uint32_t missed_removal; /* a bit for each node that was not up at that time */
+    uint32_t n_awaited;
+    uint64_t awaited[STORES_MAX]; /* the data directories that had not been given up at that time */
 };
 
 struct stripe_oracle {

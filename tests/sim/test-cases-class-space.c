@@ -616,6 +616,20 @@ START_TEST(rebuilt_fragments_count_once)
 }
 END_TEST
 
+/* The node would keep its fragment if the old layout were gone. */
+START_TEST(a_node_that_misses_a_change_of_code_frees_its_space)
+{
+    rebuild_without_node_6();
+    edit_class(1, 0);
+    WITHIN(30, c->settled && c->stored / MIB == 4);
+    run_ms(20000);
+    store_boot(node_at(6));
+    await_tidy();
+    assert_decodes(scene.ino);
+    WITHIN(5, c->settled && c->stored / MIB == 4 && status.layouts.n == 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -628,6 +642,7 @@ int main(void)
         an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
+        a_node_that_misses_a_change_of_code_frees_its_space,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -143,14 +143,19 @@ static bool group_is_empty(struct meta_server *s, const struct layout *l, const 
     return !given_up || empty >= l->shape.k;
 }
 
-/* Former holders are asked too, because a node keeps the fragments of a layout that its map no longer has. */
+/*
+ * Any node may be a former holder, and would keep the fragments of a layout that its map no longer has. One that is down is therefore
+ * awaited too, unless an administrator has given it up.
+ */
 static bool is_empty(struct meta_server *s, const struct layout *l)
 {
     uint32_t n;
     const struct fsm_store *st = fsm_stores(s->fsm, &n);
 
     for (uint32_t i = 0; i < n; i++) {
-        if (st[i].state != STORE_REPLACED && store_may_live(s, st[i].store) && !reports_empty(s, st[i].store, l))
+        const bool given_up = st[i].state == STORE_REPLACED || (st[i].admin == STORE_DRAIN && !store_may_live(s, st[i].store));
+
+        if (!given_up && !reports_empty(s, st[i].store, l))
             return false;
     }
     count_table_pass(l->n_groups, shape_width(l->shape));
