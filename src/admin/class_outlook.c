@@ -226,7 +226,9 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
         const char *table = leader->holder_sets.tables.items[i];
         struct holder_set set;
 
-        while (strcmp(l->name, name) == 0 && holder_set_read(&table, leader, l, &set))
+        if (strcmp(l->name, name) != 0 || (l->closed && l->has.stored && !l->stored))
+            continue;
+        while (holder_set_read(&table, leader, l, &set))
             survived = MIN(survived, group_survives(l, &set, machines));
     }
     free(machines);
