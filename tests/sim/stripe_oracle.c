@@ -151,6 +151,7 @@ static void count_holder(struct stripe_oracle *o, struct known_stripe *st, const
     if ((t->c1 & t->c2) != used_positions(st))
         return;
     st->protected = o->due = true;
+    st->deleted_by = stripe_is_sound(o, st) ? 0 : st->deleted_by;
     forget_tallies(st);
     note(o, st->header.frames.len ? "stripe written with compression" : "stripe written", st);
 }
@@ -198,8 +199,7 @@ struct release *release_new(struct stripe_oracle *o, const struct known_stripe *
     return r;
 }
 
-/* @node has deleted, overwritten or forgotten the last intact fragment of one position. */
-static void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t node)
+void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t node)
 {
     struct release *r = release_new(o, st, "fragment-deleted", node, "gave up an intact fragment of");
     const char *what = "dead stripe dropped";
@@ -431,7 +431,7 @@ static void examine(struct watched_node *n, struct known_stripe *st, struct know
         if (o->budgeted && st->protected && !is_decodable(o, st))
             lose_stripe(o, st, f->seen.node);
     } else if (!st->protected) {
-        return;
+        st->deleted_by = was_intact ? f->seen.node : st->deleted_by;
     } else if (!was_intact) {
         note(o, before >> position & 1 ? "fragment copied" : "fragment rebuilt", st);
     } else if (trusted_positions(o, st) >> position & 1) {

@@ -34,6 +34,7 @@ struct known_stripe {
     bool verified;                        /* It has been decoded. */
     bool released;                        /* It has been protected, and Tercet has begun to delete it ... */
     uint64_t released_in;                 /* ... on a node that knew of this pause. */
+    uint32_t deleted_by;                  /* the node that gave up its fragment before the last holder had one, or 0 */
     bool layout_removed;
     uint32_t n_awaited;
     uint64_t awaited[STORES_MAX]; /* the data directories that had not been given up at that time */
@@ -102,6 +103,8 @@ struct release {
 
 /* Returns a release with room for the versions of @st, which the caller adds. The verdict would say that @node @did it to the stripe. */
 struct release *release_new(struct stripe_oracle *o, const struct known_stripe *st, const char *verdict, uint32_t node, const char *did);
+/* @node has deleted, overwritten or forgotten the last intact fragment of one position. */
+void release_stripe(struct stripe_oracle *o, struct known_stripe *st, uint32_t node);
 /* Whether the stripe is protected, and Tercet may take all of its fragments for intact. */
 bool stripe_is_sound(const struct stripe_oracle *o, const struct known_stripe *st);
 /* Judges the stubs that the node has gained. */

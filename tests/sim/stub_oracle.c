@@ -10,7 +10,7 @@
 
 /* What the stripes that have a version say about it. */
 struct evidence {
-    const struct known_stripe *protected, *released;
+    struct known_stripe *protected, *released;
     bool sound;
     bool sealed; /* This is not its first stub. */
 };
@@ -54,6 +54,21 @@ static void judge_late_stubs(struct stripe_oracle *o, uint32_t node, const struc
     }
 }
 
+/*
+ * A file can be deleted, and its first fragments trimmed, while the last PUT is still on its way. The encoder then has every confirmation
+ * and seals. Such a deletion is judged like one from a complete stripe, so nobody must be able to read the versions.
+ */
+static bool judge_first_stub(struct stripe_oracle *o, const struct evidence *e)
+{
+    struct known_stripe *st = e->protected;
+
+    if (!st || e->sound)
+        return e->sound || e->released;
+    if (st->deleted_by && st->protected)
+        release_stripe(o, st, st->deleted_by);
+    return !st->protected;
+}
+
 static void judge_chunk(struct stripe_oracle *o, uint32_t node, const struct chunk *c)
 {
     struct evidence all[BLOCKS_PER_CHUNK] = {0};
@@ -75,7 +90,7 @@ static void judge_chunk(struct stripe_oracle *o, uint32_t node, const struct chu
         if (!c->blocks[b].stub || e->sealed)
             continue;
         first_stubs++;
-        if (e->protected ? !e->sound : !e->released)
+        if (!judge_first_stub(o, e))
             cluster_fail(o->c, "sealed-early: s%u gave up the bytes of ino=%" PRIu64 " index=%u block=%u version=%" PRIx64 ".%" PRIu64
                          ", which is in no complete stripe %s", node, c->key.ino, c->key.index, b, c->blocks[b].vepoch, c->blocks[b].vseq,
                          e->protected ? stripe_describe(e->protected) : "");

@@ -238,6 +238,45 @@ START_TEST(the_oracle_protects_what_only_a_snapshot_can_read)
 }
 END_TEST
 
+/* Node 3 gets its PUT only after the others have lost their fragments: to the trim of the file if @deleted, and otherwise wrongly. */
+static void seal_after_early_deletion(bool deleted)
+{
+    const uint64_t archive = stripes_start((struct stripes_setup){.k = 2, .m = 1, .manual = true});
+    const uint64_t ino = file_create("f", 4);
+    struct trap *put = trap_set((struct trap){.type = MSG_FRAGMENT_PUT, .to = 3});
+    const struct trap *seal = trap_set((struct trap){.type = MSG_SEAL, .to = 3, .pass = true});
+
+    run_ms(2000); /* Right after a write, the round would work in shifts. */
+    trap_set((struct trap){.type = MSG_STORE_BEAT, .replies = true, .to = 3});
+    encode_start(1, ino, 0, archive);
+    AWAIT(fragments_seen(ino, 0, NULL) == 2);
+    run_ms(100);
+    if (deleted) {
+        file_delete("f");
+        AWAIT(fragments_seen(ino, 0, NULL) == 0);
+    } else {
+        ck_assert(!deletion_is_noticed(ino));
+    }
+    trap_release(put);
+    scene_run(&scene, 500);
+    ck_assert_uint_gt(seal->caught, 0);
+    ck_assert_uint_eq(scene.c->stripes->n_released, 1);
+}
+
+START_TEST(a_file_can_be_deleted_between_two_fragments_of_a_stripe)
+{
+    seal_after_early_deletion(true);
+    ck_assert_msg(!scene.c->failed, "%s", scene.c->why);
+}
+END_TEST
+
+START_TEST(the_oracle_protects_a_confirmed_fragment_of_an_unfinished_stripe)
+{
+    seal_after_early_deletion(false);
+    ck_assert_msg(strstr(scene.c->why, "fragment-deleted"), "%s", scene.c->why);
+}
+END_TEST
+
 static void clone_file(struct actor *a)
 {
     struct tc_file *from, *to;
@@ -270,6 +309,8 @@ int main(void)
     const TTest *const tests[] = {data_that_is_not_idle_has_no_fragments, a_change_of_code_leaves_no_fragment_behind,
                                   older_generations_do_not_keep_a_version_alive, five_minutes_without_holders_lose_nothing,
                                   the_oracle_objects_to_a_stub_of_an_incomplete_stripe, the_fault_budget_allows_m_losses,
+                                  a_file_can_be_deleted_between_two_fragments_of_a_stripe,
+                                  the_oracle_protects_a_confirmed_fragment_of_an_unfinished_stripe,
                                   the_oracle_protects_what_only_a_snapshot_can_read, the_oracle_protects_what_only_a_clone_can_read};
 
     return cases_run("stripes", tests, ARRAY_SIZE(tests));
