@@ -21,7 +21,6 @@ from harness import cl, parser
 from peers import Run, column, compare, print_table, save_run
 from testbed import Testbed, stop
 
-from classes import allow_classes
 from fragments import fragment_files, replica_bytes
 
 PATIENCE = 1800
@@ -68,7 +67,6 @@ class CodedTercet(Coded, Tercet):
     """Data has to be idle for a day, so it moves only during code()."""
 
     def __init__(self, bed: Testbed) -> None:
-        allow_classes()
         super().__init__(bed, 'rebuild_after_ms=3600000')
         os.mkdir(self.top)
         self.change_class('add', '--code=4+2', '--after=1d', '--yes')

@@ -137,7 +137,6 @@ static int serve(struct cli *cli, const struct config *config, const struct conf
     d.env->vfs = space_reserve_new(d.env->vfs, mc.dir);
     os_env_on_signal(d.env, SIGTERM, on_signal, &d); /* before the store's threads exist: they inherit the mask */
     os_env_on_signal(d.env, SIGINT, on_signal, &d);
-    mc.test_classes = getenv("TERCET_TEST_CLASSES") != NULL;
     mc.failed = on_failed;
     mc.arg = &d;
     r = meta_server_open(d.env, &mc, why, sizeof why, &d.server);

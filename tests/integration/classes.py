@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Class requests without the checks of `tercet class`, and the tables of layouts, through class-driver.c.
-
-Call allow_classes() before the metadata servers start.
-"""
+"""Class requests without the checks of `tercet class`, and the tables of layouts, through class-driver.c."""
 import json
 import os
 import subprocess
@@ -12,10 +9,6 @@ from cluster import BUILD, wait_until
 DRIVER = os.path.join(BUILD, 'tests', 'integration', 'class-driver')
 DISKS = ('any', 'ssd', 'hdd')
 ADD, RESUME = 1, 5
-
-
-def allow_classes():
-    os.environ['TERCET_TEST_CLASSES'] = '1'
 
 
 class Classes:

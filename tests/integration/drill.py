@@ -71,7 +71,7 @@ def supervise(unit, address):
     fcntl.flock(f, fcntl.LOCK_EX)
     print(os.getpid(), file=f, flush=True)
     program, number = unit.split('@')
-    environment = {'NOTIFY_SOCKET': address, **{name: value for name, value in os.environ.items() if name == 'TERCET_TEST_CLASSES'}}
+    environment = {'NOTIFY_SOCKET': address}
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     while True:
         p = subprocess.Popen(['/usr/sbin/' + program, '--config=/etc/tercet/tercet.conf', '--id=' + number], env=environment)

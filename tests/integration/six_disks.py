@@ -8,7 +8,6 @@ import shutil
 import subprocess
 
 import small_disks
-from classes import allow_classes
 from cluster import Cluster, read, wait_until, write
 
 NODES = range(1, 7)
@@ -27,7 +26,6 @@ class SixDisks(Cluster):
     """With @disk_mib, each disk is a filesystem of that size. With @ssd_mib, machine N also has the SSD N + 6 for the class default."""
 
     def __init__(self, disk_mib=0, ssd_mib=0, **options):
-        allow_classes()
         self.sizes = dict.fromkeys(NODES, disk_mib) | dict.fromkeys(SSDS if ssd_mib else (), ssd_mib)
         super().__init__(storages=len(self.sizes), **options)
         set_zones(self.conf)

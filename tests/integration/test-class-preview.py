@@ -4,7 +4,7 @@
 import json
 import re
 
-from classes import Classes, allow_classes
+from classes import Classes
 from cluster import Cluster, read, wait_until, write
 
 
@@ -43,7 +43,7 @@ def before_nodes_join(c):
 
 def previews(c):
     doc = add_json(c, 'a --dry-run --after=7d')
-    assert (doc['k'], doc['m'], doc['after_s']) == (4, 2, 7 * 86400) and doc['suggested'] and doc['preview_only'], doc
+    assert (doc['k'], doc['m'], doc['after_s']) == (4, 2, 7 * 86400) and doc['suggested'] and doc['dry_run'], doc
     assert doc['machines'] == {'count': 3, 'losses_survived': 1, 'losses_survived_if_equal': 1}, doc
     assert doc['disks'] == {'count': 1, 'losses_survived': 0, 'losses_survived_if_equal': 0}, doc  # All nodes share a filesystem.
     assert doc['needs_confirmation'], doc
@@ -53,10 +53,8 @@ def previews(c):
         return 1.98 < now['usable'] / now['usable_today'] < 2.02
     wait_until('twice the capacity of three replicas', doubles)  # Other programs change the free space.
     text = add(c, 'a --dry-run')
-    assert all(words in text for words in ('4+2 (suggested)', 'one surviving machine of three', 'can only preview')), text
+    assert all(words in text for words in ('4+2 (suggested)', 'one surviving machine of three', 'Nothing was changed')), text
     assert add_json(c, 'a --dry-run --replicas=3')['machines']['losses_survived'] == 2
-    for line in ('a', 'a --yes', 'a --code=5+2'):
-        assert 'can only preview' in add(c, line, 1), line
 
 
 def one_kind_of_disk(c):
@@ -81,7 +79,7 @@ def refusals_agree(c, classes):
         assert words in text, text
         classes.add(name, k, m, expect=status)
     assert add_json(c, 'a --code=2+1', 1)['code'] == 'confirmation_required'
-    assert not add_json(c, 'a --dry-run --yes')['preview_only']
+    assert add_json(c, 'a --dry-run --yes')['dry_run']
 
 
 def main():
@@ -97,9 +95,6 @@ def main():
         previews(c)
         one_kind_of_disk(c)
         failures_name_their_cause(c)
-        c.daemons['meta-1'].stop()
-        allow_classes()
-        c.daemons['meta-1'].start()
         wait_until('six usable nodes', all_nodes_count, 60)
         refusals_agree(c, classes)
         assert not classes.dump()['classes']

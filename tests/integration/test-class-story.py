@@ -19,7 +19,6 @@ import shutil
 import struct
 import time
 
-from classes import allow_classes
 from cluster import is_ongoing, read, sh, skip, wait_until
 from drill import MOUNT, Drill, Writer, drop_log
 from fragments import allocated, fragment_files, read_stripes, replica_bytes
@@ -298,7 +297,6 @@ def main():
     options = parser.parse_args()
     if not os.path.exists('/dev/loop-control'):
         skip('there are no loop devices', machine=True)
-    allow_classes()
     with Story(options) as d:
         for step in PLOTS[options.plot]:
             if step is delete_bulk and options.long:

@@ -9,7 +9,6 @@ snapshots, after which no directory, snapshot or quota may remain."""
 import errno, fcntl, glob, itertools, json, os, random, shutil, signal, sys, time
 
 from csi import Driver, capability, fails, grpc
-from classes import allow_classes
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
                      sh, wait_until, write)
 
@@ -706,7 +705,6 @@ def storage_classes(r):
 
 
 def main():
-    allow_classes()
     need_fuse()
     need_root('changing owners and mounting a tmpfs')
     isolate_mounts()

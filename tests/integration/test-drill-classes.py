@@ -10,7 +10,7 @@ import shlex
 import shutil
 from collections.abc import Iterator
 
-from classes import ADD, DISKS, Classes, allow_classes
+from classes import ADD, DISKS, Classes
 from cluster import skip_part, wait_until
 from drill import Drill, drop_log
 from released import PREVIOUS, released_build
@@ -121,7 +121,6 @@ def join_suggests_coding() -> None:
 
 
 def main() -> None:
-    allow_classes()
     with Drill(clients=0, settings='pg_count = 8') as d:
         backup, dump = d.dir + '/backup', d.dir + '/dump'
         d.wait_healthy('m1')

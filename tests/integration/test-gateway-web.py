@@ -16,7 +16,6 @@ import urllib.request
 import zipfile
 from urllib.parse import quote
 
-from classes import allow_classes
 from cluster import Cluster, Daemon, free_ports, program, skip, wait_until
 from fragments import fragment_files
 from keys import add
@@ -679,7 +678,6 @@ def damaged(page, c):
 
 def classes(page):
     """This has a cluster of its own, because the other steps expect one without classes."""
-    allow_classes()
     with Cluster(metas=1, cluster_conf='pg_count=16') as c:
         c.start().wait_healthy()
         own = Page(page.b, start_gateway(c))

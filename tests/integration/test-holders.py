@@ -9,7 +9,7 @@ import os
 import re
 import shutil
 
-from classes import Classes, allow_classes
+from classes import Classes
 from cluster import Cluster, read, wait_until, write
 
 GROUPS = 16
@@ -99,7 +99,6 @@ def lose_and_replace(c, classes):
 
 
 def main():
-    allow_classes()
     with Machines(storages=len(KINDS), cluster_conf='pg_count=%d\nrebuild_after_ms=3600000' % GROUPS) as c:
         write(c.conf, re.sub(r'\[storage\.(\d+)\]', lambda m: '%s\nzone=%s' % (m[0], machine(m[1])), read(c.conf)))
         c.start()

@@ -7,7 +7,6 @@ import pathlib
 import random
 import subprocess
 
-from classes import allow_classes
 from cluster import Cluster, need_fuse, program, wait_until
 from fragments import fragment_files, replica_bytes
 
@@ -107,7 +106,6 @@ def lost_and_found(c, m):
 
 def main():
     need_fuse()
-    allow_classes()
     with Cluster(metas=1, trash=False, cluster_conf='pg_count=4') as c:
         m = c.start().mount()
         c.wait_healthy()

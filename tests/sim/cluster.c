@@ -188,7 +188,6 @@ void member_boot(struct member *m)
     char why[512] = "";
     int r;
 
-    cfg.test_classes = true;
     cfg.store_beat_ms = c->opt.detection.heartbeat_ms;
     cfg.store_suspect_ms = c->opt.detection.suspect_ms;
     cfg.store_down_ms = c->opt.detection.down_ms;

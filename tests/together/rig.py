@@ -16,7 +16,6 @@ import time
 
 import keys
 import library
-from classes import allow_classes
 from cluster import Cluster, Daemon, Mount, program, read, wait_until, write
 from model import ROOT
 from s3 import Client, S3Gateway, make_key
@@ -40,7 +39,6 @@ def timed_out(result):
 
 class Rig(Cluster):
     def __init__(self):
-        allow_classes()
         super().__init__()
         write(self.conf, re.sub(r'\[storage\.(\d)]\n', r'\g<0>zone=z\1\n', read(self.conf)))    # A code needs several zones.
         self.classes = {}       # the number of data fragments of each

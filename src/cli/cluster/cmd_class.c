@@ -37,8 +37,6 @@ static int not_all_ready(const struct context *c)
 
 int class_failed(const struct context *c, const char *what, int err)
 {
-    if (err == -TC_E_OPNOTSUPP)
-        return cli_fail(c->cli, FAIL_REFUSED, "this release can only preview storage classes, with `tercet class add NAME --dry-run`");
     if (err == -TC_E_BAD_MESSAGE)
         return cli_fail(c->cli, FAIL_TOO_OLD, "the metadata leader runs a version without storage classes; upgrade the servers first");
     if (err == -TC_E_DEADLINE)
@@ -51,13 +49,11 @@ int class_not_found(const struct context *c, const char *name)
     return cli_fail(c->cli, FAIL_NOT_FOUND, "there is no class %s; see `tercet class list`", name);
 }
 
-/* The status does not tell an older leader from one with disabled commands, but its refusal of a request without an operation does. */
 int class_find_leader(struct context *c)
 {
-    const struct leader_request probe = {.type = MSG_CLASS, .body = &(struct class_req){0}};
     const int status = context_find_leader(c);
 
-    return status || context_leader(c)->class_commands ? status : class_failed(c, "cannot change classes", context_ask(c, &probe, NULL));
+    return status || context_leader(c)->class_commands ? status : class_failed(c, "cannot change classes", -TC_E_BAD_MESSAGE);
 }
 
 const struct status_class *class_in_status(const struct meta_status *leader, const char *name)

@@ -10,7 +10,7 @@
 
 static struct {
     struct class_req req;
-    bool dry_run, suggested, preview_only;
+    bool dry_run, suggested;
 } state;
 
 /* ---- Output ---- */
@@ -96,13 +96,13 @@ static json_t *domains_json(struct failure_domains d)
 
 static json_t *outlook_json(const char *name, const struct class_outlook *o, const struct meta_status *leader)
 {
-    return json_pack("{s:b,s:s,s:i,s:i,s:b,s:b,s:s,s:I,s:i,s:o,s:o,s:o,s:o,s:o,s:i,s:b,s:b,s:b,s:b}", "ok", true, "name", name,
+    return json_pack("{s:b,s:s,s:i,s:i,s:b,s:b,s:s,s:I,s:i,s:o,s:o,s:o,s:o,s:o,s:i,s:b,s:b,s:b}", "ok", true, "name", name,
                      "k", (int)o->shape.k, "m", (int)o->shape.m, "suggested", state.suggested, "compress", !state.req.uncompressed,
                      "disk_kind", disk_kind_name(o->shape.disks), "after_s", (json_int_t)state.req.after_s, "nodes", (int)o->nodes,
                      "usable", bytes_json(o->usable), "usable_today", bytes_json(leader->capacity.usable),
                      "zones", domains_json(o->zones), "machines", domains_json(o->machines), "disks", domains_json(o->disks),
                      "machines_down_tolerated", (int)o->machines_down, "weaker_than_replicas", o->weaker_than_replicas,
-                     "needs_confirmation", o->needs_confirmation, "dry_run", state.dry_run, "preview_only", state.preview_only);
+                     "needs_confirmation", o->needs_confirmation, "dry_run", state.dry_run);
 }
 
 static int refused(const struct context *c, const struct class_outlook *o, int err)
@@ -146,7 +146,6 @@ static int preview(struct context *c, struct layout_shape code, struct class_out
     r = context_ask(c, &ask, &res);
     if (r < 0)
         return class_failed(c, "cannot preview the class", r);
-    state.preview_only = res.preview_only;
     *out = class_outlook_of(state.req.shape, &res, tool_leader(&c->reply.found));
     return 0;
 }
@@ -161,7 +160,7 @@ static int finish(struct context *c, const struct class_arguments *args)
     const char *name = c->cli->args[0];
 
     if (!c->json && state.dry_run)
-        printf("Nothing was changed.%s\n", state.preview_only ? " This release can only preview storage classes." : "");
+        printf("Nothing was changed.\n");
     else if (!c->json && state.req.op == CLASS_ADD)
         printf("Added the class %s. To use it, run `tercet class set %s DIR`.\n", name, name);
     else if (!c->json)

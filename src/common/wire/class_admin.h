@@ -15,8 +15,8 @@ enum class_op {
 };
 
 /*
- * Errors: OPNOTSUPP if class commands are disabled, NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot
- * hold the layout safely, VERSION if a server is too old, and AGAIN while the leader cannot decide.
+ * Errors: NOENT for an unknown class, INVAL, LIMIT, QUORUM_LOST if the nodes cannot hold the layout safely,
+ * VERSION if a server is too old, and AGAIN while the leader cannot decide.
  * CLASS_RESUME fails with BUSY while nodes are handing over fragments, and with QUORUM_LOST while one that has yet to do so is down.
  */
 #define CLASS_REQ(F, S, L) \

@@ -17,7 +17,6 @@ WIRE_DECLARE(class_candidate, CLASS_CANDIDATE)
 /* Errors: INVAL for another operation or an invalid shape, and AGAIN while the leader cannot decide. */
 #define CLASS_PREVIEW_RES(F, S, L) \
     F(u32, refusal, 1, false)          /* the status that MSG_CLASS would have, as from tc_error_to_wire() */ \
-    F(boolean, preview_only, 2, false) /* This leader refuses MSG_CLASS in any case. */ \
     F(u32, replicas, 3, false)         /* m must be below this. */ \
     F(u32, per_zone, 4, false)         /* the most holders of a group in one zone; 0 if that would exceed m */ \
     F(u32, per_machine, 5, false) \

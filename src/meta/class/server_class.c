@@ -187,7 +187,7 @@ static int command_start(struct meta_server *s, const struct request *q, bool ne
 void class_request(struct meta_server *s, const struct request *q)
 {
     const struct class_req *req = q->msg;
-    int r = s->cfg.test_classes ? fsm_class_check(s->fsm, req) : -TC_E_OPNOTSUPP;
+    int r = fsm_class_check(s->fsm, req);
     /* Lifting a restriction that never existed must not raise the level. */
     const bool needless = !fsm_classes(s->fsm) && req->op == CLASS_EDIT && req->shape.disks == DISK_ANY;
 
@@ -250,7 +250,7 @@ void class_preview_request(struct meta_server *s, const struct request *q)
 {
     const struct class_req *req = q->msg;
     const bool has_layout = shape_valid(req->shape), valid = req->op == CLASS_EDIT || (req->op == CLASS_ADD && has_layout);
-    struct class_preview_res res = {.preview_only = !s->cfg.test_classes};
+    struct class_preview_res res = {0};
     struct placement_store *nodes;
     int r = fsm_class_check(s->fsm, req);
 

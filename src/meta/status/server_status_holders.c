@@ -95,7 +95,7 @@ void holders_status(struct meta_server *s, struct meta_status *d, struct group_c
 
     d->default_disks = c ? restriction(c->default_disks) : NULL;
     d->deletions_paused = c && c->paused;
-    d->class_commands = s->cfg.test_classes;
+    d->class_commands = true;
     if (!layout_count(c))
         return;
     sum->present = d->holder_sets.present = true;
