@@ -225,6 +225,11 @@ void node_lose_disk(uint32_t node)
     stripe_oracle_update(scene.c);
 }
 
+void set_admin(uint32_t node, uint32_t admin)
+{
+    AWAIT(fsm_store(leader_state(), cluster_store_of(scene.c, node))->admin == admin || (cluster_say(scene.c, node, admin), false));
+}
+
 void node_isolate(uint32_t node, bool on)
 {
     for (unsigned i = 0; cluster_node(scene.c, i); i++) {

@@ -56,6 +56,7 @@ uint32_t node_add(void);                /* of the kind that holds fragments */
 void node_power_cut(uint32_t node);     /* It loses all that was not synced, and stays down until store_boot(). */
 void node_lose_disk(uint32_t node);     /* It stays down, and store_boot() starts it with an empty disk. */
 void node_isolate(uint32_t node, bool on);
+void set_admin(uint32_t node, uint32_t admin); /* It waits until the leader has that state, such as STORE_DRAIN. */
 
 /* These go by the leader's state. */
 uint64_t group_of_span(uint64_t class_id, uint64_t ino, uint32_t span); /* in the open layout */

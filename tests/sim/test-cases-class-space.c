@@ -588,11 +588,6 @@ START_TEST(a_move_between_classes_shows_its_stall)
 }
 END_TEST
 
-static void set_admin(uint32_t node, uint32_t admin)
-{
-    AWAIT(fsm_store(leader_state(), cluster_store_of(scene.c, node))->admin == admin || (cluster_say(scene.c, node, admin), false));
-}
-
 /* Node 6 ends up down and without groups, as after an automatic rebuild. It still has a fragment of the only file. */
 static void rebuild_without_node_6(void)
 {

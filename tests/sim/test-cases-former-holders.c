@@ -26,16 +26,6 @@ static void start(uint32_t k, unsigned spares)
     ck_assert(only_stripe(ino).complete);
 }
 
-static const struct fsm_store *record_of(uint32_t node)
-{
-    return fsm_store(leader_state(), cluster_store_of(scene.c, node));
-}
-
-static void set_admin(uint32_t node, uint32_t admin)
-{
-    AWAIT(record_of(node)->admin == admin || (cluster_say(scene.c, node, admin), false));
-}
-
 /* Drains the holder of @position, and returns its successor. */
 static uint32_t move(uint32_t position)
 {
