@@ -84,14 +84,12 @@ static uint32_t most_holders(const struct candidate *nodes, const struct class_p
     return n;
 }
 
-/* Lets the domains with the most holders fail first, until @parity fragments are lost. */
-static struct failure_domains count_losses(const struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity)
+/* Lets the domains with the most holders fail first, until @parity fragments are lost. @with_holders[n] domains have n holders each. */
+static struct failure_domains lose_largest_first(const uint32_t with_holders[PG_VOTERS_MAX + 1], uint32_t parity)
 {
-    uint32_t with_holders[PG_VOTERS_MAX + 1] = {0}, lost = 0;
     struct failure_domains domains = {0};
+    uint32_t lost = 0;
 
-    for (uint32_t i = 0; i < preview->nodes.n; i++)
-        with_holders[most_holders(nodes, preview, i)]++;
     for (uint32_t holders = PG_VOTERS_MAX; holders > 0; holders--) {
         for (uint32_t i = 0; i < with_holders[holders]; i++) {
             lost += holders;
@@ -100,6 +98,15 @@ static struct failure_domains count_losses(const struct candidate *nodes, const 
         }
     }
     return domains;
+}
+
+static struct failure_domains count_losses(const struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity)
+{
+    uint32_t with_holders[PG_VOTERS_MAX + 1] = {0};
+
+    for (uint32_t i = 0; i < preview->nodes.n; i++)
+        with_holders[most_holders(nodes, preview, i)]++;
+    return lose_largest_first(with_holders, parity);
 }
 
 static struct failure_domains judge(struct candidate *nodes, const struct class_preview_res *preview, uint32_t parity,
@@ -181,10 +188,10 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
     return best;
 }
 
-/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up. */
+/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up and has all its fragments. */
 static uint32_t group_survives(const struct status_layout *l, const struct holder_set *set, char (*machines)[MACHINE_NAME_SIZE])
 {
-    uint32_t holders[PG_VOTERS_MAX] = {0}, left = 0, survived = 0;
+    uint32_t holders[PG_VOTERS_MAX] = {0}, with_holders[PG_VOTERS_MAX + 1] = {0}, left = 0;
 
     for (uint32_t i = 0; i < l->k + l->m; i++) {
         uint32_t first = 0;
@@ -196,15 +203,18 @@ static uint32_t group_survives(const struct status_layout *l, const struct holde
         holders[first]++;
         left++;
     }
-    for (uint32_t most = PG_VOTERS_MAX; most > 0; most--) {
-        for (uint32_t i = 0; i < PG_VOTERS_MAX; i++) {
-            if (holders[i] != most)
-                continue;
-            left -= most;
-            survived += left >= l->k;
-        }
+    for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
+        with_holders[holders[i]]++;
+    return left < l->k ? 0 : lose_largest_first(with_holders, left - l->k).survived;
+}
+
+static bool lacks_fragments(const struct meta_status *leader, uint32_t node)
+{
+    STATUS_FOREACH(p, leader->protection.problems) {
+        if (p->code == PROBLEM_NODE_LACKS_FRAGMENTS && p->subject.id == node)
+            return true;
     }
-    return survived;
+    return false;
 }
 
 int class_machines_survived(const struct meta_status *leader, const char *name)
@@ -218,7 +228,7 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
     for (size_t i = 0; i < leader->holder_sets.nodes.n; i++) {
         const struct status_node *n = status_find_node(leader, leader->holder_sets.nodes.items[i]);
 
-        if (n && n->state == NODE_UP)
+        if (n && n->state == NODE_UP && !lacks_fragments(leader, n->node))
             tolerance_machine_of(leader, n->endpoint, n->machine, machines[i]);
     }
     for (size_t i = 0; i < leader->layouts.n; i++) {

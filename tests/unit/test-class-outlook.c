@@ -185,6 +185,8 @@ static int survives(const char *table, const char *name)
 
 START_TEST(worst_group_decides)
 {
+    static struct status_problem unrepaired = {.code = PROBLEM_NODE_LACKS_FRAGMENTS, .subject.id = 1};
+
     cluster_of("abcdd", "abcdd");
     for (uint32_t i = 0; i < leader.nodes.n; i++) {
         nodes[i].node = i + 1;
@@ -198,6 +200,8 @@ START_TEST(worst_group_decides)
     ck_assert_int_eq(survives("00010203;0001", "cold"), -1);
     nodes[4].state = NODE_DOWN;
     ck_assert_int_eq(survives("00010203;00010204;", "cold"), 1);
+    leader.protection.problems = (struct status_problem_list){.items = &unrepaired, .n = 1};
+    ck_assert_int_eq(survives("00010203;00010204;", "cold"), 0);
 }
 END_TEST
 
