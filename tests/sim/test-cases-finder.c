@@ -215,6 +215,25 @@ static uint64_t start_with_default_file(struct stripes_setup setup)
     return ino;
 }
 
+/* Neither the live chunk nor its history has 64 KiB of data, but together they are worth a stripe. */
+START_TEST(a_walk_finds_a_sparse_file_with_history)
+{
+    uint64_t ino;
+
+    stripes_start((struct stripes_setup){.k = 2, .m = 2, .real_sizes = true});
+    ino = file_create("f", 1);
+    file_write(ino, 200, 12);
+    snapshot_take("s");
+    file_write(ino, 200, 12);
+    checkpoint_replicas();
+    await_entries(0);
+    ck_assert_uint_eq(fragments_seen(ino, 0, NULL), 0); /* As 1+2, it would save nothing. */
+    class_code(CLASS_EDIT, "archive", 2, 1);
+    await_tidy();
+    ck_assert_uint_eq(only_stripe(ino).header.n_blocks, 25);
+}
+END_TEST
+
 START_TEST(a_missed_command_is_made_up_for)
 {
     const uint64_t ino = start_with_default_file(plain);
@@ -473,6 +492,7 @@ int main(void)
         a_missed_command_is_made_up_for, a_scrub_finds_a_renamed_file, holders_empty_a_closed_layout, the_list_ends_with_the_last_layout,
         requests_share_the_next_round, a_silent_encoder_is_passed_over, a_long_list_waits_for_free,
         a_long_outage_costs_little, a_salvage_starts_a_walk, nobody_waits_for_an_encoder_with_a_hung_disk,
+        a_walk_finds_a_sparse_file_with_history,
     };
 
     return cases_run("finder", tests, ARRAY_SIZE(tests));

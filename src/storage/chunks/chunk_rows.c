@@ -236,11 +236,13 @@ static bool row_count(struct slice row, struct row_summary *out)
     runs = (uint32_t)(p[2] | p[3] << 8);
     if (row.len < ROW_HEAD + 8 + runs * ROW_RUN)
         return false;
-    for (uint32_t i = 0; i < runs; i++) {
+    for (uint32_t i = 0, end = 0; i < runs; i++) {
         const uint8_t *q = p + ROW_HEAD + i * ROW_RUN;
         const struct block run = run_decode(q);
         const uint32_t count = (uint32_t)get_le(q, 2);
 
+        end += count;
+        out->stored_end = block_is_stored(run) ? end : out->stored_end;
         out->any = out->any || run.kind != RUN_NONE;
         out->blocks += block_is_stored(run) ? count : 0;
         out->stubs += run.stub ? count : 0;

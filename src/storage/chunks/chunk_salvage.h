@@ -39,6 +39,7 @@ struct row_summary {
     bool any; /* The chunk is not empty. */
     bool needs_marker;
     uint32_t blocks, stubs, n_older;
+    uint32_t stored_end; /* the block after the last one that has bytes, or 0 */
     uint64_t file, mtime;
     const uint8_t *older; /* the key generations of its history, each as a little-endian u32 */
 };

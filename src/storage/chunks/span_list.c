@@ -459,7 +459,7 @@ static int note_row(struct span_list *l, const struct row_key *row, const struct
     chunk_key_get(row->bytes, &key);
     if (row->len == ENTRY_KEY_BYTES)
         return note(l, key_field_get(row->bytes + 2, 8), (uint32_t)key_field_get(row->bytes + 10, 4), SPAN_WALKED, 0);
-    if (!chunk->stubs && chunk->blocks <= (l->small_files || key.index ? 0 : SMALL_BLOCKS))
+    if (!chunk->stubs && chunk->stored_end <= (l->small_files || key.index ? 0 : SMALL_BLOCKS))
         return 0;
     return note(l, key.ino, key.index / SPAN_CHUNKS, SPAN_WALKED | (chunk->stubs ? SPAN_URGENT : 0), chunk->mtime);
 }
