@@ -127,7 +127,8 @@ static int refused(const struct context *c, const struct class_outlook *o, int e
                         c->cli->args[0]);
     case TC_E_LIMIT:
         return cli_fail(c->cli, FAIL_LIMIT, "a cluster can have at most %d classes and %d codes in use, including those that data "
-                        "is still leaving; see `tercet class list`", CLASSES_MAX, LAYOUTS_MAX);
+                        "is still leaving. An old code also stays in use while a storage node is down; see `tercet class list` and "
+                        "`tercet node list`", CLASSES_MAX, LAYOUTS_MAX);
     default:
         return class_failed(c, state.req.op == CLASS_ADD ? "cannot add the class" : "cannot change the class", err);
     }
