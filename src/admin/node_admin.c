@@ -90,6 +90,13 @@ static char *space_refusal(const struct meta_status *leader, const struct status
     return text;
 }
 
+char *node_kept_text(uint32_t node, uint64_t kept)
+{
+    return tc_asprintf("storage node %u keeps %" PRIu64 " chunk%s that no other node has intact, in case its own read error passes. "
+                       "Before you remove it, restore or delete the files that `tercet damaged` lists, or stop the node and keep its disk",
+                       node, kept, plural(kept));
+}
+
 static char *said(uint32_t node, enum node_action verb)
 {
     switch (verb) {
@@ -145,6 +152,10 @@ static struct node_admin_result check(struct fiber *f, struct tool_members *m, c
     } else if (verb == NODE_DRAIN) {
         result.text = node && now != ADMIN_DRAIN ? space_refusal(tool_leader(&s), node) : NULL;
         result.refused = result.text != NULL;
+    } else if (verb == NODE_REMOVE) {
+        if (node && node->state == NODE_UP && node->kept_chunks && !node->pgs) /* The leader's check omits last resorts (PROTOCOL 6.12). */
+            result = (struct node_admin_result){.refused = true, .err = -TC_E_NOTEMPTY, .error = tc_error_name(-TC_E_NOTEMPTY),
+                                                .text = node_kept_text(id, node->kept_chunks)};
     } else if (verb == NODE_DRAIN_STOP && node && now != ADMIN_DRAIN) {
         result.idle = true;
         result.text = tc_asprintf("storage node %u is not being drained", id);
@@ -181,7 +192,7 @@ struct node_admin_result node_admin_ask(struct fiber *f, const struct tool_membe
     struct tool_members own;
 
     tool_members_copy(m, &own);
-    if (verb == NODE_DRAIN || verb == NODE_DRAIN_STOP || verb == NODE_MAINTENANCE || verb == NODE_MAINTENANCE_STOP)
+    if (verb != NODE_ADD && verb != NODE_REPLACE)
         result = check(f, &own, &search, node, verb);
     if (!result.text)
         result = say(f, &own, &search, node, verb);
@@ -210,6 +221,7 @@ static void look_drain(struct node_progress *p, const struct meta_status *leader
     p->done = p->first > left ? p->first - left : 0;
     p->of = p->first;
     p->moving = n->leaving;
+    p->kept = n->kept_chunks;
     p->end = left == 0;
 }
 

@@ -2,9 +2,8 @@
 /*
  * Administrative actions on a storage node (add, drain, replace, remove, maintenance), shared by `tercet node` and the gateway.
  *
- * An action is one request to the metadata leader, which records it in the log and then moves any data on its own. Starting or ending
- * maintenance and cancelling a drain first check the node's state, and may then send nothing. Refusals and results are worded for the user
- * here.
+ * An action is one request to the metadata leader, which records it in the log and then moves any data on its own. All actions except
+ * adding and replacing first check the node's state, and may then send nothing. Refusals and results are worded for the user here.
  *
  * The caller need not wait for the data to move. Anyone can follow an add, a drain or a replacement by passing the leader's status to
  * node_progress_update().
@@ -39,6 +38,7 @@ struct node_progress {
     enum node_action verb;     /* NODE_ADD, NODE_DRAIN or NODE_REPLACE */
     uint64_t done, of, moving; /* placement groups that are finished, in total, and being copied */
     uint64_t stuck;            /* placement groups in the whole cluster that have no node to move to */
+    uint64_t kept;             /* chunks and fragments that a draining node cannot give up; see node_kept_text() */
     unsigned stuck_for;        /* the number of consecutive updates in which the drain was stuck */
     unsigned waiting_for;      /* the same, for a drain that only waited for other nodes to verify their replicas */
     bool begun, end;
@@ -54,5 +54,7 @@ struct node_progress {
 bool node_already_applied(const struct node_progress *p, const struct node_admin_result *said);
 /* Updates @p from the leader's status document. p->end is set once the work is complete. */
 void node_progress_update(struct node_progress *p, const struct meta_status *leader);
+/* Returns a new string that says why a drained node with @kept chunks cannot be removed yet, and what to do. */
+char *node_kept_text(uint32_t node, uint64_t kept);
 /* Returns a new document with the keys node, done, of, moving, stuck and end. */
 json_t *node_progress_json(const struct node_progress *p);

@@ -116,6 +116,30 @@ def unrepaired(c):
     return sum(s['scrub']['unrepaired'] for s in c.status_of('meta-1')['stores'])
 
 
+def a_node_with_a_last_resort_stays():
+    """The corruption could be a read error that passes, so the drained node may have the only good replica (PROTOCOL 6.12)."""
+    with Cluster(metas=1, storages=4, cluster_conf='pg_count=16', trash=False) as c:
+        path = c.start().mount().path + '/read'
+        put(path, DATA['read'])
+
+        def replicas():
+            return [n for n in (1, 2, 3, 4) for p in glob.glob(c.data('storage-%d' % n) + '/data/0*/*') if os.path.getsize(p) == SIZE]
+
+        def kept():
+            return sum(s.get('kept_chunks', 0) for s in c.status_of('meta-1')['stores'])
+
+        wait_until('the chunk is on three nodes', lambda: len(replicas()) == 3, 60)
+        nodes = replicas()
+        flip(c, 'read', nodes)
+        drained = c.tercet('node', 'drain', str(nodes[0]), timeout=180).stdout
+        assert kept() == 1 and 'keeps 1 chunk' in drained, drained
+        removal = c.tercet('node', 'remove', str(nodes[0]), check=False)
+        assert removal.returncode == 1 and 'keeps 1 chunk' in removal.stdout, removal.stdout
+        os.unlink(path)
+        wait_until('the node has deleted the chunk', lambda: kept() == 0, 180)
+        c.tercet('node', 'remove', str(nodes[0]))
+
+
 def main():
     need_fuse()
     user = NOBODY if have_root('the commands of another user') else {}
@@ -140,6 +164,7 @@ def main():
         assert unrepaired(c) > 0, json.dumps(c.status())
         c.tercet('snapshot', 'remove', one, 'before')
         wait_until('the damage is cleared', lambda: unrepaired(c) == 0, 120)
+    a_node_with_a_last_resort_stays()
 
 
 main()

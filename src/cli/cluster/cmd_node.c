@@ -144,6 +144,8 @@ static bool look(struct node_cmd *c, struct node_progress *p, const struct meta_
                 "drain does not advance, see `tercet status`\n", c->drawn ? "\n" : "", c->node);
     if (p->fresh)
         show(c, p);
+    if (p->end && p->kept)
+        fprintf(stderr, "tercet node: %s\n", cli_keep(node_kept_text(c->node, p->kept)));
     return p->end;
 }
 

@@ -56,6 +56,7 @@ static int node_refused(struct job *job, enum node_action verb, const struct nod
         {-TC_E_NOENT, 404, "no_node", "GET /api/v1/nodes lists the storage nodes"},
         {-TC_E_QUORUM_LOST, 409, "too_few", "start or add storage nodes first"},
         {-TC_E_BUSY, 409, "in_use", "drain the node first"},
+        {-TC_E_NOTEMPTY, 409, "refused", "/api/v1/status lists the cluster's problems"},
         {-TC_E_AGAIN, 409, "nobody_waits", "start tercet-storage on that host with an empty data directory"},
         {0, 409, "is_drained", "cancel the drain with POST /api/v1/nodes/N/drain/stop"},
     };
@@ -137,7 +138,7 @@ static int node_act(struct job *job)
                               p.gone ? "node %u was removed or replaced during the operation" : "the drain of node %u was cancelled",
                               p.node);
     } while (p.unheard);
-    return node_end(job, &p, done);
+    return node_end(job, &p, p.kept ? fiber_own(job->f, node_kept_text(p.node, p.kept)) : done);
 }
 
 void cluster_post_node(struct gateway *g, struct exchange *x, const struct exchange_request *req)
