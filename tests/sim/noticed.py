@@ -240,6 +240,7 @@ CASES = {
     'EVERYONE_COPIES': ('sim/test-cases-replicas', 'lagging_replica_copies'),
     'FRESH_REPLIES': ('sim/test-cases-replicas', 'read_across_the_change'),
     'MOVE_FIRST': ('sim/test-cases-former-holders', 'leaving_holder'),
+    'SPREAD_FIRST': ('sim/test-cases-former-holders', 'crowded_group'),
     'ASK_SUCCESSOR': ('sim/test-cases-former-holders', 'corrupt_successor'),
     'DEAD_INODE': ('sim/test-cases-former-holders', 'only_the_final_trim'),
     'STRIPE_PAUSE': ('sim/test-cases-former-holders', 'all_replicas_abandoned'),

@@ -39,6 +39,7 @@ struct cluster *scene_start(struct scene *s, unsigned clients, const uint64_t of
                                   .snapshots = s->snapshots, .level = s->level, .trash = s->trash, .keys = s->keys, .kernel = s->kernel};
 
     opt.tiny_stripes = s->tiny_stripes;
+    opt.zones = s->zones;
     if (off) {
         memcpy(opt.rules_off, off, sizeof opt.rules_off);
         tc_test_rules_set(&off[RULE_DATA]);

@@ -30,6 +30,7 @@ struct scene {
     unsigned metas;  /* 0: 3 */
     unsigned stores; /* 0: 3 */
     unsigned pgs;    /* 0: 16 */
+    unsigned zones;  /* see struct cluster_options */
     uint32_t faults; /* what these need is there (spare members, another cluster); none happens by itself */
     unsigned keep_entries;
     bool behind; /* names are written behind */

@@ -108,6 +108,52 @@ START_TEST(last_resort)
 }
 END_TEST
 
+/*
+ * Both disks of one zone are down until the repair has put two fragments of a 2+1 stripe into another zone. The former holder then returns
+ * in maintenance, which stands for a busy planner that has yet to reach the group.
+ */
+static void crowd_a_zone(void)
+{
+    scene.zones = 3;
+    start(2, 3);
+    node_power_cut(first);
+    node_power_cut(first > 6 ? first - 3 : first + 3);
+    AWAIT(holder_at(group, 0) != first);
+    set_admin(first, STORE_MAINTENANCE);
+    store_boot(node_at(first));
+    run_ms(RETRIES_MS);
+    ck_assert(!group_now(group)->n_next && only_fragment(ino, first).intact);
+}
+
+START_TEST(crowded_group)
+{
+    crowd_a_zone();
+    set_admin(first, STORE_IN);
+    AWAIT(map_is_c1(group_now(group), cluster_store_of(scene.c, first)) && fragments_seen(ino, 0, NULL) == 3);
+    ck_assert(only_stripe(ino).complete);
+}
+END_TEST
+
+START_TEST(drain_from_a_crowded_group)
+{
+    crowd_a_zone();
+    set_admin(first, STORE_DRAIN);
+    AWAIT(is_drained(first));
+}
+END_TEST
+
+/* The fragment would otherwise keep the node from becoming a member again. */
+START_TEST(full_disk_beside_a_crowded_group)
+{
+    struct sim_disk *disk;
+
+    crowd_a_zone();
+    disk = sim_node_disk(node_at(first)->node);
+    sim_disk_set_limit(disk, sim_disk_used(disk));
+    AWAIT(!fragments_seen(ino, first, NULL));
+}
+END_TEST
+
 /* The stripe survives the loss of a disk while the new holder has nothing yet. */
 START_TEST(leaving_holder)
 {
@@ -503,7 +549,8 @@ int main(void)
                                   other_position_after_a_restart, late_confirmation, missed_trim, only_the_final_trim, many_fragments,
                                   trim_while_down_and_full, trim_in_every_layout, all_replicas_abandoned, drop_from_before_the_pause,
                                   last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup, silent_successor,
-                                  grown_after_a_snapshot, grown_after_a_clone, last_resort};
+                                  grown_after_a_snapshot, grown_after_a_clone, last_resort, crowded_group, drain_from_a_crowded_group,
+                                  full_disk_beside_a_crowded_group};
 
     return cases_run("former-holders", tests, ARRAY_SIZE(tests));
 }

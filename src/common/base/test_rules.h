@@ -182,6 +182,7 @@
     X(HOLDER_GAP, "23.8: a holder that may lack rows says so, and lists the others (off: it does neither)") \
     X(POSITION_KEY, "23.8: a fragment counts only at its own position (off: at any)") \
     X(MOVE_FIRST, "23.8: a former holder waits until the group is stable without it (off: it deletes as soon as it is leaving)") \
+    X(SPREAD_FIRST, "23.8: a former holder waits while a zone has more than m members of the group (off: it does not)") \
     X(ASK_SUCCESSOR, "23.8: a former holder deletes a fragment when its successor has confirmed it (off: without asking)") \
     X(EVERY_BLOCK, "23.9: a stripe is dropped when all its blocks are replaced or dead (off: when one is)") \
     X(REPLACE_FIRST, "23.9: only a complete stripe replaces a block (off: a planned one does)") \

@@ -125,6 +125,11 @@ void recovery_beat(const struct storage_server *s, struct store_beat_req *req)
 }
 
 /* A node that is being drained will not be wanted again, and an operator is waiting for it. */
+bool recovery_is_draining(const struct storage_server *s)
+{
+    return s->recovery->draining;
+}
+
 void recovery_set_draining(struct storage_server *s, bool draining)
 {
     struct recovery *r = s->recovery;

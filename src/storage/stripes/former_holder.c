@@ -7,6 +7,7 @@
  */
 #include "common/base/log.h"
 #include "common/base/test_rules.h"
+#include "common/store/space_marks.h"
 #include "common/wire/map_work.h"
 #include "storage/stripes/holders.h"
 
@@ -73,6 +74,51 @@ static bool is_former(const struct storage_server *s, const struct fragment_key 
     const struct map_pg *g = groups_find(groups_of_map(s->map), key->group);
 
     return g && key->position < g->n && (g->voters[key->position] != s->id.store || position_in(g, s->id.store) != key->position);
+}
+
+static uint32_t members_in_zone(const struct map *m, const struct map_pg *g, const char *zone)
+{
+    uint32_t n = 0;
+
+    for (uint8_t p = 0; p < g->n && zone[0]; p++) {
+        const struct map_store *member = map_store(m, g->voters[p]);
+
+        n += member && strcmp(member->zone, zone) == 0;
+    }
+    return n;
+}
+
+/* Whether the group would not survive the loss of some zone, and the planner could move one of its members into the zone of this node. */
+static bool awaits_spreading(const struct storage_server *s, const struct map_pg *g, struct layout_shape shape)
+{
+    const struct map *m = s->map;
+    bool crowded = false;
+
+    for (uint8_t p = 0; p < g->n; p++) {
+        const struct map_store *member = map_store(m, g->voters[p]);
+
+        crowded = crowded || (member && members_in_zone(m, g, member->zone) > shape.m);
+    }
+    if (!crowded || members_in_zone(m, g, s->zone) >= shape.m)
+        return false;
+    for (const struct map_store *node = m->stores; node < m->stores + m->n_stores; node++) {
+        if (strcmp(node->zone, s->zone) == 0 && node->state != STORE_REPLACED && !map_is_c1(g, node->store) &&
+            disk_kind_fits(classes_kind_of(m->classes, node->store), shape.disks))
+            return true;
+    }
+    return false;
+}
+
+/* The rule spread-first (PROTOCOL 23.8). It yields to a drain, and to a shortage of space, which could prevent the very move. */
+static bool protects_crowded_group(const struct holder_group *g)
+{
+    struct chunk_store_stats st;
+
+    if (!TC_RULE(SPREAD_FIRST) || recovery_is_draining(g->s) ||
+        !awaits_spreading(g->s, groups_find(groups_of_map(g->s->map), g->id), g->shape))
+        return false;
+    chunk_store_stats(g->s->cs, &st);
+    return st.space >= store_reclaim_below(st.total);
 }
 
 /* ---- One fragment. These return 0 when it is done, 1 if it must wait, or an error if the rest of its group should wait too. ---- */
@@ -217,6 +263,8 @@ static int retire_fragment(struct fiber *f, void *arg)
 
     if (!g)
         return -TC_E_STALE_EPOCH;
+    if (!v->pause && protects_crowded_group(g))
+        return -TC_E_AGAIN;
     r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
