@@ -247,7 +247,7 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
 
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks)
 {
-    return 1 + m < leader->n || (*disks && strcmp(disks, leader->default_disks) != 0);
+    return 1 + m < leader->n || strcmp(disks, leader->default_disks) != 0;
 }
 
 /* The codes with two parity fragments that would be suggested need four machines, or three with two nodes each. */

@@ -38,7 +38,7 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
 /* How many machines the worst holder group of a class can lose besides the nodes that are down or lack fragments, or -1 if unknown. */
 int class_machines_survived(const struct meta_status *leader, const char *name);
 
-/* Whether 1 + @m whole copies on @disks, which is empty for any kind, save space or leave the disks of the class default. */
+/* Whether 1 + @m whole copies on @disks, which is empty for any kind, save space or have other disks than the class default. */
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks);
 
 /* Whether a first class could be added, and would save space while surviving the loss of a machine or of two disks. */

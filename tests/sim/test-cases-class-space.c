@@ -611,6 +611,19 @@ START_TEST(rebuilt_fragments_count_once)
 }
 END_TEST
 
+/* The class has more disks than the class default, and its free space is theirs. */
+START_TEST(copies_on_any_disks_leave_the_ssds)
+{
+    const struct class_req any = class_command(CLASS_EDIT, "archive", (struct layout_shape){.k = 1, .m = 2});
+
+    start(1, 2, true, LARGE_BYTES);
+    OK(cluster_class(scene.c, &any));
+    OK(write_file("f", 2 * MIB));
+    WITHIN(60, c->settled && (c->logical + 2) / MIB == 2); /* Each holder rounds its third down. */
+    await_tidy();
+}
+END_TEST
+
 /* The node would keep its fragment if the old layout were gone. */
 START_TEST(a_node_that_misses_a_change_of_code_frees_its_space)
 {
@@ -638,6 +651,7 @@ int main(void)
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
         a_node_that_misses_a_change_of_code_frees_its_space,
+        copies_on_any_disks_leave_the_ssds,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

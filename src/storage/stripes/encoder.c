@@ -161,14 +161,14 @@ static bool is_new(const struct span_version *v)
     return !v->highest && v->replica && v->settled && (v->idle || v->stub) && !v->dead;
 }
 
-/* Whether striping @n more blocks would save space or change their kind of disk. */
+/* Whether striping @n more blocks would save space or give them other disks. */
 static bool is_worth_striping(const struct span_round *r, uint32_t n)
 {
     const struct layout_shape shape = r->target->shape;
     const struct classes *c = r->s->map->classes;
     const uint32_t k = stripe_k_for(r, n);
 
-    return n > UNSTRIPED_BLOCKS_MAX && (k + shape.m < k * r->s->map->n || (c && !disk_kind_fits(c->default_disks, shape.disks)));
+    return n > UNSTRIPED_BLOCKS_MAX && (k + shape.m < k * r->s->map->n || (c && c->default_disks != shape.disks));
 }
 
 /* Chooses the versions that are in no stripe yet, and those of stripes that are no larger than what is chosen by then. */

@@ -63,7 +63,7 @@ static void measure(struct fiber *f, struct visit *v)
 {
     const struct storage_server *s = v->d->s;
     const struct layout *l = layout_of_class(s->map->classes, v->e.class_id);
-    const bool copies_help = l && (1 + l->shape.m < s->map->n || !disk_kind_fits(s->map->classes->default_disks, l->shape.disks));
+    const bool copies_help = l && (1 + l->shape.m < s->map->n || s->map->classes->default_disks != l->shape.disks);
     const bool migrates = l && (copies_help || l->shape.k > 1 || s->cfg.tiny_stripes);
     uint32_t blocks = 0;
 
