@@ -611,6 +611,30 @@ START_TEST(rebuilt_fragments_count_once)
 }
 END_TEST
 
+/* The dead node stays in the groups of the wider class, which has no spare disk. */
+START_TEST(rebuilt_fragments_count_once_beside_a_wider_class)
+{
+    uint32_t dead;
+    uint64_t group;
+
+    start(2, 1, true, LARGE_BYTES);
+    node_add();
+    run_ms(2000);
+    class_code(CLASS_ADD, "wide", 2, 2);
+    OK(write_file("f", 2 * MIB));
+    edit_class(2, 0);
+    AWAIT(cluster_placed(scene.c));
+    await_tidy();
+    group = group_of_span(fsm_classes(leader_state())->items[0].id, scene.ino, 0);
+    dead = holder_at(group, 0);
+    node_power_cut(dead);
+    AWAIT(holder_at(group, 0) != dead);
+    run_ms(20000);
+    ck_assert(fsm_store_holds_groups(leader_state(), cluster_store_of(scene.c, dead)));
+    WITHIN(5, c->stored / MIB == 3);
+}
+END_TEST
+
 /* The class has more disks than the class default, and its free space is theirs. */
 START_TEST(copies_on_any_disks_leave_the_ssds)
 {
@@ -650,7 +674,7 @@ int main(void)
         an_upload_gets_the_class_of_its_bucket, an_upload_avoids_the_class_of_the_root, an_upload_passes_through_small_disks,
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
-        a_node_that_misses_a_change_of_code_frees_its_space,
+        a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
         copies_on_any_disks_leave_the_ssds,
     };
 

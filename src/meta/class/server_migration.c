@@ -18,6 +18,7 @@ struct layout_figures {
     struct layout_report report;
     double rate;
     uint64_t grown_at;
+    uint32_t groups; /* that the report stands for, once migration_tick() has counted them */
 };
 
 /* Each array ends with a zeroed item, which lookups return for what the node has not reported. */
@@ -63,7 +64,7 @@ static struct layout_figures layout_update(const struct node_migration *old, str
     const uint64_t grown = l->report.id ? report.logical - MIN(report.logical, l->report.logical) : 0;
 
     return (struct layout_figures){report, (l->rate * RATE_WINDOW_S + (double)grown) / (RATE_WINDOW_S + seconds),
-                                   grown || !l->report.id ? now : l->grown_at};
+                                   grown || !l->report.id ? now : l->grown_at, 0};
 }
 
 void migration_take_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req)
@@ -88,6 +89,23 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
     h->migration = m;
 }
 
+/* The fragments of the groups that a node has lost since the last call are now in the reports of its successors. */
+static void discount_rebuilt(struct layout_figures *figures, const struct layout *l, uint64_t store)
+{
+    uint32_t groups = 0;
+
+    count_table_pass(l->n_groups, 1);
+    for (uint32_t i = 0; i < l->n_groups; i++)
+        groups += map_is_c1(&l->groups[i], store);
+    if (!groups || groups < figures->groups) {
+        const double share = groups ? (double)groups / figures->groups : 0;
+
+        figures->report.logical = space_bytes((double)figures->report.logical * share);
+        figures->report.stored = space_bytes((double)figures->report.stored * share);
+    }
+    figures->groups = groups;
+}
+
 void migration_tick(struct meta_server *s)
 {
     struct meta_store *next = NULL;
@@ -99,8 +117,12 @@ void migration_tick(struct meta_server *s)
     if (!next)
         return;
     next->migration->checked_at = env_now(s->env);
-    if (!fsm_store_holds_groups(s->fsm, next->id))
-        free(TAKE(next->migration));
+    for (struct layout_figures *figures = next->migration->layouts; figures->report.id; figures++) {
+        const struct layout *l = layout_by_id(fsm_classes(s->fsm), figures->report.id);
+
+        if (l)
+            discount_rebuilt(figures, l, next->id);
+    }
 }
 
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h)
