@@ -188,24 +188,57 @@ const struct class_outlook *class_suggest(const struct class_outlook outlooks[CL
     return best;
 }
 
-/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up and has all its fragments. */
-static uint32_t group_survives(const struct status_layout *l, const struct holder_set *set, char (*machines)[MACHINE_NAME_SIZE])
+/* How many machines a group can lose if it needs @k of its @n members. The machine of a member that does not count is empty. */
+static uint32_t losses_survived(const char *const *machines, uint32_t n, uint32_t k)
 {
     uint32_t holders[PG_VOTERS_MAX] = {0}, with_holders[PG_VOTERS_MAX + 1] = {0}, left = 0;
 
-    for (uint32_t i = 0; i < l->k + l->m; i++) {
+    for (uint32_t i = 0; i < n; i++) {
         uint32_t first = 0;
 
-        if (!*machines[set->members[i]])
+        if (!*machines[i])
             continue;
-        while (strcmp(machines[set->members[first]], machines[set->members[i]]) != 0)
+        while (strcmp(machines[first], machines[i]) != 0)
             first++;
         holders[first]++;
         left++;
     }
     for (uint32_t i = 0; i < PG_VOTERS_MAX; i++)
         with_holders[holders[i]]++;
-    return left < l->k ? 0 : lose_largest_first(with_holders, left - l->k).survived;
+    return left < k ? 0 : lose_largest_first(with_holders, left - k).survived;
+}
+
+/* @machines has a name for each of `holder_sets.nodes`, which is empty unless the node is up and has all its fragments. */
+static uint32_t group_survives(const struct status_layout *l, const struct holder_set *set, char (*machines)[MACHINE_NAME_SIZE])
+{
+    const char *members[PG_VOTERS_MAX];
+
+    for (uint32_t i = 0; i < l->k + l->m; i++)
+        members[i] = machines[set->members[i]];
+    return losses_survived(members, l->k + l->m, l->k);
+}
+
+/* Striped data also needs one replica with its stubs. */
+static uint32_t stubs_survive(const struct meta_status *leader)
+{
+    uint32_t survived = UINT32_MAX;
+
+    STATUS_FOREACH(set, leader->sets) {
+        const uint32_t n = (uint32_t)MIN(set->current.nodes.n, (size_t)PG_VOTERS_MAX);
+        char machines[PG_VOTERS_MAX][MACHINE_NAME_SIZE] = {0};
+        const char *members[PG_VOTERS_MAX];
+
+        for (uint32_t i = 0; i < n; i++) {
+            const struct status_node *node = status_find_node(leader, set->current.nodes.items[i]);
+
+            if (node && node->state == NODE_UP)
+                tolerance_machine_of(leader, node->endpoint, node->machine, machines[i]);
+            members[i] = machines[i];
+        }
+        if (n) /* The row without nodes stands for the holder groups. */
+            survived = MIN(survived, losses_survived(members, n, 1));
+    }
+    return survived;
 }
 
 static bool lacks_fragments(const struct meta_status *leader, uint32_t node)
@@ -220,7 +253,7 @@ static bool lacks_fragments(const struct meta_status *leader, uint32_t node)
 int class_machines_survived(const struct meta_status *leader, const char *name)
 {
     char (*machines)[MACHINE_NAME_SIZE];
-    uint32_t survived = UINT32_MAX;
+    uint32_t survived = UINT32_MAX, stubs;
 
     if (leader->stores_unheard || !holder_sets_valid(leader))
         return -1;
@@ -242,7 +275,10 @@ int class_machines_survived(const struct meta_status *leader, const char *name)
             survived = MIN(survived, group_survives(l, &set, machines));
     }
     free(machines);
-    return survived == UINT32_MAX ? -1 : (int)survived;
+    if (survived == UINT32_MAX)
+        return -1;
+    stubs = stubs_survive(leader);
+    return (int)MIN(survived, stubs);
 }
 
 bool class_copies_help(const struct meta_status *leader, uint32_t m, const char *disks)

@@ -205,6 +205,28 @@ START_TEST(worst_group_decides)
 }
 END_TEST
 
+/* Only the replicas know which versions of the stripes are current. */
+START_TEST(stubs_must_survive_too)
+{
+    static uint64_t members[] = {1, 2, 3};
+    static struct status_set sets[] = {{.pgs = 1, .current.nodes = {.items = members, .n = 3}}, {.pgs = 2}};
+
+    cluster_of("abcde", "abcde");
+    for (uint32_t i = 0; i < leader.nodes.n; i++) {
+        nodes[i].node = i + 1;
+        nodes[i].state = NODE_UP;
+    }
+    leader.sets.items = sets;
+    leader.sets.n = ARRAY_SIZE(sets);
+    ck_assert_int_eq(survives("01020304;01020304;", "cold"), 2);
+    nodes[0].state = NODE_DOWN;
+    ck_assert_int_eq(survives("01020304;01020304;", "cold"), 1);
+    members[2] = 0;
+    ck_assert_int_eq(survives("01020304;01020304;", "cold"), 0);
+    ck_assert_int_eq(survives("01020304;01020304;", "default"), -1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("class-outlook");
@@ -216,6 +238,7 @@ int main(void)
     tcase_add_test(tc, small_disk_gets_a_narrower_code);
     tcase_add_test(tc, shared_devices);
     tcase_add_test(tc, worst_group_decides);
+    tcase_add_test(tc, stubs_must_survive_too);
     tcase_add_test(tc, only_safe_codes_are_advertised);
     tcase_add_test(tc, availability_needs_quorums);
     suite_add_tcase(suite, tc);
