@@ -110,7 +110,7 @@ def migration(c):
     refused(c, 'remove cold', 'refused', '--into')
     assert 'not moved' not in run(c, 'add unused --replicas=2 --yes')
     run(c, 'remove unused --wait')
-    assert 'not moved' in run(c, 'add copies --replicas=3 --yes') and 'copies: replicated data is not moved' in run(c, 'list')
+    assert 'not moved' in run(c, 'add copies --replicas=3 --yes') and 'copies: new data is not moved' in run(c, 'list')
     run(c, 'remove cold --into=copies --wait')
     assert listed(c, 'copies')['stored'] // len(DATA) == 4 * 3, run(c, 'list')
     events = c.tercet('events', '--type=command').stdout

@@ -145,6 +145,16 @@ static int run_get(struct context *c)
     return 0;
 }
 
+static int refuse_removal(struct context *c, const char *name)
+{
+    const struct status_class *k = class_in_status(context_leader(c), name);
+    const char *or_replicate = k && k->k == 1 ? "" : cli_keep(tc_asprintf(", or replicate the data with `tercet class edit %s "
+                                                                          "--replicas=%u`", name, context_leader(c)->n));
+
+    return cli_fail(c->cli, FAIL_REFUSED, "the class %s has data, which cannot return to the class default; name another class with "
+                    "--into%s", name, or_replicate);
+}
+
 static int run_remove(struct context *c)
 {
     const char *name = c->cli->args[0];
@@ -157,8 +167,7 @@ static int run_remove(struct context *c)
     args.req.into = wire_str_of(given.into);
     r = submit(c);
     if (r == -TC_E_NOTEMPTY)
-        return cli_fail(c->cli, FAIL_REFUSED, "the class %s has data, which cannot return to the class default; name another class with "
-                        "--into, or replicate the data with `tercet class edit %s --replicas=%u`", name, name, context_leader(c)->n);
+        return refuse_removal(c, name);
     if (r == -TC_E_QUORUM_LOST)
         return cli_fail(c->cli, FAIL_UNREACHABLE, "too many storage nodes are down to tell whether the class %s has data; start them, or "
                         "name another class with --into", name);

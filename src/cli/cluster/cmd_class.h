@@ -5,7 +5,7 @@
 #include "cli/tercet.h"
 #include "common/wire/class_admin.h"
 
-#define CLASS_MOVES_NO_REPLICAS "replicated data is not moved or compressed, because it would keep as many replicas on the same disks"
+#define CLASS_MOVES_NO_REPLICAS "new data is not moved or compressed, because it would keep as many replicas on the same disks"
 
 struct class_arguments {
     struct class_req req; /* Its code is 0+0 unless one is given. */

@@ -208,7 +208,7 @@ static void read_rule(struct parser *p, const struct s3_xml *e, struct s3_rule *
                              .prefix = tc_strdup(""), .size_max = UINT64_MAX};
     (void)read_date(p, transition);
     if (transition || s3_xml_child(e, "NoncurrentVersionTransition"))
-        refuse(p, S3_NOT_IMPLEMENTED, "Lifecycle transitions are not supported, because there is only one storage class.");
+        refuse(p, S3_NOT_IMPLEMENTED, "Lifecycle transitions are not supported. Give the bucket's directory a storage class instead.");
     expect_children(p, e, NAMES("ID", "Status", "Prefix", "Filter", "Expiration", "AbortIncompleteMultipartUpload",
                                 "NoncurrentVersionExpiration"));
     if (id && count_characters(id) > ID_MAX)
