@@ -108,6 +108,12 @@ START_TEST(last_resort)
 }
 END_TEST
 
+/* Nodes 4 to 9 have the fragments, and are dealt into three zones. */
+static uint32_t beside_first(void)
+{
+    return first > 6 ? first - 3 : first + 3;
+}
+
 /*
  * Both disks of one zone are down until the repair has put two fragments of a 2+1 stripe into another zone. The former holder then returns
  * in maintenance, which stands for a busy planner that has yet to reach the group.
@@ -117,7 +123,7 @@ static void crowd_a_zone(void)
     scene.zones = 3;
     start(2, 3);
     node_power_cut(first);
-    node_power_cut(first > 6 ? first - 3 : first + 3);
+    node_power_cut(beside_first());
     AWAIT(holder_at(group, 0) != first);
     set_admin(first, STORE_MAINTENANCE);
     store_boot(node_at(first));
@@ -139,6 +145,19 @@ START_TEST(drain_from_a_crowded_group)
     crowd_a_zone();
     set_admin(first, STORE_DRAIN);
     AWAIT(is_drained(first));
+}
+END_TEST
+
+/* The group may never be spread again, and its layout must still go. */
+START_TEST(new_code_for_a_crowded_group)
+{
+    crowd_a_zone();
+    set_admin(beside_first(), STORE_DRAIN);
+    class_code(CLASS_EDIT, "archive", 1, 1);
+    finders_enable(true);
+    AWAIT(!group_now(group));
+    ck_assert(fragments_seen(ino, 0, NULL) == 2 && only_stripe(ino).complete);
+    assert_decodes(ino);
 }
 END_TEST
 
@@ -550,7 +569,7 @@ int main(void)
                                   trim_while_down_and_full, trim_in_every_layout, all_replicas_abandoned, drop_from_before_the_pause,
                                   last_copy_on_a_former_holder, last_copy_in_a_closed_layout, old_backup, silent_successor,
                                   grown_after_a_snapshot, grown_after_a_clone, last_resort, crowded_group, drain_from_a_crowded_group,
-                                  full_disk_beside_a_crowded_group};
+                                  new_code_for_a_crowded_group, full_disk_beside_a_crowded_group};
 
     return cases_run("former-holders", tests, ARRAY_SIZE(tests));
 }

@@ -245,6 +245,15 @@ static int ask_successor(struct holder_group *g, const struct fragment_row *row)
     return r < 0 ? r : 1;
 }
 
+/* The first needed fragment ends the visit, so waiting costs little. A closed layout ends up with nothing but garbage. */
+static int keep_unless_garbage(struct holder_group *g, const struct fragment_row *row)
+{
+    struct listed_stripe st;
+    const int r = list_stripe(g, row, &st);
+
+    return r < 0 || is_garbage(&st) ? r : -TC_E_AGAIN;
+}
+
 static int may_retire(void *arg, const struct fragment_row *row TC_UNUSED)
 {
     const struct holder_group *g = arg;
@@ -263,9 +272,10 @@ static int retire_fragment(struct fiber *f, void *arg)
 
     if (!g)
         return -TC_E_STALE_EPOCH;
-    if (!v->pause && protects_crowded_group(g))
-        return -TC_E_AGAIN;
-    r = v->pause ? hand_over(g, x->row) : ask_successor(g, x->row);
+    if (v->pause)
+        r = hand_over(g, x->row);
+    else
+        r = protects_crowded_group(g) ? keep_unless_garbage(g, x->row) : ask_successor(g, x->row);
     if (r == 0 && !v->pause)
         r = fragment_drop(f, v->s->cs, &x->row->key, (struct fragment_guard){may_retire, g});
     v->unfinished = v->unfinished || r == 1;
