@@ -181,7 +181,7 @@ void member_boot(struct member *m)
     struct meta_server_config cfg = {.id = m->id, .members = all, .dir = "meta", .failed = member_on_failed, .arg = m,
                                      .keep_entries = c->opt.keep_entries, .snapshots = c->opt.snapshots, .level = c->opt.level,
                                      .check_interval_ns = c->opt.faults & FAULT_DAMAGE ? 2 * NS_PER_S : 0,
-                                     .backup_interval_ns = c->opt.backup_ms * NS_PER_MS,
+                                     .backup_interval_ns = c->opt.backup_ms * NS_PER_MS, .sweep_ms = c->opt.sweep_ms,
                                      .kv_mem = true, .session_ttl_ms = c->opt.ttl_ms, .checkpoint_ms = 5000,
                                      .raft_rules_off = (uint32_t)c->opt.rules_off[RULE_RAFT]};
     struct env *env;

@@ -20,6 +20,7 @@ struct cluster_options {
     unsigned n_meta, n_store, n_client;
     unsigned n_actor;     /* per client */
     unsigned n, w, r, pg_count;
+    uint64_t sweep_ms;    /* of the metadata servers; 0: their default */
     unsigned zones;       /* storage nodes are dealt into so many; 0: each is its own */
     uint64_t duration_ns; /* of the work under faults */
     uint64_t settle_ns;   /* bound for everything to end and agree afterwards */

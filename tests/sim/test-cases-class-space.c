@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The figures of storage classes, and migration on nodes that are short of space (PROTOCOL 23.16). */
+#include <stdio.h>
 #include <sys/stat.h>
 
 #include "common/base/le.h"
@@ -635,6 +636,31 @@ START_TEST(rebuilt_fragments_count_once_beside_a_wider_class)
 }
 END_TEST
 
+/* With one spare disk, both nodes keep some of their groups. The others are rebuilt before the leader's next sweep. */
+START_TEST(a_partial_rebuild_counts_once)
+{
+    const uint64_t bytes = 24 * MIB;
+    char name[16];
+
+    scene.stores = SSDS + 5;
+    start(2, 2, true, LARGE_BYTES);
+    edit_class(2, 0);
+    for (unsigned i = 0; i < 48; i++) {
+        (void)snprintf(name, sizeof name, "f%u", i);
+        OK(write_file(name, bytes / 48));
+    }
+    WITHIN(60, c->settled && c->logical == bytes);
+    scene.c->opt.sweep_ms = 10000;
+    member_kill(&scene.c->members[0]);
+    member_boot(&scene.c->members[0]);
+    run_ms(100000);
+    node_power_cut(SSDS + 1);
+    node_power_cut(SSDS + 2);
+    run_ms(60000);
+    WITHIN(5, c->logical / MIB >= 23 && c->logical / MIB < 25);
+}
+END_TEST
+
 /* The class has more disks than the class default, and its free space is theirs. */
 START_TEST(copies_on_any_disks_leave_the_ssds)
 {
@@ -675,7 +701,7 @@ int main(void)
         stripes_that_race_with_a_removal_get_a_class, full_replicas_do_not_make_empty_holders_full,
         striped_trash_does_not_hide_replicas, a_cluster_full_of_stripes_says_so, rebuilt_fragments_count_once,
         a_node_that_misses_a_change_of_code_frees_its_space, rebuilt_fragments_count_once_beside_a_wider_class,
-        copies_on_any_disks_leave_the_ssds,
+        copies_on_any_disks_leave_the_ssds, a_partial_rebuild_counts_once,
     };
 
     return cases_run("class-space", tests, ARRAY_SIZE(tests));

@@ -5,7 +5,7 @@
 #include "meta/server/server_internal.h"
 
 void migration_take_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req);
-/* Reduces the report of a node that is down as its groups are rebuilt. Each call checks one node, because that scans the tables. */
+/* Reduces the report of a node that is down as its groups are rebuilt. Each call checks two nodes, because that scans the tables. */
 void migration_tick(struct meta_server *s);
 /* The bytes that the fragments of a layout take on the nodes that have reported. */
 uint64_t layout_stored(struct meta_server *s, uint64_t layout);

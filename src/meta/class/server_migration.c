@@ -18,7 +18,7 @@ struct layout_figures {
     struct layout_report report;
     double rate;
     uint64_t grown_at;
-    uint32_t groups; /* that the report stands for, once migration_tick() has counted them */
+    uint32_t groups; /* that the node had when migration_tick() last counted them */
 };
 
 /* Each array ends with a zeroed item, which lookups return for what the node has not reported. */
@@ -64,7 +64,7 @@ static struct layout_figures layout_update(const struct node_migration *old, str
     const uint64_t grown = l->report.id ? report.logical - MIN(report.logical, l->report.logical) : 0;
 
     return (struct layout_figures){report, (l->rate * RATE_WINDOW_S + (double)grown) / (RATE_WINDOW_S + seconds),
-                                   grown || !l->report.id ? now : l->grown_at, 0};
+                                   grown || !l->report.id ? now : l->grown_at, l->groups};
 }
 
 void migration_take_beat(struct meta_server *s, struct meta_store *h, const struct store_beat_req *req)
@@ -78,7 +78,7 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
         m = tc_malloc(sizeof(*m));
         *m = (struct node_migration){.at = env_now(s->env), .examined = r.examined, .urgent = r.urgent, .index_free = r.index_free,
                                      .unreadable_spans = MIN(r.unreadable_spans, (uint64_t)INT64_MAX), .starved = r.starved,
-                                     .lag_ms = MIN(r.lag_ms, SILENT_MS_MAX)};
+                                     .lag_ms = MIN(r.lag_ms, SILENT_MS_MAX), .checked_at = report_of(h)->checked_at};
         for (uint32_t i = 0; i < r.layouts.n; i++)
             m->layouts[i] = layout_update(report_of(h), r.layouts.items[i], m->at);
         for (uint32_t i = 0; i < r.classes.n; i++)
@@ -89,15 +89,15 @@ void migration_take_beat(struct meta_server *s, struct meta_store *h, const stru
     h->migration = m;
 }
 
-/* The fragments of the groups that a node has lost since the last call are now in the reports of its successors. */
-static void discount_rebuilt(struct layout_figures *figures, const struct layout *l, uint64_t store)
+/* If the node is @down, the fragments of the groups that it has lost since the last call are now in the reports of its successors. */
+static void count_groups(struct layout_figures *figures, const struct layout *l, uint64_t store, bool down)
 {
     uint32_t groups = 0;
 
     count_table_pass(l->n_groups, 1);
     for (uint32_t i = 0; i < l->n_groups; i++)
         groups += map_is_c1(&l->groups[i], store);
-    if (!groups || groups < figures->groups) {
+    if (down && (!groups || groups < figures->groups)) {
         const double share = groups ? (double)groups / figures->groups : 0;
 
         figures->report.logical = space_bytes((double)figures->report.logical * share);
@@ -106,12 +106,12 @@ static void discount_rebuilt(struct layout_figures *figures, const struct layout
     figures->groups = groups;
 }
 
-void migration_tick(struct meta_server *s)
+static void check_next_node(struct meta_server *s, bool down)
 {
     struct meta_store *next = NULL;
 
     for (struct meta_store *h = s->stores; h; h = h->hh.next) {
-        if (h->migration && !store_may_live(s, h->id) && (!next || h->migration->checked_at < next->migration->checked_at))
+        if (h->migration && store_may_live(s, h->id) != down && (!next || h->migration->checked_at < next->migration->checked_at))
             next = h;
     }
     if (!next)
@@ -121,8 +121,15 @@ void migration_tick(struct meta_server *s)
         const struct layout *l = layout_by_id(fsm_classes(s->fsm), figures->report.id);
 
         if (l)
-            discount_rebuilt(figures, l, next->id);
+            count_groups(figures, l, next->id, down);
     }
+}
+
+/* A rebuild can begin at once, so the groups of a node must have been counted while it was up. */
+void migration_tick(struct meta_server *s)
+{
+    check_next_node(s, false);
+    check_next_node(s, true);
 }
 
 uint64_t migration_leaving(struct meta_server *s, const struct meta_store *h)
