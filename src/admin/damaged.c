@@ -95,10 +95,11 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
     struct damage_search *s = arg;
     struct damaged_file *f = &s->file;
     struct damaged_range *last = f->ranges.n ? &f->ranges.items[f->ranges.n - 1] : NULL;
-    struct damaged_range r = {.offset = offset, .length = MIN((uint64_t)BLOCK_SIZE, f->size - offset),
+    struct damaged_range r = {.offset = offset, .length = offset < f->size ? MIN((uint64_t)BLOCK_SIZE, f->size - offset) : BLOCK_SIZE,
                               .lost = fate == FATE_LOST || fate == FATE_STRIPE_LOST, .striped = fate == FATE_STRIPE_LOST,
                               .unconfirmed = fate == FATE_UNCONFIRMED || fate == FATE_UNCONFIRMED_HOLE};
 
+    f->size = MAX(f->size, offset + r.length);
     if (r.unconfirmed) {
         STATUS_SET(&r, hole, fate == FATE_UNCONFIRMED_HOLE);
         STATUS_SET(&r, of_inode, ino);
@@ -111,6 +112,18 @@ static void on_unreadable(void *arg, uint64_t offset, enum block_fate fate, uint
         *STATUS_APPEND(s->pool, f->ranges) = r;
     else
         s->d->report.truncated = true;
+}
+
+/* A writer's synced data can lie beyond the size that the metadata has (PROTOCOL 3.6), so the file may end after any listed chunk. */
+static void cover_listed(const struct damage_search *s, struct data_file *f)
+{
+    const struct chunk_id *chunks = s->d->chunks;
+    const uint32_t after = LOWER_BOUND(i, s->n_chunks, chunks[i].ino <= f->ino);
+
+    if (!after || chunks[after - 1].ino != f->ino)
+        return;
+    f->chunks = MAX(f->chunks, chunks[after - 1].index + 1);
+    f->layers[0].size = (uint64_t)f->chunks * DATA_CHUNK_BYTES;
 }
 
 static struct data_file layers_of(const struct attr *a)
@@ -137,6 +150,8 @@ static bool compare_file(struct damage_search *s, const struct named_file *named
     struct replica_walk *c = &v->c;
 
     c->file = layers_of(&named->attr);
+    if (named->attr.flags & ATTR_HELD || named->attr.data_state == DATA_UNSIZED)
+        cover_listed(s, &c->file);
     v->clean[0] = named->attr.data_state == DATA_CLEAN && !(named->attr.flags & ATTR_HELD);
     for (unsigned i = 1; i < c->file.n_layers; i++)
         v->clean[i] = named->attr.bases.items[i - 1].clean;

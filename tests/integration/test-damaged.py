@@ -131,6 +131,18 @@ def accepts_the_survivor(c, mount):
     wait_until('the rebuild', lambda: not c.status_of('meta-1')['pgs']['moving'], 60)
 
 
+def names_a_growing_file(c, mount):
+    """While the file is open, only the storage nodes know its synced size."""
+    with open(mount.path + '/growing', 'wb', buffering=0) as f:
+        f.write(os.urandom(CHUNK + CHUNK // 4))
+        os.fsync(f.fileno())
+        flip(c, os.fstat(f.fileno()).st_ino, CHUNK + BLOCK)
+        c.tercet('scrub', check=False, timeout=120)
+        file, = [file for file in damaged(c)['files'] if file['path'] == '/growing']
+        assert [(r['offset'], r['length'], r['lost']) for r in file['ranges']] == [(CHUNK + BLOCK, BLOCK, True)], file
+        assert CHUNK + 2 * BLOCK <= file['size'] <= CHUNK + CHUNK // 4, file
+
+
 def main():
     need_fuse()
     with Cluster(metas=1, cluster_conf='pg_count=16\nrebuild_after_ms=3600000') as c:
@@ -203,6 +215,7 @@ def main():
         c.tercet('scrub', check=False, timeout=120)
         wait_until('no damaged files', lambda: not damaged(c)['files'], 60, 0.5)
         accepts_the_survivor(c, mount)
+        names_a_growing_file(c, mount)
     return 0
 
 
