@@ -124,12 +124,12 @@ void recovery_beat(const struct storage_server *s, struct store_beat_req *req)
     holders_beat(&s->recovery->holders, req);
 }
 
-/* A node that is being drained will not be wanted again, and an operator is waiting for it. */
 bool recovery_is_draining(const struct storage_server *s)
 {
     return s->recovery->draining;
 }
 
+/* A node that is being drained will not be wanted again, and an operator is waiting for it. */
 void recovery_set_draining(struct storage_server *s, bool draining)
 {
     struct recovery *r = s->recovery;
