@@ -98,6 +98,22 @@ def check_problem_codes() -> list[str]:
             for code in sorted({*defined, *listed}) if listed.count(code) != 1 or defined.count(code) != 1]
 
 
+def check_protocol() -> list[str]:
+    """Comments cite rules by number, so each chapter must number them without gaps, and the index must lead to all of them."""
+    index = 'docs/internals/PROTOCOL.md'
+    bad = []
+    for chapter, path in enumerate(sorted(glob.glob('docs/internals/protocol/*.md')), 1):
+        lines = read(path)
+        rules = re.findall(r'^## (\d+\.\d+) ', '\n'.join(lines), re.M)
+        if not lines[0].startswith(f'# {chapter}. ') or rules != [f'{chapter}.{n + 1}' for n in range(len(rules))]:
+            bad.append(f'{path}: expected chapter {chapter}, with rules numbered consecutively from {chapter}.1')
+        span = ' to '.join(rules[:1] + rules[1:][-1:]) or chapter
+        row = f'| [{lines[0][2:]}](protocol/{os.path.basename(path)}) | {span} |'
+        if row not in read(index):
+            bad.append(f'{index}: missing row: {row}')
+    return bad
+
+
 def main() -> int:
     pages = sys.argv[1:] or sorted(glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True) +
                                    glob.glob('tests/**/*.md', recursive=True))
@@ -106,7 +122,7 @@ def main() -> int:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
-        bad += check_length() + check_feature_level() + check_problem_codes()
+        bad += check_length() + check_feature_level() + check_problem_codes() + check_protocol()
         for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
