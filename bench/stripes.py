@@ -296,12 +296,12 @@ def run_test(name: str, *args: str) -> None:
 
 def clients() -> None:
     """fsx on a client of the previous release, mirrors, quotas, du, the trash, versions and locks"""
-    run_test('test-class-clients.py', f'--rounds={scaled(20, 2)}', '--fsx=' + A.fsx)
+    run_test('erasure-coding/test-class-clients.py', f'--rounds={scaled(20, 2)}', '--fsx=' + A.fsx)
 
 
 def restore() -> None:
     """a rebuild from a backup that predates the class"""
-    run_test('test-class-story.py', 'old-backup', *['--long'] * (A.scale >= 1))
+    run_test('erasure-coding/test-class-story.py', 'old-backup', *['--long'] * (A.scale >= 1))
 
 
 def background() -> None:

@@ -302,17 +302,23 @@ ram_tests = [
 ]
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
-executable('relay-driver', 'relay-driver.c', dependencies: [admin_dep, storage_dep])
-executable('library-threads', 'library-threads.c', dependencies: [libtercet_dep, threads_dep])
-executable('liar', 'liar.c', dependencies: [admin_dep])
-executable('class-driver', 'class-driver.c', dependencies: [admin_dep])
+executable('relay-driver', 'programs/relay-driver.c', dependencies: [admin_dep, storage_dep])
+executable('library-threads', 'programs/library-threads.c', dependencies: [libtercet_dep, threads_dep])
+executable('liar', 'programs/liar.c', dependencies: [admin_dep])
+executable('class-driver', 'programs/class-driver.c', dependencies: [admin_dep])
 if have_csi
-  executable('csi-driver', 'csi-driver.c', dependencies: [csi_dep])
+  executable('csi-driver', 'programs/csi-driver.c', dependencies: [csi_dep])
 endif
-foreach name : ['fake-clock', 'hosts', 'bad-readdir', 'slow-sync', 'slow-notify', 'lockless-notify', 'old-kernel', 'die-after-reply']
-  shared_library(name, name + '.c', override_options: ['b_sanitize=none'])
+foreach source : ['fake-clock.c', 'slow-sync.c', 'programs/hosts.c', 'programs/bad-readdir.c', 'programs/slow-notify.c',
+    'programs/lockless-notify.c', 'programs/old-kernel.c', 'programs/die-after-reply.c']
+  shared_library(import('fs').stem(source), source, override_options: ['b_sanitize=none'])
 endforeach
 
+subjects = []
+foreach name : ['mounts', 'coherence', 'servers', 'disks', 'space', 'erasure-coding', 'recovery', 'snapshots',
+    'http-api', 's3-api', 'containers', 'security', 'commands', 'monitoring', 'install', 'libtercet']
+  subjects += meson.current_source_dir() / name
+endforeach
 integration_env = {'TERCET_BUILD': meson.project_build_root()}
 runs = [
   # prefix of the name, tests, suites, additional environment
@@ -336,7 +342,7 @@ foreach run : runs
       endif
     endforeach
     in_ram = line.split()[0] in ram_tests or run[0] == 'integration-synced-' ? {'TERCET_DATA_IN_RAM': '1'} : {}
-    test(run[0] + '-'.join(line.split()), find_program(script), args: args, suite: run[2], timeout: 600,
+    test(run[0] + '-'.join(line.split()), find_program(script, dirs: subjects), args: args, suite: run[2], timeout: 600,
       env: integration_env + run[3] + in_ram)
   endforeach
 endforeach

@@ -39,7 +39,8 @@ def script_of(test):
 def uses_mount(script):
     """Whether the script mounts, or imports a fixture that requires FUSE."""
     text = read(script)
-    modules = ['%s/%s.py' % (os.path.dirname(script), name) for name in re.findall(r'(?m)^(?:from|import) (\w+)', text)]
+    directories = os.path.dirname(script), TESTS + '/integration'
+    modules = ['%s/%s.py' % (directory, name) for directory in directories for name in re.findall(r'(?m)^(?:from|import) (\w+)', text)]
     return '.mount(' in text or any(re.search(r'(?m)^ *need_fuse\(\)', read(path)) for path in [script, *modules] if os.path.exists(path))
 
 

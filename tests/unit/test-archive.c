@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests the gateway's tar and zip headers for files that are too large to write in a test, by leaving out their content.
- * tests/integration/test-gateway-uploads.py opens ordinary archives with Python, tar and unzip.
+ * tests/integration/http-api/test-gateway-uploads.py opens ordinary archives with Python, tar and unzip.
  */
 #include <check.h>
 #include <stdlib.h>

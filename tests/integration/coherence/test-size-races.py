@@ -1,0 +1,102 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Readers with long-lived descriptors race with a writer that changes the size of the file, on another mount and on the same one.
+
+The file never contains a zero byte, so a reader must never get one. While the file only grows, a read must also reach at least the
+size that was complete before it began. The exception is a read that overlaps a truncate on its own mount: the kernel then zeroes
+the rest of the last page while the reader may be copying it, as it does on ext4.
+
+    test-size-races.py [CHANGES]
+"""
+import mmap, multiprocessing, os, random, signal, sys, tempfile, threading
+import suite  # noqa: F401
+from cluster import Cluster, need_fuse, wait_until
+
+CHANGES = int(sys.argv[1]) if sys.argv[1:] else 150
+
+
+def read_on(path, state, seed, same_mount):
+    """@state holds the size that every read must reach, whether to stop, and the numbers of truncates begun and completed."""
+    rnd, fd = random.Random(seed), os.open(path, os.O_RDWR)  # a descriptor for writing always uses the page cache
+    while not state[1]:
+        least, completed = state[0], state[3]
+        offset = rnd.choice((0, rnd.randrange(max(least, 20000))))
+        length = rnd.choice((4096, 30000, 400000))
+        data = os.pread(fd, length, offset)
+        if same_mount and state[2] != completed:
+            continue
+        assert b'\0' not in data, 'zeros from %d on, in %d bytes at %d' % (offset + data.index(b'\0'), len(data), offset)
+        assert len(data) == length or offset + len(data) >= least, 'the file ended at %d, not at %d' % (offset + len(data), least)
+        os.sched_yield()
+
+
+def truncate_and_extend(fd, rnd, size, state):
+    new = rnd.randrange(size + 1)
+    state[2] += 1
+    os.ftruncate(fd, new)
+    state[3] += 1
+    return new + os.pwrite(fd, b'x' * rnd.choice((1, 3000, 300000)), new)
+
+
+def append(fd, rnd, size, state):
+    state[0] = size + os.pwrite(fd, b'x' * rnd.choice((1, 100, 5000)), size)
+    return state[0]
+
+
+def race(near, far, change, kills=0):
+    name = '/%s-%s-%d' % (change.__name__, os.path.basename(far.path), kills)
+    print('race:', name[1:], flush=True)
+    fd, rnd, size = os.open(far.path + name, os.O_WRONLY | os.O_CREAT), random.Random(1), 0
+    state = memoryview(mmap.mmap(-1, 32)).cast('Q')
+    readers = [multiprocessing.get_context('fork').Process(target=read_on, args=(near.path + name, state, k, near is far))
+               for k in range(2)]
+    try:
+        for reader in readers:
+            reader.start()
+        for n in range(1, CHANGES + 1):
+            size = change(fd, rnd, size, state)
+            if kills and n % (CHANGES // kills) == 0:
+                os.statvfs(near.path)  # the previous daemon has taken over
+                os.kill(wait_until('a daemon', near.served_by), signal.SIGKILL)
+            assert os.stat(near.path + name).st_size == size
+    finally:
+        state[1] = 1
+        os.close(fd)
+        for reader in readers:
+            reader.join()
+    assert [reader.exitcode for reader in readers] == [0, 0], name
+
+
+def sendfile_follows(near, far):
+    """sendfile never asks for the size, so it depends on the mount's polls. The writer does not pause, and so keeps its lease."""
+    stop = threading.Event()
+    with open(far.path + '/log', 'ab', buffering=0) as log, open(near.path + '/log', 'rb') as reader, tempfile.TemporaryFile() as copy:
+        def write_on():
+            while not stop.wait(0.002):
+                log.write(b'x' * 100)
+
+        writer, offset = threading.Thread(target=write_on), 0
+        writer.start()
+        try:
+            for _ in range(max(CHANGES // 25, 1)):
+                offset += wait_until('more of the log', lambda: os.sendfile(copy.fileno(), reader.fileno(), offset, 1 << 20))
+        finally:
+            stop.set()
+            writer.join()
+        assert os.pread(copy.fileno(), offset + 1, 0) == b'x' * offset
+
+
+def main():
+    need_fuse()
+    with Cluster() as c:
+        c.start()
+        near, far = c.mount('near'), c.mount('far')
+        for change in (truncate_and_extend, append):
+            race(near, far, change)
+            race(near, near, change)
+            race(near, far, change, kills=3)
+        sendfile_follows(near, far)
+
+
+if __name__ == '__main__':
+    main()

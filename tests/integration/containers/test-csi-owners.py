@@ -1,0 +1,256 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A ReadWriteOnce volume is on one node at a time, and a node that it has left can no longer change it.
+
+Each of two nodes is a mount and a node service. With a commit as its argument, the test starts with the programs of that release."""
+import suite  # noqa: F401
+from csi import Driver, capability, fails
+import contextlib
+import errno
+import fcntl
+import mmap
+import os
+import signal
+import sys
+
+import grpc
+import released
+from callers import run_as
+from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, read_tree, sh, wait_until, write
+from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
+
+ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
+
+
+class Node:
+    def __init__(self, c, name, options='snapdir=none,containers=restricted'):
+        self.pods, self.mount = f'{c.dir}/pods/{name}', c.mount(name, options)
+        self.driver = Driver(c.dir, self.mount.path, '--node=' + name, '--mount-timeout=10min', name='csi-' + name)
+
+    def create(self, volume):
+        os.makedirs(f'{self.mount.path}/volumes/{volume}/data')
+
+    def at(self, volume, pod):
+        os.makedirs(f'{self.pods}/{pod}/{volume}', exist_ok=True)
+        return {'volume_id': volume, 'target_path': f'{self.pods}/{pod}/{volume}/mount'}
+
+    def publish(self, volume, pod='pod', mode=ONCE, **fields):
+        self.driver.NodePublishVolume(**self.at(volume, pod), volume_capability=capability(mode), **fields)
+        return self.at(volume, pod)['target_path']
+
+    def refused(self, *args, **fields):
+        return fails('FAILED_PRECONDITION', self.publish, *args, **fields)
+
+    def take_over(self, volume):
+        def attempt():
+            with contextlib.suppress(grpc.RpcError):
+                return self.publish(volume)
+        wait_until('the volume to move', attempt, 120, 0.5)
+        return self.publish(volume)
+
+    def unpublish(self, volume, pod='pod'):
+        self.driver.NodeUnpublishVolume(**self.at(volume, pod))
+
+    def condition(self, volume):
+        return self.driver.NodeGetVolumeStats(volume_id=volume, volume_path=self.at(volume, 'pod')['target_path']).volume_condition
+
+
+def synced_file(path):
+    fd = os.open(path, os.O_RDWR | os.O_CREAT)
+    os.write(fd, b'synced')
+    os.fsync(fd)
+    return fd
+
+
+def one_node_at_a_time(a, b):
+    a.create('v')
+    left_open = synced_file(a.publish('v') + '/file')
+    a.publish('v', 'second')
+    for pod in 'pod', 'second':
+        for how in {}, {'mode': ONE_POD}, {'mode': MANY}, {'readonly': True}:
+            assert 'in use on node a' in b.refused('v', **how)
+        a.unpublish('v', pod)
+    target = b.publish('v', mode=ONE_POD)
+    assert 'in use on node b' in a.refused('v', mode=ONE_POD)
+    assert fails_with(errno.EROFS, os.write, left_open, b'late')
+    os.close(left_open)
+    assert read(target + '/file') == 'synced'
+
+
+def pods_and_users_cannot_claim(c, a):
+    a.create('guarded')
+    target, box = a.publish('guarded'), c.dir + '/box'
+    os.mkdir(box)
+    os.chmod(c.dir, 0o755)
+    assert run_as(lambda: change_owner(box, SHARE), binds=[(target, box, 'rw')]) == PERM
+    assert run_as(lambda: change_owner(target, CLAIM), uid=2001) == PERM
+    assert change_owner(target, 3) == INVAL
+
+
+def several_access_modes(a, b):
+    a.create('modes')
+    a.publish('modes')
+    b.refused('modes', volume_context={'shared': 'readers'})
+    b.publish('modes', 'reader', readonly=True, volume_context={'shared': 'readers'})
+    os.setxattr(b.mount.path + '/volumes/modes', 'user.tercet.csi.shared', b'true')
+    for node in a, b, a:
+        write(node.publish('modes') + '/file', 'shared')
+    assert not b.condition('modes').abnormal
+    os.removexattr(b.mount.path + '/volumes/modes', 'user.tercet.csi.shared')
+    a.publish('modes')
+    assert 'belongs to node a' in b.condition('modes').message and not a.condition('modes').abnormal
+
+
+def readers_do_not_hold_the_volume(a, b):
+    a.create('read')
+    context = {'volume_context': {'shared': 'readers'}}
+    views = [node.publish('read', 'reader', readonly=True, **context) for node in (a, b)]
+    for node in a, b, a:
+        write(node.publish('read', **context) + '/file', node.pods)
+        node.unpublish('read')
+        assert [read(view + '/file') for view in views] == [node.pods] * 2
+    a.create('unshared')
+    a.publish('unshared', 'reader', readonly=True)
+    a.publish('unshared')
+    a.unpublish('unshared')
+    b.refused('unshared')
+
+
+def controller_on_a_former_owner(c, a, b):
+    b.create('retired')
+    old = b.publish('retired')
+    write(old + '/file', 'data')
+    assert change_owner(old, RELEASE) == 0
+    a.publish('retired')
+    a.unpublish('retired')
+    with Driver(c.dir, b.mount.path, '--controller', name='controller') as controller:
+        controller.DeleteVolume(volume_id='retired')
+        wait_until('the cleanup to wait for the old pod', lambda: controller.said('method=background'))
+        assert fails_with(errno.EROFS, write, old + '/file', 'late')
+        b.unpublish('retired')
+        controller.DeleteVolume(volume_id='retired')
+        wait_until('the deletion', lambda: not os.listdir(b.mount.path + '/deleted'))
+
+
+def driver_dies_before_the_release(a, b):
+    for volume in 'orphan', 'deleted', 'used':
+        a.create(volume)
+        a.publish(volume)
+    a.driver.kill()
+    sh(f'umount -i -l {a.pods}/pod/orphan/mount {a.pods}/pod/deleted/mount')
+    os.rename(b.mount.path + '/volumes/deleted', b.mount.path + '/volumes/recovered')
+    b.refused('orphan')
+    a.driver.start()
+    b.take_over('orphan')
+    b.take_over('recovered')
+    b.refused('used')
+
+
+def machine_freezes(c, a, b):
+    """The machine also runs the leader and a storage node, which do not return."""
+    a.create('db')
+    a.create('other')
+    leader, old, other = c.leader(), a.publish('db'), a.publish('other')
+    fds = {name: synced_file(f'{old}/{name}') for name in ('locked', 'buffered', 'mapped', 'replaced', 'idle')}
+    neighbor, mapping = synced_file(other + '/file'), mmap.mmap(fds['mapped'], 0)
+    for fd in fds['locked'], neighbor:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+    mapping[:] = b'stored'
+    for fd in fds['buffered'], neighbor:
+        os.pwrite(fd, b'buffered', 0)
+    a.mount.signal(signal.SIGSTOP)
+    try:
+        c.daemons[leader].kill()
+        c.daemons['storage-1'].kill()
+        new = b.take_over('db')
+        with open(new + '/locked') as f:
+            fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        write(new + '/next', 'new')
+        os.rename(new + '/next', new + '/replaced')
+        before = read_tree(new)
+    finally:
+        a.mount.signal(signal.SIGCONT)
+    for call, *args in ((os.pwrite, fds['locked'], b'late', 0), (os.ftruncate, fds['locked'], 1), (os.unlink, old + '/idle'),
+                        (os.mkdir, old + '/late'), (write, old + '/idle', 'late'), (os.chmod, old, 0o700)):
+        assert fails_with(errno.EROFS, call, *args), (call, args)
+    assert any(fails_with(code, os.pwrite, fds['replaced'], b'late', 0) for code in (errno.EROFS, errno.ESTALE))
+    assert read(old + '/replaced') == 'new'
+    os.fsync(neighbor)
+    os.close(neighbor)
+    assert read(b.mount.path + '/volumes/other/data/file') == 'buffered'
+    assert a.condition('db').abnormal and not a.condition('other').abnormal
+
+    b.unpublish('db')
+    for pod in 'pod', 'next':
+        assert 'has taken over' in a.refused('db', pod)
+    a.unpublish('db')
+    back = a.publish('db', 'next')
+    for fd in fds.values():
+        assert any(fails_with(code, os.pwrite, fd, b'late', 0) for code in (errno.EIO, errno.ESTALE))
+        with contextlib.suppress(OSError):
+            os.close(fd)
+    mapping.close()
+    after = read_tree(back)
+    assert after == before, (before, after)
+    for name in fds:
+        os.close(synced_file(f'{back}/{name}'))
+
+
+def upgrade(c, a, b, build, programs):
+    """Volumes work with older programs. One that is already published gets its owner when the kubelet repeats the call."""
+    a.create('v')
+    write(a.publish('v') + '/file', 'old')
+    assert a.driver.said('not enforced') and not a.condition('v').abnormal
+    for name, args in programs.items():
+        c.daemons[name].stop()
+        c.daemons[name].args = args
+        c.daemons[name].start()
+    c.wait_healthy()
+    b.publish('v')
+    b.unpublish('v')
+    c.tercet('meta', 'upgrade')
+
+    def is_enforced():
+        a.publish('v')
+        try:
+            b.publish('v')
+        except grpc.RpcError as e:
+            return 'in use on node a' in e.details()
+        return b.unpublish('v')
+    wait_until('the clients to learn the feature level', is_enforced)
+    b.mount.umount()
+    released.with_programs_of(b.mount, build)
+    b.mount.mount()
+    b.create('w')
+    write(b.publish('w') + '/file', 'old client')
+    assert b.driver.said('volume=w')
+
+
+def main():
+    need_fuse()
+    isolate_mounts()
+    build = released.need_release(sys.argv[1]) if len(sys.argv) > 1 else None
+    with Cluster(cluster_conf='pg_count=64') as c:
+        programs = {name: list(d.args) for name, d in c.daemons.items() if build and name.startswith('meta')}
+        for name in programs:
+            released.with_programs_of(c.daemons[name], build)
+        a, b = Node(c.start(), 'a'), Node(c, 'b', 'containers=restricted')
+        sh(f'mkdir {c.dir}/pods && mount -t tmpfs tmpfs {c.dir}/pods')
+        try:
+            with a.driver, b.driver:
+                if build:
+                    upgrade(c, a, b, build, programs)
+                    return
+                one_node_at_a_time(a, b)
+                pods_and_users_cannot_claim(c, a)
+                several_access_modes(a, b)
+                readers_do_not_hold_the_volume(a, b)
+                controller_on_a_former_owner(c, a, b)
+                driver_dies_before_the_release(a, b)
+                machine_freezes(c, a, b)
+        finally:
+            sh(f'umount -i -l {c.dir}/pods')
+
+
+if __name__ == '__main__':
+    main()

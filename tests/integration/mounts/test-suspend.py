@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests a mount whose daemon is suspended with dirty data, as on a laptop.
+
+Other clients read one of its files and write another. When the daemon resumes, it must keep all of its changes to files that no other
+client has written.
+"""
+import contextlib, errno, os, signal, time
+import suite  # noqa: F401
+from cluster import Cluster, need_fuse, wait_until
+
+FILES = ['list', 'letter', 'notes']
+
+
+def save(path, text):
+    with open(path, 'w') as f:
+        f.write(text)
+
+
+def content(path):
+    with open(path) as f:
+        return f.read()
+
+
+@contextlib.contextmanager
+def asleep(mount, files):
+    """The mount stands still with a change of each file that it has not begun to write out: it waits a second for that."""
+    while True:
+        began = time.monotonic()
+        for name, f in files.items():
+            save('%s/%s' % (mount.path, name), 'second')
+            if name == 'list':  # else what follows a cut leaves as soon as that is committed
+                os.fsync(f.fileno())
+            f.seek(6)
+            f.write(' line\n')
+        mount.signal(signal.SIGSTOP)
+        if time.monotonic() < began + 0.8:
+            break
+        mount.signal(signal.SIGCONT)
+    try:
+        yield
+    finally:
+        mount.signal(signal.SIGCONT)
+
+
+def main():
+    need_fuse()
+    with Cluster() as c:
+        c.start()
+        a, d = c.mount('a'), c.mount('d')
+        for name in FILES:
+            save('%s/%s' % (d.path, name), 'first')
+            with open('%s/%s' % (d.path, name)) as f:
+                os.fsync(f.fileno())
+        files = {name: open('%s/%s' % (d.path, name), 'r+', buffering=1) for name in FILES}
+        with asleep(d, files):
+            began = time.monotonic()
+            content(a.path + '/notes')
+            print('read what a silent mount was writing after %.1f s' % (time.monotonic() - began), flush=True)
+            save(a.path + '/list', 'theirs')
+            with open(a.path + '/list') as f:
+                os.fsync(f.fileno())
+        for name in ['letter', 'notes']:
+            os.fsync(files[name].fileno())
+            for m in (d, a):
+                assert content('%s/%s' % (m.path, name)) == 'second line\n', (m.path, name, content('%s/%s' % (m.path, name)))
+        try:
+            os.fsync(files['list'].fileno())
+            raise AssertionError('a file that was written elsewhere meanwhile: no error')
+        except OSError as e:
+            assert e.errno == errno.EIO, e
+        wait_until('the file that was written elsewhere', lambda: content(d.path + '/list') == 'theirs')
+        assert content(a.path + '/list') == 'theirs'
+        for f in files.values():
+            with contextlib.suppress(OSError):
+                f.close()
+        save(d.path + '/list', 'third')
+        assert content(a.path + '/list') == 'third'
+
+
+if __name__ == '__main__':
+    main()

@@ -1,0 +1,97 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests `tercet umount`, and umount(8) through its helper.
+
+Both return once all data is written, and in any case within --timeout. If the daemon keeps running because the filesystem is still in use,
+they name the processes that use it.
+"""
+import os, shutil, signal, subprocess, sys
+import suite  # noqa: F401
+from cluster import Cluster, isolate_mounts, need_fuse, program, wait_until
+
+TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools')
+
+
+def umount(path, *options, tool=None):
+    r = subprocess.run([*(tool or [program('tercet'), 'umount']), *options, path], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                       stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
+    return r.returncode, r.stdout
+
+
+def write(path, size=8 << 20):
+    data = os.urandom(size)
+    with open(path, 'wb') as f:
+        f.write(data)
+    return data
+
+
+def read(path):
+    with open(path, 'rb') as f:
+        return f.read()
+
+
+def main():
+    need_fuse()
+    isolate_mounts()
+    with Cluster() as c:
+        os.makedirs(c.dir + '/bin')
+        shutil.copy(TOOLS + '/umount.fuse.tercet', c.dir + '/bin')
+        os.symlink(program('tercet'), c.dir + '/bin/tercet')
+        helper = [c.dir + '/bin/umount.fuse.tercet']
+        c.start()
+        a, b = c.mount('a'), c.mount('b')
+
+        # As umount(8) calls it. Whoever ends now takes nothing along.
+        data = write(a.path + '/one')
+        status, said = umount(a.path, tool=helper)
+        assert (status, said) == (0, ''), (status, said)
+        assert a.proc.poll() == 0 or a.proc.wait(5) == 0
+        assert read(b.path + '/one') == data
+
+        # In use: nothing happens. A process with a copy of the mount in a namespace of its own: named, and everything is written.
+        a.mount()
+        with open(a.path + '/one'):
+            status, said = umount(a.path)
+            assert status == 1 and 'cannot unmount' in said and a.is_mounted(), said
+        copy = subprocess.Popen(['unshare', '-m', 'sleep', '300'])
+        wait_until('a namespace', lambda: os.readlink('/proc/%d/ns/mnt' % copy.pid) != os.readlink('/proc/self/ns/mnt'))
+        data = write(a.path + '/two')
+        status, said = umount(a.path)
+        assert status == 0 and 'process %d (sleep)' % copy.pid in said and not a.is_mounted(), (status, said)
+        a.signal(signal.SIGSTOP)
+        assert read(b.path + '/two') == data
+        a.signal(signal.SIGCONT)
+        copy.kill()
+        copy.wait()
+        assert a.proc.wait(60) == 0
+
+        # Stores that take nothing: it says so in time, and the rest is written when they do.
+        a.mount()
+        stores = [d for name, d in c.daemons.items() if name.startswith('storage')]
+        for d in stores:
+            d.signal(signal.SIGSTOP)
+        data = write(a.path + '/three')
+        status, said = umount(a.path, '--timeout=1')
+        assert status == 1 and 'still flushing' in said and not a.is_mounted(), (status, said)
+        for d in stores:
+            d.signal(signal.SIGCONT)
+        assert a.proc.wait(60) == 0
+        assert read(b.path + '/three') == data
+
+        # Nobody answers at all.
+        a.mount()
+        os.listdir(a.path)
+        for d in c.daemons.values():
+            d.signal(signal.SIGSTOP)
+        status, said = umount(a.path, '--timeout=1')
+        assert not a.is_mounted(), (status, said)
+        for d in c.daemons.values():
+            d.signal(signal.SIGCONT)
+        a.proc.wait(60)
+        assert umount(a.path)[0] == 1
+        b.umount()
+    return 0
+
+
+if __name__ == '__main__':
+    sys.exit(main())

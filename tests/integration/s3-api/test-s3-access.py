@@ -1,0 +1,322 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that editing, copying and restoring files neither publishes S3 objects nor activates lifecycle rules."""
+import json
+import os
+import shutil
+import struct
+import subprocess
+import sys
+import time
+
+import suite  # noqa: F401
+from cluster import Cluster, need_fuse, need_root, program, wait_until
+from s3 import Client, Rig, S3Gateway
+from s3_settings import PUBLIC_DIR, put_setting
+from s3_versions import set_versioning, upload as upload_version
+
+FILES = ('open', 'plain', 'by-acl', 'by-bucket', 'chmod')
+SETTING = 'trusted.tercet.s3.'
+RULES = '<LifecycleConfiguration><Rule><Status>Enabled</Status><Expiration><Days>9</Days></Expiration></Rule></LifecycleConfiguration>'
+
+
+def shell(directory: str, command: str) -> None:
+    subprocess.run(['sh', '-ec', 'umask 022; ' + command], cwd=directory, check=True, timeout=120)
+
+
+def posix_acl(others: int) -> bytes:
+    """Lets the group and one named user read."""
+    entries = (1, 7, -1), (2, 5, 1000), (4, 5, -1), (16, 5, -1), (32, others, -1)
+    return struct.pack('<I', 2) + b''.join(struct.pack('<HHi', *entry) for entry in entries)
+
+
+def public(r: Rig, bucket: str) -> list[str]:
+    """Returns the keys that can be read without a signature."""
+    return [key for key in r.b.keys(bucket) if r.b.send('GET', f'/{bucket}/{key}').status == 200]
+
+
+def set_acl(r: Rig, path: str, acl: str) -> None:
+    put_setting(r.a, path, 'acl', x_amz_acl=acl)
+
+
+def has_rules(client: Client, bucket: str) -> bool:
+    return client.request('GET', '/' + bucket, query={'lifecycle': ''}).status == 200
+
+
+def copied_buckets(r: Rig) -> None:
+    top = r.bucket('logs')
+    set_acl(r, '/logs', 'public-read')
+    put_setting(r.a, '/logs', 'lifecycle', RULES)
+    r.a.put('/logs/plain')
+    r.a.put('/logs/open', x_amz_acl='public-read')
+    shell(r.mount + '/s3', 'cp -a logs by-cp; rsync -aX logs/ by-rsync; mkdir -p ../other; cp -a logs ../other')
+    r.cluster.tercet('clone', top, r.mount + '/s3/by-clone')
+    for copy in 'by-cp', 'by-rsync', 'by-clone':
+        assert not public(r, copy) and r.b.send('GET', '/' + copy).status == 403
+        assert b'copied from another bucket' in r.b.request('GET', '/' + copy, query={'lifecycle': ''}).body
+        assert 'x-amz-expiration' not in r.b.head(f'/{copy}/plain')
+    assert not has_rules(Client(r.gateways[1], r.other), 'logs')
+
+    put_setting(r.a, '/by-cp', 'lifecycle', RULES)
+    assert has_rules(r.b, 'by-cp') and not public(r, 'by-cp')
+    set_acl(r, '/by-rsync', 'public-read')
+    assert not has_rules(r.b, 'by-rsync') and public(r, 'by-rsync') == ['open', 'plain']
+
+    shell(r.mount + '/s3', 'mv logs renamed; mv by-clone logs')
+    for bucket in 'renamed', 'logs':
+        assert has_rules(r.b, bucket) and public(r, bucket) == ['open', 'plain']
+
+
+def lost_attributes(r: Rig) -> None:
+    top, a = r.bucket('site'), r.a
+    for key in 'earlier', 'inherited':
+        a.put('/site/' + key, x_amz_acl='private')
+    assert os.stat(top + '/earlier').st_mode & 0o777 == 0o644
+    set_acl(r, '/site/inherited', 'public-read')
+    set_acl(r, '/site', 'public-read')
+    for key in 'plain', 'later', 'itself', 'chmod', 'inherited':
+        a.put('/site/' + key)
+    a.put('/site/put', b'a', x_amz_acl='private')
+    set_acl(r, '/site/later', 'private')
+    a.put('/site/itself', x_amz_copy_source='/site/itself', x_amz_metadata_directive='REPLACE', x_amz_acl='private')
+    upload = a.create_upload('/site/parts', x_amz_acl='private')
+    a.complete('/site/parts', upload, {1: a.put_part('/site/parts', upload, 1, b'a')}).expect()
+    shell(top, 'chmod 600 chmod; mkdir -m 700 ../closed; touch ../closed/f written')
+    assert public(r, 'site') == ['plain', 'written']
+
+    shell(top, 'sed -i s/a/b/ *; gzip -k put; cp put by-cp; rsync -a put by-rsync; mv ../closed .')
+    a.put('/site/copy', x_amz_copy_source='/site/put')
+    a.put('/site/copy2', x_amz_copy_source='/site/closed/f')
+    a.put('/site/later', b'overwritten')
+    assert r.gateways[0].request('COPY', '/files/s3/site/put', Destination='/files/s3/site/by-http')[0] == 201
+    assert public(r, 'site') == ['plain', 'written']
+    assert b'AllUsers' not in r.b.request('GET', '/site/put', query={'acl': ''}).expect().body
+    set_acl(r, '/site/put', 'public-read')
+    assert public(r, 'site') == ['plain', 'put', 'written']
+
+
+def closed_bucket_directory(r: Rig) -> None:
+    """Ordinary uploads are public even if they inherit a mode that excludes others."""
+    top = r.bucket('closed')
+    os.chmod(top, 0o700)
+    set_acl(r, '/closed', 'public-read')
+    r.a.put('/closed/d/plain')
+    r.a.put('/closed/d/private', x_amz_acl='private')
+    shell(top, 'sed -i s/a/b/ d/private')
+    assert public(r, 'closed') == ['d/plain']
+
+
+def released_settings(r: Rig) -> None:
+    """What release 0.3.0 has stored works at once, and is protected when a gateway starts."""
+    top = r.bucket('released')
+    r.a.put('/released/plain')
+    r.a.put('/released/d/private', x_amz_acl='private')
+    os.setxattr(top, SETTING + 'acl', b'public-read')
+    os.setxattr(top, SETTING + 'lifecycle', RULES.encode())
+    assert has_rules(r.b, 'released') and public(r, 'released') == ['plain']
+    S3Gateway(r.cluster).start_serving(r.key)
+    wait_until('the origins are recorded', lambda: SETTING + 'lifecycle.origin' in os.listxattr(top))
+    wait_until('the private object is closed', lambda: not os.stat(top + '/d/private').st_mode & 0o007)
+    shell(top, 'cp -a . ../released-copy; sed -i s/a/b/ d/private')
+    assert has_rules(r.b, 'released') and public(r, 'released') == ['plain']
+    assert not has_rules(r.b, 'released-copy') and not public(r, 'released-copy')
+
+
+def revoke(r: Rig, bucket: str) -> str:
+    """Takes the snapshot "before" of a bucket with public objects, and then closes all but "open" and "plain"."""
+    top = r.bucket(bucket)
+    set_acl(r, '/' + bucket, 'public-read')
+    for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'public-read', 'by-bucket': '', 'chmod': '', 'dir/f': ''}.items():
+        r.a.put(f'/{bucket}/{key}', b'old', x_amz_acl=acl, content_type='text/x-old')
+    for name in 'chmod', 'dir':
+        os.setxattr(f'{top}/{name}', 'system.posix_acl_access', posix_acl(5))
+    os.mkdir(top + '/.snapshots/before')
+    for key, acl in {'open': 'public-read', 'plain': '', 'by-acl': 'private', 'by-bucket': 'private', 'chmod': ''}.items():
+        r.a.put(f'/{bucket}/{key}', b'newer', x_amz_acl=acl)
+    shell(top, 'chmod go= chmod dir')
+    assert public(r, bucket) == ['open', 'plain']
+    return top
+
+
+def check_restored(r: Rig, bucket: str) -> None:
+    assert {(r.b.get(f'/{bucket}/{key}'), r.b.head(f'/{bucket}/{key}')['Content-Type']) for key in FILES} == {(b'old', 'text/x-old')}
+    assert public(r, bucket) == ['open', 'plain'], (bucket, public(r, bucket))
+    shell(f'{r.mount}/s3/{bucket}', 'sed -i s/a/b/ by-*')
+    assert public(r, bucket) == ['open', 'plain']
+    set_acl(r, '/' + bucket, 'private')
+    assert public(r, bucket) == ['open']
+
+
+def rollback(r: Rig) -> None:
+    r.bucket('rolled')
+    put_setting(r.a, '/rolled', 'lifecycle', RULES)
+    top = revoke(r, 'rolled')
+    r.a.request('DELETE', '/rolled', query={'lifecycle': ''}).expect(204)
+    plan, first, second = (json.loads(r.cluster.tercet('snapshot', 'restore', '--json', *options, top, 'before').stdout)
+                           for options in (['--dry-run'], [], []))
+    assert plan['s3_notes'] == first['s3_notes'] and second['restored'] == 0, (plan, first, second)
+    assert {os.path.relpath(note['path'], top) for note in plan['s3_notes']} == {'.', 'by-acl', 'by-bucket', 'chmod', 'dir'}
+    assert not has_rules(r.b, 'rolled')
+    check_restored(r, 'rolled')
+
+
+def previous_versions(r: Rig) -> None:
+    def from_snapshot(path: str) -> None:
+        r.cluster.tercet('versions', r.mount + path, '--restore=before')
+
+    def from_trash(path: str) -> None:
+        when = json.loads(r.cluster.tercet('versions', '--json', r.mount + path).stdout)[1]['when']
+        r.cluster.tercet('versions', r.mount + path, time.strftime('--restore=%Y-%m-%d %H:%M:%S', time.gmtime(when)))
+
+    def http_snapshot(path: str) -> None:
+        assert r.gateways[0].request('POST', f'/files{path}?version=before')[0] == 204
+
+    def http_trash(path: str) -> None:
+        assert r.gateways[0].request('POST', f'/files{path}?restore&over')[0] == 204
+
+    def http_copy(path: str) -> None:
+        directory, name = os.path.split(path)
+        assert r.gateways[0].request('COPY', f'/files{directory}/.snapshots/before/{name}', Destination='/files' + path)[0] == 204
+
+    for restore in from_snapshot, from_trash, http_snapshot, http_trash, http_copy:
+        bucket = restore.__name__.replace('_', '-')
+        top = revoke(r, bucket)
+        if bucket.endswith('trash'):
+            os.rmdir(top + '/.snapshots/before')
+        for key in FILES:
+            restore(f'/s3/{bucket}/{key}')
+        check_restored(r, bucket)
+
+
+def default_acl(r: Rig) -> None:
+    top = r.bucket('team')
+    os.setxattr(top, 'system.posix_acl_default', posix_acl(0))
+    set_acl(r, '/team', 'public-read')
+    for key, acl in {'plain': '', 'chmod': '', 'private': 'private'}.items():
+        r.a.put('/team/d/' + key, x_amz_acl=acl)
+    shell(top, 'sed -i s/a/b/ d/private; chmod 600 d/chmod')
+    assert public(r, 'team') == ['d/plain']
+
+
+def restricted_later(r: Rig) -> None:
+    top = r.bucket('later')
+    for key in 'plain', 'chmod', 'itself', 'dir/f':
+        r.a.put('/later/' + key)
+    r.a.put('/later/itself', x_amz_copy_source='/later/itself', x_amz_metadata_directive='REPLACE')
+    set_acl(r, '/later', 'public-read')
+    shell(top, 'chmod go= chmod itself dir .')
+    r.a.put('/later/new')
+    assert public(r, 'later') == ['new', 'plain']
+
+
+def published_again(r: Rig) -> None:
+    """Users of a mount can read what everybody can download."""
+    def modes() -> list[int]:
+        return [os.stat(f'{top}/{key}').st_mode & 0o777 for key in keys]
+
+    top, keys = r.bucket('again'), ('acl', 'put', 'itself', 'chmod')
+    itself = {'x_amz_copy_source': '/again/itself', 'x_amz_metadata_directive': 'REPLACE'}
+    set_acl(r, '/again', 'public-read')
+    for key in keys:
+        r.a.put('/again/' + key, x_amz_acl='private')
+    os.chmod(top + '/chmod', 0o600)
+    for key in 'acl', 'chmod':
+        set_acl(r, '/again/' + key, 'public-read')
+    r.a.put('/again/put', x_amz_acl='public-read')
+    r.a.put('/again/itself', x_amz_acl='public-read', **itself)
+    assert modes() == [0o644, 0o644, 0o644, 0o600]
+    set_acl(r, '/again/acl', 'private')
+    r.a.put('/again/put')
+    r.a.put('/again/itself', **itself)
+    assert modes() == [0o640, 0o640, 0o640, 0o600]
+
+
+def withdrawn_and_deleted(r: Rig) -> None:
+    top, keys = r.bucket('deleted'), ['d/rollback', 'http', 'versions']
+    for key in keys:
+        r.a.put('/deleted/' + key, b'old', x_amz_acl='public-read')
+    os.mkdir(top + '/.snapshots/before')
+    for key in keys:
+        set_acl(r, '/deleted/' + key, 'private')
+        r.a.delete('/deleted/' + key)
+    r.cluster.tercet('versions', top + '/versions', '--restore=before')
+    assert r.gateways[0].request('POST', '/files/s3/deleted/http?version=before')[0] == 201
+    assert 'd/rollback was deleted, and returns without' in r.cluster.tercet('snapshot', 'restore', top, 'before').stdout
+    assert r.b.keys('deleted') == keys and not public(r, 'deleted')
+
+
+def restored_by_a_user(r: Rig) -> None:
+    os.chmod(r.cluster.dir, 0o755)
+    tercet = shutil.copy(program('tercet'), r.cluster.dir)
+    for acl, mode in ('public-read', 0o600), ('private', 0o644):
+        top = r.bucket('user-' + acl)
+        set_acl(r, '/user-' + acl, acl)
+        os.chown(top, 1000, 1000)
+        script = ('mkdir d; touch a d/b; mkdir .snapshots/s; echo new >a; chmod go= a d/b d; '
+                  '"$0" versions a --restore=s; "$0" snapshot restore . s')
+        subprocess.run(['sh', '-ec', script, tercet], cwd=top, user=1000, group=1000, umask=0o022, check=True, timeout=120)
+        assert {os.stat(f'{top}/{name}').st_mode & 0o666 for name in ('a', 'd', 'd/b')} == {mode}
+
+
+def moved_and_linked(r: Rig) -> None:
+    top = r.bucket('moved')
+    set_acl(r, '/moved', 'public-read')
+    shell(top, 'touch first moved plain; ln first link; mkdir .snapshots/before; mkdir -m 700 closed; mv moved closed')
+    for key in 'link', 'moved':
+        r.a.put('/moved/' + key, b'new', x_amz_acl='private')
+    r.cluster.tercet('snapshot', 'restore', top, 'before')
+    assert r.b.get('/moved/link') == r.b.get('/moved/moved') == b'' and public(r, 'moved') == ['plain']
+
+
+def published_after_the_snapshot(r: Rig) -> None:
+    top = r.bucket('opened')
+    shell(top, 'mkdir d; touch d/secret; mkdir .snapshots/outer d/.snapshots/inner; rm d/secret')
+    for acl in 'private', 'public-read':
+        set_acl(r, '/opened', acl)
+        for target in (top, 'outer'), (top + '/d', 'inner'):
+            assert r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout.count('can publish') == (acl != 'private')
+
+
+def deleted_repeatedly(r: Rig) -> None:
+    top = r.bucket('markers')
+    set_versioning(r.a, 'markers').expect()
+    for key, acl, markers in ('open', 'public-read', 2), ('twice', 'private', 2), ('often', 'private', 33):
+        first = upload_version(r.a, '/markers/' + key, b'old', x_amz_acl='public-read')
+        r.a.put('/markers/' + key, b'newer', x_amz_acl=acl)
+        for _ in range(markers):
+            r.a.delete('/markers/' + key)
+        r.cluster.tercet('versions', f'{top}/{key}', '--restore=' + first)
+    assert public(r, 'markers') == ['open']
+
+
+CASES = [
+    copied_buckets,
+    lost_attributes,
+    closed_bucket_directory,
+    released_settings,
+    rollback,
+    previous_versions,
+    default_acl,
+    restricted_later,
+    published_again,
+    withdrawn_and_deleted,
+    restored_by_a_user,
+    moved_and_linked,
+    published_after_the_snapshot,
+    deleted_repeatedly,
+]
+
+
+def main() -> None:
+    need_fuse()
+    need_root('trusted extended attributes')
+    with Cluster(1, 3, cluster_conf='pg_count=16') as c:
+        rig = Rig(c.start(), PUBLIC_DIR)
+        for case in CASES:
+            if case.__name__ in (sys.argv[1:] or [case.__name__]):
+                print(case.__name__, flush=True)
+                case(rig)
+
+
+if __name__ == '__main__':
+    main()
