@@ -1,13 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """How each external linter is run. Every function takes paths relative to the source root, which must be the current directory, and
 returns the linter's complaints as lines. An empty list means that the linter ran to its end and found nothing."""
+import functools
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
+import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
+
+sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+import pass_cache  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TIDY = '-*,bugprone-*,clang-analyzer-*,clang-diagnostic-reserved-*,' + ','.join('-' + check for check in (
@@ -69,29 +76,47 @@ def tsc(paths: list[str]) -> list[str]:
                 '--lib', 'es2022,dom,dom.iterable', '--skipDefaultLibCheck', '--pretty', 'false'], paths)
 
 
-def copy_compile_commands(build: str, target: str) -> None:
+def copy_compile_commands(build: str, target: str) -> dict[str, str]:
     """Keeps one command for each file. Otherwise clang-tidy would analyze a file once for every program that contains it, and version 14
-    does not recognize va_start() the second time."""
+    does not recognize va_start() the second time. Returns the commands by the real paths of their files."""
     with open(build + '/compile_commands.json', encoding='utf-8') as f:
         commands = {command['file']: command for command in json.load(f)}
     with open(target + '/compile_commands.json', 'w', encoding='utf-8') as f:
         json.dump(list(commands.values()), f)
+    return {os.path.realpath(os.path.join(build, name)): command['command'] for name, command in commands.items()}
 
 
 def clang_tidy(build: str, sources: list[str], headers: list[str]) -> list[str]:
     """Checks the sources, and the headers as part of them. A header that none of them includes is checked on its own, and other
-    headers are exempt."""
+    headers are exempt. A source that has passed is checked again only if it, a header, its compile command or the linter has changed."""
     header_filter = '(^|/)(%s)$' % '|'.join(path.replace('.', r'\.') for path in headers)
     included: set[str] = set()
+    options = ['--quiet', '-checks=' + TIDY, *STEPS, '-extra-arg=-Wreserved-identifier', '-extra-arg=-H']
+    linter = [pass_cache.program(shutil.which('clang-tidy')), options, pass_cache.content(__file__)]
+    began = time.time()
+
+    @functools.cache
+    def state(header: str) -> list[object]:
+        return [pass_cache.content(os.path.join(build, header)), bool(re.search(header_filter, header))]
 
     def check(path: str) -> list[str]:
-        r = execute(['clang-tidy', '--quiet', '-p', database, '-checks=' + TIDY, '-header-filter=' + header_filter, *STEPS,
-                     '-extra-arg=-Wreserved-identifier', '-extra-arg=-H', path])
-        included.update(INCLUDED.findall(r.stderr))
+        command = commands.get(os.path.realpath(path))
+        inputs = [linter, command, pass_cache.content(path)]
+        known = pass_cache.find(inputs)
+        if known is not None and all(state(header) == recorded for header, recorded in known.items()):
+            included.update(known)
+            return []
+        r = execute(['clang-tidy', '-p', database, '-header-filter=' + header_filter, *options, path])
+        used = INCLUDED.findall(r.stderr)
+        included.update(used)
+        # A file that was edited during this run may have been checked with other content than its digest describes.
+        files = [path, *(os.path.join(build, header) for header in used)]
+        if command and not complaints(r) and all(os.path.getctime(name) < began for name in files):
+            pass_cache.record(inputs, {header: state(header) for header in used})
         return [line for line in complaints(r, 'on ' + path) if not line.startswith((' ', '\t')) and ' note: ' not in line]
 
     with tempfile.TemporaryDirectory() as database, ThreadPoolExecutor(os.cpu_count()) as pool:
-        copy_compile_commands(build, database)
+        commands = copy_compile_commands(build, database)
         results = list(pool.map(check, sources))
         results += pool.map(check, [path for path in headers if not any(name.endswith('/' + path) for name in included)])
     return list(dict.fromkeys(line for lines in results for line in lines))  # Each source repeats the findings in its headers.

@@ -9,6 +9,9 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from unittest import mock
+
+import linters
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LINTERS = ['flake8', 'mypy', 'shellcheck', 'eslint', 'tsc', 'clang-tidy']
@@ -104,8 +107,31 @@ def planted_faults():
         assert name.replace('@', 'old') not in results[linter], (name, results[linter])
 
 
+def recorded_passes():
+    """A source that has passed is not analyzed again, but any change that could introduce a finding is noticed."""
+    def tidy(flags='', headers=('src/kept.h',)):
+        write('build/compile_commands.json', json.dumps([{'directory': os.path.abspath('build'), 'file': '../src/kept.c',
+                                                          'command': 'cc %s -c ../src/kept.c' % flags}]))
+        return linters.clang_tidy('build', ['src/kept.c'], list(headers))
+
+    fault = MACRO.replace('@', 'kept')
+    write('src/kept.h', '')
+    write('src/kept.c', '#include "kept.h"\n#ifdef FAULTY\n%s#endif\n' % fault)
+    assert not tidy()
+    with mock.patch.object(linters, 'execute', side_effect=AssertionError('the source was analyzed again')):
+        assert not tidy()
+    assert tidy('-DFAULTY') and tidy('-DFAULTY')
+    write('src/kept.h', fault)
+    assert tidy() and not tidy(headers=[]) and tidy()
+    write('src/kept.c', fault)
+    assert tidy(headers=[])
+
+
 with tempfile.TemporaryDirectory() as directory:
     os.chdir(directory)
+    os.environ.update(TERCET_CACHE=directory + '/.git/cache', TERCET_RERUN='')
     make_repository()
     broken_linters()
     planted_faults()
+    if shutil.which('clang-tidy'):
+        recorded_passes()
