@@ -96,8 +96,10 @@ def print_times(directory: str, stages: list[list[str]], total: int, budget: int
     print_table('The tests that used the most CPU time', sorted(tests, key=lambda row: -row[1])[:SLOWEST])
     rows = [(float(elapsed), float(cpu), name) for name, elapsed, cpu, _ in stages]
     print_table('Stages, which overlap (minutes:seconds)', [*rows, (total, sum(row[1] for row in rows), 'total')])
+    if reused := sum('REUSED: ' in (test.get('stderr') or '') for stage, *_ in stages for test in tests_of(directory, stage)):
+        print('\n%d deterministic tests are unchanged since they passed, and were not run again. TERCET_RERUN=1 runs them.' % reused)
     if budget:
-        print('\nThis is %s %s the budget of %s for a cold build on two cores.' % (
+        print('\nThis is %s %s the budget of %s for two cores with warm caches.' % (
             clock(abs(total - budget)), 'OVER' if total > budget else 'under', clock(budget)))
 
 

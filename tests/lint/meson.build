@@ -6,6 +6,7 @@ test('lint of new files', find_program('python3'),
   args: ['-B', files('new.py'), meson.project_source_root(), meson.project_build_root()],
   suite: ['lint', 'full'], protocol: 'tap', timeout: 900, env: fast_malloc_env)
 test('test-linters', find_program('test-new.py'), suite: ['lint', 'full'], timeout: 120)
+test('test-reuse', find_program('test-reuse.py'), suite: 'lint', timeout: 60)
 test('reference pages', find_program('python3'),
   args: [files('reference.py'), meson.project_source_root()],
   suite: 'lint', protocol: 'tap')
