@@ -244,7 +244,8 @@ def check_raft_symbols():
 def check_spelling():
     if not shutil.which('codespell'):
         return
-    tops = [t for t in ('src', 'tests', 'tools', 'bench', 'docs', 'README.md', 'meson.build') if os.path.exists(t)]
+    pages = ('README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md')
+    tops = [t for t in ('src', 'tests', 'tools', 'bench', 'docs', *pages, 'meson.build') if os.path.exists(t)]
     out = subprocess.run(['codespell', '--ignore-words-list=acces,upto,inflight,inout,fo,fro,ans,buro,iif', *tops],
                          capture_output=True, text=True).stdout
     for line in out.split('\n'):
