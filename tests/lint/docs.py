@@ -12,6 +12,7 @@ import sys
 
 COLUMNS_MAX = 120  # of a line that can be wrapped: not of tables and code
 MANUAL_WORDS_MAX = 44_000  # of the guide and the reference together, so that people can read all of both
+RELEASE_LINES_MAX = 90  # of the newest entry in the changelog, which becomes the release notes: two screens
 
 LINK = re.compile(r'\[([^][]*)\]\(([^()\s]+)\)')
 PAGE_NAMED = re.compile(r'\bdocs/[\w/-]+\.md\b')
@@ -78,6 +79,17 @@ def check_length() -> list[str]:
     return [f'docs/guide, docs/reference: {words} words, more than {MANUAL_WORDS_MAX}; remove repetition or move details to docs/internals']
 
 
+def check_changelog() -> list[str]:
+    """The newest entry must fit on two screens."""
+    entries = re.split(r'(?m)^## ', '\n'.join(read('CHANGELOG.md')))[1:]
+    if not entries:
+        return ['CHANGELOG.md: no entry for a release']
+    lines = entries[0].strip().split('\n')
+    if len(lines) <= RELEASE_LINES_MAX:
+        return []
+    return [f'CHANGELOG.md: {lines[0]} has {len(lines)} lines, more than {RELEASE_LINES_MAX}; move details to the manual']
+
+
 def check_feature_level() -> list[str]:
     """The guide must name the level at which the source formats new clusters."""
     levels = dict(re.findall(r'\b(LEVEL_\w+) = (\w+),', '\n'.join(read('src/common/wire/schema.h'))))
@@ -122,7 +134,7 @@ def main() -> int:
         lines = read(path)
         bad += check_form(path, lines) + check_links(path, lines) + check_names(path, lines) + check_names(path, lines, FILE_NAMED)
     if not sys.argv[1:]:
-        bad += check_length() + check_feature_level() + check_problem_codes() + check_protocol()
+        bad += check_length() + check_changelog() + check_feature_level() + check_problem_codes() + check_protocol()
         for top in ('src', 'tests', 'tools', 'bench', 'docs/man'):
             for base, _, names in os.walk(top):
                 for name in names:
