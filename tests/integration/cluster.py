@@ -151,7 +151,7 @@ def wait_until(what, fn, timeout=30, every=None):
 
 
 def ram_directory():
-    """A new directory in memory, or None unless the test is one of meson.build's ram_tests and the machine has memory to spare."""
+    """A new directory in memory, or None unless the test has the tag ram and the machine has memory to spare."""
     if not os.environ.get('TERCET_DATA_IN_RAM') or os.environ.get('TERCET_KEEP') or not os.access('/dev/shm', os.W_OK):
         return None
     for path in glob.glob('/dev/shm/tercet-data-*/lock'):  # A test that was killed has left its directory unlocked.

@@ -1,305 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Real daemons and real mounts. A name in one of the lists stands for test-NAME.py, and further words are its arguments.
-# The tests start in the order of the lists, so keep the longest ones near the top.
-
-# tools/test runs these.
-default_tests = [
-  'basic',
-  'two-mounts',
-  'kernel-caches',
-  'gateway-cluster',
-  'size-races',
-  'io-paths',
-  'fencing',
-  'interrupted-reads',
-  'full-reads',
-  'quota',
-  'quota-exact',
-  'creates',
-  'fallocate-trash',
-  'file-options',
-  'keys',
-  'mount-memory',
-  'relay routes',
-  'shares',
-  'shared-names',
-  'shared-writes',
-  'permission-races',
-  'idmap',
-  'trash',
-  'trash-restore',
-  'crash',
-  'locks',
-  'takeover',
-  'full',
-  'members',
-  'elections',
-  'events',
-  'top',
-  'notify',
-  'smart',
-  'extremes',
-  'nodes',
-  'holders',
-  'replicas',
-  'replicas corrupt',
-  'class-preview',
-  'class-commands',
-  'lost-disk',
-  'scrub',
-  'damaged',
-  'stripe-health',
-  'lost-blocks',
-  'index',
-  'gone',
-  'restore-counters',
-  'salvage',
-  'meta-backup',
-  'upgrade',
-  'released',
-  'previous data',
-  'previous data second',
-  'previous data third',
-  'versions-kept restore',
-  'clones',
-  'csi-controller',
-  'snapshots',
-  'snapshot-restore',
-  'mirror',
-  'snapshot-access',
-  'snapdir',
-  'confinement',
-  'csi-handover',
-  'csi-node',
-  'csi-owners',
-  'csi-static',
-  'foreign-paths',
-  'snapshot-admin',
-  'schedule',
-  'clock-jump',
-  'write-once',
-  'versions',
-  'bucket-history',
-  'snapshot-locks',
-  'truncate',
-  's3',
-  's3-etags',
-  's3-forms',
-  's3-requests',
-  's3-roles',
-  'locked-backups',
-  's3-web',
-  's3-dirs',
-  's3-reads',
-  's3-public',
-  's3-access',
-  's3-lifecycle',
-  's3-versions',
-  'gateway',
-  'gateway-files',
-  'gateway-limits',
-  'gateway-access',
-  'gateway-uploads',
-  'gateway-conditions',
-  'gateway-http',
-  'gateway-manage',
-  'gateway-trash',
-  'library',
-  'library-errors',
-  'library-install',
-  'library-threads',
-  'linked-renames',
-  'moved-directories',
-  'setup',
-  'suspend',
-  'slow-operations',
-  'power',
-  'clocks',
-  'command-line',
-  'edited-files',
-  'command-table',
-  'errors',
-  'quickstart-keys',
-  'quickstart-users',
-  'docs readme',
-  'boot',
-  'container',
-  'contend',
-  'csi-protocol',
-  'handles',
-  'daemon-start',
-  'mount',
-  'mount-stop',
-  'mount-system',
-  'replace',
-  'restore',
-  'metadata-mode',
-  'missed-dentries',
-  'sparse',
-  'stale-reads',
-  'wiretap',
-  'umount',
-  'umount-paths',
-  'usage',
-]
-
-# tools/test also runs these, but --full replaces each with a variant that does the same and more.
-abridged_tests = ['memory', 'metrics']
-
-# Only tools/test --full runs these: tests that need the packages of `install-deps --tests`, and long runs.
-full_tests = [
-  'gateway-web',
-  's3-browser',
-  's3-pages',
-  'memory phases',
-  'memory leases',
-  'memory bursts',
-  'auto-backup',
-  'recipes',
-  'db-failover postgresql',
-  'db-failover mariadb',
-  'dovecot',
-  'tdb',
-  'auto-backup second',
-  'drill-clients replaced',
-  'drill-clients repair',
-  'drill-keys',
-  'drill-classes',
-  'sealed-files',
-  'stripes ext4',
-  'class-story',
-  'class-story old-backup',
-  'class-clients',
-  'drill-rebuild moved',
-  'drill-rebuild missing',
-  'drill-rebuild single',
-  'drill-rebuild running',
-  'drill-newest lost',
-  'drill-newest rolled-back',
-  'drill-restore recover',
-  'drill-restore load',
-  'fault-tolerance',
-  'near',
-  'previous upgrade',
-  'previous upgrade second',
-  'previous upgrade third',
-  'relay limits',
-  'relay first',
-  'relay second',
-  'replicas hosts',
-  'replicas narrowed',
-  'replicas third',
-  'rollback first',
-  'rollback second',
-  'rollback third',
-  'rollback previous',
-  'drill-servers another-address',
-  'drill-servers same-address',
-  'drill-servers surviving-disk',
-  'drill-servers five',
-  'drill-servers retire',
-  'drill-addresses one',
-  'drill-addresses all',
-  'drill-addresses swapped',
-  'life',
-  'fast flushes',
-  'fast halves',
-  'fast moves',
-  'fast full',
-  'drill-fast guide',
-  'drill-fast hosts',
-  'drill-disks replace',
-  'drill-disks corrupt',
-  'drill-disks power',
-  'drill-disks lost-key',
-  'confinement second',
-  'idmap previous',
-  'previous-trash',
-  'write-once previous',
-  'csi-handover previous',
-  'snapshot-locks previous',
-  'fast third',
-  'shared-writes third',
-  'fencing d21ffa7',
-  'csi-owners d21ffa7',
-  'versions-kept previous',
-  'umount-paths third',
-  'csi-controller kills model',
-  'mirror-faults',
-  'mirror-remote',
-  'mirror-drill',
-  'bad-disk',
-  'corrupt-meta',
-  'corrupt-database',
-  'broken',
-  'shallow-clone',
-  's3-clients faults',
-  's3-clients transfers',
-  'systemd',
-  'systemd-order',
-  'docs installing',
-  'secrets',
-  'rolling',
-  'survivor servers',
-  'survivor disks',
-  'survivor five',
-  'prometheus',
-  'metrics promtool',
-  'package',
-  'full-shared',
-  'full-shared ext4',
-  'client',
-  'meta-once',
-  'meta-clocks',
-  'host-names',
-  'late-dns',
-  'addresses',
-  'directories',
-  'missing-disks',
-  'unreachable',
-  'ready',
-  'full-inodes',
-  'full-restart',
-  'full-restart ext4 bytes',
-  'full-restart xfs bytes',
-  'full-restart btrfs bytes',
-  'full-reserve ext4',
-  'full-reserve xfs',
-  'full-reserve btrfs',
-  'powerfs',
-  'syscalls',
-  'btrfs',
-  'bench',
-  'gateway-memory',
-  'manifests compose',
-  'manifests kubernetes',
-  'manifests kubernetes-plaintext',
-]
-
-# tools/test --full repeats these with synchronous metadata, which clusters that were created by 0.1.0 use.
-synced_tests = ['two-mounts', 'crash', 'takeover', 'basic', 'contend', 'replace']
-
-# tools/test --full repeats these in the AddressSanitizer build, where any report or leak of a daemon is a failure.
-sanitized_tests = ['basic', 'busy-exit', 'csi-protocol', 'gateway', 'handles', 's3', 's3-etags', 's3-forms', 's3-lifecycle', 's3-public', 's3-web']
-sanitized_tests += ['csi-node', 's3-versions']
-
-# These scripts do not test the servers' disks, so their clusters keep their data in memory, as do the synced repeats.
-ram_tests = [
-  's3-reads', 's3-versions',
-  'csi-node', 'csi-static', 'versions-kept',
-  'locked-backups', 'class-clients',
-  'bucket-history', 'snapshot-locks', 'csi-handover',
-  'busy-exit', 'client', 'clocks', 'clones', 'contend', 'creates', 'extremes', 'gateway', 'gateway-access', 'gateway-conditions',
-  'gateway-files', 'gateway-http', 'gateway-manage', 'gateway-memory', 'gateway-trash', 'gateway-uploads', 'gateway-web',
-  'handles', 'interrupted-reads', 'kernel-caches', 'keys', 'library', 'library-errors', 'library-threads', 'linked-renames',
-  'locks', 'memory', 'meta-clocks', 'mirror', 'mirror-faults', 'mirror-remote', 'mount', 'mount-memory', 'takeover',
-  'previous-trash', 'quota', 'quota-exact', 'replace', 'restore', 's3', 's3-clients', 's3-etags',
-  'secrets', 'metadata-mode', 'shared-names', 'write-once',
-  'shares', 'size-races', 'suspend', 'snapdir', 'snapshot-access', 'snapshot-restore', 'snapshots', 'stale-reads', 'trash-restore',
-  'two-mounts', 'upgrade', 'usage', 'versions', 'replicas', 'shared-writes', 's3-web', 's3-browser',
-  's3-dirs', 's3-requests', 's3-roles', 's3-pages', 'gateway-limits', 'moved-directories', 'db-failover', 'dovecot', 'tdb',
-  's3-forms', 's3-lifecycle', 's3-public', 's3-access', 'mount-stop', 'missed-dentries',
-]
+# Real daemons and real mounts. Each script declares its own runs and tags; see README.md.
 
 executable('client-driver', 'client-driver.c', dependencies: [client_dep])
 executable('relay-driver', 'programs/relay-driver.c', dependencies: [admin_dep, storage_dep])
@@ -314,40 +14,30 @@ foreach source : ['fake-clock.c', 'slow-sync.c', 'programs/hosts.c', 'programs/b
   shared_library(import('fs').stem(source), source, override_options: ['b_sanitize=none'])
 endforeach
 
-subjects = []
-foreach name : ['mounts', 'coherence', 'servers', 'disks', 'space', 'erasure-coding', 'recovery', 'snapshots',
-    'http-api', 's3-api', 'containers', 'security', 'commands', 'monitoring', 'install', 'libtercet']
-  subjects += meson.current_source_dir() / name
-endforeach
 integration_env = {'TERCET_BUILD': meson.project_build_root()}
-runs = [
-  # prefix of the name, tests, suites, additional environment
-  ['integration-', default_tests, ['integration'], {}],
-  ['integration-', abridged_tests, ['integration', 'abridged'], {}],
-  ['integration-', full_tests, ['integration', 'full'], {}],
-  ['integration-synced-', synced_tests, ['integration', 'full'], {'TERCET_MOUNT_OPTIONS': 'names=synced', 'TERCET_BRIEF': '1'}],
-]
-if get_option('b_sanitize').contains('address')
-  runs += [['sanitized-', sanitized_tests, ['sanitized'], {'TERCET_SANITIZED': '1', 'TERCET_BRIEF': '1'}]]
+declared = run_command(find_program('meson_tests.py'), check: false)
+if declared.returncode() != 0
+  error(declared.stderr())
 endif
-foreach run : runs
-  foreach line : run[1]
-    script = ''
-    args = []
-    foreach word : line.split()
-      if script == ''
-        script = 'test-' + word + '.py'
-      else
-        args += word
-      endif
+declaring = files('declarations.py')
+foreach line : declared.stdout().strip().split('\n')
+  fields = line.split('|')
+  declaring += files(fields[1])
+  suites = fields[3].split()
+  serial = fields[5] == 'serial'
+  if 'sanitized' not in suites or get_option('b_sanitize').contains('address')
+    variables = integration_env
+    foreach setting : fields[4].split()
+      variable = setting.split('=')[0]
+      variables += {variable: setting.replace(variable + '=', '')}
     endforeach
-    in_ram = line.split()[0] in ram_tests or run[0] == 'integration-synced-' ? {'TERCET_DATA_IN_RAM': '1'} : {}
-    test(run[0] + '-'.join(line.split()), find_program(script, dirs: subjects), args: args, suite: run[2], timeout: 600,
-      env: integration_env + run[3] + in_ram)
-  endforeach
+    test(fields[0], find_program(fields[1]), args: fields[2].split(), suite: suites, timeout: 600, env: variables,
+      is_parallel: not serial, priority: serial ? -1 : 0)
+  endif
 endforeach
+run_command('true', declaring, check: true) # Meson configures again when a file changes that was an argument of a command.
 
-# This test counts elections, so it runs last and alone.
-test('integration-stalls', find_program('test-stalls.py'), suite: ['integration', 'full'], timeout: 600, env: integration_env,
-  is_parallel: false, priority: -1)
 test('contest', find_program('../chaos/test-contest.py'), suite: 'tools', timeout: 60)
+if not sanitized
+  test('case-selection', find_program('selftest.py'), suite: 'tools', timeout: 120, env: integration_env)
+endif

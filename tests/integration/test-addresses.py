@@ -3,7 +3,10 @@
 """Two storage nodes exchange their addresses under a mount with load. While one of them is alone, at the address of the other,
 it is taken for itself only: nothing is acknowledged. Then all goes on, and every file reads from the two."""
 import os, sys, time
+import suite
 from cluster import Cluster, Writer, need_fuse, wait_until
+
+suite.declare('full', subject='servers')
 
 
 def logged(c, name, text):

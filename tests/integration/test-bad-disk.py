@@ -10,8 +10,11 @@ order, its groups go to the others, the operator is told, nobody who uses the mo
     all       nothing works: it ends, and cannot start again
 """
 import hashlib, json, os, random, sys, time
+import suite
 from cluster import Writer, need_fuse, wait_until
 from powerfs import DiskCluster
+
+suite.declare('full', subject='disks')
 
 MIB = 1 << 20
 

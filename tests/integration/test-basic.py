@@ -3,7 +3,10 @@
 """One mount, ordinary programs: what is copied in is there after a remount; cp, rsync, tar, git, sqlite3, cc, dd, mv,
 ln, find, du, df, vim-style save, hard links, unlink of open files, O_APPEND, truncate, xattrs."""
 import ast, os, random, sqlite3, sys
+import suite
 from cluster import Cluster, have_root, make_tree, need_fuse, repeats, same_tree, sh
+
+suite.declare('synced sanitized long', subject='mounts')
 
 
 def names(mnt):

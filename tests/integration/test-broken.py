@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Single files of a running store or metadata member fail (EIO) or rot while it runs: what programs read is right, what they
 write is kept, log and status name the damage, and it is repaired from the others.
-
-    test-broken.py [NAME...]        only these parts (index_*: behind journal_rots; cleaned: behind all)
 """
 import contextlib, glob, json, os, random, sys, threading, time
+import suite
 from cluster import Writer, need_fuse, wait_until
 from powerfs import DiskCluster
+
+suite.declare('full', subject='disks')
 
 
 def flip(path, at, n=64):
@@ -122,6 +123,7 @@ def scrub_until(c, node, what, cond):
 
 # ---- a store ----
 
+@suite.case
 def chunk_unreadable(c, files, w):
     """A place in a chunk file: what lies there is unknown, fetched from the others and written anew. Many: the disk is failing."""
     p = chunk_files(c, 2)[0]
@@ -143,6 +145,7 @@ def chunk_unreadable(c, files, w):
     healthy_again(c, files, w)
 
 
+@suite.case
 def chunk_unwritable(c, files, w):
     """A chunk file takes no writes: what is in the journal stays there until it does."""
     w.pause = 4                         # merging waits for a quiet moment
@@ -162,6 +165,7 @@ def chunk_unwritable(c, files, w):
     healthy_again(c, files, w)
 
 
+@suite.case
 def directories(c, files, w):
     """No new chunk file can be made: the two others take the writes, and the store is filled when it can."""
     dirs = glob.glob(c.data('storage-1') + '/data/*')
@@ -181,6 +185,7 @@ def directories(c, files, w):
         wait_until('all copies', lambda: c.tercet('verify', files.path + '/' + name, check=False).returncode == 0, 60, 0.5)
 
 
+@suite.case
 def journal_fails(c, files, w):
     """The journal takes no record, or no sync: the store ends, says why, and all is there when it comes back."""
     for how, victim in (('w', 'storage-2'), ('s', 'storage-3')):
@@ -197,6 +202,7 @@ def journal_fails(c, files, w):
         healthy_again(c, files, w)
 
 
+@suite.case
 def synced_in_vain(c, files, w):
     """Journals and logs fail a sync, in a majority of the daemons, and these end. What the next ones read of them is in the page cache alone; they go on
     from there, and power is lost everywhere: nothing is damaged, nothing that was acknowledged is missing."""
@@ -226,6 +232,7 @@ def synced_in_vain(c, files, w):
     assert not [n for n in c.daemons if log_has(c, n, 'quarantine')]
 
 
+@suite.case
 def journal_rots(c, files, w, node=1):
     """Found by a scrub while it runs. The store has all of it in memory and brings it to its place: nothing is lost."""
     victim = 'storage-%d' % node
@@ -247,6 +254,7 @@ def tables(c, node):
     return glob.glob(c.data('storage-%d' % node) + '/kv/*.sst')
 
 
+@suite.case_after('journal_rots')
 def index_unreadable(c, files, w):
     """Not damage: another try may read it. It is named, and what cannot be looked up is no answer."""
     damage_tables(c, 'storage-1', lambda p: c.disks.fail('r', p), lambda done: scrub_until(c, 1, 'found', done),
@@ -259,6 +267,7 @@ def index_unreadable(c, files, w):
     healthy_again(c, files, w)
 
 
+@suite.case_after('journal_rots')
 def index_rots(c, files, w):
     """Found by a scrub: the index is salvaged, its corrupt tables are quarantined, and the lost rows are restored."""
     damage_tables(c, 'storage-1', rot, lambda done: scrub_until(c, 1, 'found', done), 'the index is corrupt')
@@ -268,6 +277,7 @@ def index_rots(c, files, w):
 
 # ---- a member ----
 
+@suite.case
 def log_fails(c, files, w):
     """The log of the leader takes no entry, that of a follower no sync: the member ends, the others go on."""
     for how in ('w', 's'):
@@ -285,6 +295,7 @@ def log_fails(c, files, w):
         healthy_again(c, files, w)
 
 
+@suite.case
 def member_rots(c, files, w):
     """Files of members rot, and are found when they are read again: what memory has is written anew, a store is filled by
     the others. Each has its vote at the next start."""
@@ -312,6 +323,7 @@ def member_rots(c, files, w):
         assert 'aside' not in c.status_of(n) and not log_has(c, n, 'quarantine'), n
 
 
+@suite.step
 def cleaned(c, files, w):
     """What was put aside is named with its size and the command that removes it; another removes nothing."""
     c.wait_healthy(60)
@@ -344,11 +356,10 @@ def main():
         w.start()
         files = Files(m.path + '/files', rnd)
         time.sleep(2.5)
-        for part in PARTS:
-            if not sys.argv[1:] or part.__name__ in sys.argv[1:]:
-                begun = time.monotonic()
-                part(c, files, w)
-                print('ok: %s, %.1f s' % (part.__name__, time.monotonic() - begun), flush=True)
+        for part in suite.chosen(*PARTS):
+            begun = time.monotonic()
+            part(c, files, w)
+            print('ok: %s, %.1f s' % (part.__name__, time.monotonic() - begun), flush=True)
         w.end()
         files.check()
         m.umount()

@@ -3,7 +3,10 @@
 """The client library against real daemons, without a mount (client-driver.c), also while the leader and a storage
 node are killed and started again."""
 import configparser, os, subprocess, sys, threading, time
+import suite
 from cluster import BUILD, Cluster
+
+suite.declare('full ram', subject='mounts')
 
 
 def main():

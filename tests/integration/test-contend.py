@@ -5,8 +5,11 @@ and one order explains what all of them saw (../chaos/contest.py). usage: test-c
 import os, sys, time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', 'chaos'))
+import suite
 from cluster import Cluster, need_fuse  # noqa: E402
 from contest import Contest  # noqa: E402
+
+suite.declare('synced ram', subject='coherence')
 
 
 def main():

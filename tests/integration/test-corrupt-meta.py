@@ -4,7 +4,10 @@
 one other member away there is no leader), its log and status say what is wrong, the others fill it again, the damaged
 files stay aside, and in the end nothing that was acknowledged is missing with another member stopped."""
 import glob, os, shutil, sys, time
+import suite
 from cluster import Cluster, make_tree, need_fuse, same_tree, wait_until
+
+suite.declare('full', subject='disks')
 
 
 def flip(path, at, bit=1):

@@ -3,7 +3,10 @@
 """Any one process may die, or hang, during a copy: no program sees an error, the copy ends, the trees are equal.
 Then all die at once: everything fsynced is there."""
 import hashlib, os, signal, subprocess, sys, threading, time
+import suite
 from cluster import Cluster, make_tree, need_fuse, repeats, same_tree, sh, wait_until
+
+suite.declare('synced', subject='servers')
 
 
 class Copier(threading.Thread):
@@ -26,6 +29,7 @@ class Copier(threading.Thread):
             self.error = e
 
 
+@suite.case
 def during_copy(c, tree, mnt, what, fn):
     copier = Copier(tree, mnt)
     copier.start()
@@ -59,6 +63,7 @@ def follower(c):
     return next(n for n in sorted(c.daemons) if n.startswith('meta-') and n != leader)
 
 
+@suite.case
 def power_off(c, m):
     """Writers with fsync; kill everything; every acknowledged file must be whole."""
     done = {}

@@ -3,7 +3,10 @@
 """Directories of stores in wrong places: given to another node, copied and started twice, started again after the node was
 removed. None of them takes part, each ends and says why, and nothing changes for the store that is in its place."""
 import json, os, shutil, sys
+import suite
 from cluster import Cluster, Daemon, free_ports, need_fuse, program, wait_until
+
+suite.declare('full', subject='disks')
 
 
 def put(path, n):

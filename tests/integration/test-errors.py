@@ -2,7 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mistakes give one clear line and a non-zero exit, and harm nothing; status names cause and cure."""
 import contextlib, os, re, shutil, signal, subprocess, sys, time
+import suite
 from cluster import BUILD, Cluster, have_root, need_fuse, program, wait_until
+
+suite.declare(subject='commands')
 
 
 def refused(args, *words, status=None, timeout=60):
@@ -21,6 +24,7 @@ def has_problem(c, *words):
     return wait_until('problem %s in status' % (words,), found, 60, 0.2)
 
 
+@suite.case
 def mistakes(c):
     meta, storage, fuse = program('tercet-meta'), program('tercet-storage'), program('tercet-fuse')
     conf = '--config=' + c.conf
@@ -41,6 +45,7 @@ def mistakes(c):
     assert r.returncode != 0 and 'format' in r.stdout.lower(), r.stdout
 
 
+@suite.case
 def other_cluster():
     """A store's directory of one cluster is refused by another."""
     with Cluster(1, 3) as a, Cluster(1, 3) as b:
@@ -60,6 +65,7 @@ def other_cluster():
             refused(b.daemons[name].args, 'check the configured path')
 
 
+@suite.case
 def interrupted_format():
     """Only one of three members was formatted when the command was killed: run again, it goes on."""
     with Cluster(3, 3) as c:
@@ -89,6 +95,7 @@ def interrupted_format():
         assert r.returncode == 1 and 'already formatted' in r.stdout, r.stdout
 
 
+@suite.case
 def statuses(c):
     has = lambda *w: has_problem(c, *w)
     c.wait_healthy()
@@ -107,6 +114,7 @@ def statuses(c):
     c.wait_healthy()
 
 
+@suite.case
 def unclean(c, other):
     """A writer dies while a store is away: the file is named as unclean until all stores are back."""
     m = c.mount('dying')
@@ -124,6 +132,7 @@ def unclean(c, other):
     wait_until('mended', lambda: not [p for p in c.problems() if p['severity'] != 'info'], 60, 0.3)
 
 
+@suite.case
 def full_disks():
     """Small file systems of their own, one under a store and one under a member."""
     with Cluster(3, 3) as c:

@@ -5,7 +5,10 @@ was written can be read, and space comes back after deletion, in time for who wr
 three stops nobody."""
 import errno, hashlib, os, random, subprocess, sys, time
 import small_disks
+import suite
 from cluster import Cluster, need_fuse, need_root, wait_until
+
+suite.declare(subject='space')
 
 MIB = 1 << 20
 SIZE = 200
@@ -50,6 +53,7 @@ def fill(path, rnd):
     raise AssertionError('never full')
 
 
+@suite.step
 def du(m, rnd):
     """What a file takes, as du says it: written, written over, cut, with a hole."""
     name = m.path + '/du'
@@ -73,6 +77,7 @@ def du(m, rnd):
     os.unlink(name)
 
 
+@suite.step
 def churn(c, m, rnd):
     """Twice the size of the disks written, and removed as fast, with little of it there at any time: never full."""
     data = rnd.randbytes(4 * MIB)
@@ -96,6 +101,7 @@ def check(sums):
             assert hashlib.sha256(f.read()).digest() == want, name
 
 
+@suite.step
 def all_full(c, m, rnd):
     wait_until('df: nothing is used', lambda: used_mib(m.path) == 0)
     before = free_mib(m.path)
@@ -144,6 +150,7 @@ def all_full(c, m, rnd):
     print('ok: full, and empty again: %d MiB' % free_mib(m.path))
 
 
+@suite.step
 def one_full(c, m, rnd):
     other = c.data('storage-1') + '/other'
     st = os.statvfs(c.data('storage-1'))

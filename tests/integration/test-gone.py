@@ -3,7 +3,10 @@
 """Two of three stores gone: nothing wrong is answered, waiting follows wait=, clean files are read from the one that is left,
 and everything goes on when a second is back. Garbage: what was removed while a store was away goes there, too."""
 import errno, glob, hashlib, os, random, subprocess, sys, threading, time
+import suite
 from cluster import Cluster, fails_with, need_fuse, wait_until
+
+suite.declare(subject='servers')
 
 MIB = 1 << 20
 
@@ -31,6 +34,7 @@ def down(c, *names):
     wait_until('stores down', lambda: len([p for p in c.problems() if 'is down' in p['what'] or 'down:' in p['what']]) >= len(names), 30, 0.2)
 
 
+@suite.case
 def survivor(c, rnd):
     m = c.mounts[0]
     data = rnd.randbytes(3 * MIB)
@@ -98,6 +102,7 @@ def files(c, node):
     return [os.path.basename(p) for p in glob.glob(c.data('storage-%d' % node) + '/data/*/*')]
 
 
+@suite.case
 def garbage(c, rnd):
     m = c.mounts[0]
     for name in os.listdir(m.path):

@@ -5,7 +5,10 @@ signal and a mount's daemon; a counter and an SQLite database that processes on 
 also while the leader of the metadata group is killed."""
 import ctypes, errno, fcntl, itertools, multiprocessing, multiprocessing.connection, os, signal, sqlite3, struct, sys, threading, time
 
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('ram', subject='coherence')
 
 OFD_GETLK, OFD_SETLK, OFD_SETLKW = 36, 37, 38
 KINDS = ['posix', 'ofd', 'flock']
@@ -66,6 +69,7 @@ class Other:
         self.process.join()
 
 
+@suite.case
 def table(near, far, kind):
     path = 'table-' + kind
     fd = os.open('%s/%s' % (near, path), os.O_RDWR | os.O_CREAT)
@@ -96,6 +100,7 @@ def table(near, far, kind):
     print('ok: %s locks conflict, wait and go' % kind)
 
 
+@suite.case
 def both_convert(near, far):
     """Two with a shared flock want it alone: what is converted is given up first, so one after the other has it."""
     with open(near + '/both', 'wb'):
@@ -114,6 +119,7 @@ def both_convert(near, far):
     print('ok: two convert a flock')
 
 
+@suite.case
 def interrupted(near, far, kind, restart):
     """As on a local filesystem, a signal ends a wait with EINTR and leaves no lock, unless its handler has SA_RESTART."""
     name = '/alarm-%s-%d-%d' % (kind, restart, near == far)
@@ -181,6 +187,7 @@ def insert(path, who, until, done):
     done.put(n)
 
 
+@suite.case
 def contended(c, mounts, seconds):
     """Counters and a database, two processes on each mount, while leaders die."""
     for kind in KINDS:
@@ -218,6 +225,7 @@ def contended(c, mounts, seconds):
     print('ok: nothing is lost while leaders die: %s' % sums)
 
 
+@suite.case
 def own(c, near):
     """locks=mount: they hold among the programs of that mount, and nobody else hears of them."""
     m = c.mount('own', 'locks=mount')
@@ -233,6 +241,7 @@ def own(c, near):
     print('ok: locks=mount')
 
 
+@suite.case
 def dead_mount(c, mounts):
     """What a mount's daemon took with it is free when its session has ended, and not before."""
     extra = c.mount('gone')
@@ -248,6 +257,7 @@ def dead_mount(c, mounts):
     os.close(fd)
 
 
+@suite.case
 def deadlock(near, far):
     """Of two that wait for each other one is told; when it gives up what it has the other goes on."""
     open(near + '/ring', 'w').close()
@@ -265,6 +275,7 @@ def deadlock(near, far):
     print('ok: a deadlock is told, %s' % ('across mounts' if near != far else 'on one mount'))
 
 
+@suite.case
 def alternate(near, far):
     """Two processes that take turns at one lock wait for each other again and again, but never at the same time."""
     pairs = []
@@ -286,6 +297,7 @@ def alternate(near, far):
     print('ok: taking turns is no deadlock')
 
 
+@suite.case
 def first(near, far):
     """F_GETLK names the lock that begins first, whoever has it and in whatever order they were set."""
     open(near + '/first', 'w').close()

@@ -3,7 +3,10 @@
 """A store's, then a member's data directory is deleted while it is down: it comes back empty, is filled again, and
 then any other one may be stopped."""
 import os, shutil, sys, time
+import suite
 from cluster import Cluster, make_tree, need_fuse, repeats, same_tree
+
+suite.declare(subject='disks')
 
 
 def lose(c, name):

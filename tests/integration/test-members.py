@@ -4,7 +4,10 @@
 member there was at the beginning goes. A program on the mount writes all the while and sees no error. A mount and a store
 that stood still while every member they knew was replaced find the new ones."""
 import json, os, shutil, signal, subprocess, sys, time
+import suite
 from cluster import Cluster, Mount, Writer, need_fuse, program, wait_until
+
+suite.declare(subject='servers')
 
 
 def meta(c, *args):

@@ -3,7 +3,10 @@
 """The metadata is kept: a checkpoint by command; a dump made while a mount works, loaded into empty members (and into
 nothing else); a majority of the members lost for good, and the survivor made the only member."""
 import json, os, shutil, stat, subprocess, sys, threading
+import suite
 from cluster import Cluster, make_tree, need_fuse, program, same_tree, sh, wait_until
+
+suite.declare(subject='recovery')
 
 METAS = ('meta-1', 'meta-2', 'meta-3')
 
@@ -49,6 +52,7 @@ def to_pipe(c):
         assert p.wait(60) == 0 and stat.S_ISFIFO(os.stat(pipe).st_mode) and f.seek(0, 2) > 1000
 
 
+@suite.step
 def dump_and_load(c, m, tree):
     dump = c.dir + '/dump'
     w = Writer(m.path + '/busy')
@@ -126,6 +130,7 @@ def genesis_alone(c, dump):
     return 'genesis' in c.status_of('meta-1')
 
 
+@suite.step
 def interrupted_load(c, m, tree):
     """A format does not go on with what a load began; the load does."""
     dump = c.dir + '/dump-whole'
@@ -150,6 +155,7 @@ def interrupted_load(c, m, tree):
     print('ok: a load that was cut short at its beginning', flush=True)
 
 
+@suite.step
 def lost_majority(c, m, tree):
     survivor, number = 'meta-2', '2'
     refused(c, 'is the leader', 'meta', 'recover', '--id=' + number, '--yes-i-lose-data')

@@ -3,7 +3,10 @@
 """The clocks of the members are minutes apart and the lead goes round, by transfer and by kill -9: the times that files
 and directories get never go backwards, and the log shows that the clock of the fastest leader was taken over."""
 import os, sys, time
+import suite
 from cluster import BUILD, Cluster, need_fuse, wait_until
+
+suite.declare('full ram', subject='servers')
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
 OFF = {'meta-1': 0, 'meta-2': 300, 'meta-3': -300}

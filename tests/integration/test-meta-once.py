@@ -4,7 +4,10 @@
 and again. Every call has the one result that its thread's history allows: no EEXIST of one's own retried create, no
 ENOENT of one's own retried unlink or rename, no link counted twice. usage: test-meta-once.py [SECONDS [THREADS]]"""
 import errno, os, sys, threading, time
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('full', subject='servers')
 
 
 class Worker(threading.Thread):

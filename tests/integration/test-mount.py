@@ -2,7 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The mount helper: servers of which only some are there, a directory as root, read-only, one clear line else."""
 import contextlib, os, shutil, signal, struct, subprocess, sys
+import suite
 from cluster import Cluster, need_fuse, program, wait_until
+
+suite.declare('ram', subject='mounts')
 
 HELPER = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'tools', 'mount.tercet')
 

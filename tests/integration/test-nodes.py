@@ -3,7 +3,10 @@
 """Storage nodes come and go under a mount with load: a fifth is started, one is drained and removed, one hangs and
 its copies are made on spares. Then every file reads with any one store stopped."""
 import hashlib, json, os, signal, sys, threading
+import suite
 from cluster import Cluster, need_fuse, sh, wait_until
+
+suite.declare(subject='servers')
 
 SIZE = 300_000
 

@@ -11,9 +11,12 @@ happens before: power is lost right after format, or again during recovery, or a
 go on, or a disk was emptied and was being filled, or all were killed first and what they left in the page cache was read.
 """
 import argparse, os, random, shutil, sys, threading, time
+import suite
 from cluster import need_fuse, wait_until
 from history import Wrong, crew
 from powerfs import DiskCluster
+
+suite.declare(subject='disks')
 
 BAD = ('non-voter', 'damaged', 'corrupt', 'quarantine', 'checksum mismatch', 'does not match', 'lacks records', 'different data',
        'cannot open the chunk store', 'cannot read blocks', 'cannot read all of the index', 'cannot read the index',

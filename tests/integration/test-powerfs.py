@@ -2,8 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The filesystem under the power loss tests: what is synced stays, what is not goes or not, by chance."""
 import contextlib, errno, mmap, os, shutil, sys, tempfile
+import suite
 from cluster import fails_with, need_fuse
 from powerfs import PowerFs
+
+suite.declare('full', subject='disks')
 
 LOSSES = 40
 
@@ -31,6 +34,7 @@ def sync_dir(path):
         os.close(fd)
 
 
+@suite.case
 def files(p, d):
     """Sectors of an unsynced overwrite and append survive one by one; synced ones always."""
     seen = set()
@@ -49,6 +53,7 @@ def files(p, d):
     assert len(seen) > 5 and any(n == 0 for n, _ in seen) and any(0 < n < 8 for n, _ in seen), seen
 
 
+@suite.case
 def truncates(p, d):
     """A truncate that is not synced happened or not; never is there something in its place."""
     seen = set()
@@ -63,6 +68,7 @@ def truncates(p, d):
     assert len(seen) == 2, seen
 
 
+@suite.case
 def names(p, d):
     """Names hang on the directory's sync, not the file's; a rename happened or did not."""
     created, renamed = set(), set()
@@ -87,6 +93,7 @@ def names(p, d):
     assert created == {True, False} and renamed == {b'old', b'target'}, (created, renamed)
 
 
+@suite.case
 def direct_and_mapped(p, d):
     """O_DIRECT writes are as little durable as others; a mapping's pages are after msync."""
     page = mmap.mmap(-1, 4096)
@@ -113,6 +120,7 @@ def direct_and_mapped(p, d):
     assert lost > 5, lost
 
 
+@suite.case
 def cut(p, d):
     """After a cut nothing changes, for those it was made for."""
     os.mkdir(p.path + '/other')
@@ -136,6 +144,7 @@ def refused(fn):
     assert fails_with(errno.EIO, fn), 'it did not fail'
 
 
+@suite.case
 def broken(p, d):
     """One file or directory fails, in the ways asked for and there alone."""
     write(d + '/broken', b'b' * 65536, flags=os.O_TRUNC)
@@ -160,6 +169,7 @@ def broken(p, d):
     sync_dir(d)
 
 
+@suite.case
 def failed_sync(p, d):
     """What a failed fsync found unsynced counts as clean: told once, read as before, gone with the power unless written again."""
     for seed, again in enumerate((False, True)):
@@ -188,7 +198,7 @@ def main():
         stack.callback(p.close)
         d = p.path + '/disk'
         os.mkdir(d)
-        for part in (files, truncates, names, direct_and_mapped, cut, broken, failed_sync):
+        for part in suite.chosen(files, truncates, names, direct_and_mapped, cut, broken, failed_sync):
             part(p, d)
             print('ok: %s' % part.__name__)
         print(p.report())

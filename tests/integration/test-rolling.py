@@ -7,7 +7,10 @@ mounts look after each other: what one has changed the other sees at once, whoev
 
 TERCET_ROUNDS: how often each member is restarted (1)."""
 import os, signal, sys, threading, time
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('full', subject='servers')
 
 MEMBERS = ('meta-1', 'meta-2', 'meta-3')
 

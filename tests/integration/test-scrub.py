@@ -3,7 +3,10 @@
 """Bits flipped in files of one store: never shown to a reader, found by reading or by scrub, repaired from the others, and
 counted; a store whose index or journal is damaged puts its files aside and is filled again."""
 import glob, hashlib, json, os, random, sys, time
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare(subject='disks')
 
 
 def flip(path, rnd, lo=0, n=1):
@@ -63,6 +66,7 @@ def sparse(tree):
     return os.path.join(os.path.dirname(tree.path), 'sparse')
 
 
+@suite.step
 def running(c, tree, rnd):
     """Data flipped under a running store: by scrub of a path, of a node, and on read."""
     files = chunk_files(c, 2)
@@ -109,6 +113,7 @@ def running(c, tree, rnd):
     print('ok: verify and explain')
 
 
+@suite.step
 def stopped(c, m, tree, rnd):
     """Data flipped while the store is stopped; readers never see it, and reading finds it."""
     c.daemons['storage-3'].stop()
@@ -129,6 +134,7 @@ def stopped(c, m, tree, rnd):
     print('ok: data flipped while stopped')
 
 
+@suite.step
 def damaged_store(c, m, tree, rnd, what):
     d = c.daemons['storage-1']
     d.stop()

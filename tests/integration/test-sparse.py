@@ -4,7 +4,10 @@
 asks, also while a store is down and after it came back behind the others; and a hole costs no time for its length."""
 import os, random, subprocess, sys
 
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare(subject='mounts')
 
 BLOCK, MIB, TIB = 4096, 1 << 20, 1 << 40
 SIZES = (3 * MIB + 5, 70 * MIB, 5 * TIB + 123)

@@ -5,7 +5,10 @@ programs on a mount see no error. A follower's stall elects nobody, neither whil
 whose disk stalls hands over in order, once; one that was stopped is followed by one election, and none when it goes on.
 A store's disk that hangs for longer is taken out."""
 import contextlib, json, os, signal, sys, threading, time
+import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, wait_until
+
+suite.declare('full serial', subject='servers')  # It counts elections.
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libslow-sync.so')
 STALL, TRIES = 2.2, 3

@@ -2,7 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two mounts of one cluster see each other's completed operations at once: names, sizes, data, appends."""
 import errno, mmap, os, re, sys, threading, time
+import suite
 from cluster import Cluster, fails_with, make_tree, need_fuse, repeats, sh, wait_until
+
+suite.declare('synced ram long', subject='coherence')
 
 LINUX = tuple(int(n) for n in re.findall(r'\d+', os.uname().release)[:2])
 

@@ -59,6 +59,7 @@ def select_tests(names):
 
 def command_of(test, emulated):
     environment = {**test['env'], 'PYTHONUNBUFFERED': '1', **({'TERCET_EMULATED': '1'} if emulated else {})}
+    environment['TC_CASE'] = os.environ.get('TC_CASE', '')
     paths = {BUILD: GUEST_BUILD, SOURCE: GUEST_SOURCE}
     words = [re.sub('(?:^|(?<==))(%s)' % '|'.join(map(re.escape, paths)), lambda match: paths[match[0]], word)
              for word in [*map('='.join, environment.items()), *test['cmd']]]
@@ -141,7 +142,7 @@ def main():
     parser.add_argument('version', choices=kernels.RELEASES, help='the kernel of Debian 12, of Debian 13 or of its backports')
     parser.add_argument('tests', nargs='*', default=[], metavar='TEST', help='default: every default test that uses a mount')
     parser.add_argument('--jobs', type=int, default=len(os.sched_getaffinity(0)), help='the number of guests (default: one per core)')
-    parser.add_argument('--arguments', type=shlex.split, help="replace the tests' arguments, for example to select one case")
+    parser.add_argument('--arguments', type=shlex.split, help="replace the tests' arguments; TC_CASE selects one case")
     parser.add_argument('--resume', action='store_true', help='run only the tests that have failed or have not run yet')
     parser.add_argument('--list', action='store_true', help='list the tests with their latest results, and run none')
     args = parser.parse_intermixed_args()

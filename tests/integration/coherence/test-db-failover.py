@@ -18,9 +18,11 @@ import subprocess
 import threading
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Daemon, isolate_mounts, need_fuse, skip, wait_until
 from manual import sections
+
+suite.declare('full ram long', runs={'postgresql': '', 'mariadb': ''})
 
 MOUNT, START = sections('docs/guide/recipes.md')['Database failover']
 USER = pwd.getpwnam('nobody')

@@ -19,9 +19,11 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, read, sh, skip, write
 from manual import sections
+
+suite.declare('full ram')
 
 PROGRAMS = '/usr/lib/dovecot/'
 SETTINGS, = sections('docs/guide/recipes.md', 'ini')['Dovecot']

@@ -14,10 +14,12 @@ import signal
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 import released
 from cluster import Cluster, fails_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
+
+suite.declare('long', runs={'': '', 'd21ffa7': 'full'})
 
 
 class Service:
@@ -92,6 +94,7 @@ def stays_fenced_until_mounted_again(c, mount, service):
     write(mount.path + '/writable', 'again')
 
 
+@suite.case
 def lock_is_taken(c, other):
     mount = c.mount('standby', 'fence=mount')
     service = Service(mount, other)
@@ -107,6 +110,7 @@ def lock_is_taken(c, other):
     assert read_tree(service.elsewhere) == before
 
 
+@suite.case
 def store_precedes_unlock(c, other):
     """Under the lock delegation, an unlock leaves the page dirty in the kernel. It must not replace what the next holder writes."""
     mount = c.mount('mapper')
@@ -127,6 +131,7 @@ def store_precedes_unlock(c, other):
     assert read(other.path + '/page') == 'CBB'
 
 
+@suite.case
 def running_client_is_evicted(c, other):
     mount = c.mount('running')
     service = Service(mount, other)
@@ -142,6 +147,7 @@ def running_client_is_evicted(c, other):
     wait_until('the event', lambda: f'evict client session {listed["id"]}' in c.tercet('events').stdout)
 
 
+@suite.case
 def gateway_is_evicted(c):
     gateway = Gateway(c)
     gateway.start_healthy()
@@ -156,6 +162,7 @@ def gateway_is_evicted(c):
     gateway.stop()
 
 
+@suite.case
 def machine_fails(c, other, build=None):
     mount = c.mount('failed')
     if build:
@@ -181,6 +188,7 @@ def machine_fails(c, other, build=None):
     assert read_tree(service.elsewhere) == before
 
 
+@suite.case
 def bad_arguments(c):
     for args in (['evict'], ['evict', '0'], ['evict', 'x'], ['evict', '1', '2'], ['lists'], ['evict', '1', '--timeout=0']):
         assert c.tercet('client', *args, check=False).returncode == 2, args

@@ -5,13 +5,13 @@
 For each event all caches are filled, the event happens, and the far mount changes everything, during the event where that is
 possible. The near mount must then see each change. It must also see further changes that follow a look immediately, while the
 short-lived caches of names and attributes are certainly filled.
-
-    test-kernel-caches.py [EVENT...]
 """
-import errno, fcntl, glob, os, signal, subprocess, sys, time
-import suite  # noqa: F401
+import errno, fcntl, glob, os, signal, subprocess, time
+import suite
 import caches
 from cluster import Cluster, fails_with, need_fuse, program, wait_until
+
+suite.declare('ram long')
 
 TERCET_IOC_SYNC = ord('t') << 8 | 0xc0
 
@@ -67,10 +67,12 @@ def brief(value):
     return '%d bytes of %r' % (len(value), bytes(sorted(set(value)))) if isinstance(value, bytes) else repr(value)
 
 
+@suite.case
 def recall(s):
     s.change_all()
 
 
+@suite.case
 def failed_write(s):
     """A quota cuts a write short at the end of each file, refuses the rest, and refuses a new name in each directory."""
     s.c.tercet('quota', 'set', s.far_dir, '--bytes=1', '--files=1')
@@ -92,6 +94,7 @@ def refused(call):
     assert fails_with(errno.EDQUOT, call), 'the quota did not refuse it'
 
 
+@suite.case
 def crash(s):
     was = s.near.served_by()
     os.kill(was, signal.SIGKILL)
@@ -99,10 +102,12 @@ def crash(s):
     wait_until('another daemon', lambda: s.near.served_by() not in (0, was))
 
 
+@suite.case
 def upgrade(s):
     subprocess.run([program('tercet'), 'mount', '--upgrade', s.near.path], check=True, stdout=subprocess.DEVNULL, timeout=120)
 
 
+@suite.case
 def leader_change(s):
     leader = s.c.daemons[s.c.leader()]
     leader.kill()
@@ -110,6 +115,7 @@ def leader_change(s):
     leader.start()
 
 
+@suite.case
 def suspend(s):
     """The far mount takes the leases without an acknowledgement."""
     s.near.signal(signal.SIGSTOP)
@@ -120,6 +126,7 @@ def suspend(s):
     s.wait_for_near_mount()
 
 
+@suite.case
 def trash_restore(s):
     """The far mount deletes every file, and a command on the near mount restores it. A restored directory would be a new one."""
     for path in glob.glob(s.far_dir + '/*/*'):
@@ -135,6 +142,7 @@ def trash_restore(s):
     s.change_all()
 
 
+@suite.case
 def metadata_restore(s):
     """The restore undoes changes of attributes, names and sizes that the near mount has cached."""
     kinds = (caches.AttributesByName, caches.AccessControlList, caches.MovedEntry, caches.GrowingSize)
@@ -161,12 +169,11 @@ EVENTS = [recall, failed_write, crash, upgrade, leader_change, suspend, trash_re
 
 def main():
     need_fuse()
-    events = [e for e in EVENTS if e.__name__ in sys.argv[1:]] or EVENTS
     wrong = 0
     with Cluster() as c:
         c.start()
         near, far = c.mount('near'), c.mount('far')
-        for event in events:
+        for event in suite.chosen(*EVENTS):
             wrong += Scene(c, near, far, event.__name__).run(event)
             print('done:', event.__name__, flush=True)
         assert not wrong, '%d looks were wrong' % wrong

@@ -4,8 +4,10 @@
 import ctypes, errno, os, time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, repeats, write
+
+suite.declare('ram')
 
 AT_FDCWD, RENAME_NOREPLACE = -100, 1
 libc = ctypes.CDLL(None, use_errno=True)

@@ -6,8 +6,10 @@ A preloaded library makes every notification miss. On an affected kernel, the te
 """
 import contextlib, glob, itertools, os, re, signal, time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, have_root, need_fuse, read, write, write_tree
+
+suite.declare('ram')
 
 AFFECTED = (6, 19) <= tuple(map(int, re.findall(r'\d+', os.uname().release)[:2])) <= (7, 1)
 WAYS_TO_CACHE = {

@@ -11,8 +11,10 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, have_root, need_fuse, read, skip_part, write_tree
+
+suite.declare('ram')
 
 AT_FDCWD, RENAME_NOREPLACE, RENAME_EXCHANGE = -100, 1, 2
 libc = ctypes.CDLL(None, use_errno=True)
@@ -39,6 +41,7 @@ def move(a, b, name):
     return '%s/new/%s' % (a, name)
 
 
+@suite.case
 def moved_directories(a, b):
     """The rename is the first call that meets the directory in its new parent."""
     for n, (target, relative, in_use) in enumerate(itertools.product(('old', 'new', 'third'), (False, True), (False, True))):
@@ -58,6 +61,7 @@ def moved_directories(a, b):
             os.close(fd)
 
 
+@suite.case
 def both_operands_moved(a, b):
     write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'q/file': ''})
     os.rename(b + '/x', b + '/p/x')
@@ -66,6 +70,7 @@ def both_operands_moved(a, b):
     assert [read(a + '/p/x/file'), read(a + '/q/y/file')] == ['y', 'x']
 
 
+@suite.case
 def moved_onto_known_names(a, b):
     """The kernel looks such a name up twice in one walk, both in the middle of a path and at its end."""
     write_tree(a, {'x/file': 'x', 'y/file': 'y', 'p/file': '', 'file': 'text'})
@@ -77,6 +82,7 @@ def moved_onto_known_names(a, b):
     assert [read(b + '/p/x/new'), read(b + '/z/file')] == ['text', 'y']
 
 
+@suite.case
 def after_a_refused_rename(a, b):
     path = move(a, b, 'd')
     assert libc.renameat2(AT_FDCWD, os.fsencode(path), AT_FDCWD, os.fsencode(a + '/old'), RENAME_NOREPLACE) == -1
@@ -85,6 +91,7 @@ def after_a_refused_rename(a, b):
     assert read(b + '/last/file') == 'text'
 
 
+@suite.case
 def concurrent_renames(a, b):
     paths = [move(a, b, n) for n in range(12)]
     with ThreadPoolExecutor(4) as pool:
@@ -92,6 +99,7 @@ def concurrent_renames(a, b):
     assert not os.listdir(b + '/new')
 
 
+@suite.case
 def other_calls(a, b):
     """These calls look the directory up repeatedly without using it, as a rename does, but must get the real directory."""
     for times, flags in itertools.product((1, 2, 3), (os.O_PATH, os.O_RDONLY)):
@@ -103,6 +111,7 @@ def other_calls(a, b):
         os.close(fd)
 
 
+@suite.case
 def during_other_renames(a, b):
     """The kernel may fail to move the dentry here, and report ESTALE. A working directory that it does enter must work."""
     paths = [move(a, b, n) for n in range(12)]
@@ -118,6 +127,7 @@ def during_other_renames(a, b):
     assert all(read(path + '/file') == 'text' for path in paths)
 
 
+@suite.case
 def caller_of_32_bits(program, a, b):
     if platform.machine() == 'x86_64':
         subprocess.run(['gcc', '-m32', '-nostdlib', '-static', '-xassembler', '-o', program, '-'], input=RENAME_I386, text=True, check=True)
@@ -132,8 +142,8 @@ with Confined(metas=1) as c:
     other = c.start().mount('other').path
     for name in ['plain', *(CONFINED if have_root('confining the daemon') else ())]:
         mount = c.mount(name).path
-        for test in (moved_directories, both_operands_moved, moved_onto_known_names, after_a_refused_rename, concurrent_renames,
-                     other_calls, during_other_renames):
+        for test in suite.chosen(moved_directories, both_operands_moved, moved_onto_known_names, after_a_refused_rename, concurrent_renames,
+                                 other_calls, during_other_renames):
             print(name, test.__name__, flush=True)
             tops = ['%s/%s-%s' % (top, name, test.__name__) for top in (mount, other)]
             os.mkdir(tops[0])

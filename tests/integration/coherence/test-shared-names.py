@@ -7,16 +7,18 @@ import fcntl
 import itertools
 import os
 import signal
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 import library
 from cluster import Cluster, fails_with, have_root, need_fuse, read, sh, wait_until, write, write_tree
 from gateway import Gateway
 
+suite.declare('ram')
 
+
+@suite.case
 def lock_files(a, b):
     def cycle(top):
         for _ in range(300):
@@ -27,6 +29,7 @@ def lock_files(a, b):
         list(pool.map(cycle, (a, b)))
 
 
+@suite.case
 def replaced_files(a, b):
     def replace(times):
         for _ in range(times):
@@ -41,6 +44,7 @@ def replaced_files(a, b):
         replacing.result()
 
 
+@suite.case
 def renamed_file(a, b):
     write(b + '/first', 'text')
     fd = os.open(a, os.O_RDONLY)
@@ -51,6 +55,7 @@ def renamed_file(a, b):
     assert os.listdir(b) == ['third']
 
 
+@suite.case
 def append_offsets(a, b):
     fds = [os.open(top + '/log', os.O_CREAT | os.O_WRONLY | os.O_APPEND) for top in (a, b)]
     for n, lock in enumerate([fcntl.flock] * 6 + [fcntl.lockf] * 6):
@@ -79,6 +84,7 @@ def mounted(arguments, path):
         sh('umount -i -l %s || :' % path)
 
 
+@suite.case
 def nested_mounts(a, b):
     if not have_root('mounting a tmpfs'):
         return
@@ -92,6 +98,7 @@ def nested_mounts(a, b):
             assert os.listdir(scratch) == ['work']
 
 
+@suite.case
 def mounts_on_files(a, b):
     """Containers mount single files, such as .env, into a project directory. Each of these attempts leaves that name as it is."""
     if not have_root('bind-mounting a file'):
@@ -128,6 +135,7 @@ def mounts_on_files(a, b):
             assert read('%s%s/%s' % (a, top, name)) == 'mounted', attempt.__name__
 
 
+@suite.case
 def nested_mounts_after_takeover(a, _):
     """A new daemon does not know where the kernel has its directories, and must not take them for moved."""
     if not have_root('mounting a tmpfs'):
@@ -143,6 +151,7 @@ def nested_mounts_after_takeover(a, _):
         assert os.listdir(a + '/project/scratch') == []
 
 
+@suite.case
 def cached_names_in_a_busy_directory(a, b):
     """A's creates hold the kernel's lock on the directory while B recalls names that A has cached, or the whole lease."""
     def create(top, stop):
@@ -166,6 +175,7 @@ def cached_names_in_a_busy_directory(a, b):
             creating.result()
 
 
+@suite.case
 def deliveries(a, b):
     """A's kernel moves a cached dentry into a directory from which B takes the file at once."""
     def take(top):
@@ -182,6 +192,7 @@ def deliveries(a, b):
         assert not os.path.lexists(near + '/new/mail') and read(near + '/taken') == 'text'
 
 
+@suite.case
 def creates_in_turns(a, b):
     """Both clients create files as fast as they can, and compete for every tenth name."""
     def create(top):
@@ -202,6 +213,7 @@ def inodes_used(top):
     return usage.f_files - usage.f_ffree
 
 
+@suite.case
 def referenced_files(a, b):
     """An O_PATH descriptor refers to a file without opening it, exactly as a bind mount does."""
     time.sleep(1)   # The result of statvfs is cached briefly.
@@ -228,8 +240,7 @@ TESTS = (referenced_files, lock_files, replaced_files, renamed_file, append_offs
 need_fuse()
 with Cluster(metas=1, trash=False) as c:    # The trash would keep deleted files alive, and so hide the races with their deletion.
     mounts = c.start().mount('a').path, c.mount('b').path
-    for test in TESTS:
-        if test.__name__ in sys.argv[1:] or not sys.argv[1:]:
-            print(test.__name__, flush=True)
-            os.mkdir('%s/%s' % (mounts[0], test.__name__))
-            test(*('%s/%s' % (mount, test.__name__) for mount in mounts))
+    for test in suite.chosen(*TESTS):
+        print(test.__name__, flush=True)
+        os.mkdir('%s/%s' % (mounts[0], test.__name__))
+        test(*('%s/%s' % (mount, test.__name__) for mount in mounts))

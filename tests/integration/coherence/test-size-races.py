@@ -9,8 +9,10 @@ the rest of the last page while the reader may be copying it, as it does on ext4
     test-size-races.py [CHANGES]
 """
 import mmap, multiprocessing, os, random, signal, sys, tempfile, threading
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('ram long')
 
 CHANGES = int(sys.argv[1]) if sys.argv[1:] else 150
 
@@ -43,6 +45,7 @@ def append(fd, rnd, size, state):
     return state[0]
 
 
+@suite.case
 def race(near, far, change, kills=0):
     name = '/%s-%s-%d' % (change.__name__, os.path.basename(far.path), kills)
     print('race:', name[1:], flush=True)
@@ -67,6 +70,7 @@ def race(near, far, change, kills=0):
     assert [reader.exitcode for reader in readers] == [0, 0], name
 
 
+@suite.case
 def sendfile_follows(near, far):
     """sendfile never asks for the size, so it depends on the mount's polls. The writer does not pause, and so keeps its lease."""
     stop = threading.Event()

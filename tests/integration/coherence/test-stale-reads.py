@@ -2,8 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a read never returns data that a completed write has replaced, while programs on two mounts use the same blocks."""
 import contextlib, mmap, os, signal, struct, subprocess, sys, threading, time
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('ram')
 
 BLOCK = 4096
 WHOLE, SHARED = 2, 2        # slots: blocks written whole, by both mounts in turn; parts of one block, each mount's own
@@ -79,6 +81,7 @@ def read_on(program, slots, end):
             raise AssertionError('slot %d: %d was finished before the read began, which found %d' % (slot, least, value))
 
 
+@suite.case
 def contest(mounts, io, keep):
     slots, end = Slots(), time.monotonic() + SECONDS
     name = '/%s-%s' % (io, keep)
@@ -102,6 +105,7 @@ def contest(mounts, io, keep):
     assert not any(failed), 'a stale read: io %s, %s' % (io, 'descriptors kept' if keep else 'opened for each')
 
 
+@suite.case
 def dropped(a, b):
     """A page is dropped while its write waits for the lease, and read anew: not with the old bytes."""
     with open(a.path + '/dropped', 'wb') as f:
@@ -128,6 +132,7 @@ def dropped(a, b):
         os.close(fd)
 
 
+@suite.case
 def partly(a, b):
     """Both write other parts of a page that both have cached, and one is asked for its lease while its write waits."""
     with open(a.path + '/partly', 'wb') as f:
@@ -153,6 +158,7 @@ def partly(a, b):
     os.close(there)
 
 
+@suite.case
 def emptied(a, b):
     """A file that was read since another mount wrote it is emptied, and written less than a page: the write ends."""
     with open(a.path + '/emptied', 'wb') as f:
@@ -170,6 +176,7 @@ def emptied(a, b):
     os.close(here)
 
 
+@suite.case
 def removed(a, b):
     """What was written last reaches who still has the file open: beside log rotation, and a save by rename."""
     for how in 'rotated', 'replaced':
@@ -192,6 +199,7 @@ def removed(a, b):
         os.close(there)
 
 
+@suite.case
 def killed(c, a):
     """Whoever opens or empties a file while its pages are awaited by others can be killed, or need not be."""
     with open(a.path + '/awaited', 'wb') as f:
@@ -212,6 +220,7 @@ def killed(c, a):
         assert open(a.path + '/awaited', 'rb').read() == b''
 
 
+@suite.case
 def durable(a):
     """What one write was asked to make durable is there when the mount has died, appended or not."""
     for flags in 0, os.O_APPEND:

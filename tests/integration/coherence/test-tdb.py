@@ -13,8 +13,10 @@ import os
 import shutil
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, sh, skip
+
+suite.declare('full ram')
 
 RECORDS = int(sys.argv[1]) if sys.argv[1:] else 45
 TDB_NOMMAP, TDB_INSERT = 8, 2

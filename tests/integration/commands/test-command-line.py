@@ -11,9 +11,11 @@ import shutil
 import signal
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, program, sh, wait_until, write
 from keys import add
+
+suite.declare()
 
 SMALL = dict(metas=1, storages=1, cluster_conf='n=1\nw=1\nr=1\npg_count=16')
 CLONE_NEWNS, MNT_DETACH = 0x20000, 2
@@ -62,6 +64,7 @@ def quotas(c, top, nobody):
     assert 'run as root' in run('quota', 'remove', top + '/q', status=1, **nobody)[1]
 
 
+@suite.case
 def finding_the_cluster(a, b):
     id_a, id_b = cluster_id('--config=' + a.conf), cluster_id('--config=' + b.conf)
     key = add(a, 'client')[0]
@@ -119,6 +122,7 @@ def commands():
     return re.findall(r'^  ([a-z-]+) ', run('--help')[0], re.M)
 
 
+@suite.case
 def json_always(c, top):
     for command in commands() + ['nonsense']:
         doc = json.loads(run(command, '--json', '--no-such-option', status=2, config=c.conf)[0])
@@ -137,6 +141,7 @@ def json_always(c, top):
     assert json.loads(run('node', 'drain', '9', '--json', config=c.conf, status=1)[0])['node'] == 9  # its own document, and no other
 
 
+@suite.case
 def hostile_names(c, top):
     name = os.fsdecode(HOSTILE)
 
@@ -188,6 +193,7 @@ def isolate():
     assert not others(), others()
 
 
+@suite.case
 def many_disks(top, count):
     """set-address considers every daemon of the host, so it notices that the last of many disks is not mounted."""
     text = '[cluster]\nname = many\n[meta.1]\nendpoint = tcp://127.0.0.1:1\ndata = %s/meta\n' % top

@@ -8,9 +8,11 @@ import json
 import re
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import need_fuse, program, wait_until
 from machines import Lan
+
+suite.declare()
 
 TABLE = json.loads(subprocess.check_output([program('tercet'), 'help', '--table']))
 D = '/mnt/t/d'

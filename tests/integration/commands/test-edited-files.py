@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that the files which people edit are understood, refused or warned about, but never silently misread.
 
-It needs no cluster. Arguments select steps by name.
+It needs no cluster.
 """
 import ctypes
 import json
@@ -11,8 +11,10 @@ import subprocess
 import sys
 import tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import Daemon, free_ports, program, wait_until
+
+suite.declare()
 
 BOM = b'\xef\xbb\xbf'
 MOUNT_HELPER = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../tools/mount.tercet')
@@ -58,6 +60,7 @@ def start_node(top, config, directory, *variables):
         node.kill()
 
 
+@suite.case
 def variables(top):
     """An unset variable stops only the programs that need the value, and those create nothing."""
     config = configuration(top, '[gateway]\nusers = %s/${TC_USERS}\n' % top)
@@ -74,6 +77,7 @@ def variables(top):
     start_node(top, config, top + '/disk', 'TC_ONE=disk')
 
 
+@suite.case
 def literal_directory(top):
     """Release 0.3.0 created a directory with the name of the variable. Its data is still found."""
     config = configuration(top)
@@ -90,6 +94,7 @@ def import_secret(top, content):
     return status, said, read(users).decode().partition('$s3$')[2].partition(':')[0]
 
 
+@suite.case
 def secrets(top):
     for form in ('%s', '%s\n', '\n%s\n \n', 'AWS_SECRET_ACCESS_KEY=%s\n', 'AWS_ACCESS_KEY_ID=app\nAWS_SECRET_ACCESS_KEY=%s\n',
                  'export AWS_SECRET_ACCESS_KEY="%s"  # new\n', '[default]\naws_access_key_id = app\naws_secret_access_key = %s\n'):
@@ -106,6 +111,7 @@ def secrets(top):
         assert status == 0 and 'warning' in said, (form, said)
 
 
+@suite.case
 def passwords(top):
     crypt = ctypes.CDLL('libcrypt.so.1').crypt
     crypt.restype = ctypes.c_char_p
@@ -120,6 +126,7 @@ def passwords(top):
         assert status != 0 and 'UTF-16' in said and read(users) == before, (encoding, said)
 
 
+@suite.case
 def users_file(top):
     users = '--users=' + top + '/users'
     assert run('tercet', 'gateway', 'token', 'anna', '--directory=/home/anna', users)[0] == 0
@@ -136,6 +143,7 @@ def users_file(top):
             assert status != 0 and 'UTF-16' in said and read(top + '/users') == text.encode(encoding), (encoding, command, said)
 
 
+@suite.case
 def mirror_definitions(top):
     config = configuration(top)
     os.mkdir(top + '/mirrors')
@@ -151,6 +159,7 @@ def mirror_definitions(top):
     assert 'variables are not expanded' in attempt(text.replace('/copy', '/${HOST}'))[1]
 
 
+@suite.case
 def mount_options(top):
     """The last option is invalid, so that nothing is mounted."""
     def parse(option):
@@ -170,11 +179,10 @@ def mount_options(top):
 
 def main():
     os.umask(0o077)
-    for step in variables, literal_directory, secrets, passwords, users_file, mirror_definitions, mount_options:
-        if not sys.argv[1:] or step.__name__ in sys.argv:
-            with tempfile.TemporaryDirectory(prefix='tercet-test-') as top:
-                step(top)
-            print(step.__name__ + ': ok', flush=True)
+    for step in suite.chosen(variables, literal_directory, secrets, passwords, users_file, mirror_definitions, mount_options):
+        with tempfile.TemporaryDirectory(prefix='tercet-test-') as top:
+            step(top)
+        print(step.__name__ + ': ok', flush=True)
     return 0
 
 

@@ -3,8 +3,10 @@
 """Tests that the commands for files and mounts obey or refuse each option, and that their failures have stable codes."""
 import json, os, subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, program, read, wait_until, write
+
+suite.declare()
 
 
 def tercet(*args, status=0):
@@ -17,6 +19,7 @@ def document(*args, status=0):
     return json.loads(tercet(*args, '--json', status=status))
 
 
+@suite.case
 def trash_ids(top):
     def listed(*options):
         return {entry['path']: entry['id'] for entry in document('trash', 'list', top, *options)['removed']}
@@ -41,6 +44,7 @@ def trash_ids(top):
     assert read(top + '/thesis') == 'thesis'
 
 
+@suite.case
 def quota_limits(top):
     tercet('quota', 'set', top, '--bytes=1M', '--files=10')
     tercet('quota', 'remove', top, '--files=0', status=2)
@@ -48,6 +52,7 @@ def quota_limits(top):
     assert [(q['hard_bytes'], q['hard_files']) for q in document('quota', 'list', top)] == [(1 << 20, 10)]
 
 
+@suite.case
 def synonyms(top):
     assert document('trash', 'retention', top, '2d') == document('trash', 'keep', top) == {'keep_seconds': 2 * 86400}
     tercet('quota', 'set', top, '--files=10')
@@ -59,6 +64,7 @@ def synonyms(top):
     assert not os.listdir(top)
 
 
+@suite.case
 def failure_codes(top):
     write(top + '/file', 'old')
     os.unlink(top + '/file')
@@ -81,6 +87,7 @@ def failure_codes(top):
         assert doc['code'] == code and doc['message'], (args, doc)
 
 
+@suite.case
 def upgrade_dry_run(m):
     daemon = m.served_by()
     assert 'would be replaced' in tercet('mount', '--upgrade', '--dry-run', m.path)
@@ -90,6 +97,7 @@ def upgrade_dry_run(m):
     assert m.served_by() != daemon
 
 
+@suite.case
 def fstab_entry(c):
     """Only the source of the entry changes, whatever lines surround it."""
     server, point = c.status()['members'][0]['endpoint'].removeprefix('tcp://'), c.dir + '/point'
@@ -107,7 +115,7 @@ def main():
         os.environ['TERCET_CONFIG'] = c.conf
         m = c.start().mount(options='names=sync')
         c.mount('asynchronous', 'names=async')
-        for case in (trash_ids, quota_limits, synonyms, failure_codes):
+        for case in suite.chosen(trash_ids, quota_limits, synonyms, failure_codes):
             top = m.path + '/' + case.__name__
             os.mkdir(top)
             case(top)

@@ -5,10 +5,12 @@ import contextlib
 import json
 import os
 import sys
-import suite  # noqa: F401
+import suite
 from callers import tercet
 from cluster import Cluster, need_fuse, need_root, program, sh, write
 from powerfs import PowerFs
+
+suite.declare()
 
 # {d} is a foreign directory with the file f, and {m} is a directory on the Tercet mount.
 COMMANDS = '''

@@ -10,11 +10,13 @@ import json
 import os
 import struct
 import sys
-import suite  # noqa: F401
+import suite
 import released
 from callers import run_as, tercet
 from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
 from mount_message import send
+
+suite.declare(runs={'': '', 'second': 'full'})
 
 TRASH_LIST, TRASH, CLONE_TREE = 24, 44, 47  # message types
 RESTORE, DROP = 1, 2

@@ -5,8 +5,10 @@
 Signals that do not kill the caller, such as those of timers, profilers and Go's scheduler, must not make a call fail with EINTR.
 """
 import ctypes, errno, os, signal, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse
+
+suite.declare()
 
 libc = ctypes.CDLL(None, use_errno=True)
 

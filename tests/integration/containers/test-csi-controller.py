@@ -8,10 +8,12 @@ The cases "kills" and "model" run only if they are named, and TC_SEED varies the
 snapshots, after which no directory, snapshot or quota may remain."""
 import errno, fcntl, glob, itertools, json, os, random, shutil, signal, sys, time
 
-import suite  # noqa: F401
+import suite
 from csi import Driver, capability, fails, grpc
 from cluster import (Cluster, Mount, fails_with, isolate_mounts, make_tree, need_fuse, need_root, program, read, read_tree, same_tree,
                      sh, wait_until, write)
+
+suite.declare(runs={'': '', 'kills model': 'full'})
 
 MIB = 1 << 20
 
@@ -107,6 +109,7 @@ def quota(path):
     return st.f_blocks * st.f_frsize
 
 
+@suite.case
 def sizes(r):
     first = r.d.CreateVolume(**request('a', parameters={'csi.storage.k8s.io/pvc/name': 'claim'}))
     assert (first.volume.volume_id, first.volume.capacity_bytes) == ('a', 8 * MIB) and r.d.CreateVolume(**request('a')) == first
@@ -132,6 +135,7 @@ def sizes(r):
     assert 0 < r.d.GetCapacity().available_capacity < 1 << 30
 
 
+@suite.case
 def parameters(r):
     create(r, 'plain')
     create(r, 'owned', parameters={'uid': '1234', 'gid': '55', 'mode': '2770', 'trash': '12h'})
@@ -145,6 +149,7 @@ def parameters(r):
     assert os.stat(r.pods + '/volumes').st_mode & 0o77 == 0
 
 
+@suite.case
 def bad_requests(r):
     block = {'block': {}, 'access_mode': {'mode': 'SINGLE_NODE_WRITER'}}
     wrong = [{'uid': '-1'}, {'uid': '4294967295'}, {'gid': 'staff'}, {'gid': ''}, {'mode': '888'}, {'mode': '17777'}, {'mode': ''},
@@ -182,6 +187,7 @@ def bad_requests(r):
     assert r.d.GetCapacity(volume_capabilities=[block]).available_capacity == 0
 
 
+@suite.case
 def names_and_pages(r):
     names = ['../x', '-rf', 'two\nlines', '\xa0\u65e5\u672c', 'x' * 127, 'x' * 128, 'a~b']
     ids = [create(r, name) for name in names]
@@ -199,6 +205,7 @@ def names_and_pages(r):
     assert not r.snapshots(source_volume_id=ids[1], snapshot_id=snapshots[2])
 
 
+@suite.case
 def snapshots_and_clones(r):
     original = make_tree(r.dir + '/original', 40)
     os.mkdir(original + '/.snapshots')
@@ -238,6 +245,7 @@ def snapshots_and_clones(r):
     r.d.CreateSnapshot(name='lost', source_volume_id='clone')
 
 
+@suite.case
 def deletion(r):
     """Whatever a pod leaves is deleted, and nothing else."""
     write(r.path(create(r, 'other', parameters={'trash': '7d'})) + '/file', 'text')
@@ -300,6 +308,7 @@ def populate(top):
     os.setxattr(top + '/hard', 'user.note', b'text')
 
 
+@suite.case
 def recovery(r):
     """A deleted volume comes back as it was, and becomes the content of the next claim with the chosen name."""
     for volume, more in ('usual', {}), ('hourly', {'trash': '1h'}):
@@ -335,6 +344,7 @@ def recovery(r):
     assert trash(r, r.root + '/deleted/' + deleted_entry(r, 'half')) == ['a', 'b']
 
 
+@suite.case
 def trash_limits(r):
     def churn(volume):
         sh('cd %s && mkdir sub && cd sub && for n in 1 2 3 4 5 6; do head -c 30000 /dev/zero >$n; sync $n; rm $n; done' % r.path(volume))
@@ -356,6 +366,7 @@ def trash_limits(r):
     assert retention() == 0
 
 
+@suite.case
 def long_chain(r):
     """A source that has reached the limit on clones of clones is copied."""
     top = r.path(create(r, 'a'))
@@ -376,6 +387,7 @@ def long_chain(r):
     r.settle()
 
 
+@suite.case
 def access_modes(r):
     def context(*modes):
         return dict(r.d.CreateVolume(**request('a', volume_capabilities=[capability(m) for m in modes])).volume.volume_context)
@@ -392,6 +404,7 @@ def access_modes(r):
             node.NodeUnpublishVolume(**target)
 
 
+@suite.case
 def overtaken(r):
     """A controller stalls in an expansion and loses its lock, and another one expands the volume further."""
     create(r, 'a')
@@ -409,6 +422,7 @@ def overtaken(r):
     assert r.volumes() == {'a': 10 * MIB} and r.is_tidy()
 
 
+@suite.case
 def late_snapshot(r):
     """The servers finish a snapshot that waits for a pod's mount, even after its call was killed and a new driver has cleaned up."""
     write(r.path(create(r, 'a')) + '/file', 'text')
@@ -426,6 +440,7 @@ def late_snapshot(r):
     r.settle()
 
 
+@suite.case
 def races(r):
     """Two controllers, each with a mount of its own, get conflicting calls at once."""
     mount = r.mount('second').path
@@ -549,6 +564,7 @@ def kills(r):
     assert kept and all(e['files'] == 1 and '+' not in e['path'] for e in kept), kept
 
 
+@suite.case
 def wrong_mounts(r):
     os.mkdir(r.dir + '/local')
     sh('umask 077; %s --config=%s key add ordinary >%s/ordinary.key' % (program('tercet'), r.conf, r.dir))
@@ -562,6 +578,7 @@ def wrong_mounts(r):
     assert not os.listdir(r.dir + '/local') and not r.volumes()
 
 
+@suite.case
 def command_failures(r):
     """The gRPC code follows from the code of the command that failed, whatever its message says."""
     create(r, 'a')
@@ -592,6 +609,7 @@ def life_cycle(r):
         assert read_tree(r.path(copy)) == {'file': 'text'}
 
 
+@suite.case
 def server_down(r):
     victims = [r.daemons[r.leader()], r.daemons['storage-1']]
     for daemon in victims:
@@ -602,6 +620,7 @@ def server_down(r):
         daemon.start()
 
 
+@suite.case
 def full_disks(r):
     """The servers refuse new files below 16 MiB. Leaving a little less than that spares their reserved space, which deletion needs."""
     def refused():
@@ -684,6 +703,7 @@ def model(r):
     assert len(outcomes) >= 9, outcomes
 
 
+@suite.case
 def storage_classes(r):
     def make(name, parameters, **more):
         r.d.CreateVolume(name=name, volume_capabilities=[capability()], parameters=parameters, **more)
@@ -714,7 +734,7 @@ def main():
         default = (sizes, parameters, bad_requests, names_and_pages, snapshots_and_clones, deletion, late_snapshot, races,
                    access_modes, overtaken, long_chain, trash_limits, recovery,
                    storage_classes, wrong_mounts, command_failures, server_down, full_disks)
-        for case in [globals()[name] for name in sys.argv[1:]] or default:
+        for case in [globals()[name] for name in sys.argv[1:]] or suite.chosen(*default):
             print(case.__name__, flush=True)
             case(r)
             r.empty()

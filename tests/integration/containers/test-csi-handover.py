@@ -6,9 +6,11 @@ With the argument "previous", the first mount pod is that of the previous releas
 import contextlib, errno, fcntl, os, re, shutil, signal, subprocess, sys, threading
 from collections.abc import Iterator
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, need_root, program, read, sh, wait_until, write
 from released import PREVIOUS, need_release
+
+suite.declare('ram', runs={'': '', 'previous': 'full'})
 
 SOURCE = os.path.dirname(os.path.abspath(__file__)) + '/../../..'
 CONTAINER = '''
@@ -114,6 +116,7 @@ def writing(n: Node) -> Iterator[Writer]:
     assert n.mounts() == 1
 
 
+@suite.step
 def replacements(n: Node) -> None:
     standby, first, pod = Pod(n, '--standby'), Pod(n), Pod(n)
     for p in standby, first, pod:
@@ -162,6 +165,7 @@ def child_of(pid: int) -> int:
     return int(read('/proc/%d/task/%d/children' % (pid, pid)))
 
 
+@suite.step
 def endings(n: Node) -> None:
     print('a forced unmount ends a mount that is in use')
     pod, standby = Pod(n).ready(), Pod(n, '--standby').ready()
@@ -182,6 +186,7 @@ def endings(n: Node) -> None:
     assert n.mounts() == 0 and read(n.other + '/last') == 'buffered' and fails_with(errno.ENOTCONN, os.write, fd, b'x')
 
 
+@suite.step
 def refused_key(n: Node) -> None:
     print('a successor whose key is refused keeps the mount until it gets another')
     key = n.c.dir + '/node.key'
@@ -200,6 +205,7 @@ def refused_key(n: Node) -> None:
     standby.delete()
 
 
+@suite.step
 def mismatches(n: Node) -> None:
     print('a successor that does not match the mount changes nothing')
     servers = n.server + ',' + n.server
@@ -209,6 +215,7 @@ def mismatches(n: Node) -> None:
     pod.delete()
 
 
+@suite.step
 def unfit_successor(n: Node) -> None:
     """The successor's program is replaced after it has started, so that its daemon would fail."""
     build, pod = n.c.dir + '/parent/unfit', Pod(n).ready()

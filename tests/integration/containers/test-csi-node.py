@@ -3,11 +3,13 @@
 """The CSI node service binds volumes for pods, keeps the pods inside them, and ends every call even without servers or a live mount.
 
 The test plays the kubelet, whose directory is a shared mount, and the driver runs in a mount namespace of its own. Volumes are created by
-hand through a second mount. Arguments select parts of the test."""
-import suite  # noqa: F401
+hand through a second mount."""
+import suite
 from csi import Client, Driver, capability, fails
 import contextlib, errno, json, os, shutil, signal, struct, subprocess, sys, time
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, program, read, sh, skip_part, wait_until, write
+
+suite.declare('sanitized ram')
 
 NODE_OPTIONS = 'snapdir=none,containers=restricted'
 MIB = 1 << 20
@@ -73,6 +75,7 @@ class Node:
         return r.returncode, r.stdout
 
 
+@suite.case
 def registration(n):
     assert n.d.NodeGetInfo().node_id == 'worker'
     assert sorted(c.rpc.type for c in n.d.NodeGetCapabilities().capabilities) == [2, 4, 5, 6]
@@ -97,6 +100,7 @@ def registration(n):
     assert not os.path.exists(path)
 
 
+@suite.case
 def publishing(n):
     at = n.at('a pod', 'new')
     for _ in range(2):  # The node's mount caches that the volume does not exist.
@@ -160,6 +164,7 @@ def publishing(n):
     n.unpublish(at)
 
 
+@suite.case
 def refusals(n):
     data, at = n.volume('good'), n.at('refused', 'good')
     target, directory = at['target_path'], n.pods + '/refused'
@@ -231,6 +236,7 @@ def refusals(n):
         sh('umount -i ' + root)
 
 
+@suite.case
 def usage(n):
     """A volume is larger than the cluster, and another has no quota."""
     n.volume('vast', 1 << 50)
@@ -247,6 +253,7 @@ def usage(n):
     n.unpublish(at)
 
 
+@suite.case
 def options(n):
     def publish(*flags):
         return n.publish(at, volume_capability=capability(mount_flags=flags))
@@ -268,6 +275,7 @@ def group_and_mode(path):
     return st.st_gid, st.st_mode & 0o7777
 
 
+@suite.case
 def groups(n):
     def publish(at, group, **fields):
         return n.publish(at, volume_capability=capability(volume_mount_group=str(group)), **fields)
@@ -295,6 +303,7 @@ def groups(n):
         n.unpublish(at)
 
 
+@suite.case
 def races(n):
     def outcomes(calls):
         return [call.code().name for call in calls]
@@ -313,6 +322,7 @@ def races(n):
         assert outcomes([n.d.NodeUnpublishVolume.future(**t) for t in targets]) == ['OK'] * 12 and len(mounts(n.pods)) == 1
 
 
+@suite.case
 def kills(n):
     """A call is killed just before each of its steps. The kubelet may then repeat it or undo it."""
     if not shutil.which('strace'):
@@ -366,6 +376,7 @@ def small_attributes(path):
     assert os.getxattr(path, 'system.posix_acl_access') == acl(50) and os.getxattr(path, 'user.a') == bytes(1800)
 
 
+@suite.case
 def isolation(n):
     data, at = n.volume('tenant', 8 * MIB), n.at('tenant', 'tenant')
     os.makedirs(data + '/sub/inner')
@@ -407,6 +418,7 @@ while True:
 '''
 
 
+@suite.case
 def survival(n):
     """A pod writes through one open file while everything around it is replaced."""
     def continues(what):
@@ -463,6 +475,7 @@ def size_of(path):
     return figures.f_blocks * figures.f_frsize
 
 
+@suite.case
 def outages(n):
     data, at = n.volume('stalled', 256 * MIB), n.at('stalled', 'stalled')
     with n.driver(name='impatient', timeout='1s') as d:
@@ -484,6 +497,7 @@ def outages(n):
         assert d.said('may not be durable') and len(mounts(n.pods)) == 1
 
 
+@suite.case
 def dead_mount(n):
     data, at, other = n.volume('orphan'), n.at('orphan', 'orphan'), n.at('other', 'orphan')
     with n.driver(name='local') as d:  # It shares this namespace, so it sees the new mount.
@@ -509,6 +523,7 @@ def dead_mount(n):
         n.unpublish(at, d)
 
 
+@suite.case
 def republishing(n):
     """The kubelet repeats the call for as long as the pod runs, and makes the binds for subPath itself."""
     os.mkdir(n.volume('again') + '/sub')
@@ -534,12 +549,11 @@ def main():
         n = Node(c.start())
         try:
             with n.d:
-                for part in (registration, publishing, refusals, usage, options, groups, races, kills,
-                             isolation, survival, outages, dead_mount, republishing):
-                    if part.__name__ in sys.argv[1:] or not sys.argv[1:]:
-                        began = time.monotonic()
-                        part(n)
-                        print('ok: %s (%.1f s)' % (part.__name__, time.monotonic() - began), flush=True)
+                for part in suite.chosen(registration, publishing, refusals, usage, options, groups, races, kills, isolation, survival,
+                                         outages, dead_mount, republishing):
+                    began = time.monotonic()
+                    part(n)
+                    print('ok: %s (%.1f s)' % (part.__name__, time.monotonic() - began), flush=True)
         finally:
             sh('umount -i -l ' + n.pods)
 

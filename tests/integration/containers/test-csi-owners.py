@@ -3,7 +3,7 @@
 """A ReadWriteOnce volume is on one node at a time, and a node that it has left can no longer change it.
 
 Each of two nodes is a mount and a node service. With a commit as its argument, the test starts with the programs of that release."""
-import suite  # noqa: F401
+import suite
 from csi import Driver, capability, fails
 import contextlib
 import errno
@@ -18,6 +18,8 @@ import released
 from callers import run_as
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, read_tree, sh, wait_until, write
 from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
+
+suite.declare(runs={'': '', 'd21ffa7': 'full'})
 
 ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
 
@@ -62,6 +64,7 @@ def synced_file(path):
     return fd
 
 
+@suite.case
 def one_node_at_a_time(a, b):
     a.create('v')
     left_open = synced_file(a.publish('v') + '/file')
@@ -77,6 +80,7 @@ def one_node_at_a_time(a, b):
     assert read(target + '/file') == 'synced'
 
 
+@suite.case
 def pods_and_users_cannot_claim(c, a):
     a.create('guarded')
     target, box = a.publish('guarded'), c.dir + '/box'
@@ -87,6 +91,7 @@ def pods_and_users_cannot_claim(c, a):
     assert change_owner(target, 3) == INVAL
 
 
+@suite.case
 def several_access_modes(a, b):
     a.create('modes')
     a.publish('modes')
@@ -101,6 +106,7 @@ def several_access_modes(a, b):
     assert 'belongs to node a' in b.condition('modes').message and not a.condition('modes').abnormal
 
 
+@suite.case
 def readers_do_not_hold_the_volume(a, b):
     a.create('read')
     context = {'volume_context': {'shared': 'readers'}}
@@ -116,6 +122,7 @@ def readers_do_not_hold_the_volume(a, b):
     b.refused('unshared')
 
 
+@suite.case
 def controller_on_a_former_owner(c, a, b):
     b.create('retired')
     old = b.publish('retired')
@@ -132,6 +139,7 @@ def controller_on_a_former_owner(c, a, b):
         wait_until('the deletion', lambda: not os.listdir(b.mount.path + '/deleted'))
 
 
+@suite.case
 def driver_dies_before_the_release(a, b):
     for volume in 'orphan', 'deleted', 'used':
         a.create(volume)
@@ -146,6 +154,7 @@ def driver_dies_before_the_release(a, b):
     b.refused('used')
 
 
+@suite.case
 def machine_freezes(c, a, b):
     """The machine also runs the leader and a storage node, which do not return."""
     a.create('db')

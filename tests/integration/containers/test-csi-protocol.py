@@ -2,16 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the gRPC server of tercet-csi without a cluster: its command line, sockets, limits, locks, cancellation and child processes.
 
-    test-csi-protocol.py [CASE...]
-
 Most cases run it with the handlers of csi-driver.c, which block for as long as the test wants. Well-formed calls come from Debian's gRPC
 library, and the others from the few lines of HTTP/2 below.
 """
-import contextlib, ctypes, fcntl, os, signal, socket, stat, struct, subprocess, sys, tempfile, urllib.parse
+import contextlib, ctypes, fcntl, os, signal, socket, stat, struct, subprocess, tempfile, urllib.parse
 
-import suite  # noqa: F401
+import suite
 from csi import Client, Driver, capability, fails, grpc
 from cluster import BUILD, SANITIZER_REPORTS, program, read, sanitizer_reports, wait_until, write
+
+suite.declare('sanitized')
 
 MIB = 1 << 20
 CHILDREN, WAITING, CONNECTIONS = 8, 256, 384
@@ -169,6 +169,7 @@ def wait_dead(pid):
     wait_until('the end of process %d' % pid, dead, every=0.01)
 
 
+@suite.case
 def test_command_line(work):
     def run(*args, **env):
         p = subprocess.run([program('tercet-csi'), *args], capture_output=True, text=True, timeout=60,
@@ -208,6 +209,7 @@ def test_command_line(work):
     assert not os.path.exists(d.socket)
 
 
+@suite.case
 def test_malformed_calls(work):
     with Server(work) as d:
         raw, empty = Raw(d.socket), framed(b'')
@@ -266,6 +268,7 @@ def test_malformed_calls(work):
         fails('UNIMPLEMENTED', d.CreateVolume.stub, d.CreateVolume.request(name='x' * 128), compression=grpc.Compression.Gzip)
 
 
+@suite.case
 def test_size_limits(work):
     with Server(work) as d:
         for name, fields in (
@@ -289,6 +292,7 @@ def test_size_limits(work):
         fails('RESOURCE_EXHAUSTED', d.ListSnapshots, max_entries=MIB - 3)
 
 
+@suite.case
 def test_text(work):
     with Server(work) as d:
         text, raw = ' 100%41 "é\\\n\x1b[2J\u202e ', Raw(d.socket)
@@ -302,6 +306,7 @@ def test_text(work):
         assert set(fails('NOT_FOUND', d.NodeUnpublishVolume, target_path='€' * 1000)) == {'€'}
 
 
+@suite.case
 def test_cancellation(work):
     """A handler that holds a lock outlives its client, and keeps the lock. One without a lock is killed."""
     with Server(work) as d:
@@ -326,6 +331,7 @@ def test_cancellation(work):
             d.wait_idle()
 
 
+@suite.case
 def test_killed_processes(work):
     with Server(work) as d:
         with d.blocked():
@@ -351,6 +357,7 @@ def test_killed_processes(work):
             fails('UNAVAILABLE', call.result)
 
 
+@suite.case
 def test_background(work):
     """Requests during a run lead to exactly one more."""
     with Server(work) as d:
@@ -366,6 +373,7 @@ def test_background(work):
         assert len(d.pids('end', 'background')) == 3 and not d.children()
 
 
+@suite.case
 def test_overload(work):
     """Each queue and buffer is filled while handlers block. Probes and other methods are still served, and memory stays bounded."""
     with Server(work) as d:
@@ -415,6 +423,7 @@ def test_overload(work):
         assert len(d.pids('end', 'v')) == len(callers) and not d.pids('begin', 'v100')
 
 
+@suite.case
 def test_client_that_does_not_read(work):
     with Server(work) as d:
         raw = Raw(d.socket)
@@ -426,6 +435,7 @@ def test_client_that_does_not_read(work):
         d.Probe()
 
 
+@suite.case
 def test_stop(work):
     with Server(work) as d:
         raw = Raw(d.socket)
@@ -458,7 +468,7 @@ def test_stop(work):
 
 def main():
     for name, test in list(globals().items()):
-        if name.startswith('test_') and name[5:] in (sys.argv[1:] or [name[5:]]):
+        if name.startswith('test_') and suite.selected(test):
             with tempfile.TemporaryDirectory(prefix='tercet-csi-') as work:
                 test(work)
             print('ok', name[5:], flush=True)

@@ -3,10 +3,12 @@
 """Static CSI volumes give pods existing directories, within the administrator's list, and the driver never changes or deletes them.
 
 As with the chart, the node has one mount of the driver's root and a second one of the whole filesystem."""
-import suite  # noqa: F401
+import suite
 from csi import Driver, capability, fails
 import contextlib, errno, os, subprocess, sys
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, sh, wait_until, write
+
+suite.declare('ram')
 
 MIB = 1 << 20
 RULES = ('/sets:ro,/sets/scratch:rw,/work:rw,/work/a,b/final:ro,/twice:rw,/twice:ro,/srv:rw,/srv/k8s/volumes:rw,/alias:none,'
@@ -49,6 +51,7 @@ class Node:
         self.unpublish(path, d)
 
 
+@suite.case
 def access(n):
     for path in '/sets', '/sets/images', '/work', '/work/a,b', '/work/a,b/final', '/twice/sub':
         assert 'read-only' in fails('PERMISSION_DENIED', n.publish, path)
@@ -65,6 +68,7 @@ def access(n):
         fails('FAILED_PRECONDITION', n.publish, '/work/mine', volume_capability=single, target_path=n.target + '2')
 
 
+@suite.case
 def refusals(n):
     os.symlink('../home', n.top + '/sets/link')
     for code, paths in (('PERMISSION_DENIED', '/sets2 /missing /srv /srv/k8s /srv/k8s/volumes/v/data /home /home/secret/inner '
@@ -87,6 +91,7 @@ def refusals(n):
         n.unpublish('/work/mine', d)  # A pod can still end after its directory has been removed from the list.
 
 
+@suite.case
 def controller(n):
     for path in '/sets/images', n.top + '/sets/images', '/v':
         n.d.DeleteVolume(volume_id=path)
@@ -99,6 +104,7 @@ def controller(n):
     assert read(n.top + '/sets/images/cat') == 'meow' and os.listdir(n.root + '/volumes/v') == ['data']
 
 
+@suite.case
 def usage(n):
     def figures():
         return [(u.total, u.used) for u in n.stats('/home/team/a').usage]
@@ -114,6 +120,7 @@ def usage(n):
         wait_until('the usage with a quota', lambda: figures() == [(4 * MIB, MIB)])
 
 
+@suite.case
 def changes(n):
     with n.published('/work/mine'):
         os.rename(n.static.path + '/work/mine', n.static.path + '/work/renamed')
@@ -134,7 +141,7 @@ def main():
         n = Node(c.start())
         try:
             with n.d:
-                for part in (access, refusals, controller, usage, changes):
+                for part in suite.chosen(access, refusals, controller, usage, changes):
                     part(n)
                     print('ok: ' + part.__name__, flush=True)
         finally:

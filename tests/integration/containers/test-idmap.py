@@ -18,10 +18,12 @@ import struct
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 import released
 from callers import enter_container, run_as, tercet
 from cluster import BUILD, SANITIZER_REPORTS, Cluster, Mount, fails_with, need_fuse, need_root, program, read, sh, skip, skip_part, write
+
+suite.declare(runs={'': '', 'previous': 'full'})
 
 NODE_OPTIONS = 'snapdir=none,containers=restricted'
 USER, OTHER, TEAM, UNMAPPED = 2001, 2002, 3000, 70000

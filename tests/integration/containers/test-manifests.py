@@ -8,8 +8,10 @@ No container engine is involved: each container is a chroot into the image of ma
 tools/test-containers uses the real tools."""
 import http.client, os, shlex, shutil, signal, socket, subprocess, sys, tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, LET_GO, SKIP, need_fuse, program, read, read_tree, sh, wait_until, write
+
+suite.declare('full', runs={'compose': '', 'kubernetes': '', 'kubernetes-plaintext': ''})
 
 PACKAGING = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../../packaging'))
 NAMESPACE = 'files'

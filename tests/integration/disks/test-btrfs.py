@@ -3,8 +3,10 @@
 """Storage nodes on subvolumes of one btrfs filesystem count its space once, and separate filesystems still add up."""
 import os, shutil, subprocess, sys, tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import SKIP, Cluster, sh, wait_until
+
+suite.declare('full')
 
 
 def check(first, second):

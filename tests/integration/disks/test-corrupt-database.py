@@ -4,8 +4,10 @@
 import glob
 import os
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, wait_until, write
+
+suite.declare('full')
 
 SERVERS = ('meta-1', 'meta-2', 'meta-3')
 NO_DATABASE = 'has no usable database'

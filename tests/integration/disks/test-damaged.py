@@ -14,9 +14,11 @@ import shutil
 import struct
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, wait_until
 from gateway import Gateway
+
+suite.declare()
 
 BLOCK, CHUNK = 4096, 1 << 20
 ODD = 'odd \x1b[2J\nname'

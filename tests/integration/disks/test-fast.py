@@ -19,9 +19,11 @@ import subprocess
 import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, read, sh, skip, wait_until, write
 from released import THIRD, need_release, with_programs_of
+
+suite.declare('full', runs={'flushes': '', 'halves': '', 'moves': '', 'full': '', 'third': ''})
 
 MIB = 1 << 20
 

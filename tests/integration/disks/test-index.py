@@ -7,8 +7,10 @@ import json
 import os
 import random
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare()
 
 FILES = 100  # of 48 KiB, so that their data is kept in the index and overflows its write buffer
 
@@ -93,6 +95,7 @@ def wait_restored(c, ids):
     assert {node: n['store'] for node, n in nodes(c).items()} == ids
 
 
+@suite.step
 def while_a_node_is_down(c, ids):
     c.daemons['storage-3'].stop()
     corrupt_tables(c, 2)
@@ -111,6 +114,7 @@ def while_a_node_is_down(c, ids):
     print('ok: a corrupt table while a node is down')
 
 
+@suite.step
 def on_two_nodes(c, m, ids):
     corrupt_tables(c, 1, 3)
     wait_restored(c, ids)
@@ -118,6 +122,7 @@ def on_two_nodes(c, m, ids):
     print('ok: corrupt tables on two nodes')
 
 
+@suite.step
 def corrupt_manifest(c, ids):
     top = c.data('storage-2')
     c.daemons['storage-3'].stop()
@@ -154,6 +159,7 @@ def wait_checkpoint(c, m):
         wait_until('a checkpoint', trimmed, 120, 0.05)
 
 
+@suite.case
 def the_only_replica(c):
     """Bad sectors take the rows of some files together with their data, so only the metadata knows that they existed."""
     m = c.start().mount()

@@ -2,8 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A block that no replica has intact gives EIO, and its file can be overwritten or deleted (PROTOCOL 4.13)."""
 import errno, glob, json, mmap, os, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, have_root, need_fuse, wait_until
+
+suite.declare()
 
 BLOCK, SIZE = 4096, 1 << 20
 AT = 100 * BLOCK

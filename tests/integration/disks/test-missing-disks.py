@@ -6,8 +6,10 @@ They must wait, report the missing disk, and resume once it is mounted. A node w
 so.
 """
 import os, shutil, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, make_tree, need_fuse, same_tree, wait_until
+
+suite.declare('full')
 
 
 def stores(c):

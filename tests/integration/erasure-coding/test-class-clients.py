@@ -13,11 +13,13 @@ import signal
 import subprocess
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Mount, fails_with, need_fuse, need_root, program, read, sh, wait_until, write
 from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, replica_bytes
 from released import PREVIOUS, describe, need_release
 from six_disks import SixDisks
+
+suite.declare('full ram')
 
 MIB = 1 << 20
 FILE_BYTES = 10 * MIB  # more than a span

@@ -7,11 +7,13 @@ import shutil
 import signal
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import have_root, need_fuse, program, read, wait_until, write
 from s3 import Client, S3Gateway, make_key
 from s3_versions import set_versioning
 from six_disks import NODES, SixDisks
+
+suite.declare()
 
 DATA = os.urandom(1 << 20)
 
@@ -43,6 +45,7 @@ def store(path, data=DATA):
         os.fsync(f)
 
 
+@suite.step
 def without_classes(c, top):
     for line in ('edit a', 'edit default --after=1d', 'edit a --compress=yes', 'edit a --code=2+1 --wait --dry-run', 'remove default',
                  'remove a --into=a', 'remove a --into=B', 'set ' + top, 'set %s a' % top, 'unset', 'get'):
@@ -58,6 +61,7 @@ def without_classes(c, top):
     assert c.status_of('meta-1')['level'] == 25
 
 
+@suite.step
 def assignments(c, top):
     run(c, 'add cold --code=4+2 --disks=hdd --after=7d --compress=off --yes')
     store(top + '/d/sub/file')
@@ -80,6 +84,7 @@ def assignments(c, top):
         assert p.returncode == 1 and 'key' in p.stderr, p
 
 
+@suite.step
 def bucket(c, top):
     key = make_key(c, 'writer', '--role=write', '--directory=/s3')
     gateway = S3Gateway(c).start_serving(key)
@@ -97,6 +102,7 @@ def bucket(c, top):
     gateway.stop()
 
 
+@suite.step
 def migration(c):
     with subprocess.Popen([program('tercet'), '--config=' + c.conf, 'class', 'edit', 'cold', '--after=0s', '--wait'],
                           stdout=subprocess.PIPE) as p:
@@ -119,6 +125,7 @@ def migration(c):
         assert words in events, events
 
 
+@suite.step
 def restored_directories(c, top):
     os.makedirs(top + '/d/sub/hot')
     run(c, 'set default %s/d/sub/hot' % top)
@@ -133,6 +140,7 @@ def restored_directories(c, top):
     assert [run(c, 'get %s/%s' % (top, path)) for path in ('back', 'back/hot')] == ['copies\n', 'default\n']
 
 
+@suite.step
 def rollback(c, top):
     paths = [top + '/rolled/' + name for name in ('deleted', 'changed', 'plain')]
     for path in paths:
@@ -148,6 +156,7 @@ def rollback(c, top):
     assert found == ['copies\n', 'default\n', 'default (inherited)\n'], found
 
 
+@suite.step
 def reasons_to_stay(c, top):
     run(c, 'add coded --code=4+2 --yes')
     run(c, 'set coded %s/back/hot' % top)
@@ -157,6 +166,7 @@ def reasons_to_stay(c, top):
         assert reason in said, said
 
 
+@suite.step
 def latest_writes(c, top):
     run(c, 'edit coded --after=0s --wait')
     store(top + '/back/hot/latest')
@@ -164,6 +174,7 @@ def latest_writes(c, top):
     assert listed(c, 'coded')['logical'] > len(DATA) / 2, run(c, 'list')
 
 
+@suite.step
 def pause(c):
     c.tercet('meta', 'dump', c.dir + '/dump')
     c.storage(6).kill()
@@ -198,8 +209,9 @@ def main():
         latest_writes(c, mount.path)
         mount.umount()
         pause(c)
-        with open(c.mount('again').path + '/d/sub/file', 'rb') as f:
-            assert f.read() == DATA
+        if suite.selected(pause):
+            with open(c.mount('again').path + '/d/sub/file', 'rb') as f:
+                assert f.read() == DATA
 
 
 main()

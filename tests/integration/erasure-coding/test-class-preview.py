@@ -4,9 +4,11 @@
 import json
 import re
 
-import suite  # noqa: F401
+import suite
 from classes import Classes
 from cluster import Cluster, read, wait_until, write
+
+suite.declare()
 
 
 def add(c, line, status=0):

@@ -19,10 +19,12 @@ import shutil
 import struct
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import is_ongoing, read, sh, skip, wait_until
 from drill import MOUNT, Drill, Writer, drop_log
 from fragments import allocated, fragment_files, read_stripes, replica_bytes
+
+suite.declare('full long', runs={'': '', 'old-backup': ''})
 
 MIB = 1 << 20
 DISKS = '/srv/disk1 /srv/disk2'

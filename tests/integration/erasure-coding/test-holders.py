@@ -9,9 +9,11 @@ import os
 import re
 import shutil
 
-import suite  # noqa: F401
+import suite
 from classes import Classes
 from cluster import Cluster, read, wait_until, write
+
+suite.declare()
 
 GROUPS = 16
 KINDS = {n: 'ssd' if n <= 3 else 'hdd' for n in range(1, 11)}

@@ -7,9 +7,11 @@ import pathlib
 import random
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, wait_until
 from fragments import fragment_files, replica_bytes
+
+suite.declare('full')
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(MIB)
@@ -48,6 +50,7 @@ def extents(path):
     return found
 
 
+@suite.case
 def holes_and_clones(c, m):
     path, clone, offsets = m.path + '/sparse', m.path + '/clone', (8192, 7 * MIB + 4096, 100 * MIB)
     put(path, DATA, *offsets, 8 * MIB)
@@ -68,6 +71,7 @@ def holes_and_clones(c, m):
     wait_until('no fragment is left', lambda: not fragment_files(disks(c)), 180, 0.2)
 
 
+@suite.case
 def confined_key(c, m):
     key = pathlib.Path(c.dir, 'share.key')
     key.touch(0o600)
@@ -79,6 +83,7 @@ def confined_key(c, m):
     share.umount()
 
 
+@suite.case
 def lost_and_found(c, m):
     for name in 'same', 'extended':
         put(m.path + '/' + name, DATA, 0)
@@ -112,7 +117,7 @@ def main():
         c.wait_healthy()
         c.tercet('class', 'add', 'archive', '--code=2+1', '--after=0', '--yes')
         c.tercet('class', 'set', 'archive', m.path)
-        for case in holes_and_clones, confined_key, lost_and_found:
+        for case in suite.chosen(holes_and_clones, confined_key, lost_and_found):
             case(c, m)
             print('ok:', case.__name__, flush=True)
 

@@ -8,10 +8,12 @@ import random
 import subprocess
 from pathlib import Path
 
-import suite  # noqa: F401
+import suite
 from cluster import fails_with, need_fuse, wait_until
 from fragments import fragment_files
 from six_disks import SixDisks
+
+suite.declare()
 
 MIB = 1 << 20
 
@@ -56,6 +58,7 @@ def corrupt(c, path, nodes):
                 f.write(b'corrupt!')
 
 
+@suite.step
 def healthy(c, top):
     file, small = create(top / 'file', 4 * MIB), create(top / 'small', 4096)
     c.add_archive(after='1d')
@@ -83,6 +86,7 @@ def healthy(c, top):
     wait_until('the repair', lambda: c.tercet('verify', str(file)))
 
 
+@suite.step
 def machine_down(c, top):
     with c.stopped([1, 4]):
         create(top / 'late', MIB)
@@ -96,6 +100,7 @@ def machine_down(c, top):
     c.wait_healthy()
 
 
+@suite.step
 def lost_stripe(c, top):
     file = await_stubs(c, create(top / 'lost', MIB))
     c.must('snapshot', 'create', str(top), 'before')
@@ -126,6 +131,7 @@ def lost_stripe(c, top):
     ask(c, 0, 'damaged', '--thorough')
 
 
+@suite.step
 def lost_nodes(c, top):
     """Three nodes take all replicas of a chunk with them, and half the fragments of every full stripe."""
     c.must('clone', str(top / 'late'), str(top / 'clone'))
@@ -161,7 +167,7 @@ def main():
         c.start()
         top = Path(c.mount().path) / 'd'
         os.mkdir(top)
-        for step in healthy, machine_down, lost_stripe, lost_nodes:
+        for step in suite.chosen(healthy, machine_down, lost_stripe, lost_nodes):
             step(c, top)
             print('ok:', step.__name__, flush=True)
 

@@ -14,12 +14,14 @@ import shutil
 import subprocess
 import time
 
-import suite  # noqa: F401
+import suite
 import small_disks
 from cluster import isolate_mounts, need_fuse, same_tree, sh, skip_part, wait_until, write
 from fragments import BLOCK, SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_files, read_stripes, replica_bytes
 from released import PREVIOUS, released_build
 from six_disks import NODES, SixDisks
+
+suite.declare('full long', runs={'ext4': ''})
 
 MIB = 1 << 20
 DISK_MIB, MEMORY_MIB = 600, 96
@@ -109,6 +111,7 @@ class Archive(SixDisks):
             assert node.get('fragment_bytes') == (held or None) and node['used'] >= held, (held, node)
 
 
+@suite.step
 def migrate(c, a, b):
     """The class comes last. A file that is striped while it is being written could keep a small remainder without a stripe."""
     originals = c.dir + '/originals'
@@ -137,6 +140,7 @@ def migrate(c, a, b):
           % (len({stripe.key.inode for stripe in stripes}), len(c.expected), len(stripes), ratio))
 
 
+@suite.step
 def replace_machine(c, a, b):
     def contents(stripes):
         return {(stripe.key, index): data for stripe in stripes for (_, index), data in stripe.fragments.items()}
@@ -147,6 +151,7 @@ def replace_machine(c, a, b):
     assert after == before, after.keys() ^ before.keys()
 
 
+@suite.step
 def write_with_server_down(c, a, b):
     with c.stopped([3, 6], 'meta-3'):
         c.store(b + '/degraded', 3 * MIB)
@@ -173,6 +178,7 @@ def overwrite(path, offset, data):
         os.fsync(f.fileno())
 
 
+@suite.step
 def change_files(c, a, b):
     """Each change makes more than a quarter of a stripe dead, so that no dead block may remain."""
     old, new = noise('degraded', 3 * MIB), noise(1, 2 * MIB)
@@ -189,6 +195,7 @@ def change_files(c, a, b):
     assert pathlib.Path(b, '.snapshots/before/degraded').read_bytes() == old
 
 
+@suite.step
 def fill_holder(c, a, b):
     """Only the first machine has full disks. Every class command makes the encoders try again."""
     os.unlink(a + '/short-tail')
@@ -208,6 +215,7 @@ def fill_holder(c, a, b):
     c.verify()
 
 
+@suite.step
 def delete_files(c, a, b):
     def space_is_back():
         c.tercet('trash', 'empty', os.path.dirname(a))
@@ -229,7 +237,7 @@ def main():
     with Archive() as c:
         c.start().add_archive()
         a, b = (c.mount(name).path + '/archive' for name in 'ab')
-        for part in migrate, replace_machine, write_with_server_down, change_files, fill_holder, delete_files:
+        for part in suite.chosen(migrate, replace_machine, write_with_server_down, change_files, fill_holder, delete_files):
             began = time.monotonic()
             part(c, a, b)
             print('ok: %s, %.0f s' % (part.__name__, time.monotonic() - began), flush=True)

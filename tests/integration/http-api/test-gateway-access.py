@@ -8,8 +8,10 @@ malformed users files, the login throttle, 256 concurrent connections, users who
 import base64, glob, http.client, io, json, os, re, socket, ssl, subprocess, sys, tarfile, time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Daemon, free_ports, program, sh, wait_until
+
+suite.declare('ram')
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROLES = ('none', 'read', 'write', 'admin')
@@ -114,6 +116,7 @@ def commands(u):
     assert listed['other'] == {'name': 'other', 'role': 'write', 'by': 'password', 'directory': '/'} and '# ours' in u.read()
 
 
+@suite.case
 def edits(c):
     """A file from another system is edited correctly, a mapping is kept until it is removed, and a short password gets a warning."""
     u = Users(c)
@@ -140,6 +143,7 @@ def routes():
     return [(m, p + ('none' if p.endswith('/') and p != '/' else ''), ROLES.index(r.lower())) for m, p, r in found if p != '/logout']
 
 
+@suite.case
 def every_route(g, cookies):
     for method, path, needs in routes():
         for role, name in enumerate((None, 'reader', 'writer', 'boss')):
@@ -160,6 +164,7 @@ def every_route(g, cookies):
                 assert g.ask(path, cookies[name], method).doc.get('error') == 'no_header', where
 
 
+@suite.case
 def logins(g, u):
     """Each way to say who one is."""
     assert g.ask('/api/v1/me', basic('boss', 'b-secret')).doc.items() >= {'name': 'boss', 'role': 'admin', 'login': True}.items()
@@ -189,6 +194,7 @@ def logins(g, u):
     assert g.ask('/login', method='POST', data='name=boss&password=no', source='127.0.0.9').status == 401
 
 
+@suite.case
 def cookies_and_pages(g, other, u):
     """A page of another site can do nothing with the cookie; it is good at every gateway, and ends."""
     cookie = g.login('writer', 'w-secret')
@@ -209,6 +215,7 @@ def cookies_and_pages(g, other, u):
     wait_until('the password counts', lambda: g.status('/api/v1/me', basic('writer', 'w-secret'), source='127.0.0.7') == 200)
 
 
+@suite.case
 def links(g, u, c):
     url = u.tercet('link', 'boss', '--url=http://127.0.0.1:%d/' % g.port)
     path = url[url.index('/login'):]
@@ -231,6 +238,7 @@ def links(g, u, c):
         f.write(conf)
 
 
+@suite.case
 def broken_file(g, u):
     """A broken line opens no door, and the others count. A file that is gone changes nothing."""
     good = u.read()
@@ -250,6 +258,7 @@ def broken_file(g, u):
     wait_until('all is well', lambda: g.status('/files/', basic('other', 'o-secret')) == 200)
 
 
+@suite.case
 def guessing(g, cookie):
     """Ten a minute, then that address waits; whoever is in stays in, and others come in."""
     with ThreadPoolExecutor(30) as pool:
@@ -263,6 +272,7 @@ def guessing(g, cookie):
     assert g.logged('blocking this address for a minute" address=127.0.0.4\n')
 
 
+@suite.case
 def many(g):
     """256 connections with one password: hashed once, all answered. Then each sends a file."""
     def put(i):
@@ -274,6 +284,7 @@ def many(g):
     assert peak < 800 << 10, peak
 
 
+@suite.case
 def slow_hash(g, u):
     """While a password takes its time others are served; who left meanwhile harms nobody."""
     u.write(u.read() + 'slow:$2y$12$V7s6h6SrC8JxM4pEAB2RK.XNve99DGE.jcHOVKxUHmH4GGals4Eoy\n')  # bcrypt of s-secret, cost 12
@@ -315,6 +326,7 @@ def links_out(c, g, anna):
     mount.umount()
 
 
+@suite.case
 def directories(c, g, u):
     """A user's directory is all there is, whatever he sends."""
     boss = basic('boss', 'b-secret')
@@ -348,6 +360,7 @@ def directories(c, g, u):
     assert g.status('/files/a?recursive', anna, 'DELETE') == 204
 
 
+@suite.case
 def certificates(c, u):
     """HTTPS, and a renewed certificate without a restart."""
     cert, key = c.dir + '/cert.pem', c.dir + '/key.pem'
@@ -381,6 +394,7 @@ def certificates(c, u):
     assert d.stop() == 0
 
 
+@suite.case
 def refusals(c, u):
     """What cannot work is said at once, in one line; --check-config says it without starting anything."""
     def check(*args):
@@ -418,7 +432,7 @@ def main():
         steps = ((every_route, (g, cookies)), (logins, (g, u)), (links, (g, u, c)), (cookies_and_pages, (g, other, u)),
                  (broken_file, (g, u)), (guessing, (g, cookies['reader'])), (many, (g,)), (directories, (c, g, u)), (slow_hash, (g, u)),
                  (certificates, (c, u)), (refusals, (c, u)))
-        for what, args in steps:
+        for what, args in suite.chosen(*steps):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

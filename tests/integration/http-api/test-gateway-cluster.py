@@ -12,8 +12,10 @@ import subprocess
 import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Daemon, free_ports, program, wait_until
+
+suite.declare('long')
 
 
 class Gateway(Daemon):
@@ -51,6 +53,7 @@ def shape(doc):
     return type(doc).__name__
 
 
+@suite.case
 def documents(c, g):
     """What commands print is what the gateway serves."""
     for path, command in (('/api/v1/status', ('status',)), ('/api/v1/nodes', ('node', 'list')), ('/api/v1/members', ('meta', 'list'))):
@@ -67,6 +70,7 @@ def server(g, kind, number):
     return next(s for s in g.get('/health/status')['servers'] if (s['kind'], s['id']) == (kind, number))
 
 
+@suite.case
 def deaths(c, g):
     """A store and the leader die: since when, and that they did, is known; also to the next leader."""
     before = server(g, 'store', 2)['failures_last_hour']
@@ -111,6 +115,7 @@ def refused(g, path, status, error, *args):
     assert (got, doc['error']) == (status, error) and doc['message'] and doc['cure'], (path, got, doc)
 
 
+@suite.case
 def nodes(c, g):
     """What operators say about storage nodes."""
     status, doc = post(g, '/api/v1/nodes/4/maintenance')
@@ -136,6 +141,7 @@ def nodes(c, g):
         refused(g, '/api/v1/nodes/' + bad, 404, 'not_found')
 
 
+@suite.case
 def members(c, g):
     """The lead is handed over, and all write out what their logs hold."""
     before = g.get('/api/v1/members')['leader']
@@ -171,6 +177,7 @@ def alike(g, name):
     return wait_until('three copies of ' + name, lambda: (lambda d: d['alike'] and d)(verified(g, name)), 90)
 
 
+@suite.case
 def copies(c, g):
     """Where the copies of a file are, and whether they are alike; wrong names and bodies."""
     data = os.urandom(3 << 20)
@@ -195,6 +202,7 @@ def copies(c, g):
         assert got[0] == status, (body[:50], got)
 
 
+@suite.case_after('copies')
 def damage(c, g):
     """A bit that turned on one disk is found by a verify, repaired by the stores, and counted."""
     put(g, 'whole', os.urandom(1 << 20))
@@ -215,6 +223,7 @@ def damage(c, g):
     wait_until('counted', lambda: (lambda d: (d['found'], d['repaired'], d['left']) == (1, 1, 0))(g.get('/repair/status')))
 
 
+@suite.case
 def recovery(c, g):
     """All stores compare; one that was away, or in maintenance, is recovered."""
     status, doc = job(g, post(g, '/recovery/sync'))
@@ -240,6 +249,7 @@ def recovery(c, g):
     wait_until('all is there', lambda: not g.get('/recovery/status')['recovering'])
 
 
+@suite.case
 def scrubs(c, g):
     status, doc = job(g, post(g, '/api/v1/scrub'))
     assert status == 200 and len(doc['stores']) == 4 and len(doc['members']) == 3 and not any(s['running'] for s in doc['stores']), doc
@@ -250,6 +260,7 @@ def scrubs(c, g):
     assert (doc['found'], doc['left'], len(doc['stores'])) == (1, 0, 4) and doc['stores'][0]['last_scrub'], doc
 
 
+@suite.case
 def origins(c, g):
     """Each command line of old, but for host and port."""
     def sh(line):
@@ -279,6 +290,7 @@ def origins(c, g):
     assert json.loads(sh('curl $H/health'))['serves']
 
 
+@suite.case
 def two(c, g):
     """Any gateway does; a job is known to the one that began it."""
     wait_until('it has told twice what it does', lambda: g.get('/api/v1/mounts')['mounts'][0].get('operations', -1) >= 0)
@@ -301,8 +313,8 @@ def main():
         g.start()
         wait_until('health', lambda: g.curl('/health')[0] == 200)
         c.wait_healthy()
-        for what, args in ((documents, (c, g)), (nodes, (c, g)), (members, (c, g)), (copies, (c, g)), (damage, (c, g)),
-                           (recovery, (c, g)), (scrubs, (c, g)), (origins, (c, g)), (two, (c, g)), (deaths, (c, g))):
+        for what, args in suite.chosen((documents, (c, g)), (nodes, (c, g)), (members, (c, g)), (copies, (c, g)), (damage, (c, g)),
+                                       (recovery, (c, g)), (scrubs, (c, g)), (origins, (c, g)), (two, (c, g)), (deaths, (c, g))):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

@@ -4,9 +4,11 @@
 import base64, email.utils, os, threading
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, wait_until, write
 from gateway import Gateway
+
+suite.declare('ram')
 
 RACERS, ROUNDS = 8, 4
 TUS = {'Tus_Resumable': '1.0.0'}
@@ -58,6 +60,7 @@ def tus(g, i, **condition):
     return g.ask('PATCH', location, b'%d' % i, Upload_Offset='0', **PART) if status == 201 else status
 
 
+@suite.case
 def uploads(gateways, ways=(put, form, tus)):
     g = gateways[0]
     for way in ways:
@@ -68,6 +71,7 @@ def uploads(gateways, ways=(put, form, tus)):
             assert content(g, '/files/f') == b'%d' % winner, way.__name__
 
 
+@suite.case
 def put_against_delete_and_move(gateways):
     g = gateways[0]
 
@@ -83,6 +87,7 @@ def put_against_delete_and_move(gateways):
         assert content(g, '/files/moved') == (b'old' if winner >= 6 else 404)
 
 
+@suite.case
 def weak_conditions_do_not_exclude_each_other(gateways):
     assert gateways[0].ask('PUT', '/files/f', b'old') in (201, 204)
     for condition in ({'If_Match': '*'}, {'If_Unmodified_Since': 'Fri, 31 Dec 9999 23:59:59 GMT'},
@@ -91,6 +96,7 @@ def weak_conditions_do_not_exclude_each_other(gateways):
             assert set(pool.map(lambda i: put(gateways[i % 2], i, **condition), range(RACERS))) == {204}, condition
 
 
+@suite.case
 def versions(gateways, mount):
     g = gateways[0]
     os.mkdir(mount + '/v')
@@ -103,6 +109,7 @@ def versions(gateways, mount):
         assert read(mount + '/v/f') == 'first'
 
 
+@suite.case
 def written_in_place(gateways, mount):
     """The upload begins at one gateway, a mount overwrites bytes without syncing them, and the upload ends at the other gateway."""
     write(mount + '/open', 'aaaa')
@@ -116,6 +123,7 @@ def written_in_place(gateways, mount):
     assert read(mount + '/open') == 'dddd'
 
 
+@suite.case
 def copy_is_of_the_named_version(g, mount):
     """Each write is in place and keeps the size. Whatever the timing, a copy that succeeds has the content that its ETag stood for."""
     for size in (4096, 2 << 20):  # copied, and cloned
@@ -131,6 +139,7 @@ def copy_is_of_the_named_version(g, mount):
                 assert copying.result() in (204, 412) and content(g, '/files/copy') == before
 
 
+@suite.case
 def other_routes(g):
     wrong = {'If_Match': '"other"'}
     assert g.ask('MKCOL', '/files/d', **wrong) == 412 and g.ask('MKCOL', '/files/d', If_None_Match='*') == 201

@@ -8,9 +8,11 @@ The operations also run concurrently, and while servers and gateways are killed.
 import hashlib, os, random, shutil, subprocess, sys, tempfile, threading, time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, sh, wait_until
 from gateway import MIB, Gateway
+
+suite.declare('ram')
 
 ANN = ('-u', 'ann:secret')
 
@@ -24,6 +26,7 @@ def copied(*args):
     return moved(*args, method='COPY')
 
 
+@suite.case
 def moves(g):
     """MKCOL and MOVE as WebDAV wants them."""
     mkcol = ('-X', 'MKCOL')
@@ -69,6 +72,7 @@ def trash_empty(mount):
     wait_until('the trash is empty', lambda: not os.path.exists(trash) or os.listdir(trash) == [])
 
 
+@suite.case
 def moves_onto_a_link(g, mount):
     """A rename between two links of one file does nothing, but MOVE has to remove its source."""
     assert g.put('/files/linked/one', b'x') == 201
@@ -76,6 +80,7 @@ def moves_onto_a_link(g, mount):
     assert moved(g, '/files/linked/one', '/files/linked/two') == 204 and os.listdir(mount.path + '/linked') == ['two']
 
 
+@suite.case
 def copies(g, mount):
     """A copy is like its source, belongs to the owner of its directory, and needs no more room than it."""
     d = mount.path + '/c'
@@ -136,6 +141,7 @@ def copies(g, mount):
     trash_empty(mount)
 
 
+@suite.case
 def removes(g, mount):
     """A whole directory is gone at once, and soon what was in it."""
     for i in range(3):
@@ -152,6 +158,7 @@ def removes(g, mount):
     assert g.curl('/files/once?recursive', '-X', 'DELETE', '-H', 'If-Match: ' + tag)[0] == 204
 
 
+@suite.case
 def links(g, mount):
     """Relative ones lead on, but not out of the root, nor to Tercet's own directory."""
     assert g.put('/files/l/real/dir/f', b'linked') == 201
@@ -178,6 +185,7 @@ def links(g, mount):
     assert g.curl('/files/l/moved?recursive', '-X', 'DELETE')[0] == 204 and g.curl('/files/l/real/dir/f')[0] == 200
 
 
+@suite.case
 def types(g, mount):
     """What a browser is told of the content, and what it may do with it."""
     for name, said, got, shown in (('a.txt', None, 'text/plain; charset=utf-8', True),
@@ -196,6 +204,7 @@ def types(g, mount):
         assert g.curl('/files/t?recursive', '-X', 'DELETE')[0] == 204
 
 
+@suite.case
 def sums(g, mount):
     data = random.Random(4).randbytes(5 * MIB + 3)
     assert g.put('/files/s/%FF', data) == 201 and g.put('/files/s/empty', b'') == 201
@@ -206,6 +215,7 @@ def sums(g, mount):
     assert g.curl('/files/s/none?sha256')[0] == 404
 
 
+@suite.case
 def browsers(g):
     """A person who asks for a directory sees the dashboard, a program JSON."""
     assert g.put('/files/b/with%20space/f', b'x') == 201
@@ -217,6 +227,7 @@ def browsers(g):
     assert g.curl('/files/b/with%20space/f', *person)[0] == 200
 
 
+@suite.case
 def old_names(g):
     """Command lines of the systems that Tercet began from, but for host and port."""
     with tempfile.TemporaryDirectory() as d:
@@ -239,6 +250,7 @@ def old_names(g):
         assert g.curl(path, '-d', '{}')[0] == 410
 
 
+@suite.case
 def own_directory(cluster, mount):
     """A user who has one never leaves it: not by a Destination, nor by a link."""
     users = os.path.join(cluster.dir, 'users')
@@ -271,6 +283,7 @@ def own_directory(cluster, mount):
     assert g.stop() == 0
 
 
+@suite.case
 def rooted(cluster, mount):
     """Gateways with different roots share what is hidden, and show it nowhere."""
     os.makedirs(mount.path + '/served/sub')
@@ -289,6 +302,7 @@ def at_once(fns):
         return sorted(f.result() for f in [pool.submit(fn) for fn in fns])
 
 
+@suite.case
 def races(g):
     """Of many who move, copy or delete the same at once one is first, and nothing is lost or doubled."""
     n = 8
@@ -324,6 +338,7 @@ def races(g):
         assert set(pool.map(one, order)) <= {200, 201, 204, 403, 404, 405, 409}
 
 
+@suite.case
 def changing(g, mount):
     """A directory that changes while it is copied: what stays is there, once and whole; what is deleted is there whole, or not at all."""
     d = mount.path + '/changing'
@@ -364,6 +379,7 @@ def changing(g, mount):
         assert os.stat('%s/changed/stays %d' % (mount.path, i)).st_size == i
 
 
+@suite.case
 def gateway_dies(g, cluster, mount):
     """What it was removing and copying is removed by another; nobody sees a part. One that is told to leave does not wait for copies."""
     d = mount.path + '/.tercet/trash/'
@@ -398,6 +414,7 @@ def gateway_dies(g, cluster, mount):
     wait_until('there is a trash', lambda: os.path.isdir(d))
 
 
+@suite.case
 def servers_die(g, cluster):
     """The leader, then a store, in the middle of everything: no request fails."""
     data = os.urandom(3 * MIB)
@@ -435,6 +452,7 @@ def servers_die(g, cluster):
             w.result()
 
 
+@suite.case
 def without_stores(cluster):
     """No store answers: every request about data ends with 503, in time, and harms nothing."""
     conf = os.path.join(cluster.dir, 'impatient.conf')
@@ -472,13 +490,10 @@ def main():
         wait_until('files are served', lambda: g.curl('/files/')[0] == 200)
         c.wait_healthy()
         mount = c.mount()
-        for what, args in ((copies, (g, mount)), (moves, (g,)), (moves_onto_a_link, (g, mount)),
-                           (removes, (g, mount)), (links, (g, mount)), (types, (g, mount)),
-                           (sums, (g, mount)), (browsers, (g,)), (old_names, (g,)), (own_directory, (c, mount)), (rooted, (c, mount)),
-                           (races, (g,)), (changing, (g, mount)), (gateway_dies, (g, c, mount)), (servers_die, (g, c)),
-                           (without_stores, (c,))):
-            if sys.argv[1:] and what.__name__ not in sys.argv[1:]:
-                continue
+        for what, args in suite.chosen((copies, (g, mount)), (moves, (g,)), (moves_onto_a_link, (g, mount)), (removes, (g, mount)),
+                                       (links, (g, mount)), (types, (g, mount)), (sums, (g, mount)), (browsers, (g,)), (old_names, (g,)),
+                                       (own_directory, (c, mount)), (rooted, (c, mount)), (races, (g,)), (changing, (g, mount)),
+                                       (gateway_dies, (g, c, mount)), (servers_die, (g, c)), (without_stores, (c,))):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

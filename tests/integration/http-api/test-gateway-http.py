@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The gateway follows the standards that its clients rely on: HTTP, TLS, tus, zip and tar. Arguments select checks by name."""
-import base64, contextlib, email.utils, gzip, hashlib, http.client, io, os, random, socket, ssl, struct, sys
+"""The gateway follows the standards that its clients rely on: HTTP, TLS, tus, zip and tar."""
+import base64, contextlib, email.utils, gzip, hashlib, http.client, io, os, random, socket, ssl, struct
 import tarfile, warnings, zipfile, zlib
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, sh, wait_until, write
 from gateway import Gateway, send_last
+
+suite.declare('ram')
 
 CONNECTIONS_MAX = 64
 
@@ -31,6 +33,7 @@ def status_of(g, *request, **more):
         return send(connection, *request, **more).status
 
 
+@suite.case
 def date_formats(c, g, mount):
     assert g.ask('PUT', '/files/dated', b'kept', X_OC_Mtime='784111778') == 201
     for form in ('Sun, 06 Nov 1994 08:49:%d GMT', 'Sunday, 06-Nov-94 08:49:%d GMT', 'Sun Nov  6 08:49:%d 1994'):
@@ -39,6 +42,7 @@ def date_formats(c, g, mount):
     assert g.ask('PUT', '/files/dated', b'new', If_Unmodified_Since='Sun, 20 Jul 1969 20:17:40 GMT') == 412
 
 
+@suite.case
 def repeated_headers(c, g, mount):
     assert g.ask('PUT', '/files/r', b'kept') == 201
     tag = g.request('HEAD', '/files/r')[1]['ETag']
@@ -52,6 +56,7 @@ def repeated_headers(c, g, mount):
     assert g.request('HEAD', '/files/r')[1]['ETag'] == tag
 
 
+@suite.case
 def not_modified(c, g, mount):
     assert g.ask('PUT', '/files/n', b'0123456789') == 201
     for path in ('/files/n', '/'):
@@ -62,6 +67,7 @@ def not_modified(c, g, mount):
             assert http.client.parse_headers(stream)['Content-Length'] in (None, length) and stream.read() == b'', path
 
 
+@suite.case
 def ranges(c, g, mount):
     assert g.ask('PUT', '/files/ten', b'0123456789') == g.ask('PUT', '/files/empty', b'') == 201
     for wanted in ('bytes=2-4', 'bytes=50-'):
@@ -70,6 +76,7 @@ def ranges(c, g, mount):
     assert g.ask('GET', '/files/empty', Range='bytes=-5') == 200 and g.ask('GET', '/files/empty', Range='bytes=0-') == 416
 
 
+@suite.case
 def future_mtime(c, g, mount):
     assert g.ask('PUT', '/files/future', b'x', X_OC_Mtime=str(1 << 33)) == 201
     headers = g.request('GET', '/files/future')[1]
@@ -77,6 +84,7 @@ def future_mtime(c, g, mount):
     assert email.utils.parsedate_to_datetime(headers['Last-Modified']) <= email.utils.parsedate_to_datetime(headers['Date'])
 
 
+@suite.case
 def encoded_bodies(c, g, mount):
     packed = gzip.compress(b'text')
     tus = {'Tus_Resumable': '1.0.0', 'Upload_Length': str(len(packed)), 'Upload_Metadata': 'path ZQ==',
@@ -88,6 +96,7 @@ def encoded_bodies(c, g, mount):
     assert g.ask('PUT', '/files/e', b'text', Content_Encoding='identity') == 201
 
 
+@suite.case
 def tus_details(c, g, mount):
     creation = {'Upload_Length': '0', 'Upload_Metadata': 'path dHVz'}
     upload = '/uploads/' + '0' * 32
@@ -119,6 +128,7 @@ def unzip_as_stream(data):
     return files
 
 
+@suite.case
 def zip_streams(c, g, mount):
     files = {'z/%d' % size: random.Random(size).randbytes(size) for size in (0, 1, 65534, 65535, 65536, 2 * 65535, 700000)}
     for name, data in files.items():
@@ -128,6 +138,7 @@ def zip_streams(c, g, mount):
         assert unzip_as_stream(data) == {name: z.read(name) for name in z.namelist()} == {'z/': b'', **files}
 
 
+@suite.case
 def links_in_archives(c, g, mount):
     os.mkdir(mount + '/l')
     os.symlink('target', mount + '/l/link')
@@ -142,6 +153,7 @@ def links_in_archives(c, g, mount):
         assert z.getinfo('l/link').date_time == (2017, 7, 14, 2, 40, 0)
 
 
+@suite.case
 def tar_names(c, g, mount):
     names = [os.fsdecode(name) for name in (b't/resum\xe9', b't/resum\xe9' + b'e' * 120, b't/resum\xc3\xa9')]
     os.mkdir(mount + '/t')
@@ -157,6 +169,7 @@ def tar_names(c, g, mount):
         assert tar.getmember(names[0]).mtime == 1 << 33
 
 
+@suite.case
 def idle_connections(c, g, mount):
     with contextlib.ExitStack() as stack:
         busy = stack.enter_context(contextlib.closing(connect(g)))
@@ -175,6 +188,7 @@ def idle_connections(c, g, mount):
         assert busy.getresponse().status == 201, 'a request in progress is never closed'
 
 
+@suite.case
 def half_closed_connections(c, g, mount):
     """The gateway answers a complete request, and closes the connection without waiting for the idle timeout."""
     for last, answer in ((b'GET /api', b''), (b'GET /api/v1/me HTTP/1.1\r\nHost: localhost\r\n\r\n', b'HTTP/1.1 200')):
@@ -185,6 +199,7 @@ def half_closed_connections(c, g, mount):
                 assert rest.read()[:12] == answer
 
 
+@suite.case
 def tls_versions(c, _, mount):
     def accepts(version, ciphers='ALL'):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -220,7 +235,7 @@ def main():
         g.start()
         mount = c.mount().path
         wait_until('a healthy gateway', lambda: g.ask('GET', '/health') == 200, 90)
-        for check in [{f.__name__: f for f in CHECKS}[name] for name in sys.argv[1:]] or CHECKS:
+        for check in suite.chosen(*CHECKS):
             check(c, g, mount)
             print('ok', check.__name__, flush=True)
         assert g.stop() == 0

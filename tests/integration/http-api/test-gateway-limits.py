@@ -3,9 +3,11 @@
 """Slow, stalled and idle clients cannot block either port of the gateway, and its health checks and metrics tell when one is full."""
 import contextlib, json, os, re, resource, socket
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, wait_until
 from s3 import Client, S3Gateway, make_key
+
+suite.declare('ram')
 
 SIZE = 8 << 20
 S3_HEALTH = '/.tercet/health'
@@ -67,6 +69,7 @@ def health(g):
     return status, Client(g, None).send('GET', S3_HEALTH).status, json.loads(body).get('overloaded')
 
 
+@suite.case
 def many_downloads(c, key):
     g, ports = start(c, key)
     for port in ports:
@@ -77,6 +80,7 @@ def many_downloads(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def full_ports(c, key):
     """The uploads keep sending, so they do not count as stalled however slow this machine is."""
     g, ports = start(c, key, '--connections-max=2')
@@ -108,6 +112,7 @@ def full_ports(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def health_path(c, key):
     """The path of the health check is a key wherever it could be one."""
     g, _ = start(c, key)
@@ -118,6 +123,7 @@ def health_path(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def few_descriptors(c, key):
     g = S3Gateway(c)
     g.args[:0] = ['prlimit', '--nofile=1024']
@@ -126,6 +132,7 @@ def few_descriptors(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def stalled_clients(c, key):
     """A download that is not read and an upload that only trickles give way."""
     g, ports = start(c, key, '--connections-max=1', kind=SkippingGateway)
@@ -146,6 +153,7 @@ def stalled_clients(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def paused_downloads(c, key):
     """While the port has room, a download may pause for longer than the timeout that ends a silent upload."""
     g, ports = start(c, key, kind=SkippingGateway)
@@ -162,6 +170,7 @@ def paused_downloads(c, key):
     assert g.stop() == 0
 
 
+@suite.case
 def upload_budget(c, key):
     """The budget of this gateway admits 64 large uploads, on both ports together."""
     g, ports = start(c, key, kind=SkippingGateway)
@@ -211,7 +220,8 @@ def main():
         client.request('PUT', '/bucket').expect()
         client.put('/bucket/large', bytes(SIZE))
         client.put('/bucket/small', b'content')
-        for case in (many_downloads, full_ports, health_path, few_descriptors, stalled_clients, paused_downloads, upload_budget):
+        for case in suite.chosen(many_downloads, full_ports, health_path, few_descriptors, stalled_clients, paused_downloads,
+                                 upload_budget):
             print(case.__name__, flush=True)
             case(c, key)
 

@@ -6,10 +6,12 @@ It also checks the owners of new files and the access log. test-gateway-access.p
 import io, json, os, re, socket, stat, subprocess, sys, tarfile, zipfile
 from urllib.parse import quote
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, program, wait_until
 from gateway import Gateway
 from keys import add
+
+suite.declare('ram')
 
 LINE = re.compile(r'127\.0\.0\.1 - (\S+) \[\d\d/\w{3}/\d{4}(?::\d\d){3} \+0000\] "([^"]*)" (\d{3}) (\d+) "([^"]*)" "([^"]*)"'
                   r'((?: \w+=(?:"[^"]*"|\d+))*)')
@@ -40,6 +42,7 @@ class User:
         return status, json.loads(data)['error']
 
 
+@suite.case
 def whoami(boss, anna, ben):
     assert boss.ok('GET', '/api/v1/me') == {'name': 'boss', 'role': 'admin', 'login': True, 'can_login': True, 'confined': False,
                                             'uid': None, 'gid': None}
@@ -47,6 +50,7 @@ def whoami(boss, anna, ben):
     assert (me['confined'], me['uid'], me['gid']) == (True, 1234, 1235) and not ben.ok('GET', '/api/v1/me')['confined'], me
 
 
+@suite.case
 def owners(top, boss, anna, ben):
     def owner(path):
         st = os.lstat(os.path.join(top, path))
@@ -72,6 +76,7 @@ def owners(top, boss, anna, ben):
     assert owner('home/anna/posted') == (1234, 1235)
 
 
+@suite.case
 def search(top, boss, anna):
     names = ['file-%04d' % i for i in range(2300)] + ['Übung.TXT', 'a b+c', 'x.y']
     os.mkdir(top + '/many')
@@ -95,6 +100,7 @@ def search(top, boss, anna):
     assert boss.ok('GET', '/files/?find=.tercet')['entries'] == [] and anna.error('GET', '/files/many/?find=f') == (404, 'not_found')
 
 
+@suite.case
 def selections(boss, anna):
     for name in ('one', 'two', 'skipped', 'dir/inner', '..\\..\\up.txt', 'C:drive'):
         anna.ok('PUT', '/files/pick/' + quote(name), name)
@@ -109,6 +115,7 @@ def selections(boss, anna):
     assert anna.error('GET', '/files/?archive=zip' + '&select=a' * 1001) == (400, 'too_many')
 
 
+@suite.case
 def snapshots(boss, anna):
     boss.ok('POST', '/api/v1/snapshots/home?name=all')
     made = anna.ok('POST', '/api/v1/snapshots/?name=before%20lunch')
@@ -131,6 +138,7 @@ def snapshots(boss, anna):
     assert [s['name'] for s in boss.ok('GET', '/api/v1/snapshots/team')['snapshots']] == ['s%d' % i for i in range(50)]
 
 
+@suite.case
 def snapshot_policy(c, top, boss, anna, ben):
     """Snapshots belong to the mapped uid, to which the cluster's policy applies. Only the admin role is exempt."""
     c.tercet('snapshot', 'policy', '--allow=1234', '--per-user=1')
@@ -148,6 +156,7 @@ def snapshot_policy(c, top, boss, anna, ben):
     c.tercet('snapshot', 'policy', '--allow=owners', '--per-user=unlimited')
 
 
+@suite.case
 def deleters(c, top, anna, ben):
     """The trash names the gateway user or the uid, however the file was deleted."""
     for name in ('deleted', 'replaced', 'overwritten', 'source', 'tree/inner', 'unlinked', 'renamed', 'new'):
@@ -172,6 +181,7 @@ def deleters(c, top, anna, ben):
     assert anna.ok('GET', '/files/by/deleted') == b'content'
 
 
+@suite.case
 def schedules(anna, ben):
     assert anna.ok('GET', '/api/v1/schedule/') == {'path': '/', 'schedule': None}
     schedule = anna.ok('PUT', '/api/v1/schedule/', {'hourly': 24, 'daily': 0, 'monthly': 'all'})['schedule']
@@ -185,6 +195,7 @@ def schedules(anna, ben):
     assert anna.ok('GET', '/api/v1/schedule/')['schedule'] is None
 
 
+@suite.case_after('owners')
 def quotas(top, boss, anna):
     anna.ok('PUT', '/files/q/file', 'x' * 1000)
     wait_until('its size is counted', lambda: anna.ok('GET', '/api/v1/quota/q')['usage']['bytes'] == 1000)
@@ -215,6 +226,7 @@ def quotas(top, boss, anna):
     assert boss.error('DELETE', '/api/v1/quota/home') == (404, 'no_quota')
 
 
+@suite.case
 def refusals(top, users, boss):
     assert boss.error('PUT', '/files/' + 'deep/' * 2100 + 'f', 'x') == (400, 'too_deep') and not os.path.exists(top + '/deep')
     os.symlink('/etc/passwd', top + '/outside')
@@ -224,6 +236,7 @@ def refusals(top, users, boss):
     assert 'did you mean --directory=/home/x?' in add_token(users + '.other', 'x', '--directory=' + top + '/home/x').stderr
 
 
+@suite.case
 def limited_keys(c):
     """The gateway's own key limits every user, also in the new routes."""
     for name, options, snapshot in (('plain', (), 201), ('reader', ('--read-only',), 403), ('one', ('--dir=/one',), 409)):
@@ -242,6 +255,7 @@ def limited_keys(c):
     g.stop()
 
 
+@suite.step
 def access_log(g, path, boss, anna):
     def lines(name):
         with open(name) as f:
@@ -279,10 +293,10 @@ def main():
         g = boss.gateway = anna.gateway = ben.gateway = Gateway(c, '--users=' + users, '--access-log=' + log)
         g.start()
         wait_until('files are served', lambda: boss.raw('GET', '/files/')[0] == 200)
-        for step, *args in ((whoami, boss, anna, ben), (owners, top, boss, anna, ben), (search, top, boss, anna), (selections, boss, anna),
-                            (snapshots, boss, anna), (snapshot_policy, c, top, boss, anna, ben), (schedules, anna, ben),
-                            (quotas, top, boss, anna), (deleters, c, top, anna, ben), (refusals, top, users, boss), (limited_keys, c),
-                            (access_log, g, log, boss, anna)):
+        for step, *args in suite.chosen((whoami, boss, anna, ben), (owners, top, boss, anna, ben), (search, top, boss, anna),
+                                        (selections, boss, anna), (snapshots, boss, anna), (snapshot_policy, c, top, boss, anna, ben),
+                                        (schedules, anna, ben), (quotas, top, boss, anna), (deleters, c, top, anna, ben),
+                                        (refusals, top, users, boss), (limited_keys, c), (access_log, g, log, boss, anna)):
             step(*args)
             print(step.__name__ + ': ok', flush=True)
     return 0

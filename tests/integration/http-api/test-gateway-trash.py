@@ -5,9 +5,11 @@ import json
 import os
 import shutil
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, read_tree, write, write_tree
 from gateway import Gateway
+
+suite.declare('ram')
 
 WEEK = 7 * 86400
 TREE = {'README': 'top', 'src/main.c': 'main', 'src/lib/a.c': 'a'}
@@ -23,6 +25,7 @@ def kept_for(c, path):
     return [round(entry['until'] - entry['removed']) for entry in entries if entry['path'] == os.path.basename(path)]
 
 
+@suite.case
 def deleted_directory(c, g, docs):
     write_tree(docs + '/project', TREE)
     os.mkdir(docs + '/.snapshots/above')
@@ -33,6 +36,7 @@ def deleted_directory(c, g, docs):
     os.rmdir(docs + '/.snapshots/above')
 
 
+@suite.case
 def directory_with_snapshots(g, docs):
     write_tree(docs + '/snapped', TREE)
     write_tree(docs + '/other', {'f': 'other'})
@@ -44,6 +48,7 @@ def directory_with_snapshots(g, docs):
         assert contents(docs + '/snapped') == TREE and contents(docs + '/other') == {'f': 'other'}
 
 
+@suite.case
 def replaced(c, g, docs):
     """Every combination of a file and a directory, as the source and as the destination."""
     def make(path, content):
@@ -63,6 +68,7 @@ def replaced(c, g, docs):
                 assert contents(docs + target + '.back') == old, (method, new, old)
 
 
+@suite.case
 def failed_replacement(c, g, top):
     """The destination is deleted before the rename fails on the quota. It has to come back although the trash is off there."""
     write_tree(top + '/limited/target', TREE)
@@ -73,6 +79,7 @@ def failed_replacement(c, g, top):
         assert contents(top + '/limited/target') == TREE and contents(top + '/large') == {'f': 'x' * 5000}
 
 
+@suite.case
 def booleans(g, docs):
     write_tree(docs + '/flags', TREE)
     for value, status in [(word, 409) for word in ('false', 'False', '0', 'no', 'off')] + [('maybe', 400), ('null', 400)]:
@@ -91,6 +98,7 @@ def booleans(g, docs):
     assert g.ask('POST', '/files/docs/flag?restore=true&over=true') == 204 and read(docs + '/flag') == 'first'
 
 
+@suite.case
 def snapshots_are_read_only(g, docs):
     write_tree(docs + '/frozen', TREE)
     os.mkdir(docs + '/frozen/.snapshots/s')

@@ -6,10 +6,12 @@ Uploads must resume after a gateway, a storage node or the leader is killed. The
 """
 import base64, hashlib, http.client, json, os, random, socket, stat, subprocess, sys, tarfile, time, zipfile
 
-import suite  # noqa: F401
+import suite
 import gateway
 from cluster import BUILD, Cluster, need_fuse, wait_until
 from gateway import MIB
+
+suite.declare('ram')
 
 TUS = {'Tus-Resumable': '1.0.0'}
 PART = {**TUS, 'Content-Type': 'application/offset+octet-stream'}
@@ -47,6 +49,7 @@ def read(mount, name):
 
 # ---- PUT ----
 
+@suite.case
 def put_headers(g, mount):
     data = b'some bytes'
     digest = 'sha-256=:%s:' % base64.b64encode(hashlib.sha256(data).digest()).decode()
@@ -62,6 +65,7 @@ def put_headers(g, mount):
     assert g.ask('PUT', '/files/d', {'Content-Range': 'bytes 0-1/9'}, data)[0] == 400
 
 
+@suite.case
 def attributes(g, mount):
     """Those of a replaced file are kept, but for what belongs to its content."""
     path = mount.path + '/attributes.txt'
@@ -74,6 +78,7 @@ def attributes(g, mount):
     assert os.listxattr(path) == ['user.colour'] and read(mount, 'attributes.txt') == b'3'
 
 
+@suite.case
 def too_much(g):
     """More than there is room for is refused before the client sends it."""
     with socket.create_connection(('127.0.0.1', g.port)) as s:
@@ -83,6 +88,7 @@ def too_much(g):
     assert g.ask('POST', '/uploads', {**TUS, 'Upload-Length': str(1 << 60), 'Upload-Metadata': metadata(path='huge')})[0] == 507
 
 
+@suite.case
 def limited(c, mount):
     """upload_max, whether the length is known or not, in every way in which files come."""
     with open(c.conf) as f, open(c.conf + '.limited', 'w') as out:
@@ -112,6 +118,7 @@ def memory(g, what):
         return next(int(line.split()[1]) / 1024 for line in f if line.startswith(what))
 
 
+@suite.case
 def flat(g):
     """A large body needs no more memory than a small one."""
     before, block = memory(g, 'VmHWM'), random.Random(4).randbytes(MIB)
@@ -122,6 +129,7 @@ def flat(g):
     assert g.ask('DELETE', '/files/flat')[0] == 204
 
 
+@suite.case
 def slow_clients(g, mount):
     """200 at once that send, or take, hardly anything: the gateway keeps within its memory, and others are served."""
     assert g.ask('PUT', '/files/taken', None, b'x' * 8 * MIB)[0] == 201
@@ -150,6 +158,7 @@ def form(g, where, *fields):
     return int(status), json.loads(body)
 
 
+@suite.case
 def forms(g, c, mount):
     names = {'plain': b'', 'ü "quoted" 100%.bin': random.Random(5).randbytes(3 * MIB + 17), 'lines.txt': b'\r\n--\r\n' * 5000}
     for name, data in names.items():
@@ -179,6 +188,7 @@ def forms(g, c, mount):
 
 # ---- archives ----
 
+@suite.case
 def archives(g, c, mount):
     """A directory of all kinds of names comes whole, as Python, tar and unzip read it."""
     top = mount.path + '/packed'
@@ -217,6 +227,7 @@ def archives(g, c, mount):
     assert g.ask('GET', '/files/packed/empty/?archive=zip')[0] == g.ask('GET', '/files/?archive=tar')[0] == 200
 
 
+@suite.case
 def changing(g, mount):
     """If a file is truncated while it is packed, even a client of HTTP/1.0 can tell that the archive is incomplete."""
     os.mkdir(mount.path + '/changing')
@@ -260,6 +271,7 @@ def patch(g, url, offset, data):
     return g.ask('PATCH', url, {**PART, 'Upload-Offset': str(offset)}, data)
 
 
+@suite.case
 def tus(g, mount):
     data = random.Random(6).randbytes(5 * MIB + 3)
     status, headers, _ = g.ask('OPTIONS', '/uploads')
@@ -305,6 +317,7 @@ def tus(g, mount):
     assert g.ask('DELETE', url, TUS)[0] == 204
 
 
+@suite.case
 def tus_refusals(g, mount):
     def begin(**headers):
         """The status of a creation; "_" in names of headers is "-"."""
@@ -334,6 +347,7 @@ def half_sent(g, url, offset, data, length):
     return s
 
 
+@suite.case
 def broken_off(g, mount):
     """A client whose connection breaks, and one that comes again while its old connection still seems to be there."""
     data = random.Random(7).randbytes(6 * MIB)
@@ -350,6 +364,7 @@ def broken_off(g, mount):
     assert read(mount, 'broken') == data
 
 
+@suite.case
 def killed(g, c, mount):
     """Gateway, store and leader die in the middle: it goes on at another gateway, and what was acknowledged is there."""
     data = random.Random(8).randbytes(45 * MIB)
@@ -374,6 +389,7 @@ def killed(g, c, mount):
     return other
 
 
+@suite.case
 def given_up(g, c, mount):
     """After a day a gateway removes what nobody goes on with, and what dead ones left."""
     url = create(g, 9, 'given up')
@@ -407,12 +423,10 @@ def main():
         g = Gateway(c).begin()
         c.wait_healthy()
         mount = c.mount()
-        for what, args in ((put_headers, (g, mount)), (attributes, (g, mount)), (too_much, (g,)), (limited, (c, mount)), (flat, (g,)),
-                           (slow_clients, (g, mount)), (forms, (g, c, mount)), (archives, (g, c, mount)), (changing, (g, mount)),
-                           (tus, (g, mount)), (tus_refusals, (g, mount)), (broken_off, (g, mount)), (killed, (g, c, mount)),
-                           (given_up, (g, c, mount))):
-            if sys.argv[1:] and what.__name__ not in sys.argv[1:]:
-                continue
+        for what, args in suite.chosen((put_headers, (g, mount)), (attributes, (g, mount)), (too_much, (g,)), (limited, (c, mount)),
+                                       (flat, (g,)), (slow_clients, (g, mount)), (forms, (g, c, mount)), (archives, (g, c, mount)),
+                                       (changing, (g, mount)), (tus, (g, mount)), (tus_refusals, (g, mount)), (broken_off, (g, mount)),
+                                       (killed, (g, c, mount)), (given_up, (g, c, mount))):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the dashboard in a real browser on a real cluster: every page at two widths, keyboard use, file operations, previews, snapshots,
-quotas, hostile names and content, confined users, and what it shows while servers are down. Arguments select steps by name.
+quotas, hostile names and content, confined users, and what it shows while servers are down.
 """
 import glob
 import gzip
@@ -16,12 +16,14 @@ import urllib.request
 import zipfile
 from urllib.parse import quote
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Daemon, free_ports, program, skip, wait_until
 from fragments import fragment_files
 from keys import add
 from s3 import Client, S3Gateway, make_key
 from webdriver import KEYS, Browser, installed
+
+suite.declare('full ram long')
 
 ALL_WELL = 'Available, but not redundant'  # the verdict on a cluster that runs on one machine
 PAGES = {'/': ALL_WELL, '/files/': 'readme.txt', '/files/odd/': '<img', '/files/readme.txt': 'Hello', '/trash/': 'deleted.txt',
@@ -124,6 +126,7 @@ if (location.hash !== '#' + arguments[0])
         self.see(*what)
 
 
+@suite.case
 def looks(page):
     for width, dark in ((1280, False), (360, True)):
         page.b.look(width, dark)
@@ -134,6 +137,7 @@ def looks(page):
     page.b.look(1280)
 
 
+@suite.case
 def events(page):
     """A name that a user chose stays text, even where it looks like markup or like a command."""
     directory = quote('`ls` ' + SCRIPT) + '/'
@@ -147,6 +151,7 @@ def events(page):
     wait_until('only commands', lambda: 'set the quota of' in page.text() and 'became the leader' not in page.text())
 
 
+@suite.case
 def small(page):
     """Together below 80 KB, compressed, and a browser that has them gets a 304."""
     text, files = ask(page.url + '/').decode(), ['']
@@ -163,6 +168,7 @@ def small(page):
         raise AssertionError('sent again')
 
 
+@suite.case
 def keyboard(page):
     page.go('/', ALL_WELL)
     page.b.keys('g', 's')
@@ -185,6 +191,7 @@ def keyboard(page):
     assert '1 selected' not in page.text()
 
 
+@suite.case
 def uploads(page, c):
     here = os.path.join(c.dir, 'here')
     os.makedirs(here + '/folder/deep')
@@ -205,6 +212,7 @@ def uploads(page, c):
     assert ask(page.url + '/files/up/folder/deep/two') == b'2'
 
 
+@suite.case
 def scripts(page):
     """Names are text that cannot reorder anything, and what users upload never runs."""
     page.go('/files/odd/', SCRIPT, 'rtl<U+202E>txt.exe')
@@ -222,6 +230,7 @@ def scripts(page):
     assert page.b.run('return localStorage.ran') is None
 
 
+@suite.case
 def previews(page):
     ask(page.url + '/files/view/long.log', 'PUT', ('x' + 'é' * 100000 + 'END').encode())  # The limit splits a character.
     ask(page.url + '/files/view/program', 'PUT', b'\x7fELF\0\0')
@@ -232,6 +241,7 @@ def previews(page):
     page.go('/files/view/broken.png', 'cannot be displayed')
 
 
+@suite.case_after('uploads')
 def resumes(page, c, name):
     """The gateway dies in the middle of a large upload, and comes back."""
     path, size = os.path.join(c.dir, 'film.mkv'), 40 << 20
@@ -253,6 +263,7 @@ def resumes(page, c, name):
     page.b.logs('browser')  # tells of the connections that broke
 
 
+@suite.case
 def replicas(page):
     page.go('/files/readme.txt', 'Rename')
     page.press('Replicas')
@@ -261,6 +272,7 @@ def replicas(page):
     page.see('all replicas match')
 
 
+@suite.case
 def several(page):
     """Several files are downloaded, moved and deleted at once, and a partial failure is reported as one."""
     top = page.url + '/files/many/'
@@ -293,6 +305,7 @@ def several(page):
     assert ask(top + 'to/sub/inner') == b'sub/inner'
 
 
+@suite.case
 def errors(page):
     """Errors name the file and do not mention HTTP."""
     page.go('/files/readme.txt', 'Rename')
@@ -308,6 +321,7 @@ def errors(page):
     page.see('page.html')
 
 
+@suite.case
 def error_codes(page):
     """What the dashboard shows of an error depends on its code alone, whatever the words of its message are."""
     def explain(status, code, message, cure, name=None):
@@ -325,6 +339,7 @@ return Promise.all([import('/api.js'), import('/errors.js')]).then(([{ApiError},
     assert explain(409, 'a_future_code', 'any words', 'any advice') == ['Any words.']
 
 
+@suite.case
 def large(page, c):
     """A directory that is too large to load says so, and the search still finds its last entry."""
     mount = c.mount()
@@ -342,6 +357,7 @@ def large(page, c):
     page.go('/files/large/' + last[1], 'This file is empty')
 
 
+@suite.case
 def snapshots(page):
     notes = page.url + '/files/project/notes.txt'
     for name in ('first', 'second'):
@@ -404,6 +420,7 @@ def snapshots(page):
     page.see('Deleted the snapshot “mirror.offsite.0.added”')
 
 
+@suite.case
 def quotas(page):
     def limits():
         quota = json.loads(ask(page.url + '/api/v1/quota/home/bea'))['quota']
@@ -427,6 +444,7 @@ def quotas(page):
     assert limits() is None
 
 
+@suite.case
 def acts(page):
     """Each control of the servers, as an operator would; what cannot be is refused with the reason."""
     for node, name, says in ((3, 'Start maintenance', 'can be shut down'), (3, 'End maintenance', 'node 3 is back in service'),
@@ -453,6 +471,7 @@ def acts(page):
     page.b.logs('browser')  # the refusal
 
 
+@suite.step
 def quiet(page):
     """No console message, nobody else asked. Browsers tell of each refusal: that directories of an upload are there already is one."""
     said = [m['message'] for m in page.b.logs('browser')]
@@ -479,6 +498,7 @@ def log_in(page, name, password='right'):
     page.b.type('[name=password]', password + KEYS['Enter'])
 
 
+@suite.case
 def login(page, c):
     """A reader sees no button that would be refused."""
     inside = Page(page.b, start_gateway(c, users_file(c)))
@@ -495,6 +515,7 @@ def login(page, c):
     page.b.open(page.url + '/')
 
 
+@suite.case
 def confined(page, c):
     """A local visitor can still log in. A confined user then sees their own files and quota, and nothing about the cluster."""
     ask(page.url + '/api/v1/quota/home/bea', 'PUT', b'{"hard_bytes": 1048576}', **{'Content-Type': 'application/json'})
@@ -520,6 +541,7 @@ def confined(page, c):
     page.b.open(page.url + '/')
 
 
+@suite.case
 def narrow_keys(page, c):
     """The page offers nothing that the gateway's own key may not do."""
     add(c, 'gateway', '--read-only')
@@ -540,6 +562,7 @@ def narrow_keys(page, c):
     page.b.open(page.url + '/')
 
 
+@suite.case
 def outage(page, c):
     """One storage node fails, then most of them, then the metadata quorum."""
     page.go('/', ALL_WELL, '3 of 3 replicas')
@@ -585,6 +608,7 @@ def outage(page, c):
     page.go('/files/odd/', 'page.html')
 
 
+@suite.case
 def backup(page, c):
     c.tercet('meta', 'backup')
     mirror = page.url + '/api/v1/snapshots/odd/?name=mirror.offsite.0.added'
@@ -598,6 +622,7 @@ return all.slice(1);""")
     ask(mirror, 'DELETE')
 
 
+@suite.case
 def free_space(page, c):
     """The four nodes share one disk, so a third of its space is usable at most."""
     page.go('/', 'usable capacity')
@@ -606,6 +631,7 @@ def free_space(page, c):
     assert 0 < float(value.replace(',', '')) * 1024 ** 'BKMGT'.index(unit[0]) < disk.f_bavail * disk.f_frsize / 2, (value, unit)
 
 
+@suite.case
 def trash_columns(page, c):
     """A long description of the client wraps before a size or a short path does."""
     mount = c.mount('a-mount-point-with-a-long-name')
@@ -623,6 +649,7 @@ def trash_columns(page, c):
         assert set(faults) <= {'cut: test'} and not page.wrapped('.mark b'), (width, faults)  # The cluster's name may be abbreviated.
 
 
+@suite.case
 def clocks(page):
     """The Servers page calls a clock synchronized only if the overview does not report the opposite."""
     page.go('/', ALL_WELL)
@@ -632,6 +659,7 @@ def clocks(page):
         assert ('No time synchronization' in text) == unsynchronized and not (unsynchronized and 'In sync' in text), text
 
 
+@suite.case
 def public_buckets(page, c):
     key = make_key(c, 'app', '--role=write', '--directory=/s3')
     gateway = S3Gateway(c, '--s3-public-dir=/s3').start_serving(key)
@@ -653,6 +681,7 @@ def public_buckets(page, c):
     gateway.stop()
 
 
+@suite.case
 def damaged(page, c):
     """A file without an intact replica is named on the overview, until the disks return the right bytes again."""
     def flip():
@@ -677,6 +706,7 @@ def damaged(page, c):
     wait_until('the list is gone', lambda: 'Damaged files' not in page.text(), 90)
 
 
+@suite.case
 def classes(page):
     """This has a cluster of its own, because the other steps expect one without classes."""
     with Cluster(metas=1, cluster_conf='pg_count=16') as c:
@@ -723,15 +753,12 @@ def main():
             b.open(url + '/')
             page = Page(b, url)
             gateway = next(n for n in c.daemons if n.startswith('gateway'))
-            for what, args in ((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()), (replicas, ()),
-                               (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
-                               (quiet, ()), (several, ()), (errors, ()), (error_codes, ()),
-                               (large, (c,)), (snapshots, ()), (quotas, ()), (acts, ()),
-                               (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)), (confined, (c,)),
-                               (public_buckets, (c,)), (classes, ()), (outage, (c,)),
-                               (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
-                if sys.argv[1:] and what.__name__ not in sys.argv:
-                    continue
+            for what, args in suite.chosen((small, ()), (looks, ()), (keyboard, ()), (uploads, (c,)), (scripts, ()), (previews, ()),
+                                           (replicas, ()), (backup, (c,)), (free_space, (c,)), (trash_columns, (c,)), (clocks, ()),
+                                           (quiet, ()), (several, ()), (errors, ()), (error_codes, ()), (large, (c,)), (snapshots, ()),
+                                           (quotas, ()), (acts, ()), (events, ()), (damaged, (c,)), (resumes, (c, gateway)), (login, (c,)),
+                                           (confined, (c,)), (public_buckets, (c,)), (classes, ()), (outage, (c,)),
+                                           (narrow_keys, (c,))):  # last, because the first gateway also takes up the narrower key
                 began = time.monotonic()
                 what(page, *args)
                 print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

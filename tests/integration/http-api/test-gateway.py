@@ -9,11 +9,14 @@ import hashlib, os, random, shutil, signal, socket, subprocess, sys, time
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, sh, skip_part, wait_until
 from gateway import MIB, Gateway, send_last
 
+suite.declare('sanitized ram')
 
+
+@suite.case
 def names(g):
     odd = [b'with space', b'100%', b'a#b', b'what?', b'a+b', b'\xff\xfe.bin', b'n' * 255, 'ü日本'.encode(), b'"<img src=x>', b'a%2Fb', b'...']
     for n in odd:
@@ -33,6 +36,7 @@ def names(g):
         assert g.put(bad, b'x') == 400, bad
 
 
+@suite.case
 def sizes(g):
     rnd = random.Random(1)
     for size in (0, 1, 4096, MIB - 1, MIB, MIB + 1, 9 * MIB + 7):
@@ -46,6 +50,7 @@ def sizes(g):
     assert g.put('/files/sizes/expect', b'x' * 2000, '-H', 'Expect: 100-continue') == 201
 
 
+@suite.case
 def ranges(g):
     data = random.Random(2).randbytes(3 * MIB)
     assert g.put('/files/r.txt', data) == 201
@@ -72,6 +77,7 @@ def ranges(g):
     assert g.curl('/files/page.svg')[1]['content-disposition'] == 'attachment'
 
 
+@suite.case
 def downloads(g, directory):
     """Programs that go on where a download broke off, and one that looks first."""
     data = random.Random(7).randbytes(2 * MIB)
@@ -89,6 +95,7 @@ def downloads(g, directory):
             assert f.read() == data, line
 
 
+@suite.case_after('sizes')
 def refused_at_once(g):
     """Before the client is told to continue: it need not send the body."""
     for path, status in (('/files/sizes', b'409'), ('/files/a%2Fb', b'400')):
@@ -98,6 +105,7 @@ def refused_at_once(g):
             assert s.recv(1000).startswith(b'HTTP/1.1 ' + status), path
 
 
+@suite.case
 def directories(g):
     for i in range(3):
         assert g.put('/files/d/e/%d' % i, b'x') == 201
@@ -112,6 +120,7 @@ def directories(g):
     assert g.put('/files/.tercet/x', b'x') == 403
 
 
+@suite.case
 def pages(g):
     """More names than a page has."""
     with ThreadPoolExecutor(16) as pool:
@@ -126,6 +135,7 @@ def pages(g):
     assert sorted(map(int, seen)) == list(range(1100))
 
 
+@suite.case
 def owners(g, mount):
     """Others may do with a file what they could before, and with a new one what its directory says."""
     d = mount.path + '/owned'
@@ -152,6 +162,7 @@ def owners(g, mount):
     assert sh('getfacl -cpn %s/inherits' % d) == sh('getfacl -cpn "%s/made here"' % d)
 
 
+@suite.case
 def at_once(g):
     """Of many who write one name, one makes it."""
     for more, others in (((), 204), (('-H', 'If-None-Match: *'), 412)):
@@ -166,6 +177,7 @@ def hidden(mount):
     return os.listdir(mount.path + '/.tercet/upload')
 
 
+@suite.case
 def vanishing(g, mount):
     for first, last in ((3000000, 0), (1000, 1000)):
         with socket.create_connection(('127.0.0.1', g.port)) as s:
@@ -177,6 +189,7 @@ def vanishing(g, mount):
         assert not os.path.exists(mount.path + '/new')
 
 
+@suite.case
 def refusals(g, cluster):
     assert g.curl('/files/', '-H', 'Host: evil.example')[0] == 421
     assert g.curl('/files/', '-H', 'Host: localhost:%d' % g.port)[0] == 200
@@ -200,6 +213,7 @@ def same_shape(a, b):
     return type(a) is type(b)
 
 
+@suite.case
 def state(g, cluster):
     wait_until('health', lambda: g.curl('/health')[0] == 200)
     assert same_shape(g.json('/api/v1/status'), cluster.status())
@@ -209,6 +223,7 @@ def state(g, cluster):
         assert g.curl(path)[0] == 200
 
 
+@suite.case
 def store_dies(g, cluster):
     """In the middle of an upload, at a pace: no error, and all of it is there."""
     data = random.Random(3).randbytes(12 * MIB)
@@ -224,6 +239,7 @@ def store_dies(g, cluster):
     assert g.curl('/health')[0] == 200
 
 
+@suite.case
 def stops_during_queries(g, c):
     """The gateway is stopped while two queries wait for a metadata server. Under AddressSanitizer, abandoning them is a leak."""
     follower = c.daemons['meta-2' if c.status()['leader'] == 1 else 'meta-1']
@@ -246,12 +262,9 @@ def main():
         wait_until('files are served', lambda: g.curl('/files/')[0] == 200)
         c.wait_healthy()
         mount = c.mount()
-        for what, args in ((state, (g, c)), (names, (g,)), (sizes, (g,)), (ranges, (g,)), (downloads, (g, c.dir)),
-                           (refused_at_once, (g,)), (directories, (g,)),
-                           (pages, (g,)), (owners, (g, mount)), (vanishing, (g, mount)), (at_once, (g,)),
-                           (refusals, (g, c)), (store_dies, (g, c))):
-            if sys.argv[1:] and what.__name__ not in sys.argv[1:]:
-                continue
+        for what, args in suite.chosen((state, (g, c)), (names, (g,)), (sizes, (g,)), (ranges, (g,)), (downloads, (g, c.dir)),
+                                       (refused_at_once, (g,)), (directories, (g,)), (pages, (g,)), (owners, (g, mount)),
+                                       (vanishing, (g, mount)), (at_once, (g,)), (refusals, (g, c)), (store_dies, (g, c))):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

@@ -11,11 +11,13 @@ import re
 import shlex
 import sys
 
-import suite  # noqa: F401
+import suite
 from systemd_machines import BootedLan
 from cluster import BUILD, need_fuse
 from machines import PATH, Lan, WithSsh
 from manual import SOURCE, sections
+
+suite.declare(runs={'readme': '', 'installing': 'full'})
 
 HOSTS = ('m1', 'm2', 'm3', 'c1')
 

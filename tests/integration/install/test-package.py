@@ -7,9 +7,11 @@ valid, and that the container image has everything that its programs need.
 """
 import glob, os, re, shutil, subprocess, sys, tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, LET_GO, need_root, program, skip
 from packages import SOURCE, make_packages, run
+
+suite.declare('full')
 
 # An overlay of this system: what dpkg does there is gone with the namespace.
 WITHIN = 'set -e\n' + LET_GO + '''

@@ -8,10 +8,12 @@ import json
 import os
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, need_fuse, read_tree, wait_until, write, write_tree
 from gateway import Gateway
 from released import SECOND, format_with, need_release, tercet, with_programs_of
+
+suite.declare('full ram')
 
 TREE = {'README': 'top', 'src/main.c': 'main', 'src/lib/a.c': 'a'} | {'many/%d' % i: str(i) for i in range(70)}
 OLD_ENOUGH = 1.1    # seconds; below feature level 18 the trash may drop younger files

@@ -11,12 +11,14 @@ mirrors or libtercet.
 """
 import contextlib, fcntl, glob, json, os, re, shutil, subprocess, sys, time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, need_root, program, read, wait_until, write
 from released import (LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, SECOND, VERSIONS, add_fast_device, check_layout, features_work, format_with,
                       grow_to_three_replicas, need_release, observe, use_features, with_programs_of)
 from released_services import (continue_bucket, continue_mirror, continue_settings, run_linked_programs, start_bucket, start_mirror,
                                start_settings)
+
+suite.declare(runs={'data': '', 'data second': '', 'data third': '', 'upgrade': 'full', 'upgrade second': 'full', 'upgrade third': 'full'})
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
 RELEASE = RELEASES[sys.argv[2]] if sys.argv[2:] else PREVIOUS

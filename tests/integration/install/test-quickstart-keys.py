@@ -10,9 +10,11 @@ import tempfile
 import types
 import urllib.request
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, free_ports, need_fuse, program, read, wait_until, write
 from s3 import Client, Key
+
+suite.declare()
 
 QUICKSTART = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools', 'quickstart')
 

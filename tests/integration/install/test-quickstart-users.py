@@ -5,9 +5,11 @@ import os
 import re
 import shlex
 
-import suite  # noqa: F401
+import suite
 from cluster import BRIEF, BUILD, need_fuse
 from machines import Lan
+
+suite.declare()
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..', '..'))
 SHARED = '/srv/tercet-quickstart'

@@ -2,8 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows the recipes of the guide with the real programs, on a server and a workstation (machines.py).
 
-    test-recipes.py [homes | postgresql | failover | sqlite | images | samba]...
-
 The commands and the configuration come from the page. Samba listens on the server's own loopback, and PostgreSQL on a Unix socket.
 """
 import glob
@@ -11,12 +9,13 @@ import json
 import re
 import shlex
 import shutil
-import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, need_fuse, read, skip_part, wait_until
 from machines import PATH, Lan
 from manual import SOURCE, sections
+
+suite.declare('full long')
 
 PAGE = 'docs/guide/recipes.md'
 COMMANDS = sections(PAGE)
@@ -62,6 +61,7 @@ def scheduled_snapshot(server, directory):
     return max(wait_until('a scheduled snapshot', lambda: names() - before, 90))
 
 
+@suite.case
 def homes(server, client):
     block, = COMMANDS['Home directories']
     run(server, block + '\n'.join(line.replace('anna', 'ben') for line in block.splitlines() if 'anna' in line))
@@ -83,6 +83,7 @@ def homes(server, client):
             assert 'Permission denied' in run(client, command.format(user, snapshot), other, 1)
 
 
+@suite.case
 def postgresql(server, client):
     """The FUSE daemon crashes under load. A clone taken meanwhile, and one of a snapshot, recover on another client."""
     def start(m, directory):
@@ -126,6 +127,7 @@ def postgresql(server, client):
         run(client, 'pg_ctl stop -D {0}; pg_checksums {0}'.format(directory), 'postgres')
 
 
+@suite.case
 def failover(server, client):
     """The recipe's mount can be evicted and mounted again. test-db-failover.py runs the database servers."""
     def sessions():
@@ -142,6 +144,7 @@ def failover(server, client):
     assert run(client, 'cd /mnt/db; flock lock touch again; ls', 'anna').split() == ['again', 'lock']
 
 
+@suite.case
 def sqlite(server, client):
     """No update is lost: with a rollback journal on two clients, and in WAL mode on one."""
     run(server, 'install -d -o anna /mnt/tercet/sqlite')
@@ -157,6 +160,7 @@ def sqlite(server, client):
         assert run(machines[0], sqlite3 + ' "select count(distinct n) from t; pragma integrity_check"', 'anna') == '50\nok\n'
 
 
+@suite.case
 def images(server, client):
     """QEMU writes, discards and locks a base image and its clone. A read fails unless it finds its pattern."""
     def qemu_io(image, *commands):
@@ -188,6 +192,7 @@ def images(server, client):
     run(server, qemu_io('web1.img', 'read -P 6 0 64k') + '\n' + qemu_io('.snapshots/running/web1.img', 'read -P 5 0 64k') + ' -r')
 
 
+@suite.case_after('homes')
 def samba(server, client):
     """An ordinary user lists and reads previous versions, also of a deleted directory, from a server that is not on UTC."""
     def smb(commands, user='anna', status=0):
@@ -227,11 +232,10 @@ def main():
     assert list(COMMANDS) == ['Home directories', 'Databases', 'Database failover', 'VM images', 'Samba'], 'a recipe has no test'
     programs = {postgresql: [POSTGRESQL + 'initdb'], sqlite: ['sqlite3'], images: ['qemu-io', 'qemu-system-x86_64'],
                 samba: ['smbd', 'smbclient'], homes: [], failover: []}
-    assert set(sys.argv[1:]) <= {recipe.__name__ for recipe in programs}, __doc__
     with Lan(2) as lan:
         prepare(*lan.machines)
         for recipe, needed in programs.items():
-            if sys.argv[1:] and recipe.__name__ not in sys.argv:
+            if not suite.selected(recipe):
                 continue
             if all(shutil.which(name, path='/usr/sbin:/usr/bin') for name in needed):
                 recipe(*lan.machines)

@@ -11,10 +11,12 @@
 """
 import json, os, stat, subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
 from released import FIRST, describe, differ, make_files, need_release, with_programs_of
+
+suite.declare()
 
 FIXTURE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'released', 'version-1.tar.xz')
 
@@ -39,6 +41,7 @@ def counted(c: Cluster, top: str) -> None:
     wait_until('directories know what is below them', told, 60, 0.2)
 
 
+@suite.case
 def opens_whole() -> None:
     with Old(metas=1, storages=3, keys=False) as c:
         with open(c.data('files.json')) as f:
@@ -75,6 +78,7 @@ def same(a: str, b: str) -> None:
     differ(describe(a), describe(b))
 
 
+@suite.case
 def beside_todays(build: str) -> None:
     with Cluster(keys=False) as c:
         for name in ('meta-1', 'storage-1'):
@@ -136,6 +140,7 @@ def compatible(old: tuple[int, object], new: tuple[int, object]) -> bool:
     return old[0] == new[0] and (old[1] is None or keeps(old[1], new[1]))
 
 
+@suite.case
 def says_the_same(build: str) -> None:
     with Cluster(metas=1, cluster_conf='pg_count=64\n', keys=False) as c:
         c.start()
@@ -161,6 +166,7 @@ def says_the_same(build: str) -> None:
         print('ok: %d commands keep the exit status and the JSON of the released ones' % len(commands))
 
 
+@suite.case
 def and_keys(build: str) -> None:
     today = os.path.dirname(os.path.dirname(program('tercet')))
     with Cluster(metas=1, keys=False) as c:

@@ -14,12 +14,14 @@ import subprocess
 import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
 from released import (FIRST, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, THIRD, VERSIONS, add_fast_device, check_layout, describe, differ,
                       format_with, grow_to_three_replicas, make_files, need_release, tercet, with_programs_of)
 from released_services import continue_bucket, continue_mirror, continue_settings, start_bucket, start_mirror, start_settings
+
+suite.declare('full', runs={'first': '', 'second': '', 'third': '', 'previous': ''})
 
 PARTS = sys.argv[1:] or RELEASES
 if 'previous' in PARTS:

@@ -11,9 +11,11 @@ import subprocess
 import sys
 import tempfile
 import time
-import suite  # noqa: F401
+import suite
 from cluster import need_fuse, wait_until
 from machines import Lan
+
+suite.declare()
 
 # In the place of systemd, which would need a machine of its own: starts what the unit starts, and returns when it serves.
 SYSTEMCTL = '''#!/bin/sh
@@ -30,6 +32,7 @@ until ss -Hltnp | grep -q "pid=$!,"; do sleep 0.05; done
 TOUCHED = 'ls -d /etc/tercet /var/lib/tercet 2>/dev/null'
 
 
+@suite.step
 def refused(lan):
     """Each mistake has its message, and leaves the machine as it was."""
     m1, m2, m3 = lan.machines[:3]
@@ -70,6 +73,7 @@ def refused(lan):
     assert not m2.sh(TOUCHED + '; true') and not m3.sh(TOUCHED + '; true')
 
 
+@suite.step
 def hidden_dirs(lan):
     """Directories that the units hide or delete are refused, but only where systemd would run the daemons."""
     m3 = lan.machines[2]
@@ -91,6 +95,7 @@ def hidden_dirs(lan):
     assert not m3.sh(TOUCHED + '; true')
 
 
+@suite.step
 def undone(lan):
     """A cluster that was made by mistake ends with its only machine, which can join another."""
     m4 = lan.machines[3]
@@ -104,6 +109,7 @@ def undone(lan):
     assert 'not a server of any cluster' in m4.sh('tercet leave', 1)
 
 
+@suite.step
 def together(lan):
     """Two join at the same time, one of them is cut short again and again; then a client mounts."""
     m1, m2, m3, _, c1 = lan.machines
@@ -130,6 +136,7 @@ def together(lan):
     assert c1.sh('cat /etc/fstab') == fstab
 
 
+@suite.step
 def leader_dies(lan):
     """While a fourth machine joins. The same command as at first starts the dead one again."""
     m1, m2, _, m4, c1 = lan.machines
@@ -142,6 +149,7 @@ def leader_dies(lan):
     assert c1.sh('cat /mnt/office/file') == 'text\n'
 
 
+@suite.step
 def unmounted(lan):
     """A disk that is not mounted at a start is asked for, and nothing is begun in its place."""
     m1, _, m3, _, c1 = lan.machines
@@ -156,6 +164,7 @@ def unmounted(lan):
     assert c1.sh('cat /mnt/office/file') == 'text\n'
 
 
+@suite.step
 def power_cut(lan):
     """All servers stop; the same commands as at first start them again, one after the other."""
     m1, m2, m3, m4, c1 = lan.machines
@@ -167,6 +176,7 @@ def power_cut(lan):
     assert c1.sh('cat /mnt/office/file') == 'text\n'
 
 
+@suite.step
 def leaves(lan):
     """A machine goes: its data first, then its part of the metadata, which another one takes over."""
     m1, m2, m3, m4, c1 = lan.machines
@@ -212,6 +222,7 @@ def fenced_mount(server, client):
     client.sh('tercet umount /mnt/office; %s; touch /mnt/office/again' % command)
 
 
+@suite.step
 def with_keys(lan):
     """Without --plaintext there are keys: the servers' is copied or typed, and a client gets its own."""
     m1, m2, m3, c1 = lan.machines
@@ -258,7 +269,7 @@ def main():
         with open(lan.bin + '/systemctl', 'w', encoding='utf-8') as f:
             f.write(SYSTEMCTL)
         os.chmod(lan.bin + '/systemctl', 0o755)
-        for part in (refused, hidden_dirs, undone, together, leader_dies, unmounted, power_cut, leaves):
+        for part in suite.chosen(refused, hidden_dirs, undone, together, leader_dies, unmounted, power_cut, leaves):
             began = time.monotonic()
             part(lan)
             print('ok: %s (%.1f s)' % (part.__name__, time.monotonic() - began), flush=True)

@@ -6,8 +6,10 @@ The installed programs must create and mount a cluster without the source and bu
 installs those of the build under test.
 """
 import glob, os, shutil, subprocess, sys, tempfile
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, LET_GO, need_fuse, need_root, skip
+
+suite.declare('full')
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..', '..'))
 # A machine of its own, but for its files: whatever is started ends with it.

@@ -3,9 +3,11 @@
 """One server under systemd that is also a client: its disk, daemons, mounts, mirrors and applications start and stop in order."""
 import shlex
 
-import suite  # noqa: F401
+import suite
 from systemd_machines import BootedLan
 from cluster import need_fuse, wait_until
+
+suite.declare('full')
 
 DISK = '/srv/data-1.a'  # its unit name needs escaping
 # Each way to mount from a login session, by mount point.
@@ -56,6 +58,7 @@ def stops_in_order(m, *units):
         assert int(show(m, first, 'InactiveEnterTimestampMonotonic')) <= int(show(m, second, 'ActiveExitTimestampMonotonic')), first
 
 
+@suite.step
 def sessions(m):
     for i, (path, command) in enumerate(MOUNTS.items()):
         script = 'mkdir %s; %s; sleep infinity >/dev/null 2>&1 &' % (path, command.format(m.address))
@@ -74,11 +77,13 @@ def sessions(m):
     assert m.sh('cat /mnt/command/application?') == 'saved\n' * len(MOUNTS)
 
 
+@suite.step
 def disk(m):
     stops_in_order(m, '/mnt/command', 'tercet-storage@1', DISK)
     m.sh('systemctl start %s tercet-storage@1 /mnt/command' % DISK)
 
 
+@suite.step
 def mirror(m):
     """The run after a boot waits for the source, and a reload starts no further run."""
     def copied(name):
@@ -101,6 +106,7 @@ def mirror(m):
     copied('second')
 
 
+@suite.step
 def home(m):
     """Services start, and systemd reloads, while the mount on /home has no servers."""
     def systemd_works():
@@ -127,7 +133,7 @@ def main():
     with BootedLan(1) as lan:
         m, = lan.machines
         m.sh('mkdir {0} && echo /run/disk1 {0} none bind,nofail >>/etc/fstab && mount {0} && tercet init --copies=1 {0}'.format(DISK))
-        for part in sessions, disk, mirror, home:
+        for part in suite.chosen(sessions, disk, mirror, home):
             part(m)
             print('ok:', part.__name__, flush=True)
 

@@ -7,9 +7,11 @@ restarting a daemon whose failure only an operator can fix.
 """
 import json
 import sys
-import suite  # noqa: F401
+import suite
 from cluster import need_fuse, wait_until
 from systemd_machines import BootedLan
+
+suite.declare('full')
 
 
 def stores(m):
@@ -18,6 +20,7 @@ def stores(m):
     return {s['node']: s['store'] for s in nodes if s['state'] == 'up'}
 
 
+@suite.step
 def makes(m1, m2, m3):
     m1.sh('tercet init /srv/disk1 && chown daemon:daemon /etc/tercet/tercet.conf')
     for m in (m2, m3):
@@ -39,6 +42,7 @@ h.HTTPServer(("127.0.0.1", 8099), Hook).serve_forever()
 """
 
 
+@suite.step
 def notifies(m1, m2, m3):
     """Webhooks and commands work within the sandbox, and the storage nodes' timer saves what smartctl says."""
     m1.sh("systemd-run --unit=webhook /usr/bin/python3 -c '%s'" % WEBHOOK)
@@ -51,6 +55,7 @@ def notifies(m1, m2, m3):
     assert m1.sh('cat /run/tercet-smart/*.json 2>/dev/null; :') == disks
 
 
+@suite.step
 def reboots(m1, m2, m3):
     """A server that has a mount writes it out before its daemons end, and comes back with all of it."""
     m3.sh('tercet mount m1 /mnt/office')
@@ -60,6 +65,7 @@ def reboots(m1, m2, m3):
     m3.sh('sha256sum < /mnt/office/file | cmp - /root/sum')
 
 
+@suite.step
 def mirrors(m1, m2, m3):
     """The timer that `tercet mirror add` enables runs the mirror again and again."""
     m3.sh('mkdir /mnt/office/home; tercet mirror add home /mnt/office/home /run/copy --every=2s --without=xattrs')
@@ -70,6 +76,7 @@ def mirrors(m1, m2, m3):
     assert 'mirror' not in m3.sh('systemctl list-timers --no-legend; find /etc/systemd/system')
 
 
+@suite.step
 def unmounted(m1, m2, m3):
     before = wait_until('all are up after the reboot', lambda: len(up := stores(m1)) == 3 and up, 60)  # two were enough to read
     m2.cut()
@@ -79,6 +86,7 @@ def unmounted(m1, m2, m3):
     wait_until('it goes on with it', lambda: stores(m1) == before, 60)
 
 
+@suite.step
 def only_a_person(m1, m2, m3):
     m2.sh('systemctl stop tercet-storage@2; sed -i s/storage.2/storage.9/ /etc/tercet/tercet.conf')
     m2.sh('systemctl start tercet-storage@9 || true')
@@ -90,7 +98,7 @@ def only_a_person(m1, m2, m3):
 def main():
     need_fuse()
     with BootedLan(3) as lan:
-        for part in (makes, notifies, reboots, mirrors, unmounted, only_a_person):
+        for part in suite.chosen(makes, notifies, reboots, mirrors, unmounted, only_a_person):
             part(*lan.machines)
             print('ok:', part.__name__, flush=True)
     return 0

@@ -7,9 +7,11 @@ storage node is old. Afterwards all of them must work on the files from before t
 """
 import errno, json, os, shutil, subprocess, sys, time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, Writer, fails_with, need_fuse, program, wait_until, write
 from released import FIRST, describe, differ, make_files, need_release, with_programs_of
+
+suite.declare('ram')
 
 
 def tercet(c: Cluster, *args: str) -> subprocess.CompletedProcess[str]:

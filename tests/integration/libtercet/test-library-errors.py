@@ -18,9 +18,11 @@ import stat
 import struct
 import sys
 
-import suite  # noqa: F401
+import suite
 import library
 from cluster import Cluster, need_fuse, need_root, read
+
+suite.declare('ram')
 
 CALLS_PER_TREE = 250
 USERS = (0, 1000, 1001)     # each is in the group of the same number

@@ -9,10 +9,12 @@ import shlex
 import shutil
 import subprocess
 
-import suite  # noqa: F401
+import suite
 import keys
 import library
 from cluster import BUILD, Cluster, program, read, sh, wait_until
+
+suite.declare()
 
 SOURCE = os.path.abspath(os.path.join(os.path.dirname(__file__), '..', '..', '..'))
 NOBODY = 65534
@@ -26,6 +28,7 @@ def installed(prefix, name):
     return path
 
 
+@suite.case
 def test_symbols(prefix):
     shared = installed(prefix, 'libtercet.so')
     declared = set(re.findall(r'(?m)^\w[\w ]* \*?(tercet_\w+)\(', read(installed(prefix, 'tercet.h'))))
@@ -53,6 +56,7 @@ def build_programs(prefix):
            'c++ -Wall -Werror -x c++ - -o linked ' + flags, cwd=prefix)
 
 
+@suite.case
 def test_failover(c, prefix):
     """The example has a client key, no configuration file, and no privileges."""
     key, data = keys.add(c, 'app')[0], random.Random(1).randbytes(6 << 20)
@@ -82,6 +86,7 @@ def test_failover(c, prefix):
         assert fs.stat('reports/today').st_uid == user.get('user', os.geteuid())
 
 
+@suite.case
 def test_sanitized_program(c, prefix):
     """A program with AddressSanitizer gets no warning from the library, and no report of a leak if exit() interrupts a call."""
     # With randomized addresses, some kernels leave no space for the sanitizer.

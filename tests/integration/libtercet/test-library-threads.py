@@ -4,8 +4,10 @@
 import os
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster
+
+suite.declare('ram')
 
 with Cluster(cluster_conf='pg_count=16') as c:
     c.start()

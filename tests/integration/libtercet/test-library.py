@@ -15,11 +15,13 @@ import stat
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 import keys
 import library
 from cluster import Cluster, fails_with, free_ports, need_fuse, read, sh, wait_until, write
 from library import Connection, connect
+
+suite.declare('ram')
 
 MIB = 1 << 20
 CREATE = os.O_RDWR | os.O_CREAT
@@ -62,6 +64,7 @@ def descriptors():
     return {int(name) for name in os.listdir('/proc/self/fd') if os.path.exists('/proc/self/fd/' + name)}
 
 
+@suite.case
 def test_guest(c):
     """The process is as it was, the library's threads take no signals, and disconnecting gives everything back."""
     hard = resource.getrlimit(resource.RLIMIT_CORE)[1]
@@ -83,6 +86,7 @@ def test_guest(c):
     wait_until('the threads end', lambda: set(os.listdir('/proc/self/task')) == tasks)
 
 
+@suite.case
 def test_fork_and_exit(c, top):
     assert run_program(c, '''
 import errno, cluster
@@ -107,6 +111,7 @@ os.kill(os.getpid(), 9)
     assert read(top + '/crashed/closed') == 'kept' and read(top + '/guest') == ''
 
 
+@suite.case
 def test_openssl_policy(c):
     """The program's OpenSSL configuration stays in force for the program, and does not stop the library."""
     write(c.dir + '/openssl.cnf', 'openssl_conf = init\n[init]\nalg_section = algorithms\n[algorithms]\ndefault_properties = fips=yes\n')
@@ -116,6 +121,7 @@ assert library.load().EVP_default_properties_is_fips_enabled(None) == 1
 ''', OPENSSL_CONF=c.dir + '/openssl.cnf') == 0
 
 
+@suite.case
 def test_coherence(fs, top):
     """Both sides keep the file open and cached, and nobody syncs."""
     chooser, expected = random.Random(1), bytearray()
@@ -149,6 +155,7 @@ def test_coherence(fs, top):
         assert fails_with(errno.ENOENT, fs.stat, old) and not os.path.exists(top + '/' + old)
 
 
+@suite.case
 def test_listing(fs, top):
     """Deleting entries during a listing of several pages skips none of the others."""
     os.mkdir(top + '/many')
@@ -166,6 +173,7 @@ def test_listing(fs, top):
     assert sorted(seen) == names
 
 
+@suite.case
 def test_root(c, fs, top):
     """Neither ".." nor a symbolic link leaves the root of the connection."""
     os.makedirs(top + '/jail/sub')
@@ -179,6 +187,7 @@ def test_root(c, fs, top):
     assert fs.read_file('jail/sub/absolute') == b'outside'
 
 
+@suite.case
 def test_features(c, fs, top):
     fs.mkdir('project', 0o777)
     c.tercet('quota', 'set', top + '/project', '--bytes=2M')
@@ -228,6 +237,7 @@ def test_features(c, fs, top):
     assert os.listdir(top + '/.snapshots') == []
 
 
+@suite.case
 def test_keys(c, fs):
     """Each connection of a process has its own key."""
     reader, confined, revoked = (keys.add(c, *args)[0] for args in (['reader', '--read-only'], ['app', '--dir=/share'], ['old']))
@@ -245,6 +255,7 @@ def test_keys(c, fs):
     assert fails_with(errno.EXDEV, fs.rename, 'share/note', 'note', 0)
 
 
+@suite.case
 def test_bad_connects(c):
     config, nobody = 'config=' + c.conf, '127.0.0.1:%d' % free_ports(1)[0]
     for option in ('bogus', 'wait=', 'wait=2d', 'wait=-1', 'uid=root', 'uid=4294967295', 'gid=', 'umask=8', 'umask=1000', 'memory=1K',
@@ -268,6 +279,7 @@ def test_bad_connects(c):
     assert short.raw == b'inv\0xxxx\0' and library.load().tercet_connect(None, None, None, None, 9) == -errno.EFAULT
 
 
+@suite.case
 def test_bad_calls(fs):
     buffer = ctypes.create_string_buffer(4096)
     closed = fs.open('secret', os.O_RDWR, 0)
@@ -290,6 +302,7 @@ def test_bad_calls(fs):
         assert fs.pread(fd, 100, 0) == b'outside'
 
 
+@suite.case
 def test_outage(c, top):
     """With wait=, calls time out while there is no cluster, and the connection works again when it returns."""
     metas = [daemon for name, daemon in c.daemons.items() if name.startswith('meta')]

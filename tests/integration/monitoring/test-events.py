@@ -7,10 +7,12 @@ import os
 import pathlib
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
 from gateway import Gateway
 from keys import add
+
+suite.declare()
 
 NODE_DOWN, NODE_BACK = 'is down', 'is back'
 
@@ -26,6 +28,7 @@ def recorded(c, words, *options, stored=True):
     return wait_until('the event "%s"' % words, find, 90, 0.3)
 
 
+@suite.step
 def commands(c, top):
     key = add(c, 'night-shift', '--admin')[0]
     os.mkdir(top + '/<b>\x1b[2J')
@@ -40,6 +43,7 @@ def commands(c, top):
     print('ok: commands are recorded with their key, and refused ones are not')
 
 
+@suite.step
 def corruption(c, top):
     data = os.urandom(1 << 20)
     with open(top + '/large', 'wb') as f:
@@ -56,6 +60,7 @@ def corruption(c, top):
     print('ok: corruption')
 
 
+@suite.step
 def failures(c):
     assert 'the cluster was down' not in c.tercet('events').stdout
     since = '--since=@%d' % time.time()
@@ -84,6 +89,7 @@ def failures(c):
     print('ok: the history is readable without a quorum, and the outage is stored afterwards')
 
 
+@suite.step
 def restart(c):
     before = [e for e in history(c)['events'] if e['stored']]
     since = '--since=@%d' % time.time()
@@ -97,6 +103,7 @@ def restart(c):
     print('ok: %d events survive a restart of the whole cluster' % len(before))
 
 
+@suite.step
 def filters(c):
     gateway = Gateway(c)
     gateway.start_healthy()

@@ -6,9 +6,11 @@ Also runs the guide's rolling restart under a writer, with slower failure detect
 import json
 import shutil
 
-import suite  # noqa: F401
+import suite
 from cluster import program, wait_until
 from drill import Drill, python
+
+suite.declare('full')
 
 SETTINGS = 'pg_count = 32\nnode_heartbeat_ms = 500\nnode_suspect_ms = 2s\nnode_down_ms = 4s'
 GET = '''
@@ -51,6 +53,7 @@ def await_verdict(d, tolerant, words):
                json.loads(get(d, '/health')[1]) == {'serves': True, 'fault_tolerant': tolerant}, 60)
 
 
+@suite.step
 def rolling_restart(d, writer):
     for i in 1, 2, 3:
         d.guide('upgrading.md', 'Perform a rolling upgrade', on='m%d' % i,
@@ -66,6 +69,7 @@ def rolling_restart(d, writer):
     print('ok: a rolling restart', flush=True)
 
 
+@suite.step
 def node_stops(d, writer):
     """The leader still shows the node as up when the next question comes."""
     d['m3'].sh('tercet ok-to-stop --wait; systemctl stop tercet-storage@3; ! tercet ok-to-stop m2')
@@ -78,6 +82,7 @@ def node_stops(d, writer):
     print('ok: a storage node stops', flush=True)
 
 
+@suite.step
 def server_is_cut_off(d, writer):
     """m3 answers the command on c1, but cannot talk to the other servers."""
     d['m3'].sh('ip route add blackhole 10.202.0.1; ip route add blackhole 10.202.0.2')
@@ -88,6 +93,7 @@ def server_is_cut_off(d, writer):
     print('ok: a metadata server is cut off', flush=True)
 
 
+@suite.step
 def followers_are_cut_off(d, writer):
     await_verdict(d, True, 'any one machine can fail')
     first = status(d)['leader']
@@ -108,6 +114,7 @@ def followers_are_cut_off(d, writer):
     print('ok: the followers are cut off from each other', flush=True)
 
 
+@suite.step
 def client_loses_leader(d, writer):
     def diagnosed():
         address = '10.202.0.%d' % (status(d)['leader'] or 1)
@@ -121,6 +128,7 @@ def client_loses_leader(d, writer):
     print('ok: a client cannot reach the leader', flush=True)
 
 
+@suite.step
 def client_reboots(d):
     d['c1'].end()
     wait_until('the notice', lambda: leader(d)['silent_sessions'], 60, 1)
@@ -131,6 +139,7 @@ def client_reboots(d):
     print('ok: a client that is back is not reported as silent', flush=True)
 
 
+@suite.step
 def two_servers(d):
     await_verdict(d, True, 'any one machine can fail')
     d['m1'].sh('tercet meta remove 3')

@@ -6,9 +6,11 @@ With the argument "promtool", that program also checks the format.
 """
 import json, os, re, shutil, subprocess, sys, time, urllib.error, urllib.request
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Writer, need_fuse, program, skip_part, wait_until
 from gateway import MIB, Gateway
+
+suite.declare(runs={'': 'abridged', 'promtool': 'full'})
 
 
 def get(g, path, **headers):
@@ -49,6 +51,7 @@ def load(path, n=8):
         assert not os.path.exists('%s/none%d' % (path, i))
 
 
+@suite.step
 def counts(g, c, mount):
     """Each figure is there, and as large as what was done."""
     here = 'mount="%s:%s"' % (os.uname().nodename, mount.path.replace('"', '\\"'))
@@ -83,6 +86,7 @@ def counts(g, c, mount):
     check(text)
 
 
+@suite.step
 def same_everywhere(g, c):
     def names(text):
         return {k.partition('{')[0] for k in samples(text) if not k.startswith('tercet_gateway_')}
@@ -96,6 +100,7 @@ def same_everywhere(g, c):
     assert json.loads(c.tercet('metrics', '--json').stdout).keys() == {k for k in families if not k.startswith('tercet_gateway_')}
 
 
+@suite.step
 def terminal(g, c, mount):
     """Both commands go on when the member that leads dies, and say what a writer does."""
     name = '%s:%s' % (os.uname().nodename, mount.path)
@@ -133,6 +138,7 @@ def terminal(g, c, mount):
     assert c.tercet('stats', '--mount=nowhere', check=False).returncode == 1
 
 
+@suite.step
 def tradeoffs(g, c):
     before = json.loads(get(g, '/api/v1/tradeoffs'))['choices']
     assert len(before) == 6
@@ -151,6 +157,7 @@ def tradeoffs(g, c):
     assert vote['samples'] > 0, vote
 
 
+@suite.step
 def history(g, c):
     h = wait_until('three points', lambda: (lambda h: h if h['points'] >= 3 else None)(json.loads(get(g, '/api/v1/history'))), 60, 0.5)
     series = [h[k] for k in ('read', 'written', 'operations', 'errors', 'quorum', 'sync')] + list(h['latency'].values())
@@ -175,8 +182,8 @@ def main():
         c.wait_healthy()
         wait_until('files are served', lambda: g.curl('/health')[0] == 200)
         mount = c.mount('a"name"')
-        for what, args in ((counts, (g, c, mount)), (same_everywhere, (g, c)), (tradeoffs, (g, c)),
-                           (terminal, (g, c, mount)), (history, (g, c))):
+        for what, args in suite.chosen((counts, (g, c, mount)), (same_everywhere, (g, c)), (tradeoffs, (g, c)), (terminal, (g, c, mount)),
+                                       (history, (g, c))):
             began = time.monotonic()
             what(*args)
             print('%s: ok (%.1f s)' % (what.__name__, time.monotonic() - began), flush=True)

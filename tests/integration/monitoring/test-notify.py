@@ -14,9 +14,11 @@ import ssl
 import subprocess
 import threading
 
-import suite  # noqa: F401
+import suite
 import manual
 from cluster import Cluster, read, skip, wait_until
+
+suite.declare()
 
 SECRET = 'hunter2'
 QUICK = 'delay = 2s\n'  # It also makes the notifiers look for tests more often.
@@ -94,6 +96,7 @@ def failures(c):
     return [p for p in c.problems() if p['code'] == 'notify_failed']
 
 
+@suite.case
 def recipes(c, https, smtps):
     def local(text):
         return text.replace('/etc/tercet', c.dir).replace('ntfy.sh', https).replace('mail.example.com', smtps)
@@ -111,6 +114,7 @@ def recipes(c, https, smtps):
     print('ok: the recipes for ntfy and mail')
 
 
+@suite.case
 def bad_targets(c, web, https):
     text = '[tls]\nurl = https://%s/%s\n[false]\ncommand = /bin/false\n[none]\ncommand = /none\n' % (https, SECRET)
     errors = dict(configure(c, text + QUICK, 'tls', 'false', 'none'))
@@ -139,6 +143,7 @@ def expect(code, subject, *changes):
     assert told()[code, subject] == list(changes), told()
 
 
+@suite.case
 def failovers(c, web):
     assert configure(c, '[hook]\nurl = http://%s/%s\n' % (web, SECRET) + QUICK, 'hook') == {('hook', None)}
     Web.status = 503
@@ -175,6 +180,7 @@ def failovers(c, web):
     print('ok: each problem is resolved once after a restart of all servers')
 
 
+@suite.case
 def hung_target(c, web):
     write(c.dir + '/notify.conf', '[hung]\nurl = http://%s/hang\ndelay = 1s\nseverity = info\n' % web)
     c.tercet('node', 'maintenance', '1', 'on')

@@ -6,9 +6,11 @@ Every query of the Grafana dashboard must return data, and an alert must fire wh
 """
 import json, os, re, shutil, sys, urllib.error, urllib.parse, urllib.request
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Daemon, Writer, free_ports, have_root, need_fuse, skip, wait_until
 from gateway import Gateway
+
+suite.declare('full')
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
 

@@ -5,8 +5,10 @@
 tests/unit/test-tolerance.c covers the faults that the leader reports."""
 import concurrent.futures, json, os, shutil, signal
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, wait_until
+
+suite.declare('full')
 
 
 def ready(c, name, *options):

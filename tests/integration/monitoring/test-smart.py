@@ -4,8 +4,10 @@
 import json
 import os
 
-import suite  # noqa: F401
+import suite
 from cluster import LET_GO, Cluster, have_root, read, skip, wait_until
+
+suite.declare()
 
 # The output of `smartctl --json --info --health` from smartmontools 7.3, without some of the disk's properties.
 OUTPUT = '''{

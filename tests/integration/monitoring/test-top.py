@@ -8,10 +8,12 @@ import signal
 import subprocess
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, program, wait_until
 from gateway import MIB, Gateway
 from keys import add
+
+suite.declare()
 
 FINDER, REMOVER, WRITER = 61001, 61002, 61003
 ODD = 'x\x1b[2J\u202e'
@@ -65,6 +67,7 @@ def screen_with(c, by, *words):
     return wait_until('the screen by ' + by, find, 60, 0.1)
 
 
+@suite.case
 def three_users(c, top):
     finder, remover, writer = home(top, 'find', FINDER), home(top, 'rm', REMOVER), home(top, 'dd', WRITER)
     for i in range(100):
@@ -102,6 +105,7 @@ def needs_admin_key(c):
     assert c.tercet('top', '--by=host', check=False).returncode == 2
 
 
+@suite.case_after('three_users')
 def rates(c, top):
     """The rows of each report describe one interval, so they agree with each other and with the size of dd's blocks at any speed."""
     job = start_as(WRITER, top + '/dd', 'while dd if=/dev/zero of=image bs=4k count=20000 conv=notrunc status=none; do :; done')
@@ -117,6 +121,7 @@ def rates(c, top):
     print('ok: rates')
 
 
+@suite.case
 def names_stay_text(c, top):
     directory = home(top, ODD, WRITER)
     shutil.copy(shutil.which('dash') or '/bin/bash', c.dir + '/' + ODD)
@@ -132,6 +137,7 @@ def names_stay_text(c, top):
     print('ok: names stay text')
 
 
+@suite.case
 def gateway_users(g):
     def uploads():
         assert g.ask('PUT', '/files/upload', b'x' * MIB, User_Agent='uploader/1.0') in (201, 204)
@@ -141,6 +147,7 @@ def gateway_users(g):
     print('ok: the gateway')
 
 
+@suite.case
 def elections(c):
     def recorded(words, since):
         def find():

@@ -6,8 +6,10 @@ The mount must succeed at once and report which servers do not answer. Programs 
 waiting mount can be unmounted.
 """
 import errno, os, shutil, signal, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, wait_until
+
+suite.declare()
 
 TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools')
 

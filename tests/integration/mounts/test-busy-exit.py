@@ -9,8 +9,10 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, need_fuse, read, write
+
+suite.declare('sanitized-only ram')
 
 ROUNDS, DIRECTORIES = 6, 20
 

@@ -6,9 +6,11 @@ A handle must stay valid for as long as its file exists: on every mount, even on
 the mount of a subdirectory, no handle may lead above that directory.
 """
 import errno, os, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse
 from handles import content, handle_of, opened, place
+
+suite.declare('sanitized ram')
 
 
 def main():

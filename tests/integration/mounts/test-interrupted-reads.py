@@ -6,8 +6,10 @@ The kernel's page cache must show the new content afterwards (FUSE.md 3.6 and 7.
 """
 import contextlib, glob, os, signal, time
 from concurrent.futures import ThreadPoolExecutor
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, need_fuse, read, wait_until, write
+
+suite.declare('ram long')
 
 PAGE = os.sysconf('SC_PAGESIZE')
 background = ThreadPoolExecutor(4).submit

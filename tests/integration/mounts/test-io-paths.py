@@ -2,8 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The paths on which the kernel acts on its cached size, in circumstances that tests/differential does not draw: a daemon that cannot see
 its callers, a mount that has been moved or detached, and mappings under byte-range locks.
-
-    test-io-paths.py [CASE...]
 """
 import contextlib
 import ctypes
@@ -19,12 +17,14 @@ import subprocess
 import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from callers import run_as
 from cluster import Cluster, Mount, fails_with, isolate_mounts, need_fuse, need_root, sh, wait_until, write
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'together'))
 import ways  # noqa: E402
+
+suite.declare('long')
 
 MIB = 1 << 20
 USER = 2001
@@ -87,6 +87,7 @@ def truncate_after_short_append(mine, theirs):
         assert content(theirs) == b''
 
 
+@suite.case
 def failed_writes(c, near, far):
     for n, mount in enumerate((near, blind_mount(c, 'blind'))):
         os.mkdir('%s/quota-%d' % (far.path, n))
@@ -95,6 +96,7 @@ def failed_writes(c, near, far):
             check(*('%s/quota-%d/file' % (m.path, n) for m in (mount, far)))
 
 
+@suite.case
 def bad_buffer(c, near, far):
     """The kernel undoes this write without having sent it."""
     with opened(near.path + '/fault', os.O_WRONLY | os.O_CREAT | os.O_DIRECT) as fd:
@@ -116,6 +118,7 @@ def iovec(data):
     return struct.pack('PN', ctypes.addressof(ctypes.c_char.from_buffer(buffer)), len(data)), buffer
 
 
+@suite.case
 def overwrite_beside_append(c, near, far):
     """By the time that the daemon looks at the thread which submitted an asynchronous overwrite, that thread is appending."""
     first, last = iovec(b'H' * 4096), iovec(b'b' * 4096)
@@ -126,6 +129,7 @@ def overwrite_beside_append(c, near, far):
         assert content('%s/header-%d' % (far.path, n))[::4096] == b'Hb'
 
 
+@suite.case
 def permissions_of_growing_file(c, near, far):
     """An update of the size makes the kernel discard the attributes that it is waiting for, including the mode."""
     def may_open():
@@ -158,6 +162,7 @@ def follows_size(root, far, name):
         assert os.lseek(fd, 0, os.SEEK_CUR) == 11, name
 
 
+@suite.case
 def moved_mount(c, near, far):
     mount = c.mount('old/mount')
     os.rename(c.dir + '/old', c.dir + '/new')
@@ -171,6 +176,7 @@ def moved_mount(c, near, far):
     assert not mount.is_mounted() and successor.is_mounted()
 
 
+@suite.case
 def detached_mount(c, near, far):
     mount = c.mount('detached')
     with opened(mount.path, os.O_PATH) as root:
@@ -186,6 +192,7 @@ def detached_mount(c, near, far):
     assert successor.is_mounted()
 
 
+@suite.case
 def bound_mount(c, near, far):
     """Only a bind mount is left, and stat gives the daemon no descriptor to borrow."""
     mount, bound = c.mount('original'), c.dir + '/bound'
@@ -211,6 +218,7 @@ def run_together(*jobs):
     assert [worker.exitcode for worker in workers] == [0] * len(jobs)
 
 
+@suite.case
 def slow_followers(c, near, far):
     """Readers of low priority are delayed inside the kernel while they hold the last page of a log."""
     line, lines, writers = b'x' * 100 + b'\n', 500, (near, near, far)
@@ -236,6 +244,7 @@ def slow_followers(c, near, far):
     run_together(*[(append, mount) for mount in writers], *[(follow,)] * 4)
 
 
+@suite.case
 def mapping_follows_fstat(c, near, far):
     """The kernel raises its size only at the end of a write, but fstat reports each part that the daemon has accepted."""
     path, total = near.path + '/growing', 32 * MIB
@@ -274,6 +283,7 @@ def count_under_locks(path, slot, rounds, ready):
             fcntl.lockf(fd, fcntl.LOCK_UN, 8, 8 * slot)
 
 
+@suite.case
 def stores_to_one_page(c, near, far):
     rounds, mounts = 60, (near, near, far, far)
     write(near.path + '/counters', bytes(4096))
@@ -282,6 +292,7 @@ def stores_to_one_page(c, near, far):
     assert counters == [4 * rounds] + [2 * rounds] * 4, counters
 
 
+@suite.case
 def stores_under_concurrent_locks(c, near, far):
     """Both clients have the page cached, and both hold their locks while they store."""
     write(near.path + '/page', b'....')
@@ -301,6 +312,7 @@ def stores_under_concurrent_locks(c, near, far):
                 assert mapping[:] == b'abcd', mapping[:]
 
 
+@suite.case
 def mapped_after_locking(c, near, far):
     """The locks are taken through descriptors that cannot be mapped, while both clients have the page cached."""
     paths = [mount.path + '/late' for mount in (near, far)]
@@ -317,6 +329,7 @@ def mapped_after_locking(c, near, far):
     assert [content(path) for path in paths] == [b'ab'] * 2
 
 
+@suite.case
 def locks_beyond_the_end(c, near, far):
     """SQLite reserves a database this way, and other clients keep reading. Neither may lose its cached pages to the other."""
     def both_have_the_page():
@@ -348,13 +361,12 @@ def main():
     need_fuse()
     need_root('using namespaces and another user')
     isolate_mounts()
-    by_name = {case.__name__: case for case in CASES}
     with Cluster() as c:
         c.start()
         near, far = c.mount('near'), c.mount('far')
-        for name in sys.argv[1:] or by_name:
-            print(name, flush=True)
-            by_name[name](c, near, far)
+        for case in suite.chosen(*CASES):
+            print(case.__name__, flush=True)
+            case(c, near, far)
 
 
 if __name__ == '__main__':

@@ -6,8 +6,10 @@ Running mounts must follow the setting, unless a mount option overrides it.
 """
 import json, os, subprocess, sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, wait_until
+
+suite.declare('ram')
 
 NAMES = 100
 

@@ -6,8 +6,10 @@
 """
 import concurrent.futures, errno, os, signal, struct, sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, sh, wait_until, write
+
+suite.declare('ram')
 
 FILES = int(sys.argv[1]) if len(sys.argv) > 1 else 20000
 LIMIT_MIB = int(sys.argv[2]) if len(sys.argv) > 2 else 48

@@ -8,8 +8,10 @@ replaces one that was killed.
 import contextlib, errno, itertools, mmap, os, re, signal, subprocess, sys
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, fails_with, need_fuse, read, wait_until, write
+
+suite.declare('ram')
 
 BLOCK = 'x' * 65536
 MAPPER = '''
@@ -71,6 +73,7 @@ def extend_file(path, done):
             done.append(f.write(b'x' * 100))
 
 
+@suite.case
 def busy(c, reader):
     """The writers continue until they get an error."""
     m, files, writes = c.mount('busy'), [], []
@@ -87,6 +90,7 @@ def busy(c, reader):
     assert read(reader.path + '/stream').startswith('x' * sum(writes))
 
 
+@suite.case
 def changes_are_refused(c, reader):
     """A mount that is still flushing accepts no further changes. In particular, it does not truncate a file that it cannot write again."""
     m = c.mount('flushing')
@@ -106,6 +110,7 @@ def changes_are_refused(c, reader):
     assert (read(reader.path + '/old'), read(reader.path + '/new')) == ('old', BLOCK)
 
 
+@suite.case
 def mapping(c, reader):
     """Only the kernel has the data, and the mount has no write lease."""
     write(reader.path + '/mapped', BLOCK)
@@ -116,6 +121,7 @@ def mapping(c, reader):
     assert m.proc.returncode == 0 and read(reader.path + '/mapped') == 'stored' + BLOCK[6:]
 
 
+@suite.case
 def busy_mapping(c, reader):
     """The program dirties each page again as soon as it has been written back. After the msync, the mount has the write lease."""
     write(reader.path + '/hot', BLOCK * 16)
@@ -130,6 +136,7 @@ def busy_mapping(c, reader):
     assert read(reader.path + '/hot').count('A') == 256
 
 
+@suite.case
 def lazy(c, reader):
     """After a lazy unmount, open files work until they are closed. The kernel usually drops the last RELEASE."""
     m = c.mount('lazy')
@@ -140,6 +147,7 @@ def lazy(c, reader):
     assert read(reader.path + '/lazy') == 'late'
 
 
+@suite.case
 def killed(c):
     """The kernel still has the attributes of the dead mount's root, so stat() alone does not reveal it."""
     m = c.mount('killed')
@@ -150,6 +158,7 @@ def killed(c):
     assert m.stop() == 0 and not m.is_mounted()
 
 
+@suite.case
 def outage(c):
     idle, losing = TimedMount(c, 'idle'), TimedMount(c, 'losing')
     write(idle.path + '/synced', BLOCK)
@@ -171,7 +180,7 @@ def main():
     need_fuse()
     with Cluster() as c:
         reader = c.start().mount('reader')
-        for case in (busy, changes_are_refused, mapping, busy_mapping, lazy):
+        for case in suite.chosen(busy, changes_are_refused, mapping, busy_mapping, lazy):
             case(c, reader)
         killed(c)
         outage(c)

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A mount works under resource limits, and survives a change of its libraries. Arguments name the parts to run."""
-import contextlib, os, re, shutil, signal, struct, subprocess, sys
+"""A mount works under resource limits, and survives a change of its libraries."""
+import contextlib, os, re, shutil, signal, struct, subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, need_fuse, program, read, sh, wait_until
+
+suite.declare()
 
 MIB = 1 << 20
 
@@ -44,6 +46,7 @@ def many_writers(m):
         assert os.path.getsize('%s/zeros-%d' % (m.path, n)) == 2 * MIB
 
 
+@suite.case
 def limited(c, other):
     for name, limit in (('address-space', '--as=%d' % (1000 * MIB)), ('file-size', '--fsize=%d' % (200 * MIB))):
         m = mount_with(c, name, ['prlimit', limit]).mount()
@@ -55,6 +58,7 @@ def limited(c, other):
         m.umount()
 
 
+@suite.case
 def too_limited(c, other):
     m = mount_with(c, 'no-takeover', ['prlimit', '--fsize=%d' % MIB]).mount()
     assert m.said('ulimit -f')
@@ -87,6 +91,7 @@ def assert_refused(m, reason):
     assert m.served_by() == daemon and m.said(reason)
 
 
+@suite.case
 def other_libfuse(c, other):
     minor, flags, posix_locks = 4, 12, 1 << 1
     m = mount_with(c, 'libfuse').mount()
@@ -101,6 +106,7 @@ def other_libfuse(c, other):
     m.umount()
 
 
+@suite.case
 def library_removed(c, other):
     """The running program can no longer be started. An upgrade to it is refused; after a crash, a newer one takes over."""
     libraries, installed = c.dir + '/lib', c.dir + '/tercet-fuse'
@@ -123,10 +129,9 @@ def main():
     need_fuse()
     with Cluster(metas=1).start() as c:
         other = c.mount('other')
-        for part in (limited, too_limited, other_libfuse, library_removed):
-            if part.__name__ in sys.argv[1:] or len(sys.argv) == 1:
-                part(c, other)
-                print('ok:', part.__name__, flush=True)
+        for part in suite.chosen(limited, too_limited, other_libfuse, library_removed):
+            part(c, other)
+            print('ok:', part.__name__, flush=True)
 
 
 main()

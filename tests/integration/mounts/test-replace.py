@@ -3,8 +3,10 @@
 """Tests that a file has either its old or its new content if the client dies while replacing it without fsync, by rename or by truncation.
 """
 import errno, os
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('synced ram')
 
 OLD, NEW = b'old\n' * 3000, b'new\n'
 MANY = ['file%d' % i for i in range(12)]

@@ -8,8 +8,10 @@ import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, wait_until, write
+
+suite.declare()
 
 
 def reported(mount, operation, reason):

@@ -6,8 +6,10 @@ Other clients read one of its files and write another. When the daemon resumes, 
 client has written.
 """
 import contextlib, errno, os, signal, time
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('ram')
 
 FILES = ['list', 'letter', 'notes']
 

@@ -5,8 +5,10 @@
 The daemon is killed while programs read, write, and hold locks and mappings, and none of them may notice.
 """
 import fcntl, os, signal, sqlite3, subprocess, sys, threading, time
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, make_tree, need_fuse, program, repeats, same_tree, sh, wait_until
+
+suite.declare('synced ram')
 
 
 def kill(m):
@@ -53,6 +55,7 @@ class Killer(threading.Thread):
         assert self.n > 0
 
 
+@suite.case
 def idle(m):
     os.makedirs(m.path + '/d/e')
     with open(m.path + '/d/f', 'w') as f:
@@ -75,6 +78,7 @@ def idle(m):
         assert f.read() == 'content'
 
 
+@suite.case
 def unsaved(m, other):
     """What write() had taken, in one piece or many, aligned or not; its time; appends."""
     data = os.urandom(3 << 20)
@@ -97,6 +101,7 @@ def unsaved(m, other):
             assert f.read() == ''.join('%d\n' % at for at in range(0, 300000, 1000)) + 'end\n'
 
 
+@suite.case
 def locked(m, other):
     """Locks hold: those that the mount keeps itself, and those that others have asked for."""
     files = [open('%s/%s' % (m.path, name), 'w+') for name in ('range', 'whole')]
@@ -123,6 +128,7 @@ def locked(m, other):
     assert not held(other.path)
 
 
+@suite.case
 def mapped(m, other):
     """What is written to a mapping, before and after."""
     with open(m.path + '/map', 'w+b') as f:
@@ -141,6 +147,7 @@ def mapped(m, other):
     assert data[:5] == b'first' and data[9000:9006] == b'second' and len(data) == 1 << 20
 
 
+@suite.case
 def copied(m, source):
     with Killer(m) as k:
         n = 0
@@ -151,6 +158,7 @@ def copied(m, source):
         same_tree(source, '%s/copy%d' % (m.path, i + 1))
 
 
+@suite.case
 def committed(m):
     repo = m.path + '/repo'
     git = 'git -C %s -c user.name=t -c user.email=t@t -c gc.auto=0 ' % repo
@@ -168,6 +176,7 @@ def committed(m):
     assert sh(git + 'status --porcelain') == ''
 
 
+@suite.case
 def cloned(m):
     with Killer(m) as k:
         n = 0
@@ -177,6 +186,7 @@ def cloned(m):
             assert sh('git -C %s/clone%d status --porcelain' % (m.path, n)) == ''
 
 
+@suite.case
 def removed(m, source):
     for k in range(6):
         sh('cp -a %s %s/gone%d' % (source, m.path, k))
@@ -191,6 +201,7 @@ def removed(m, source):
         same_tree(source, '%s/gone%d' % (m.path, k))
 
 
+@suite.case
 def transactions(m):
     db = sqlite3.connect(m.path + '/db', timeout=60)
     db.execute('create table t (n integer primary key, v text)')
@@ -206,6 +217,7 @@ def transactions(m):
     db.close()
 
 
+@suite.case
 def names(m):
     """Each is made, moved and removed once."""
     d = m.path + '/names'
@@ -230,6 +242,7 @@ def upgrade(path, status):
     return r.stdout
 
 
+@suite.case
 def upgraded(c):
     """The installed program is another version; one that cannot go on; and is gone."""
     installed = c.dir + '/tercet-fuse'
@@ -271,16 +284,11 @@ def main():
         c.start()
         a, b = c.mount('a'), c.mount('b')
         source = make_tree(c.dir + '/source', repeats(200))
-        parts = {'idle': lambda: idle(a), 'unsaved': lambda: unsaved(a, b), 'locked': lambda: locked(a, b), 'mapped': lambda: mapped(a, b),
-                 'names': lambda: names(a), 'copied': lambda: copied(a, source), 'upgraded': lambda: upgraded(c),
-                 'committed': lambda: committed(a), 'cloned': lambda: cloned(a), 'removed': lambda: removed(a, source),
-                 'transactions': lambda: transactions(a)}
-        for name, fn in parts.items():
-            if sys.argv[1:] and name not in sys.argv[1:]:
-                continue
+        for part, *args in suite.chosen((idle, a), (unsaved, a, b), (locked, a, b), (mapped, a, b), (names, a), (copied, a, source),
+                                        (upgraded, c), (committed, a), (cloned, a), (removed, a, source), (transactions, a)):
             began = time.monotonic()
-            fn()
-            print(name, round(time.monotonic() - began, 1), flush=True)
+            part(*args)
+            print(part.__name__, round(time.monotonic() - began, 1), flush=True)
         a.umount()
         b.umount()
     return 0

@@ -15,9 +15,11 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, MNT_DETACH, Cluster, Mount, isolate_mounts, need_fuse, program, read, sh, wait_until, write
 from released import THIRD, need_release, with_programs_of
+
+suite.declare(runs={'': '', 'third': 'full'})
 
 LIBC = ctypes.CDLL(None)
 MNT_EXPIRE = 4
@@ -65,6 +67,7 @@ def signal_nodes(c, number):
             daemon.signal(number)
 
 
+@suite.case
 def spellings(c, build, reader, outage):
     mounts = {name: mount(c, build, name) for name in SPELLINGS}
     if outage:
@@ -86,6 +89,7 @@ def spellings(c, build, reader, outage):
         assert read(reader.path + '/' + name)[4096:] == 'x' * 4096, name
 
 
+@suite.case
 def bystanders(c, build):
     """The search for a daemon must not enter other mounts, because unmounting them would fail with EBUSY at that moment."""
     for spelling in 'linked', 'linked/./', 'link':
@@ -102,6 +106,7 @@ def bystanders(c, build):
         assert other.proc.wait(60) == 0
 
 
+@suite.case
 def killed_while_flushing(c):
     """With --force, only the daemon's exit status tells whether the data was saved."""
     m = mount(c, BUILD, 'forced')
@@ -124,6 +129,7 @@ def minor_of(path):
     return [int(fields[2].split(':')[1]) for fields in mounts if fields[4] == path][-1]
 
 
+@suite.case
 def reused_device(c, kind, options):
     """A filesystem that is mounted right after the unmount gets the same device number, and must not be taken for a copy."""
     m, scratch = mount(c, BUILD, 'reused-' + kind), c.dir + '/' + kind
@@ -151,6 +157,7 @@ def reused_device(c, kind, options):
     signal_nodes(c, signal.SIGCONT)
 
 
+@suite.case
 def dead(c, build):
     """A mount whose daemon has died has nothing left to flush."""
     for options in [], ['--force']:

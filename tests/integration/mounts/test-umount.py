@@ -6,8 +6,10 @@ Both return once all data is written, and in any case within --timeout. If the d
 they name the processes that use it.
 """
 import os, shutil, signal, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, isolate_mounts, need_fuse, program, wait_until
+
+suite.declare()
 
 TOOLS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools')
 

@@ -11,9 +11,11 @@ import stat
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, need_fuse, read, wait_until, write
 from released import SECOND, need_release, with_programs_of
+
+suite.declare('full', runs={'': '', 'second': ''})
 
 NODES = ('storage-1', 'storage-2', 'storage-3')
 REQUESTS = 8
@@ -38,6 +40,7 @@ def await_current(c):
     wait_until('a current backup on all nodes', lambda: (s := state(c)).get('current') and s['copies'] == 3, 90, 0.3)
 
 
+@suite.step
 def scheduled(c, m):
     for name in 'first', 'second', 'third':
         os.mkdir(m.path + '/' + name)
@@ -50,6 +53,7 @@ def scheduled(c, m):
         assert stat.S_IMODE(os.stat(c.data(node) + '/backup').st_mode) == 0o700
 
 
+@suite.step
 def stale(c, m):
     m.mount()
     for node in NODES:
@@ -70,6 +74,7 @@ def stale(c, m):
     m.umount()
 
 
+@suite.step
 def concurrent_requests(c):
     """As from cron on every server. No request may displace the answer to another, which would then be carried out again."""
     def taken():
@@ -83,6 +88,7 @@ def concurrent_requests(c):
     assert taken() - before <= 3 * REQUESTS, taken() - before  # This allows for scheduled backups and elections.
 
 
+@suite.step
 def loaded_as_a_dump(c, m):
     c.wait_healthy(60)
     wait_until('a backup on request', lambda: c.tercet('meta', 'backup', check=False).returncode == 0, 90, 0.3)

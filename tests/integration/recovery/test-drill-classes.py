@@ -10,11 +10,13 @@ import shlex
 import shutil
 from collections.abc import Iterator
 
-import suite  # noqa: F401
+import suite
 from classes import ADD, DISKS, Classes
 from cluster import skip_part, wait_until
 from drill import Drill, drop_log
 from released import PREVIOUS, released_build
+
+suite.declare('full')
 
 HOSTS = 'm1', 'm2', 'm3'
 LEAP = 1 << 20

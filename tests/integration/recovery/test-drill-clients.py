@@ -8,9 +8,11 @@ import json
 import shutil
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import program, wait_until
 from drill import MOUNT, Drill, python
+
+suite.declare('full', runs={'replaced': '', 'repair': ''})
 
 KNOWN = '/var/lib/tercet/known-servers'
 GET = '''

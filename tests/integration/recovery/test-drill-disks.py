@@ -8,9 +8,11 @@ import glob
 import os
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import wait_until
 from drill import Drill
+
+suite.declare('full', runs={'replace': '', 'corrupt': '', 'power': '', 'lost-key': ''})
 
 SERVERS = 'm1', 'm2', 'm3'
 

@@ -3,9 +3,11 @@
 """A drill that rotates the cluster key on separate hosts with the commands of docs/guide/security.md. A writer must see no error."""
 import json
 
-import suite  # noqa: F401
+import suite
 from cluster import write
 from drill import MOUNT, Drill
+
+suite.declare('full')
 
 SECTION = 'security.md', 'Rotate the cluster key'
 SERVERS = 'm1', 'm2', 'm3'

@@ -10,9 +10,11 @@ import json
 import os
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import sh, wait_until
 from drill import MOUNT, Drill, python
+
+suite.declare('full', runs={'lost': '', 'rolled-back': ''})
 
 PAGE = 'recover-metadata.md'
 SERVERS = ('m1', 'm2', 'm3')

@@ -15,9 +15,11 @@ import shutil
 import signal
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log
+
+suite.declare('full', runs={'moved': '', 'missing': '', 'single': '', 'running': ''})
 
 PAGE = 'recover-metadata.md'
 REBUILD = 'Rebuild from the data disks'

@@ -10,9 +10,11 @@ import json
 import shlex
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill, drop_log, guide_blocks
+
+suite.declare('full', runs={'recover': '', 'load': ''})
 
 PAGE = 'recover-metadata.md'
 

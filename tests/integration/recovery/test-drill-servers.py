@@ -6,9 +6,11 @@
 """
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import wait_until
 from drill import Drill, address_of
+
+suite.declare('full', runs={'another-address': '', 'same-address': '', 'surviving-disk': '', 'five': '', 'retire': ''})
 
 SECTION = 'operating.md', 'Replace a failed server'
 RESTORED = 'Redundancy is restored'

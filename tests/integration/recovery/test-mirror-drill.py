@@ -8,10 +8,12 @@ import re
 import shlex
 import shutil
 
-import suite  # noqa: F401
+import suite
 from cluster import read, sh, skip_part, wait_until, write
 from drill import GUIDE, MOUNT, Drill
 from mirrors import need_xattrs, ssh_setup
+
+suite.declare('full')
 
 PAGE = 'off-site-copies.md'
 HOME = MOUNT + '/home'

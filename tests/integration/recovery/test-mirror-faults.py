@@ -2,8 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests mirrors under faults: killed processes, power failures, full, emptied and missing disks, files that cannot be copied, operator
 mistakes, a lost source and invalid plans.
-
-    test-mirror-faults.py [PART...]
 """
 import ctypes
 import fcntl
@@ -16,13 +14,14 @@ import shutil
 import stat
 import struct
 import subprocess
-import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from bank import Bank, balances
 from cluster import BUILD, program, read, sh, skip_part, wait_until, write, write_tree
 from mirrors import MIB, Changes, MirrorCluster, differences, judge, put
+
+suite.declare('full ram long')
 
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587d, 2
 # The receiver is killed when it is about to make the Nth of these calls, if the file "fault" says so.
@@ -87,6 +86,7 @@ class Faulty:
         return found
 
 
+@suite.case
 def kills_receiver(c):
     m, phases = Faulty(c, 'killed'), set()
     for call, step in ('/^renameat', 1), ('linkat', 1), ('pwrite64', 5), ('utimensat', 5), ('unlinkat', 5):
@@ -98,6 +98,7 @@ def kills_receiver(c):
     assert phases == {'idle', 'receiving', 'detaching', 'attaching', 'finishing'}, phases
 
 
+@suite.case
 def kills_sender(c):
     """Its writes are the greeting, the plan and the data, and its unlinkat deletes the old snapshot."""
     m = Faulty(c, 'sender')
@@ -111,6 +112,7 @@ def kills_sender(c):
         assert len(os.listdir(m.source + '/.snapshots')) == 1
 
 
+@suite.case
 def loses_power(c):
     """ext4 is shut down without flushing its journal, so it loses whatever was not synced."""
     image = c.far + '/ext4.img'
@@ -139,6 +141,7 @@ def loses_power(c):
     assert os.listdir(disk) == []
 
 
+@suite.case
 def resumes(c):
     """The receiver is killed after about 60 of 80 MiB. The second run continues from a checkpoint, and sends what has changed since."""
     m = Faulty(c, 'resumed')
@@ -153,6 +156,7 @@ def resumes(c):
     sh('diff -r %s %s/tree' % (m.source, m.far))
 
 
+@suite.case
 def cannot_apply_for_a_while(c):
     """The sender must keep the new snapshot, although a destination that is halfway to it names no snapshot."""
     m = Faulty(c, 'stuck')
@@ -164,6 +168,7 @@ def cannot_apply_for_a_while(c):
     assert len(os.listdir(m.source + '/.snapshots')) == 1
 
 
+@suite.case
 def abandons_resume(c):
     """The resumed run fails at the receiver, whose plan is corrupt. The same command then makes a new run."""
     m = Faulty(c, 'abandoned')
@@ -201,6 +206,7 @@ def loop_disk(c, name, size, mkfs):
         return skip_part('the kernel cannot mount %s from a loop device' % name, machine=True)
 
 
+@suite.case
 def refused_files(c):
     """ext4 stores no file of 17 TiB, no attribute of 5000 bytes and no time after 2446, and Linux lists no 64 KiB of attribute names."""
     disk = loop_disk(c, 'refusing', '32M', 'mkfs.ext4 -q -b 4096 -I 256')
@@ -266,6 +272,7 @@ def failing_reads(step=1):
     return 'strace', '-qq', '-o', '/dev/null', '-e', 'trace=pread64', '-e', inject
 
 
+@suite.case
 def unreadable_files(c):
     """The copy of a file that cannot be read may be the only good one, so neither a run nor a repair touches it."""
     source, far = c.add('unreadable')
@@ -292,6 +299,7 @@ def unreadable_files(c):
     assert p.returncode == 1 and 'restore from ' + far in p.stderr and '--repair' not in p.stderr, p
 
 
+@suite.case
 def unreadable_clone(c):
     """A file with a lost block can be moved by cloning and deleting it, as S3 clients do. Its only good copy must survive that."""
     source, far = c.add('moving')
@@ -306,6 +314,7 @@ def unreadable_clone(c):
     converges(c, 'moving', source, far)
 
 
+@suite.case
 def unreadable_database(c):
     """Only the database has a lost block. Its log stays as old as its copy, and one that the source has deleted is preserved."""
     source, far = c.add('bank')
@@ -325,6 +334,7 @@ def unreadable_database(c):
     converges(c, 'bank', source, far)
 
 
+@suite.case
 def refused_names(c):
     """Random changes, while the destination refuses the name "c" and some reads of the source fail. Once that
     ends, one incremental run must make up for everything. TERCET_SEED and TERCET_ROUNDS vary it."""
@@ -351,6 +361,7 @@ eval exec strace -qq -o /dev/null -P c -e trace=%%file -e inject=%%file:error=EN
         converges(c, name, source, far)
 
 
+@suite.case
 def too_many_links(c):
     ssh = c.wrapper('refusing-links', '''[ -e %s/no-links ] || exec sh -c "$receiver"
 eval exec strace -qq -o /dev/null -e trace=linkat -e inject=linkat:error=EMLINK "$receiver"''' % c.dir)
@@ -367,6 +378,7 @@ eval exec strace -qq -o /dev/null -e trace=linkat -e inject=linkat:error=EMLINK 
     converges(c, 'linked', source, far)
 
 
+@suite.case
 def xfs_and_btrfs(c):
     """XFS lists each ACL twice and limits symbolic links to 1023 bytes. Btrfs limits an attribute to less than 16 KiB."""
     for name, size, refused in ('xfs', '320M', 'symlink'), ('btrfs', '128M', 'tagged'):
@@ -391,6 +403,7 @@ def xfs_and_btrfs(c):
         sh('umount %s; rm %s/%s.img' % (disk, c.far, name))
 
 
+@suite.case
 def full_disk(c):
     """What does not fit is skipped, and the rest of the run, which may free space, is applied."""
     disk = c.disk('small', '-t tmpfs -o size=12M tmpfs')
@@ -412,6 +425,7 @@ def full_disk(c):
     converges(c, 'full', source, far)
 
 
+@suite.case
 def killed_while_skipping(c):
     """Wherever the receiver is killed, it neither forgets a skipped file nor deletes the one that it should have replaced."""
     m = Faulty(c, 'skipping', c.disk('tight', '-t tmpfs -o size=3M tmpfs') + '/copy')
@@ -434,6 +448,7 @@ def killed_while_skipping(c):
 
 # ---- slips ----
 
+@suite.case
 def emptied_copy(c):
     source, far = c.add('emptied')
     write_tree(source, {'home/%s/%d' % (user, i): user for user in ('anna', 'bert') for i in range(3)})
@@ -452,6 +467,7 @@ def emptied_copy(c):
     converges(c, 'emptied', source, far)
 
 
+@suite.case
 def interrupted_refill(c):
     """The cluster reports the loss although the sender dies before it has a result, and the refill resumes like any run."""
     def failed():
@@ -468,6 +484,7 @@ def interrupted_refill(c):
         assert converges(c, 'refilled', m.source, m.far)['resumed'] and not failed()
 
 
+@suite.case
 def incomplete_restore(c):
     """A source that lacks most of the copy takes it over."""
     source, far = c.add('restored')
@@ -486,6 +503,7 @@ def incomplete_restore(c):
     assert sh('diff -r %s.before %s || :' % (far, displaced)) == 'Only in %s.before: kept\n' % far
 
 
+@suite.case
 def repairs_preserve(c):
     """Each repair has a directory of its own, also for what a run that cannot be completed has taken out of the tree."""
     m = Faulty(c, 'preserving')
@@ -500,6 +518,7 @@ def repairs_preserve(c):
     converges(c, 'preserving', m.source, m.far)
 
 
+@suite.case
 def source_is_recovered(c):
     """The one surviving node has missed the data of two files. Neither a run nor a repair may cost their copies."""
     source, far = c.add('recovered')
@@ -530,6 +549,7 @@ def source_is_recovered(c):
     assert c.ask('mirror', 'status', 'recovered')[0]['state'] == 'ok'
 
 
+@suite.case
 def retention(c):
     """The destination is on the same cluster. Each snapshot's name says when it was taken."""
     def take(age_s):
@@ -562,6 +582,7 @@ def retention(c):
     assert count() == 96
 
 
+@suite.case
 def unprivileged_receiver(c):
     os.chmod(c.dir, 0o755)
     os.makedirs(c.far + '/bin')
@@ -639,6 +660,7 @@ def offer(far, items, data=()):
     return kinds, p.stdout
 
 
+@suite.case
 def refuses_invalid_plans(c):
     source, far = c.add('guarded')
     outside = c.far + '/outside'
@@ -674,6 +696,7 @@ def refuses_invalid_plans(c):
     assert read(far + '/tree/valid') == 'evil'
 
 
+@suite.case
 def bounds_memory(c):
     source, far = c.add('bounded')
     write_tree(source, {'file': 'content'})
@@ -685,6 +708,7 @@ def bounds_memory(c):
     judge(source, far + '/tree')
 
 
+@suite.case
 def source_is_lost(c):
     """This ends the cluster. Without it, a destination is exactly the old snapshot, or can be completed to the new one."""
     receiving, applying = Faulty(c, 'receiving'), Faulty(c, 'applying')
@@ -703,6 +727,6 @@ PARTS = [refuses_invalid_plans, bounds_memory, kills_receiver, kills_sender, los
          unprivileged_receiver, source_is_recovered, source_is_lost]
 
 with MirrorCluster() as cluster:
-    for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:
+    for part in suite.chosen(*PARTS):
         part(cluster)
         print('ok:', part.__name__, flush=True)

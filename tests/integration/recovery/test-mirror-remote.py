@@ -11,11 +11,14 @@ import sqlite3
 import subprocess
 import threading
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, program, read, sh, wait_until, write, write_tree
 from mirrors import MIB, MirrorCluster, Sshd, judge, put
 
+suite.declare('full ram')
 
+
+@suite.step
 def loses_connection(c, sshd):
     far = c.far + "/it's here"
     sshd.authorize()
@@ -37,6 +40,7 @@ def loses_connection(c, sshd):
     assert c.ask('mirror', 'verify', 'remote')['entries'] == 2
     write(sshd.dir + '/authorized_keys', '')
     c.refuses('check that ssh can log in', 'mirror', 'run', 'remote')
+    print('ok: loses_connection', flush=True)
 
 
 class Bank(threading.Thread):
@@ -65,6 +69,7 @@ def received(far):
     return sorted(name for name in os.listdir(far + '/.snapshots') if name.startswith('received.'))
 
 
+@suite.step
 def second_cluster(c, sshd, top):
     """The forced command overrides the path, the retention and the command that the sender asks for."""
     far = top + '/db'
@@ -105,8 +110,10 @@ def second_cluster(c, sshd, top):
     assert os.listdir(far + '/tree') == ['sub'] and os.listdir(far + '/tree/sub') == [] and set(earlier) < set(received(far))
     assert read('%s/.snapshots/%s/tree/dir/file' % (far, earlier[0])) == 'text'
     assert json.loads(read('%s/.snapshots/%s/settings.json' % (far, earlier[0])))['directories'][0]['path'] == '.'
+    print('ok: second_cluster', flush=True)
 
 
+@suite.step
 def limits_snapshots(c, sshd, top):
     """A run whose --after command fails is completed again at every connection, which must not take snapshots without end."""
     far = top + '/limited'
@@ -117,14 +124,12 @@ def limits_snapshots(c, sshd, top):
     c.refuses('the --after command failed', 'mirror', 'run', 'limited')
     c.refuses('already has 1000 snapshots', 'mirror', 'run', 'limited')
     assert len(received(far)) == 1000
+    print('ok: limits_snapshots', flush=True)
 
 
 with MirrorCluster() as first:
     server = Sshd(first)
     loses_connection(first, server)
-    print('ok: loses_connection', flush=True)
     with Cluster(metas=1, cluster_conf='pg_count=8') as second:
         second_cluster(first, server, second.start().mount().path)
-        print('ok: second_cluster', flush=True)
         limits_snapshots(first, server, second.mounts[0].path)
-        print('ok: limits_snapshots', flush=True)

@@ -2,19 +2,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests `tercet snapshot diff` and mirrors to a local directory: which changes they find, their cost, verification, and the reports of lag.
 
-    test-mirror.py [PART...]        TERCET_SEED and TERCET_ROUNDS vary the random rounds.
+TERCET_SEED and TERCET_ROUNDS vary the random rounds.
 """
 import json
 import os
 import random
 import shutil
 import subprocess
-import sys
 
-import suite  # noqa: F401
+import suite
 import s3_settings
 from cluster import read, repeats, sh, wait_until, write, write_tree
 from mirrors import BLOCK, MIB, Changes, MirrorCluster, judge, put
+
+suite.declare('ram')
 
 
 def snapshot(top, name):
@@ -39,6 +40,7 @@ def both_diffs(c, top, old, new):
     return found[0]
 
 
+@suite.case
 def lists_changes(c):
     top = c.top + '/listed'
     write_tree(top, {'same': '1', 'edited': '1', 'deleted': '1', 'tree/a': '1', 'tree/b': '1', 'mode': '1', 'opened': '1'})
@@ -69,6 +71,7 @@ def lists_changes(c):
     assert json.loads(said)['method'] == 'walk' and len(json.loads(said)['changes']) == 6, said
 
 
+@suite.case
 def hard_links(c):
     """The only link inside the tree is gone by the time of the diff, or is in a directory that is too large for the leader to search."""
     top, outside = c.top + '/links', c.top + '/links-outside'
@@ -89,6 +92,7 @@ def hard_links(c):
     assert doc['method'] == 'index' and [e['path'] for e in doc['changes']] == ['a/gone', 'large/' + last], doc
 
 
+@suite.case
 def random_rounds(c):
     seed, rounds = int(os.environ.get('TERCET_SEED', 1)), int(os.environ.get('TERCET_ROUNDS', 3 + repeats(5)))
     source, far = c.add('random')
@@ -118,6 +122,7 @@ def leader_reads(c):
     return next(float(line.split()[-1]) for line in metrics if line.startswith('tercet_member_requests_total') and '"read"' in line)
 
 
+@suite.case
 def cost_follows_changes(c):
     """bench/mirror.py compares much larger trees."""
     requests = []
@@ -136,6 +141,7 @@ def cost_follows_changes(c):
     assert 0 < requests[1] < 2 * requests[0], requests
 
 
+@suite.case
 def sends_little(c):
     source, far = c.add('image')
     os.mkdir(source + '/vm')
@@ -173,6 +179,7 @@ def in_deep_directory(top, create):
     return fd
 
 
+@suite.case
 def odd_names_and_sizes(c):
     source, far = c.add('odd')
     for name in b'new\nline', b'\xff\xfe', b'-rf', b'%41', b'x' * 255:
@@ -200,6 +207,7 @@ def odd_names_and_sizes(c):
     assert 'd' * 200 not in os.listdir(far + '/tree')
 
 
+@suite.case
 def verifies_and_repairs(c):
     source, far = c.add('checked')
     c.refuses('there is no copy yet', 'mirror', 'verify', 'checked')
@@ -241,6 +249,7 @@ def verifies_and_repairs(c):
     assert c.run('checked')['method'] == 'index'
 
 
+@suite.case
 def own_keys(c):
     source, far = c.add('tenants')
     for name in 'one', 'two':
@@ -271,6 +280,7 @@ def reported(c, name):
     return mirror
 
 
+@suite.case
 def reports_lag(c):
     """The cluster reports a mirror that nobody runs, as when its sender is dead."""
     source, _ = c.add('slow', '--every=1s')
@@ -303,6 +313,7 @@ def shows_faults(c, name, *expected):
         assert 'tercet_mirror_%s_failed{mirror="%s",directory="%s"} %d' % (kind, name, mirror['directory'], failed) in metrics
 
 
+@suite.case
 def reports_faults(c):
     source, far = c.add('watched')
     write(source + '/file', 'content')
@@ -348,6 +359,7 @@ def reports_faults(c):
     shows_faults(c, 'partial')
 
 
+@suite.case
 def resists_the_owner(c):
     def as_owner(script):
         return subprocess.run(['sh', '-c', script], cwd=parent, user=1, group=1, extra_groups=[], capture_output=True, text=True,
@@ -388,6 +400,7 @@ def resists_the_owner(c):
     shows_faults(c, 'held')
 
 
+@suite.case
 def edited_files(c):
     """A value of the wrong type is understood or named, with its file."""
     def edit(path, original, old, new):
@@ -431,6 +444,7 @@ def edited_files(c):
     assert c.ask('snapshot', 'schedule', source)['daily'] == 7
 
 
+@suite.case
 def minutes_or_months(c):
     """6M keeps both of its released meanings, with a warning that names spellings which mean the same everywhere."""
     source, far = c.add('ambiguous')
@@ -446,6 +460,7 @@ def minutes_or_months(c):
     c.tercet('mirror', 'remove', 'ambiguous')
 
 
+@suite.case
 def inherited_schedule(c):
     source = c.top + '/scheduled/between/home'
     os.makedirs(source)
@@ -457,6 +472,7 @@ def inherited_schedule(c):
     assert top['snapshot_schedule'] == {'daily': 7, 'weekly': 4}, top
 
 
+@suite.case
 def overlap_through_another_mount(c):
     source, other = c.top + '/nested/tree', c.mount('other').path
     os.makedirs(source + '/sub')
@@ -468,6 +484,7 @@ def overlap_through_another_mount(c):
     c.ask('mirror', 'add', 'nested', source, other + '/nested/beside', '--every=manual')
 
 
+@suite.case
 def s3_buckets(c):
     """One mirror contains the bucket, and the other has it as its top. Each copy is restored with the manual's command."""
     client, bucket = s3_settings.start_client(c), c.top + '/s3/site'
@@ -495,6 +512,7 @@ def s3_buckets(c):
     del c.daemons[client.gateway.name]
 
 
+@suite.case
 def bad_input(c):
     source, far = c.add('input')
     write(c.far + '/unrelated', '')
@@ -522,6 +540,6 @@ PARTS = [lists_changes, hard_links, cost_follows_changes, sends_little, odd_name
          s3_buckets, random_rounds]
 
 with MirrorCluster() as cluster:
-    for part in [p for p in PARTS if p.__name__ in sys.argv[1:] or len(sys.argv) == 1]:
+    for part in suite.chosen(*PARTS):
         part(cluster)
         print('ok:', part.__name__, flush=True)

@@ -9,9 +9,11 @@ import os
 import shutil
 from concurrent.futures import ProcessPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, refused
+
+suite.declare()
 
 # Without backups the storage nodes hold no newer metadata, which a restore would use.
 NO_BACKUPS = '[backup]\ninterval = 0\n'
@@ -73,6 +75,7 @@ def snapshots_go_on(c: Cluster, top: str) -> None:
         os.rmdir(top + '/.snapshots/' + name)
 
 
+@suite.case
 def recovered() -> None:
     with Cluster(trash=False, extra_conf=NO_BACKUPS) as c:  # deleted files must reach the garbage collection
         m = c.start().mount()
@@ -110,6 +113,7 @@ def recovered() -> None:
         stays.umount()
 
 
+@suite.case
 def restored_twice() -> None:
     with Cluster(metas=1, keys=True) as c:
         m = c.start().mount()
@@ -153,6 +157,7 @@ def wrong_and_back(c: Cluster, m: Mount) -> None:
     all_there(c, m)
 
 
+@suite.case
 def data_has_moved() -> None:
     """To storage nodes that the dump does not know."""
     with Cluster(metas=1, storages=6, cluster_conf='pg_count=256', extra_conf=NO_BACKUPS) as c:
@@ -187,6 +192,7 @@ def data_has_moved() -> None:
         wrong_and_back(c, m)
 
 
+@suite.case
 def put_back() -> None:
     """A member's directory from a copy: status says so, and the cure of earlier releases still works."""
     with Cluster(metas=1, keys=True) as c:
@@ -214,7 +220,7 @@ def main() -> None:
     parts = recovered, restored_twice, data_has_moved, put_back
     # With threads, a command that one part starts would briefly inherit the open files of another, and keep its mount busy.
     with ProcessPoolExecutor(len(parts)) as pool:
-        for part, future in [(part, pool.submit(part)) for part in parts]:
+        for part, future in [(part, pool.submit(part)) for part in suite.chosen(*parts)]:
             future.result()
             print('ok:', part.__name__)
 

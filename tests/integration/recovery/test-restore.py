@@ -6,9 +6,11 @@ One mount stays mounted through the restore, and two are mounted afterwards. All
 the others must see. A gateway also keeps running, and must apply the restored settings of an S3 bucket.
 """
 import os, sys
-import suite  # noqa: F401
+import suite
 import s3_settings
 from cluster import Cluster, need_fuse, wait_until
+
+suite.declare('ram')
 
 
 def write(path, text, mode='w'):

@@ -7,9 +7,11 @@ import sqlite3
 import stat
 import subprocess
 
-import suite  # noqa: F401
+import suite
 from bank import Bank, balances
 from cluster import Cluster, need_fuse, need_root, wait_until
+
+suite.declare()
 
 MIB = 1 << 20
 USER = 4321
@@ -60,6 +62,7 @@ def load(c):
     return c.tercet('meta', 'load', c.dir + '/dump', '--as-dumped', timeout=180).stdout
 
 
+@suite.step
 def nothing_differs(c, m):
     put(m.path + '/same', b'same')
     m.umount()
@@ -131,6 +134,7 @@ def check_findings(c, m, created):
     return report
 
 
+@suite.step
 def findings(c, m):
     created = lose_changes(c, m)
     without_quorum(c, m)
@@ -163,6 +167,7 @@ def findings(c, m):
     await_chunks(c, 6)
 
 
+@suite.step
 def databases(c, m):
     """Each database has a journal in the dump. Two of these are deleted afterwards, and two are in use when their process crashes."""
     top, other = m.path + '/banks', c.mount('other')
@@ -197,7 +202,7 @@ def main():
     with Cluster(metas=1, trash=False, cluster_conf='pg_count=4') as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount(options='allow_other')
-        for case in nothing_differs, findings, databases:
+        for case in suite.chosen(nothing_differs, findings, databases):
             case(c, m)
             print('ok:', case.__name__, flush=True)
 

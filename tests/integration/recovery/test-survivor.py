@@ -8,9 +8,11 @@ import json
 import os
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import read, wait_until, write
 from drill import MOUNT, Drill
+
+suite.declare('full', runs={'servers': '', 'disks': '', 'five': ''})
 
 PAGE = 'recover-majority.md'
 RECOVER = 'Recover from the loss of a majority'

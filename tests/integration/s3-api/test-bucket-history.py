@@ -4,16 +4,17 @@
 import json
 import os
 import shutil
-import sys
 from typing import Any
 
-import suite  # noqa: F401
+import suite
 from callers import run_as, tercet
 from cluster import read, sh, write
 from gateway import Gateway
 from mirrors import MirrorCluster, judge
 from s3 import Client, S3Gateway, make_key
 from s3_versions import list_versions, mark_deleted, on_version, set_versioning, upload
+
+suite.declare('ram')
 
 USER, OTHER = 1234, 1235
 PRIVATE, RECORD = 'user.tercet.s3.private', 'user.tercet.s3'
@@ -67,6 +68,7 @@ class Site:
         assert (old.body, old.headers['Content-Type']) == (new.body, new.headers['Content-Type'])
 
 
+@suite.case
 def same_as_s3(s: Site) -> None:
     d, key = s.bucket('same', versioned=False), '/same/a/b/key'
     upload(s.s3, key, b'before')
@@ -100,6 +102,7 @@ def same_as_s3(s: Site) -> None:
     print('ok: the same history as in S3')
 
 
+@suite.case
 def stays_private(s: Site) -> None:
     path = s.bucket('acl') + '/key'
     public = upload(s.s3, '/acl/key', b'public')
@@ -114,6 +117,7 @@ def stays_private(s: Site) -> None:
     print('ok: a restore publishes nothing')
 
 
+@suite.case
 def permissions(s: Site) -> None:
     d = s.bucket('users')
     os.chmod(d, 0o777)
@@ -154,6 +158,7 @@ def permissions(s: Site) -> None:
     print('ok: users and containers')
 
 
+@suite.case
 def rollback(s: Site) -> None:
     """The snapshot predates versioning, so it has what cannot be done there any more."""
     d = s.bucket('back', versioned=False)
@@ -178,6 +183,7 @@ def rollback(s: Site) -> None:
     print('ok: rollbacks')
 
 
+@suite.case
 def copies(s: Site) -> None:
     d = s.bucket('copies')
     old = upload(s.s3, '/copies/dir/key', b'old')
@@ -200,6 +206,7 @@ def copies(s: Site) -> None:
     print('ok: clones and the trash')
 
 
+@suite.case
 def mirrors(s: Site) -> None:
     c, d = s.c, s.bucket('later', versioned=False)
     _, copy = c.add('later')
@@ -222,9 +229,8 @@ def mirrors(s: Site) -> None:
 def main() -> None:
     with MirrorCluster() as c:
         site = Site(c)
-        for step in (same_as_s3, stays_private, permissions, rollback, copies, mirrors):
-            if step.__name__ in sys.argv or len(sys.argv) == 1:
-                step(site)
+        for step in suite.chosen(same_as_s3, stays_private, permissions, rollback, copies, mirrors):
+            step(site)
 
 
 if __name__ == '__main__':

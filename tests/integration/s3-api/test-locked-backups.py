@@ -10,10 +10,12 @@ import subprocess
 import time
 from pathlib import Path
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, fails_with, make_tree, need_fuse, need_root, same_tree, skip, wait_until
 from manual import sections
 from s3 import Client, Key, S3Gateway, make_key, users_file
+
+suite.declare('ram')
 
 PAGE = sections('docs/guide/locked-backups.md')
 

@@ -6,14 +6,15 @@ import os
 import shutil
 import struct
 import subprocess
-import sys
 import time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, program, wait_until
 from s3 import Client, Rig, S3Gateway
 from s3_settings import PUBLIC_DIR, put_setting
 from s3_versions import set_versioning, upload as upload_version
+
+suite.declare('ram')
 
 FILES = ('open', 'plain', 'by-acl', 'by-bucket', 'chmod')
 SETTING = 'trusted.tercet.s3.'
@@ -43,6 +44,7 @@ def has_rules(client: Client, bucket: str) -> bool:
     return client.request('GET', '/' + bucket, query={'lifecycle': ''}).status == 200
 
 
+@suite.case
 def copied_buckets(r: Rig) -> None:
     top = r.bucket('logs')
     set_acl(r, '/logs', 'public-read')
@@ -67,6 +69,7 @@ def copied_buckets(r: Rig) -> None:
         assert has_rules(r.b, bucket) and public(r, bucket) == ['open', 'plain']
 
 
+@suite.case
 def lost_attributes(r: Rig) -> None:
     top, a = r.bucket('site'), r.a
     for key in 'earlier', 'inherited':
@@ -95,6 +98,7 @@ def lost_attributes(r: Rig) -> None:
     assert public(r, 'site') == ['plain', 'put', 'written']
 
 
+@suite.case
 def closed_bucket_directory(r: Rig) -> None:
     """Ordinary uploads are public even if they inherit a mode that excludes others."""
     top = r.bucket('closed')
@@ -106,6 +110,7 @@ def closed_bucket_directory(r: Rig) -> None:
     assert public(r, 'closed') == ['d/plain']
 
 
+@suite.case
 def released_settings(r: Rig) -> None:
     """What release 0.3.0 has stored works at once, and is protected when a gateway starts."""
     top = r.bucket('released')
@@ -147,6 +152,7 @@ def check_restored(r: Rig, bucket: str) -> None:
     assert public(r, bucket) == ['open']
 
 
+@suite.case
 def rollback(r: Rig) -> None:
     r.bucket('rolled')
     put_setting(r.a, '/rolled', 'lifecycle', RULES)
@@ -160,6 +166,7 @@ def rollback(r: Rig) -> None:
     check_restored(r, 'rolled')
 
 
+@suite.case
 def previous_versions(r: Rig) -> None:
     def from_snapshot(path: str) -> None:
         r.cluster.tercet('versions', r.mount + path, '--restore=before')
@@ -188,6 +195,7 @@ def previous_versions(r: Rig) -> None:
         check_restored(r, bucket)
 
 
+@suite.case
 def default_acl(r: Rig) -> None:
     top = r.bucket('team')
     os.setxattr(top, 'system.posix_acl_default', posix_acl(0))
@@ -198,6 +206,7 @@ def default_acl(r: Rig) -> None:
     assert public(r, 'team') == ['d/plain']
 
 
+@suite.case
 def restricted_later(r: Rig) -> None:
     top = r.bucket('later')
     for key in 'plain', 'chmod', 'itself', 'dir/f':
@@ -209,6 +218,7 @@ def restricted_later(r: Rig) -> None:
     assert public(r, 'later') == ['new', 'plain']
 
 
+@suite.case
 def published_again(r: Rig) -> None:
     """Users of a mount can read what everybody can download."""
     def modes() -> list[int]:
@@ -231,6 +241,7 @@ def published_again(r: Rig) -> None:
     assert modes() == [0o640, 0o640, 0o640, 0o600]
 
 
+@suite.case
 def withdrawn_and_deleted(r: Rig) -> None:
     top, keys = r.bucket('deleted'), ['d/rollback', 'http', 'versions']
     for key in keys:
@@ -245,6 +256,7 @@ def withdrawn_and_deleted(r: Rig) -> None:
     assert r.b.keys('deleted') == keys and not public(r, 'deleted')
 
 
+@suite.case
 def restored_by_a_user(r: Rig) -> None:
     os.chmod(r.cluster.dir, 0o755)
     tercet = shutil.copy(program('tercet'), r.cluster.dir)
@@ -258,6 +270,7 @@ def restored_by_a_user(r: Rig) -> None:
         assert {os.stat(f'{top}/{name}').st_mode & 0o666 for name in ('a', 'd', 'd/b')} == {mode}
 
 
+@suite.case
 def moved_and_linked(r: Rig) -> None:
     top = r.bucket('moved')
     set_acl(r, '/moved', 'public-read')
@@ -268,6 +281,7 @@ def moved_and_linked(r: Rig) -> None:
     assert r.b.get('/moved/link') == r.b.get('/moved/moved') == b'' and public(r, 'moved') == ['plain']
 
 
+@suite.case
 def published_after_the_snapshot(r: Rig) -> None:
     top = r.bucket('opened')
     shell(top, 'mkdir d; touch d/secret; mkdir .snapshots/outer d/.snapshots/inner; rm d/secret')
@@ -277,6 +291,7 @@ def published_after_the_snapshot(r: Rig) -> None:
             assert r.cluster.tercet('snapshot', 'restore', '--dry-run', *target).stdout.count('can publish') == (acl != 'private')
 
 
+@suite.case
 def deleted_repeatedly(r: Rig) -> None:
     top = r.bucket('markers')
     set_versioning(r.a, 'markers').expect()
@@ -312,10 +327,9 @@ def main() -> None:
     need_root('trusted extended attributes')
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = Rig(c.start(), PUBLIC_DIR)
-        for case in CASES:
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(*CASES):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -3,11 +3,13 @@
 """Tests the S3 port from a page on another origin in Chromium: uploads by PUT, form and multipart, downloads, images and CORS rules."""
 import base64, hashlib, hmac, http.server, json, threading, time
 
-import suite  # noqa: F401
+import suite
 import s3_settings
 from cluster import Cluster, skip
 from s3 import Client, Signer, cors_rule, set_cors
 from webdriver import Browser, installed
+
+suite.declare('full ram')
 
 PART = 5 << 20
 IMAGE = b'<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"/>'

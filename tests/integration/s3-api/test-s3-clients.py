@@ -10,9 +10,11 @@ Versions of one client send different things, so also run it with current versio
 import gzip, os, random, shutil, subprocess, sys, threading
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, same_tree, sh, skip, wait_until
 from s3 import Client, S3Gateway, make_key
+
+suite.declare('full ram', runs={'faults': '', 'transfers': ''})
 
 MIB = 1 << 20
 PACKAGES = {'aws': 'awscli', 'rclone': 'rclone', 'restic': 'restic', 's3cmd': 's3cmd'}

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests S3 directories and buckets: a prefix ends with its last object, no request discards their settings, and headers are complete."""
-import os, random, struct, sys
+import os, random, struct
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse
 from s3 import Client, Rig, make_key
+
+suite.declare('ram')
 
 ANY = 0xffffffff
 ACL = struct.pack('<I' + 'HHI' * 5, 2, 1, 7, ANY, 2, 5, 1234, 4, 5, ANY, 16, 5, ANY, 32, 5, ANY)  # mode 755, and user 1234 may read
@@ -35,6 +37,7 @@ def is_invisible(r, bucket, prefix):
                for client in r.clients for n in (len(prefix) - 1, len(prefix)) for delimiter in ('', '/'))
 
 
+@suite.case
 def spared_directories(r):
     top = r.bucket('spared')
     for i, (word, change) in enumerate(settings(r)):
@@ -57,6 +60,7 @@ def spared_directories(r):
     assert r.a.keys('spared', delimiter='/') == ['0/']
 
 
+@suite.case
 def plain_directories(r):
     """What a directory inherits is not its own, and a marker does not turn one that was made on a mount into one that is pruned."""
     top = r.bucket('plain')
@@ -82,6 +86,7 @@ def plain_directories(r):
     assert os.listdir(top) == []
 
 
+@suite.case
 def buckets(r):
     for i, (word, change) in enumerate(settings(r)):
         top = r.bucket('bucket%d' % i)
@@ -100,6 +105,7 @@ def buckets(r):
     assert os.listxattr(r.bucket('configured')) == []
 
 
+@suite.case
 def other_owners(r):
     """The owner that a key with --uid gave a directory does not keep other keys from deleting it, but one that was set later does."""
     top, mapped = r.bucket('shared'), Client(r.gateways[1], r.mapped)
@@ -118,6 +124,7 @@ def other_owners(r):
         r.a.delete('/shared')
 
 
+@suite.case
 def key_of_a_directory(r):
     """A directory that listings do not show gives way to an object of its name, unless something would be lost with it."""
     def multipart(key):
@@ -151,6 +158,7 @@ def expected_listing(keys, prefix, delimiter):
     return sorted({key if at < 0 else key[:at + len(delimiter)] for key, at in ends.items()})
 
 
+@suite.case
 def prefixes(r):
     """Every listing follows from the set of objects alone, whatever directories and symbolic links lie between them."""
     top, rng, keys = r.bucket('prefixes'), random.Random(1), set()
@@ -178,6 +186,7 @@ def prefixes(r):
         r.a.put('/prefixes/' + min(keys))
 
 
+@suite.case
 def headers(r):
     assert r.a.request('PUT', '/headers', b'<CreateBucketConfiguration/>').expect().headers['Location'] == '/headers'
     assert r.b.head('/headers')['x-amz-bucket-region'] == 'us-east-1'
@@ -208,10 +217,9 @@ def main():
         mapped = make_key(c, 'mapped', '--role=write', '--directory=/s3', '--uid=4321', '--gid=4321')
         rig = Rig(c.start())
         rig.mapped = mapped
-        for case in (spared_directories, plain_directories, buckets, other_owners, key_of_a_directory, prefixes, headers):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(spared_directories, plain_directories, buckets, other_owners, key_of_a_directory, prefixes, headers):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

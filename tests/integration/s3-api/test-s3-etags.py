@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that an S3 object keeps its ETag, checksum and metadata for exactly as long as its content is unchanged."""
-import base64, hashlib, os, random, subprocess, sys
+import base64, hashlib, os, random, subprocess
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
 from s3 import Rig, crc32
+
+suite.declare('sanitized ram')
 
 MIB = 1 << 20
 PART = 5 * MIB
@@ -67,6 +69,7 @@ def bytes_read(r):
     return sum(g.metric('verified_bytes_total') for g in r.gateways)
 
 
+@suite.case
 def unchanged_content(r):
     top, a, tercet = r.bucket('same'), r.a, r.cluster.tercet
     put(a, '/same/d/empty', b'')
@@ -132,6 +135,7 @@ def unchanged_content(r):
     assert result.findtext('ETag') == before['whole']['etag'] and described(a, '/same/copied') == before['whole']
 
 
+@suite.case
 def mirrors(r):
     """Reading an object on either side must not make the mirror differ from its source."""
     top, tercet = r.bucket('source'), r.cluster.tercet
@@ -148,6 +152,7 @@ def mirrors(r):
     assert described(r.a, '/mirror/tree/f')['etag'] != before['etag']
 
 
+@suite.case
 def changed_content(r):
     top, a = r.bucket('changed'), r.a
     put(a, '/changed/f', b'before')
@@ -173,6 +178,7 @@ def changed_content(r):
     assert 'x-amz-checksum-crc32' not in described(a, '/changed/g')
 
 
+@suite.case
 def hard_links(r):
     top, a = r.bucket('links'), r.a
     put(a, '/links/a', b'data')
@@ -186,6 +192,7 @@ def hard_links(r):
         assert described(r.b, '/links/a') == before and r.b.get('/links/' + name) == b'data'
 
 
+@suite.case
 def headers_for_a_mounted_file(r):
     top = r.bucket('adopted')
     with open(top + '/f', 'wb') as f:
@@ -197,6 +204,7 @@ def headers_for_a_mounted_file(r):
         assert (now['etag'], now['x-amz-meta-a']) == (md5(NOISE[:MIB]), '1')
 
 
+@suite.case
 def algorithms(r):
     """The xxHash values are those of the reference implementation for "abc"."""
     top, a = r.bucket('sums'), r.a
@@ -218,6 +226,7 @@ def algorithms(r):
                   x_amz_checksum_type='FULL_OBJECT').expect(400, 'InvalidRequest')
 
 
+@suite.case
 def empty_upload(r):
     """As on Amazon S3, an upload needs one part, which may be empty."""
     r.bucket('nothing')
@@ -228,6 +237,7 @@ def empty_upload(r):
     assert r.b.get('/nothing/f') == r.b.get('/nothing/g') == b''
 
 
+@suite.case
 def attributes(r):
     top, a = r.bucket('attributes'), r.a
 
@@ -259,6 +269,7 @@ def attributes(r):
     assert [e.tag for e in ask('m').expect().xml] == ['ETag', 'StorageClass', 'ObjectSize']
 
 
+@suite.case
 def large_object(r):
     """No request waits for more than 1 GiB to be read. The record has the form of release 0.2.0, and belongs to another inode."""
     path, count = r.bucket('large') + '/f', 1025
@@ -272,6 +283,7 @@ def large_object(r):
     wait_until('the check of the ETag', lambda: etag in described(r.a, '/large/f')['etag'], 300)
 
 
+@suite.case
 def killed_gateway(r):
     r.bucket('killed')
     objects = {'k%d' % i: NOISE[i:i + 1000 * i] for i in range(20)}
@@ -294,11 +306,10 @@ def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = Rig(c.start())
-        for case in (unchanged_content, mirrors, changed_content, hard_links, headers_for_a_mounted_file, algorithms, empty_upload,
-                     attributes, large_object, killed_gateway):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(unchanged_content, mirrors, changed_content, hard_links, headers_for_a_mounted_file, algorithms,
+                                 empty_upload, attributes, large_object, killed_gateway):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

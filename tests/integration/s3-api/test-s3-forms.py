@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests uploads from POST forms, and signature version 2 in headers and presigned URLs."""
-import base64, contextlib, hashlib, hmac, json, os, random, socket, sys, time
+import base64, contextlib, hashlib, hmac, json, os, random, socket, time
 from email.utils import formatdate
 from urllib.parse import quote, urlencode
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
 from gateway import send_last
 from s3 import SIGNED_CHUNKS, Key, Rig, Signer, crc32, make_key, sha256
+
+suite.declare('sanitized ram')
 
 MIB = 1 << 20
 NOISE = random.Random(1).randbytes(5 * MIB) + b'\r\n--boundar\r\n-'
@@ -49,6 +51,7 @@ def post_head(client, length):
         client.host, *FORM.values(), length)).encode()
 
 
+@suite.case
 def uploads(r):
     r.bucket('forms')
     for version in (2, 4):
@@ -78,6 +81,7 @@ def uploads(r):
         headers['ETag']) + '#top'
 
 
+@suite.case
 def refusals(r):
     top, a = r.bucket('kept'), r.a
     r.bucket('second')
@@ -130,6 +134,7 @@ def refusals(r):
     assert os.listdir(top) == ['f'] and a.get('/kept/f') == b'intact' and not a.keys('second')
 
 
+@suite.case
 def with_other_features(r):
     r.bucket('site')
     r.bucket('elsewhere')
@@ -154,6 +159,7 @@ def presign_v2(key, method, resource, lines='', content_type='', lifetime=3600):
     return urlencode({'AWSAccessKeyId': key.id, 'Expires': expires, 'Signature': signature})
 
 
+@suite.case
 def urls_v2(r):
     r.bucket('old')
     a, mismatch = r.a, (403, 'SignatureDoesNotMatch')
@@ -190,6 +196,7 @@ def urls_v2(r):
     a.send('GET', resource.replace('&', '%26') + '&' + query).expect(400, 'InvalidArgument')
 
 
+@suite.case
 def headers_v2(r):
     def send(method, url, resource, body=b'', when=None, omit=None, **headers):
         headers = {k.replace('_', '-'): v for k, v in headers.items()}
@@ -224,10 +231,9 @@ def main():
         limited = make_key(c.start(), 'limited', '--role=write', '--directory=/s3', '--buckets=site')
         rig = Rig(c, '--s3-public-dir=/s3')
         rig.limited = limited
-        for case in (uploads, refusals, with_other_features, urls_v2, headers_v2):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(uploads, refusals, with_other_features, urls_v2, headers_v2):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

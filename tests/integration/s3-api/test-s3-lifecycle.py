@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests S3 tags and lifecycle rules. Objects expire only at the gateways for which a day lasts one second."""
-import email.utils, os, re, sys, time
+import email.utils, os, re, time
 from urllib.parse import urlencode
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read_tree, wait_until, write, write_tree
 from s3 import Client, Rig, S3Gateway, make_key
+
+suite.declare('sanitized ram')
 
 DAY = 86400
 TAGGING, LIFECYCLE = {'tagging': ''}, {'lifecycle': ''}
@@ -46,6 +48,7 @@ def put_rules(client, bucket, *rules):
     return client.request('PUT', '/' + bucket, document(*rules), LIFECYCLE)
 
 
+@suite.case
 def object_tags(r):
     top, a, b = r.bucket('tagged'), r.a, r.b
     tags = {'a b': '1+1=2', 'é/:@': '', 'z': '猫'}
@@ -100,6 +103,7 @@ def object_tags(r):
     assert not os.path.exists(top + '/dir')
 
 
+@suite.case
 def bucket_tags(r):
     def create(tags):
         body = '<CreateBucketConfiguration><Tags>%s</Tags></CreateBucketConfiguration>' % tag_list(tags)
@@ -118,6 +122,7 @@ def bucket_tags(r):
     r.b.request('GET', '/labelled', query=TAGGING).expect(404, 'NoSuchTagSet')
 
 
+@suite.case
 def configuration(r):
     def stored():
         return [(e.findtext('ID'), e.findtext('.//Prefix')) for e in b.request('GET', '/ruled', query=LIFECYCLE).expect().xml]
@@ -161,6 +166,7 @@ def configuration(r):
     assert 'x-amz-expiration' not in b.head('/ruled/tmp/f')
 
 
+@suite.case
 def expiry(r):
     def only_kept():
         return a.keys('aging') == sorted(kept)
@@ -216,6 +222,7 @@ def expiry(r):
         assert g.stop() == 0 and not g.said('cannot apply')
 
 
+@suite.case
 def old_versions(r: Rig) -> None:
     def noncurrent(n: int, more: str = '') -> str:
         return '<NoncurrentVersionExpiration><NoncurrentDays>%d</NoncurrentDays>%s</NoncurrentVersionExpiration>' % (n, more)
@@ -260,10 +267,9 @@ def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = Rig(c.start())
-        for case in (object_tags, bucket_tags, configuration, expiry, old_versions):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(object_tags, bucket_tags, configuration, expiry, old_versions):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -3,10 +3,12 @@
 """Opens uploaded files in Chromium: audio plays and a page keeps its styles, but no page can act with the dashboard's cookie."""
 import http.server, io, threading, wave
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, skip, wait_until
 from s3 import Client, S3Gateway, make_key
 from webdriver import Browser, installed
+
+suite.declare('full ram')
 
 PAGE = '''<!doctype html><title>inert</title><style>h1 {color: rgb(1, 2, 3)}</style>
 <link rel=stylesheet href="%(own)s"><link rel=stylesheet href="%(other)s/style.css">
@@ -35,6 +37,7 @@ class Dashboard(http.server.BaseHTTPRequestHandler):
         pass
 
 
+@suite.case
 def audio(browser, client):
     out = io.BytesIO()
     with wave.open(out, 'wb') as w:
@@ -46,6 +49,7 @@ def audio(browser, client):
         wait_until('%s can be played' % url, lambda: browser.run(DURATION) == 2)
 
 
+@suite.case
 def pages(browser, client, other):
     """A browser uses the last of several types, so the page can claim to be audio as well."""
     client.put('/bucket/own.css', b'h2 {color: rgb(4, 5, 6)}', content_type='text/css')

@@ -3,11 +3,14 @@
 """Tests what an S3 request addresses and who may make it: virtual hosts, bucket policies, ACLs and keys for named buckets."""
 import errno, json, os, pathlib, re, subprocess, sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, program, wait_until
 from s3 import Client, Rig, S3Gateway, make_key, users_file
 
+suite.declare('sanitized ram')
 
+
+@suite.case
 def virtual_hosts(r):
     photos, logs = r.bucket('photos'), r.bucket('logs')
     r.bucket('with.dots')
@@ -63,6 +66,7 @@ def unsigned(r, url, method='GET', **headers):
     return r.b.send(method, url, headers=headers).status
 
 
+@suite.case
 def policies(r):
     top = r.bucket('site')
     for key in 'public/a.png', 'public/old', 'secret', 'publicity', 'users/é/avatar.jpg', 'users/é/mail.txt':
@@ -105,6 +109,7 @@ def policies(r):
     r.b.request('GET', '/site', query={'policy': ''}).expect(404, 'NoSuchBucketPolicy')
 
 
+@suite.case
 def saved_on_windows(r):
     """A byte order mark is skipped and not stored. JSON cannot be UTF-16, whereas XML can."""
     r.bucket('windows')
@@ -121,6 +126,7 @@ def saved_on_windows(r):
             assert b'tmp</' in r.b.request('GET', '/windows', query={setting: ''}).expect().body
 
 
+@suite.case
 def refused_policies(r):
     top = r.bucket('strict')
     r.a.put('/strict/f', b'data')
@@ -154,6 +160,7 @@ def is_public(r, path):
     return status == 200
 
 
+@suite.case
 def acls(r):
     top, a, public = r.bucket('media'), r.a, {'x_amz_acl': 'public-read'}
     etag = a.put('/media/open', b'1', x_amz_meta_a='b', **public)
@@ -195,6 +202,7 @@ def acls(r):
     assert not is_public(r, '/born-public')
 
 
+@suite.case
 def private_objects(r):
     """In a public bucket, only a request for public-read publishes a private object or its data."""
     a = r.a
@@ -226,6 +234,7 @@ def private_objects(r):
     assert [key for key in keys if is_public(r, '/open/' + key)] == ['put', 'parts', 'http', 'copy']
 
 
+@suite.case
 def no_space_for_acl(r):
     """On a full disk, too, a file cannot get another attribute. The request fails, but the object is no longer public."""
     path, count, size = r.bucket('crowded') + '/f', 0, 1 << 16
@@ -238,6 +247,7 @@ def no_space_for_acl(r):
     assert not is_public(r, '/crowded/f')
 
 
+@suite.case
 def ownership(r):
     """BucketOwnerEnforced means that the bucket has no ACLs."""
     enforced, public = {'x_amz_object_ownership': 'BucketOwnerEnforced'}, {'x_amz_acl': 'public-read'}
@@ -251,6 +261,7 @@ def ownership(r):
     assert is_public(r, '/with-acls')
 
 
+@suite.case
 def confined_users(r):
     """A user who is confined to a part of a bucket does not learn the keys that its policy names elsewhere."""
     r.bucket('homes')
@@ -260,6 +271,7 @@ def confined_users(r):
     assert [(b['name'], b['read']) for b in json.loads(body)['buckets']] == [('homes', patterns[:3])], body
 
 
+@suite.case
 def blocks(r):
     def block(*names):
         body = '<PublicAccessBlockConfiguration>%s</PublicAccessBlockConfiguration>' % ''.join('<%s>true</%s>' % (n, n) for n in names)
@@ -282,6 +294,7 @@ def blocks(r):
     r.b.request('GET', '/blocked', query={'publicAccessBlock': ''}).expect(404, 'NoSuchPublicAccessBlockConfiguration')
 
 
+@suite.case
 def other_directories(r):
     """Nothing is public outside s3_public_dir, or at a gateway without that setting."""
     r.a.request('PUT', '/shared-name', x_amz_acl='public-read').expect()
@@ -299,6 +312,7 @@ def other_directories(r):
     r.a.request('GET', '/shared-name', x_amz_expected_bucket_owner='111122223333').expect(403, 'AccessDenied')
 
 
+@suite.case
 def limited_keys(r):
     r.bucket('mine')
     r.bucket('mine-not')
@@ -326,11 +340,10 @@ def main():
                                capture_output=True, check=True, timeout=60).stdout
         rig = Rig(c.start(), '--s3-public-dir=/s3', '--names=example.test,s3.example.test', '--access-log=%s/access.log' % c.dir)
         rig.limited, rig.token = limited, token.decode().strip()
-        for case in (virtual_hosts, policies, saved_on_windows, refused_policies, acls, private_objects, no_space_for_acl, ownership,
-                     confined_users, blocks, other_directories, limited_keys):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(virtual_hosts, policies, saved_on_windows, refused_policies, acls, private_objects, no_space_for_acl,
+                                 ownership, confined_users, blocks, other_directories, limited_keys):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Changes files on a mount while both ports of a gateway send or copy them. A response delivers one version, or fails visibly."""
-import contextlib, hashlib, http.client, io, mmap, os, random, shutil, socket, subprocess, sys, tarfile, threading, zipfile
+import contextlib, hashlib, http.client, io, mmap, os, random, shutil, socket, subprocess, tarfile, threading, zipfile
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse
 from s3 import Client, S3Gateway, make_key
+
+suite.declare('ram')
 
 MIB = 1 << 20
 
@@ -144,6 +146,7 @@ def truncated_and_extended(path):
     os.truncate(path, SIZE)
 
 
+@suite.case
 def rewrites(r):
     for change in (same_size, smaller, larger, cloned_over, mtime_restored, overwritten_and_appended, mapped, punched,
                    truncated_and_extended):
@@ -154,6 +157,7 @@ def rewrites(r):
         assert r.s3.get('/%s/f' % r.bucket) == content(path)
 
 
+@suite.case
 def earlier_writer(r):
     """The writer has its write lease, and data that it has not flushed, when the downloads begin."""
     with open(r.file(b''), 'r+b', buffering=0) as f:
@@ -165,6 +169,7 @@ def earlier_writer(r):
 
 # ---- Changes that leave the version readable ----
 
+@suite.case
 def harmless_changes(r):
     path = r.file()
     downloads = r.downloads(ALL_KINDS)
@@ -240,6 +245,7 @@ def all_reads(r):
     return found + [r.s3.get(source + '3') if status != 503 else None]
 
 
+@suite.case
 def steady_appender(r):
     for size in 1000, 700000, 2 * MIB + 5:  # one piece, several pieces, and large enough to be cloned
         path = r.file(OLD[:size])
@@ -252,6 +258,7 @@ def steady_appender(r):
         assert checksum['sha256'] == hashlib.sha256(log[:checksum['size']]).hexdigest() and checksum['etag']
 
 
+@suite.case
 def steady_overwriter(r):
     """The writer counts up at every 100,000th byte, from the front. No version has a higher count behind a lower one."""
     for size in 200001, 900001, 2000001:
@@ -272,12 +279,11 @@ def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = Rig(c.start())
-        for case in (rewrites, earlier_writer, harmless_changes, steady_appender, steady_overwriter):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
-                for name in os.listdir(rig.mount + '/s3'):
-                    shutil.rmtree(os.path.join(rig.mount, 's3', name))
+        for case in suite.chosen(rewrites, earlier_writer, harmless_changes, steady_appender, steady_overwriter):
+            print(case.__name__, flush=True)
+            case(rig)
+            for name in os.listdir(rig.mount + '/s3'):
+                shutil.rmtree(os.path.join(rig.mount, 's3', name))
 
 
 if __name__ == '__main__':

@@ -4,13 +4,15 @@
 import base64
 import hashlib
 import hmac
-import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse
 from s3 import Client, Rig, crc32
 
+suite.declare('ram')
 
+
+@suite.case
 def signed_length(r: Rig) -> None:
     r.bucket('sized')
     for query in {}, {'uploadId': r.a.create_upload('/sized/f'), 'partNumber': 1}:
@@ -21,6 +23,7 @@ def signed_length(r: Rig) -> None:
             assert response.headers['Connection'] == 'close' and r.b.get('/sized/f') == bytes(10)
 
 
+@suite.case
 def leading_slash(r: Rig) -> None:
     a = r.a
     r.bucket('slash')
@@ -39,6 +42,7 @@ def leading_slash(r: Rig) -> None:
     assert a.delete_many('slash', ['/d/b']).findtext('Deleted/Key') == '/d/b' and a.keys('slash') == ['d/c']
 
 
+@suite.case
 def parameters(r: Rig) -> None:
     a = r.a
     r.bucket('query')
@@ -52,6 +56,7 @@ def parameters(r: Rig) -> None:
     assert a.get('/query/f') == b'kept'
 
 
+@suite.case
 def headers_in_the_query(r: Rig) -> None:
     a = r.a
     r.bucket('hoisted')
@@ -69,6 +74,7 @@ def headers_in_the_query(r: Rig) -> None:
     assert a.get('/hoisted/f') == b'data'
 
 
+@suite.case
 def error_documents(r: Rig) -> None:
     r.bucket('errors')
     xml = r.a.request('GET', '/errors/a<b').expect(404, 'NoSuchKey').xml
@@ -77,6 +83,7 @@ def error_documents(r: Rig) -> None:
     r.a.send('GET', '/errors/%').expect(400, 'InvalidURI')
 
 
+@suite.case
 def script_hosts(r: Rig) -> None:
     r.bucket('site')
     r.a.put('/site/index.html', b'<script></script>', content_type='text/html', x_amz_acl='public-read')
@@ -85,6 +92,7 @@ def script_hosts(r: Rig) -> None:
         assert ('Content-Security-Policy' in headers) == sandboxed, host
 
 
+@suite.case
 def form_policy(r: Rig) -> None:
     r.bucket('form')
     policy = base64.b64encode(b'{"expiration": "2200-01-01T00:00:00Z", "conditions": [{"bucket": "form"}, {"key": "/a\\",]"},\n]}')
@@ -95,6 +103,7 @@ def form_policy(r: Rig) -> None:
     assert r.a.keys('form') == ['a",]']
 
 
+@suite.case
 def parts_above_the_quota(r: Rig) -> None:
     r.cluster.tercet('quota', 'set', r.bucket('quota'), '--bytes=7M')
     upload, data = r.a.create_upload('/quota/f'), bytes(5 << 20)
@@ -121,10 +130,9 @@ def main() -> None:
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = Rig(c.start(), '--s3-public-dir=/s3', '--s3-script-hosts=site.localhost')
-        for case in CASES:
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(*CASES):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -4,16 +4,18 @@
 import base64
 import json
 import subprocess
-import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program
 from s3 import Client, Rig, make_key, users_file
+
+suite.declare('ram')
 
 DENIED = 403, 'AccessDenied'
 TAGS = b'<Tag><Key>expire</Key><Value>now</Value></Tag>'
 
 
+@suite.case
 def editing_keys(r: Rig, _: Client) -> None:
     def gateway(*args: str) -> subprocess.CompletedProcess:
         return subprocess.run([program('tercet'), 'gateway', *args, '--users=' + users_file(r.cluster)], capture_output=True, timeout=60)
@@ -28,6 +30,7 @@ def editing_keys(r: Rig, _: Client) -> None:
     assert b'only an S3 key' in gateway('token', 'script', '--role=upload').stderr
 
 
+@suite.case
 def settings(r: Rig, uploader: Client) -> None:
     r.bucket('settings')
     uploader.request('PUT', '/settings').expect()
@@ -44,6 +47,7 @@ def settings(r: Rig, uploader: Client) -> None:
     assert r.gateways[0].ask('DELETE', '/files/settings/f', Authorization=basic) == 401
 
 
+@suite.case
 def unversioned(r: Rig, uploader: Client) -> None:
     r.bucket('plain')
     upload = uploader.create_upload('/plain/f')
@@ -65,6 +69,7 @@ def unversioned(r: Rig, uploader: Client) -> None:
     assert uploader.delete_many('plain', ['f']).findtext('Error/Code') == 'AccessDenied' and uploader.get('/plain/f') == b'kept'
 
 
+@suite.case
 def uploads_of_others(r: Rig, uploader: Client) -> None:
     r.bucket('parts')
     upload = r.a.create_upload('/parts/f')
@@ -80,10 +85,9 @@ def main() -> None:
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         key = make_key(c, 'uploader', '--role=upload', '--directory=/s3')
         rig = Rig(c.start())
-        for case in editing_keys, settings, unversioned, uploads_of_others:
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig, Client(rig.gateways[0], key))
+        for case in suite.chosen(editing_keys, settings, unversioned, uploads_of_others):
+            print(case.__name__, flush=True)
+            case(rig, Client(rig.gateways[0], key))
 
 
 if __name__ == '__main__':

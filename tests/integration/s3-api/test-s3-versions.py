@@ -1,21 +1,22 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests S3 versioning and object lock with two gateways and a mount. The arguments select cases."""
+"""Tests S3 versioning and object lock with two gateways and a mount."""
 import base64
 import contextlib
 import errno
 import hmac
 import json
 import os
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, read, write
 from s3 import Client, Response, Rig, Signer, make_key
 from s3_settings import PUBLIC_DIR, put_setting, tagging
 from s3_versions import ID, MARKER, Item, delete_versions, list_versions, mark_deleted, on_version, set_versioning, upload
+
+suite.declare('sanitized ram')
 
 BYPASS = {'x-amz-bypass-governance-retention': 'true'}
 MODE, UNTIL, HOLD = ('x-amz-object-lock-' + name for name in ('mode', 'retain-until-date', 'legal-hold'))
@@ -63,6 +64,7 @@ def in_parts(r: VersionsRig, path: str, body: bytes, **headers: str) -> str:
 
 # ---- Versioning ----
 
+@suite.case
 def states(r: VersionsRig) -> None:
     r.bucket('states')
     assert ID not in r.b.request('PUT', '/states/f', b'before').expect().headers and ID not in r.b.head('/states/f')
@@ -86,6 +88,7 @@ def states(r: VersionsRig) -> None:
     r.b.delete('/states')
 
 
+@suite.case
 def markers(r: VersionsRig) -> None:
     top, path = r.versioned('markers'), '/markers/a/b/f'
     old, new = upload(r.a, path, b'old'), upload(r.b, path, b'new')
@@ -111,6 +114,7 @@ def markers(r: VersionsRig) -> None:
     assert os.listdir(top) == [] and r.a.request('GET', path).headers[MARKER] == 'false'
 
 
+@suite.case
 def old_versions(r: VersionsRig) -> None:
     r.versioned('old')
     first = in_parts(r, '/old/f', b'first', x_amz_meta_color='red')
@@ -128,6 +132,7 @@ def old_versions(r: VersionsRig) -> None:
     assert r.history('old', 'f') == [b'fir', b'first', b'the third', b'first', b'first']
 
 
+@suite.case
 def mounts(r: VersionsRig) -> None:
     top = r.versioned('mounts')
     version = upload(r.a, '/mounts/f', b'uploaded', x_amz_meta_color='red')
@@ -156,6 +161,7 @@ def mounts(r: VersionsRig) -> None:
     assert [r.content('mounts', item) for item in list_versions(r.a, 'mounts', prefix='.snapshots/s/')] == [b'last']
 
 
+@suite.case
 def downloads(r: VersionsRig) -> None:
     """The object is larger than the socket buffers, so the gateway reads its end after the write."""
     top, data = r.versioned('downloads'), os.urandom(16 << 20)
@@ -181,6 +187,7 @@ def check_listings(r: VersionsRig, everything: list[Item]) -> None:
         assert list_versions(r.b, 'listed', 5, **{'key-marker': marker}) == [item for item in everything if item.key > marker]
 
 
+@suite.case
 def listings(r: VersionsRig) -> None:
     """First every file has a row, then there are directories, and finally files from a mount."""
     top = r.versioned('listed')
@@ -208,6 +215,7 @@ def listings(r: VersionsRig) -> None:
     r.b.request('GET', '/listed', query={'versions': '', 'key-marker': 'a', 'version-id-marker': 'x'}).expect(400, 'InvalidArgument')
 
 
+@suite.case
 def races(r: VersionsRig) -> None:
     top = r.versioned('races')
 
@@ -229,6 +237,7 @@ def races(r: VersionsRig) -> None:
             writing.result()
 
 
+@suite.case
 def dates(r: VersionsRig) -> None:
     """rclone finds the version of a given time by LastModified alone."""
     top, path = r.versioned('dates'), '/dates/f'
@@ -246,6 +255,7 @@ def dates(r: VersionsRig) -> None:
     assert os.stat(top + '/f').st_mtime_ns > os.stat(top + '/after-the-part').st_mtime_ns
 
 
+@suite.case
 def obstacles(r: VersionsRig) -> None:
     """The versions of a/b cannot return while a exists, and need not if the same request deletes them."""
     r.versioned('obstacles')
@@ -258,6 +268,7 @@ def obstacles(r: VersionsRig) -> None:
     assert list_versions(r.a, 'obstacles') == [kept]
 
 
+@suite.case
 def trash(r: VersionsRig) -> None:
     """A version whose directories were pruned must not pass for an earlier content of another key."""
     top = r.versioned('trash')
@@ -271,6 +282,7 @@ def trash(r: VersionsRig) -> None:
         assert read(f'{top}/{name}') == 'deleted'
 
 
+@suite.case
 def paging(r: VersionsRig) -> None:
     """A client that keeps the first version of each key and deletes the others must not be shown that one again."""
     top = r.bucket('paging')
@@ -288,6 +300,7 @@ def paging(r: VersionsRig) -> None:
         assert list_versions(r.b, 'paging', **after) == items[2:]
 
 
+@suite.case
 def reserved(r: VersionsRig) -> None:
     """S3 could not delete the history of such a key, and nothing could then delete the bucket."""
     top = r.bucket('reserved')
@@ -299,6 +312,7 @@ def reserved(r: VersionsRig) -> None:
     r.b.delete('/reserved')
 
 
+@suite.case
 def unsigned(r: VersionsRig) -> None:
     def allow(action: str) -> None:
         put_setting(r.a, '/public', 'policy', json.dumps({'Statement': [
@@ -318,6 +332,7 @@ def unsigned(r: VersionsRig) -> None:
     assert r.b.send('GET', '/public/f?versionId=null').expect().body == b'withdrawn'
 
 
+@suite.case
 def upload_role(r: VersionsRig) -> None:
     r.bucket('role')
     upload(r.a, '/role/f', b'first')
@@ -332,6 +347,7 @@ def upload_role(r: VersionsRig) -> None:
     assert r.history('role', 'f') == [None, b'second', b'first']
 
 
+@suite.case
 def quota(r: VersionsRig) -> None:
     r.cluster.tercet('quota', 'set', r.versioned('quota'), '--bytes=256K')
     data = bytes(100 << 10)
@@ -343,6 +359,7 @@ def quota(r: VersionsRig) -> None:
     assert r.history('quota', 'f') == [data, None, data]
 
 
+@suite.case
 def file_api(r: VersionsRig) -> None:
     def refused(method: str, path: str, status: int, word: bytes, **headers: str) -> None:
         got, _, body = r.gateways[0].request(method, url + path, **headers)
@@ -379,6 +396,7 @@ def configure_lock(client: Client, bucket: str, default: str) -> Response:
     return client.request('PUT', '/' + bucket, body.encode(), {'object-lock': ''})
 
 
+@suite.case
 def lock_settings(r: VersionsRig) -> None:
     r.bucket('settings')
     r.a.request('PUT', '/settings', x_amz_bucket_object_lock_enabled='true').expect(409, 'BucketAlreadyOwnedByYou')
@@ -403,6 +421,7 @@ def lock_settings(r: VersionsRig) -> None:
     on_version(r.a, 'GET', '/settings/g', copy, 'retention').expect(404, 'NoSuchObjectLockConfiguration')
 
 
+@suite.case
 def forms(r: VersionsRig) -> None:
     r.locked('forms')
     signer = Signer(r.key)
@@ -415,6 +434,7 @@ def forms(r: VersionsRig) -> None:
     assert on_version(r.b, 'HEAD', '/forms/f', version).expect().headers[HOLD] == 'ON'
 
 
+@suite.case
 def governance(r: VersionsRig) -> None:
     top, path = r.locked('governed'), '/governed/f'
     version = in_parts(r, path, b'data', x_amz_acl='public-read', **{MODE: 'GOVERNANCE', UNTIL: date(2), HOLD: 'ON'})
@@ -440,6 +460,7 @@ def governance(r: VersionsRig) -> None:
     assert r.history('governed', 'f') == [None]
 
 
+@suite.case
 def compliance(r: VersionsRig) -> None:
     def refused(code: str) -> None:
         for method, query in ('PUT', {}), ('POST', {'uploads': ''}):
@@ -464,11 +485,10 @@ def main() -> None:
     os.umask(0o022)
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = VersionsRig(c.start())
-        for case in (states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
-                     dates, obstacles, trash, paging, reserved, lock_settings, forms, governance, compliance):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(states, markers, old_versions, mounts, downloads, listings, races, unsigned, upload_role, quota, file_api,
+                                 dates, obstacles, trash, paging, reserved, lock_settings, forms, governance, compliance):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests what web applications need from the S3 port: imported and limited access keys, CORS, and settings that survive restores."""
-import errno, json, os, shutil, subprocess, sys
+import errno, json, os, shutil, subprocess
 
-import suite  # noqa: F401
+import suite
 import s3_settings
 from cluster import Cluster, fails_with, need_fuse, need_root, program, read, wait_until, write
 from s3 import CORS, Client, Key, Rig, cors_document, cors_rule, set_cors, users_file
+
+suite.declare('sanitized ram')
 
 APP, STRANGER = 'https://app.example.com', 'https://example.org'
 # The styles of Amazon, MinIO, Garage and Ceph, and every character that an ID or a secret may have.
@@ -33,6 +35,7 @@ class WebRig(Rig):
         self.gateway = self.gateways[0]
 
 
+@suite.case
 def imported_keys(r):
     r.a.request('PUT', '/imported').expect()
     r.a.put('/imported/f', b'data')
@@ -44,6 +47,7 @@ def imported_keys(r):
     wait_until('the key is refused', lambda: client.request('GET', '/').code == 'InvalidAccessKeyId', 60)
 
 
+@suite.case
 def editing_keys(r):
     users, secret_file = os.path.join(r.cluster.dir, 'edited.users'), os.path.join(r.cluster.dir, 'secret')
 
@@ -98,6 +102,7 @@ def preflight(client, url, origin=APP, method='PUT', headers=None):
                                                 **({'Access-Control-Request-Headers': headers} if headers else {})})
 
 
+@suite.case
 def without_rules(r):
     r.bucket('open')
     url = r.a.presign('PUT', '/open/f')
@@ -125,6 +130,7 @@ def without_rules(r):
         assert (response.status, cors_headers(response)) == (status, {})
 
 
+@suite.case
 def with_rules(r):
     top = r.bucket('ruled')
     r.a.request('GET', '/ruled', query=CORS).expect(404, 'NoSuchCORSConfiguration')
@@ -160,6 +166,7 @@ def with_rules(r):
     assert allowed(preflight(r.b, url, STRANGER).expect()) == '*' and r.b.get('/ruled/f') == b'data'
 
 
+@suite.case
 def rules_that_a_preflight_cannot_find(r):
     """The bucket is outside the public directory, so only a presigned URL identifies it."""
     client = Client(r.gateway, r.other)
@@ -176,6 +183,7 @@ def rules_that_a_preflight_cannot_find(r):
     client.put('/hidden/proxied', origin=STRANGER, sec_fetch_site='same-origin')
 
 
+@suite.case
 def settings_survive(r):
     """The tests of mirrors and of restoring the metadata check the same."""
     c, top = r.cluster, r.mount + '/s3/site'
@@ -207,6 +215,7 @@ def settings_survive(r):
     s3_settings.check(r.b, 'site', {**first, **closed, 'policy': changed['policy'], 'lifecycle': changed['lifecycle']})
 
 
+@suite.case
 def only_root_changes_settings(r):
     """Not even the owner of the bucket's directory can, and a copy through the HTTP API has no settings."""
     top, name = r.bucket('owned'), 'trusted.tercet.s3.cors'
@@ -232,11 +241,10 @@ def main():
     need_root('trusted extended attributes')
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         rig = WebRig(c.start())
-        for case in (imported_keys, editing_keys, without_rules, with_rules, rules_that_a_preflight_cannot_find, settings_survive,
-                     only_root_changes_settings):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(imported_keys, editing_keys, without_rules, with_rules, rules_that_a_preflight_cannot_find,
+                                 settings_survive, only_root_changes_settings):
+            print(case.__name__, flush=True)
+            case(rig)
 
 
 if __name__ == '__main__':

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests the S3 API through two gateways and next to a mount: objects, keys, listings, conditions, multipart uploads and bad requests."""
-import base64, hashlib, os, random, signal, sys, time
+import base64, hashlib, os, random, signal, time
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, wait_until
 from gateway import send_last
 from s3 import SIGNED_CHUNKS, SIGNED_TRAILER, UNSIGNED_TRAILER, Client, Key, Response, Rig, crc32, make_key, sha256, users_file
+
+suite.declare('sanitized ram')
 
 MIB = 1 << 20
 PART = 5 * MIB
@@ -42,6 +44,7 @@ class ObjectsRig(Rig):
         return [name for d in ('upload', 's3') for name in os.listdir(os.path.join(self.mount, '.tercet', d))]
 
 
+@suite.case
 def objects(r):
     top, a, b = r.bucket('objects'), r.a, r.b
     for i, form in enumerate((None, 'UNSIGNED-PAYLOAD', SIGNED_CHUNKS, SIGNED_TRAILER, UNSIGNED_TRAILER)):
@@ -69,6 +72,7 @@ def objects(r):
     assert b.send('GET', b.presign('GET', '/objects/p q')).expect().body == b'presigned'
 
 
+@suite.case
 def changes_on_a_mount(r):
     path = os.path.join(r.bucket('mounted'), 'f')
     etag = r.a.put('/mounted/f', b'before', x_amz_meta_mtime='1')
@@ -96,6 +100,7 @@ def changes_on_a_mount(r):
     assert r.b.head('/mounted/slow')['ETag'] == md5(body)
 
 
+@suite.case
 def copies(r):
     top, a = r.bucket('copies'), r.a
     for name, data in (('small', b'small'), ('large', NOISE[:2 * MIB]), ('empty', b'')):
@@ -116,6 +121,7 @@ def copies(r):
     a.request('PUT', '/copies/x', x_amz_copy_source='copies/small', x_amz_copy_source_if_match='"0"').expect(412, 'PreconditionFailed')
 
 
+@suite.case
 def directories(r):
     top, a = r.bucket('dirs'), r.a
     os.mkdir(os.path.join(top, 'shell'))
@@ -154,6 +160,7 @@ def expected_listing(keys, prefix, delimiter, after):
     return sorted(key for key in found if key > after)
 
 
+@suite.case
 def listings(r):
     top, rng, keys = r.bucket('lists'), random.Random(2), set()
     words = ['a', 'a.b', 'a-', 'a0', 'ab', 'b', 'b b', 'é', '%', 'a!']
@@ -217,6 +224,7 @@ def listings(r):
         assert r.a.page('big', continuation_token='1000//tercet_' + tail)[0][0] == '1001'
 
 
+@suite.case
 def conditions(r):
     r.bucket('counter')
     created = in_parallel(lambda i: r.clients[i % 2].request('PUT', '/counter/n', b'0', if_none_match='*').status, range(16))
@@ -238,6 +246,7 @@ def conditions(r):
     assert r.a.keys('counter', delimiter='/') == []
 
 
+@suite.case
 def multipart(r):
     top, a, b = r.bucket('parts'), r.a, r.b
     parts = {1: NOISE[:PART + 1], 2: NOISE[PART + 1:2 * PART + 2], 3: NOISE[2 * PART + 2:2 * PART + 50]}
@@ -296,6 +305,7 @@ def multipart(r):
     wait_until('no temporary files remain', lambda: not r.scratch(), 60)
 
 
+@suite.case
 def bad_requests(r):
     """None of them changes anything."""
     top, a, data = r.bucket('guarded'), r.a, NOISE[:150000]
@@ -342,6 +352,7 @@ def bad_requests(r):
     assert os.listdir(top) == ['f'] and a.get('/guarded/f') == b'intact'
 
 
+@suite.case
 def access(r):
     top, a, g = r.bucket('private'), r.a, r.gateways[0]
     a.put('/private/f', b'secret')
@@ -381,6 +392,7 @@ def access(r):
             wait_until('the users file is reloaded', lambda: client.request('GET', '/').status == status, 60, 0.3)
 
 
+@suite.case
 def filesystem_features(r):
     top, a = r.bucket('kept'), r.a
     a.put('/kept/d/f', b'first')
@@ -403,6 +415,7 @@ def filesystem_features(r):
     assert os.listdir(top) == []
 
 
+@suite.case
 def abandoned_upload(r):
     r.bucket('abandoned')
     r.a.put('/abandoned/f', b'old')
@@ -419,6 +432,7 @@ def abandoned_upload(r):
     assert r.b.get('/abandoned/f') == b'old'
 
 
+@suite.case
 def slow_copy(r):
     """The status arrives while the storage nodes are stopped, and the result follows."""
     r.bucket('slow')
@@ -437,6 +451,7 @@ def slow_copy(r):
     assert answer.headers['Access-Control-Allow-Origin'] == '*'
 
 
+@suite.case
 def crashes(r):
     r.bucket('crashes')
     g, a, b = r.gateways[0], r.a, r.b
@@ -465,11 +480,10 @@ def main():
     need_fuse()
     with Cluster(1, 3, cluster_conf='pg_count=64') as c:
         rig = ObjectsRig(c.start())
-        for case in (objects, changes_on_a_mount, copies, directories, listings, conditions, multipart, bad_requests, access,
-                     filesystem_features, abandoned_upload, slow_copy, crashes):
-            if case.__name__ in (sys.argv[1:] or [case.__name__]):
-                print(case.__name__, flush=True)
-                case(rig)
+        for case in suite.chosen(objects, changes_on_a_mount, copies, directories, listings, conditions, multipart, bad_requests, access,
+                                 filesystem_features, abandoned_upload, slow_copy, crashes):
+            print(case.__name__, flush=True)
+            case(rig)
         assert rig.gateways[1].metric('requests_total{operation="ListBuckets",code="200"}') >= 1
 
 

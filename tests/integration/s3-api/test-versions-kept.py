@@ -5,10 +5,12 @@ import errno
 import os
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, fails_with, need_fuse, wait_until, write
 from released import PREVIOUS, need_release, with_programs_of
 from s3 import Client, S3Gateway, make_key
+
+suite.declare('ram', runs={'restore': '', 'previous': 'full'})
 
 LONGEST = '/bucket/' + '/'.join(['x' * 204] * 5)
 

@@ -7,11 +7,13 @@ mistake must produce a message that explains it.
 """
 import calendar, os, shutil, subprocess, tempfile, time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
 from gateway import Gateway
 from keys import add, key_file, listed, no_mount, refused
 from powerfs import PowerFs
+
+suite.declare('ram')
 
 
 def narrower_keys(c, all_may):
@@ -147,6 +149,7 @@ def mistakes(c):
     refused(c, 'never|loopback|everywhere', 'key', 'plaintext', 'sometimes')
 
 
+@suite.case
 def from_the_start():
     """Sections: commands, mistakes, and a restart of everything."""
     with Cluster(keys=False) as c:
@@ -167,6 +170,7 @@ def from_the_start():
         assert last['reader'] in ('now', 'ago') and last['elsewhere'] == '-', last
 
 
+@suite.case
 def just_formatted():
     """The first session of a cluster is its key's, also before a storage node is there, and with a member that died at once."""
     with Cluster() as c:
@@ -181,6 +185,7 @@ def just_formatted():
         m.umount()
 
 
+@suite.case
 def kept():
     """The secret is there after a loss of power, once `tercet key new` has said so."""
     d = tempfile.mkdtemp(prefix='tercet-key-')
@@ -202,6 +207,7 @@ def kept():
         shutil.rmtree(d)
 
 
+@suite.case
 def any_clock():
     """Nothing about keys looks at a date: a storage node is in 1970, a mount in 2100."""
     shim = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
@@ -225,6 +231,7 @@ def any_clock():
         m.umount()
 
 
+@suite.case
 def without_then_with():
     """A running cluster in plaintext: nothing stops while it gets keys."""
     with Cluster(keys=False) as c:

@@ -11,10 +11,12 @@ import errno
 import multiprocessing
 import os
 
-import suite  # noqa: F401
+import suite
 import library
 from callers import run_as
 from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
+
+suite.declare()
 
 USER, OTHER, TEAM = 2001, 2002, 3000
 ACL = 'system.posix_acl_access'
@@ -35,6 +37,7 @@ def make(path, mode, uid, gid=None):
     return path.rstrip('/')
 
 
+@suite.case
 def former_owner(here, there):
     """For a descriptor, the kernel checks the owner that it saw last."""
     sh('setfacl -m u:%d:rwx %s' % (OTHER, make(here + '/acl', 0o644, 0)))
@@ -49,6 +52,7 @@ def former_owner(here, there):
         os.close(fd)
 
 
+@suite.case
 def former_group(here, there):
     fd = os.open(make(here + '/regrouped', 0o755, USER), os.O_WRONLY)
     os.chown(there + '/regrouped', -1, 0)
@@ -57,6 +61,7 @@ def former_group(here, there):
     os.close(fd)
 
 
+@suite.case
 def allowed_by_group_or_acl(here, _):
     target = make(here + '/target/', 0o777, 0)
     by_group, by_acl = make(here + '/group/', 0o770, OTHER, TEAM), make(here + '/named/', 0o700, OTHER)
@@ -89,6 +94,7 @@ def in_user_namespace(fn):
     assert process.exitcode == 0
 
 
+@suite.case
 def allowed_by_capability(here, there):
     file = make(make(here + '/tmp/', 0o1777, 0) + '/file', 0o600, OTHER)
     in_user_namespace(lambda: (os.chmod(file, 0o640), os.chown(file, 1, 0), os.rename(file, file + '2'), os.unlink(file + '2')))
@@ -111,6 +117,7 @@ def together(*racers):
     return [result.get(timeout=300) for result in results]
 
 
+@suite.case
 def private_creates(*tops):
     def creator(top, uid):
         def create(n):
@@ -121,6 +128,7 @@ def private_creates(*tops):
     assert collections.Counter(map(sum, zip(*refused))) == {1: ROUNDS}
 
 
+@suite.case
 def library_deletes(c, mount):
     """Root replaces the user's file in a sticky directory while the user deletes it. Root's file must survive either order."""
     top = make(mount + '/library/', 0o1777, 0)
@@ -143,7 +151,7 @@ with Machines(metas=1) as c:
     other = c.start().mount('other').path
     for name in 'normal', 'blind':
         top = make('%s/%s/' % (c.mount(name).path, name), 0o777, 0)
-        for test in former_owner, former_group, allowed_by_group_or_acl, allowed_by_capability, private_creates:
+        for test in suite.chosen(former_owner, former_group, allowed_by_group_or_acl, allowed_by_capability, private_creates):
             print(name, test.__name__, flush=True)
             test(top, '%s/%s' % (other, name))
     library_deletes(c, other)

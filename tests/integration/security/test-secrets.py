@@ -8,9 +8,11 @@ Daemons check their key file only every 10 s, so the test mostly waits, and each
 import os, re
 from concurrent.futures import ProcessPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Writer, need_fuse, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
+
+suite.declare('full ram')
 
 WRONG = 'another cluster, or the cluster\'s secret was replaced'
 
@@ -46,6 +48,7 @@ def shut_out(c, m, w, stolen, old):
     m.umount()
 
 
+@suite.case
 def after_a_theft(lost=False):
     with Cluster() as c:
         m, w, stolen, old = at_work(c)
@@ -57,10 +60,12 @@ def after_a_theft(lost=False):
         shut_out(c, m, w, stolen, old)
 
 
+@suite.case
 def all_copies_lost():
     after_a_theft(lost=True)
 
 
+@suite.case
 def without_haste():
     with Cluster() as c:
         m, w, stolen, old = at_work(c)
@@ -77,6 +82,7 @@ def without_haste():
         shut_out(c, m, w, stolen, old)
 
 
+@suite.case
 def retired_too_early():
     """The old secret is deleted by hand while a mount still uses it."""
     with Cluster(metas=1) as c:
@@ -90,6 +96,7 @@ def retired_too_early():
         m.umount()
 
 
+@suite.case
 def open_to_everybody():
     with Cluster(metas=1, keys=False) as c:
         afar = c.dir + '/afar.conf'  # it is refused before anybody is spoken to
@@ -120,6 +127,7 @@ def open_to_everybody():
         m.umount()
 
 
+@suite.case
 def restored():
     """A group that is loaded from a dump gives out no file again that was made since."""
     with Cluster(metas=1) as c:
@@ -142,7 +150,7 @@ def main():
     parts = after_a_theft, all_copies_lost, without_haste, retired_too_early, open_to_everybody, restored
     # With threads, a command that one part starts would briefly inherit the open files of another, and keep its mount busy.
     with ProcessPoolExecutor(len(parts)) as pool:
-        for part, future in [(part, pool.submit(part)) for part in parts]:
+        for part, future in [(part, pool.submit(part)) for part in suite.chosen(*parts)]:
             future.result()
             print('ok:', part.__name__, flush=True)
 

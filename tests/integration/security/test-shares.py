@@ -7,8 +7,10 @@ that sends its own requests for other inodes must be refused too.
 """
 import errno, fcntl, json, os, shutil, subprocess, sys, time
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, need_fuse, program, read, wait_until, write
+
+suite.declare('ram')
 
 SCRATCH_S = 1.5  # what was there for less than a second need not be kept
 # What a server does for anybody whom it lets in at all: these name no inode.

@@ -5,9 +5,11 @@
 A blocked call only returns EPERM, and the daemons tolerate that for some calls, so running them under systemd does not reveal it."""
 import functools, os, re, shutil, subprocess, sys
 
-import suite  # noqa: F401
+import suite
 from cluster import SKIP, Cluster, free_ports, need_fuse, read, sh, wait_until
 from gateway import MIB, Gateway
+
+suite.declare('full')
 
 UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), '../../../packaging/systemd')
 # Settings that block calls whatever SystemCallFilter= allows; see systemd.exec(5).

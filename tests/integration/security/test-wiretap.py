@@ -7,9 +7,11 @@ both, which shows that it looks in the right place.
 """
 import os, random, signal, socket, subprocess, threading, time
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, Writer, free_ports, need_fuse, program, read, wait_until, write
 from keys import add
+
+suite.declare()
 
 NAME, DATA = 'a-name-that-nobody-reads', 'words that nobody reads, '
 

@@ -14,13 +14,15 @@ import subprocess
 import sys
 import tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import need_fuse, need_root, read, skip, wait_until
 
 BENCH = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'bench')
 sys.path.append(BENCH)
 from round_trips import awaited_requests, critical_path  # noqa: E402
 from sharing_cases import CASES, CLIENTS, Case, WrongResult  # noqa: E402
+
+suite.declare('full')
 
 MIB = 8
 

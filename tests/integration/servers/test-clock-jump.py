@@ -9,9 +9,11 @@ import json
 import os
 import sys
 
-import suite  # noqa: F401
+import suite
 from clocks import ServerClocks
 from cluster import Cluster, have_root, need_fuse, read, wait_until, write
+
+suite.declare()
 
 YEAR = 365 * 86400
 TOLERANCE = 300  # Below five minutes, the cluster time does not count as ahead.

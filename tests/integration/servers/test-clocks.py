@@ -7,8 +7,10 @@ raise no false warning.
 """
 import json, os, socket, struct, sys, threading, time, urllib.request
 
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Daemon, free_ports, program, wait_until
+
+suite.declare('ram')
 
 SHIM = os.path.join(BUILD, 'tests', 'integration', 'libfake-clock.so')
 EPOCH = 2208988800      # of NTP, before that of Unix

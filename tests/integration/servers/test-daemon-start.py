@@ -6,8 +6,10 @@ It covers data directories that are missing, unreadable or on an unmounted disk,
 are not valid UTF-8 in the commands' JSON output.
 """
 import glob, json, os, socket, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, need_fuse, program, skip_part, wait_until
+
+suite.declare()
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libbad-readdir.so')
 
@@ -35,6 +37,7 @@ def check(c, kind, *args):
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
+@suite.step
 def checks(c):
     """--check-config looks at the directory of a server that is named, and makes nothing."""
     for kind in ('meta', 'storage'):
@@ -53,6 +56,7 @@ def checks(c):
         os.unlink(top)
 
 
+@suite.step
 def unmounted(c):
     """Nothing is made below a mount point of fstab that has nothing mounted."""
     if os.geteuid() != 0 or subprocess.run(['unshare', '-m', 'true'], stderr=subprocess.DEVNULL, check=False).returncode != 0:
@@ -69,6 +73,7 @@ def unmounted(c):
     assert os.listdir(top) == []
 
 
+@suite.step
 def starts(c):
     """Whoever waits for the daemon is told when it serves."""
     for name in ('meta-1', 'storage-1', 'storage-2', 'storage-3'):
@@ -79,6 +84,7 @@ def starts(c):
     c.wait_healthy()
 
 
+@suite.step
 def unreadable(c):
     """A directory that cannot be read to its end: the daemon does not start, and puts nothing aside."""
     for name, where in (('meta-1', '/log-1'), ('meta-1', '/er'), ('storage-1', '/journal'), ('storage-1', '/er'), ('storage-1', '/kv')):
@@ -96,6 +102,7 @@ def unreadable(c):
         assert not glob.glob(c.data(name) + '/aside-*') and not glob.glob(c.data(name) + '/damaged*')
 
 
+@suite.step
 def names(c):
     """A name in Latin-1 is in the documents of the tools, with its odd bytes written out."""
     m = c.mount()
@@ -112,7 +119,7 @@ def names(c):
 def main():
     need_fuse()
     with MachineCluster(1, 3) as c:
-        for part in (checks, unmounted, starts, unreadable, names):
+        for part in suite.chosen(checks, unmounted, starts, unreadable, names):
             part(c)
             print('ok: %s' % part.__name__, flush=True)
     return 0

@@ -7,10 +7,12 @@
 import contextlib, json, math, os, random, select, socket, sys, threading
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import EMULATED, Cluster, need_fuse, wait_until
 from gateway import Gateway
 from keys import add, listed
+
+suite.declare()
 
 
 def ok(c, *args):
@@ -90,6 +92,7 @@ def at_random(c, g, top, rounds):
         job.result()
 
 
+@suite.case
 def elections(rounds):
     # An election then takes longer than a command's first attempt.
     with Cluster(cluster_conf='pg_count=16\n', extra_conf='[raft]\nelection_ms=700\n') as c:
@@ -169,6 +172,7 @@ class LosesAnswer:
                     client.sendall(data)
 
 
+@suite.case
 def lost_answers():
     """The change is made, and its answer never arrives."""
     def key(name, verb, generation):

@@ -3,9 +3,11 @@
 """A cluster works with every numeric setting at the minimum, and at the maximum, that tercet.conf(5) documents."""
 import os, re, subprocess, tempfile
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, program, read, wait_until, write
 from gateway import Gateway
+
+suite.declare('ram')
 
 # These depend on each other, and the longest election timeout means a wait of ten minutes for the first leader.
 FIXED = {'n': 1, 'w': 1, 'r': 1, 'heartbeat_ms': 50, 'election_ms': 300}

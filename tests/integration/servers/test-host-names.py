@@ -6,8 +6,10 @@ Each host has its own address, but resolves its own name to 127.0.1.1, as Debian
 must not stall anything, and a host whose address changes must be found again.
 """
 import os, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, skip, wait_until
+
+suite.declare('full')
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libhosts.so')
 NAMES = ('meta-1', 'meta-2', 'meta-3', 'storage-1', 'storage-2', 'storage-3')

@@ -4,12 +4,12 @@
 
 All metadata servers use one port and all storage nodes another, so a previous address can lead to another daemon. Each process has its own
 view of DNS (hosts.c). The times from a correct answer to recovery are printed, but nothing depends on them.
-
-    test-late-dns.py [CASE...]
 """
 import os, re, subprocess, sys, time
-import suite  # noqa: F401
+import suite
 from cluster import BUILD, Cluster, Writer, need_fuse, program, sh, skip, wait_until
+
+suite.declare('full')
 
 PRELOAD = os.path.join(BUILD, 'tests', 'integration', 'libhosts.so')
 
@@ -146,6 +146,7 @@ def vanished(c, writer):
     assert '*:7' not in sh('ss -Hltn') and '0.0.0.0:7' not in sh('ss -Hltn')
 
 
+@suite.case
 def own_cluster():
     with Pods() as c:
         late_start(c)
@@ -156,6 +157,7 @@ def own_cluster():
         writer.end()
 
 
+@suite.case
 def other_cluster(keys=False):
     """The previous addresses of replaced servers lead to another cluster. Without keys, its daemons answer every request."""
     with Pods(keys=keys) as c, Pods('other', 'n=1\nw=1\nr=1', metas=1, storages=1, keys=keys) as other:
@@ -185,6 +187,7 @@ def other_cluster(keys=False):
         writer.end()
 
 
+@suite.case
 def other_key():
     other_cluster(keys=True)
 
@@ -192,9 +195,8 @@ def other_key():
 def main():
     need_fuse()
     own_network()
-    for case in own_cluster, other_cluster, other_key:
-        if case.__name__ in sys.argv[1:] or len(sys.argv) == 1:
-            case()
+    for case in suite.chosen(own_cluster, other_cluster, other_key):
+        case()
     return 0
 
 

@@ -12,8 +12,10 @@ The first two use files as large as those that a storage node still keeps in its
 They fill the write buffers and the Raft log in a small part of the CPU time that tiny files would take.
 """
 import os, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, read, write
+
+suite.declare('ram', runs={'': 'abridged', 'phases': 'full long', 'leases': 'full long', 'bursts': 'full long'})
 
 BENCHMARK = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..', 'tools', 'bench-memory')
 WORKLOADS = {

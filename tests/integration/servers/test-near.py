@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests racks as failure domains, and that reads use the nearest replica, by counting the bytes on the links of separate hosts."""
-import suite  # noqa: F401
+import suite
 from cluster import traffic, wait_until
 from drill import MOUNT, Drill
+
+suite.declare('full')
 
 SIZE = 8 << 20
 LITTLE = SIZE // 20  # block versions, heartbeats and the Raft log
@@ -43,6 +45,7 @@ def set_up(d):
     d.wait_healthy('m1')
 
 
+@suite.step
 def reads(d):
     """A near replica that stalls is rightly bypassed, as happens on a loaded test machine, so each case gets several attempts."""
     c1 = d.add('c1', key=True)
@@ -57,6 +60,7 @@ def reads(d):
     assert "no storage node is in this client's zone" in c1.sh('cat /run/mount.log')
 
 
+@suite.step
 def other_endpoints(d):
     """The machine is also recognized by its host name, a secondary address and an IPv6 address."""
     m2, checksum = d['m2'], d['c1'].sh('mount {0}; cksum <{0}/file; umount {0}'.format(MOUNT))
@@ -71,6 +75,7 @@ def other_endpoints(d):
         assert any(read_through_new_mount(d, 'm2', checksum)['m2'][0] < LITTLE for _ in range(10)), endpoint
 
 
+@suite.step
 def grow_and_replace(d):
     m4 = d.add('m4', key=True)
     m4.sh('tercet join m1 /srv/disk1 --zone=rack3')

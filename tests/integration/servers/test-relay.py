@@ -14,10 +14,12 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'chaos'))
-import suite  # noqa: F401, E402
+import suite  # noqa: E402
 from cluster import BUILD, Cluster, Mount, need_fuse, need_root, program, traffic, wait_until, write  # noqa: E402
 from network import Network  # noqa: E402
 from released import FIRST, SECOND, need_release, with_programs_of  # noqa: E402
+
+suite.declare(runs={'routes': '', 'limits': 'full', 'first': 'full', 'second': 'full'})
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(12 * MIB)

@@ -6,8 +6,10 @@ explain, locate and verify must report this instead of hanging, and status must 
 configuration file, the commands must find the metadata servers through the mount.
 """
 import json, os, re, socket, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, free_ports, need_fuse, program, wait_until
+
+suite.declare('full')
 
 MIB = 1 << 20
 

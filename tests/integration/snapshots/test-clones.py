@@ -3,9 +3,11 @@
 """Tests clones on real mounts. cp and `tercet clone` share data, source and clone change independently, and the space is freed in the end.
 """
 import errno, json, os, random, resource, shutil, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, have_root, make_tree, need_fuse, program, read, repeats, sh, skip, wait_until, write
 from released import describe, released_build
+
+suite.declare('ram')
 
 MIB = 1 << 20
 USER = 4711

@@ -6,10 +6,12 @@ A snapshot must be taken on the hour, even if the leader dies. After all metadat
 and none that the schedule retains is deleted. When a storage node is nearly full, the oldest scheduled snapshots are deleted to free space.
 """
 import json, os, re, subprocess, sys, time
-import suite  # noqa: F401
+import suite
 from callers import tercet_as
 from clocks import ServerClocks
 from cluster import Cluster, need_fuse, program, wait_until
+
+suite.declare()
 
 USER = 1234
 WEEK = 7 * 86400

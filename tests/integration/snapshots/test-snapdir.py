@@ -8,10 +8,12 @@ import json
 import os
 import subprocess
 import sys
-import suite  # noqa: F401
+import suite
 from callers import tercet
 from cluster import Cluster, fails_with, need_fuse, program, read, same_tree, sh, wait_until, write
 from gateway import Gateway
+
+suite.declare('ram')
 
 COPIES = {
     'cp': 'cp -a {tree} {to}',

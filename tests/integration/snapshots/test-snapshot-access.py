@@ -13,11 +13,13 @@ import signal
 import subprocess
 import sys
 import tarfile
-import suite  # noqa: F401
+import suite
 from callers import run_as, tercet
 from cluster import Cluster, fails_with, need_fuse, need_root, program, read, sh, wait_until, write
 from gateway import Gateway
 from handles import handle_of, place
+
+suite.declare('ram')
 
 ALICE, BOB, CAROL, STAFF, GUESTS = 2001, 2002, 2003, 3001, 3002
 
@@ -33,6 +35,7 @@ def report_in(parent, setup='true'):
     sh('chown -R %d . && %s' % (ALICE, setup), cwd=parent)
 
 
+@suite.case
 def moved_out(a, b):
     top = a + '/moved'
     report_in(top + '/private', 'chmod 700 .')
@@ -60,6 +63,7 @@ def moved_out(a, b):
     assert fails_with(errno.EOPNOTSUPP, os.getxattr, report + '/.snapshots/own', 'tercet.ancestors')
 
 
+@suite.case
 def exchanged(a):
     """The directory that is the target of RENAME_EXCHANGE moves as well."""
     top = a + '/exchanged'
@@ -71,6 +75,7 @@ def exchanged(a):
     assert not readable(top + '/empty/.snapshots/s/notes', BOB)
 
 
+@suite.case
 def opened_later(a, b):
     """Each home is opened to everybody after the snapshots. The users who could read the file before are listed."""
     users = {'owner': (ALICE, ()), 'bob': (BOB, ()), 'staff': (CAROL, (GUESTS + 1, STAFF)), 'guest': (CAROL, (GUESTS,))}
@@ -96,6 +101,7 @@ def opened_later(a, b):
             assert readers('%s/homes/%d/report/.snapshots/%s/notes' % (m, i, name)) == expected, (i, name)
 
 
+@suite.case
 def by_acl(a):
     """A user whom only an ACL admits to a directory can read its snapshots, but not take one."""
     top = a + '/acl'
@@ -105,6 +111,7 @@ def by_acl(a):
     assert run_as(lambda: fails_with(errno.EACCES, os.mkdir, top + '/.snapshots/mine'), BOB)
 
 
+@suite.case
 def volumes(c, a):
     """A container reaches its volume although the parent is closed. It does not see what was moved in from a neighbour."""
     top, box = a + '/volumes', c.dir + '/box'
@@ -132,6 +139,7 @@ def volumes(c, a):
     sh('diff -r %s/.snapshots/s %s/.snapshots/s/mine' % (sub.path, top))
 
 
+@suite.case_after('moved_out volumes')
 def through_gateway(c, a):
     """Uses the trees of volumes() and moved_out()."""
     users = c.dir + '/users'
@@ -158,6 +166,7 @@ def through_gateway(c, a):
     assert [request('moved', 'GET', '/.snapshots/%s/notes' % name)[0] for name in ('night', 'own')] == [404, 404]
 
 
+@suite.case
 def two_paths(a, b):
     home = a.path + '/home'
     for u in range(4):
@@ -194,6 +203,7 @@ def two_paths(a, b):
     assert json.loads(tercet('clone', '--json', home + '/u3/.snapshots/s', home + '/again'))['files'] == 1
 
 
+@suite.case
 def deep(a):
     """Entry points on both sides of the largest depth that a node ID can hold."""
     top = a + '/deep'

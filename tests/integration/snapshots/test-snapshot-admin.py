@@ -11,11 +11,13 @@ import shlex
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 from callers import tercet_as
 from cluster import Cluster, Mount, need_fuse, need_root, program, sh, skip_part, wait_until, write
 from keys import add
 from released import SECOND, released_build, with_programs_of
+
+suite.declare()
 
 USER, OTHER = 2001, 2002
 MIB = 1 << 20
@@ -61,6 +63,7 @@ def wait_stored(c, expected):
         raise AssertionError('the storage node holds %d bytes instead of %d' % (stored(), expected)) from None
 
 
+@suite.step
 def space(c, m):
     changes = {  # name: what happens between the snapshots, the MiB that deleting the first frees
         'same': (lambda f: os.chmod(f, 0o600), 0),
@@ -107,6 +110,7 @@ def space(c, m):
         os.rmdir('%s%s/.snapshots/%s' % (m, s['directory'], s['name']))
 
 
+@suite.step
 def full_disks(c, m):
     d = m + "/it's\x1b mine"
     os.mkdir(d)
@@ -129,6 +133,7 @@ def full_disks(c, m):
     os.rmdir(d + '/.snapshots/small')
 
 
+@suite.step
 def limits(c, m):
     mine, theirs = m + '/mine', m + '/theirs'
     for d, uid in ((mine, USER), (theirs, OTHER)):
@@ -176,6 +181,7 @@ def limits(c, m):
     assert c.tercet('snapshot', 'policy', '--allow=root', '--key=' + key, check=False).returncode == 1
 
 
+@suite.step
 def survives(c, m):
     before, owners = policy(c, '--allow=%d,%d' % (USER, OTHER), '--per-user=7'), [s['uid'] for s in listed(c)]
     c.daemons['meta-1'].stop()
@@ -195,7 +201,7 @@ def main():
         sh('mount -t tmpfs -o size=240M tmpfs ' + c.data('storage-1'))
         try:
             m = c.start().mount('m', options='allow_other').path
-            for case in (space, full_disks, limits, survives):
+            for case in suite.chosen(space, full_disks, limits, survives):
                 case(c, m)
                 print('ok:', case.__name__, flush=True)
         finally:

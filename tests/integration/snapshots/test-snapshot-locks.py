@@ -10,12 +10,14 @@ import os
 import sys
 from typing import Any
 
-import suite  # noqa: F401
+import suite
 from callers import run_as, tercet
 from cluster import Mount, fails_with, read, wait_until, write
 from gateway import Gateway
 from mirrors import MirrorCluster
 from released import PREVIOUS, released_build, with_programs_of
+
+suite.declare('ram', runs={'': '', 'previous': 'full'})
 
 USER = 1234
 
@@ -33,6 +35,7 @@ def schedule(d: str, *words: str) -> Any:
     return json.loads(tercet('snapshot', 'schedule', '--json', d, *words))
 
 
+@suite.step
 def commands(c: MirrorCluster, d: str) -> None:
     for options in ([], ['--keep=14'], ['--keep=0s'], ['--keep=1d', '--until=2100-01-01']):
         refused('expected', 'lock', d, 'kept', *options, status=2)
@@ -58,6 +61,7 @@ def commands(c: MirrorCluster, d: str) -> None:
     print('ok: the commands')
 
 
+@suite.step
 def schedules(c: MirrorCluster, d: str) -> None:
     os.mkdir(d + '/sub')
     os.chown(d + '/sub', USER, USER)
@@ -79,6 +83,7 @@ def schedules(c: MirrorCluster, d: str) -> None:
     print('ok: the lock of a schedule is neither copied nor rolled back')
 
 
+@suite.step
 def other_clients(c: MirrorCluster, d: str) -> None:
     schedule(d, 'monthly=1', 'lock=1h')
     g = Gateway(c)
@@ -101,6 +106,7 @@ def other_clients(c: MirrorCluster, d: str) -> None:
     print('ok: other clients')
 
 
+@suite.step
 def mirror(c: MirrorCluster, d: str) -> None:
     copy = os.path.dirname(d) + '/copy'
     add = ('mirror', 'add', 'm', d, '--every=manual')
@@ -127,6 +133,7 @@ def mirror(c: MirrorCluster, d: str) -> None:
     print('ok: a mirror')
 
 
+@suite.step
 def restore(c: MirrorCluster, d: str) -> None:
     dump = c.dir + '/dump'
     tercet('snapshot', 'lock', d, 'scheduled', '--keep=1d')
@@ -160,7 +167,7 @@ def main() -> None:
         write(d + '/file', 'precious')
         os.mkdir(d + '/.snapshots/kept')
         os.unlink(d + '/file')
-        for step in (commands, schedules, other_clients) + (() if sys.argv[1:] else (mirror, restore)):
+        for step in suite.chosen(commands, schedules, other_clients, *(() if sys.argv[1:] else (mirror, restore))):
             step(c, d)
 
 

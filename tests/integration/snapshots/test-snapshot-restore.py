@@ -14,10 +14,12 @@ import struct
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 from bank import Bank, balances
 from callers import tercet_as
 from cluster import BUILD, Cluster, have_root, need_fuse, program, read, sh, wait_until, write
+
+suite.declare('ram')
 
 USER = 2001
 MIB = 1 << 20
@@ -79,6 +81,7 @@ def quotas(c):
     return {q['directory'] for q in json.loads(c.tercet('quota', 'list', '--json').stdout)}
 
 
+@suite.case
 def every_kind(c, d):
     sh('mkdir -p same/deep gone/below file-now renamed/inner; echo outside >../outside; mkdir ../elsewhere; echo one >gone/below/a;'
        'ln gone/below/a second; echo old >disguised; echo old >linked-out; echo x >dir-now; echo y >same/deep/f; echo z >renamed/inner/f;'
@@ -130,6 +133,7 @@ def every_kind(c, d):
     assert_equal(d, now)
 
 
+@suite.case
 def shuffled(c, d):
     """Random renames, links and deletions among few names, so that names and types collide."""
     rng = random.Random(1)
@@ -151,6 +155,7 @@ def shuffled(c, d):
         assert_equal(d, then)
 
 
+@suite.case
 def full_quota(c, d):
     """The file that grows comes before the ones that make room for it."""
     write(d + '/a', os.urandom(4 * MIB))
@@ -169,6 +174,7 @@ def full_quota(c, d):
     assert '.tercet-restore' not in c.tercet('trash', 'list', d).stdout
 
 
+@suite.case
 def no_headroom(c, d):
     """Files that were renamed, swapped or rewritten come back under a full quota, also into a directory that was created again."""
     os.mkdir(d + '/sub')
@@ -191,6 +197,7 @@ def no_headroom(c, d):
     assert describe(d)['/sub/f'] == now['/sub/f']
 
 
+@suite.case
 def link_into_quota(c, d):
     sh('mkdir a z; echo old >z/f; echo old >z/g', cwd=d)
     c.tercet('quota', 'set', d + '/z', '--bytes=1M')
@@ -209,6 +216,7 @@ def settings_of(c, d):
                    c.tercet('snapshot', 'schedule', d + '/' + name).stdout.splitlines()[0]) for name in os.listdir(d)}
 
 
+@suite.case
 def settings(c, d):
     sh('mkdir deleted recreated changed plain; head -c 2M /dev/urandom >deleted/over-its-quota', cwd=d)
     for name in ('deleted', 'recreated', 'changed'):
@@ -234,6 +242,7 @@ def settings(c, d):
     assert settings_of(c, d) == present
 
 
+@suite.case
 def incomplete(c, d):
     sh('mkdir mounted; echo old >f; echo old >mounted/f', cwd=d)
     snapshot(d)
@@ -257,6 +266,7 @@ def incomplete(c, d):
     assert read(d + '/f') == 'old\n' and read(d + '/share/f') == 'kept'
 
 
+@suite.case
 def ordinary_user(c, d):
     if not have_root('another user'):
         return
@@ -276,6 +286,7 @@ def ordinary_user(c, d):
     assert sorted(os.listdir(d)) == ['locked', 'roots'] and read(d + '/roots') == 'new'
 
 
+@suite.case
 def colleagues(c, d):
     """A user deletes nothing that only root could create again, and so can always undo a rollback."""
     if not have_root('other users'):
@@ -301,6 +312,7 @@ def colleagues(c, d):
     assert read(d + '/new') == 'new\n' and '/colleagues/added' in quotas(c)
 
 
+@suite.case
 def deep(c, d):
     """The paths are longer than PATH_MAX, and there are more levels than descriptors."""
     def bottom(name, create):
@@ -323,6 +335,7 @@ def deep(c, d):
     assert os.listdir(d) == ['a' * 60] and bottom('a' * 60, False) == ['link']
 
 
+@suite.case
 def interrupted(c, d):
     os.mkdir(d + '/sub')
     write(d + '/sub/f', 'old')
@@ -341,6 +354,7 @@ def interrupted(c, d):
     assert_equal(d, then)
 
 
+@suite.case
 def database(_, d):
     """A database that cannot be rolled back keeps its present log."""
     if not have_root('another user'):
@@ -361,10 +375,8 @@ def main():
     with Cluster(metas=1) as c:
         os.chmod(c.dir, 0o755)
         m = c.start().mount('m', options='allow_other')
-        for case in (every_kind, shuffled, full_quota, no_headroom, link_into_quota, settings, incomplete, ordinary_user, colleagues, deep,
-                     database, interrupted):
-            if sys.argv[1:] and case.__name__ not in sys.argv[1:]:
-                continue
+        for case in suite.chosen(every_kind, shuffled, full_quota, no_headroom, link_into_quota, settings, incomplete, ordinary_user,
+                                 colleagues, deep, database, interrupted):
             d = m.path + '/' + case.__name__.replace('_', '-')
             os.mkdir(d)
             case(c, d)

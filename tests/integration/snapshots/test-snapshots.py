@@ -5,10 +5,13 @@
 Two mounts write numbered records while snapshots are made: each snapshot has a prefix of them. Then usual programs read from one.
 """
 import errno, json, os, shutil, sqlite3, sys, threading, time
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, make_tree, need_fuse, same_tree, sh
 
+suite.declare('ram')
 
+
+@suite.step
 def records(a, b, tercet):
     """Each writer syncs nothing, and writes record n of a file only after record n of the one before was written."""
     stop, done = threading.Event(), []
@@ -47,6 +50,7 @@ def records(a, b, tercet):
     print('%d records; snapshots made in %s ms' % (done[0], took))
 
 
+@suite.step
 def programs(a, b, tercet, tmp):
     """What programs do with files works, and what would change them is refused."""
     make_tree(a + '/p/tree', files=60)
@@ -85,6 +89,7 @@ def programs(a, b, tercet, tmp):
                 assert e.errno in (errno.EROFS, errno.EXDEV), e
 
 
+@suite.step
 def removal(a, b, tercet):
     """A removed snapshot is gone for all; files that somebody has open there say so."""
     f = open(b + '/p/.snapshots/now/db', 'rb')

@@ -11,11 +11,13 @@ import struct
 import subprocess
 import time
 
-import suite  # noqa: F401
+import suite
 from bank import Bank, balances
 from callers import tercet_as
 from cluster import Cluster, need_fuse, need_root, read_tree, sh, wait_until, write
 from gateway import Gateway
+
+suite.declare('ram')
 
 ALICE, BOB, TEAM = 2001, 2002, 3000
 
@@ -44,6 +46,7 @@ def fill(top, files, owner=None):
     return files
 
 
+@suite.case
 def young(m, other):
     """Data that was never written out is kept, with its size."""
     sh('cd %s && echo data >f && rm f' % m.path)
@@ -56,6 +59,7 @@ def young(m, other):
     assert read_tree(other.path + '/young') == {'f': 'two\n', 'old': 'one\n'}
 
 
+@suite.case
 def interrupted(m):
     """A program creates files during rm -rf, and creates a directory again that was deleted already."""
     top = m.path + '/project'
@@ -70,6 +74,7 @@ def interrupted(m):
     assert (done['files'], done['bytes'], done['older']) == (len(files), sum(map(len, files.values())), 1), done
 
 
+@suite.case
 def database(m):
     """The journal of a committed transaction does not come back, because SQLite would roll that transaction back."""
     top = m.path + '/database'
@@ -86,6 +91,7 @@ def database(m):
     db.close()
 
 
+@suite.case
 def write_ahead_logs(m):
     """A log that its database has outlived stays in the trash. One with transactions that the database lacks comes back."""
     for how in 'deleted', 'emptied':
@@ -103,6 +109,7 @@ def write_ahead_logs(m):
         assert (balances(top + '/closed'), balances(top + '/crashed')) == ({0: 900, 5: 1100}, {0: 900, 1: 1100})
 
 
+@suite.case
 def temporary_names(m):
     """Only the exact name of an unfinished restore is not kept, and a truncate of such a file does not leak its version."""
     top, exact = m.path + '/temporary', '.tercet-restore-0123456789abcdef'
@@ -114,6 +121,7 @@ def temporary_names(m):
     assert names == [exact, '.tercet-restore-notes-2026-1.txt'], names
 
 
+@suite.case
 def merged(m):
     top = m.path + '/merged'
     fill(top, {'on purpose': 'x', 'edited': 'old', 'new': 'new'})
@@ -140,6 +148,7 @@ def merged(m):
     assert 'not in the trash' in trash('restore', top, status=1).stderr
 
 
+@suite.case
 def deleted_whole(c, m):
     """The gateway deletes a tree in one step. Its parts can be listed, restored and merged all the same."""
     top = m.path + '/web'
@@ -157,6 +166,7 @@ def deleted_whole(c, m):
     assert read_tree(top) == files and 'web' not in listed(m.path)
 
 
+@suite.case
 def shared(m):
     team, sticky, acl, hidden, home = (m.path + '/' + n for n in ('team', 'sticky', 'acl', 'private/open', 'alice'))
     for path, mode in ((team, 0o2770), (sticky, 0o1777), (acl, 0o755), (hidden, 0o777)):
@@ -195,6 +205,7 @@ def shared(m):
     assert len(listed(hidden)) == 4
 
 
+@suite.case
 def asks_on_a_terminal(m):
     top = m.path + '/asks'
     fill(top, {'f': 'f'})
@@ -207,6 +218,7 @@ def asks_on_a_terminal(m):
         os.close(terminal)
 
 
+@suite.case
 def deep(m, other):
     """Every level is known to another client, and one of them stays open. The file at the bottom is released all the same."""
     def inodes():
@@ -233,7 +245,7 @@ if __name__ == '__main__':
         m, other = c.start().mount(options='allow_other'), c.mount('other')
         deep(m, other)
         young(m, other)
-        for case in (interrupted, database, write_ahead_logs, temporary_names, merged, shared, asks_on_a_terminal):
+        for case in suite.chosen(interrupted, database, write_ahead_logs, temporary_names, merged, shared, asks_on_a_terminal):
             case(m)
             print('ok:', case.__name__)
         deleted_whole(c, m)

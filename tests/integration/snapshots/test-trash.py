@@ -7,10 +7,12 @@ users can see and restore only their own files. The trash must survive leader ch
 death of a mount, and it must give up space when a storage node needs it for new writes.
 """
 import contextlib, json, os, shutil, stat, subprocess, time
-import suite  # noqa: F401
+import suite
 from callers import tercet_as
 from cluster import Cluster, need_fuse, need_root, repeats, sh, wait_until
 from gateway import Gateway
+
+suite.declare()
 
 USER = 1234
 
@@ -60,6 +62,7 @@ def includes(most=repeats(1200)):
     return ' '.join('/usr/include/' + n for n in sorted(size))
 
 
+@suite.case
 def wrong_folder(c):
     """The tree of /usr/include, removed on another mount than it is restored on."""
     m = c.mount('behind', options='names=behind')
@@ -93,6 +96,7 @@ def wrong_folder(c):
     print('ok: %d names are back' % len(before[0]))
 
 
+@suite.case
 def names(m):
     """A name that is taken again, a parent that is gone, too, an older state of a file."""
     d = m.path + '/names'
@@ -128,6 +132,7 @@ def names(m):
     print('ok: names that are taken, parents that are gone')
 
 
+@suite.case
 def users(m):
     """Only the owner of a directory and root; nobody sees names that he could not have read."""
     d = m.path + '/home'
@@ -168,6 +173,7 @@ def users(m):
     print('ok: users')
 
 
+@suite.case
 def lasts(c, m):
     """Leaders change, all daemons restart, the mount that removed it dies."""
     with open(m.path + '/precious', 'wb') as f:
@@ -193,6 +199,7 @@ def lasts(c, m):
     return m
 
 
+@suite.case_after('lasts')
 def dumped(c, m):
     """A dump has the trash, too."""
     c.tercet('meta', 'dump', c.dir + '/dump')
@@ -205,6 +212,7 @@ def dumped(c, m):
     print('ok: dump and load')
 
 
+@suite.case
 def over_http(c, m):
     """The gateway lists and restores, and removes a directory whole."""
     g = Gateway(c)
@@ -251,6 +259,7 @@ def written(path, data):
         os.fsync(f.fileno())
 
 
+@suite.case
 def full():
     """Small stores, on which the trash has taken most: three times their size is written and removed, and nobody hears of it."""
     data, size = os.urandom(4 << 20), 200
@@ -267,6 +276,7 @@ def full():
     print('ok: %d MiB written to stores of %d, %d files are still to be had' % (3 * size, size, len(left)))
 
 
+@suite.case
 def new_cluster():
     """A mount that connected before the storage nodes did has a trash from the first file that it can write."""
     with Cluster(metas=1, storages=3) as c:
@@ -282,6 +292,7 @@ def new_cluster():
     print('ok: the first files of a new cluster are kept')
 
 
+@suite.case
 def nearly_full():
     """Another program makes a store nearly full, which costs nothing. Writes then displace about as much of the trash as they take."""
     data = os.urandom(4 << 20)
@@ -325,7 +336,8 @@ if __name__ == '__main__':
         users(m)
         over_http(c, m)
         wrong_folder(c)
-        m = lasts(c, m)
+        if suite.selected(lasts):
+            m = lasts(c, m)
         dumped(c, m)
     new_cluster()
     full()

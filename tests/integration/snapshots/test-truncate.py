@@ -2,9 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Truncating a file to zero keeps a previous version in the trash, under the file's path and with the content that it really had."""
 import errno, json, os, random, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, sh, skip_part, wait_until, write
 from released import SECOND, released_build, with_programs_of
+
+suite.declare()
 
 MIB = 1 << 20
 
@@ -35,6 +37,7 @@ def truncate(path):
     put(path, b'')
 
 
+@suite.case
 def true_content(c, a, b):
     put(a + '/resized', b'o' * 30000)
     assert content(b + '/resized') == b'o' * 30000
@@ -68,6 +71,7 @@ def true_content(c, a, b):
     print('ok: true content')
 
 
+@suite.case
 def held_open(c, a):
     """The client holds the truncate back while the file is open. Its name changes in that time."""
     for name, change in (('deleted', os.unlink), ('renamed', lambda path: os.rename(path, a + '/elsewhere'))):
@@ -82,6 +86,7 @@ def held_open(c, a):
     print('ok: held open')
 
 
+@suite.case
 def names_the_user(c, a):
     """The trash says who truncated the file, whether the client sent the truncate at once or held it back."""
     uid = 1234 if os.getuid() == 0 else os.getuid()
@@ -97,6 +102,7 @@ def names_the_user(c, a):
     print('ok: names the user')
 
 
+@suite.case
 def deep_copies(c, a, b):
     os.makedirs(a + '/deep/below')
     data = random.Random(1).randbytes(MIB)
@@ -120,6 +126,7 @@ def deep_copies(c, a, b):
     return data
 
 
+@suite.case_after('deep_copies')
 def previous_release(c, build, data):
     """Its mounts read eight bases. They must get an error for a longer chain, not zeros."""
     m = c.mount('old')
@@ -134,6 +141,7 @@ def previous_release(c, build, data):
     print('ok: a mount of the previous release')
 
 
+@suite.case
 def verified_blocks(c, a):
     """A snapshot makes the storage nodes keep blocks that are no part of the file any more."""
     def blocks(name):
@@ -148,6 +156,7 @@ def verified_blocks(c, a):
     print('ok: verify')
 
 
+@suite.case
 def logged(c, a):
     with open(a + '/gone', 'wb', buffering=0) as f:
         f.write(b'data')

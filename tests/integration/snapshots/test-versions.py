@@ -6,11 +6,13 @@ A restored file must have its former data, holes, owner, mode, times and extende
 the trash.
 """
 import json, os, shutil, signal, subprocess, sys, time, urllib.parse
-import suite  # noqa: F401
+import suite
 from bank import Bank, balances
 from callers import tercet_as
 from cluster import BUILD, Cluster, need_fuse, program, wait_until
 from gateway import Gateway
+
+suite.declare('ram')
 
 USER = 1234
 
@@ -48,6 +50,7 @@ def all_of(path):
         return s.st_mode, s.st_uid, s.st_gid, s.st_mtime_ns, s.st_size, f.read(), {a: os.getxattr(path, a) for a in os.listxattr(path)}
 
 
+@suite.step
 def states(d):
     """Some that are alike count as one."""
     f = d + '/thesis'
@@ -87,6 +90,7 @@ def states(d):
     print('ok: states')
 
 
+@suite.step
 def exactly_that_snapshot(d):
     """Size and modification time prove nothing, and the name of a snapshot is never a time."""
     f = d + '/lookalike'
@@ -105,6 +109,7 @@ def exactly_that_snapshot(d):
     print('ok: exactly that snapshot')
 
 
+@suite.step
 def within_quota(c, d):
     """Only the result has to fit, also when the quota is full or exceeded. A restore that does not fit changes nothing."""
     q, size = d + '/quota', 600 << 10
@@ -129,6 +134,7 @@ def within_quota(c, d):
     print('ok: within a quota')
 
 
+@suite.step
 def interrupted(d):
     """A deleted file is restored under a temporary name. If that is ended in the middle, nothing is left."""
     f, gate = d + '/thesis', os.path.dirname(os.path.dirname(d)) + '/gate'
@@ -147,6 +153,7 @@ def interrupted(d):
     print('ok: interrupted')
 
 
+@suite.step
 def gone(d):
     """Of a file that is not there any more, of one whose directory is another now, of a link, of one with holes."""
     os.mkdir(d + '/sub')
@@ -171,6 +178,7 @@ def gone(d):
     print('ok: what is gone')
 
 
+@suite.step
 def refusals(d):
     f = d + '/thesis'
     refused('no such file', d + '/never')
@@ -204,6 +212,7 @@ def refusals(d):
     print('ok: refusals')
 
 
+@suite.step
 def by_http(c, g, d):
     """The same for those who have no mount."""
     write(d + '/page one', b'old')
@@ -263,6 +272,7 @@ def by_http(c, g, d):
     print('ok: through the gateway')
 
 
+@suite.step
 def not_its_own(g, root):
     """What the gateway keeps for itself, uploads of others among it, is shown neither in a snapshot nor in the trash."""
     os.makedirs(root + '/.tercet/upload', exist_ok=True)
@@ -275,6 +285,7 @@ def not_its_own(g, root):
     assert names and not [n for n in names if n.startswith('.tercet')], names
 
 
+@suite.step
 def keeps_what_it_replaces(g, d):
     """Neither the command nor the gateway puts an old database beside a newer log, or discards the only copy of the current content."""
     os.mkdir(d + '/bank')

@@ -13,13 +13,15 @@ import subprocess
 import sys
 from typing import Any
 
-import suite  # noqa: F401
+import suite
 import released
 from callers import run_as, tercet
 from clocks import ServerClocks
 from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, read, wait_until, write
 from file_changes import CHANGES, THROUGH_A_DESCRIPTOR
 from keys import key_file
+
+suite.declare('ram', runs={'': '', 'previous': 'full'})
 
 YEAR = 365 * 86400
 CONTENT = 'the backup\n' * 1000
@@ -65,6 +67,7 @@ def lock_while_open(c: Cluster, a: str, b: str) -> None:
         os.close(fd)
 
 
+@suite.step
 def commands_leave_it(c: Cluster, a: str) -> None:
     path = a + '/vault/sub/backup'
     refused(c, 'can only be extended', 'lock', 'remove', '--bypass-governance', path)
@@ -87,6 +90,7 @@ def in_a_container(top: str) -> None:
     tercet('lock', './foreign')
 
 
+@suite.step
 def rights(c: Cluster, a: str) -> None:
     def mounted(name: str, *options: str) -> Mount:
         text = subprocess.check_output([program('tercet'), '--config=' + c.conf, 'key', 'add', name, *options], text=True)
@@ -120,6 +124,7 @@ def rights(c: Cluster, a: str) -> None:
     governor.umount()
 
 
+@suite.step
 def idle_files(c: Cluster, a: str, b: str) -> None:
     os.makedirs(b + '/logs/old')
     write(b + '/logs/old/file', 'text')
@@ -136,6 +141,7 @@ def idle_files(c: Cluster, a: str, b: str) -> None:
     assert 'in 3 files' in text and 'Locks expire' in text, text
 
 
+@suite.step
 def whole_trees(c: Cluster, a: str) -> None:
     """Both commands assemble the tree in the trash, and then give only its top a name."""
     os.makedirs(a + '/tree/sub')
@@ -146,6 +152,7 @@ def whole_trees(c: Cluster, a: str) -> None:
     wait_until('the locks', lambda: all(is_locked(c, f'{a}/logs/{top}/sub/file') for top in ('cloned', 'restored')))
 
 
+@suite.step
 def wrong_clocks_and_a_restore(c: Cluster, clocks: ServerClocks, mounts: list[Mount]) -> None:
     paths = [mount.path for mount in mounts]
     c.tercet('meta', 'dump', c.dir + '/dump')

@@ -8,8 +8,10 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, read, wait_until
+
+suite.declare('ram')
 
 MIB = 1 << 20
 
@@ -42,6 +44,7 @@ def fill(directory):
             return n
 
 
+@suite.case
 def last_file(c):
     a, b = with_quota(c, 'files', '--files=1100')
     os.mkdir(a + '/idle')  # This client now holds a credit, which the other one needs in the end.
@@ -52,6 +55,7 @@ def last_file(c):
     print('ok: a file quota admits exactly its limit, although another client holds a credit')
 
 
+@suite.case
 def last_byte(c):
     a, b = with_quota(c, 'bytes', '--bytes=100M')
     os.mkdir(a + '/d')
@@ -70,6 +74,7 @@ def last_byte(c):
     print('ok: a byte quota admits exactly its limit, although another client holds a credit')
 
 
+@suite.case
 def shared(c):
     count = 60
     a, b = (os.path.join(m.path, 'shared') for m in c.mounts)
@@ -95,7 +100,7 @@ def main():
         c.start()
         c.mount('a')
         c.mount('b')
-        for case in last_byte, last_file, shared:
+        for case in suite.chosen(last_byte, last_file, shared):
             case(c)
     return 0
 

@@ -2,9 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Space that only the trash holds is available to fallocate, to the writes that follow, and to uploads."""
 import errno, os, subprocess
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, fails_with, need_fuse, need_root, wait_until, write
 from gateway import Gateway
+
+suite.declare()
 
 MIB = 1 << 20
 

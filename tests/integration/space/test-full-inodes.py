@@ -6,8 +6,10 @@ When the inodes run out, df and status must report the cluster as full, and dele
 work with a low limit on open files, and report a limit that is too low.
 """
 import errno, os, random, resource, subprocess, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, need_fuse, need_root, skip, wait_until
+
+suite.declare('full')
 
 MIB = 1 << 20
 

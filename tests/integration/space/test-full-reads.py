@@ -6,9 +6,11 @@ While the disks stay full, both mounts must read everything that was fsynced bef
 has. The files cover every way in which a storage node stores data.
 """
 import concurrent.futures, errno, mmap, os, random, subprocess
-import suite  # noqa: F401
+import suite
 import small_disks
 from cluster import Cluster, fails_with, need_fuse, need_root, sh, wait_until, write
+
+suite.declare('long')
 
 MIB = 1 << 20
 LARGE = 24 * MIB  # rewriting the clone and the file in the snapshot would need more than the nodes have left

@@ -10,9 +10,11 @@ import os
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 import small_disks
 from cluster import Cluster, need_fuse, need_root, read, sh, wait_until, write
+
+suite.declare('full', runs={'ext4': '', 'xfs': '', 'btrfs': ''})
 
 PIECES = 16
 

@@ -8,9 +8,11 @@ restarted on the full disk, and everything must work again once there is free sp
     test-full-shared.py [ext4|xfs|btrfs]
 """
 import os, random, subprocess, sys
-import suite  # noqa: F401
+import suite
 import small_disks
 from cluster import Cluster, make_tree, need_fuse, need_root, same_tree, sh, wait_until
+
+suite.declare('full', runs={'': '', 'ext4': ''})
 
 MIB = 1 << 20
 

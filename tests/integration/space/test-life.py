@@ -10,9 +10,11 @@ import re
 import subprocess
 import sys
 
-import suite  # noqa: F401
+import suite
 from cluster import is_ongoing, read, sh, skip, wait_until, write
 from drill import MOUNT, Drill, python
+
+suite.declare('full long')
 
 PAGE = 'capacity.md'
 MIB = 1 << 20
@@ -98,6 +100,7 @@ def disks_in(advice):
     return {'m' + server: int(float(mib)) + 1 for mib, server in re.findall(r'([\d.]+) MiB to 10\.202\.0\.(\d)', advice)}
 
 
+@suite.step
 def grow(d):
     assert d.fill_with(10) == 10
     for name in 'm2', 'm3':
@@ -110,6 +113,7 @@ def grow(d):
     assert 'would be rebuilt' not in d['c1'].sh('tercet explain ' + read(d.checksums).split()[0])
 
 
+@suite.step
 def fill_up(d):
     promised = int(d['c2'].sh('df -m --output=avail ' + MOUNT).split()[-1])
     before = d.status('m1')['stores'][0]['used']
@@ -125,6 +129,7 @@ def fill_up(d):
     assert abs(promised / fitted - 1) <= 0.1
 
 
+@suite.step
 def add_disks(d):
     for name in 'm1', 'm2', 'm3':
         d[name].sh('systemctl restart $(ls /etc/test-units)')
@@ -135,6 +140,7 @@ def add_disks(d):
     d.is_well()
 
 
+@suite.step
 def lose_disk(d):
     """The other disk of that server is too small for the rebuild."""
     lost = max(node['node'] for node in d.status('m1')['stores'] if node['zone'] == d['m1'].address)
@@ -148,6 +154,7 @@ def lose_disk(d):
     d.is_well()
 
 
+@suite.step
 def retire_disk(d):
     d.guide(PAGE, 'Retire a small disk')
     d.is_well()
@@ -157,7 +164,7 @@ def retire_disk(d):
 
 def main():
     with Life() as d:
-        for step in grow, fill_up, add_disks, lose_disk, retire_disk:
+        for step in suite.chosen(grow, fill_up, add_disks, lose_disk, retire_disk):
             try:
                 step(d)
             except BaseException:

@@ -3,9 +3,11 @@
 """A quota admits exactly what fits, also when the metadata cluster does not know a size yet: after a truncate, before a restore, and
 for deleted files that are still open. A write that fits in part is a short write, and writers take turns with other clients."""
 import errno, json, mmap, os, subprocess, sys, tempfile, threading
-import suite  # noqa: F401
+import suite
 from callers import run_as
 from cluster import Cluster, fails_with, have_root, need_fuse, wait_until
+
+suite.declare('ram')
 
 MIB = 1 << 20
 LIMIT = 3 * MIB
@@ -46,6 +48,7 @@ def put(path, size):
         f.write(b'x' * size)
 
 
+@suite.case
 def restores(c):
     q = Quota(c, 'restores')
     for name, file in ('f', 'f'), ('d', 'd/f'):
@@ -75,6 +78,7 @@ def restores(c):
     print('ok: restores and moves')
 
 
+@suite.case
 def truncates(c):
     q = Quota(c, 'truncates')
     for top in q.a, q.b:
@@ -96,6 +100,7 @@ def truncates(c):
     print('ok: truncating an open file')
 
 
+@suite.case
 def short_writes(c):
     q = Quota(c, 'short', 100000)
     data = mmap.mmap(-1, 128 << 10)
@@ -124,6 +129,7 @@ def short_writes(c):
     print('ok: short writes')
 
 
+@suite.case
 def deleted_files(c):
     q = Quota(c, 'deleted')
     with tempfile.TemporaryFile(dir=q.a, buffering=0) as f:
@@ -171,6 +177,7 @@ def deleted_files(c):
     print('ok: deleted files')
 
 
+@suite.case
 def turns(c):
     """Each append extends the file by more than a grant reaches, and the other mount is always waiting for the lease."""
     q = Quota(c, 'turns', 40 * MIB)
@@ -200,6 +207,7 @@ def turns(c):
     print('ok: writers take turns')
 
 
+@suite.case
 def soft_limits(c):
     q = Quota(c, 'soft')
     for limits in ['--soft=4M'], ['--bytes=1M', '--soft=2M'], ['--files=5', '--soft-files=6']:
@@ -210,6 +218,7 @@ def soft_limits(c):
     print('ok: a soft limit is not above the hard one')
 
 
+@suite.case
 def setgid(c):
     path = c.mounts[0].path + '/setgid'
     put(path, 1)
@@ -231,7 +240,7 @@ def main():
         c.mount('b')
         if have_root('changing the user'):
             setgid(c)
-        for case in restores, truncates, short_writes, turns, soft_limits, deleted_files:
+        for case in suite.chosen(restores, truncates, short_writes, turns, soft_limits, deleted_files):
             case(c)
     return 0
 

@@ -9,10 +9,12 @@ Once the quota is full, every way to enlarge a file must fail, while deleting, t
 show the quota. A quota also applies to mounts that were writing before it was set, and a mount of the first release cannot exceed it.
 """
 import errno, json, mmap, os, sys, threading, time
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, Mount, need_fuse, skip, wait_until
 from released import released_build
 from typing import Any, Callable
+
+suite.declare('ram long')
 
 MOUNTS = 10
 LIMIT = 24 << 20
@@ -66,6 +68,7 @@ class Filler(threading.Thread):
                 size >>= 2
 
 
+@suite.step
 def fill(c: Cluster, mounts: list[Mount]) -> None:
     q = mounts[0].path + '/q'
     os.mkdir(q)
@@ -122,6 +125,7 @@ def allocate(path: str, end: int) -> None:
         os.close(fd)
 
 
+@suite.step
 def full(top: str) -> None:
     q = top + '/q'
     some = next(p for p in (os.path.join(q, n) for n in sorted(os.listdir(q))) if os.stat(p).st_size >= 70000)
@@ -146,6 +150,7 @@ def full(top: str) -> None:
     print('ok: nothing grows in a full quota, all else works')
 
 
+@suite.step
 def moves(c: Cluster, top: str) -> None:
     q = top + '/q'
     with open(top + '/large', 'wb') as f:
@@ -166,6 +171,7 @@ def moves(c: Cluster, top: str) -> None:
     print('ok: moves across a border')
 
 
+@suite.step
 def files(c: Cluster, top: str) -> None:
     q = top + '/q'
     c.tercet('quota', 'set', q, '--bytes=0', '--files=5')
@@ -187,6 +193,7 @@ def files(c: Cluster, top: str) -> None:
     print('ok: numbers of files')
 
 
+@suite.step
 def behind(c: Cluster, mounts: list[Mount]) -> None:
     """Two mounts make names and write, each in a directory of its own, when it gets a quota: from the answer on that holds."""
     top = mounts[0].path + '/b'
@@ -220,6 +227,7 @@ def behind(c: Cluster, mounts: list[Mount]) -> None:
     print('ok: a quota for a directory in which mounts work')
 
 
+@suite.case
 def old_mount(c: Cluster, new: Mount) -> None:
     build = released_build()
     if not build:

@@ -4,8 +4,10 @@
 change of leaders.
 """
 import json, os, stat, sys
-import suite  # noqa: F401
+import suite
 from cluster import Cluster, make_tree, need_fuse, wait_until
+
+suite.declare('ram')
 
 
 def usage(c, *dirs):
