@@ -2,15 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Generates manual pages from the table of commands, which `tercet help --table` prints.
 
-    man-of-table.py PROGRAM TEMPLATE             tercet(1)
-    man-of-table.py PROGRAM TEMPLATE COMMAND     tercet-COMMAND(1)
+    man-of-table.py TABLE TEMPLATE             tercet(1)
+    man-of-table.py TABLE TEMPLATE COMMAND     tercet-COMMAND(1)
 
 The commands take the place of the template's lines between @notes and @end. There, "@on NAME" starts a note in troff, which is added to
 the chapter, command or subcommand with that name.
 """
 import json
 import re
-import subprocess
 import sys
 from typing import Any
 
@@ -60,8 +59,9 @@ def describe(family: Entry, notes: dict[str, str]) -> list[str]:
     return [line for line in lines + ['.PP', 'Examples:', '.RS', '.nf', troff(family['examples']), '.fi', '.RE'] if line]
 
 
-def page(program: str, template: str, name: str | None) -> str:
-    table = json.loads(subprocess.check_output([program, 'help', '--table']))
+def page(table_path: str, template: str, name: str | None) -> str:
+    with open(table_path, encoding='utf-8') as source:
+        table = json.load(source)
     head, body, tail = re.split(r'^@(?:notes|end)\n', template, flags=re.M)
     parts = re.split(r'^@on (.*)\n', body, flags=re.M)
     notes = {key: text.rstrip('\n') for key, text in zip(parts[1::2], parts[2::2])}

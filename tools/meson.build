@@ -53,7 +53,9 @@ install_man('../docs/man/tercet-meta.8', '../docs/man/tercet-storage.8', '../doc
 gen_man = executable('gen-man', '../src/cli/gen-man.c', dependencies: [common_dep])
 custom_target('tercet.conf.5', output: 'tercet.conf.5', command: gen_man, capture: true,
   install: true, install_dir: get_option('mandir') / 'man5')
-man_of_table = [find_program('man-of-table.py'), tercet_exe, files('../docs/man/tercet.1.in')]
+# This is a target of its own so that Meson runs the program in an emulator when it cross-compiles.
+command_table = custom_target('commands.json', output: 'commands.json', command: [tercet_exe, 'help', '--table'], capture: true)
+man_of_table = [find_program('man-of-table.py'), command_table, files('../docs/man/tercet.1.in')]
 custom_target('tercet.1', output: 'tercet.1', capture: true, command: man_of_table, install: true,
   install_dir: get_option('mandir') / 'man1')
 foreach verb : ['top', 'stats', 'tradeoffs', 'metrics']
