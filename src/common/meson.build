@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 common_sources = files(
+  'auth/cpu_aes.c',
   'auth/gcm.c',
   'auth/keyfile.c',
   'auth/keylist.c',

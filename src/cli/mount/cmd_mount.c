@@ -18,6 +18,7 @@
 #include "cli/mount/mount_cluster.h"
 #include "cli/mount/mount_table.h"
 #include "cli/setup/setup.h"
+#include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 #include "common/config/daemon.h"
 #include "common/env/mountinfo.h"
@@ -304,6 +305,8 @@ static int configure(struct mount *m)
         status = find_members(m);
     if (status != 0)
         return status;
+    if (own_key()->n > 0 && cpu_aes_missing())
+        cli_note(m->s.cli, "warning: " CPU_AES_WARNING);
     was = config_text_read(FSTAB);
     text = fstab_with(m, was ? was : "");
     then = tc_asprintf("%s would be mounted", cli_quote(m->dir));

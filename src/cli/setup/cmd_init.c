@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "cli/setup/setup.h"
+#include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 #include "common/env/os_env.h"
 
@@ -45,6 +46,8 @@ static int goes_on(struct init *i, const struct config *c)
         return cli_fail(i->s.cli, FAIL_EXISTS, "the cluster was already created at %s; nothing was changed. Omit --address, and change it "
                         "with `tercet set-address`", m->endpoint);
     i->name = cli_keep(tc_strdup(c->cluster.name));
+    if ((!i->plaintext || own_key()->n > 0) && cpu_aes_missing())
+        cli_note(c->cli, "warning: " CPU_AES_WARNING);
     i->meta = cli_keep(tc_strdup(m->endpoint));
     i->storage = cli_keep(tc_strdup(st->endpoint));
     i->copies = c->cluster.n;
@@ -254,6 +257,8 @@ static int start(struct context *c)
         return status;
     if (i->plaintext && own_key()->n > 0)
         cli_note(c->cli, "--plaintext has no effect, because %s holds a cluster key", cli_quote(own_key_path()));
+    if ((!i->plaintext || own_key()->n > 0) && cpu_aes_missing())
+        cli_note(c->cli, "warning: " CPU_AES_WARNING);
     i->meta = cli_keep(tc_asprintf("tcp://%s:%d", i->own, CONFIG_PORT_META));
     i->storage = cli_keep(tc_asprintf("tcp://%s:%d", i->own, SETUP_PORT_STORAGE));
     return run(i);

@@ -19,6 +19,7 @@
 #include "admin/class_outlook.h"
 #include "admin/status_documents.h"
 #include "cli/setup/join.h"
+#include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
 
 #define AWAIT_NS (60 * NS_PER_S)
@@ -409,6 +410,8 @@ static int run(struct join *j)
         bool again = false;
 
         status = join_fetch_status(j);
+        if (status == 0 && i == 0 && own_key()->n > 0 && cpu_aes_missing()) /* The key may have been entered just now. */
+            cli_note(j->s.cli, "warning: " CPU_AES_WARNING);
         if (status == 0 && !j->own[0])
             status = find_own(j);
         if (status == 0)

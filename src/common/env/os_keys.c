@@ -11,7 +11,9 @@
 
 #include <sodium.h>
 
+#include "common/auth/cpu_aes.h"
 #include "common/auth/own_key.h"
+#include "common/base/log.h"
 
 static void forget_last(struct os_keys *k)
 {
@@ -49,6 +51,13 @@ bool os_keys_may_plain(const struct os_keys *k)
     return own_key()->lines[0].server ? k->open : k->began_plain && !k->ever_keyed && !k->keys_only;
 }
 
+static void use_own_key(struct os_keys *k)
+{
+    secure_context_set_keys(k->home, own_key());
+    if (own_key()->n > 0 && cpu_aes_missing())
+        LOG_WARN("net", CPU_AES_WARNING);
+}
+
 static void look(struct os_keys *k)
 {
     own_key_reload();
@@ -56,7 +65,7 @@ static void look(struct os_keys *k)
         return;
     k->version = own_key_version();
     secure_ports_rekey(k);
-    secure_context_set_keys(k->home, own_key());
+    use_own_key(k);
 }
 
 void os_env_look_key(struct env *e)
@@ -82,7 +91,7 @@ void os_keys_open(struct os_env *e)
     k->handshakes.seed = env_random(&e->base);
     k->began_plain = own_key()->n == 0;
     k->version = own_key_version();
-    secure_context_set_keys(k->home, own_key());
+    use_own_key(k);
     k->look.fn = on_look;
     k->last.forget.fn = on_forget;
     if (own_key_watched())
