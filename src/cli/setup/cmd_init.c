@@ -46,8 +46,6 @@ static int goes_on(struct init *i, const struct config *c)
         return cli_fail(i->s.cli, FAIL_EXISTS, "the cluster was already created at %s; nothing was changed. Omit --address, and change it "
                         "with `tercet set-address`", m->endpoint);
     i->name = cli_keep(tc_strdup(c->cluster.name));
-    if ((!i->plaintext || own_key()->n > 0) && cpu_aes_missing())
-        cli_note(c->cli, "warning: " CPU_AES_WARNING);
     i->meta = cli_keep(tc_strdup(m->endpoint));
     i->storage = cli_keep(tc_strdup(st->endpoint));
     i->copies = c->cluster.n;
