@@ -15,6 +15,7 @@ subdir('sim')
 subdir('unit')
 subdir('fuzz')
 subdir('tools')
+subdir('release')
 subdir('lint')
 if not sanitized # The models contain none of the product's logic.
   subdir('model')

@@ -22,8 +22,8 @@ suite.declare(runs={'readme': '', 'installing': 'full'})
 HOSTS = ('m1', 'm2', 'm3', 'c1')
 
 # The first commands of the blocks that need a package mirror, a block device or a container runtime.
-# test-package.py and test-manifests.py cover the packages and containers in other ways.
-NOT_RUN = ('tools/package', 'apt install ', 'tools/install-deps', 'mkfs.ext4 ', 'cd packaging/container')
+# test-package.py, test-manifests.py and tools/test-release cover the packages and containers in other ways.
+NOT_RUN = ('gpg --dearmor ', 'tools/install-deps', 'mkfs.ext4 ', 'cd packaging/container')
 
 
 def run(machine, block, prelude=''):
@@ -73,7 +73,8 @@ def main():
     if sys.argv[1] == 'readme':
         page = sections('README.md', omit=NOT_RUN)
         quickstart(page.pop('Tercet') + page.pop('How it works'))
-        install(PlainLan, page.pop('Installation'))
+        del page['Install the software']  # tools/test-release runs it.
+        install(PlainLan, page.pop('Create the cluster'))
     else:
         page = sections('docs/guide/installing.md', omit=NOT_RUN)
         install(SystemdLan, page.pop('Create a cluster'))

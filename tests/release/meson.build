@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: Apache-2.0
+# tools/test-release tests a real release, and is not part of CI.
+if not sanitized
+  test('test-release-tool', find_program('test-tool.py'), suite: ['tools', 'full'], timeout: 120)
+endif
