@@ -117,13 +117,14 @@ class Machine:
 class Lan:
     """A network of @n machines that are connected by a bridge."""
     kind = Machine
+    programs = ('tercet', 'tercet-meta', 'tercet-storage', 'tercet-fuse')
 
     def __init__(self, n):
         need_root('creating namespaces')
         self.dir, self.machines = tempfile.mkdtemp(prefix='tercet-test-'), []
         self.bin = self.dir + '/sbin'
         os.makedirs(self.bin)
-        for name in ('tercet', 'tercet-meta', 'tercet-storage', 'tercet-fuse'):
+        for name in self.programs:
             shutil.copy(program(name), self.bin)
         shutil.copy(TOOLS + '/mount.tercet', self.bin)
         shutil.copy(TOOLS + '/umount.fuse.tercet', self.bin)

@@ -32,7 +32,7 @@ exec sleep infinity
 '''
 # This script boots a container on this host's files, as a container manager would (systemd.io/CONTAINER_INTERFACE).
 BOOT = '''set -e
-mount -t overlay -o lowerdir=/,upperdir={dir}/own/upper,workdir={dir}/own/work overlay {dir}/own/root
+mount -t overlay -o lowerdir={system},upperdir={dir}/own/upper,workdir={dir}/own/work overlay {dir}/own/root
 cd {dir}/own/root
 for d in proc sys dev run tmp; do [ $d = run ] || mount -t tmpfs tmpfs $d; done
 mount -t proc proc proc
@@ -71,10 +71,12 @@ def cgroups():
 
 
 class Booted(Machine):
+    system = '/'
+
     def begin(self, values):
         for name, text in (('hold', HOLD), ('boot', BOOT)):
             with open('%s/%s' % (self.dir, name), 'w', encoding='utf-8') as f:
-                f.write(text.format(units=self.lan.dir + '/units', **values))
+                f.write(text.format(units=self.lan.dir + '/units', system=self.system, **values))
         self.group = '%s/tercet-test-%d-%s' % (cgroups(), os.getpid(), os.path.basename(self.dir))
         os.mkdir(self.group)
         self.proc = None
@@ -139,7 +141,7 @@ class BootedLan(Lan):
     def __init__(self, n):
         if not cgroups():
             skip('systemd requires cgroup v2', machine=True)
-        if not os.path.exists('/lib/systemd/systemd'):
+        if self.kind.system and not os.path.exists('/lib/systemd/systemd'):
             skip('systemd is not installed')
         super().__init__(n)
 
