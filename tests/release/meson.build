@@ -2,4 +2,5 @@
 # tools/test-release tests a real release, and is not part of CI.
 if not sanitized
   test('test-release-tool', find_program('test-tool.py'), suite: ['tools', 'full'], timeout: 120)
+  test('test-package-version', find_program('test-package-version.py'), suite: 'tools', timeout: 60)
 endif
