@@ -268,7 +268,7 @@ static void *ping(void *arg)
     while (s->pinging) {
         uint64_t due_ns = monotonic_ns() + MIRROR_PING_S * NS_PER_S;
 
-        if (pthread_cond_clockwait(&s->closing, &s->mutex, CLOCK_MONOTONIC, &(struct timespec){(time_t)(due_ns / NS_PER_S), 0}) != 0) {
+        if (pthread_cond_timedwait(&s->closing, &s->mutex, &(struct timespec){(time_t)(due_ns / NS_PER_S), 0}) != 0) {
             (void)pthread_mutex_unlock(&s->mutex);
             channel_ping(&s->channel);
             (void)pthread_mutex_lock(&s->mutex);
@@ -343,10 +343,20 @@ int sender_tidy(struct sender *s)
     return source_keep_only(source, oldest, s->far.pending);
 }
 
+static void init_monotonic(pthread_cond_t *cond)
+{
+    pthread_condattr_t attr;
+    bool ok = pthread_condattr_init(&attr) == 0 && pthread_condattr_setclock(&attr, CLOCK_MONOTONIC) == 0 &&
+              pthread_cond_init(cond, &attr) == 0;
+
+    ASSERT(ok);
+    (void)pthread_condattr_destroy(&attr);
+}
+
 int sender_open(struct sender *s, const struct mirror *m, enum hello_action action, uint32_t without)
 {
-    *s = (struct sender){.channel = {.name = m->destination, .rate = m->rate}, .mutex = PTHREAD_MUTEX_INITIALIZER,
-                          .closing = PTHREAD_COND_INITIALIZER};
+    *s = (struct sender){.channel = {.name = m->destination, .rate = m->rate}, .mutex = PTHREAD_MUTEX_INITIALIZER};
+    init_monotonic(&s->closing);
     (void)signal(SIGPIPE, SIG_IGN);
     if (source_open(&s->source, m) < 0)
         return -1;
