@@ -8,6 +8,7 @@ unit_tests = {
   'test-config': [common_dep],
   'test-config-text': [common_dep],
   'test-units': [common_dep],
+  'test-cpu-aes': [common_dep, declare_dependency(link_args: '-Wl,--wrap=cpu_aes_missing,--wrap=getauxval')],
   'test-work': [common_dep],
   'test-journal': [common_dep, sim_dep],
   'test-sim': [common_dep, sim_dep],
