@@ -44,14 +44,16 @@ def kvm_works(kernel):
 
 class Guest:
     def __init__(self, kernel, image, console, memory='4G'):
+        self.emulated = not kvm_works(kernel)
+        self.start(console, [*QEMU, *(EMULATION if self.emulated else KVM), '-m', memory, '-kernel', kernel + '/vmlinuz',
+                             '-append', BOOT + ' ' + FASTER, '-drive', 'file=%s,format=raw,if=none,id=root,snapshot=on' % image,
+                             '-device', 'nvme,drive=root,serial=root', '-serial', 'file:' + console, '-serial', 'stdio'])
+
+    def start(self, console, command):
+        """@command runs QEMU with the guest's console in the file @console, and with test-agent on its standard input and output."""
         self.console = console
         write(console, '')  # QEMU may exit before it creates the file
-        self.emulated = not kvm_works(kernel)
-        self.qemu = subprocess.Popen(
-            [*ENDS, *QEMU, *(EMULATION if self.emulated else KVM), '-m', memory, '-kernel', kernel + '/vmlinuz',
-             '-append', BOOT + ' ' + FASTER, '-drive', 'file=%s,format=raw,if=none,id=root,snapshot=on' % image,
-             '-device', 'nvme,drive=root,serial=root', '-serial', 'file:' + console, '-serial', 'stdio'],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True)
+        self.qemu = subprocess.Popen([*ENDS, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, start_new_session=True)
 
     def __enter__(self):
         try:
