@@ -14,9 +14,8 @@ FLAVORS = {'16k': 'arm64-16k', '4k': 'arm64'}
 BASE = ['base-files', 'base-passwd', 'bash', 'dash', 'coreutils', 'diffutils', 'findutils', 'grep', 'sed', 'util-linux', 'mount', 'fuse3',
         'attr', 'busybox-static', 'libc-bin', 'libsubunit0']
 MODULES = ['virtio_pci', 'virtio_blk', 'virtio_net', 'virtio_console', 'crc32c_generic', 'ext4', 'fuse']
-# Debian 13 compiles with pointer authentication and branch target identification, which only the model "max" enforces.
-# The architected algorithm for the former, and SVE, are very expensive to emulate.
-CPU = 'max,pauth-impdef=on,sve=off,sme=off'
+# It has AES instructions and 16 KiB pages, but neither pointer authentication nor SVE, which are expensive to emulate.
+CPU = 'neoverse-n1'
 
 
 def base_system(debs, work):
@@ -75,16 +74,15 @@ class System:
 
 
 class ArmGuest(Guest):
-    """@tap is the host's interface that its eth0 is connected to. Such a guest has two CPUs, and its clock keeps pace with the host's.
+    """It has one CPU, because emulated CPUs wait for each other on a busy host. @tap is the host's interface that eth0 is connected to.
 
-    Any other has one CPU, whose clock counts instructions, so that the deadlines in tests do not expire because emulation is slow.
+    Without one, its clock counts instructions, so that the deadlines in tests do not expire because emulation is slow.
     """
 
     def __init__(self, system, name, tap=None):
         self.system = system
         if tap:
-            machine = ['-smp', '2', '-netdev', 'tap,id=lan,ifname=%s,script=no,downscript=no' % tap,
-                       '-device', 'virtio-net-pci,netdev=lan,romfile=']
+            machine = ['-netdev', 'tap,id=lan,ifname=%s,script=no,downscript=no' % tap, '-device', 'virtio-net-pci,netdev=lan,romfile=']
         else:
             machine = ['-icount', 'shift=1,sleep=on', '-nic', 'none']
         console = '%s/console-%s' % (system.work, name)

@@ -71,7 +71,7 @@ def parse_arguments():
     parser.add_argument('--pages', choices=arm_guest.FLAVORS, default='16k', help="the page size of the guests' kernel (default: 16k)")
     parser.add_argument('--packages', metavar='DIR', help='test the packages in DIR, such as a release, instead of building them')
     parser.add_argument('--no-build', action='store_true', help='use the packages and unit tests of the previous run')
-    parser.add_argument('--all-in-guest', action='store_true', help='run no unit test under qemu-user')
+    parser.add_argument('--all-in-guest', action='store_true', help='also run the unit tests that only compute in guests')
     parser.add_argument('--jobs', type=int, default=len(os.sched_getaffinity(0)), metavar='N',
                         help='the number of unit tests that run at once (default: one per core)')
     args = parser.parse_intermixed_args()
