@@ -79,7 +79,7 @@ class ArmGuest(Guest):
     Without one, its clock counts instructions, so that the deadlines in tests do not expire because emulation is slow.
     """
 
-    def __init__(self, system, name, tap=None):
+    def __init__(self, system, name, tap=None, cpu=CPU):
         self.system = system
         if tap:
             machine = ['-netdev', 'tap,id=lan,ifname=%s,script=no,downscript=no' % tap, '-device', 'virtio-net-pci,netdev=lan,romfile=']
@@ -87,7 +87,7 @@ class ArmGuest(Guest):
             machine = ['-icount', 'shift=1,sleep=on', '-nic', 'none']
         console = '%s/console-%s' % (system.work, name)
         self.start(console, [
-            'qemu-system-aarch64', '-nodefaults', '-display', 'none', '-no-reboot', '-M', 'virt', '-accel', 'tcg', '-cpu', CPU,
+            'qemu-system-aarch64', '-nodefaults', '-display', 'none', '-no-reboot', '-M', 'virt', '-accel', 'tcg', '-cpu', cpu,
             *machine, '-m', '3G', '-kernel', system.kernel + '/vmlinuz', '-initrd', system.initramfs,
             '-append', 'console=ttyAMA0 loglevel=5 panic=-1 oops=panic ' + FASTER, '-serial', 'file:' + console,
             '-drive', 'file=%s,format=raw,if=virtio,snapshot=on' % system.disk,

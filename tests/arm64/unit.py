@@ -14,7 +14,7 @@ COMPUTING = ['test-chunk-*', 'test-class-outlook', 'test-feature-level', 'test-f
              'test-keys', 'test-layouts', 'test-meta-*', 'test-placement', 'test-quorum', 'test-raft*', 'test-replica', 'test-schedule',
              'test-shares', 'test-storage-*', 'test-stripe-codec', 'test-tls-records', 'test-writeback-log']
 # Debian 13 compiles with pointer authentication and branch target identification, which could break the fibers' switches of stacks.
-PROTECTING_CPU = 'max,pauth-impdef=on'
+PROTECTING_CPU = 'max,pauth-impdef=on,sve=off,sme=off'
 
 
 def verdict(where, status, output):
@@ -30,10 +30,10 @@ def in_guest(guest, name, environment, timeout):
     return verdict('in the guest', *guest.run(shlex.join(command), timeout))
 
 
-def under_qemu_user(system, cpu, name, environment, timeout):
+def under_qemu_user(system, name, environment, timeout):
     variables = ['%s=%s' % (variable, value.replace(TREE, UNIT)) for variable, value in environment.items()]
     command = [*CONTAINED, 'env', '-i', 'TMPDIR=' + system.work, *variables, 'timeout', '--verbose', str(timeout),
-               'qemu-aarch64-static', '-cpu', cpu, '-L', system.base, './' + name]
+               'qemu-aarch64-static', '-cpu', CPU, '-L', system.base, './' + name]
     done = subprocess.run(command, cwd=UNIT, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           errors='replace', start_new_session=True)
     return verdict('under qemu-user', done.returncode, done.stdout)
@@ -52,11 +52,13 @@ def run(system, tests, settings, jobs, all_in_guest, report):
                 while test and report.check(test[0], functools.partial(in_guest, guest, *test)):
                     test = next(for_guests, None)
         for test in for_qemu_user:
-            report.check(test[0], functools.partial(under_qemu_user, system, CPU, *test))
+            report.check(test[0], functools.partial(under_qemu_user, system, *test))
 
     for test in runs:
         if test[0] == 'test-fiber':
-            report.check('test-fiber with branch protection', functools.partial(under_qemu_user, system, PROTECTING_CPU, *test))
+            name = 'test-fiber with branch protection'
+            with report.on_error(name), ArmGuest(system, 'protected', cpu=PROTECTING_CPU) as guest:
+                report.check(name, functools.partial(in_guest, guest, *test))
     workers = [threading.Thread(target=work_through, args=(number,), daemon=True) for number in range(jobs)]
     for worker in workers:
         worker.start()
