@@ -91,7 +91,8 @@ class ArmGuest(Guest):
             *machine, '-m', '3G', '-kernel', system.kernel + '/vmlinuz', '-initrd', system.initramfs,
             '-append', 'console=ttyAMA0 loglevel=5 panic=-1 oops=panic ' + FASTER, '-serial', 'file:' + console,
             '-drive', 'file=%s,format=raw,if=virtio,snapshot=on' % system.disk,
-            '-chardev', 'stdio,id=agent,signal=off', '-device', 'virtio-serial-pci', '-device', 'virtconsole,chardev=agent'])
+            # Unlike a virtual console, this port does not drop output that the host is slow to read.
+            '-chardev', 'stdio,id=agent,signal=off', '-device', 'virtio-serial-pci', '-device', 'virtserialport,chardev=agent'])
 
     def wait_for_boot(self):
         super().wait_for_boot()

@@ -6,7 +6,7 @@ Every change is made both to a local directory and to the mount, and the local d
 import contextlib, difflib, functools, os, shlex
 
 from arm_guest import ArmGuest
-from cluster import Cluster, read, sh, wait_until, write
+from cluster import OVER_BUDGET, Cluster, read, sh, wait_until, write
 from guest import GuestError
 
 ADDRESS = '10.203.0.%s'
@@ -91,9 +91,10 @@ class MixedCluster(Cluster):
         return self.arm64.sh(self.dir, '{0} || {0} || {0}'.format(command))
 
     def __exit__(self, *exception):
+        """Fetches only the lines that Cluster reads from the guest's logs."""
         with contextlib.suppress(GuestError, OSError):
             for log in self.guest_logs if exception[0] is not KeyboardInterrupt else ():
-                write(log, self.guest.run('cat ' + shlex.quote(log))[1])
+                write(log, self.guest.run('grep {0} {1} || :; tail -n 15 {1}'.format(shlex.quote(OVER_BUDGET), shlex.quote(log)))[1])
         self.daemons = {name: daemon for name, daemon in self.daemons.items() if not isinstance(daemon, GuestDaemon)}
         return super().__exit__(*exception)
 
