@@ -20,8 +20,6 @@ zmq_dep = dependency('libzmq')
 msgpack_dep = dependency('msgpack-c', 'msgpack') # renamed in msgpack-c 6
 check_dep = dependency('check', required: get_option('tests'))
 xxhash_dep = dependency('libxxhash')
-isal_dep = dependency('libisal')
-zstd_dep = dependency('libzstd')
 sodium_dep = dependency('libsodium')
 openssl_dep = dependency('openssl', version: '>=3.0')
 ipsec_mb_dep = cc.find_library('IPSec_MB', required: get_option('ipsec_mb').require(
@@ -31,13 +29,24 @@ if ipsec_mb_dep.found()
 endif
 inih_dep = dependency('inih')
 jansson_dep = dependency('jansson')
-microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
-gnutls_dep = dependency('gnutls') # libmicrohttpd's own
 crypt_dep = dependency('libcrypt')
-curl_dep = dependency('libcurl') # only for tercet-notify
-expat_dep = dependency('expat')
-zlib_dep = dependency('zlib')
-rocksdb_dep = cc.find_library('rocksdb')
+client_only = get_option('client_only')
+if client_only
+  assert(not get_option('tests'), 'the tests need the servers; add -Dtests=false')
+  add_project_arguments('-DTC_CLIENT_ONLY', language: 'c')
+  isal_dep = []
+  zstd_dep = []
+  rocksdb_dep = []
+else
+  isal_dep = dependency('libisal')
+  zstd_dep = dependency('libzstd')
+  rocksdb_dep = cc.find_library('rocksdb')
+  microhttpd_dep = dependency('libmicrohttpd', version: '>=0.9.71')
+  gnutls_dep = dependency('gnutls') # libmicrohttpd's own
+  curl_dep = dependency('libcurl') # only for tercet-notify
+  expat_dep = dependency('expat')
+  zlib_dep = dependency('zlib')
+endif
 threads_dep = dependency('threads')
 math_dep = cc.find_library('m')
 
@@ -54,14 +63,18 @@ subdir('src/raft')
 subdir('src/meta')
 subdir('src/storage')
 subdir('src/client')
-subdir('src/pathfs')
+if not client_only
+  subdir('src/pathfs')
+endif
 subdir('src/admin')
-subdir('src/notify')
 subdir('src/fuse')
 subdir('src/gateway')
-subdir('src/lib')
 subdir('src/cli')
-subdir('src/csi')
+if not client_only
+  subdir('src/notify')
+  subdir('src/lib')
+  subdir('src/csi')
+endif
 subdir('tools')
 if get_option('tests')
   subdir('tests')

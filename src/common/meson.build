@@ -43,7 +43,6 @@ common_sources = files(
   'config/reachability.c',
   'config/supervisor.c',
   'env/block_device.c',
-  'env/subprocess.c',
   'env/takeover_memory.c',
   'env/mountinfo.c',
   'env/resolver.c',
@@ -76,10 +75,7 @@ common_sources = files(
   'store/journal_segment.c',
   'store/kv.c',
   'store/kv_mem.c',
-  'store/kv_rocks.c',
-  'store/kv_rocks_source.c',
   'store/kv_salvage.c',
-  'store/kv_tombstones.c',
   'store/kv_tree.c',
   'wire/devices.c',
   'wire/map.c',
@@ -90,6 +86,8 @@ common_sources = files(
   'wire/wire_decode.c',
   'wire/wire_print.c',
 )
+common_sources += client_only ? files('store/kv_no_rocks.c') : files('env/subprocess.c', 'store/kv_rocks.c', 'store/kv_rocks_source.c',
+  'store/kv_tombstones.c')
 
 # The installed programs link build_lib, which names the commit. Test programs fall back to the definitions in common_lib, which
 # do not: a new commit neither relinks them nor changes the run of a simulator seed.

@@ -11,6 +11,9 @@ web_files = custom_target('web_files', output: 'web_files.c',
 # Also of the command, which writes the users file.
 users_dep = declare_dependency(link_with: static_library('tc_users',
   files('auth/guesses.c', 'auth/hash.c', 'auth/s3_key.c', 'auth/session.c', 'auth/users.c', 'http/path.c'), dependencies: [common_dep, crypt_dep]), dependencies: [common_dep, crypt_dep])
+if client_only
+  subdir_done()
+endif
 
 gateway_lib = static_library('tc_gateway', web_files, files(
   'administration/cluster.c',

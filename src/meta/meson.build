@@ -127,6 +127,9 @@ replica_lib = static_library('tc_replica', replica_sources,
   include_directories: src_inc, dependencies: [common_dep, raft_dep, xxhash_dep, threads_dep])
 replica_dep = declare_dependency(link_with: replica_lib, include_directories: src_inc,
   dependencies: [raft_dep, common_dep])
+if client_only
+  subdir_done()
+endif
 
 meta_server_sources = files(
   'backup/db_view.c',

@@ -89,7 +89,6 @@ storage_lib = static_library('tc_storage', files(
   'stripes/finder_rounds.c',
   'stripes/seal.c',
   'stripes/shifts.c',
-  'stripes/stripe_codec.c',
   'stripes/stripe_format.c',
   'stripes/fragment_repair.c',
   'stripes/fragment_repair_group.c',
@@ -107,6 +106,6 @@ storage_lib = static_library('tc_storage', files(
   'stripes/reader_replica.c',
   'stripes/reader_watch.c',
   'stripes/stripes.c',
-), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
+), client_only ? [] : files('stripes/stripe_codec.c'), dependencies: [common_dep, status_dep, isal_dep, zstd_dep])
 storage_dep = declare_dependency(link_with: storage_lib, include_directories: src_inc, dependencies: [common_dep, status_dep])
 

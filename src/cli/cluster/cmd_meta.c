@@ -223,7 +223,7 @@ static const struct cli_option options[] = {
 
 #define CHANGE(op_) .tolerates = "timeout-ms", .needs = NEEDS_CLUSTER, .changes = true, .run = request, .op = (op_)
 #define SAVE .tolerates = "yes-i-lose-data placement as-dumped", .needs = NEEDS_CLUSTER, .changes = true
-#define RESTORE .needs = NEEDS_CONFIG, .changes = true, .check = check_restore
+#define RESTORE .needs = NEEDS_CONFIG, .changes = true, .on_server = true, .check = check_restore
 
 static const struct subcommand subcommands[] = {
     {"list", NULL, "show each server's state; the exit status is 1 if there is a problem", "timeout-ms", .needs = NEEDS_CLUSTER,

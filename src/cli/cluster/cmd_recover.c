@@ -626,5 +626,5 @@ const struct family recover_command = {
     .examples = "tercet recover                               # show the plan and the files at risk\n"
                 "tercet recover --lost=2,3 --yes-i-lose-data  # abandon storage nodes 2 and 3, and their metadata servers",
     .options = options,
-    .commands = ONE_ROW(.options = "*", .needs = NEEDS_FILES, .changes = true, .run = start),
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_FILES, .changes = true, .on_server = true, .run = start),
 };

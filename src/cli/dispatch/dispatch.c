@@ -101,6 +101,10 @@ static int run_command(struct context *c, const struct family *f)
         free(all);
         return CLI_USAGE;
     }
+#ifdef TC_CLIENT_ONLY
+    if (c->command->on_server)
+        return cli_fail(cli, FAIL_REFUSED, "only the client is installed on this machine; run this command on a server");
+#endif
     if (cli->n_args && command_is(c->command, family_word(f, cli->args[0]))) {
         cli->args++;
         cli->n_args--;

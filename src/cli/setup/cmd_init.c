@@ -290,5 +290,5 @@ const struct family init_command = {
                 "tercet init --replicas=1 /srv/disk1     # a single-server cluster, without redundancy\n"
                 "tercet init --dry-run /srv/disk1        # show the configuration that would be written",
     .options = options,
-    .commands = ONE_ROW(.args = "DIR", .options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),
+    .commands = ONE_ROW(.args = "DIR", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
 };

@@ -512,5 +512,6 @@ const struct family join_command = {
                 "tercet join m1 /srv/hdd --fast=/srv/ssd # with an SSD in front of a spinning disk\n"
                 "tercet join m2 /srv/disk1 --replace=m1  # on a new server, after m1 was lost",
     .options = options,
-    .commands = ONE_ROW(.args = "HOST [DIR...]", .options = "*", .needs = NEEDS_HOST, .changes = true, .check = check, .run = start),
+    .commands = ONE_ROW(.args = "HOST [DIR...]", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true,
+                        .check = check, .run = start),
 };
