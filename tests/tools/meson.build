@@ -9,6 +9,7 @@ test('test-help', find_program('test-help'), args: [tercet_exe, files('../../src
   suite: 'tools', protocol: 'tap', timeout: 120)
 if not sanitized # These run none of the compiled programs.
   test('test-alerts', find_program('test-alerts.py'), suite: ['tools', 'full'], timeout: 240)
+  test('test-install-deps', find_program('test-install-deps.py'), suite: 'tools', timeout: 60)
   test('test-summary', find_program('test-summary.py'), suite: 'tools', timeout: 60)
   test('test-release-cache', find_program('test-release-cache.py'), suite: 'tools', timeout: 120)
 endif

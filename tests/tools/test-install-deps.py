@@ -1,0 +1,66 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that tools/install-deps checks a distribution's versions before it installs anything. Stand-ins play apt and dpkg."""
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+SOURCE = Path(__file__).resolve().parents[2]
+JAMMY = {'meson': '0.61.2-1', 'libfuse3-dev': '3.10.5-1build1', 'libssl-dev': '3.0.2-0ubuntu1', 'libmicrohttpd-dev': '0.9.75-3ubuntu1'}
+NOBLE = {'meson': '1.3.2-1ubuntu1', 'libfuse3-dev': '3.14.0-5build1', 'libssl-dev': '3.0.13-0ubuntu3', 'libmicrohttpd-dev': '1:1.0.0-2.1'}
+PRESENT = {'meson': '1.0.1', 'fuse3': '3.17.2', 'openssl': '3.0.20', 'libmicrohttpd': '0.9.75'}
+
+
+def lookup(argument, values):
+    return 'case %s in %s *) exit 1;; esac' % (argument, ' '.join('%s) echo "%s";;' % item for item in values.items()))
+
+
+def run(available, present=None, installed=(), debian=True):
+    """Returns the exit status, the output, and the arguments of apt-get install. apt knows no versions until it is updated."""
+    with tempfile.TemporaryDirectory() as work:
+        programs = {'id': 'echo 0', 'meson': lookup('meson', present or {}), 'pkg-config': lookup('$2', present or {})}
+        if debian:
+            policy = lookup('$2', {name: '  Candidate: ' + version for name, version in available.items()})
+            programs.update({'dpkg-query': ''.join('echo "installed %s, "\n' % name for name in installed),
+                             'apt-get': 'echo "$*" >>%s/calls' % work,
+                             'apt-cache': 'grep -qs update %s/calls || exit 0\n%s' % (work, policy)})
+        for name, text in programs.items():
+            Path(work, name).write_text('#!/bin/sh\n' + text + '\n')
+            Path(work, name).chmod(0o755)
+        for name in 'env', 'grep', 'sed', 'sort', 'tail', 'tr':
+            Path(work, name).symlink_to(shutil.which(name))
+        r = subprocess.run([SOURCE / 'tools/install-deps', '--build'], env={'PATH': work}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                           text=True)
+        calls = Path(work, 'calls').read_text() if Path(work, 'calls').exists() else ''
+        return r.returncode, r.stdout, ''.join(re.findall(r' install (.*)', calls)).split()
+
+
+def main():
+    status, output, installs = run(JAMMY)
+    assert status == 1 and not installs and 'portable client' in output, output
+    assert re.findall(r'(\S+) \S+ is needed, but (\S+)', output) == [('meson', '0.61.2'), ('libfuse3-dev', '3.10.5')], output
+
+    status, output, everything = run(NOBLE)
+    assert status == 0 and everything.count('libfuse3-dev') == 1, output
+    assert run(JAMMY, PRESENT)[0] == 0, 'versions that were installed by hand count'
+    assert run({}, PRESENT, everything) == (0, '', [])
+
+    old = {**PRESENT, 'fuse3': '3.9.4'}
+    status, output, installs = run(JAMMY, old, everything)
+    assert status == 1 and not installs and 'libfuse3-dev 3.14 is needed' in output, output
+    assert run(NOBLE, old, everything)[2][-1:] == ['libfuse3-dev'], 'an old package is upgraded'
+
+    status, output, _ = run({}, old, debian=False)
+    assert status == 1 and 'but 3.9.4 is installed' in output and 'portable client' in output, output
+    status, output, _ = run({}, debian=False)
+    assert status == 0 and 'portable archive' in output, output
+
+    build = (SOURCE / 'meson.build').read_text()
+    required = re.findall(r"dependency\('([^']+)', version: '>=(.*?)'", build) + re.findall(r"(meson)_version: '>=(.*?)'", build)
+    assert len(required) > 1 and all('%s %s,' % pair in output for pair in required), (required, output)
+
+
+if __name__ == '__main__':
+    main()
