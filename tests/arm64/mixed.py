@@ -92,11 +92,13 @@ class MixedCluster(Cluster):
 
     def __exit__(self, *exception):
         """Fetches only the lines that Cluster reads from the guest's logs."""
-        with contextlib.suppress(GuestError, OSError):
-            for log in self.guest_logs if exception[0] is not KeyboardInterrupt else ():
-                write(log, self.guest.run('grep {0} {1} || :; tail -n 15 {1}'.format(shlex.quote(OVER_BUDGET), shlex.quote(log)))[1])
-        self.daemons = {name: daemon for name, daemon in self.daemons.items() if not isinstance(daemon, GuestDaemon)}
-        return super().__exit__(*exception)
+        try:
+            with contextlib.suppress(GuestError, OSError):
+                for log in self.guest_logs if exception[0] is not KeyboardInterrupt else ():
+                    write(log, self.guest.run('grep {0} {1} || :; tail -n 15 {1}'.format(shlex.quote(OVER_BUDGET), shlex.quote(log)))[1])
+        finally:
+            self.daemons = {name: daemon for name, daemon in self.daemons.items() if not isinstance(daemon, GuestDaemon)}
+            super().__exit__(*exception)
 
     def mount_both(self):
         self.mount()
