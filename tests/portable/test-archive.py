@@ -66,7 +66,7 @@ def licenses(root, archive):
 
 def install(root):
     assert 'version 2.28' in root.sh('/lib64/libc.so.6')
-    root.refuses("setpriv --reuid=1000 '/a download/install'", 'only root')
+    root.refuses("chroot --userspec=anna:1000 / '/a download/install'", 'only root')
     root.refuses("'/a download/install' --prefix=here", 'absolute path', 2)
     for foreign, reason in ('/sbin/mount.tercet', 'another installation'), ('/usr/local/bin/tercet', 'not part of a portable client'):
         root.sh('mkdir -p /usr/local/bin; echo other >' + foreign)
@@ -76,7 +76,7 @@ def install(root):
     root.refuses("'/a download/install' --prefix=/small", 'No space left')
     assert not sh('find small -type f', cwd=root.path)
     root.sh("'/a download/install' --prefix='/opt/the client'; /sbin/mount.tercet --help; '/opt/the client/lib/tercet/uninstall'")
-    root.sh("umask 077; '/a download/install'; setpriv --reuid=1000 tercet --version")
+    root.sh("umask 077; '/a download/install'; chroot --userspec=anna:1000 / tercet --version")
 
 
 def use(root, c):
@@ -85,10 +85,10 @@ def use(root, c):
     inside, outside = root.path + '/mnt/tercet', c.mount().path
     root.sh('tercet mount %s /mnt/tercet; tercet status; umount /mnt/tercet; mount -a; mountpoint /mnt/tercet' % servers.split(',')[0])
     make_tree(outside + '/tree', 100)
-    root.sh('cp -a /mnt/tercet/tree /mnt/tercet/copy; tercet snapshot create /mnt/tercet/copy one; rm -r /mnt/tercet/tree')
-    root.sh('tercet trash restore /mnt/tercet/tree; diff -r --no-dereference /mnt/tercet/{tree,copy/.snapshots/one}')
+    root.sh('cp -a /mnt/tercet/tree /mnt/tercet/copy; tercet snapshot create /mnt/tercet/copy one; rm /mnt/tercet/tree/sparse')
+    root.sh('tercet trash restore /mnt/tercet/tree/sparse; diff -r --no-dereference /mnt/tercet/{tree,copy/.snapshots/one}')
     same_tree(outside + '/tree', outside + '/copy')
-    root.sh('mkdir -m 777 /mnt/tercet/all; setpriv --reuid=1000 bash -ec "echo hello >/mnt/tercet/all/anna"')
+    root.sh('mkdir -m 777 /mnt/tercet/all; chroot --userspec=anna:1000 / bash -ec "echo hello >/mnt/tercet/all/anna"')
     assert os.stat(outside + '/all/anna').st_uid == 1000
     root.sh('echo a long password | tercet gateway user anna --users=/tmp/users; grep -F \'$y$\' /tmp/users')
     for command in 'init /tmp/disk', 'join m1', 'rebuild m1 /tmp/disk', 'recover', 'meta load /tmp/dump', 'meta recover --id=1':
@@ -100,10 +100,10 @@ def use(root, c):
         c.daemons[name].kill()
     writer.goes_on()
     assert '--upgrade' in root.sh("'/a download/install'")
-    daemon = 'for p in /proc/[0-9]*; do [ "$p/root" -ef / ] && readlink $p/exe || :; done | grep tercet-fuse'
-    assert 'deleted' in root.sh(daemon)
+    programs = 'for p in /proc/[0-9]*; do [ "$p/root" -ef / ] && readlink $p/exe || :; done'
+    assert '/tercet-fuse\n' not in root.sh(programs)
     root.sh('tercet mount --upgrade /mnt/tercet')
-    assert 'deleted' not in root.sh(daemon)
+    assert root.sh(programs).count('/tercet-fuse\n') == 1  # The supervisor keeps its deleted file.
     writer.goes_on()
     writer.end()
 
