@@ -62,6 +62,7 @@ LIBRARIES = [
     Library('uthash', 'BSD-1-Clause', 'LICENSE', 'cp src/ut*.h "$PREFIX/include"'),
     Library('xxhash', 'BSD-2-Clause', 'LICENSE', 'make install_libxxhash.a install_libxxhash.includes install_libxxhash.pc'),
     Library('zeromq3', 'MPL-2.0', 'LICENSE', '''
+            LDFLAGS+=' -static-libstdc++'
             with_cmake -D{BUILD_SHARED,BUILD_TESTS,ENABLE_{CURVE,DRAFTS,WS},WITH_{DOCS,LIBBSD,LIBSODIUM,PERF_TOOL,TLS}}=OFF'''),
 ]
 

@@ -88,7 +88,7 @@ def build(arch: str, cache: Path, output: Path, log: IO[str]) -> list[Path]:
     add_documents(top, toolchain, sources, source_archive.name)
 
     published = work / f'{name}-library-sources'
-    shutil.copytree(HERE, published / 'build-scripts')
+    shutil.copytree(HERE, published / 'build-scripts', ignore=shutil.ignore_patterns('__pycache__'))
     for library in LIBRARIES:
         if library.needs_source:
             shutil.copytree(sources / library.source, published / library.source)
