@@ -13,7 +13,7 @@ import sys
 import tempfile
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)) + '/../integration')
-from cluster import Cluster, Writer, isolate_mounts, make_tree, read, same_tree, sh, write  # noqa: E402
+from cluster import Cluster, Mount, Writer, isolate_mounts, make_tree, program, read, same_tree, sh, write  # noqa: E402
 from keys import add  # noqa: E402
 
 # These programs find their own libraries in /opt/base, where the dynamic linker does not look for others.
@@ -30,11 +30,14 @@ mount --bind . .; cd "$PWD"; mount -t proc proc proc; mount --rbind /dev dev
 LIST = 'ls -AR /usr/local /usr/sbin /etc/logrotate.d | grep -v ^/'
 
 
+def conda(path, *packages):
+    subprocess.run(['micromamba', 'create', '-q', '-y', '-p', path, '--override-channels', '-c', 'conda-forge', *packages], check=True)
+
+
 class Root:
     def __init__(self, path, archive):
         self.path = path
-        subprocess.run(['micromamba', 'create', '-q', '-y', '-p', path + '/opt/base', '--override-channels', '-c', 'conda-forge', *BASE],
-                       check=True)
+        conda(path + '/opt/base', *BASE)
         sh('set -e' + LAYOUT, cwd=path)
         os.mkdir(path + '/a download')
         subprocess.run(['tar', '-xf', archive, '-C', path + '/a download', '--strip-components=1'], check=True)
@@ -118,8 +121,30 @@ def uninstall(root):
     assert sh('find usr/local usr/sbin etc/logrotate.d ! -type d', cwd=root.path).split() == ['usr/local/bin/other']
 
 
+def emulated(archive, work):
+    """The arm64 programs run under qemu-user, with nothing but their own glibc 2.28."""
+    conda(work + '/base', 'sysroot_linux-aarch64=2.28')
+    subprocess.run(['tar', '-xf', archive, '-C', work, '--strip-components=1'], check=True)
+    sysroot = work + '/base/aarch64-conda-linux-gnu/sysroot'
+    qemu = ['qemu-aarch64-static', '-cpu', 'neoverse-n1', '-L', sysroot, '-E', 'LD_LIBRARY_PATH=%s/lib64' % sysroot]
+    with Cluster() as c:
+        c.start()
+        native, mount = c.mount(), Mount(c, c.dir + '/arm64')
+        at = mount.args.index(program('tercet-fuse'))
+        mount.args[at:at + 1] = [*qemu, work + '/sbin/tercet-fuse']
+        c.mounts.append(mount)
+        mount.mount()
+        make_tree(mount.path + '/arm64', 30)
+        make_tree(native.path + '/amd64', 30)
+        subprocess.run([*qemu, work + '/bin/tercet', 'snapshot', 'create', mount.path + '/amd64', 'one'], check=True)
+        same_tree(native.path + '/arm64', mount.path + '/amd64/.snapshots/one')
+
+
 def main(archive):
     isolate_mounts()
+    if archive.endswith('-arm64.tar.gz'):
+        with tempfile.TemporaryDirectory(prefix='tercet-portable-') as work:
+            return emulated(archive, work)
     path = tempfile.mkdtemp(prefix='tercet-portable-')
     os.chmod(path, 0o755)
     try:

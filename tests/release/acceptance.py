@@ -159,8 +159,10 @@ def portable(r):
     assert packages, 'the release has no package for this host'
     run('dpkg-deb', '-x', packages[0], build)
     run('sh', '-ec', 'mv usr/sbin tools; mv usr/bin/* tools', cwd=build)
-    subprocess.run([SOURCE + '/tests/portable/test-archive.py', '%s/tercet-client-%s-linux-%s.tar.gz' % (r.dir, r.version, r.arch)],
-                   env={**os.environ, 'TERCET_BUILD': build}, check=True)
+    archives = glob.glob(glob.escape(r.dir) + '/tercet-client-*-linux-*.tar.gz')
+    assert archives
+    for archive in archives:
+        subprocess.run([SOURCE + '/tests/portable/test-archive.py', archive], env={**os.environ, 'TERCET_BUILD': build}, check=True)
 
 
 def image(r):
