@@ -272,7 +272,7 @@ static const struct subcommand subcommands[] = {
      .run = set_kind},
     {"fast", "NODE DIR|none", "on the node's server, move its journal and index to DIR on an SSD, or back",
      "rebuild force dry-run allow-system-disk allow-hidden-dir no-systemd state", .needs = NEEDS_FILES, .changes = true,
-     .run = move_journal},
+     .on_server = true, .run = move_journal},
     {0},
 };
 

@@ -58,7 +58,7 @@ struct subcommand {
     enum needs needs;
     unsigned op;  /* tells rows with the same functions apart */
     bool changes; /* It can change the cluster, a mount or a file. */
-    bool on_server; /* It starts the servers' programs or opens a database, which a build for clients cannot do. */
+    bool on_server; /* It starts or stops servers, or opens a database, so a build for clients refuses it. */
     bool probes;  /* It must not spend time on looking for servers that have moved. */
 };
 

@@ -103,7 +103,8 @@ static int run_command(struct context *c, const struct family *f)
     }
 #ifdef TC_CLIENT_ONLY
     if (c->command->on_server)
-        return cli_fail(cli, FAIL_REFUSED, "only the client is installed on this machine; run this command on a server");
+        return cli_fail(cli, FAIL_REFUSED, "this build of tercet is only a client; run this command on a server. To make this machine a "
+                        "server, uninstall the client (lib/tercet/uninstall), and install the package");
 #endif
     if (cli->n_args && command_is(c->command, family_word(f, cli->args[0]))) {
         cli->args++;

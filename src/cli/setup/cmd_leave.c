@@ -301,5 +301,5 @@ const struct family leave_command = {
     .examples = "tercet leave --dry-run                  # show what would be done\n"
                 "tercet leave                            # on the host that is to leave",
     .options = options,
-    .commands = ONE_ROW(.options = "*", .needs = NEEDS_HOST, .changes = true, .run = start),
+    .commands = ONE_ROW(.options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
 };

@@ -367,5 +367,6 @@ const struct family rebuild_command = {
     .examples = "tercet rebuild m1,m2,m3 /srv/disk1        # on m1, m2 and m3\n"
                 "tercet rebuild m1,m2,m3 /srv/disk1 --yes  # then on one of them",
     .options = options,
-    .commands = ONE_ROW(.args = "HOST,HOST,... DIR...", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
+    .commands = ONE_ROW(.args = "HOST,HOST,... DIR...", .options = "*", .needs = NEEDS_HOST, .changes = true, .on_server = true,
+                        .run = start),
 };

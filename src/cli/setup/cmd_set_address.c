@@ -457,5 +457,5 @@ const struct family set_address_command = {
                 "tercet set-address 10.0.1.12            # on a host with several addresses\n"
                 "tercet set-address --servers=m1         # all servers have changed their address, and m1 is done",
     .options = options,
-    .commands = ONE_ROW(.args = "[ADDRESS]", .options = "* servers", .needs = NEEDS_HOST, .changes = true, .run = start),
+    .commands = ONE_ROW(.args = "[ADDRESS]", .options = "* servers", .needs = NEEDS_HOST, .changes = true, .on_server = true, .run = start),
 };
