@@ -57,7 +57,7 @@ class Release:
     def __init__(self, directory, work):
         self.dir, self.work, self.url = directory, work, serve(directory)
         self.version = re.match(r'# Tercet ([\d.]+)', read(directory + '/RELEASE-NOTES.md'))[1]
-        self.debians = [debian for debian, suite in SUITES.items() if os.path.isdir(directory + '/dists/' + suite)]
+        self.releases = [debian for debian, suite in SUITES.items() if os.path.isdir(directory + '/dists/' + suite)]
         self.arch = run('dpkg', '--print-architecture').strip()
         self.image = '%s/tercet-image-%s-%s.tar' % (directory, self.version, self.arch)
 
@@ -94,7 +94,7 @@ def files(r):
 
 
 def install(r):
-    releases = (r.debians * 4)[:4]
+    releases = (r.releases * 4)[:4]
     with FreshLan(releases, r.work) as lan:
         m1, _, _, client = lan.machines
         for machine, block in steps(lan, 'Install the software'):
@@ -103,9 +103,11 @@ def install(r):
             assert 'deb' + debian in machine.sh('dpkg-query -W tercet')
         assert not re.search('tercet|fuse|zmq|rocksdb|msgpack', client.sh('dpkg-query -W'))
         create_cluster(lan)
-        for machine in lan.machines[:len(r.debians)]:
+        for machine in lan.machines[:len(r.releases)]:
             r.install(machine, 'apt install -y tercet-gateway tercet-csi libtercet-dev')
             assert machine.sh('tercet-gateway --version; tercet-csi --version').count(r.version) == 2
+        assert 'No timer' in client.sh('tercet mirror add copy /mnt/tercet/project /srv/copy --every=1h')
+        client.sh('tercet mirror run copy; grep -r draft /srv/copy; tercet mirror remove copy')
         client.reboot()
         client.sh('until mountpoint /mnt/tercet; do sleep 1; done; cmp data /mnt/tercet/data; ' + HEALTHY, timeout=180)
         m1.cut()
@@ -119,14 +121,14 @@ def previous_packages(r):
     run('git', '-C', work + '/source', 'checkout', '-q', RELEASES['previous'])
     with open(work + '/source/tools/install-deps', 'w') as f:  # The build root has the dependencies.
         f.write('#!/bin/sh\n')
-    run(SOURCE + '/packaging/build-root', '--debian=' + r.debians[0], '--work=' + work, 'env', 'DEB_BUILD_OPTIONS=noopt noautodbgsym',
+    run(SOURCE + '/packaging/build-root', '--debian=' + r.releases[0], '--work=' + work, 'env', 'DEB_BUILD_OPTIONS=noopt noautodbgsym',
         'DEB_CFLAGS_SET=-O0', 'DEB_CPPFLAGS_SET=', 'DPKG_DEB_COMPRESSOR_TYPE=gzip', 'source/tools/package', '--output=/build')
     return glob.glob(work + '/*.deb')
 
 
 def upgrade(r):
     old = previous_packages(r)
-    with FreshLan(r.debians[:1] * 4, r.work) as lan:
+    with FreshLan(r.releases[:1] * 4, r.work) as lan:
         client = lan.machines[3]
         for machine in lan.machines:
             for package in old:

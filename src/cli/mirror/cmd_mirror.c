@@ -38,7 +38,12 @@ static int failed(struct mirror_cmd *c)
 
 static bool has_timers(const struct mirror_cmd *c)
 {
+#ifdef TC_CLIENT_ONLY /* Such a build installs no units. */
+    (void)c;
+    return false;
+#else
     return c->store.is_system && !c->no_systemd && access("/run/systemd/system", F_OK) == 0;
+#endif
 }
 
 /* The definition is read under the lock, because the mirror may be changed or removed during the wait. */
