@@ -75,6 +75,11 @@ def install(root):
         root.sh('mkdir -p /usr/local/bin; echo other >' + foreign)
         root.refuses("'/a download/install'", reason)
         root.sh('rm ' + foreign)
+    root.refuses("'/a download/install' --prefix=/usr/", 'package manager', 2)
+    root.sh('mkdir -p /data/{bin,lib} /opt/linked; ln -s /data/bin /opt/linked; echo other >/data/bin/tercet')
+    root.refuses("'/a download/install' --prefix=/opt/linked", 'links to another tree')
+    root.sh("rm /opt/linked/bin; ln -s /data/lib /opt/linked; '/a download/install' --prefix=/opt/linked; /data/lib/tercet/uninstall")
+    assert sh('find data opt/linked -type f', cwd=root.path) == 'data/bin/tercet\n'
     root.sh('mkdir /small; mount -t tmpfs -o size=1M tmpfs /small')
     root.refuses("'/a download/install' --prefix=/small", 'No space left')
     assert not sh('find small -type f', cwd=root.path)
@@ -94,7 +99,8 @@ def use(root, c):
     root.sh('mkdir -m 777 /mnt/tercet/all; chroot --userspec=anna:1000 / bash -ec "echo hello >/mnt/tercet/all/anna"')
     assert os.stat(outside + '/all/anna').st_uid == 1000
     root.sh('echo a long password | tercet gateway user anna --users=/tmp/users; grep -F \'$y$\' /tmp/users')
-    for command in 'init /tmp/disk', 'join m1', 'rebuild m1 /tmp/disk', 'recover', 'meta load /tmp/dump', 'meta recover --id=1':
+    for command in ('init /tmp/disk', 'join m1', 'leave', 'set-address', 'node fast 1 none', 'rebuild m1 /tmp/disk', 'recover',
+                    'meta load /tmp/dump', 'meta recover --id=1'):
         root.refuses('tercet ' + command, 'run this command on a server')
 
     writer = Writer(inside + '/all', 0.05)
