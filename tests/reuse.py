@@ -11,6 +11,7 @@ import os
 import re
 import subprocess
 import sys
+import threading
 
 import pass_cache
 
@@ -24,6 +25,12 @@ def is_complete(output: str) -> bool:
     return len(re.findall(r'^ok \d', output, re.M)) == (int(plan[1]) if plan else 0)
 
 
+def relay(source, target, lines: list[str]) -> None:
+    for line in source:
+        print(line, end='', file=target, flush=True)  # A test that times out must still show how far it got.
+        lines.append(line)
+
+
 def main(command: list[str]) -> int:
     assert os.path.isfile(command[0]) and not any(map(os.path.isdir, command)), 'the inputs of this test are unknown'
     inputs = [[pass_cache.program(os.path.abspath(word)) if os.path.isfile(word) else word for word in command],
@@ -32,13 +39,14 @@ def main(command: list[str]) -> int:
         print(output, end='')
         print('REUSED: the same test has passed before', file=sys.stderr)
         return 0
-    lines = []
-    with subprocess.Popen(command, stdout=subprocess.PIPE, encoding='utf-8', errors='replace') as test:
-        for line in test.stdout:
-            print(line, end='', flush=True)  # A test that times out must still show how far it got.
-            lines.append(line)
+    lines, messages = [], []
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, encoding='utf-8', errors='replace') as test:
+        errors = threading.Thread(target=relay, args=(test.stderr, sys.stderr, messages))
+        errors.start()
+        relay(test.stdout, sys.stdout, lines)
+        errors.join()
     output = ''.join(lines)
-    if test.returncode == 0 and is_complete(output) and not NOT_PASSED.search(output):
+    if test.returncode == 0 and is_complete(output) and not NOT_PASSED.search(output + '\n' + ''.join(messages)):
         pass_cache.record(inputs, output)
     return test.returncode if test.returncode >= 0 else 128 - test.returncode
 

@@ -48,7 +48,7 @@ def changed_library():
 
 def failures():
     for body, status in (('exit 3', 3), ('kill -KILL $$', 137), ('echo not ok 1', 0), ('echo 1..2; echo ok 1', 0), ('echo ok 1', 0),
-                         ('echo "Bail out!"', 0), ('echo SKIP: no tool', 0)):
+                         ('echo "Bail out!"', 0), ('echo SKIP: no tool', 0), ('echo SKIP: no tool >&2', 0)):
         script(body)
         assert runs(status=status) and runs(status=status), body
 
