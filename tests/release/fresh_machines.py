@@ -4,14 +4,14 @@ import os
 import shlex
 import subprocess
 
+from cluster import read, write
 from systemd_machines import Booted, BootedLan
 
 SUITES = {'12': 'bookworm', '13': 'trixie'}
 # The last line keeps systemd_machines.py from installing the programs of a build.
 PREPARE = '''ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-cp /root/.ssh/id_ed25519.pub /root/.ssh/authorized_keys
 echo 'StrictHostKeyChecking accept-new' >/root/.ssh/config
-systemctl mask apt-daily.timer apt-daily-upgrade.timer fstrim.timer systemd-sysctl systemd-binfmt
+systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer fstrim.timer systemd-sysctl systemd-binfmt
 touch /root/booted
 '''
 
@@ -52,6 +52,9 @@ class FreshLan(BootedLan):
 
     def __init__(self, releases, work):
         self.roots = [bootstrap(debian, work) for debian in releases]
+        keys = ''.join(read(root + '/root/.ssh/id_ed25519.pub') for root in self.roots)
+        for root in self.roots:
+            write(root + '/root/.ssh/authorized_keys', keys)
         super().__init__(len(releases))
 
     def fill(self):
