@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#if !__GLIBC_PREREQ(2, 30)
 static inline pid_t gettid(void)
 {
     return (pid_t)syscall(SYS_gettid);
@@ -26,4 +27,5 @@ static inline int epoll_pwait2(int fd, struct epoll_event *events, int max, cons
 {
     return (int)syscall(SYS_epoll_pwait2, fd, events, max, timeout, mask, sizeof(uint64_t));
 }
+#endif
 #endif
