@@ -30,8 +30,10 @@ def listed(report):
     return {MOUNT + f['path']: f['reason'] for f in report['files']}
 
 
-def files_of(disk):
-    return {os.path.join(top, name) for top, _, names in os.walk(disk + '/data') for name in names}
+def chunks_of(disk):
+    """Maps each chunk to the size of its file. Replaying the journal can give a chunk a new file, whose name has another suffix."""
+    paths = [os.path.join(top, name) for top, _, names in os.walk(disk + '/data') for name in names if name != 'probe']
+    return {os.path.splitext(path)[0]: os.path.getsize(path) for path in sorted(paths, key=os.path.getsize)}
 
 
 def miss_a_write(d):
@@ -71,7 +73,7 @@ def interrupted_recovery(m1):
 
 def lost_servers_return(d):
     """Both lost servers and the client that knows only the old cluster start at once."""
-    before = {name: files_of(d[name].disks['/srv/disk1']) for name in ('m2', 'm3')}
+    before = {name: chunks_of(d[name].disks['/srv/disk1']) for name in ('m2', 'm3')}
     for name in ('m2', 'm3', 'c1'):
         d[name].boot()
     d['c1'].sh('mount ' + MOUNT)
@@ -82,7 +84,8 @@ def lost_servers_return(d):
             wait_until('the %s daemon of %s exits' % (unit, name),
                        lambda: d[name].attempt('systemctl is-active tercet-%s@%s' % (unit, name[1]))[0] != 0, 120, 0.5)
         assert 'was abandoned' in d[name].attempt('systemctl start tercet-meta@' + name[1])[1]
-        assert before[name] and before[name] <= files_of(d[name].disks['/srv/disk1'])
+        after = chunks_of(d[name].disks['/srv/disk1'])
+        assert before[name] and all(after.get(chunk, -1) >= size for chunk, size in before[name].items()), (before[name], after)
         d[name].sh('grep -rqs %s /srv/disk1' % NEW)
     assert d['c2'].sh('cat %s/late' % MOUNT) == 'late\n'
 
