@@ -43,7 +43,7 @@ def main() -> None:
     keep_data_in(a.data)
     os.environ['TREE'], os.environ['TERCET'] = os.path.abspath(a.tree), cl.program('tercet')
     copy = 'cp -r --reflink=%s source NEW && find NEW -type f -exec sync {} +'
-    with cl.Cluster(3, 3, keys=False, trash=False) as c:
+    with cl.Cluster(3, 3, trash=False) as c:
         top = c.start().mount().path
         c.wait_healthy()
         cl.sh('head -c %dM /dev/urandom >source && sync source && "$TERCET" clone source clone' % a.mib, cwd=top)

@@ -96,7 +96,7 @@ def run_case(fs: Filesystem, name: str, top: str, trace: str | None) -> Run:
 
 
 def measure(a: argparse.Namespace, label: str, kind: str) -> None:
-    with Testbed(keys=True, rtt_ms=a.rtt) as bed:
+    with Testbed(rtt_ms=a.rtt) as bed:
         make_sources(bed.directory('local'))
         fs = FILESYSTEMS[kind](bed)
         if a.trace and isinstance(fs, Tercet):

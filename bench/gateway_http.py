@@ -67,7 +67,7 @@ def main() -> int:
     args = p.parse_args()
     keep_data_in(args.data)
     rates: dict[tuple[str, str], list[tuple[float, float]]] = {}
-    with cl.Cluster(keys=False, trash=False) as c:
+    with cl.Cluster(trash=False) as c:
         writer, m, g = c.start().mount('writer'), c.mount(), Gateway(c)
         g.start()
         cl.wait_until('files are served', lambda: g.put('/files/first', b'x') == 201)

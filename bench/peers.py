@@ -77,7 +77,7 @@ def load_runs(results: str, label: str) -> list[Run]:
 
 
 def measure(a: argparse.Namespace, options: list[str], label: str, kind: str) -> None:
-    with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast, rtt_ms=a.rtt) as bed:
+    with Testbed(a.link, a.server_links, a.spinning, a.prefill, a.fast, keys=not a.no_keys, rtt_ms=a.rtt) as bed:
         fs = FILESYSTEMS[kind](bed)
         for _ in range(a.runs):
             before, figures = bed.counters(), {}
@@ -135,6 +135,7 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     p.add_argument('--spinning', action='store_true', help='keep each replica on a modelled spinning disk of 4 GiB')
     p.add_argument('--fast', action='store_true', help="keep Tercet's journals and indexes on the machine's own disk")
     p.add_argument('--prefill', action='store_true', help='allocate the 12 GiB of memory for those disks before measuring')
+    p.add_argument('--no-keys', action='store_true', help='run Tercet without encryption, as the other filesystems do')
     p.add_argument('--runs', type=int, default=1, help='runs on each filesystem; the table shows medians (default: 1)')
     p.add_argument('--results', metavar='DIR', help='keep the figures here; the table includes those of earlier runs with the same label')
     p.add_argument('--command', help='run this shell command instead of the workload, with $MOUNT and $TERCET_CONFIG set')
@@ -143,6 +144,8 @@ def arguments() -> tuple[argparse.Namespace, list[str]]:
     a.columns = a.columns or [column(kind) for kind in ('tercet', 'moosefs', 'cephfs', 'glusterfs')]
     if a.server_links and not a.link:
         p.error('--server-links requires --link=RATE')
+    if a.no_keys and a.link:
+        p.error('--no-keys cannot be combined with --link, because Tercet requires keys outside loopback')
     if a.rtt < 0:
         p.error('--rtt must not be negative')
     if os.geteuid() != 0:

@@ -155,7 +155,7 @@ def report_case(fs: Filesystem, a: argparse.Namespace, name: str, n: int) -> Run
 def measure(a: argparse.Namespace, label: str, kind: str) -> None:
     runs: list[Run] = [{} for _ in range(a.runs)]
     try:
-        with Testbed(a.link, a.server_links, clients=CLIENTS, keys=True) as bed:
+        with Testbed(a.link, a.server_links, clients=CLIENTS) as bed:
             fs = FILESYSTEMS[kind](bed)
             create((f'{path}/connected{i}' for i, path in enumerate(fs.paths)), PAGE, sync=True)  # Connecting is not part of any case.
             for name in a.cases:

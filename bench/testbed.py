@@ -52,7 +52,7 @@ def stop(process: subprocess.Popen, patience_s: float = 0) -> None:
 class Testbed(contextlib.ExitStack):
     """@link limits the link of each of the @clients in each direction, with a rate as tc spells it.
 
-    With @server_links, every server has such a link too. Tercet uses keys behind a link, where it requires them, and with @keys.
+    With @server_links, every server has such a link too. Tercet encrypts its connections unless @keys is false.
     @rtt_ms is added to every TCP round trip between any two processes, on the same host or not.
     .disks are the servers' data directories, which belong to the servers in turn.
     With @spinning, each is an ext4 filesystem on a modelled disk (slow-disk.c).
@@ -61,9 +61,9 @@ class Testbed(contextlib.ExitStack):
     """
 
     def __init__(self, link: str | None = None, server_links: bool = False, spinning: bool = False, prefill: bool = False,
-                 fast: bool = False, clients: int = 1, keys: bool = False, rtt_ms: float = 0, disks: int = 3) -> None:
+                 fast: bool = False, clients: int = 1, keys: bool = True, rtt_ms: float = 0, disks: int = 3) -> None:
         super().__init__()
-        self.link, self.spinning, self.keys = link, spinning, keys or bool(link)
+        self.link, self.spinning, self.keys = link, spinning, keys
         self.devices: list[str] = []
         with contextlib.ExitStack() as on_failure:
             on_failure.push(self)
