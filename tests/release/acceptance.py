@@ -85,7 +85,8 @@ def files(r):
     run('bash', '-ec', sections('docs/guide/installing.md')['Verify a download'][0], cwd=copy, env={**os.environ, 'GNUPGHOME': r.work})
     listed = {line.split()[1] for line in read(r.dir + '/SHA256SUMS').splitlines()}
     assert listed == set(os.listdir(r.dir)) - {'SHA256SUMS', 'SHA256SUMS.asc', 'dists'}, listed
-    run('micromamba', 'create', '-q', '-y', '-p', r.work + '/tools', '-c', 'conda-forge', 'kubernetes-helm', 'actionlint')
+    run('micromamba', 'create', '-q', '-y', '-p', r.work + '/tools', '--override-channels', '-c', 'conda-forge',
+        'kubernetes-helm', 'actionlint')
     chart = run(r.work + '/tools/bin/helm', 'template', 'tercet-csi', 'tercet-csi', '--repo', r.url, '--set', 'servers={m1}',
                 env={'HOME': r.work})
     name = re.search(r'"RepoTags": \[(".*?")', run('tar', '-xOf', r.image, 'manifest.json'))[1]
