@@ -159,7 +159,7 @@ def one_name_for_each_thing(m1):
     for line in ('meta backup', 'meta checkpoint', 'meta dump /dev/null', 'salvage', 'ready meta 1', 'ok-to-stop --timeout=60 m2'):
         for way in ('--servers=m2', '/mnt/t'):
             m1.sh('TERCET_CONFIG=/etc/tercet/none tercet %s %s' % (line, way))
-    assert 'tct_' in m1.sh('tercet --uid 1000 --role read gateway token early; tercet gateway remove early')
+    assert 'tct_' in m1.sh('tercet --uid 1000 --gid 1000 --role read gateway token early; tercet gateway remove early')
     for words in ('node 2', '2'):
         assert m1.sh('mkdir -p /run/here/node.2; cd /run/here; tercet scrub --stop ' + words).count('storage node') == 1
     m1.sh('cd /mnt; tercet explain --tradeoffs t; tercet events --node=0')
