@@ -7,6 +7,7 @@
         pending = d.DeleteVolume.future(volume_id=volume.volume_id, timeout=5)
 
 Import this module before doing any work, because it restarts the test under Debian's Python if the current one lacks gRPC.
+Do not call os.fork() afterwards, or pass a user, a group or preexec_fn to subprocess: Debian 13's gRPC deadlocks in its fork handler.
 """
 import os, socket, sys
 

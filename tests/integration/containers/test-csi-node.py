@@ -285,7 +285,8 @@ def groups(n):
     assert group_and_mode(publish(one, 2000, readonly=True)) == (0, 0o700)
     n.unpublish(one)
     for user, at, command in ((1001, one, 'umask 007; mkdir d; echo a >d/f; umask 077; echo >key'), (1002, two, 'echo b >>d/f')):
-        subprocess.run(command, shell=True, check=True, cwd=publish(at, 2000), user=user, group=user, extra_groups=[2000])
+        subprocess.run(['setpriv', f'--reuid={user}', f'--regid={user}', '--groups=2000', 'sh', '-c', command], check=True,
+                       cwd=publish(at, 2000))
     assert [group_and_mode(data + name) for name in ('', '/d/f', '/key')] == [(2000, 0o2770), (2000, 0o660), (2000, 0o600)]
     assert os.stat(data + '/old').st_gid == 0
     n.unpublish(two)

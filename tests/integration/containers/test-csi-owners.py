@@ -11,11 +11,11 @@ import fcntl
 import mmap
 import os
 import signal
+import subprocess
 import sys
 
 import grpc
 import released
-from callers import run_as
 from cluster import Cluster, fails_with, isolate_mounts, need_fuse, read, read_tree, sh, wait_until, write
 from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
 
@@ -80,14 +80,20 @@ def one_node_at_a_time(a, b):
     assert read(target + '/file') == 'synced'
 
 
+def change_owner_as(path, op, **caller):
+    """run_as() forks, so it runs in an interpreter that has not loaded gRPC."""
+    code = f'import callers, mount_message; print(callers.run_as(lambda: mount_message.change_owner({path!r}, {op}), **{caller!r}))'
+    return int(subprocess.check_output([sys.executable, '-B', '-c', code], env=os.environ | {'PYTHONPATH': ':'.join(sys.path)}))
+
+
 @suite.case
 def pods_and_users_cannot_claim(c, a):
     a.create('guarded')
     target, box = a.publish('guarded'), c.dir + '/box'
     os.mkdir(box)
     os.chmod(c.dir, 0o755)
-    assert run_as(lambda: change_owner(box, SHARE), binds=[(target, box, 'rw')]) == PERM
-    assert run_as(lambda: change_owner(target, CLAIM), uid=2001) == PERM
+    assert change_owner_as(box, SHARE, binds=[(target, box, 'rw')]) == PERM
+    assert change_owner_as(target, CLAIM, uid=2001) == PERM
     assert change_owner(target, 3) == INVAL
 
 
