@@ -8,12 +8,13 @@
 
 Everything runs in namespaces of its own, so the suites' users and the mount helper are not installed on the machine, and the cluster's
 data stays in a tmpfs. The programs come from $TERCET_BUILD or ./build. The exit status is 1 if any test fails, except for the known
-failures of xfstests.
+failures of xfstests, or if xfstests skips more tests than usual.
 """
 import argparse
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -22,9 +23,12 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / 'tests/integration'))
 from cluster import LET_GO, Cluster, program, read, sh  # noqa: E402
+from machines import ENDS  # noqa: E402
 
 # docs/reference/posix.md gives the reasons.
 KNOWN_FAILURES = {'003', '258', '306', '394', '504', '568', '604'}
+KNOWN_PASSES = 175
+NEED_SPACE = {'213', '406'}  # These run first, because the other tests leave files and trash behind.
 # xfstests would skip the tests with these requirements itself, but only after seconds each.
 UNSUPPORTED = re.compile(r'_require_(block_device|dm_target|scsi_debug|log_writes|loop|freeze|metadata_journaling|quota|prjquota|'
                          r'cp_reflink|test_reflink|test_dedupe|scratch_(reflink|dedupe|encryption|verity|casefold|shutdown|swapfile))')
@@ -41,9 +45,10 @@ def isolate(work):
             mount -t overlay -o lowerdir=/$d,upperdir={work}/upper/$d,workdir={work}/overlay/$d overlay /$d
         done
         mount -t tmpfs tmpfs /run
-        mkdir -p /run/mount /etc/tercet {work}/test {work}/scratch
-        find /etc/tercet -mindepth 1 -delete
-        ln -sf mount.tercet /usr/sbin/mount.fuse.tercet
+        # Any of these may be a symbolic link, through which a write would leave the overlays.
+        rm -rf /etc/tercet /var/log/tercet /usr/sbin/df /usr/sbin/tercet* /usr/sbin/*mount*.tercet
+        mkdir /run/mount /etc/tercet {work}/test {work}/scratch
+        ln -s mount.tercet /usr/sbin/mount.fuse.tercet
         for user in fsgqa fsgqa2 123456-fsgqa; do
             id $user || useradd --badname --user-group --home-dir / $user
         done''')
@@ -80,18 +85,19 @@ def xfstests(a, mounts):
     # xfstests compares FSTYP with the type that df prints.
     Path('/usr/sbin/df').write_text('#!/bin/bash\nset -o pipefail\n/usr/bin/df "$@" | sed "s/ fuse.tercet / fuse /"\n')
     os.chmod('/usr/sbin/df', 0o755)
-    selected, log = a.tests or list(applicable_tests(a.suite)), a.suite / 'results/check.log'
+    selected, log = a.tests or sorted(applicable_tests(a.suite), key=lambda test: test not in NEED_SPACE), a.suite / 'results/check.log'
     log.unlink(missing_ok=True)
-    subprocess.run(['./check', *('generic/' + test for test in selected)], cwd=a.suite, env=os.environ | settings)
+    subprocess.run(['./check', '--exact-order', *('generic/' + test for test in selected)], cwd=a.suite, env=os.environ | settings)
     summary = log.read_text() if log.exists() else ''
     ran, skipped, failed = (set(re.findall(r'generic/(\d+)', ' '.join(re.findall(f'^{title}:.*', summary, re.M))))
                             for title in ('Ran', 'Not run', 'Failures'))
-    print(f'{len(ran - skipped - failed)} passed, {len(failed)} failed, {len(skipped)} skipped')
+    passes, expected = len(ran - skipped - failed), len(set(a.tests) - KNOWN_FAILURES) if a.tests else KNOWN_PASSES
+    print(f'{passes} passed, {len(failed)} failed, {len(skipped)} skipped; expected {expected} to pass')
     problems = {'Unexpected failures': failed - KNOWN_FAILURES, 'No result': set(selected) - ran - skipped}
     for title, tests in problems.items():
         if tests:
             print(f'{title}:', *sorted(tests))
-    return not any(problems.values())
+    return passes >= expected and not any(problems.values())
 
 
 def main():
@@ -109,8 +115,9 @@ def main():
     if os.geteuid() != 0:
         p.error('the suites require root')
     if not (work := os.environ.pop('TERCET_CONFORMANCE_DIRECTORY', None)):
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
         with tempfile.TemporaryDirectory(prefix='tercet-conformance-') as work:
-            command = ['unshare', '--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc',
+            command = [*ENDS, 'unshare', '--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc',
                        'sh', '-c', '"$@"; exit', 'sh', sys.executable, '-B', *sys.argv]  # The shell reaps the orphaned daemons.
             return subprocess.run(command, env=os.environ | {'TERCET_CONFORMANCE_DIRECTORY': work}).returncode
     isolate(work)
@@ -127,4 +134,7 @@ def main():
 
 
 if __name__ == '__main__':
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)
