@@ -246,7 +246,7 @@ def check_spelling():
         return
     pages = ('README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md')
     tops = [t for t in ('src', 'tests', 'tools', 'bench', 'docs', *pages, 'meson.build') if os.path.exists(t)]
-    out = subprocess.run(['codespell', '--ignore-words-list=acces,upto,inflight,inout,fo,fro,ans,buro,iif,wronly', *tops],
+    out = subprocess.run(['codespell', '--ignore-words-list=acces,upto,inflight,inout,fo,fro,ans,buro,iif,wronly,sme', *tops],
                          capture_output=True, text=True).stdout
     for line in out.split('\n'):
         if line:
