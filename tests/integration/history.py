@@ -11,7 +11,7 @@ error ends and keeps it; verify() then accepts the state before or after that op
   the version synced last or a later one.
 - Names: create, rename, link, unlink, mkdir, rmdir in a small tree against a model of it.
 """
-import errno, hashlib, os, random, shutil, struct, threading, time, traceback
+import contextlib, errno, hashlib, os, random, shutil, struct, threading, time, traceback
 
 BLOCK = 4096
 
@@ -77,6 +77,8 @@ class Worker(Steps):
             mount = self.rnd.choice(self.mounts)
             os.makedirs(self.path('', mount), exist_ok=True)
             if not os.path.ismount(mount): # it was taken away meanwhile, and the directory is below it
+                with contextlib.suppress(OSError):  # A later worker would go on in it after the next unmount, instead of failing.
+                    os.rmdir(self.path('', mount))
                 raise OSError(errno.ENOTCONN, 'not mounted', mount)
             self.made = True
 
