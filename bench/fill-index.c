@@ -4,7 +4,7 @@
  * inodes are unknown to the metadata servers. With "small", each chunk is a file of 1 KiB instead, and has its data in the
  * index. capacity.py runs it.
  *
- * The chunk store encodes the rows, but they go straight into tables of the lowest level, as if all compactions had ended.
+ * The chunk store encodes the chunks' rows, but they go straight into tables of the lowest level, as if all compactions had ended.
  *
  *   fill-index DATA-DIRECTORY CHUNKS PG-COUNT [small]
  */
@@ -30,6 +30,7 @@ static struct {
     rocksdb_sstfilewriter_t *writer;
     char **paths;
     size_t n_paths, rows;
+    struct kv_batch *other_rows; /* the chunk store's own batch */
 } tables;
 static char *error;
 static bool small;
@@ -66,8 +67,15 @@ static void table_finish(void)
     exit_on_error();
 }
 
+/* Only chunk rows and packed blocks arrive in key order. The rows that accompany them, such as the file table, take the usual path. */
 static void table_put(struct kv_batch *batch TC_UNUSED, struct slice key, struct slice value)
 {
+    const char table = *(const char *)key.data;
+
+    if (table != 'c' && table != 'd') {
+        kv_batch_put(tables.other_rows, key, value);
+        return;
+    }
     if (tables.rows % ROWS_PER_TABLE == 0) {
         table_finish();
         tables.paths = tc_realloc(tables.paths, (tables.n_paths + 1) * sizeof(*tables.paths));
@@ -112,7 +120,7 @@ static uint64_t noise(uint32_t number, uint32_t at)
 static void put_large_chunk(struct chunk_store *cs, struct chunk_key key, uint32_t number)
 {
     struct block blocks[BLOCKS_PER_CHUNK];
-    struct chunk c = {.key = key, .n = BLOCKS_PER_CHUNK, .blocks = blocks, .file = number,
+    struct chunk c = {.key = key, .n = BLOCKS_PER_CHUNK, .cap = BLOCKS_PER_CHUNK, .blocks = blocks, .file = number,
                       .pair = {1, number, (key.index + UINT64_C(1)) * CHUNK_SIZE, 1}};
 
     for (uint32_t b = 0; b < BLOCKS_PER_CHUNK; b++)
@@ -132,15 +140,15 @@ static void put_small_chunk(struct chunk_store *cs, struct chunk_key key, uint32
     if (table == 'd')
         kv_batch_put(cs->batch, slice_of(data_key, sizeof data_key), slice_of(data, SMALL_BYTES));
     else
-        chunk_row_put(cs, &(struct chunk){.key = key, .n = 1, .blocks = &block, .pair = {1, number, SMALL_BYTES, 1}}, false);
+        chunk_row_put(cs, &(struct chunk){.key = key, .n = 1, .cap = 1, .blocks = &block, .pair = {1, number, SMALL_BYTES, 1}}, false);
 }
 
 static int fill(struct chunk_store *cs, const struct map *m, uint32_t chunks)
 {
     uint32_t *first = tc_calloc(m->pg_count, sizeof(*first)), *next = tc_calloc(chunks + UINT64_C(1), sizeof(*next));
     struct kv sink = {.ops = &(struct kv_ops){.batch_put = table_put}};
-    struct kv_batch to_tables = {.kv = &sink}, *batch = cs->batch;
-    int r;
+    struct kv_batch to_tables = {.kv = &sink};
+    int r = 0;
 
     for (uint32_t number = chunks; number > 0; number--) {
         uint64_t pg = key_of(m, number).pg;
@@ -148,21 +156,25 @@ static int fill(struct chunk_store *cs, const struct map *m, uint32_t chunks)
         next[number] = first[pg];
         first[pg] = number;
     }
+    tables.other_rows = cs->batch;
     cs->batch = &to_tables;
     for (const char *table = small ? "cd" : "c"; *table; table++) {
-        for (uint32_t pg = 0; pg < m->pg_count; pg++) {
+        for (uint32_t pg = 0; r == 0 && pg < m->pg_count; pg++) {
             for (uint32_t number = first[pg]; number; number = next[number]) {
                 if (small)
                     put_small_chunk(cs, key_of(m, number), number, *table);
                 else
                     put_large_chunk(cs, key_of(m, number), number);
             }
+            r = kv_write(cs->kv, tables.other_rows);
         }
     }
     table_finish();
-    cs->batch = batch;
+    cs->batch = tables.other_rows;
     free(first);
     free(next);
+    if (r < 0)
+        return r;
     cs->file_last += chunks;
     cs_meta_put(cs, false, 0);
     r = kv_write(cs->kv, cs->batch);
