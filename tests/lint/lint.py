@@ -255,7 +255,7 @@ def check_spelling():
 
 def check_syncs():
     """Each call that makes something durable is in the table that says which test would miss it."""
-    with open('docs/internals/TESTING.md', encoding='utf-8') as f:
+    with open('docs/internals/testing/power-loss.md', encoding='utf-8') as f:
         rows = [line.split('|')[1] for line in f if line.startswith('|')]
     sites = subprocess.run([sys.executable, 'tests/powerfs/sync-sites.py', '--list'], capture_output=True, text=True).stdout.split('\n')
     if len(sites) < 10:
@@ -263,7 +263,7 @@ def check_syncs():
     for site in filter(None, sites):
         file, function, _ = site.split(':', 2)
         if not any(re.search(r'\b%s\b' % re.escape(file), row) and f'`{function}`' in row for row in rows):
-            complain('syncs', f'{file}, {function}', 'not in the table of docs/internals/TESTING.md')
+            complain('syncs', f'{file}, {function}', 'not in the table of docs/internals/testing/power-loss.md')
     for path in sources('src'): # those that the switch, and so the table, does not reach
         with open(path, encoding='utf-8') as f:
             code = without_comments(f.read())

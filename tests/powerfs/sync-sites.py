@@ -6,7 +6,8 @@
 
 The build is one with -Dtest_rules=true. Each call of vfs_sync and vfs_sync_dir in the daemons' code is one site, named
 FILE:FUNCTION:CALL. First integration/test-power.py runs with all of them, which must pass, and notes which sites it reaches. Then
-it runs for each site without it until a round fails, N at most. The table is what docs/internals/TESTING.md shows. With --unit the unit
+it runs for each site without it until a round fails, N at most. The table is what docs/internals/testing/power-loss.md shows.
+With --unit the unit
 tests that the table names run without the sites they are named for, and must fail.
 """
 import argparse, concurrent.futures, glob, os, re, subprocess, sys, tempfile
@@ -68,10 +69,10 @@ def try_site(args, site, reached):
 
 
 def unit_tests(site):
-    """What docs/internals/TESTING.md names for this site, or for one of the same function."""
+    """What docs/internals/testing/power-loss.md names for this site, or for one of the same function."""
     file, function, _ = site.split(':', 2)
     found = set()
-    with open(os.path.join(SOURCE, '..', 'docs', 'internals', 'TESTING.md')) as f:
+    with open(os.path.join(SOURCE, '..', 'docs', 'internals', 'testing', 'power-loss.md')) as f:
         for line in f:
             cells = line.split('|')
             if line.startswith('|') and file in cells[1] and '`%s`' % function in cells[1]:

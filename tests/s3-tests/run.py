@@ -34,7 +34,7 @@ def collect(suite: Path) -> list[str]:
     listing = subprocess.run([*PYTEST, '--collect-only', MODULE], cwd=suite, env={**ENVIRONMENT, 'S3TEST_CONF': SAMPLE},
                              stdout=subprocess.PIPE, text=True)
     if listing.returncode:
-        sys.exit(listing.stdout + 'cannot load the suite; docs/internals/TESTING.md lists the modules that it needs')
+        sys.exit(listing.stdout + 'cannot load the suite; docs/internals/testing/platforms.md lists the modules that it needs')
     return re.findall(r'^%s::(.+)$' % MODULE, listing.stdout, re.M)
 
 

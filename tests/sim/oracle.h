@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The oracle judges whether Tercet's own actions destroy data. TESTING.md states its rules.
+ * The oracle judges whether Tercet's own actions destroy data. docs/internals/testing/simulator.md states its rules.
  *
  * It supplies the contents of every block that the workload writes, so each *version* of a block is unique and can be recognized on any
  * disk. The workload announces each change before it begins and again once it is acknowledged. A version is *protected* while a file, a

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules of PROTOCOL that can be turned off, of all layers, by name. docs/internals/TESTING.md says how each is noticed.
+ * The rules of PROTOCOL that can be turned off, of all layers, by name. docs/internals/testing/rules.md says how each is noticed.
  *
  * Those of the data path are compiled in with -Dtest_rules=true only (common/base/test_rules.h); those of Raft, the state
  * machine and the member are fields of their configurations.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Judges after every event whether Tercet's own actions have destroyed a fragment that is still needed, or left a stub without a stripe.
- * TESTING.md states the rules. It works with any workload, because it reads the stripes from the disks, and what can still be read from the
+ * docs/internals/testing/simulator.md states the rules.
+ * It works with any workload, because it reads the stripes from the disks, and what can still be read from the
  * replicas and the metadata.
  */
 #pragma once

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Short scripts for sentences of PROTOCOL 1.8, 2 and 3 about what a leader does: each fails when its rule is turned off
- * (docs/internals/TESTING.md).
+ * (docs/internals/testing/rules.md).
  */
 #include "unit/meta-world.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Short scripts for sentences of PROTOCOL 1 that the longer ones of test-raft.c pass by: each fails when its rule is
- * turned off (docs/internals/TESTING.md).
+ * turned off (docs/internals/testing/rules.md).
  */
 #include <check.h>
 #include <string.h>
