@@ -5,7 +5,7 @@ Everything is started by this process and ended by pid; nothing is found by name
 machine. A test that leaves its `with` block has unmounted, killed and removed what it made (kept on failure
 when TERCET_KEEP is set).
 """
-import atexit, contextlib, ctypes, fcntl, glob, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+import atexit, contextlib, ctypes, errno, fcntl, glob, json, os, random, shutil, signal, socket, subprocess, sys, tempfile, threading, time
 
 BUILD = os.environ.get('TERCET_BUILD') or os.path.join(os.path.dirname(__file__), '..', '..', 'build')
 BUILD = os.path.abspath(BUILD)
@@ -458,14 +458,20 @@ def sh(cmd, timeout=300, **kw):
     return r.stdout
 
 
-def fails_with(code, call, *args):
-    """Whether the call fails. It may fail only with the errno @code."""
+def may_fail_with(code, call, *args):
+    """Whether the call fails, for a call that may also succeed. It may fail only with the errno @code."""
     try:
         call(*args)
     except OSError as e:
         assert e.errno == code, e
         return True
     return False
+
+
+def fails_with(code, call, *args):
+    """Asserts that the call fails with the errno @code. It returns True, so that it can be part of a larger assertion."""
+    assert may_fail_with(code, call, *args), 'expected %s, but the call succeeded' % errno.errorcode[code]
+    return True
 
 
 def write(path, text):

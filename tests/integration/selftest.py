@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the declarations and the selection of cases on sample scripts, and that the build knows every real script."""
-import json, os, pathlib, shutil, subprocess, sys, tempfile, unittest
+"""Tests the declarations and the selection of cases on sample scripts, and that the build knows every real script.
 
-from cluster import BUILD
+It also tests the shared helpers on which the verdict of many scripts depends.
+"""
+import errno, json, os, pathlib, shutil, subprocess, sys, tempfile, unittest
+
+from cluster import BUILD, fails_with, may_fail_with
 from declarations import TOP, scripts
 
 SAMPLE = '''import os, sys
@@ -96,6 +99,18 @@ class Test(unittest.TestCase):
         missing = [name for name, script in scripts().items()
                    if str(script.path) not in known and any('sanitized-only' not in run.tags for run in script.runs)]
         self.assertEqual(missing, [], 'run meson setup --reconfigure')
+
+
+class Refusals(unittest.TestCase):
+    def test_success_raises_even_if_the_result_is_discarded(self):
+        with self.assertRaisesRegex(AssertionError, 'expected EPERM, but the call succeeded'):
+            fails_with(errno.EPERM, os.stat, '/')
+        self.assertFalse(may_fail_with(errno.EPERM, os.stat, '/'))
+
+    def test_only_the_given_error_is_accepted(self):
+        for helper in fails_with, may_fail_with:
+            self.assertTrue(helper(errno.EBADF, os.fstat, -1))
+            self.assertRaises(AssertionError, helper, errno.EPERM, os.fstat, -1)
 
 
 if __name__ == '__main__':

@@ -4,7 +4,7 @@
 and everything goes on when a second is back. Garbage: what was removed while a store was away goes there, too."""
 import errno, glob, hashlib, os, random, subprocess, sys, threading, time
 import suite
-from cluster import Cluster, fails_with, need_fuse, wait_until
+from cluster import Cluster, may_fail_with, need_fuse, wait_until
 
 suite.declare(subject='servers')
 
@@ -25,7 +25,7 @@ def get(path):
 
 
 def fails(fn):
-    return fails_with(errno.ETIMEDOUT, fn)
+    return may_fail_with(errno.ETIMEDOUT, fn)
 
 
 def down(c, *names):

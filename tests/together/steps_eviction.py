@@ -6,7 +6,7 @@ import fcntl
 import json
 import os
 
-from cluster import fails_with
+from cluster import may_fail_with
 from compare import read_file, same_content
 from generate import BLOCK
 from model import FILE
@@ -26,8 +26,8 @@ def try_to_change(fd, path):
     for call, *args in ((os.pwrite, fd, b'late', 0), (fallocate, fd, PUNCH_HOLE | KEEP_SIZE, 0, BLOCK), (os.ftruncate, fd, 1)):
         with contextlib.suppress(OSError):
             call(*args)
-    expect(fails_with(errno.EIO, os.fsync, fd), 'an evicted client can sync', path)
-    expect(fails_with(errno.EROFS, os.unlink, path), 'an evicted client can delete', path)
+    expect(may_fail_with(errno.EIO, os.fsync, fd), 'an evicted client can sync', path)
+    expect(may_fail_with(errno.EROFS, os.unlink, path), 'an evicted client can delete', path)
 
 
 @step('eviction', 0.5, path='file', fault='maybe_fault')
@@ -81,7 +81,7 @@ def move_volume(run, mount, path, offset, seed, fault):
             fcntl.flock(successor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             fcntl.flock(successor, fcntl.LOCK_UN)
         for call, *args in (os.pwrite, fd, b'late', 0), (os.ftruncate, fd, 1), (os.unlink, os.path.join(old, path)):
-            expect(fails_with(errno.EROFS, call, *args), 'a former owner can ' + call.__name__, path)
+            expect(may_fail_with(errno.EROFS, call, *args), 'a former owner can ' + call.__name__, path)
     same_content(read_file(os.path.join(old, path)), node, 'a former owner reads wrong content', path)
     launch(client.umount, PATIENCE)
     same_content(read_file(run.at(mount, path)), node, 'a former owner has changed a file', path)

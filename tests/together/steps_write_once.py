@@ -4,7 +4,7 @@ import contextlib
 import errno
 import os
 
-from cluster import fails_with
+from cluster import may_fail_with
 from compare import read_file
 from file_changes import CHANGES
 from model import FILE
@@ -42,7 +42,7 @@ def lock_copy(run: Run, mount: str, source: str, name: str, locker: str, how: st
         os.write(fd, node.data[copied:])
         run.tercet('lock', how, vault(run, locker, name), may_say=['try again later'])    # A fault may have left it unclean.
         run.model.locked[name] = how, node.data
-        expect(fails_with(errno.EPERM, os.write, fd, b'late'), 'a locked file can be written', name)
+        expect(may_fail_with(errno.EPERM, os.write, fd, b'late'), 'a locked file can be written', name)
     check_locked(run, name)
 
 
@@ -50,7 +50,7 @@ def lock_copy(run: Run, mount: str, source: str, name: str, locker: str, how: st
 def change_locked(run: Run, mount: str, name: str) -> None:
     require(name in run.model.locked)
     for how, change in CHANGES.items():
-        expect(fails_with(errno.EPERM, change, vault(run, mount, name), vault(run, mount, 'other')), 'a locked file can be changed', how)
+        expect(may_fail_with(errno.EPERM, change, vault(run, mount, name), vault(run, mount, 'other')), 'a locked file can be changed', how)
     check_locked(run, name)
 
 

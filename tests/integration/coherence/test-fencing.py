@@ -16,7 +16,7 @@ import sys
 
 import suite
 import released
-from cluster import Cluster, fails_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
+from cluster import Cluster, fails_with, may_fail_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
 
 suite.declare('long', runs={'': '', 'd21ffa7': 'full'})
@@ -125,7 +125,7 @@ def store_precedes_unlock(c, other):
             os.fsync(successor.fileno())
         fcntl.flock(f, fcntl.LOCK_EX)
         assert mapping[:] == b'BBB', mapping[:]
-        fails_with(errno.EIO, os.fsync, f.fileno())     # It fails unless the kernel had already written the page back.
+        may_fail_with(errno.EIO, os.fsync, f.fileno())     # It fails unless the kernel had already written the page back.
         mapping[:1] = b'C'
         mapping.flush()
     assert read(other.path + '/page') == 'CBB'

@@ -12,7 +12,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import suite
-from cluster import Cluster, fails_with, have_root, need_fuse, read, skip_part, write_tree
+from cluster import Cluster, fails_with, have_root, may_fail_with, need_fuse, read, skip_part, write_tree
 
 suite.declare('ram')
 
@@ -122,7 +122,7 @@ def during_other_renames(a, b):
         cleanup.callback(os.chdir, '/')
         p.stdout.readline()
         for path in paths:
-            assert fails_with(errno.ESTALE, os.chdir, path) or read('file') == 'text'
+            assert may_fail_with(errno.ESTALE, os.chdir, path) or read('file') == 'text'
         assert p.poll() is None
     assert all(read(path + '/file') == 'text' for path in paths)
 
@@ -131,7 +131,7 @@ def during_other_renames(a, b):
 def caller_of_32_bits(program, a, b):
     if platform.machine() == 'x86_64':
         subprocess.run(['gcc', '-m32', '-nostdlib', '-static', '-xassembler', '-o', program, '-'], input=RENAME_I386, text=True, check=True)
-        if not fails_with(errno.ENOEXEC, subprocess.check_call, [program, move(a, b, 'd'), a + '/last']):
+        if not may_fail_with(errno.ENOEXEC, subprocess.check_call, [program, move(a, b, 'd'), a + '/last']):
             assert read(b + '/last/file') == 'text'
             return
     skip_part('this machine does not run i386 programs', machine=True)

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import suite
 import library
-from cluster import Cluster, fails_with, have_root, need_fuse, read, sh, wait_until, write, write_tree
+from cluster import Cluster, fails_with, have_root, may_fail_with, need_fuse, read, sh, wait_until, write, write_tree
 from gateway import Gateway
 
 suite.declare('ram')
@@ -23,7 +23,7 @@ def lock_files(a, b):
     def cycle(top):
         for _ in range(300):
             os.close(os.open(top + '/lock', os.O_CREAT | os.O_RDWR))
-            fails_with(errno.ENOENT, os.unlink, top + '/lock')
+            may_fail_with(errno.ENOENT, os.unlink, top + '/lock')
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(cycle, (a, b)))
@@ -179,7 +179,7 @@ def cached_names_in_a_busy_directory(a, b):
 def deliveries(a, b):
     """A's kernel moves a cached dentry into a directory from which B takes the file at once."""
     def take(top):
-        wait_until('the delivery', lambda: not fails_with(errno.ENOENT, os.rename, top + '/new/mail', top + '/taken'))
+        wait_until('the delivery', lambda: not may_fail_with(errno.ENOENT, os.rename, top + '/new/mail', top + '/taken'))
 
     for n in range(10):
         near, far = '%s/%d' % (a, n), '%s/%d' % (b, n)
@@ -199,7 +199,7 @@ def creates_in_turns(a, b):
         made = []
         for n in range(600):
             name = '%s-%d' % ('both' if n % 10 == 0 else 'a' if top == a else 'b', n)
-            if not fails_with(errno.EEXIST, lambda: os.close(os.open(top + '/' + name, os.O_CREAT | os.O_EXCL))):
+            if not may_fail_with(errno.EEXIST, lambda: os.close(os.open(top + '/' + name, os.O_CREAT | os.O_EXCL))):
                 made.append(name)
         return made
 

@@ -13,7 +13,7 @@ import sys
 import suite
 import released
 from callers import run_as, tercet
-from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
+from cluster import Cluster, fails_with, may_fail_with, need_fuse, need_root, read, sh, write
 from mount_message import send
 
 suite.declare(runs={'': '', 'second': 'full'})
@@ -77,7 +77,7 @@ def neighbours(m, box):
         done = attempts(box, theirs)
         done += ['list of ancestor %d' % ino for ino in (parent, 1) if accepted(box, TRASH_LIST, {2: ino, 3: 0})]
         fd = os.open(box, os.O_RDONLY)
-        if not fails_with(errno.EPERM, fcntl.ioctl, fd, IOC_REPLACE):
+        if not may_fail_with(errno.EPERM, fcntl.ioctl, fd, IOC_REPLACE):
             done.append('upgrade')
         return done
     done = run_as(outside, binds=binds)

@@ -7,7 +7,7 @@ hand through a second mount."""
 import suite
 from csi import Client, Driver, capability, fails
 import contextlib, errno, json, os, shutil, signal, struct, subprocess, sys, time
-from cluster import Cluster, fails_with, isolate_mounts, need_fuse, program, read, sh, skip_part, wait_until, write
+from cluster import Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, program, read, sh, skip_part, wait_until, write
 
 suite.declare('sanitized ram')
 
@@ -135,7 +135,7 @@ def publishing(n):
         for _ in range(2):
             path = n.publish(second, **fields)
             assert mounts(path) == [(path, {'nosuid', 'nodev', *options.split()})]
-        assert fails_with(errno.EROFS, write, path + '/probe', '') == (options != 'rw')
+        assert may_fail_with(errno.EROFS, write, path + '/probe', '') == (options != 'rw')
         n.unpublish(second)
 
     with open(target + '/closed', 'w') as f:

@@ -21,7 +21,8 @@ import sys
 import suite
 import released
 from callers import enter_container, run_as, tercet
-from cluster import BUILD, SANITIZER_REPORTS, Cluster, Mount, fails_with, need_fuse, need_root, program, read, sh, skip, skip_part, write
+from cluster import (BUILD, SANITIZER_REPORTS, Cluster, Mount, fails_with, may_fail_with, need_fuse, need_root, program, read, sh, skip,
+                     skip_part, write)
 
 suite.declare(runs={'': '', 'previous': 'full'})
 
@@ -72,7 +73,7 @@ def mapped_tree(source, base):
 
 def can_map(path):
     os.stat(path)  # This waits for INIT.
-    return not run_as(lambda: fails_with(errno.EINVAL, mapped_tree, path, FIRST))
+    return not run_as(lambda: may_fail_with(errno.EINVAL, mapped_tree, path, FIRST))
 
 
 def enter_mapped(volume, base=FIRST, keep_unmapped=False):
@@ -231,7 +232,7 @@ def racing_creates(mount, other):
             barrier.wait()
             assert os.stat(os.open('%s/%d' % (top, n), os.O_CREAT | os.O_RDWR, 0o600)).st_uid == uid
         for n in range(60):
-            fails_with(errno.EACCES, attempt, n)
+            may_fail_with(errno.EACCES, attempt, n)
     volume = make(mount + '/race/', 0o777, 0)
     rival = processes.Process(target=run_as, args=(lambda: create(other + '/race', UNMAPPED), UNMAPPED))
     rival.start()

@@ -20,7 +20,7 @@ import sys
 import time
 
 import suite
-from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, read, sh, skip, wait_until, write
+from cluster import BUILD, Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, sh, skip, wait_until, write
 from released import THIRD, need_release, with_programs_of
 
 suite.declare('full', runs={'flushes': '', 'halves': '', 'moves': '', 'full': '', 'third': ''})
@@ -179,7 +179,7 @@ def full(c):
     c.start_node()
     c.verify()
     shutil.rmtree(c.top + '/small')
-    wait_until('the trash gives way to a write', lambda: not fails_with(errno.ENOSPC, write, c.top + '/more', os.urandom(20 * MIB)), 120)
+    wait_until('the trash gives way to a write', lambda: not may_fail_with(errno.ENOSPC, write, c.top + '/more', os.urandom(20 * MIB)), 120)
     c.add_files()
     c.tercet('trash', 'empty', c.top)  # Files that were deleted after the shortage had ended are still in the trash.
     wait_until('the space is free again', lambda: shutil.disk_usage(c.top).free > 500 * MIB, 120)

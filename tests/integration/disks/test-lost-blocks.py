@@ -3,7 +3,7 @@
 """A block that no replica has intact gives EIO, and its file can be overwritten or deleted (PROTOCOL 4.13)."""
 import errno, glob, json, mmap, os, subprocess, sys
 import suite
-from cluster import Cluster, fails_with, have_root, need_fuse, wait_until
+from cluster import Cluster, fails_with, have_root, may_fail_with, need_fuse, wait_until
 
 suite.declare()
 
@@ -38,7 +38,7 @@ def get(path, at=0, size=SIZE, flags=0):
 def is_lost(path, flags=0):
     try:
         fd = os.open(path, os.O_RDONLY | flags)
-        return fails_with(errno.EIO, os.preadv, fd, [mmap.mmap(-1, BLOCK)], AT)
+        return may_fail_with(errno.EIO, os.preadv, fd, [mmap.mmap(-1, BLOCK)], AT)
     finally:
         os.close(fd)
 

@@ -19,7 +19,7 @@ import time
 
 import suite
 from callers import run_as
-from cluster import Cluster, Mount, fails_with, isolate_mounts, need_fuse, need_root, sh, wait_until, write
+from cluster import Cluster, Mount, fails_with, isolate_mounts, may_fail_with, need_fuse, need_root, sh, wait_until, write
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'together'))
 import ways  # noqa: E402
@@ -133,7 +133,7 @@ def overwrite_beside_append(c, near, far):
 def permissions_of_growing_file(c, near, far):
     """An update of the size makes the kernel discard the attributes that it is waiting for, including the mode."""
     def may_open():
-        return not fails_with(errno.EACCES, content, '/proc/self/fd/%d' % reader)
+        return not may_fail_with(errno.EACCES, content, '/proc/self/fd/%d' % reader)
 
     with opened(far.path + '/private', os.O_WRONLY | os.O_CREAT) as writer, opened(near.path + '/private', os.O_RDONLY) as reader:
         for mode in (0o644, 0o600) * 3:

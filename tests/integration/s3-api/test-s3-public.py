@@ -4,7 +4,7 @@
 import errno, json, os, pathlib, re, subprocess, sys
 
 import suite
-from cluster import Cluster, fails_with, need_fuse, program, wait_until
+from cluster import Cluster, may_fail_with, need_fuse, program, wait_until
 from s3 import Client, Rig, S3Gateway, make_key, users_file
 
 suite.declare('sanitized ram')
@@ -241,7 +241,7 @@ def no_space_for_acl(r):
     r.a.put('/crowded/f', b'data', x_amz_acl='public-read')
     while size:
         count += 1
-        if fails_with(errno.ENOSPC, os.setxattr, path, 'user.%d' % count, bytes(size)):
+        if may_fail_with(errno.ENOSPC, os.setxattr, path, 'user.%d' % count, bytes(size)):
             size //= 2
     r.a.request('PUT', '/crowded/f', query={'acl': ''}, x_amz_acl='private').expect(507, 'InsufficientStorage')
     assert not is_public(r, '/crowded/f')

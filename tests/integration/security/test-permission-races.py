@@ -14,7 +14,7 @@ import os
 import suite
 import library
 from callers import run_as
-from cluster import Cluster, fails_with, need_fuse, need_root, read, sh, write
+from cluster import Cluster, fails_with, may_fail_with, need_fuse, need_root, read, sh, write
 
 suite.declare()
 
@@ -122,7 +122,7 @@ def private_creates(*tops):
     def creator(top, uid):
         def create(n):
             os.close(os.open('%s/private%d' % (top, n), os.O_CREAT | os.O_RDWR, 0o600))
-        return lambda rounds: run_as(lambda: [fails_with(errno.EACCES, create, n) for n in rounds], uid)
+        return lambda rounds: run_as(lambda: [may_fail_with(errno.EACCES, create, n) for n in rounds], uid)
 
     refused = together(*map(creator, tops, (USER, OTHER)))
     assert collections.Counter(map(sum, zip(*refused))) == {1: ROUNDS}
@@ -138,7 +138,7 @@ def library_deletes(c, mount):
 
     def delete(rounds):
         with library.connect(c, 'uid=%d,gid=%d' % (USER, USER)) as fs:
-            return [fails_with(errno.EPERM, fs.unlink, '/library/%d' % n) for n in rounds]
+            return [may_fail_with(errno.EPERM, fs.unlink, '/library/%d' % n) for n in rounds]
 
     together(delete, lambda rounds: [os.rename('%s/new%d' % (top, n), '%s/%d' % (top, n)) for n in rounds])
     assert [read('%s/%d' % (top, n)) for n in range(ROUNDS)] == ['text'] * ROUNDS

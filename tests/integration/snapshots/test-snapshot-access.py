@@ -15,7 +15,7 @@ import sys
 import tarfile
 import suite
 from callers import run_as, tercet
-from cluster import Cluster, fails_with, need_fuse, need_root, program, read, sh, wait_until, write
+from cluster import Cluster, fails_with, may_fail_with, need_fuse, need_root, program, read, sh, wait_until, write
 from gateway import Gateway
 from handles import handle_of, place
 
@@ -25,7 +25,7 @@ ALICE, BOB, CAROL, STAFF, GUESTS = 2001, 2002, 2003, 3001, 3002
 
 
 def readable(path, uid=0, groups=(), binds=()):
-    return run_as(lambda: not fails_with(errno.EACCES, read, path), uid, groups, binds)
+    return run_as(lambda: not may_fail_with(errno.EACCES, read, path), uid, groups, binds)
 
 
 def report_in(parent, setup='true'):

@@ -3,7 +3,7 @@
 """Space that only the trash holds is available to fallocate, to the writes that follow, and to uploads."""
 import errno, os, subprocess
 import suite
-from cluster import Cluster, fails_with, need_fuse, need_root, wait_until, write
+from cluster import Cluster, fails_with, may_fail_with, need_fuse, need_root, wait_until, write
 from gateway import Gateway
 
 suite.declare()
@@ -51,7 +51,7 @@ def main():
         with open(top + '/last', 'wb', 0) as f:
             def freed():
                 assert fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, 5 * size)  # This refreshes the mount's figures.
-                assert not fails_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, size)
+                assert not may_fail_with(errno.ENOSPC, os.posix_fallocate, f.fileno(), 0, size)
                 return free(top) > size
             wait_until('the space to be freed', freed, 60, 0.01)
         assert size >= 64 * MIB, 'the gateway checks for space only before large uploads'

@@ -8,7 +8,7 @@ has. The files cover every way in which a storage node stores data.
 import concurrent.futures, errno, mmap, os, random, subprocess
 import suite
 import small_disks
-from cluster import Cluster, fails_with, need_fuse, need_root, sh, wait_until, write
+from cluster import Cluster, may_fail_with, need_fuse, need_root, sh, wait_until, write
 
 suite.declare('long')
 
@@ -41,13 +41,13 @@ def content(path):
 
 def write_in_vain(fd, offset):
     os.pwrite(fd, b'L' * 20000, offset)
-    return fails_with(errno.ENOSPC, lambda: os.fsync(fd))
+    return may_fail_with(errno.ENOSPC, lambda: os.fsync(fd))
 
 
 def store_in_vain(fd, offset):
     with mmap.mmap(fd, 0) as m:
         m[offset:offset + 20000] = b'L' * 20000
-        return fails_with(errno.ENOSPC, m.flush)
+        return may_fail_with(errno.ENOSPC, m.flush)
 
 
 def main():
