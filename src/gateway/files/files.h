@@ -17,6 +17,7 @@ struct files {
     unsigned copies;     /* COPY requests in progress */
     size_t zip_bytes;    /* in the central directories of all zip archives that are being sent */
     struct tus *tus;     /* the requests below /uploads that are in progress */
+    uint64_t tus_locks;  /* how many locks they have requested */
     struct admission admission;
 
     bool cleaning, clean_again; /* cleanup.c */

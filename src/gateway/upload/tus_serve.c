@@ -44,6 +44,7 @@ struct tus {
 
     uint64_t dir, info_ino;
     struct tc_file *info;
+    uint64_t lock_owner; /* It is unique in this gateway. An address would differ between runs of a simulation. */
     struct tus_state state;
     uint64_t turn;
     struct path path;
@@ -116,7 +117,7 @@ static int read_state(struct tus *t)
 
 static int set_lock(const struct tus *t, bool locked)
 {
-    const struct file_lock l = {.owner = (uintptr_t)t, .end = LOCK_END, .family = LOCK_FLOCK,
+    const struct file_lock l = {.owner = t->lock_owner, .end = LOCK_END, .family = LOCK_FLOCK,
                                 .type = locked ? LOCK_EXCLUSIVE : LOCK_UNLOCK};
 
     return PATHFS_CALL(t->rq->f, tc_lock, t->info, &l, locked, pathfs_on_status);
@@ -139,6 +140,7 @@ static int lock_and_read_state(struct tus *t)
         return r;
     t->dir = dir.ino;
     t->info_ino = info.ino;
+    t->lock_owner = ++t->rq->files->tus_locks;
     r = set_lock(t, true);
     if (r == -TC_E_DEADLINE && !exchange_status(t->rq->x))
         return exchange_error(t->rq->x, 423, "busy", "try again shortly", "another gateway is still writing this upload");
