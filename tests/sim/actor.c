@@ -437,14 +437,19 @@ int a_drop(struct actor *a, uint64_t dir, const char *name)
     return r ? r : change_trash(a, &req);
 }
 
+static void list_next(struct actor *a, uint64_t ino)
+{
+    bool plus = sim_below(&a->rng, 2);
+
+    (void)tc_readdir(a->cl->tc, ino, a->cookie, 8 + (unsigned)sim_below(&a->rng, 32), plus, on_readdir, a);
+}
+
 int a_list(struct actor *a, uint64_t ino)
 {
     a->n_entries = 0;
     a->cookie = 0;
     do {
-        CALL(a, "readdir",
-             tc_readdir(a->cl->tc, ino, a->cookie, 8 + (unsigned)sim_below(&a->rng, 32), sim_below(&a->rng, 2),
-                        on_readdir, a));
+        CALL(a, "readdir", list_next(a, ino));
         if (call_wait(a))
             return a->status;
     } while (!a->eof);

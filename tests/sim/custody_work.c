@@ -113,8 +113,11 @@ static void create(struct actor *a, bool large)
     require(a, a_sync(a), "syncing a new file");
     f = oracle_file_new(k->o, ino, name);
     try_change(a, f, WRITE, 0, large ? LARGE_MIN + below(a, SPAN - LARGE_MIN) : 1 + below(a, SMALL_MAX));
-    if (large && below(a, 3) == 0)
-        try_change(a, f, WRITE, BLOCKS_PER_CHUNK + below(a, SPAN / 2), 1 + below(a, SPAN / 2));
+    if (large && below(a, 3) == 0) {
+        const uint32_t count = 1 + below(a, SPAN / 2);
+
+        try_change(a, f, WRITE, BLOCKS_PER_CHUNK + below(a, SPAN / 2), count);
+    }
 }
 
 static void delete(struct actor *a, struct oracle_file *f)

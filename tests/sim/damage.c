@@ -54,13 +54,20 @@ static uint8_t *slurp(struct sim_disk *d, const char *path, uint64_t *ret_size)
     return p;
 }
 
+static bool flip_within(struct sim_disk *d, struct sim_rng *rng, const char *path, uint64_t off, uint64_t len)
+{
+    uint8_t mask = (uint8_t)(1u << sim_below(rng, 8));
+
+    return sim_disk_flip(d, path, off + sim_below(rng, len), mask);
+}
+
 static bool flip_any(struct sim_disk *d, struct sim_rng *rng, const char *path)
 {
     uint64_t size;
     uint8_t *p = slurp(d, path, &size);
 
     free(p);
-    return p && sim_disk_flip(d, path, sim_below(rng, size), (uint8_t)(1u << sim_below(rng, 8)));
+    return p && flip_within(d, rng, path, 0, size);
 }
 
 static bool chop_any(struct sim_disk *d, struct sim_rng *rng, const char *path)
@@ -151,7 +158,7 @@ static bool flip_record(struct sim_disk *d, struct sim_rng *rng, const char *dir
         const struct record *x = &r.items[sim_below(rng, 3) ? sim_below(rng, n) : n - 1];
 
         snprintf(path, sizeof path, "%s/%s", dir, l.name[x->segment]);
-        done = sim_disk_flip(d, path, x->off + sim_below(rng, x->len), (uint8_t)(1u << sim_below(rng, 8)));
+        done = flip_within(d, rng, path, x->off, x->len);
     }
     free(r.items);
     return done;

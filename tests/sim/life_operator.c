@@ -144,7 +144,9 @@ static bool act(struct life_story *l, const char *what, const char *advice)
     } else if (strstr(advice, "empty the trash with `tercet trash empty") && first) {
         life_empty_trash(l);
     } else if (strstr(advice, "add a disk with `tercet join`")) {
-        life_add_disk(l, (unsigned)sim_below(&l->rng, l->servers + 1), life_random_disk(l));
+        const uint64_t bytes = life_random_disk(l);
+
+        life_add_disk(l, (unsigned)sim_below(&l->rng, l->servers + 1), bytes);
     } else if (strstr(advice, "on a server that has no storage node") || strstr(advice, "add a storage node")) {
         life_add_disk(l, 0, life_random_disk(l));
     } else if (strstr(advice, "`tercet node remove ") && first) {

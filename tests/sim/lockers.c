@@ -299,9 +299,10 @@ static int guarded(struct actor *a, struct lockers *t, struct locker *k, bool ex
 
 static int any_range(struct actor *a, struct lockers *t, struct locker *k)
 {
-    struct file_lock l = {.start = sim_below(&a->rng, BYTES), .type = (uint8_t)sim_below(&a->rng, 3)};
+    struct file_lock l = {.start = sim_below(&a->rng, BYTES)};
     static const uint64_t waits[] = {0, 300 * NS_PER_US, 3 * NS_PER_MS, 50 * NS_PER_MS, NS_PER_S};
 
+    l.type = (uint8_t)sim_below(&a->rng, 3);
     l.end = sim_below(&a->rng, 4) ? l.start + sim_below(&a->rng, BYTES) : LOCK_END;
     return lock(a, t, k, l, l.type == LOCK_UNLOCK ? 0 : waits[sim_below(&a->rng, ARRAY_SIZE(waits))]);
 }
@@ -309,7 +310,8 @@ static int any_range(struct actor *a, struct lockers *t, struct locker *k)
 /* It says "free" only if nobody believed otherwise all the time. */
 static int look(struct actor *a, struct lockers *t, struct locker *k)
 {
-    struct file_lock l = whole_of((unsigned)sim_below(&a->rng, 2), 1 + (unsigned)sim_below(&a->rng, 2));
+    unsigned type = 1 + (unsigned)sim_below(&a->rng, 2);
+    struct file_lock l = whole_of((unsigned)sim_below(&a->rng, 2), type);
     bool locked[ACTORS_MAX] = {false};
     uint64_t since = sim_now(a->c->s);
     int r;

@@ -519,9 +519,10 @@ static void do_lookup(struct actor *a, struct names *n, int d, int i)
 static void names_op(struct actor *a, struct names *n)
 {
     struct sim_rng *g = &a->rng;
-    struct op op = {.d = (int)sim_below(g, DIRS), .i = (int)sim_below(g, NAMES)};
+    struct op op = {.d = (int)sim_below(g, DIRS)};
     struct object *o;
 
+    op.i = (int)sim_below(g, NAMES);
     op.d2 = (int)sim_below(g, DIRS);
     op.i2 = (int)sim_below(g, NAMES);
     worlds_expand(n);

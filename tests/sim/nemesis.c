@@ -199,12 +199,12 @@ static void fault_partition(struct nemesis *n)
 
 static void fault_net(struct nemesis *n)
 {
-    struct sim_net_options o = {.latency_ns = (20 + sim_below(&n->rng, 2000)) * NS_PER_US,
-                                .loss_ppm = sim_below(&n->rng, 3) ? 0 : sim_below(&n->rng, 100000),
-                                .dup_ppm = sim_below(&n->rng, 2) ? 0 : sim_below(&n->rng, 100000),
-                                .reorder_ppm = sim_below(&n->rng, 2) ? 0 : sim_below(&n->rng, 200000),
-                                .reorder_ns = sim_below(&n->rng, 200) * NS_PER_MS};
+    struct sim_net_options o = {.latency_ns = (20 + sim_below(&n->rng, 2000)) * NS_PER_US};
 
+    o.loss_ppm = sim_below(&n->rng, 3) ? 0 : sim_below(&n->rng, 100000);
+    o.dup_ppm = sim_below(&n->rng, 2) ? 0 : sim_below(&n->rng, 100000);
+    o.reorder_ppm = sim_below(&n->rng, 2) ? 0 : sim_below(&n->rng, 200000);
+    o.reorder_ns = sim_below(&n->rng, 200) * NS_PER_MS;
     if (sim_below(&n->rng, 10) == 0)
         o.reorder_ns = (3 + sim_below(&n->rng, 6)) * NS_PER_S; /* messages from long ago: of sessions that are dead now */
     sim_net_set(n->c->s, &o);
@@ -386,7 +386,7 @@ static void rot_tick(struct nemesis *n)
     if (!classes_can_lose(n, &c->stores[c->opt.seed % c->opt.n_store], path))
         return;
     for (unsigned k = 0; k < 16; k++) {
-        uint64_t off = sim_below(&n->rot_rng, 256) * 4096 + sim_below(&n->rot_rng, 4096);
+        uint64_t block = sim_below(&n->rot_rng, 256), off = block * 4096 + sim_below(&n->rot_rng, 4096);
 
         if (!sim_disk_flip(sim_node_disk(node), path, off, (uint8_t)(1u << sim_below(&n->rot_rng, 8))))
             continue;

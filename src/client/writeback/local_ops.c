@@ -463,8 +463,11 @@ void change_submit(struct tc_client *c, uint16_t type, const struct wire_schema 
         }
     }
     done(&r, status, &h.res);
-    if (h.ino)
-        exclusive_set(inode_get(c, h.ino), inode_get(c, h.res.dir.ino), 1);
+    if (h.ino) {
+        struct inode *parent = inode_get(c, h.res.dir.ino); /* The order of these calls decides the order of eviction. */
+
+        exclusive_set(inode_get(c, h.ino), parent, 1);
+    }
 }
 
 /* Fails @call with EIO, once, if acknowledged operations in @d have been lost. */

@@ -88,7 +88,8 @@ static int open_fresh(struct opening *o)
     struct segment *s;
     int r;
 
-    j->id = (struct journal_id){env_random(j->env), env_random(j->env)};
+    j->id.hi = env_random(j->env);
+    j->id.lo = env_random(j->env);
     r = segment_create(j, 1, 0, NULL, &s);
     if (r)
         return r;
