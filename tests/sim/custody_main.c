@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "sim/command_line.h"
 #include "sim/custody.h"
 #include "sim/kv_faults.h"
 #include "sim/nemesis.h"
@@ -35,9 +36,8 @@ static const char *const tally_names[TALLIES] = {CUSTODY_COUNTS(TEXT_OF)};
 
 struct arguments {
     uint64_t seed, runs, seconds;
-    const char *faults; /* NULL: each seed chooses */
+    bool has_faults; /* Otherwise each seed chooses. */
     uint32_t fault_bits, without_bits;
-    const char *without;
     bool keep_going, verbose, coverage, require_coverage, exhaustive, classes;
 };
 
@@ -292,7 +292,7 @@ static void run(const struct arguments *args, uint64_t seed, struct totals *tota
 
     k->rng = sim_stream(seed, 0xc057, 0);
     k->faults = draw_faults(&k->rng);
-    k->faults = (args->faults ? args->fault_bits : k->faults) & ~args->without_bits;
+    k->faults = (args->has_faults ? args->fault_bits : k->faults) & ~args->without_bits;
     k->options.exhaustive = args->exhaustive;
     nodes = 3 + (unsigned)sim_below(&k->rng, 3);
     if (args->classes) { /* One node can always be drained. */
@@ -338,58 +338,29 @@ static bool run_in_child(const struct arguments *args, uint64_t seed, struct tot
 
 /* ---- the command line ---- */
 
-static bool parse_faults(const char *list, uint32_t *out)
+static void parse_arguments(int argc, char **argv, struct arguments *out)
 {
-    for (size_t len; *list; list += len + (list[len] == ',')) {
-        uint32_t bits = 0;
+    struct sim_name names[CUSTODY_FAULTS + 3] = {{"all", (1U << CUSTODY_FAULTS) - 1}, {"none", 0}};
+    struct sim_option options[] = {{"seed", .u64 = &out->seed, .max = SIM_SEED_MAX},
+                                   {"runs", .u64 = &out->runs, .min = 1, .max = SIM_SEED_MAX},
+                                   {"time", .u64 = &out->seconds, .min = 1, .max = SIM_SECONDS_MAX},
+                                   {"faults", .bits = &out->fault_bits, .names = names},
+                                   {"without", .bits = &out->without_bits, .names = names},
+                                   {"keep-going", .flag = &out->keep_going},
+                                   {"coverage", .flag = &out->coverage},
+                                   {"require-coverage", .flag = &out->require_coverage},
+                                   {"exhaustive", .flag = &out->exhaustive},
+                                   {"classes", .flag = &out->classes},
+                                   {"verbose", .flag = &out->verbose},
+                                   {0}};
 
-        len = strcspn(list, ",");
-        for (enum custody_fault fault = 0; fault < CUSTODY_FAULTS; fault++) {
-            if ((len == strlen(fault_names[fault]) && strncmp(list, fault_names[fault], len) == 0) || strcmp(list, "all") == 0)
-                bits |= 1U << fault;
-        }
-        if (!bits && strcmp(list, "none") != 0)
-            return false;
-        *out |= bits;
-    }
-    return true;
-}
-
-static bool parse_number(const char *arg, const char *option, uint64_t *out)
-{
-    size_t len = strlen(option);
-    char *end;
-
-    if (strncmp(arg, option, len) != 0)
-        return false;
-    *out = strtoull(arg + len, &end, 10);
-    return end != arg + len && !*end;
-}
-
-static bool parse_argument(const char *arg, struct arguments *out)
-{
-    const struct {
-        const char *name;
-        bool *value;
-    } flags[] = {{"--keep-going", &out->keep_going}, {"--verbose", &out->verbose}, {"--coverage", &out->coverage},
-                 {"--require-coverage", &out->require_coverage}, {"--exhaustive", &out->exhaustive}, {"--classes", &out->classes}};
-
-    for (size_t i = 0; i < ARRAY_SIZE(flags); i++) {
-        if (strcmp(arg, flags[i].name) != 0)
-            continue;
-        *flags[i].value = true;
-        return true;
-    }
-    if (strncmp(arg, "--faults=", strlen("--faults=")) == 0) {
-        out->faults = arg;
-        return parse_faults(strchr(arg, '=') + 1, &out->fault_bits);
-    }
-    if (strncmp(arg, "--without=", strlen("--without=")) == 0) {
-        out->without = arg;
-        return parse_faults(strchr(arg, '=') + 1, &out->without_bits);
-    }
-    return parse_number(arg, "--seed=", &out->seed) || parse_number(arg, "--runs=", &out->runs) ||
-           parse_number(arg, "--time=", &out->seconds);
+    for (unsigned i = 0; i < CUSTODY_FAULTS; i++)
+        names[2 + i] = (struct sim_name){fault_names[i], 1U << i};
+    command_line_parse(argc, argv, options,
+                       "Simulate --runs seeds under the oracle, starting at --seed. --time is in simulated seconds.\n");
+    out->has_faults = command_line_has(options, "faults");
+    if (out->has_faults && command_line_has(options, "without") && !(out->fault_bits & out->without_bits))
+        command_line_refuse("--without has no effect, because it names none of --faults");
 }
 
 static void print_totals(const struct totals *totals, bool coverage)
@@ -431,21 +402,12 @@ int main(int argc, char **argv)
     bool failed = false;
 
     ASSERT(totals != MAP_FAILED);
-    for (int i = 1; i < argc; i++) {
-        if (parse_argument(argv[i], &args))
-            continue;
-        (void)fprintf(stderr, "usage: %s [--seed=N] [--runs=N] [--time=SECONDS] [--faults=LIST] [--without=LIST] [--keep-going] "
-                      "[--coverage] [--require-coverage] [--exhaustive] [--classes] [--verbose]\nLIST: all, none, or some of rot,"
-                      "rows,index,read-errors,full,clock,reboot,replicas,move\n", argv[0]);
-        return 2;
-    }
+    parse_arguments(argc, argv, &args);
     for (uint64_t seed = args.seed; seed < args.seed + args.runs && (args.keep_going || !failed); seed++) {
         if (run_in_child(&args, seed, totals))
             continue;
         failed = true;
-        printf("replay: %s --seed=%" PRIu64 " --time=%" PRIu64 " --verbose%s%s%s%s%s\n", argv[0], seed, args.seconds,
-               args.classes ? " --classes" : "", args.faults ? " " : "", args.faults ? args.faults : "", args.without ? " " : "",
-               args.without ? args.without : "");
+        command_line_print_replay(argv, seed);
     }
     print_totals(totals, args.coverage);
     return failed || (args.require_coverage && !is_covered(totals));

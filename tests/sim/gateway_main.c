@@ -526,7 +526,8 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
            c->failed ? "FAILED" : "ok", world.whole, world.resumed, world.left, world.unanswered, c->n_errors);
     printf(" matched=%" PRIu64 " refused=%" PRIu64, world.matched, world.refused);
     printf(" edited=%" PRIu64 " aborted=%" PRIu64, world.edits.whole, world.edits.aborted);
-    printf(" events=%" PRIu64 "%s%s\n", sim_events(c->s), c->failed ? " why=" : "", c->failed ? c->why : "");
+    printf(" events=%" PRIu64 " trace=%016" PRIx64 "%s%s\n", sim_events(c->s), sim_trace(c->s), c->failed ? " why=" : "",
+           c->failed ? c->why : "");
     fflush(stdout);
     if (c->failed && !verbose)
         cluster_dump_log();

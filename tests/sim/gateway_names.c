@@ -464,9 +464,9 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
             cluster_fail(c, "looking at all of it does not end");
     }
     printf("seed=%" PRIu64 " %s moved=%" PRIu64 " copied=%" PRIu64 " deleted=%" PRIu64 " looked=%" PRIu64 " unanswered=%" PRIu64
-           " errors=%" PRIu64 " events=%" PRIu64 "%s%s\n",
+           " errors=%" PRIu64 " events=%" PRIu64 " trace=%016" PRIx64 "%s%s\n",
            seed, c->failed ? "FAILED" : "ok", world.moved, world.copied, world.deleted, world.looked, world.unanswered, c->n_errors,
-           sim_events(c->s), c->failed ? " why=" : "", c->failed ? c->why : "");
+           sim_events(c->s), sim_trace(c->s), c->failed ? " why=" : "", c->failed ? c->why : "");
     fflush(stdout);
     if (c->failed && !verbose)
         cluster_dump_log();

@@ -346,13 +346,14 @@ static bool story(uint64_t seed, bool verbose)
         user.chunk_bytes = inodes && i == 0 ? BLOCK_SIZE : DENSE_BYTES;
         episode(&l);
     }
-    printf("seed=%" PRIu64 " %s files=%u disks=%u actions=%u seconds=%" PRIu64 " %s\n", seed, l.c->failed ? "FAILED" : "ok", user.n_files,
-           l.c->opt.n_store, l.actions, (uint64_t)(sim_now(l.c->s) / NS_PER_S), l.c->why);
+    printf("seed=%" PRIu64 " %s files=%u disks=%u actions=%u seconds=%" PRIu64 " trace=%016" PRIx64 " %s\n", seed,
+           l.c->failed ? "FAILED" : "ok", user.n_files, l.c->opt.n_store, l.actions, (uint64_t)(sim_now(l.c->s) / NS_PER_S),
+           sim_trace(l.c->s), l.c->why);
     fflush(stdout);
     return !l.c->failed;
 }
 
-/* With --time=0, only the outages run, which are much shorter. */
+/* With --time=0, only the outages run, which are much shorter. The story has a fixed number of episodes, so other values are refused. */
 static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 {
     return life_outages(seed, verbose) && (!seconds || story(seed, verbose));
@@ -360,5 +361,5 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
 
 int main(int argc, char **argv)
 {
-    return seed_runner_main(argc, argv, run);
+    return seed_runner_main_limited(argc, argv, run, 0, 0);
 }

@@ -267,7 +267,8 @@ bool life_outages(uint64_t seed, bool verbose)
         forget_servers(&l, l.c->n_members);
         outages[(i + seed) % ARRAY_SIZE(outages)](&l);
     }
-    printf("seed=%" PRIu64 " outages %s servers=%u actions=%u %s\n", seed, l.c->failed ? "FAILED" : "ok", opt.n_meta, l.actions, l.c->why);
+    printf("seed=%" PRIu64 " outages %s servers=%u actions=%u trace=%016" PRIx64 " %s\n", seed, l.c->failed ? "FAILED" : "ok", opt.n_meta,
+           l.actions, sim_trace(l.c->s), l.c->why);
     fflush(stdout);
     return !l.c->failed;
 }

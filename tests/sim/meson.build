@@ -6,7 +6,7 @@ sim_lib = static_library('tc_sim', files('sim_disk.c', 'sim_env.c', 'sim_net.c')
 sim_dep = declare_dependency(link_with: sim_lib, include_directories: tests_inc, dependencies: [common_dep])
 
 # The whole cluster: needs every library.
-cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
+cluster_sources = files('actor.c', 'check_backups.c', 'check_client.c', 'cluster.c', 'command_line.c', 'damage.c', 'guests.c', 'keyring.c', 'lockers.c',
   'look.c', 'names.c', 'nemesis.c', 'nemesis_cut.c', 'nemesis_full.c', 'nemesis_hurt.c', 'nemesis_members.c', 'nemesis_mounts.c',
   'nemesis_evict.c',
   'nemesis_classes.c',

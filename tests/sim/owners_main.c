@@ -267,8 +267,8 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
     }
     if (!w.syncs || (!opt.faults && !w.losses))
         cluster_fail(c, "too little was done to show anything");
-    printf("seed=%" PRIu64 " %s tenures=%u losses=%u returns=%u syncs=%u %s\n", seed, c->failed ? "FAILED" : "ok", w.tenures, w.losses,
-           w.returns, w.syncs, c->why);
+    printf("seed=%" PRIu64 " %s tenures=%u losses=%u returns=%u syncs=%u trace=%016" PRIx64 " %s\n", seed, c->failed ? "FAILED" : "ok",
+           w.tenures, w.losses, w.returns, w.syncs, sim_trace(c->s), c->why);
     (void)fflush(stdout);
     if (c->failed && !verbose)
         cluster_dump_log();

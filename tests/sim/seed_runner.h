@@ -12,3 +12,5 @@ typedef bool run_fn(uint64_t seed, uint64_t seconds, bool verbose);
 
 /* Accepts the options [--seed=N] [--runs=N] [--time=SECONDS] [--verbose], and returns the exit status. */
 int seed_runner_main(int argc, char **argv, run_fn *run);
+/* The same for a simulator that can obey only some values of --time. The limits do not apply to the default. */
+int seed_runner_main_limited(int argc, char **argv, run_fn *run, uint64_t min_seconds, uint64_t max_seconds);

@@ -21,6 +21,7 @@
 #include "sim/check_client.h"
 #include "sim/check_digests.h"
 #include "sim/checks.h"
+#include "sim/command_line.h"
 #include "sim/coverage.h"
 #include "sim/keyring.h"
 #include "sim/nemesis.h"
@@ -336,7 +337,7 @@ static void on_abort(int sig)
 }
 
 /* The seed as it is in @base, in a process of its own. 0: it held, 1: it failed, 2: no process. */
-static int run_seed(const struct run_options *o, uint64_t seed, const char *program)
+static int run_seed(const struct run_options *o, uint64_t seed, char **argv)
 {
     int status;
     pid_t pid;
@@ -344,9 +345,9 @@ static int run_seed(const struct run_options *o, uint64_t seed, const char *prog
     opt = o->base;
     opt.seed = seed;
     if (opt.swarm)
-        options_swarm(&opt);
+        options_swarm(o, &opt);
     opt.tiny_stripes = (opt.faults & FAULT_CLASSES) && seed % 5 != 0;
-    if (opt.verbose && o->runs == 1) {
+    if (opt.verbose && o->runs == 1 && !o->minutes) {
         signal(SIGABRT, on_abort);
         return run_one() ? 0 : 1;
     }
@@ -365,7 +366,7 @@ static int run_seed(const struct run_options *o, uint64_t seed, const char *prog
     if (WIFSIGNALED(status))
         printf("seed=%" PRIu64 " FAILED signal=%d\n", seed, WTERMSIG(status));
     if (!o->expect_failure)
-        options_print_replay(program, &o->base, seed);
+        command_line_print_replay(argv, seed);
     return 1;
 }
 
@@ -377,13 +378,13 @@ int main(int argc, char **argv)
     bool covered = true;
 
     if (!options_parse(argc, argv, &o))
-        return o.status;
+        return 0;
     tc_test_rules_set(&o.base.rules_off[RULE_DATA]);
     if (o.coverage)
         coverage_init();
     end = time(NULL) + (time_t)(o.minutes * 60);
     for (; o.minutes ? time(NULL) < end : n < o.runs; n++) {
-        int r = run_seed(&o, o.base.seed + n, argv[0]);
+        int r = run_seed(&o, o.base.seed + n, argv);
 
         if (r == 2)
             return 2;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "sim/sim_options.h"
 
-#include <getopt.h>
 #include <inttypes.h>
 #include <string.h>
 
+#include "sim/command_line.h"
 #include "sim/kernel.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
@@ -31,12 +31,14 @@ static const struct cluster_options defaults = {
     .cut = 40,
 };
 
-struct name {
-    const char *name;
-    uint32_t bit;
-};
+/* Faults that harm or move the replicas of a node. Each of them assumes that the other nodes have their disks. */
+#define FAULTS_AGAINST_MOUNTS ((uint32_t)(FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_ROT | FAULT_FULL | FAULT_SYNC))
+/* Faults that would destroy the only replica, which the fault `replicas` can leave. */
+#define FAULTS_AGAINST_REPLICAS ((uint32_t)(FAULT_ROT | FAULT_DAMAGE | FAULT_SYNC | FAULT_MOUNTS))
 
-static const struct name fault_names[] = {
+enum { SWARM_CLIENTS_MAX = 4, SWARM_ACTORS_MAX = 4 };
+
+static const struct sim_name fault_names[] = {
     {"kill-meta", FAULT_KILL_META}, {"kill-store", FAULT_KILL_STORE}, {"kill-client", FAULT_KILL_CLIENT},
     {"power", FAULT_POWER},         {"pause", FAULT_PAUSE},           {"partition", FAULT_PARTITION},
     {"net", FAULT_NET},             {"disk", FAULT_DISK},             {"clock", FAULT_CLOCK},
@@ -45,45 +47,20 @@ static const struct name fault_names[] = {
     {"damage", FAULT_DAMAGE},       {"members", FAULT_MEMBERS},       {"nodes", FAULT_NODES},
     {"cut", FAULT_CUT},             {"full", FAULT_FULL},             {"sync", FAULT_SYNC},
     {"mounts", FAULT_MOUNTS},         {"all", FAULT_ALL},             {"none", 0},
-    {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES}};
-static const struct name work_names[] = {{"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS},
-                                         {"walks", WORK_WALKS},
-                                         {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0}};
+    {"replicas", FAULT_REPLICAS},     {"host", FAULT_HOST},     {"evict", FAULT_EVICT},     {"classes", FAULT_CLASSES}, {0}};
+static const struct sim_name work_names[] = {
+    {"shared", WORK_SHARED}, {"turns", WORK_TURNS}, {"names", WORK_NAMES}, {"scans", WORK_SCANS}, {"walks", WORK_WALKS},
+    {"fight", WORK_FIGHT},   {"locks", WORK_LOCKS}, {"all", WORK_ALL},     {"none", 0},           {0}};
 
 /* ---- lists of names ------------------------------------------------------------------------------- */
 
-static bool bits_parse(const char *list, const struct name *t, size_t n, uint32_t *ret)
-{
-    char *copy = tc_strdup(list), *save, *p;
-    uint32_t bits = 0;
-
-    for (p = strtok_r(copy, ",", &save); p; p = strtok_r(NULL, ",", &save)) {
-        size_t i = 0;
-
-        while (i < n && strcmp(t[i].name, p) != 0)
-            i++;
-        if (i == n) {
-            fprintf(stderr, "sim: \"%s\" is none of", p);
-            for (i = 0; i < n; i++)
-                fprintf(stderr, " %s", t[i].name);
-            fprintf(stderr, "\n");
-            free(copy);
-            return false;
-        }
-        bits |= t[i].bit;
-    }
-    free(copy);
-    *ret = bits;
-    return true;
-}
-
-static void bits_print(FILE *f, const char *option, uint32_t bits, const struct name *t, size_t n)
+static void bits_print(FILE *f, const char *option, uint32_t bits, const struct sim_name *t)
 {
     const char *sep = "";
 
     fprintf(f, "%s", option);
-    for (size_t i = 0; i < n; i++)
-        if ((bits & t[i].bit) && strcmp(t[i].name, "all") != 0) {
+    for (size_t i = 0; t[i].name; i++)
+        if ((bits & t[i].bits) && strcmp(t[i].name, "all") != 0) {
             fprintf(f, "%s%s", sep, t[i].name);
             sep = ",";
         }
@@ -116,7 +93,7 @@ static void swarm_changes(struct cluster_options *o, struct sim_rng *rng)
  * Seeds that are all alike find the same things. Here each draws a cluster, classes of faults (often few, so that
  * rare states are not washed away by frequent ones) and how often they strike.
  */
-void options_swarm(struct cluster_options *o)
+static void swarm_draw(struct cluster_options *o)
 {
     static const unsigned metas[] = {3, 3, 3, 3, 5, 1}, stores[] = {3, 3, 3, 4, 5, 7}, strikes[] = {3, 8, 8, 16, 40};
     static const uint64_t ttls[] = {2400, 3000, 3000, 5000};
@@ -124,12 +101,11 @@ void options_swarm(struct cluster_options *o)
                    behind = sim_stream(o->seed, 0x5a6, 0), keys = sim_stream(o->seed, 0x5a7, 0),
                    snapshots = sim_stream(o->seed, 0x5a8, 0), trash = sim_stream(o->seed, 0x5a9, 0),
                    clones = sim_stream(o->seed, 0x5aa, 0), relay = sim_stream(o->seed, 0x5c1, 0);
-    const uint32_t classes = o->seed % 16 == 13 ? FAULT_CLASSES : o->faults & FAULT_CLASSES;
 
     o->n_meta = metas[sim_below(&rng, ARRAY_SIZE(metas))];
     o->n_store = stores[sim_below(&rng, ARRAY_SIZE(stores))];
-    o->n_client = 1 + (unsigned)sim_below(&rng, 4);
-    o->n_actor = 1 + (unsigned)sim_below(&rng, 4);
+    o->n_client = 1 + (unsigned)sim_below(&rng, SWARM_CLIENTS_MAX);
+    o->n_actor = 1 + (unsigned)sim_below(&rng, SWARM_ACTORS_MAX);
     o->ttl_ms = ttls[sim_below(&rng, ARRAY_SIZE(ttls))];
     o->pg_count = 16u << sim_below(&rng, 4);
     o->strike = strikes[sim_below(&rng, ARRAY_SIZE(strikes))];
@@ -163,9 +139,47 @@ void options_swarm(struct cluster_options *o)
         o->work = WORK_LOCKS | (sim_below(&rng, 2) ? o->work : 0);
     if (sim_below(&rng, 4) == 0)
         o->faults |= FAULT_SYNC;
-    if (sim_below(&rng, 5) == 0 && !(o->faults & (FAULT_DAMAGE | FAULT_NODES | FAULT_MOVE | FAULT_ROT | FAULT_FULL | FAULT_SYNC)))
-        o->faults |= FAULT_MOUNTS; /* those are about disks, too, and each believes that the others are whole */
-    o->faults |= classes;
+    if (sim_below(&rng, 5) == 0 && !(o->faults & FAULTS_AGAINST_MOUNTS))
+        o->faults |= FAULT_MOUNTS;
+    if (o->seed % 16 == 13)
+        o->faults |= FAULT_CLASSES;
+}
+
+/* Adds the faults of the command line to those that were drawn. A drawn fault gives way to a named one with which it cannot be combined. */
+static uint32_t swarm_faults(uint32_t drawn, uint32_t named)
+{
+    if (named & FAULT_REPLICAS)
+        drawn &= ~FAULTS_AGAINST_REPLICAS;
+    if (named & FAULT_MOUNTS)
+        drawn &= ~FAULTS_AGAINST_MOUNTS;
+    if (named & FAULTS_AGAINST_MOUNTS)
+        drawn &= ~(uint32_t)FAULT_MOUNTS;
+    return named ? drawn | named : 0;
+}
+
+/* Everything is drawn first, so that an option does not change what the seed draws for the others. */
+void options_swarm(const struct run_options *run, struct cluster_options *o)
+{
+    const struct cluster_options *b = &run->base;
+
+    swarm_draw(o);
+    o->n_meta = run->given.metas ? b->n_meta : o->n_meta;
+    o->n_store = run->given.stores ? b->n_store : o->n_store;
+    o->n_client = run->given.clients ? b->n_client : o->n_client;
+    o->n_actor = run->given.actors ? b->n_actor : o->n_actor;
+    o->ttl_ms = run->given.ttl ? b->ttl_ms : o->ttl_ms;
+    o->strike = run->given.strike ? b->strike : o->strike;
+    o->hurt = run->given.hurt ? b->hurt : o->hurt;
+    o->change = run->given.change ? b->change : o->change;
+    o->move = run->given.move ? b->move : o->move;
+    o->cut = run->given.cut ? b->cut : o->cut;
+    o->keep_entries = run->given.keep_entries ? b->keep_entries : o->keep_entries;
+    if (run->given.faults)
+        o->faults = swarm_faults(o->faults, b->faults);
+    if (run->given.work)
+        o->work = b->work ? o->work | b->work : 0;
+    if (b->clones) /* Only this workload makes clones. */
+        o->work |= WORK_TURNS;
 }
 
 void options_print_swarm(const struct cluster_options *o, FILE *f)
@@ -174,117 +188,22 @@ void options_print_swarm(const struct cluster_options *o, FILE *f)
                " strike=%u hurt=%u change=%u move=%u cut=%u keep=%u ",
             o->seed, o->n_meta, o->n_store, o->n_client, o->n_actor, o->pg_count, o->ttl_ms, o->strike, o->hurt, o->change,
             o->move, o->cut, o->keep_entries);
-    bits_print(f, "faults=", o->faults, fault_names, ARRAY_SIZE(fault_names));
-    bits_print(f, " work=", o->work, work_names, ARRAY_SIZE(work_names));
+    bits_print(f, "faults=", o->faults, fault_names);
+    bits_print(f, " work=", o->work, work_names);
     fprintf(f, "%s%s%s%s%s\n", o->behind ? " behind" : "", o->keys ? " keys" : "", o->snapshots ? " snapshots" : "",
             o->trash ? " trash" : "", o->clones ? " clones" : "");
 }
 
-void options_print_replay(const char *program, const struct cluster_options *o, uint64_t seed)
-{
-    char rules[1024];
-
-    fprintf(stderr, "replay: %s --seed=%" PRIu64 " --time=%" PRIu64, program, seed, o->duration_ns / NS_PER_S);
-    if (o->swarm) {
-        fprintf(stderr, o->lockers ? " --swarm --lockers" : " --swarm");
-        fprintf(stderr, "%s", o->faults & FAULT_CLASSES ? " --faults=classes" : "");
-    } else {
-        fprintf(stderr, " --metas=%u --stores=%u --clients=%u --actors=%u --ttl-ms=%" PRIu64 " --strike=%u", o->n_meta,
-                o->n_store, o->n_client, o->n_actor, o->ttl_ms, o->strike);
-        fprintf(stderr, " --hurt=%u --change=%u --move=%u --cut=%u --keep-entries=%u", o->hurt, o->change, o->move,
-                o->cut, o->keep_entries);
-        bits_print(stderr, " --faults=", o->faults, fault_names, ARRAY_SIZE(fault_names));
-        bits_print(stderr, " --work=", o->work, work_names, ARRAY_SIZE(work_names));
-    }
-    if (o->behind)
-        fprintf(stderr, " --behind");
-    if (o->keys)
-        fprintf(stderr, " --keys");
-    if (o->snapshots)
-        fprintf(stderr, " --snapshots");
-    if (o->trash)
-        fprintf(stderr, " --trash");
-    if (o->clones)
-        fprintf(stderr, " --clones");
-    if (o->restores)
-        fprintf(stderr, " --restores");
-    if (o->backup_ms)
-        fprintf(stderr, " --backups");
-    rules_print(o->rules_off, rules, sizeof rules);
-    fprintf(stderr, "%s", o->quota ? " --quota" : "");
-    fprintf(stderr, "%s", o->relaxed ? " --relaxed" : "");
-    fprintf(stderr, "%s", o->evict ? " --evict" : "");
-    fprintf(stderr, "%s", o->relay ? " --relay" : "");
-    fprintf(stderr, "%s", o->distant ? " --distant" : "");
-    fprintf(stderr, "%s", o->outlive ? " --outlive" : "");
-    fprintf(stderr, "%s", o->kernel ? " --kernel" : "");
-    fprintf(stderr, "%s%s --verbose\n", rules[0] ? " --rules-off=" : "", rules);
-}
-
 /* ---- the command line ----------------------------------------------------------------------------- */
 
-enum { O_SEED = 256, O_RUNS, O_MINUTES, O_TIME, O_METAS, O_STORES, O_CLIENTS, O_ACTORS, O_FAULTS, O_WORK, O_STRIKE,
-       O_RULES, O_LIST, O_SWARM, O_COVERAGE, O_REQUIRE, O_VERBOSE, O_MESSAGES, O_KEEP, O_EXPECT, O_TTL, O_HURT,
-       O_CHANGE, O_MOVE, O_CUT, O_KEEP_ENTRIES, O_LOCKERS, O_OUTLIVE, O_KERNEL, O_BEHIND, O_KEYS, O_SNAPSHOTS, O_TRASH, O_CLONES,
-       O_EVICT, O_RELAY, O_DISTANT, O_RESTORES, O_BACKUPS, O_QUOTA, O_RELAXED, O_HELP };
-
-static const struct option options[] = {{"seed", 1, NULL, O_SEED},
-                                        {"runs", 1, NULL, O_RUNS},
-                                        {"minutes", 1, NULL, O_MINUTES},
-                                        {"time", 1, NULL, O_TIME},
-                                        {"metas", 1, NULL, O_METAS},
-                                        {"stores", 1, NULL, O_STORES},
-                                        {"clients", 1, NULL, O_CLIENTS},
-                                        {"actors", 1, NULL, O_ACTORS},
-                                        {"faults", 1, NULL, O_FAULTS},
-                                        {"work", 1, NULL, O_WORK},
-                                        {"strike", 1, NULL, O_STRIKE},
-                                        {"rules-off", 1, NULL, O_RULES},
-                                        {"list-rules", 0, NULL, O_LIST},
-                                        {"ttl-ms", 1, NULL, O_TTL},
-                                        {"hurt", 1, NULL, O_HURT},
-                                        {"change", 1, NULL, O_CHANGE},
-                                        {"move", 1, NULL, O_MOVE},
-                                        {"cut", 1, NULL, O_CUT},
-                                        {"keep-entries", 1, NULL, O_KEEP_ENTRIES},
-                                        {"swarm", 0, NULL, O_SWARM},
-                                        {"lockers", 0, NULL, O_LOCKERS},
-                                        {"outlive", 0, NULL, O_OUTLIVE},
-                                        {"kernel", 0, NULL, O_KERNEL},
-                                        {"evict", 0, NULL, O_EVICT},
-                                        {"relay", 0, NULL, O_RELAY},
-                                        {"distant", 0, NULL, O_DISTANT},
-                                        {"behind", 0, NULL, O_BEHIND},
-                                        {"keys", 0, NULL, O_KEYS},
-                                        {"snapshots", 0, NULL, O_SNAPSHOTS},
-                                        {"trash", 0, NULL, O_TRASH},
-                                        {"clones", 0, NULL, O_CLONES},
-                                        {"restores", 0, NULL, O_RESTORES},
-                                        {"backups", 0, NULL, O_BACKUPS},
-                                        {"quota", 0, NULL, O_QUOTA},
-                                        {"relaxed", 0, NULL, O_RELAXED},
-                                        {"coverage", 0, NULL, O_COVERAGE},
-                                        {"require-coverage", 0, NULL, O_REQUIRE},
-                                        {"verbose", 0, NULL, O_VERBOSE},
-                                        {"messages", 0, NULL, O_MESSAGES},
-                                        {"keep-going", 0, NULL, O_KEEP},
-                                        {"expect-failure", 0, NULL, O_EXPECT},
-                                        {"help", 0, NULL, O_HELP},
-                                        {0}};
-
-static const char usage[] =
-    "Usage: sim [--seed=N] [--runs=K | --minutes=M] [--time=SECONDS] [--keep-going] [--verbose [--messages]]\n"
-    "           [--swarm [--lockers] | [--metas=M] [--stores=S] [--clients=C] [--actors=A] [--faults=LIST] [--work=LIST]\n"
-    "           [--strike=N] [--hurt=N] [--change=N] [--move=N] [--cut=N] [--keep-entries=N]\n"
-    "           [--ttl-ms=N]] [--outlive] [--kernel] [--evict] [--relay] [--behind] [--keys] [--snapshots] [--trash] [--clones]\n"
-    "           [--restores] [--backups] [--quota] [--distant] [--relaxed] [--coverage [--require-coverage]]\n"
-    "           [--rules-off=LIST [--expect-failure]]\n"
-    "       sim --list-rules\n"
-    "Simulate a cluster under faults, from seed N on, K seeds or as many as fit into M minutes. --time is simulated\n"
-    "time. LISTs: comma separated; a wrong name shows the right ones. --strike and those behind it: in one of so many\n"
-    "turns there is a fault, are files damaged, the group changed, stores moved, clients cut off. --swarm: each seed draws sizes, faults and\n"
-    "rates (with --lockers: locks are among its work). --outlive: half of the clients go on where they were killed.\n"
-    "--swarm --faults=classes: every seed has storage classes and stripes, besides the faults that it draws.\n"
+static const char help[] =
+    "Simulate a cluster under faults, for --runs seeds or for --minutes, starting at --seed. --time is in simulated seconds.\n"
+    "--strike, --hurt, --change, --move, --cut: in one of N turns, a fault occurs, files are damaged, the metadata cluster is\n"
+    "changed, storage nodes are moved, or a client is cut off.\n"
+    "--swarm: each seed draws its sizes, rates, faults and work. A size or rate that is given replaces the drawn one. --faults and\n"
+    "--work add to what is drawn, except that \"none\" removes it.\n"
+    "--lockers: locks are among the work. --outlive: half of the clients are taken over when they are killed.\n"
+    "--messages: like --verbose, and also prints every message.\n"
     "--kernel: repeated reads are answered from a page cache until the client invalidates it.\n"
     "--quota: everything is below a quota, which is set again every second.\n"
     "--relaxed: actors pause ten times as long between their turns, so that more data becomes idle.\n"
@@ -299,93 +218,137 @@ static const char usage[] =
     "--coverage prints how often interesting states were reached, --require-coverage fails if one never was.\n"
     "With --expect-failure the exit status is 0 if some seed fails: a rule is off, and the checks must notice.\n";
 
-static bool set(struct run_options *o, int option, const char *text)
+/* Refuses each of the given options among @names, which are separated by spaces, unless the run @has what they need. */
+static void require(const struct sim_option *options, const char *names, bool has, const char *what)
 {
-    struct cluster_options *b = &o->base;
-    uint64_t v = text ? strtoull(text, NULL, 0) : 0;
+    char *copy = tc_strdup(names), *save;
 
-    switch (option) {
-    case O_SEED: b->seed = v; return true;
-    case O_RUNS: o->runs = v; return true;
-    case O_MINUTES: o->minutes = v; return true;
-    case O_TIME: b->duration_ns = v * NS_PER_S; return true;
-    case O_METAS: b->n_meta = (unsigned)v; return true;
-    case O_STORES: b->n_store = (unsigned)v; return true;
-    case O_CLIENTS: b->n_client = (unsigned)v; return true;
-    case O_ACTORS: b->n_actor = (unsigned)v; return true;
-    case O_FAULTS: return bits_parse(text, fault_names, ARRAY_SIZE(fault_names), &b->faults);
-    case O_WORK: return bits_parse(text, work_names, ARRAY_SIZE(work_names), &b->work);
-    case O_STRIKE: b->strike = MAX((unsigned)v, 1); return true;
-    case O_RULES: return rules_parse(text, b->rules_off);
-    case O_TTL: b->ttl_ms = v; return true;
-    case O_HURT: b->hurt = MAX((unsigned)v, 1); return true;
-    case O_CHANGE: b->change = MAX((unsigned)v, 1); return true;
-    case O_MOVE: b->move = MAX((unsigned)v, 1); return true;
-    case O_CUT: b->cut = MAX((unsigned)v, 1); return true;
-    case O_KEEP_ENTRIES: b->keep_entries = (unsigned)v; return true;
-    case O_SWARM: b->swarm = true; return true;
-    case O_LOCKERS: b->lockers = true; return true;
-    case O_KERNEL: b->kernel = &sim_kernel; return true;
-    case O_RELAY: b->relay = true; return true;
-    case O_DISTANT: b->distant = true; return true;
-    case O_QUOTA: b->quota = true; return true;
-    case O_EVICT: b->evict = true; return true;
-    case O_OUTLIVE: b->outlive = true; return true;
-    case O_BEHIND: b->behind = true; return true;
-    case O_KEYS: b->keys = true; return true;
-    case O_SNAPSHOTS: b->snapshots = true; return true;
-    case O_CLONES: b->clones = true; return true;
-    case O_RESTORES: b->restores = b->snapshots = true; return true;
-    case O_BACKUPS: b->backup_ms = 1000; return true;
-    case O_TRASH: b->trash = TRASH_KEPT_S; return true;
-    case O_COVERAGE: o->coverage = true; return true;
-    case O_REQUIRE: o->coverage = o->require_coverage = true; return true;
-    case O_RELAXED: b->relaxed = true; return true;
-    case O_VERBOSE: b->verbose = true; return true;
-    case O_MESSAGES: b->messages = true; return true;
-    case O_KEEP: o->keep_going = true; return true;
-    case O_EXPECT: o->expect_failure = true; return true;
-    default: return false;
+    for (const char *name = strtok_r(copy, " ", &save); name; name = strtok_r(NULL, " ", &save)) {
+        if (command_line_has(options, name) && !has)
+            command_line_refuse("--%s has no effect %s", name, what);
     }
+    free(copy);
+}
+
+static void refuse_ineffective(const struct run_options *o, const struct sim_option *options)
+{
+    const struct cluster_options *b = &o->base;
+    /* These are the faults and the work that some seed may have. */
+    const uint32_t faults = b->swarm && b->faults ? swarm_faults(UINT32_MAX, o->given.faults ? b->faults : FAULT_ALL) : b->faults;
+    const uint32_t work = b->swarm && b->work ? b->work | WORK_ALL : b->work;
+
+    require(options, "runs", !o->minutes, "with --minutes");
+    require(options, "work lockers clones relaxed quota backups", !b->restores, "with --restores, which has a workload of its own");
+    require(options, "actors lockers kernel evict relay distant outlive behind snapshots trash clones relaxed restores", b->n_client,
+            "without clients");
+    require(options, "work", b->n_client || !b->work, "without clients");
+    require(options, "lockers", work, "with --swarm --work=none");
+    require(options, "clones", work & WORK_TURNS, "without the work turns");
+    require(options, "relaxed", work & WORK_ALL, "with this --work");
+    require(options, "actors", work & (WORK_ALL | WORK_WALKS), "with this --work");
+    require(options, "strike", faults & (FAULT_ALL | FAULT_FULL), "with these --faults");
+    require(options, "hurt", faults & FAULT_DAMAGE, "without the fault damage");
+    require(options, "change", faults & FAULT_MEMBERS, "without the fault members");
+    require(options, "move", faults & (FAULT_MOVE | FAULT_NODES | FAULT_MOUNTS), "without one of the faults move, nodes and mounts");
+    require(options, "cut", faults & FAULT_CUT, "without the fault cut");
+    if (!b->n_client && (b->faults & (FAULT_CUT | FAULT_HOST | FAULT_EVICT)))
+        command_line_refuse("the faults cut, host and evict need clients");
+    if (!b->n_store && (b->faults & (FAULT_MOVE | FAULT_ROT | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_HOST)))
+        command_line_refuse("the faults move, rot, nodes, mounts, replicas and host need storage nodes");
+    if (b->n_store < b->n && (b->faults & FAULT_CLASSES))
+        command_line_refuse("the fault classes needs at least %u storage nodes", b->n);
+}
+
+static void refuse_impossible(const struct run_options *o)
+{
+    const struct cluster_options *b = &o->base;
+    const unsigned clients = b->swarm && !o->given.clients ? SWARM_CLIENTS_MAX : b->n_client;
+    const unsigned actors = b->swarm && !o->given.actors ? SWARM_ACTORS_MAX : b->n_actor;
+
+    if ((b->faults & FAULT_REPLICAS) && (b->faults & FAULTS_AGAINST_REPLICAS))
+        command_line_refuse("the fault replicas can leave one replica, so it does not work with rot, damage, sync or mounts");
+    if (b->restores && (b->swarm || b->keys ||
+                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES))))
+        command_line_refuse("--restores works only with the faults all, move, cut, replicas and classes, without --swarm or --keys");
+    if (clients * (actors + 2) + 1 > ACTORS_MAX)
+        command_line_refuse("%u clients with %u actors each are too many", clients, actors);
 }
 
 bool options_parse(int argc, char **argv, struct run_options *ret)
 {
     struct cluster_options *b = &ret->base;
-    int o;
+    uint64_t seconds = defaults.duration_ns / NS_PER_S;
+    bool list_rules = false, kernel = false, trash = false, backups = false;
+    struct sim_option options[] = {
+        {"seed", .u64 = &b->seed, .max = SIM_SEED_MAX},
+        {"runs", .u64 = &ret->runs, .min = 1, .max = SIM_SEED_MAX},
+        {"minutes", .u64 = &ret->minutes, .min = 1, .max = UINT32_MAX},
+        {"time", .u64 = &seconds, .min = 1, .max = SIM_SECONDS_MAX},
+        {"swarm", .flag = &b->swarm},
+        {"metas", .number = &b->n_meta, .min = 1, .max = METAS_MAX},
+        {"stores", .number = &b->n_store, .max = STORES_MAX},
+        {"clients", .number = &b->n_client, .max = CLIENTS_MAX},
+        {"actors", .number = &b->n_actor, .max = ACTORS_MAX},
+        {"faults", .bits = &b->faults, .names = fault_names},
+        {"work", .bits = &b->work, .names = work_names},
+        {"strike", .number = &b->strike, .min = 1, .max = UINT32_MAX},
+        {"hurt", .number = &b->hurt, .min = 1, .max = UINT32_MAX},
+        {"change", .number = &b->change, .min = 1, .max = UINT32_MAX},
+        {"move", .number = &b->move, .min = 1, .max = UINT32_MAX},
+        {"cut", .number = &b->cut, .min = 1, .max = UINT32_MAX},
+        {"keep-entries", .number = &b->keep_entries, .max = UINT32_MAX},
+        {"ttl-ms", .u64 = &b->ttl_ms, .min = 1, .max = UINT32_MAX},
+        {"lockers", .flag = &b->lockers},
+        {"outlive", .flag = &b->outlive},
+        {"kernel", .flag = &kernel},
+        {"evict", .flag = &b->evict},
+        {"relay", .flag = &b->relay},
+        {"distant", .flag = &b->distant},
+        {"behind", .flag = &b->behind},
+        {"keys", .flag = &b->keys},
+        {"snapshots", .flag = &b->snapshots},
+        {"trash", .flag = &trash},
+        {"clones", .flag = &b->clones},
+        {"restores", .flag = &b->restores},
+        {"backups", .flag = &backups},
+        {"quota", .flag = &b->quota},
+        {"relaxed", .flag = &b->relaxed},
+        {"coverage", .flag = &ret->coverage},
+        {"require-coverage", .flag = &ret->require_coverage},
+        {"verbose", .flag = &b->verbose},
+        {"messages", .flag = &b->messages},
+        {"keep-going", .flag = &ret->keep_going},
+        {"expect-failure", .flag = &ret->expect_failure},
+        {"rules-off", .parse = rules_parse, .parsed = b->rules_off},
+        {"list-rules", .flag = &list_rules},
+        {0}};
 
     *ret = (struct run_options){.base = defaults, .runs = 1};
-    while ((o = getopt_long(argc, argv, "", options, NULL)) != -1) {
-        if (o == O_HELP || o == O_LIST) {
-            if (o == O_HELP)
-                fputs(usage, stdout);
-            else
-                rules_list();
-            return false;
-        }
-        if (!set(ret, o, optarg)) {
-            fputs(usage, stderr);
-            ret->status = 2;
-            return false;
-        }
-    }
-    if ((b->faults & FAULT_REPLICAS) && (b->faults & (FAULT_ROT | FAULT_DAMAGE | FAULT_SYNC | FAULT_MOUNTS))) {
-        fprintf(stderr, "sim: the fault replicas can leave one replica, so it does not work with rot, damage, sync or mounts\n");
-        ret->status = 2;
+    command_line_parse(argc, argv, options, help);
+    if (list_rules) {
+        if (argc > 2)
+            command_line_refuse("--list-rules takes no other options");
+        rules_list();
         return false;
     }
-    if (b->restores && (b->swarm || b->keys || !b->n_client ||
-                        (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES)))) {
-        fprintf(stderr, "sim: --restores needs clients, and works only with the faults all, move, cut, replicas and classes, "
-                        "without --swarm or --keys\n");
-        ret->status = 2;
-        return false;
-    }
-    if (b->n_meta > METAS_MAX || b->n_store > STORES_MAX || b->n_client > CLIENTS_MAX ||
-        b->n_client * (b->n_actor + 2) + 1 > ACTORS_MAX || !b->n_meta) {
-        fprintf(stderr, "sim: too many, or too few, of something\n");
-        ret->status = 2;
-        return false;
-    }
+    ret->given = (struct given_options){
+        .metas = command_line_has(options, "metas"), .stores = command_line_has(options, "stores"),
+        .clients = command_line_has(options, "clients"), .actors = command_line_has(options, "actors"),
+        .ttl = command_line_has(options, "ttl-ms"), .strike = command_line_has(options, "strike"),
+        .hurt = command_line_has(options, "hurt"), .change = command_line_has(options, "change"),
+        .move = command_line_has(options, "move"), .cut = command_line_has(options, "cut"),
+        .keep_entries = command_line_has(options, "keep-entries"), .faults = command_line_has(options, "faults"),
+        .work = command_line_has(options, "work")};
+    b->duration_ns = seconds * NS_PER_S;
+    b->kernel = kernel ? &sim_kernel : NULL;
+    b->trash = trash ? TRASH_KEPT_S : 0;
+    b->backup_ms = backups ? 1000 : 0;
+    b->snapshots |= b->restores;
+    b->verbose |= b->messages;
+    ret->coverage |= ret->require_coverage;
+    if (b->lockers && !b->swarm)
+        b->work |= WORK_LOCKS;
+    refuse_impossible(ret);
+    refuse_ineffective(ret, options);
     return true;
 }

@@ -267,8 +267,8 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
         cluster_run_until(c, sim_now(c->s) + SAMPLE_NS);
     }
     ok = !c->failed && !counts[WRONG];
-    printf("seed=%" PRIu64 " %s healthy=%u partly_stoppable=%u not_stoppable=%u %s\n", seed, ok ? "ok" : "FAILED", counts[HEALTHY],
-           counts[PARTLY_STOPPABLE], counts[NOT_STOPPABLE], c->why);
+    printf("seed=%" PRIu64 " %s healthy=%u partly_stoppable=%u not_stoppable=%u trace=%016" PRIx64 " %s\n", seed, ok ? "ok" : "FAILED",
+           counts[HEALTHY], counts[PARTLY_STOPPABLE], counts[NOT_STOPPABLE], sim_trace(c->s), c->why);
     fflush(stdout);
     return ok;
 }

@@ -385,8 +385,8 @@ static bool run(uint64_t seed, uint64_t seconds, bool verbose)
     }
     if (!opt.faults && !(w.dropped && w.changed && w.acknowledged > KEYS))
         cluster_fail(c, "too little was done to show anything");
-    printf("seed=%" PRIu64 " %s uploads=%u dropped=%u read=%u changed=%u entries=%" PRIu64 " %s\n", seed, c->failed ? "FAILED" : "ok",
-           w.acknowledged, w.dropped, w.read, w.changed, w.checked, c->why);
+    printf("seed=%" PRIu64 " %s uploads=%u dropped=%u read=%u changed=%u entries=%" PRIu64 " trace=%016" PRIx64 " %s\n", seed,
+           c->failed ? "FAILED" : "ok", w.acknowledged, w.dropped, w.read, w.changed, w.checked, sim_trace(c->s), c->why);
     (void)fflush(stdout);
     if (c->failed && !verbose)
         cluster_dump_log();
