@@ -12,6 +12,7 @@
 #include "common/env/takeover_memory.h"
 #include "meta/quota/quota.h"
 #include "sim/scene.h"
+#include "unit/seed-offset.h"
 
 enum { CLIENTS = 4 };
 #define CREATE_NS (200 * NS_PER_US) /* that the kernel and the application need */
@@ -436,7 +437,7 @@ START_TEST(through_faults)
     const char *more = getenv("TC_SEEDS");
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 2;
 
-    for (seed = 1; seed <= seeds; seed++)
+    for (seed = seed_offset() + 1; seed <= seed_offset() + seeds; seed++)
         ck_assert_msg(case_outcome(fill_through_faults, NULL) == 0, "seed %lu", seed);
 }
 END_TEST
@@ -661,7 +662,7 @@ START_TEST(turns_and_leader_changes)
     const char *more = getenv("TC_SEEDS");
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 2;
 
-    for (seed = 1; seed <= seeds; seed++)
+    for (seed = seed_offset() + 1; seed <= seed_offset() + seeds; seed++)
         ck_assert_msg(case_outcome(turns_through_faults, NULL) == 0, "seed %lu", seed);
 }
 END_TEST

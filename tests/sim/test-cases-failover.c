@@ -11,6 +11,7 @@
 #include "client/inodes/inodes.h"
 #include "common/base/work.h"
 #include "sim/scene.h"
+#include "unit/seed-offset.h"
 
 enum { CREATE, APPEND, READ, LOOPS };
 enum { KILLS = 25, ELECTION_LIMIT_MS = 600, DATA_LIMIT_MS = 150 };
@@ -133,7 +134,7 @@ START_TEST(hundred_kills)
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 4;
     unsigned failed = 0;
 
-    for (next_seed = 1; next_seed <= seeds; next_seed++)
+    for (next_seed = seed_offset() + 1; next_seed <= seed_offset() + seeds; next_seed++)
         failed += case_outcome(stalls, NULL) != 0;
     ck_assert_uint_eq(failed, 0);
 }

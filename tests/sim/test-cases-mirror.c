@@ -11,6 +11,7 @@
 #include "client/block_versions.h"
 #include "common/wire/snapshot_diff.h"
 #include "sim/scene.h"
+#include "unit/seed-offset.h"
 
 enum { NAMES_MAX = 900, BLOCKS = 4, FILE_MAX = BLOCKS * BLOCK_SIZE, ROUNDS = 12 };
 
@@ -289,7 +290,7 @@ START_TEST(random_changes_and_faults)
     const char *seeds = getenv("TC_SEEDS");
 
     for (uint64_t seed = 1; seed <= (seeds ? strtoull(seeds, NULL, 10) : 8); seed++) {
-        start(seed, 8, send_rounds);
+        start(seed_offset() + seed, 8, send_rounds);
         actor_new(&mirror.s.c->clients[1], keep_changing, NULL);
         for (unsigned faults = 0; faults < 100 && !scene_wait(&mirror.s, &mirror.s.ended, 500); faults++)
             fail_one_server(mirror.s.c);

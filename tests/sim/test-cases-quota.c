@@ -12,6 +12,7 @@
 #include "meta/quota/quota.h"
 #include "meta/server/server.h"
 #include "sim/scene.h"
+#include "unit/seed-offset.h"
 
 enum { FILLERS = 4, FILES = 400, LARGEST = 100000 };
 #define LIMIT (UINT64_C(1) << 21)
@@ -296,7 +297,7 @@ START_TEST(through_deaths)
     const char *more = getenv("TC_SEEDS");
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 4;
 
-    for (seed = 1; seed <= seeds; seed++)
+    for (seed = seed_offset() + 1; seed <= seed_offset() + seeds; seed++)
         ck_assert_msg(case_outcome(random_deaths, NULL) == 0, "seed %lu", seed);
 }
 END_TEST

@@ -13,6 +13,7 @@
 
 #include "common/wire/schema.h"
 #include "sim/scene.h"
+#include "unit/seed-offset.h"
 
 enum { WRITERS = 2, BLOCKS = 24, SNAPSHOTS = 8 };
 
@@ -274,7 +275,7 @@ START_TEST(prefixes_under_random_faults)
     const char *more = getenv("TC_SEEDS");
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 4;
 
-    for (seed = 1; seed <= seeds; seed++)
+    for (seed = seed_offset() + 1; seed <= seed_offset() + seeds; seed++)
         ck_assert_msg(case_outcome(random_faults, NULL) == 0, "seed %lu", seed);
 }
 END_TEST

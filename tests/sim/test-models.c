@@ -10,6 +10,7 @@
 #include "sim/fake.h"
 #include "sim/nemesis.h"
 #include "sim/workload.h"
+#include "unit/seed-offset.h"
 
 static bool run(uint64_t seed, uint32_t wrong, uint64_t *ret_trace, char *ret_why)
 {
@@ -52,8 +53,8 @@ START_TEST(right)
     uint64_t trace, again;
     char why[1024];
 
-    ck_assert_msg(run((uint64_t)_i, 0, &trace, why), "seed %d: %s", _i, why);
-    ck_assert(run((uint64_t)_i, 0, &again, why));
+    ck_assert_msg(run(seed_offset() + (uint64_t)_i, 0, &trace, why), "seed %d: %s", _i, why);
+    ck_assert(run(seed_offset() + (uint64_t)_i, 0, &again, why));
     ck_assert_uint_eq(trace, again);
 }
 END_TEST

@@ -10,6 +10,7 @@
 
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "seed-offset.h"
 #include "sim/lost_data.h"
 #include "storage/chunks/chunk_purge.h"
 #include "unit/chunk-life.h"
@@ -511,7 +512,7 @@ START_TEST(crash_anywhere)
     uint64_t seeds = more ? strtoull(more, NULL, 10) : 5;
 
     for (uint64_t seed = 0; seed <= seeds; seed++) {
-        struct life *l = life_new((seed ? seed : MERGED_SEED) + (uint64_t)_i * 1000);
+        struct life *l = life_new((seed ? seed_offset() + seed : MERGED_SEED) + (uint64_t)_i * 1000);
         struct chunk_store_stats st;
 
         for (int i = 0; i < 6; i++) {

@@ -13,6 +13,7 @@
 
 #include "common/base/log.h"
 #include "common/wire/map.h"
+#include "seed-offset.h"
 #include "sim/digest_audit.h"
 #include "storage/chunks/chunk_find.h"
 #include "unit/lone-store.h"
@@ -370,7 +371,7 @@ START_TEST(crash_anywhere)
 
     pgs = 3;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
-        struct life *l = life_new(seed + (uint64_t)_i * 1000);
+        struct life *l = life_new(seed_offset() + seed + (uint64_t)_i * 1000);
 
         for (int i = 0; i < 6; i++) {
             ck_assert_int_eq(start_store(l, 4 << 20), 0);

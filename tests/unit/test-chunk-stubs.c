@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "common/env/vfs_tree.h"
 #include "common/store/kv_mem.h"
+#include "seed-offset.h"
 #include "sim/lost_data.h"
 #include "storage/chunks/chunk_purge.h"
 #include "storage/chunks/chunk_salvage.h"
@@ -537,7 +538,7 @@ START_TEST(crash_anywhere)
     const char *more = getenv("TC_SEEDS");
 
     for (uint64_t seed = more ? strtoull(more, NULL, 10) : 6; seed > 0; seed--) {
-        begin(seed);
+        begin(seed_offset() + seed);
         for (int i = 0; i < 6; i++) {
             one_life(l);
             start_store(l);

@@ -13,6 +13,7 @@
 #include "meta/versions/versions.h"
 #include "namespace/rules.h"
 #include "namespace/version_id.h"
+#include "seed-offset.h"
 #include "sim/sim_rng.h"
 #include "unit/fsm-world.h"
 
@@ -522,7 +523,7 @@ static void mount_step(struct sim_rng *rng, const char *key, const char *other)
 
 START_TEST(random_operations_lose_no_version)
 {
-    struct sim_rng rng = sim_stream((uint64_t)_i, 0, 0);
+    struct sim_rng rng = sim_stream(seed_offset() + (uint64_t)_i, 0, 0);
     unsigned kept = 0;
 
     memset(uploads, 0, sizeof(uploads));

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "raft-net.h"
+#include "seed-offset.h"
 
 static uint64_t env_u64(const char *name, uint64_t def)
 {
@@ -19,7 +20,7 @@ static uint64_t env_u64(const char *name, uint64_t def)
 
 START_TEST(random_runs)
 {
-    uint64_t first = env_u64("TC_RAFT_SEED", 1);
+    uint64_t first = env_u64("TC_RAFT_SEED", seed_offset() + 1);
     uint64_t n = getenv("TC_RAFT_SEED") ? 1 : env_u64("TC_RAFT_SEEDS", 2000);
     uint64_t counters[6] = {0};
     char why[200];

@@ -16,6 +16,7 @@
 #include "meta/replica/replica.h"
 #include "meta/replica/replica_disk.h"
 #include "meta/replica/replica_probes.h"
+#include "seed-offset.h"
 #include "sim/sim.h"
 
 enum { MEMBERS = 3, INDEX_MAX = 20000 };
@@ -1292,7 +1293,7 @@ START_TEST(random_runs)
     const char *n = getenv("TC_REPLICA_SEEDS");
     uint64_t seeds = n ? strtoull(n, NULL, 10) : 8;
     const char *one = getenv("TC_REPLICA_SEED");
-    uint64_t first = one ? strtoull(one, NULL, 10) : 1000;
+    uint64_t first = one ? strtoull(one, NULL, 10) : seed_offset() + 1000;
 
     for (uint64_t seed = first; seed < first + (one ? 1 : seeds); seed++) {
         struct sim_net_options calm = {.latency_ns = 100 * NS_PER_US};
@@ -1327,7 +1328,7 @@ START_TEST(random_database_faults)
     const char *n = getenv("TC_REPLICA_SEEDS");
 
     for (uint64_t seed = 0; seed < (n ? strtoull(n, NULL, 10) : 2); seed++) {
-        world_compacted(2000 + seed);
+        world_compacted(seed_offset() + 2000 + seed);
         sim_net_set(sim, &(struct sim_net_options){.latency_ns = 5 * NS_PER_MS, .loss_ppm = 10000, .dup_ppm = 10000,
                                                    .reorder_ppm = 10000, .reorder_ns = 50 * NS_PER_MS});
         for (int k = 0; k < 2000; k++) {

@@ -11,6 +11,7 @@
 
 #include "client/quorum/quorum.h"
 #include "common/base/log.h"
+#include "seed-offset.h"
 #include "storage-world.h"
 
 #define INOS 4
@@ -249,7 +250,7 @@ START_TEST(read_again_after_faults)
     struct quorum_owner owner = {owner_session, owner_map, owner_look_map, t};
     struct sim_rng *rng;
 
-    t->w = world_new(100 + (uint64_t)_i, 4);
+    t->w = world_new(seed_offset() + 100 + (uint64_t)_i, 4);
     memcpy(t->voters, (int[]){1, 2, 3, 0}, sizeof t->voters);
     rng = sim_rng(t->w->sim);
     ck_assert_int_eq(quorum_open(t->w->client_env, &owner, t->w->cluster_tag, &t->q), 0);
