@@ -182,6 +182,14 @@ test('sim restores and replicas', sim_exe, args: ['--restores', '--runs=2', '--t
   suite: ['sim', 'full'], timeout: 300)
 test('sim lost disks', sim_exe, args: ['--runs=3', '--time=4', '--faults=all,erase'] + fewer, suite: 'sim', timeout: 300)
 
+# The simulators' command lines, the driver of tools/soak, and the order of random draws.
+if not sanitized
+  test('sim options', find_program('python3'), suite: 'sim', timeout: 600, args: ['-B', files('test-options.py', 'soak.py'),
+    sim_exe, sim_custody, sim_gateway, sim_gateway_names, sim_life, sim_owners, sim_verdict, sim_versions])
+  test('sim soak driver', find_program('python3'), args: ['-B', files('test-soak.py')], suite: 'lint', timeout: 300)
+  test('sim draw order', find_program('lint-draws.py'), args: meson.project_source_root(), suite: 'lint', protocol: 'tap', timeout: 120)
+endif
+
 # With a rule off some seed must fail, else the simulation proves nothing about it. The suite "rules" looks for seeds
 # anew, "rules-known" replays those that are known.
 if get_option('test_rules')
