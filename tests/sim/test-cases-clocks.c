@@ -2,6 +2,8 @@
 /*
  * Scripted cases for clocks that are wrong by minutes (PROTOCOL 9.5). A leader with such a clock transfers the leadership once, but not if
  * no majority agrees on the time, and the timestamps of files do not jump. A new leader must not report a correct clock as wrong.
+ *
+ * The mtime that a writer has seen is the one that is committed, even if its estimate of the leader's clock is slightly ahead (9.1).
  */
 #include <stdlib.h>
 #include <string.h>
@@ -147,9 +149,94 @@ START_TEST(new_leader)
 }
 END_TEST
 
+static void dated_writer(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(s->f ? a_write(a, s->f, "b", 1, 0, true) : make_file(a, 1), 0);
+    ck_assert_int_eq(a_getattr(a, s->ino), 0);
+    s->done = a->mtime;
+    s->ended = true;
+}
+
+static void future_dater(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    dated_writer(a);
+    s->ended = false;
+    s->done += NS_PER_S;
+    ck_assert_int_eq(a_utimes(a, s->ino, s->done), 0);
+    s->ended = true;
+}
+
+static void date_reader(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(a_getattr(a, s->ino), 0);
+    ck_assert_uint_eq(a->mtime, s->done);
+    s->ended = true;
+}
+
+static void act(struct scene *s, unsigned client, actor_fn *fn)
+{
+    s->ended = false;
+    actor_new(&s->c->clients[client], fn, s);
+    for (unsigned ms = 0; ms < 5000 && !s->ended; ms++)
+        scene_run(s, 1);
+    ck_assert(s->ended);
+}
+
+/* The rounds span several keepalives, each of which corrects the writer's estimate. */
+static void both_see_the_same_mtime(struct scene *s)
+{
+    for (unsigned round = 0; round < 12; round++) {
+        act(s, 0, dated_writer);
+        act(s, 1, date_reader);
+        act(s, 0, date_reader);
+        scene_run(s, 90);
+    }
+}
+
+START_TEST(mtime_of_a_client_whose_clock_is_fast)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    sim_node_set_drift(s.c->clients[0].node, 50000);
+    both_see_the_same_mtime(&s);
+}
+END_TEST
+
+/* After a step back, the leader's time advances at half speed until its clock has caught up, while the client's estimate does not. */
+START_TEST(mtime_while_the_leader_slows_its_time)
+{
+    struct scene s = {.behind = true};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    act(&s, 0, dated_writer);
+    sim_node_set_wall(cluster_leader(s.c)->node, -500 * (int64_t)NS_PER_MS);
+    both_see_the_same_mtime(&s);
+}
+END_TEST
+
+START_TEST(utimes_does_not_advance_the_cluster_time)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    act(&s, 0, future_dater);
+    act(&s, 1, date_reader);
+    ck_assert_uint_lt(fsm_clock(meta_server_fsm(cluster_leader(s.c)->server)), s.done - (NS_PER_S / 2));
+}
+END_TEST
+
 int main(void)
 {
-    const TTest *const tests[] = {leader_ahead, leader_behind, three_times, two_times, new_leader};
+    const TTest *const tests[] = {leader_ahead, leader_behind, three_times, two_times, new_leader, mtime_of_a_client_whose_clock_is_fast,
+                                  mtime_while_the_leader_slows_its_time, utimes_does_not_advance_the_cluster_time};
 
     return cases_run("clocks", tests, ARRAY_SIZE(tests));
 }

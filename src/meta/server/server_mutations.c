@@ -318,6 +318,25 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
     return op;
 }
 
+/*
+ * Advances the log's clock to the mtimes in a commit, which applications may already have seen (PROTOCOL 9.1). A client's estimate of the
+ * leader's time can be slightly ahead, and the state machine would then lower them. A time that utimes has set says nothing about a clock.
+ */
+static void clock_follow_commit(struct meta_op *op)
+{
+    const struct commit_req *req = op->msg;
+    const uint64_t now = server_time(op->s);
+
+    for (uint32_t i = 0; i < req->items.n; i++) {
+        const struct commit_item *it = &req->items.items[i];
+        struct attr attr;
+
+        if (it->has_size && it->mtime > now && it->mtime - now <= (uint64_t)CLOCK_APART &&
+            fsm_getattr(op->s->fsm, op->session, it->ino, &op->arena, &attr) == 0 && attr.mtime != it->mtime)
+            server_time_shown(op->s, it->mtime);
+    }
+}
+
 void mutation_receive(struct meta_server *s, const struct request *q)
 {
     uint64_t session = q->ctx->session, seq = q->ctx->seq;
@@ -348,5 +367,7 @@ void mutation_receive(struct meta_server *s, const struct request *q)
     op->lease.bulk = q->type == MSG_LEASE_GET_X && ((const struct lease_get_req *)q->msg)->bulk;
     if (ns_op_has(q->type, NS_RECALLS_SENDER))
         op->session = op->lease.session = 0;
+    if (q->type == MSG_COMMIT)
+        clock_follow_commit(op);
     mutation_start(op);
 }
