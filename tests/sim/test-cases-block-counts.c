@@ -5,7 +5,7 @@
 #include "client/inodes/inodes.h"
 #include "sim/scene.h"
 
-enum action { END, WRITE, PUNCH, TRUNCATE, WAIT };
+enum action { END, WRITE, PUNCH, TRUNCATE, WAIT, STAT };
 enum { A = 1, B = 2, C = 4, ALL = 7 }; /* the replicas */
 
 struct step {
@@ -46,6 +46,15 @@ static uint64_t delay(void *arg, struct sim_node *from, struct sim_node *to, str
     return 0;
 }
 
+/* The writer's own stat() must show the step's number of bytes as allocated. */
+static void check_own_count(const struct inode *i)
+{
+    struct attr attr;
+
+    inode_attr(i, &attr);
+    ck_assert_uint_eq(attr.blocks, step->bytes / BLOCK_SIZE);
+}
+
 static void writer(struct actor *a)
 {
     static uint8_t data[1 << 20];
@@ -61,6 +70,8 @@ static void writer(struct actor *a)
             ck_assert_int_eq(a_write(a, s->f, data, step->bytes, step->offset, false), 0);
         else if (step->action == PUNCH)
             ck_assert_int_eq(a_punch(a, s->f, step->offset, step->bytes), 0);
+        else if (step->action == STAT)
+            check_own_count(inode_get(a->cl->tc, s->ino));
         else if (step->action == WAIT)
             actor_sleep(a, 800 * NS_PER_MS);
         else
@@ -167,10 +178,19 @@ START_TEST(resent_write)
 }
 END_TEST
 
+/* Otherwise a file that has just been written looks sparse: cp does not clone it, and an archiver may take it for one hole. */
+START_TEST(unacknowledged_writes_count)
+{
+    EXPECT(8, {WRITE, BLOCKS(0, 8), .late = ALL, .in_flight = true}, {STAT, BLOCKS(0, 8)}, {STAT, BLOCKS(0, 8)});
+    EXPECT(6, {WRITE, BLOCKS(20, 2)}, {WRITE, BLOCKS(0, 4), .late = A | B, .in_flight = true}, {STAT, BLOCKS(0, 6)}, {STAT, BLOCKS(0, 6)});
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {punch_after_fsync, punched_twice, partial_overlap, two_replicas_lag, overtaken_by_a_write,
-                                  overtaken_by_a_punch, overtaken_in_a_hole, superseded_predecessor, resent_write, no_longer_awaited};
+                                  overtaken_by_a_punch, overtaken_in_a_hole, superseded_predecessor, resent_write, no_longer_awaited,
+                                  unacknowledged_writes_count};
 
     return cases_run("block counts", tests, ARRAY_SIZE(tests));
 }

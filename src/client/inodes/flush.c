@@ -46,6 +46,7 @@ static void flight_unlink(struct inode *i, struct flight *f)
 
     DL_DELETE2(*near, f, near_prev, near_next);
     DL_DELETE(i->flights, f);
+    i->flight_data -= f->w.zero ? 0 : f->w.count;
 }
 
 /* Flights that the closed engine will not answer. */
@@ -353,6 +354,7 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     inode_pin(i);
     DL_APPEND2(*near, f, near_prev, near_next);
     DL_APPEND(i->flights, f);
+    i->flight_data += f->w.zero ? 0 : f->w.count;
     i->n_flights++;
     c->n_flights++;
     c->flight_bytes += bytes;

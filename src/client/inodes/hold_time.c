@@ -42,19 +42,9 @@ uint64_t hold_until(const struct lease_hold *h, uint32_t turn_us)
     return h->streak > 0 ? MIN(turn_end(h, turn_us), h->used + HOLD_IDLE_NS) : 0;
 }
 
-/* Counts no further than @most. */
-static uint64_t blocks_in_flight(const struct inode *i, uint64_t most)
-{
-    uint64_t blocks = 0;
-
-    for (const struct flight *f = i->flights; f && blocks < most; f = f->next)
-        blocks += f->w.zero ? 0 : f->w.count;
-    return MIN(blocks, most);
-}
-
 static uint64_t blocks_unflushed(const struct inode *i)
 {
-    return i->dirty_data + blocks_in_flight(i, UINT64_MAX);
+    return i->dirty_data + i->flight_data;
 }
 
 static uint64_t ns_per_block(const struct tc_client *c)
@@ -133,7 +123,7 @@ void lease_hold_used(struct tc_client *c, struct inode *i, uint64_t began)
     if (i->deferred && i->dirty_data >= EARLY_FLUSH_BLOCKS)
         (void)flush_all(c, i);
     if (i->x && i->flights) /* The lease cannot move before these blocks have landed, so a pause until then costs nothing. */
-        i->hold.used += flush_ns(c, blocks_in_flight(i, BLOCKS_PER_CHUNK));
+        i->hold.used += flush_ns(c, MIN(i->flight_data, (uint64_t)BLOCKS_PER_CHUNK));
     /* The caller is in the middle of an operation, so the timer delivers the recall, before the application can issue another. */
     if (i->deferred && !lease_kept_until(c, i, i->deferred->item.turn_us))
         env_timer_set(c->env, &i->deferred->timer, now);

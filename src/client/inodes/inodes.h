@@ -341,6 +341,7 @@ struct inode {
     struct extent **ext; /* sorted by first, never overlapping */
     unsigned n_ext, cap_ext;
     uint64_t dirty_blocks, dirty_data; /* the latter without zero marks */
+    uint64_t flight_data;              /* the blocks of the flights, without zero marks */
     uint64_t dirty_since;
     bool flush_wanted; /* could not be launched; tried again when what stood in the way is gone */
     struct inode *dirty_prev, *dirty_next; /* c->dirty_list; dirty_prev is NULL if it is not listed */
