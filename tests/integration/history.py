@@ -31,6 +31,22 @@ def first_difference(a, b):
     return next((i for i, (x, y) in enumerate(zip(a, b)) if x != y), min(len(a), len(b)))
 
 
+@contextlib.contextmanager
+def mounted_root(mount):
+    """A descriptor of the root of @mount, which keeps referring to that filesystem if it is unmounted.
+
+    A path would then lead to the local disk. A worker whose directory exists there would not fail after a later unmount, but would
+    record local writes as acknowledged, and verify() would report them as lost.
+    """
+    root = os.open(mount, os.O_PATH | os.O_DIRECTORY)
+    try:
+        if os.fstat(root).st_dev == os.stat(os.path.dirname(mount)).st_dev:
+            raise OSError(errno.ENOTCONN, 'not mounted', mount)
+        yield root
+    finally:
+        os.close(root)
+
+
 class Steps(threading.Thread):
     """Does step() until it is to finish or one fails; pauses between them, of @pause at most."""
 
@@ -74,12 +90,8 @@ class Worker(Steps):
 
     def begin(self):
         if not self.made:
-            mount = self.rnd.choice(self.mounts)
-            os.makedirs(self.path('', mount), exist_ok=True)
-            if not os.path.ismount(mount): # it was taken away meanwhile, and the directory is below it
-                with contextlib.suppress(OSError):  # A later worker would go on in it after the next unmount, instead of failing.
-                    os.rmdir(self.path('', mount))
-                raise OSError(errno.ENOTCONN, 'not mounted', mount)
+            with mounted_root(self.rnd.choice(self.mounts)) as root, contextlib.suppress(FileExistsError):
+                os.mkdir(self.dirname, dir_fd=root)
             self.made = True
 
     def again(self):
@@ -196,9 +208,8 @@ class Appends(Worker):
         for f in self.files:
             path = self.path('a%d' % f['seed'], mount)
             got = b''
-            if os.path.exists(path):
-                with open(path, 'rb') as fd:
-                    got = fd.read()
+            with mounted_root(mount), contextlib.suppress(FileNotFoundError), open(path, 'rb') as fd:  # An error is not an empty file.
+                got = fd.read()
             want = pattern(f['seed'], 0, max(f['tried'], 1))
             if len(got) < f['sure'] or len(got) > f['tried'] or got[:f['sure']] != want[:f['sure']]:
                 raise Wrong('%s/a%d: %d bytes, %d acknowledged, first difference at %d' % (

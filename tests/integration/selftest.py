@@ -8,6 +8,7 @@ import errno, json, os, pathlib, shutil, subprocess, sys, tempfile, unittest
 
 from cluster import BUILD, fails_with, may_fail_with
 from declarations import TOP, scripts
+from history import Appends, crew
 
 SAMPLE = '''import os, sys
 import suite
@@ -111,6 +112,25 @@ class Refusals(unittest.TestCase):
         for helper in fails_with, may_fail_with:
             self.assertTrue(helper(errno.EBADF, os.fstat, -1))
             self.assertRaises(AssertionError, helper, errno.EPERM, os.fstat, -1)
+
+
+class WorkersWithoutMount(unittest.TestCase):
+    """A worker must not mistake the directory below a mount point for the filesystem, or it reports data loss that did not happen."""
+
+    def setUp(self):
+        self.mount = self.enterContext(tempfile.TemporaryDirectory())
+
+    def test_nothing_is_created(self):
+        os.utime(self.mount, (1, 1))
+        for worker in crew([self.mount], 1):
+            self.assertTrue(fails_with(errno.ENOTCONN, worker.begin))
+            self.assertFalse(worker.made)
+        self.assertEqual(os.stat(self.mount).st_mtime, 1)
+
+    def test_files_are_not_reported_as_empty(self):
+        worker = Appends([self.mount], 'appends', 1)
+        worker.files[0].update(sure=1, tried=1)
+        self.assertTrue(fails_with(errno.ENOTCONN, worker.verify))
 
 
 if __name__ == '__main__':

@@ -79,8 +79,11 @@ def some_machines(c, rnd):
 
 
 def work(c, rnd, workers, seconds, kind):
+    before = [w.done for w in workers]
     for w in workers:
         w.start()
+    # A cluster that has just restarted can take longer to answer than a round lasts, and the round would then have nothing to verify.
+    wait_until('an operation of each worker', lambda: all(w.error or w.done > n for w, n in zip(workers, before)), PATIENCE)
     if kind in ('some', 'emptied'):
         time.sleep(seconds / 2)
         names = some_machines(c, rnd)
