@@ -93,6 +93,19 @@ def isolate_mounts():
     sh('mount --make-rprivate / || exit\n' + LET_GO)
 
 
+def detach_copies(path):
+    """Detaches the copies of a mount that has just been unmounted from @path, which would keep its daemon running.
+
+    Any program on the machine that creates a mount namespace gets such copies. Linux detaches them when the mount point is deleted.
+    """
+    with contextlib.suppress(OSError):  # The directory may be gone, or contain files.
+        was = os.stat(path)
+        os.rmdir(path)
+        os.mkdir(path)
+        os.chown(path, was.st_uid, was.st_gid)
+        os.chmod(path, was.st_mode)
+
+
 PORTS_FIRST, PORTS_BLOCK, PORTS_BLOCKS = 20000, 20, 600     # below the range the kernel hands out by itself
 held_blocks = []
 
@@ -252,7 +265,12 @@ class Mount(Daemon):
         if self.is_mounted():
             subprocess.run(['umount', self.path], check=True, timeout=timeout)
         if self.proc:
-            self.proc.wait(timeout)
+            try:
+                self.proc.wait(1)
+            except subprocess.TimeoutExpired:
+                if not self.is_mounted():
+                    detach_copies(self.path)
+                self.proc.wait(timeout)
             assert self.proc.returncode == 0, 'tercet-fuse ended with %s' % self.proc.returncode
 
     def abort(self):

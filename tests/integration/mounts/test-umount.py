@@ -91,6 +91,12 @@ def main():
             d.signal(signal.SIGCONT)
         a.proc.wait(60)
         assert umount(a.path)[0] == 1
+
+        # Mount.umount(), which most tests use, does not depend on the mount namespaces that other programs have created.
+        with subprocess.Popen(['unshare', '-m', 'sh', '-c', 'echo; exec cat'], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            holder.stdout.readline()
+            b.umount()
+        assert read(b.mount().path + '/three') == data
         b.umount()
     return 0
 
