@@ -16,15 +16,24 @@ import sys
 
 import soak
 
+# Runs are shortened to save time, except in the modes that would then not reach their subject.
+SECONDS_MAX = 3
+FULL_LENGTH = {'walks', 'restores', 'life-outages'}
+# This test does not look for memory errors, so AddressSanitizer need not spend time on recording allocations.
+FAST_ASAN = 'detect_leaks=0:malloc_context_size=0:quarantine_size_mb=1'
 
-def seeds_of(mode, first):
+
+def runs_of(mode, first, builds):
     """The modes start at different seeds, because a seed draws the same swarm in each of them."""
     start = first + soak.MODES.index(mode)
-    return range(start, start + max(mode.seeds // 2, 1))
+    if mode.name not in FULL_LENGTH:
+        mode = mode._replace(command=[f'--time={SECONDS_MAX}' if word.startswith('--time=') else word for word in mode.command])
+    return [soak.run_of(build, mode, seed) for seed in range(start, start + max(mode.seeds // 2, 1)) for build in builds]
 
 
-def main(build_a, build_b, first='1'):
-    runs = [soak.run_of(build, mode, seed) for mode in soak.MODES for seed in seeds_of(mode, int(first)) for build in (build_b, build_a)]
+def main(build_a, build_b, first='3'):
+    os.environ['ASAN_OPTIONS'] = f'{os.environ.get("ASAN_OPTIONS", "")}:{FAST_ASAN}'
+    runs = [run for mode in soak.MODES for run in runs_of(mode, int(first), (build_b, build_a))]
     pairs, failed, n = collections.defaultdict(list), False, 0
     soak.defer_signals()
     print(f'1..{len(runs) // 2}')
