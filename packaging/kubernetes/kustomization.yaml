@@ -9,5 +9,5 @@ configMapGenerator:
 images:
   - name: tercet
     # newName: registry.example.com/tercet
-    newTag: "0.4.0" # give every build its own tag: nodes keep using an image that they have pulled
+    newTag: "0.5.0" # give every build its own tag: nodes keep using an image that they have pulled
 # patches: [{path: chown.yaml, target: {kind: StatefulSet}}] # only for hostPath and NFS volumes; see that file

@@ -2,7 +2,7 @@
 """Starts the Kubernetes node of the script kubernetes-node, and runs commands on it.
 
     with Node() as node:
-        node.import_tercet('tercet:0.4.0')
+        node.import_tercet('tercet:0.5.0')
         node.kubectl('apply', '-k', 'packaging/kubernetes')
 
 Commands run in the source tree, which is read-only there. The image BUSYBOX is always present. With TERCET_KEEP set, a node whose
