@@ -111,7 +111,7 @@ static int await_halves(const struct cli *c, const struct config_node *node)
     return cli_again(c, "the data directory or the fast device has changed");
 }
 
-static int run(const struct cli *c, const struct config *config, uint32_t id)
+static int run(const struct cli *c, struct config *config, uint32_t id)
 {
     const struct config_node *node = config_storage(config, id);
     struct storage_config cfg = {.node = id};
@@ -126,6 +126,7 @@ static int run(const struct cli *c, const struct config *config, uint32_t id)
         (void)cli_failed(c, "%s has no section [storage.%u]", config->path, id);
         return CLI_CONFIG;
     }
+    disk_keep_literal_zone(vfs_posix(), config, node);
     if (config_unresolved(config, "storage", id, NULL)) {
         (void)cli_failed(c, "%s", config_unresolved(config, "storage", id, NULL));
         return CLI_CONFIG;

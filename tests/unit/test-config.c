@@ -241,12 +241,12 @@ START_TEST(variables)
 }
 END_TEST
 
-/* Every key of the table, by its section. An address has its own test above. */
+/* Every key of the table, by its section. An address has its own test above, and literal_values has the rest. */
 static const struct {
     const char *section, *keys;
     bool shared; /* Every program needs the value. */
 } all_keys[] = {
-    {"cluster", "name n w r pg_count rebuild_after_ms node_heartbeat_ms node_suspect_ms node_down_ms key", true},
+    {"cluster", "n w r pg_count rebuild_after_ms node_heartbeat_ms node_suspect_ms node_down_ms key", true},
     {"raft", "heartbeat_ms election_ms", true},
     {"limits", "memory_max client_memory_max", true},
     {"scrub", "rate interval", true},
@@ -254,7 +254,7 @@ static const struct {
     {"time", "servers warn", true},
     {"log", "level", true},
     {"gateway", "listen s3_listen names", true},
-    {"gateway", "root users local wait upload_max connections_max tls_cert tls_key web access_log s3_public_dir", false},
+    {"gateway", "users local wait upload_max connections_max tls_cert tls_key web access_log", false},
     {"storage.9]\nendpoint=h:1\ndata=/d\n#", "fast zone reserve", false},
 };
 
@@ -275,6 +275,31 @@ START_TEST(unset_variables)
         free(text);
     }
     free(keys);
+}
+END_TEST
+
+/* Release 0.3.0 expanded nothing in these values. Each row has the value in the file, and what it means now. */
+static const char *const literals[][2] = {
+    {"/${TC_UNSET}", "/${TC_UNSET}"}, {"/a${", "/a${"}, {"/${}", "/${}"}, {"/$${TC_UNSET}", "/${TC_UNSET}"}, {"/${TC_SET}", "/set"},
+    {"/${TC_UNSET:-b}", "/b"},
+};
+
+START_TEST(literal_values)
+{
+    const char *written = literals[_i][0], *meant = literals[_i][1];
+    char *text = tc_asprintf(METAS STORES "[cluster]\nname=\"%s\"\n[gateway]\nroot=%s\ns3_public_dir=%s\n", written, written, written);
+    struct config *c = NULL;
+
+    ck_assert_int_eq(setenv("TC_SET", "set", 1), 0);
+    ck_assert_msg(config_parse(text, "f", &c, err, sizeof err) == 0, "%s", err);
+    ck_assert_str_eq(c->cluster.name, meant);
+    ck_assert_str_eq(c->gateway.root, meant);
+    ck_assert_str_eq(c->gateway.s3_public_dir, meant);
+    ck_assert_uint_eq(c->n_unresolved, 0);
+    ck_assert((c->notes && strstr(c->notes, "used as written")) == (strcmp(written, meant) == 0));
+    ck_assert(config_name_is(c, written, strlen(written)) && config_name_is(c, meant, strlen(meant)) && !config_name_is(c, "/", 1));
+    config_free(c);
+    free(text);
 }
 END_TEST
 
@@ -427,6 +452,7 @@ int main(void)
     tcase_add_test(tc, old_directory);
     tcase_add_test(tc, variables);
     tcase_add_loop_test(tc, unset_variables, 0, (int)ARRAY_SIZE(all_keys));
+    tcase_add_loop_test(tc, literal_values, 0, (int)ARRAY_SIZE(literals));
     tcase_add_test(tc, variables_of_every_type);
     tcase_add_test(tc, option_replaces_unresolved_value);
     tcase_add_test(tc, edits_keep_variables);

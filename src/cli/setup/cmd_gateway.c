@@ -569,13 +569,23 @@ enum action { DO_LIST, DO_USER, DO_TOKEN, DO_S3KEY, DO_REMOVE, DO_LINK };
 
 static struct gateway_cmd state; /* What it holds lasts until the process exits. */
 
+/* With --users, a link needs the configuration only for the gateway's address, which has a default. */
+static void read_address(struct gateway_cmd *c)
+{
+    char err[1024];
+
+    if (config_load(c->cli->config_path, &c->config, err, sizeof err) < 0 && !c->json)
+        cli_note(c->cli, "the link has the default address, which --url=URL overrides, because the configuration is unusable: %s", err);
+}
+
 /* Takes from the configuration whatever the options leave open. Returns 0 or an exit status. */
 static int complete(struct gateway_cmd *c, enum action action)
 {
-    bool for_url = action == DO_LINK && !c->url && c->cli->config_given;
     int status = 0;
 
-    if ((c->users && !for_url) || !cli_config(c->cli, &c->config, &status) || c->users)
+    if (c->users && action == DO_LINK && !c->url && c->cli->config_given)
+        read_address(c);
+    if (c->users || !cli_config(c->cli, &c->config, &status))
         return status;
     c->users = c->config->gateway.users;
     if (!c->users)

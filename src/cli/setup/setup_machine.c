@@ -21,6 +21,7 @@
 
 #include "cli/setup/setup.h"
 #include "common/auth/own_key.h"
+#include "storage/server/disk_info.h"
 
 #define CONNECT_MS 5000
 #define PREFER_PUBLIC 2 /* IPV6_PREFER_SRC_PUBLIC of linux/in6.h, which cannot be included beside netinet/in.h */
@@ -36,8 +37,10 @@ void setup_print_clients(const char *host)
 }
 
 /* The commands plan with the paths and zones of this host's daemons, so they need the same variables as those. */
-static int check_resolved(const struct setup *s, const struct config *c)
+static int check_resolved(const struct setup *s, struct config *c)
 {
+    for (uint32_t i = 0; i < c->n_storages; i++)
+        disk_keep_literal_zone(vfs_posix(), c, &c->storages[i]);
     for (uint32_t i = 0; i < c->n_metas + c->n_storages; i++) {
         const struct config_node *node = i < c->n_metas ? &c->metas[i] : &c->storages[i - c->n_metas];
         const char *error = config_unresolved(c, i < c->n_metas ? "meta" : "storage", node->id, NULL);

@@ -7,7 +7,7 @@
  * took quotes and such comments for a part of the value; where a value of theirs is in use, it stays what it was.
  *
  * ${NAME} is expanded in every value. If the variable is not set, a value that only one daemon needs is marked as unresolved, because the
- * variable may be set on that daemon's host. In any other value, that is an error.
+ * variable may be set on that daemon's host. In any other value, that is an error, unless may_be_literal() lets it stay as written.
  *
  * The first error wins: it is written to the parser's buffer, and the rest is read without effect.
  */
@@ -258,6 +258,15 @@ static bool is_literal_path(const struct config_setting *s, const char *value)
     return is_local_path(s) && strstr(value, "${") && (lstat(value, &st) == 0 || errno == EIO);
 }
 
+/*
+ * Up to release 0.3.0, "${" was also ordinary text in the cluster's name and in its directories. Only the cluster knows whether they are
+ * meant literally. If they are not, the metadata servers refuse the name, and the gateway does not find the directory.
+ */
+static bool may_be_literal(const struct config_setting *s)
+{
+    return strcmp(s->key, "name") == 0 || (s->type == CONFIG_PATH && !is_local_path(s));
+}
+
 /* Whether only the daemon of the section uses the value of @s. Addresses are also needed to reach that daemon. */
 static bool is_private(const struct config_setting *s)
 {
@@ -287,11 +296,15 @@ static char *expand_value(struct parser *p, const struct config_setting *s, void
     expanded = config_expand(value, why, sizeof why);
     if (expanded)
         return expanded;
+    if (may_be_literal(s)) {
+        note(p, "%s=%s: %s, so the value is used as written. If that is intended, write $${ instead of ${", s->key, value, why);
+        return tc_strdup(value);
+    }
     error = tc_asprintf("%s=%s: %s; each ${NAME} must be an environment variable that is set, or have a default as in ${NAME:-DEFAULT}",
                         s->key, value, why);
     if (is_private(s) && p->line > 0) { /* An option has no line, and is meant for this program. */
         add_unresolved(p, s, strchr(s->section, '.') ? ((const struct config_node *)base)->id : 0, error);
-        note(p, "%s=%s: %s here, so the daemon of [%s] cannot start in this environment", s->key, value, why, p->section);
+        note(p, "%s=%s: %s here, so the daemon of [%s] may not start in this environment", s->key, value, why, p->section);
         if (s->type <= CONFIG_PATH)
             *(char **)(void *)((char *)base + s->offset) = tc_strdup(value);
     } else {
@@ -709,17 +722,22 @@ const char *config_unresolved(const struct config *c, const char *section, uint3
     return NULL;
 }
 
+void config_mark_resolved(struct config *c, const char *section, uint32_t id, const char *key)
+{
+    for (uint32_t i = c->n_unresolved; i-- > 0;) {
+        if (is_unresolved(&c->unresolved[i], section, id, key)) {
+            free(c->unresolved[i].error);
+            c->unresolved[i] = c->unresolved[--c->n_unresolved];
+        }
+    }
+}
+
 int config_set(struct config *c, const char *section, const char *key, const char *value, char *err, size_t err_size)
 {
     struct parser p = {.config = c, .path = section, .err = err, .err_size = err_size};
 
     snprintf(p.section, sizeof p.section, "%s", section);
-    for (uint32_t i = c->n_unresolved; i-- > 0;) {
-        if (is_unresolved(&c->unresolved[i], section, 0, key)) {
-            free(c->unresolved[i].error);
-            c->unresolved[i] = c->unresolved[--c->n_unresolved];
-        }
-    }
+    config_mark_resolved(c, section, 0, key);
     (void)on_key(&p, section, key, value);
     return p.failed ? -TC_E_CONFIG : 0;
 }
@@ -841,8 +859,11 @@ const struct config_node *config_storage(const struct config *c, uint32_t id)
 bool config_name_is(const struct config *c, const char *p, size_t n)
 {
     const char *written = c->cluster.name_written ? c->cluster.name_written : c->cluster.name;
+    char *unexpanded = config_read_text(written); /* Releases up to 0.3.0 formatted the cluster with this name. */
+    bool same = config_same_name(c->cluster.name, p, n) || config_same_name(written, p, n) || config_same_name(unexpanded, p, n);
 
-    return config_same_name(c->cluster.name, p, n) || config_same_name(written, p, n);
+    free(unexpanded);
+    return same;
 }
 
 int config_parse_servers(const char *list, char ***ret_endpoints)

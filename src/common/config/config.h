@@ -123,6 +123,8 @@ const struct config_node *config_storage(const struct config *c, uint32_t id);
  * "meta" or "storage" with an @id, or "gateway" with 0. Returns the error if @key, or any key if that is NULL, lacks a variable.
  */
 const char *config_unresolved(const struct config *c, const char *section, uint32_t id, const char *key);
+/* Declares that an unresolved value may be used as written. */
+void config_mark_resolved(struct config *c, const char *section, uint32_t id, const char *key);
 
 /* tcp://HOST:PORT with a port from 1 to 65535 and no blanks. */
 bool config_endpoint_ok(const char *s);

@@ -64,6 +64,19 @@ void disk_info_fini(struct disk_info *d)
     *d = (struct disk_info){0};
 }
 
+void disk_keep_literal_zone(struct vfs *vfs, struct config *config, const struct config_node *node)
+{
+    struct disk_info disk;
+    const struct map_store *own;
+
+    if (!config_unresolved(config, "storage", node->id, "zone") || disk_info_read(vfs, node->data, &disk) != 0)
+        return;
+    own = map_store(disk.map, disk.store);
+    if (own && strcmp(own->zone, node->zone) == 0)
+        config_mark_resolved(config, "storage", node->id, "zone");
+    disk_info_fini(&disk);
+}
+
 int disk_fast_read(struct vfs *vfs, const char *dir, const char *wanted, struct disk_fast *ret)
 {
     struct device_pair h = {.data_vfs = vfs, .fast_vfs = vfs, .dir = dir};

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/config/config.h"
 #include "common/env/vfs.h"
 #include "common/wire/map.h"
 #include "storage/server/identity.h"
@@ -20,6 +21,12 @@ struct disk_info {
 /* Blocking. Errors: NOENT if the directory has never served a cluster, DAMAGED, VERSION, IO. End with disk_info_fini(). */
 TC_MUST_CHECK int disk_info_read(struct vfs *vfs, const char *dir, struct disk_info *ret);
 void disk_info_fini(struct disk_info *d);
+
+/*
+ * Up to release 0.3.0, "${" was ordinary text in a zone. This accepts an unresolved zone of @node as written if the node is already
+ * registered in a zone of that name. A missing variable therefore never moves a node to another failure domain. Blocking.
+ */
+void disk_keep_literal_zone(struct vfs *vfs, struct config *config, const struct config_node *node);
 
 /* Where a node's journal and index are. */
 struct disk_fast {

@@ -86,6 +86,22 @@ def literal_directory(top):
     assert not os.path.exists(top + '/disk') and b'using the existing' in read(top + '/log')
 
 
+@suite.case
+def link_without_configuration(top):
+    """With --users, the configuration supplies only the address, so neither it nor the cluster's key is required."""
+    users = '--users=' + top + '/users'
+    assert run('tercet', 'gateway', 'token', 'anna', users)[0] == 0
+    for config in top + '/missing.conf', write(top + '/invalid.conf', '[unknown]\nkey = 1\n'):
+        status, said = run('tercet', 'gateway', 'link', 'anna', users, '--config=' + config)
+        assert status == 0 and 'http://127.0.0.1:7480/login?key=' in said and 'default address' in said and config in said, said
+        assert json.loads(run('tercet', 'gateway', 'link', 'anna', users, '--config=' + config, '--json')[1])['url']
+        assert run('tercet', 'gateway', 'link', 'anna', '--config=' + config)[0] == 1
+    config = configuration(top, '[gateway]\nlisten = 127.0.0.1:81\n')
+    write(top + '/tercet.conf', read(top + '/tercet.conf').replace(b'key = none', b'key = %s/missing.key' % top.encode()))
+    status, said = run('tercet', 'gateway', 'link', 'anna', users, config)
+    assert status == 0 and said.startswith('http://127.0.0.1:81/login?key='), said
+
+
 def import_secret(top, content):
     """Returns the exit status, the messages and the stored secret."""
     users = write(top + '/users', b'')
@@ -179,7 +195,8 @@ def mount_options(top):
 
 def main():
     os.umask(0o077)
-    for step in suite.chosen(variables, literal_directory, secrets, passwords, users_file, mirror_definitions, mount_options):
+    for step in suite.chosen(variables, literal_directory, link_without_configuration, secrets, passwords, users_file, mirror_definitions,
+                             mount_options):
         with tempfile.TemporaryDirectory(prefix='tercet-test-') as top:
             step(top)
         print(step.__name__ + ': ok', flush=True)
