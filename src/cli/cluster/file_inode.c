@@ -14,10 +14,10 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "cli/helpers.h"
+#include "cli/mount/mount_cluster.h"
 #include "cli/mount/mount_path.h"
 #include "fuse/control.h"
 
@@ -34,14 +34,13 @@ bool tool_on_mount(const char *path)
 
 struct look {
     pthread_mutex_t lock;
-    pthread_cond_t cond;
     char *path;
     int err;
     struct stat st;
     bool on_mount;
     struct tercet_cluster cluster;
     struct tercet_chain layers; /* empty if the mount is too old to report them, or has not replied yet */
-    bool known, over; /* `known`: st and on_mount are set; `over`: the thread has finished */
+    bool known; /* st and on_mount are set */
 };
 
 /* A mount of an older release reports the layers without their horizons. */
@@ -93,42 +92,20 @@ static void *look_run(void *arg)
     close_fd(&fd);
     pthread_mutex_lock(&l->lock);
     l->err = err;
-    l->over = true;
-    pthread_cond_signal(&l->cond);
     pthread_mutex_unlock(&l->lock);
     return NULL;
-}
-
-/*
- * Waits for the thread or the timeout, and returns with the lock held. After a timeout, @l must not be freed, because the thread uses it.
- */
-static void look_wait(struct look *l)
-{
-    struct timespec end;
-
-    (void)clock_gettime(CLOCK_REALTIME, &end);
-    end.tv_sec += MOUNT_WAIT_S;
-    pthread_mutex_lock(&l->lock);
-    while (!l->over && pthread_cond_timedwait(&l->cond, &l->lock, &end) == 0)
-        ;
 }
 
 int tool_file_open(const struct context *d, const char *path, struct data_file *f)
 {
     const struct cli *cli = d->cli;
     struct look *l = tc_calloc(1, sizeof *l);
-    pthread_t thread;
     bool ok = false, over;
 
     pthread_mutex_init(&l->lock, NULL);
-    pthread_cond_init(&l->cond, NULL);
     l->path = tc_strdup(path);
-    if (pthread_create(&thread, NULL, look_run, l) != 0)
-        (void)look_run(l); /* without a timeout */
-    else
-        (void)pthread_detach(thread);
-    look_wait(l);
-    over = l->over;
+    over = mount_call_within(look_run, l, MOUNT_WAIT_S); /* After a timeout, @l must not be freed. */
+    pthread_mutex_lock(&l->lock);
     if (over && l->err)
         (void)cli_fail_on(cli, path, l->err);
     else if (!l->known)

@@ -22,6 +22,60 @@
 
 /* ---- calls that may hang in a mount ---- */
 
+struct timed_call {
+    void *(*fn)(void *);
+    void *arg;
+    pthread_mutex_t lock;
+    pthread_cond_t ended;
+    bool over;
+};
+
+static void *run_call(void *arg)
+{
+    struct timed_call *c = arg;
+
+    (void)c->fn(c->arg);
+    pthread_mutex_lock(&c->lock);
+    c->over = true;
+    pthread_cond_signal(&c->ended);
+    pthread_mutex_unlock(&c->lock);
+    return NULL;
+}
+
+bool mount_call_within(void *(*fn)(void *), void *arg, int seconds)
+{
+    struct timed_call *c = tc_calloc(1, sizeof *c);
+    pthread_condattr_t monotonic;
+    struct timespec end;
+    pthread_t thread;
+    bool over;
+
+    *c = (struct timed_call){.fn = fn, .arg = arg, .lock = PTHREAD_MUTEX_INITIALIZER};
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC); /* A step of the wall clock must not change the timeout. */
+    pthread_cond_init(&c->ended, &monotonic);
+    pthread_condattr_destroy(&monotonic);
+    (void)clock_gettime(CLOCK_MONOTONIC, &end);
+    end.tv_sec += seconds;
+    if (pthread_create(&thread, NULL, run_call, c) != 0) {
+        free(c);
+        (void)fn(arg); /* without a timeout */
+        return true;
+    }
+    pthread_mutex_lock(&c->lock);
+    while (!c->over && pthread_cond_timedwait(&c->ended, &c->lock, &end) == 0)
+        ;
+    over = c->over;
+    pthread_mutex_unlock(&c->lock);
+    if (over) {
+        (void)pthread_join(thread, NULL);
+        free(c);
+    } else {
+        (void)pthread_detach(thread);
+    }
+    return over;
+}
+
 struct probe {
     char path[PATH_MAX];
     int err;
@@ -63,19 +117,9 @@ static void *read_cluster(void *arg)
 static struct probe *probe(void *(*fn)(void *), const char *path)
 {
     struct probe *p = tc_calloc(1, sizeof *p);
-    struct timespec end;
-    pthread_t thread;
 
     snprintf(p->path, sizeof p->path, "%s", path);
-    (void)clock_gettime(CLOCK_REALTIME, &end);
-    end.tv_sec += PATIENCE_S;
-    if (pthread_create(&thread, NULL, fn, p) != 0) {
-        (void)fn(p);
-    } else if (pthread_timedjoin_np(thread, NULL, &end) != 0) {
-        (void)pthread_detach(thread);
-        return NULL;
-    }
-    return p;
+    return mount_call_within(fn, p, PATIENCE_S) ? p : NULL;
 }
 
 /* ---- one mount, or one entry of fstab ---- */

@@ -28,3 +28,6 @@ int mount_cluster_ping(const char *dir);
 bool mount_servers_overlap(const char *a, const char *b);
 /* The mounts of root and this user whose servers are known, or if there are none, all entries of /etc/fstab. The caller frees *@ret. */
 size_t mount_clusters(struct mount_cluster **ret);
+
+/* Runs @fn, which may hang in a mount, on a thread. Returns false after @seconds. The thread then keeps @arg until the program exits. */
+bool mount_call_within(void *(*fn)(void *), void *arg, int seconds);
