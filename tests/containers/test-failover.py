@@ -16,7 +16,7 @@ from chart import CHART, EVICT_AT_ONCE, MIB, MOUNT_POINT, NAMESPACE, Installatio
 from cluster import BUILD, read, wait_until, write_tree
 from database import IMAGE, Database, make_image
 from kubernetes_node import DIRECTORY, Node
-from released import PREVIOUS, need_release
+from released import FOURTH, PREVIOUS, VERSIONS, need_release
 
 ROUNDS = (1, 2, 3)
 NODES = ('node', 'worker')
@@ -302,9 +302,9 @@ def wait_republished(k: Site, writer: Writer) -> None:
         wait_until('a repeated publication', lambda: os.stat(path).st_mtime_ns != before, 180, 1)
 
 
-def upgrade_from_release(k: Site) -> None:
-    with case('writers continue through their open files while the chart and the client of the previous release are upgraded'):
-        release, chart = os.path.dirname(need_release(PREVIOUS)), '/run/previous-chart'
+def upgrade_from(k: Site, commit: str) -> None:
+    with case('writers continue through their open files while the chart and the client of %s are upgraded' % VERSIONS[commit]):
+        release, chart = os.path.dirname(need_release(commit)), '/run/chart-' + commit
         shutil.copytree('%s/%s' % (release, CHART), k.node.path(chart), dirs_exist_ok=True)
         k.uninstall()
         k.install(k.import_tercet(release, release + '/build'), chart)
@@ -315,13 +315,18 @@ def upgrade_from_release(k: Site) -> None:
             k.wait_upgraded('node', on, k.tag)
         for writer in writers:
             writer.continues()
-    with case('a ReadWriteOnce volume that the previous release published becomes exclusive, and its mount pod can be deleted'):
+    with case('a ReadWriteOnce volume that %s published is exclusive afterwards, and its mount pod can be deleted' % VERSIONS[commit]):
         wait_republished(k, writers[0])
         k.replace('mount', on='worker')
         check_exclusive(k, writers[0].name, 'node')
         for writer in writers:
             writer.continues()
             writer.finish()
+
+
+def upgrade_from_release(k: Site) -> None:
+    for commit in FOURTH, PREVIOUS:
+        upgrade_from(k, commit)
 
 
 def upgrade_without_node(k: Site) -> None:

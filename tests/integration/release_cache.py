@@ -10,7 +10,8 @@ from cluster import BUILD, read, sh, write
 
 SOURCE = os.path.abspath(os.path.dirname(__file__) + '/../..')
 OPTIONS = ['--buildtype=plain', '-Dwarning_level=0', '-Dc_args=-O0 -w -pipe']
-KEPT = ['build/src/lib/*.so', 'build/src/lib/*.so.?', 'packaging', 'src/lib', 'tests/integration/library-threads.c']  # besides the targets
+KEPT = ['build/src/lib/*.so', 'build/src/lib/*.so.?', 'packaging', 'src/lib', 'tests/integration/library-threads.c',
+        'tests/integration/programs/library-threads.c']  # besides the targets
 RECIPE = hashlib.sha256(repr((OPTIONS, KEPT)).encode()).hexdigest()[:8]
 UNUSED_SECONDS = 30 * 86400
 

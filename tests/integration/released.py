@@ -9,10 +9,10 @@ import release_cache
 from cluster import BUILD, Cluster, Daemon, fails_with, read, skip, wait_until, write
 from keys import key_file, refused
 
-FIRST, SECOND, THIRD, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5', 'd21ffa7'
-RELEASES = {'first': FIRST, 'second': SECOND, 'third': THIRD, 'previous': PREVIOUS}  # as the arguments of tests name them
-VERSIONS = {FIRST: '0.1.0', SECOND: '0.1.0', THIRD: '0.2.0', PREVIOUS: '0.3.0'}
-LEVELS = {FIRST: 1, SECOND: 16, THIRD: 20, PREVIOUS: 22}
+FIRST, SECOND, THIRD, FOURTH, PREVIOUS = 'eb08b9e', 'ae601a4', 'a142fd5', 'd21ffa7', '0c7550b'
+RELEASES = {'first': FIRST, 'second': SECOND, 'third': THIRD, 'fourth': FOURTH, 'previous': PREVIOUS}  # as the arguments of tests name them
+VERSIONS = {FIRST: '0.1.0', SECOND: '0.1.0', THIRD: '0.2.0', FOURTH: '0.3.0', PREVIOUS: '0.4.0'}
+LEVELS = {FIRST: 1, SECOND: 16, THIRD: 20, FOURTH: 22, PREVIOUS: 26}  # the highest that each supports
 PROGRAMS = ('tercet-meta', 'tercet-storage', 'tercet-fuse', 'tercet')
 Files = dict[str, dict[str, Any]]
 
@@ -86,6 +86,8 @@ def released_build(commit: str = FIRST) -> str | None:
         targets += ['src/lib/libtercet.so.1.0.0']
     if LEVELS[commit] > LEVELS[THIRD] and os.path.exists(BUILD + '/tools/tercet-csi'):
         targets += ['tools/tercet-csi']
+    if LEVELS[commit] > LEVELS[FOURTH]:
+        targets += ['tools/tercet-notify']  # The release's container image needs it.
     entry = release_cache.get(commit, targets)
     return entry and entry + '/build'
 
@@ -96,12 +98,12 @@ def need_release(commit: str) -> str:
 
 # ---- what the second release added: keys, snapshots, trash, quotas and clones ----
 
-def tercet(c: Cluster, build: str, *args: str) -> str:
-    """Runs the command of @build, which must succeed, and returns its standard output."""
+def tercet(c: Cluster, build: str, *args: str, status: int = 0) -> str:
+    """Runs the command of @build, which must exit with @status. Returns its standard output, or the message of a failure."""
     p = subprocess.run([*c.within('tercet'), os.path.join(build, 'tools', 'tercet'), '--config=' + c.conf, *args],
                        stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)
-    assert p.returncode == 0, (args, p.stdout, p.stderr)
-    return p.stdout
+    assert p.returncode == status, (args, p.stdout, p.stderr)
+    return p.stderr if status else p.stdout
 
 
 def format_with(c: Cluster, build: str) -> None:

@@ -4,6 +4,7 @@ them, and another must be able to continue with them.
 """
 import ast
 import contextlib
+import glob
 import json
 import os
 import shlex
@@ -119,7 +120,8 @@ def run_linked_programs(c, release, library, mount, name):
     environment = dict(os.environ, LD_LIBRARY_PATH=library + '/src/lib', LD_BIND_NOW='1')
     runs = [('src/lib/tercet-put.c', ['/' + name, 'config=' + c.conf, 'file'])]
     if library == BUILD:
-        runs.append(('tests/integration/library-threads.c', ['config=%s,wait=300s' % c.conf]))
+        [threads] = glob.glob('tests/integration/**/library-threads.c', root_dir=os.path.dirname(release), recursive=True)
+        runs.append((threads, ['config=%s,wait=300s' % c.conf]))
     for source, args in runs:
         linked = c.dir + '/linked'
         sh('cc -D_GNU_SOURCE -pthread -I../src/lib ../%s -Lsrc/lib -ltercet -o %s' % (source, linked), cwd=release)

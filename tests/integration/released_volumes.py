@@ -4,14 +4,16 @@ import contextlib, errno, os
 
 from cluster import fails_with, read, read_tree, sh, wait_until, write, write_tree
 from csi import Driver, capability, fails, grpc
+from mount_message import OWNER_GET, leading_numbers, send
 
 MIB = 1 << 20
+HELD = 1  # of enum owner_state
 FILES = {'file': 'in the snapshot', 'below/other': 'unchanged'}
 
 
-def driver(c, build, mount, service='--controller'):
+def driver(c, build, mount, service='--controller', name='csi'):
     """The driver runs the command `tercet` of its own release."""
-    return Driver(c.dir, mount + '/k8s', service, executable=build + '/tools/tercet-csi',
+    return Driver(c.dir, mount + '/k8s', service, name=name, executable=build + '/tools/tercet-csi',
                   within=['env', 'PATH=%s/tools:%s' % (build, os.environ['PATH'])])
 
 
@@ -81,3 +83,67 @@ def published(c, first, last, mount, started):
         assert not os.listdir(pods)
     finally:
         sh('umount -l ' + pods)
+
+
+# ---- what release 0.4.0 added: a ReadWriteOnce volume has an owner ----
+
+@contextlib.contextmanager
+def node(c, build, mount, name):
+    """Runs the driver of the node @name. Yields a function that publishes the volume "owned". This needs isolate_mounts()."""
+    pods = '%s/pods-%s' % (c.dir, name)
+    sh('mkdir -p {0} && mount -t tmpfs tmpfs {0}'.format(pods))
+    try:
+        with driver(c, build, mount, '--node=' + name, name) as d:
+            def publish():
+                repeated(d.NodePublishVolume, volume_id='owned', target_path=pods + '/mount',
+                         volume_capability=capability('SINGLE_NODE_WRITER'))
+                return pods + '/mount'
+            yield publish
+    finally:
+        sh('umount -l ' + pods)
+
+
+def owner_serial(mount, name):
+    """Asserts that the node @name holds the volume, and returns the serial number of that claim."""
+    status, reply = send(data_of(mount, 'owned'), OWNER_GET, {2: 0})
+    numbers = leading_numbers(reply)
+    _, serial, state = next(numbers), next(numbers), next(numbers)
+    assert (status, state) == (0, HELD) and name.encode() in reply, (status, state, reply.rstrip(b'\0'))
+    return serial
+
+
+@contextlib.contextmanager
+def owning(c, build, mount):
+    """Creates and publishes the volume, and yields the serial number of the claim. The node never releases it, as if it lost power."""
+    os.makedirs(data_of(mount, 'owned'))
+    with node(c, build, mount, 'first-owner') as publish:
+        write(publish() + '/file', 'by the first owner')
+        yield owner_serial(mount, 'first-owner')
+
+
+def start_owned(c, build, mount):
+    """Returns what take_over_owned() expects."""
+    with owning(c, build, mount) as serial:
+        return serial
+
+
+def is_exclusive(c, build, mount, owner):
+    """The owner's mount must be running, and @mount is another one."""
+    with node(c, build, mount, 'rival') as publish:
+        assert 'in use on node ' + owner in fails('FAILED_PRECONDITION', publish)
+
+
+def take_over_owned(c, build, mount, serial):
+    """The owner's mount is gone. The volume still names it, and then moves to the node of @mount."""
+    assert owner_serial(mount, 'first-owner') == serial
+    with node(c, build, mount, 'second-owner') as publish:
+        def attempt():
+            try:
+                return publish()
+            except grpc.RpcError as e:
+                assert 'in use on node first-owner' in e.details(), e
+                return None
+        target = wait_until('the volume to move', attempt, 120, 0.5)
+        assert read(target + '/file') == 'by the first owner'
+        write(target + '/file', 'by the second owner')
+    assert owner_serial(mount, 'second-owner') > serial

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests `tercet client` and the mount option fence=mount on real mounts.
 
-With a commit as its argument, it evicts a mount of that release instead.
+With the name of a release as its argument, it evicts a mount of that release instead.
 """
 import contextlib
 import errno
@@ -19,7 +19,7 @@ import released
 from cluster import Cluster, fails_with, may_fail_with, need_fuse, program, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
 
-suite.declare('long', runs={'': '', 'd21ffa7': 'full'})
+suite.declare('long', runs={'': '', 'fourth': 'full'})
 
 
 class Service:
@@ -202,7 +202,7 @@ def bad_arguments(c):
 
 def main():
     need_fuse()
-    build = released.need_release(sys.argv[1]) if len(sys.argv) > 1 else None
+    build = released.need_release(released.RELEASES[sys.argv[1]]) if len(sys.argv) > 1 else None
     with Cluster() as c:
         c.start()
         other = c.mount('other')

@@ -2,15 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node's mount survives its pods. The chart's scripts run in mount namespaces of their own, as they do in containers.
 
-With the argument "previous", the first mount pod is that of the previous release."""
+With the argument "previous", the first mount pod is that of the previous release. With "fourth" it is that of 0.3.0, which
+knows no handover."""
 import contextlib, errno, fcntl, os, re, shutil, signal, subprocess, sys, threading
 from collections.abc import Iterator
 
 import suite
 from cluster import BUILD, Cluster, fails_with, isolate_mounts, need_fuse, need_root, program, read, sh, wait_until, write
-from released import PREVIOUS, need_release
+from released import FOURTH, PREVIOUS, need_release
 
-suite.declare('ram', runs={'': '', 'previous': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'full', 'previous': 'full'})
 
 SOURCE = os.path.dirname(os.path.abspath(__file__)) + '/../../..'
 CONTAINER = '''
@@ -235,7 +236,22 @@ def unfit_successor(n: Node) -> None:
 
 
 def from_previous(n: Node) -> None:
+    """Both pods are upgraded and rolled back, one at a time."""
     build = need_release(PREVIOUS)
+    sh('mount -o remount,exec ' + n.var)
+    old = os.path.dirname(build), build
+    pods = {args: Pod(n, *args, source=old[0], build=build).ready() for args in ((), ('--standby',))}
+    with writing(n) as w:
+        for source, programs in (SOURCE, BUILD), old:
+            for args, replaced in pods.items():
+                pods[args] = Pod(n, *args, source=source, build=programs).ready()
+                replaced.delete()
+                w.continues()
+            assert TOOK_OVER in read(pods[()].log)
+
+
+def from_fourth(n: Node) -> None:
+    build = need_release(FOURTH)
     sh('mount -o remount,exec ' + n.var)
     old, standby = Pod(n, source=os.path.dirname(build), build=build), Pod(n, '--standby')
     wait_until('the mount', n.mounts, 90)
@@ -255,7 +271,8 @@ def main() -> None:
     need_root('mount namespaces')
     isolate_mounts()
     with Cluster(metas=1) as c, contextlib.closing(Node(c.start())) as n:
-        for part in (from_previous,) if sys.argv[1:] == ['previous'] else (replacements, endings, refused_key, mismatches, unfit_successor):
+        releases = [{'fourth': from_fourth, 'previous': from_previous}[name] for name in sys.argv[1:]]
+        for part in releases or (replacements, endings, refused_key, mismatches, unfit_successor):
             part(n)
 
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A ReadWriteOnce volume is on one node at a time, and a node that it has left can no longer change it.
 
-Each of two nodes is a mount and a node service. With a commit as its argument, the test starts with the programs of that release."""
+Each of two nodes is a mount and a node service. With the argument "fourth", the test starts with the programs of release 0.3.0."""
 import suite
 from csi import Driver, capability, fails
 import contextlib
@@ -19,7 +19,7 @@ import released
 from cluster import Cluster, fails_with, isolate_mounts, may_fail_with, need_fuse, read, read_tree, sh, wait_until, write
 from mount_message import CLAIM, INVAL, PERM, RELEASE, SHARE, change_owner
 
-suite.declare(runs={'': '', 'd21ffa7': 'full'})
+suite.declare(runs={'': '', 'fourth': 'full'})
 
 ONCE, ONE_POD, MANY = 'SINGLE_NODE_MULTI_WRITER', 'SINGLE_NODE_SINGLE_WRITER', 'MULTI_NODE_MULTI_WRITER'
 
@@ -244,7 +244,7 @@ def upgrade(c, a, b, build, programs):
 def main():
     need_fuse()
     isolate_mounts()
-    build = released.need_release(sys.argv[1]) if len(sys.argv) > 1 else None
+    build = released.need_release(released.RELEASES[sys.argv[1]]) if len(sys.argv) > 1 else None
     with Cluster(cluster_conf='pg_count=64') as c:
         programs = {name: list(d.args) for name, d in c.daemons.items() if build and name.startswith('meta')}
         for name in programs:

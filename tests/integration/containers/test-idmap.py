@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Pods with user namespaces share a volume through ID-mapped mounts, and the daemon's own checks apply to their mapped identities.
 
-With the argument "previous", it checks takeovers from and by d21ffa7 instead.
+With the argument "previous", it checks takeovers from and by 0c7550b instead. With "fourth" it is d21ffa7, which has no ID mappings.
 """
 import ctypes
 import errno
@@ -24,7 +24,7 @@ from callers import enter_container, run_as, tercet
 from cluster import (BUILD, SANITIZER_REPORTS, Cluster, Mount, fails_with, may_fail_with, need_fuse, need_root, program, read, sh, skip,
                      skip_part, write)
 
-suite.declare(runs={'': '', 'previous': 'full'})
+suite.declare(runs={'': '', 'fourth': 'full', 'previous': 'full'})
 
 NODE_OPTIONS = 'snapdir=none,containers=restricted'
 USER, OTHER, TEAM, UNMAPPED = 2001, 2002, 3000, 70000
@@ -269,8 +269,8 @@ def current(c):
         assert 'not permitted' in in_pod(old + '/pod', USER, lambda: tercet('trash', 'list', 'dir', status=1))
 
 
-def previous(c):
-    old, new, installed = released.need_release(released.PREVIOUS) + '/tools/tercet-fuse', program('tercet-fuse'), c.dir + '/tercet-fuse'
+def takeovers(c, release):
+    old, new, installed = released.need_release(release) + '/tools/tercet-fuse', program('tercet-fuse'), c.dir + '/tercet-fuse'
 
     def install(source):
         os.rename(shutil.copy(source, installed + '.new'), installed)
@@ -283,13 +283,22 @@ def previous(c):
         os.listdir(path)
         return path
 
-    path = mount_with(old, 'old')
-    for source in new, old:
-        install(source)
-        tercet('mount', '--upgrade', path)
-        assert not can_map(path)
+    if release == released.FOURTH:
+        path = mount_with(old, 'old')
+        for source in new, old:
+            install(source)
+            tercet('mount', '--upgrade', path)
+            assert not can_map(path)
     if not ON_HOST:
         skip('idmap=auto requires the initial PID namespace', machine=True)
+    if release != released.FOURTH:
+        for name, first, second in ('old', old, new), ('new', new, old):
+            path = mount_with(first, name)
+            install(second)
+            tercet('mount', '--upgrade', path)
+            in_pod(path, 0, lambda: make(name, 0o600, USER))
+            assert os.stat(path + '/' + name).st_uid == USER
+        return
     path = mount_with(new, 'new')
     for source, status in (old, 1), (new, 0):
         install(source)
@@ -306,4 +315,7 @@ user_namespace(FIRST)
 with Nodes(metas=1) as cluster:
     os.chmod(cluster.dir, 0o755)
     BOX = make(cluster.dir + '/box/', 0o755, 0)
-    (previous if sys.argv[1:] == ['previous'] else current)(cluster.start())
+    if sys.argv[1:]:
+        takeovers(cluster.start(), released.RELEASES[sys.argv[1]])
+    else:
+        current(cluster.start())

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a migration changes nothing for mirrors, quotas, du, the trash, versions, locks and a client of the previous release."""
+"""Tests that a migration changes nothing for mirrors, quotas, du, the trash, versions, locks and a client of release 0.3.0."""
 import argparse
 import errno
 import fcntl
@@ -16,7 +16,7 @@ import time
 import suite
 from cluster import Mount, fails_with, need_fuse, need_root, program, read, sh, wait_until, write
 from fragments import BLOCK, UNSTRIPED_BLOCKS, fragment_files, replica_bytes
-from released import PREVIOUS, describe, need_release
+from released import FOURTH, describe, need_release
 from six_disks import SixDisks
 
 suite.declare('full ram')
@@ -110,7 +110,7 @@ def old_client(c, top, old, rounds):
         exercise(old.mount().path + '/exercised', model, rnd)
         for path in old.path, top:
             assert pathlib.Path(path, 'exercised').read_bytes() == model, path
-    print('ok: a client of the previous release changes and reads stubs')
+    print('ok: a client of release 0.3.0 changes and reads stubs')
 
 
 def run_fsx(c, top, old, fsx, rounds):
@@ -148,7 +148,7 @@ def main():
         mount = c.start().mount()
         features_stay(c, mount)
         old = Mount(c, c.dir + '/old')
-        old.args[old.args.index(program('tercet-fuse'))] = need_release(PREVIOUS) + '/tools/tercet-fuse'
+        old.args[old.args.index(program('tercet-fuse'))] = need_release(FOURTH) + '/tools/tercet-fuse'
         c.mounts.append(old)
         old_client(c, mount.path, old.mount(), options.rounds)
         if options.fsx:

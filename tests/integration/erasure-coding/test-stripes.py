@@ -18,7 +18,7 @@ import suite
 import small_disks
 from cluster import isolate_mounts, need_fuse, same_tree, sh, skip_part, wait_until, write
 from fragments import BLOCK, SPAN_BLOCKS, UNSTRIPED_BLOCKS, blocks_of, fragment_files, read_stripes, replica_bytes
-from released import PREVIOUS, released_build
+from released import FOURTH, released_build
 from six_disks import NODES, SixDisks
 
 suite.declare('full long', runs={'ext4': ''})
@@ -157,17 +157,17 @@ def write_with_server_down(c, a, b):
         c.store(b + '/degraded', 3 * MIB)
         same_tree(c.dir + '/originals/large', c.mount('cold').path + '/archive/large')
         c.mounts.pop().umount()
-        refused_by_previous_release(c)
+        refused_by_older_release(c)
     c.verify()
 
 
-def refused_by_previous_release(c):
-    previous = released_build(PREVIOUS)
-    if not previous:
-        skip_part('this clone cannot build the previous release')
+def refused_by_older_release(c):
+    old = released_build(FOURTH)
+    if not old:
+        skip_part('this clone cannot build release 0.3.0')
         return
     before = sorted(fragment_files({3: c.disks[3]}))
-    r = subprocess.run([previous + '/tools/tercet-storage', '--config=' + c.conf, '--id=3'], capture_output=True, text=True, timeout=60)
+    r = subprocess.run([old + '/tools/tercet-storage', '--config=' + c.conf, '--id=3'], capture_output=True, text=True, timeout=60)
     assert r.returncode == 78 and 'newer' in r.stderr, r
     assert before and sorted(fragment_files({3: c.disks[3]})) == before
 

@@ -1,38 +1,44 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that today's programs are compatible with the previous release (d21ffa7), using keys, snapshots, trash, quotas, clones, S3, a
-mirror, libtercet, a fast device, a changed replication factor, bucket settings and CSI volumes.
+"""Tests that today's programs are compatible with the previous release (0c7550b), using keys, snapshots, trash, quotas, clones, S3, a
+mirror, libtercet, a fast device, a changed replication factor, bucket settings, CSI volumes, erasure-coded and compressed files, S3
+versions, locks and the owner of a volume.
 
     test-previous.py data       the directories and the dump that it wrote open whole
     test-previous.py upgrade    a rolling upgrade under load, in which old and new clients meet old and new servers
 
-With the further argument "third", the release is a142fd5, which lacks the last four. With "second" it is ae601a4, which also has no S3,
-mirrors or libtercet.
+With the further argument "fourth", the release is d21ffa7, which lacks the last four. With "third" it is a142fd5, which also lacks the four
+before those. With "second" it is ae601a4, which also has no S3, mirrors or libtercet. Only "upgrade" needs the release's programs.
 """
 import contextlib, fcntl, glob, json, os, re, shutil, subprocess, sys, time
+from pathlib import Path
 
 import suite
 from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, need_root, program, read, wait_until, write
-from released import (LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, SECOND, VERSIONS, add_fast_device, check_layout, features_work, format_with,
-                      grow_to_three_replicas, need_release, observe, use_features, with_programs_of)
+from released import (FOURTH, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, SECOND, VERSIONS, add_fast_device, check_layout, features_work,
+                      format_with, grow_to_three_replicas, need_release, observe, use_features, with_programs_of)
+from released_classes import CONTENT, add_class, continue_coded, read_without_a_node, start_coded
+from released_locks import continue_locks, continue_versions, files_are_locked, start_locks, start_versions
 from released_services import (continue_bucket, continue_mirror, continue_settings, run_linked_programs, start_bucket, start_mirror,
                                start_settings)
 
-suite.declare(runs={'data': '', 'data second': '', 'data third': '', 'upgrade': 'full', 'upgrade second': 'full', 'upgrade third': 'full'})
+suite.declare(runs={'data': '', 'data second': '', 'data third': '', 'data fourth': '',
+                    'upgrade': 'full', 'upgrade second': 'full', 'upgrade third': 'full', 'upgrade fourth': 'full'})
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', '..')
 RELEASE = RELEASES[sys.argv[2]] if sys.argv[2:] else PREVIOUS
+SINCE_FOURTH = LEVELS[RELEASE] >= LEVELS[FOURTH]
 isolate_mounts()  # Importing gRPC may start threads.
-if RELEASE == PREVIOUS:
-    from released_volumes import continue_volume, published, start_volume
+if SINCE_FOURTH:
+    from released_volumes import continue_volume, is_exclusive, owner_serial, owning, published, start_volume, take_over_owned
 
 
 class Stored(Cluster):
     """On the directories of the fixture, and at the time when it was made: the trash would have expired since."""
 
     def __init__(self) -> None:
-        super().__init__(metas=1, keys=False, cluster_conf=ONE_REPLICA * (RELEASE == PREVIOUS))
-        if RELEASE == PREVIOUS:
+        super().__init__(metas=1, keys=False, cluster_conf=ONE_REPLICA * SINCE_FOURTH)
+        if SINCE_FOURTH:
             add_fast_device(self)
         for key in glob.glob(self.data('*key')):
             shutil.move(key, self.dir)
@@ -66,11 +72,25 @@ def stored_services(c: Stored, mount: str) -> None:
     continue_bucket(c, BUILD, c.expected['bucket'])
     continue_mirror(c, BUILD, BUILD, mount)
     print('ok: its S3 objects, unfinished upload and mirror')
-    if RELEASE == PREVIOUS:
+    if SINCE_FOURTH:
         check_layout(c, BUILD)
         continue_settings(c, BUILD, c.expected['settings'])
         continue_volume(c, BUILD, mount, c.expected['volume'])
         print('ok: its fast device, replication factor, bucket settings and CSI volume')
+
+
+def stored_protection(c: Stored, m: Mount) -> None:
+    read_without_a_node(c, m, 'coded')
+    continue_coded(c, BUILD, m.path + '/coded')
+    print('ok: its erasure-coded and compressed files, also with a node down')
+    continue_versions(c, BUILD, m.path, c.expected['versions'])
+    for name, locks in c.expected['locks'].items():
+        continue_locks(c, BUILD, m.path + '/' + name, locks)
+    print('ok: its S3 versions, object locks, write-once directories and locked snapshots')
+    take_over_owned(c, BUILD, m.path, c.expected['owned'])
+    is_exclusive(c, BUILD, (rival := c.mount('rival')).path, 'second-owner')
+    rival.umount()
+    print('ok: the owner of its volume')
 
 
 def data() -> None:
@@ -84,20 +104,27 @@ def data() -> None:
             for d in c.daemons.values():
                 d.stop()
         c.start(format=False)
-        if RELEASE == PREVIOUS:  # The CSI driver finds the server through the mount, which reports the recorded port.
+        if SINCE_FOURTH:  # The CSI driver finds the server through the mount, which reports the recorded port.
             wait_until('the new address', lambda: c.tercet('meta', 'move', '1'), 60)
+        if RELEASE == FOURTH:
             wait_until('a preview of a class', lambda: c.tercet('class', 'add', 'a', '--dry-run'), 60)
             assert c.status_of('meta-1')['level'] <= LEVELS[RELEASE], 'a preview has raised the feature level'
         m.mount()
         features_work(c, BUILD, m.path + '/logged')
         if RELEASE != SECOND:
             stored_services(c, m.path)
+        if RELEASE == PREVIOUS:
+            stored_protection(c, m)
         m.umount()
         print('ok: the directories of', RELEASE)
         c.restore(c.data('dump'))
         m.mount()
         want = {part: value for part, value in seen['checkpointed'].items() if not part.startswith('snapshot')}  # a dump has none
         same(lasting(want), lasting(observe(c, BUILD, m.path + '/checkpointed')))
+        if RELEASE == PREVIOUS:
+            assert Path(m.path, 'coded/kept').read_bytes() == CONTENT
+            files_are_locked(m.path + '/checkpointed-locks')
+            continue_versions(c, BUILD, m.path, c.expected['versions'], change=False)
         m.umount()
         print('ok: its dump')
 
@@ -174,8 +201,8 @@ def upgrade() -> None:
     build = need_release(RELEASE)
     if RELEASE == SECOND:
         refused_format(build)
-    with Cluster(cluster_conf=ONE_REPLICA * (RELEASE == PREVIOUS) + 'pg_count=64\n') as c:
-        if RELEASE == PREVIOUS:
+    with Cluster(cluster_conf=ONE_REPLICA * SINCE_FOURTH + 'pg_count=64\n') as c, contextlib.ExitStack() as pod:
+        if SINCE_FOURTH:
             add_fast_device(c)
         for d in c.daemons.values():
             with_programs_of(d, build)
@@ -207,11 +234,19 @@ def upgrade() -> None:
             start_mirror(c, build, old.path)
             continue_mirror(c, BUILD, build, old.path)
             run_linked_programs(c, build, BUILD, old.path, 'new-library')
-        if RELEASE == PREVIOUS:
+        if SINCE_FOURTH:
             grow_to_three_replicas(c, BUILD)
-            assert 'without storage classes' in c.tercet('class', 'add', 'a', '--dry-run', check=False).stdout
             settings = start_settings(c, BUILD, old.path, 'settings')
             volume = start_volume(c, BUILD, clients['new'][1].path, 'by-new')
+        if RELEASE == FOURTH:
+            assert 'without storage classes' in c.tercet('class', 'add', 'a', '--dry-run', check=False).stdout
+        if RELEASE == PREVIOUS:
+            new = clients['new'][1]
+            add_class(c, BUILD)
+            start_coded(c, BUILD, new.path + '/coded')
+            versions, locks = start_versions(c, BUILD, 'versions'), start_locks(c, BUILD, new.path + '/locks')
+            serial = pod.enter_context(owning(c, build, old.path))
+            is_exclusive(c, BUILD, new.path, 'first-owner')
         print('ok: new clients, old servers')
         writers = []
         for name, (_, m) in clients.items():
@@ -223,7 +258,14 @@ def upgrade() -> None:
         lead(c, 'meta-1')
         shows_builds(c, {'storage-1', 'meta-1'})
         seen['by-old'] = make('old', 'by-old')
+        if RELEASE == PREVIOUS:
+            start_coded(c, build, old.path + '/coded-mixed')
+            old_versions, old_locks = start_versions(c, build, 'old-versions'), start_locks(c, build, old.path + '/old-locks')
         lead(c, 'meta-2')
+        if RELEASE == PREVIOUS:
+            continue_coded(c, BUILD, new.path + '/coded-mixed')
+            continue_versions(c, BUILD, new.path, old_versions)
+            continue_locks(c, BUILD, new.path + '/old-locks', old_locks)
         features_work(c, BUILD, clients['new'][1].path + '/by-old')
         print('ok: a mixed cluster under a new and under an old leader')
         for name in 'storage-2', 'meta-2', 'storage-3', 'meta-3':
@@ -235,14 +277,22 @@ def upgrade() -> None:
             continue_bucket(c, build, bucket)
             continue_mirror(c, build, BUILD, old.path)
             run_linked_programs(c, build, build, old.path, 'old-library')
-        if RELEASE == PREVIOUS:
+        if SINCE_FOURTH:
             check_layout(c, build)
             continue_settings(c, build, settings)
             continue_volume(c, build, old.path, volume)
             volume = start_volume(c, build, old.path, 'by-old')
+        if RELEASE == PREVIOUS:
+            continue_coded(c, build, old.path + '/coded')
+            continue_versions(c, build, old.path, versions)
+            continue_locks(c, build, old.path + '/locks', locks)
         print('ok: old clients, new servers')
-        with published(c, build, BUILD, old.path, volume) if RELEASE == PREVIOUS else contextlib.nullcontext():
+        with published(c, build, BUILD, old.path, volume) if SINCE_FOURTH else contextlib.nullcontext():
             upgrade_mount(c, old, clients['new'][1])
+        if RELEASE == PREVIOUS:
+            assert owner_serial(old.path, 'first-owner') == serial
+            is_exclusive(c, BUILD, new.path, 'first-owner')
+            pod.close()
         for w in writers:
             w.goes_on()
             w.end()

@@ -5,7 +5,8 @@
     test-rollback.py first       from and to eb08b9e
     test-rollback.py second      from and to ae601a4
     test-rollback.py third       from and to a142fd5
-    test-rollback.py previous    from and to d21ffa7
+    test-rollback.py fourth      from and to d21ffa7
+    test-rollback.py previous    from and to 0c7550b
 """
 import json
 import os
@@ -15,17 +16,20 @@ import sys
 import time
 
 import suite
-from cluster import BUILD, Cluster, Mount, Writer, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
+from cluster import BUILD, Cluster, Mount, Writer, isolate_mounts, need_fuse, need_root, read, read_tree, wait_until, write, write_tree
 from gateway import Gateway
-from released import (FIRST, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, THIRD, VERSIONS, add_fast_device, check_layout, describe, differ,
-                      format_with, grow_to_three_replicas, make_files, need_release, tercet, with_programs_of)
+from released import (FIRST, FOURTH, LEVELS, ONE_REPLICA, PREVIOUS, RELEASES, THIRD, VERSIONS, add_fast_device, check_layout, describe,
+                      differ, format_with, grow_to_three_replicas, make_files, need_release, tercet, with_programs_of)
+from released_classes import add_class, continue_coded, read_without_a_node, start_coded
+from released_locks import continue_locks, continue_versions, start_locks, start_versions
 from released_services import continue_bucket, continue_mirror, continue_settings, start_bucket, start_mirror, start_settings
 
-suite.declare('full', runs={'first': '', 'second': '', 'third': '', 'previous': ''})
+suite.declare('full', runs={'first': '', 'second': '', 'third': '', 'fourth': '', 'previous': ''})
 
 PARTS = sys.argv[1:] or RELEASES
-if 'previous' in PARTS:
-    from released_volumes import continue_volume, start_volume
+if {'fourth', 'previous'} & set(PARTS):
+    isolate_mounts()  # Importing gRPC may start threads.
+    from released_volumes import continue_volume, start_owned, start_volume, take_over_owned
 
 TREE = {'top': 'one', 'below/file': 'two'}
 SERVERS = ('storage-1', 'meta-1', 'storage-2', 'meta-2', 'storage-3', 'meta-3')
@@ -120,9 +124,9 @@ def undelete(c, top):
 
 
 def main(commit):
-    build = need_release(commit)
-    with Cluster(cluster_conf=ONE_REPLICA * (commit == PREVIOUS) + 'pg_count=64\n', keys=commit != FIRST) as c:
-        if commit == PREVIOUS:
+    build, since_fourth = need_release(commit), LEVELS[commit] >= LEVELS[FOURTH]
+    with Cluster(cluster_conf=ONE_REPLICA * since_fourth + 'pg_count=64\n', keys=commit != FIRST) as c:
+        if since_fourth:
             add_fast_device(c)
         old = Mount(c, c.dir + '/old')
         c.mounts.append(old)
@@ -131,8 +135,10 @@ def main(commit):
         c.start(format=False)
         format_with(c, build)
         make_files(old.mount().path + '/files')
-        if commit == PREVIOUS:
+        if since_fourth:
             grow_to_three_replicas(c, build)
+        if commit == PREVIOUS:
+            add_class(c, build)
         writer = start_writer(old, 'writer')
         shows_old_servers(c, commit)
         released_level = level(c)
@@ -149,12 +155,17 @@ def main(commit):
         commands(c, top)
         if commit != FIRST:
             undelete(c, top)
-        if commit in (THIRD, PREVIOUS):
+        if commit in (THIRD, FOURTH, PREVIOUS):
             bucket = start_bucket(c, BUILD, 'bucket')
             start_mirror(c, BUILD, new.path)
-        if commit == PREVIOUS:
+        if since_fourth:
             settings = start_settings(c, BUILD, new.path, 'settings')
             volume = start_volume(c, BUILD, new.path, 'volume')
+        if commit == PREVIOUS:
+            start_coded(c, BUILD, new.path + '/coded')
+            versions, locks = start_versions(c, BUILD, 'versions'), start_locks(c, BUILD, new.path + '/locks')
+            serial = start_owned(c, BUILD, (owner := c.mount('owner')).path)
+            owner.abort()
         assert level(c) == released_level
         print('ok: using and monitoring the cluster leaves the feature level at %d' % released_level)
 
@@ -169,13 +180,19 @@ def main(commit):
         for name in before['work']:
             if os.path.isfile(top + '/' + name):
                 tercet(c, build, 'verify', top + '/' + name)
-        if commit in (THIRD, PREVIOUS):
+        if commit in (THIRD, FOURTH, PREVIOUS):
             continue_bucket(c, build, bucket)
             continue_mirror(c, build, build, new.path)
-        if commit == PREVIOUS:
+        if since_fourth:
             check_layout(c, build)
             continue_settings(c, build, settings)
             continue_volume(c, build, new.path, volume)
+        if commit == PREVIOUS:
+            read_without_a_node(c, new, 'coded')
+            continue_coded(c, build, new.path + '/coded')
+            continue_versions(c, build, new.path, versions)
+            continue_locks(c, build, new.path + '/locks', locks)
+            take_over_owned(c, build, new.path, serial)
         write(top + '/after', 'rolled back')
         assert read(old.path + '/work/after') == 'rolled back'
         new.umount()

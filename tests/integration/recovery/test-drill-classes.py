@@ -14,7 +14,7 @@ import suite
 from classes import ADD, DISKS, Classes
 from cluster import skip_part, wait_until
 from drill import Drill, drop_log
-from released import PREVIOUS, released_build
+from released import FOURTH, released_build
 
 suite.declare('full')
 
@@ -75,11 +75,11 @@ def load_and_recover(d: Drill, dump: str) -> None:
             d[name].sh('systemctl stop tercet-meta@%d; find /var/lib/tercet/meta* -mindepth 1 -delete' % i)
         for i, name in enumerate(HOSTS, 1):
             d[name].sh('systemctl start tercet-meta@%d' % i)
-        if previous := released_build(PREVIOUS):
-            said = d['m1'].sh('%s/tools/tercet meta load %s' % (previous, dump), 1)
+        if old := released_build(FOURTH):
+            said = d['m1'].sh('%s/tools/tercet meta load %s' % (old, dump), 1)
             assert 'cannot list the metadata backups' in said, said
         else:
-            skip_part('this clone cannot build the previous release')
+            skip_part('this clone cannot build release 0.3.0')
         d['m1'].sh('tercet meta load --as-dumped --placement=own ' + dump)
     with survives(d, 'meta-recover'):
         for i, name in enumerate(HOSTS, 1):

@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The versions of a bucket outlast a restore of the metadata (`restore`), and the programs of the previous release (`previous`)."""
+"""The versions of a bucket outlast a restore of the metadata (`restore`), and the programs of release 0.3.0 (`fourth`)."""
 import errno
 import os
 import sys
 
 import suite
 from cluster import Cluster, Mount, fails_with, need_fuse, wait_until, write
-from released import PREVIOUS, need_release, with_programs_of
+from released import FOURTH, need_release, with_programs_of
 from s3 import Client, S3Gateway, make_key
 
-suite.declare('ram', runs={'restore': '', 'previous': 'full'})
+suite.declare('ram', runs={'restore': '', 'fourth': 'full'})
 
 LONGEST = '/bucket/' + '/'.join(['x' * 204] * 5)
 
@@ -48,8 +48,8 @@ def restore(c, s3):
         s3.request('GET', path, query={'versionId': version}).expect(404, 'NoSuchVersion')
 
 
-def previous(c, s3):
-    build = need_release(PREVIOUS)
+def fourth(c, s3):
+    build = need_release(FOURTH)
     gateway, mount = S3Gateway(c), Mount(c, c.dir + '/old')
     c.mounts.append(mount)
     for program in gateway, mount:
@@ -80,7 +80,7 @@ def main():
         key = make_key(c, 'user', '--role=write')
         s3 = Client(S3Gateway(c).start_serving(key), key)
         s3.request('PUT', '/bucket').expect()
-        {'restore': restore, 'previous': previous}[sys.argv[1]](c, s3)
+        {'restore': restore, 'fourth': fourth}[sys.argv[1]](c, s3)
 
 
 main()

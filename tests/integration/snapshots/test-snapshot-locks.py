@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a locked snapshot survives every way of deleting it, and that a mirror locks the snapshots that it receives.
 
-With the argument "previous", it tries a mount of the previous release instead of the mirror and the restore.
+With the argument "fourth", it tries a mount of release 0.3.0 instead of the mirror and the restore.
 """
 import errno
 import json
@@ -15,9 +15,9 @@ from callers import run_as, tercet
 from cluster import Mount, fails_with, read, wait_until, write
 from gateway import Gateway
 from mirrors import MirrorCluster
-from released import PREVIOUS, released_build, with_programs_of
+from released import FOURTH, released_build, with_programs_of
 
-suite.declare('ram', runs={'': '', 'previous': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'full'})
 
 USER = 1234
 
@@ -91,7 +91,7 @@ def other_clients(c: MirrorCluster, d: str) -> None:
     assert g.json('/api/v1/snapshots/d')['snapshots'][0]['lock'] == 'compliance'
     assert g.ask('DELETE', '/api/v1/snapshots/d?name=kept') == g.ask('DELETE', '/api/v1/schedule/d') == 409
     g.stop()
-    build = released_build(PREVIOUS) if sys.argv[1:] == ['previous'] else None
+    build = released_build(FOURTH) if sys.argv[1:] == ['fourth'] else None
     if build:
         old = Mount(c, c.dir + '/old')
         with_programs_of(old, build)

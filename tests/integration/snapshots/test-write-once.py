@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Locked files survive every way to delete or change them, and only those who may do so can set and lift locks (PROTOCOL 21).
 
-With the argument `previous`, the second mount is of the previous release. tests/together/cases/locked-files.steps covers full disks.
+With the argument `fourth`, the second mount is of release 0.3.0. tests/together/cases/locked-files.steps covers full disks.
 """
 import contextlib
 import errno
@@ -21,7 +21,7 @@ from cluster import Cluster, Mount, fails_with, need_fuse, need_root, program, r
 from file_changes import CHANGES, THROUGH_A_DESCRIPTOR
 from keys import key_file
 
-suite.declare('ram', runs={'': '', 'previous': 'full'})
+suite.declare('ram', runs={'': '', 'fourth': 'full'})
 
 YEAR = 365 * 86400
 CONTENT = 'the backup\n' * 1000
@@ -178,7 +178,7 @@ def wrong_clocks_and_a_restore(c: Cluster, clocks: ServerClocks, mounts: list[Mo
 def main() -> None:
     need_fuse()
     need_root('setting locks')
-    old = released.need_release(released.PREVIOUS) if sys.argv[1:] == ['previous'] else None
+    old = released.need_release(released.FOURTH) if sys.argv[1:] == ['fourth'] else None
     with Cluster(1, 3, cluster_conf='pg_count=16') as c:
         os.chmod(c.dir, 0o755)
         clocks = ServerClocks(c)
