@@ -8,15 +8,17 @@
    writes while each metadata server fails in turn. The daemons are then upgraded one by one, under a program that must see no error.
 3. Commands must print the same JSON and exit with the same status as those of the release.
 4. Keys, which the release does not support, must behave as the upgrade notes in CHANGELOG.md describe.
+
+With the argument "data", it runs the first part, which needs no build of the release. Without it, it runs the others.
 """
-import json, os, stat, subprocess
+import json, os, stat, subprocess, sys
 
 import suite
 from cluster import Cluster, Mount, Writer, need_fuse, program, read, wait_until, write
 from keys import add, key_file, listed, no_mount, refused
 from released import FIRST, describe, differ, make_files, need_release, with_programs_of
 
-suite.declare()
+suite.declare(runs={'': '', 'data': ''})
 
 FIXTURE = os.path.join(os.path.dirname(os.path.abspath(__file__)), '..', '..', 'released', 'version-1.tar.xz')
 
@@ -41,7 +43,6 @@ def counted(c: Cluster, top: str) -> None:
     wait_until('directories know what is below them', told, 60, 0.2)
 
 
-@suite.case
 def opens_whole() -> None:
     with Old(metas=1, storages=3, keys=False) as c:
         with open(c.data('files.json')) as f:
@@ -201,7 +202,9 @@ def and_keys(build: str) -> None:
 
 def main() -> None:
     need_fuse()
-    opens_whole()
+    if sys.argv[1:] == ['data']:
+        opens_whole()
+        return
     build = need_release(FIRST)
     says_the_same(build)
     beside_todays(build)
