@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that tools/install-deps checks a distribution's versions before it installs anything. Stand-ins play apt and dpkg."""
+"""Tests that tools/install-deps checks a distribution's versions before it installs anything, and that it waits for another apt.
+Stand-ins play apt and dpkg, but the real apt-get takes the locks, in a directory of its own."""
+import fcntl
 import re
 import shutil
 import subprocess
@@ -37,7 +39,43 @@ def run(available, present=None, installed=(), debian=True):
         return r.returncode, r.stdout, ''.join(re.findall(r' install (.*)', calls)).split()
 
 
+def beside_another_apt(lock, patience):
+    """Holds @lock until the script says that it waits. Returns the exit status, the messages, and the commands that apt completed."""
+    with tempfile.TemporaryDirectory() as work:
+        for name in 'bin', 'etc/apt', 'var/lib/dpkg', 'var/lib/apt/lists/partial', 'var/cache/apt/archives/partial':
+            Path(work, name).mkdir(parents=True)
+        for name in 'var/lib/dpkg/status', 'calls':
+            Path(work, name).touch()
+        Path(work, 'conf').write_text(f'Dir "{work}"; Dir::State::status "{work}/var/lib/dpkg/status";')
+        apt = f'case "$*" in *update) verb=update;; *) verb=install;; esac\n{shutil.which("apt-get")} $verb && echo $verb >>{work}/calls'
+        for name, text in {'id': 'echo 0', 'dpkg-query': '', 'meson': 'exit 1', 'apt-cache': '', 'apt-get': apt}.items():
+            Path(work, 'bin', name).write_text('#!/bin/sh\n' + text + '\n')
+            Path(work, 'bin', name).chmod(0o755)
+        environment = {'PATH': work + '/bin:/usr/bin:/bin', 'APT_CONFIG': work + '/conf', 'TERCET_APT_WAIT': patience}
+        with open(Path(work, lock), 'w') as held:
+            fcntl.lockf(held, fcntl.LOCK_EX)
+            script = subprocess.Popen([SOURCE / 'tools/install-deps', '--build'], env=environment, stdout=subprocess.DEVNULL,
+                                      stderr=subprocess.PIPE, text=True)
+            messages = script.stderr.readline()
+        messages += script.stderr.read()
+        return script.wait(), messages, Path(work, 'calls').read_text().split()
+
+
+def locks():
+    for lock in 'var/lib/dpkg/lock-frontend', 'var/lib/dpkg/lock', 'var/lib/apt/lists/lock', 'var/cache/apt/archives/lock':
+        status, messages, calls = beside_another_apt(lock, '600')
+        assert status == 0 and calls == ['update', 'install'] and re.fullmatch(f'Waiting for another .*{lock}.*\n', messages), messages
+        status, messages, calls = beside_another_apt(lock, '0')
+        assert status == 1 and 'install' not in calls and re.fullmatch(f'.*still using apt.*{lock}.*\n', messages), messages
+    assert beside_another_apt('var/lib/dpkg/lock', 'soon') == (2, 'install-deps: TERCET_APT_WAIT must be a number of seconds\n', [])
+
+
 def main():
+    if shutil.which('apt-get'):
+        locks()
+    else:
+        print('SKIP (machine): this system has no apt')
+
     status, output, installs = run(JAMMY)
     assert status == 1 and not installs and 'portable client' in output, output
     assert re.findall(r'(\S+) \S+ is needed, but (\S+)', output) == [('meson', '0.61.2'), ('libfuse3-dev', '3.10.5')], output
