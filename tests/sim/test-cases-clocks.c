@@ -33,6 +33,11 @@ static unsigned index_of(struct scene *s, const struct member *m)
     return (unsigned)(m - s->c->members);
 }
 
+static uint64_t true_time(struct scene *s)
+{
+    return (UINT64_C(1700000000) * NS_PER_S) + sim_now(s->c->s);
+}
+
 /* The mtime of the scene's file less true time, as the leader has it. */
 static int64_t dated(struct scene *s)
 {
@@ -42,7 +47,7 @@ static int64_t dated(struct scene *s)
     int64_t off = INT64_MAX;
 
     if (m && s->ino && fsm_getattr(meta_server_fsm(m->server), 0, s->ino, &arena, &attr) == 0)
-        off = (int64_t)attr.mtime - (int64_t)(UINT64_C(1700000000) * NS_PER_S + sim_now(s->c->s));
+        off = (int64_t)attr.mtime - (int64_t)true_time(s);
     wire_arena_fini(&arena);
     return off;
 }
@@ -233,10 +238,64 @@ START_TEST(utimes_does_not_advance_the_cluster_time)
 }
 END_TEST
 
+static void future_setter(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert_int_eq(a_utimes(a, s->ino, s->done), 0);
+    s->written = true;
+}
+
+static void date_looker(struct actor *a)
+{
+    struct scene *s = a->arg;
+
+    ck_assert(actor_ready(a));
+    ck_assert_int_eq(a_getattr(a, s->ino), 0);
+    s->ended = true;
+}
+
+/* Each round sets the mtime @ahead of the file's own, and another client's stat makes the writer commit it before the SETATTR arrives. */
+static void race_utimes(struct scene *s, uint64_t ahead, int64_t allowed)
+{
+    for (unsigned round = 0; round < 10; round++) {
+        act(s, 0, dated_writer);
+        s->done += ahead;
+        s->written = false;
+        s->holds[0] = (struct hold){.type = MSG_SETATTR, .kind = WIRE_REQUEST, .ns = 30 * NS_PER_MS, .times = 1};
+        actor_new(&s->c->clients[0], future_setter, s);
+        scene_run(s, 1);
+        act(s, 1, date_looker);
+        ck_assert_int_le((int64_t)(fsm_clock(meta_server_fsm(cluster_leader(s->c)->server)) - true_time(s)), allowed);
+        ck_assert(scene_wait(s, &s->written, 5000));
+        act(s, 1, date_reader);
+    }
+}
+
+START_TEST(commit_that_overtakes_utimes)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    race_utimes(&s, 1500 * NS_PER_MS, NS_PER_MS);
+}
+END_TEST
+
+/* A time within the allowance for drift looks like that of a write, but the next one must not build on it. */
+START_TEST(small_steps_do_not_add_up)
+{
+    struct scene s = {0};
+
+    ck_assert(scene_start(&s, 2, NULL));
+    race_utimes(&s, 45 * NS_PER_MS, 50 * NS_PER_MS);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {leader_ahead, leader_behind, three_times, two_times, new_leader, mtime_of_a_client_whose_clock_is_fast,
-                                  mtime_while_the_leader_slows_its_time, utimes_does_not_advance_the_cluster_time};
+                                  mtime_while_the_leader_slows_its_time, utimes_does_not_advance_the_cluster_time, commit_that_overtakes_utimes,
+                                  small_steps_do_not_add_up};
 
     return cases_run("clocks", tests, ARRAY_SIZE(tests));
 }

@@ -17,6 +17,19 @@
 
 /* ---- time, proposals ---- */
 
+#define PACE_PERIOD_NS (2 * NS_PER_S)   /* Within this time, a client has learned a newer time from a keepalive. */
+#define CLIENT_DRIFT_NS (50 * NS_PER_MS) /* how much a client's clock may gain between two keepalives */
+
+/* Records that @time was issued at the monotonic time @mono. */
+static void pace_record(struct time_pace *p, uint64_t time, uint64_t mono)
+{
+    const uint64_t period = mono / PACE_PERIOD_NS, offset = time - MIN(time, mono);
+
+    if (period != p->period)
+        *p = (struct time_pace){.period = period, .previous = period == p->period + 1 ? p->current : 0};
+    p->current = MAX(p->current, offset);
+}
+
 /*
  * The clock of most members, but never behind the newest entry (a hybrid logical clock). Where that one is ahead, by a former
  * leader's clock, time does not stand still until this one has caught up: it runs at half its speed.
@@ -35,7 +48,17 @@ uint64_t server_time(struct meta_server *s)
     now = MAX(now, s->last_time + 1);
     s->time_told = now;
     s->time_told_at = mono;
+    pace_record(&s->pace, now, mono);
     return now;
+}
+
+/* The allowance for drift is added to the servers' clocks only. If it were added to a time that clients can advance, it would add up. */
+uint64_t server_time_limit(struct meta_server *s)
+{
+    const uint64_t now = server_time(s), paced = env_now(s->env) + MAX(s->pace.current, s->pace.previous);
+    const uint64_t drifted = replica_time(s->replica) + CLIENT_DRIFT_NS, estimated = MAX(paced, drifted);
+
+    return MAX(now, estimated);
 }
 
 #define SHOWN_AHEAD_NS (60 * NS_PER_S) /* a mount that says more is wrong */

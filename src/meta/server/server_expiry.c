@@ -117,6 +117,7 @@ void clock_request(struct meta_server *s, const struct request *q)
 static void forget_issued_times(struct meta_server *s)
 {
     s->time_told = s->last_time = 0;
+    s->pace = (struct time_pace){0};
     if (s->lead)
         s->lead->clock_began = 0;
 }

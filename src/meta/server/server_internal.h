@@ -355,6 +355,11 @@ struct held {
     struct held *prev, *next;
 };
 
+/* The largest offsets from the monotonic clock that server_time() has had in the current period and in the previous one. */
+struct time_pace {
+    uint64_t period, current, previous;
+};
+
 struct meta_server {
     struct env *env;
     struct meta_server_config cfg;
@@ -380,6 +385,7 @@ struct meta_server {
     struct past_lead *past_leads; /* terms whose leases are still being freed */
     uint64_t last_time; /* of a command */
     uint64_t time_told, time_told_at; /* what server_time() said last, and when (env_now) */
+    struct time_pace pace;
 
     struct wire_arena arena; /* of the message being handled */
     struct meta_peer *peers;
@@ -493,6 +499,7 @@ struct request {
 
 /* ---- server.c ---- */
 uint64_t server_time(struct meta_server *s); /* leader time, ns: what a command would bear now */
+uint64_t server_time_limit(struct meta_server *s); /* the latest time that a correct client's clock can show now (PROTOCOL 9.1) */
 void server_time_shown(struct meta_server *s, uint64_t time); /* somebody was: it is not fallen behind */
 bool server_ready(struct meta_server *s); /* leads, has its lease, and lead */
 bool server_has_lease(struct meta_server *s); /* likewise, but possibly in a term that a restore has outdated */

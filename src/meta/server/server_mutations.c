@@ -320,20 +320,18 @@ struct meta_op *op_once(struct meta_server *s, const struct request *q, uint64_t
 
 /*
  * Advances the log's clock to the mtimes in a commit, which applications may already have seen (PROTOCOL 9.1). A client's estimate of the
- * leader's time can be slightly ahead, and the state machine would then lower them. A time that utimes has set says nothing about a clock.
+ * leader's time can be slightly ahead, and the state machine would then lower them. A commit can also carry any time that a user has passed
+ * to utimes, even before the SETATTR arrives, so only the limit protects the clock.
  */
-static void clock_follow_commit(struct meta_op *op)
+static void clock_follow_commit(struct meta_server *s, const struct commit_req *req)
 {
-    const struct commit_req *req = op->msg;
-    const uint64_t now = server_time(op->s);
+    const uint64_t limit = server_time_limit(s);
 
     for (uint32_t i = 0; i < req->items.n; i++) {
         const struct commit_item *it = &req->items.items[i];
-        struct attr attr;
 
-        if (it->has_size && it->mtime > now && it->mtime - now <= (uint64_t)CLOCK_APART &&
-            fsm_getattr(op->s->fsm, op->session, it->ino, &op->arena, &attr) == 0 && attr.mtime != it->mtime)
-            server_time_shown(op->s, it->mtime);
+        if (it->has_size && it->mtime <= limit)
+            server_time_shown(s, it->mtime);
     }
 }
 
@@ -368,6 +366,6 @@ void mutation_receive(struct meta_server *s, const struct request *q)
     if (ns_op_has(q->type, NS_RECALLS_SENDER))
         op->session = op->lease.session = 0;
     if (q->type == MSG_COMMIT)
-        clock_follow_commit(op);
+        clock_follow_commit(s, op->msg);
     mutation_start(op);
 }
