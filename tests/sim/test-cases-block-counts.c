@@ -15,6 +15,7 @@ struct step {
     unsigned mute;  /* The first reply of these is lost. */
     bool stalled;   /* The late replicas take longer than the client waits for them. */
     bool in_flight; /* The next step does not wait for this one. */
+    bool buffered;  /* It is not even sent before the next step. */
 };
 
 #define BLOCKS(first, count) .offset = (first) * BLOCK_SIZE, .bytes = (count) * BLOCK_SIZE
@@ -78,7 +79,7 @@ static void writer(struct actor *a)
             ck_assert_int_eq(a_truncate(a, s->ino, step->offset), 0);
         if (step->in_flight)
             ck_assert(flush_all(a->cl->tc, inode_get(a->cl->tc, s->ino)));
-        else
+        else if (!step->buffered)
             ck_assert_int_eq(a_fsync(a, s->f), 0);
         actor_sleep(a, 10 * NS_PER_MS);
     }
@@ -186,11 +187,22 @@ START_TEST(unacknowledged_writes_count)
 }
 END_TEST
 
+/* The block at 100 makes the file sparse, so that its size does not limit the count. */
+START_TEST(overlapping_unacknowledged_writes_count_once)
+{
+    EXPECT(13, {WRITE, BLOCKS(100, 1)}, {WRITE, BLOCKS(0, 8), .late = ALL, .in_flight = true},
+           {WRITE, BLOCKS(0, 8), .late = ALL, .in_flight = true}, {WRITE, BLOCKS(4, 8), .late = ALL, .in_flight = true},
+           {STAT, BLOCKS(0, 13)}, {STAT, BLOCKS(0, 13)});
+    EXPECT(91, {WRITE, BLOCKS(100, 1)}, {WRITE, BLOCKS(0, 70), .late = ALL, .in_flight = true}, {WRITE, BLOCKS(3, 87), .buffered = true},
+           {STAT, BLOCKS(0, 91), .buffered = true}, {.action = WAIT}, {STAT, BLOCKS(0, 91)});
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {punch_after_fsync, punched_twice, partial_overlap, two_replicas_lag, overtaken_by_a_write,
                                   overtaken_by_a_punch, overtaken_in_a_hole, superseded_predecessor, resent_write, no_longer_awaited,
-                                  unacknowledged_writes_count};
+                                  unacknowledged_writes_count, overlapping_unacknowledged_writes_count_once};
 
     return cases_run("block counts", tests, ARRAY_SIZE(tests));
 }

@@ -42,14 +42,51 @@ struct extent *ext_find(const struct inode *i, uint64_t block)
     return n < i->n_ext && i->ext[n]->first <= block ? i->ext[n] : NULL;
 }
 
+/* Marks the blocks of [@from, @from + @n) in @covered, which stands for [@first, @end). Returns how many were not marked yet. */
+static uint32_t cover(uint64_t *covered, uint64_t first, uint64_t end, uint64_t from, uint32_t n)
+{
+    const uint64_t to = MIN(end, from + n);
+    uint32_t added = 0;
+
+    for (uint64_t b = MAX(first, from); b < to;) {
+        const uint64_t at = b - first, bits = MIN(to - b, 64 - (at % 64)), mask = UINT64_MAX >> (64 - bits) << (at % 64);
+
+        added += (uint32_t)__builtin_popcountll(mask & ~covered[at / 64]);
+        covered[at / 64] |= mask;
+        b += bits;
+    }
+    return added;
+}
+
+uint32_t blocks_uncovered(const struct inode *i, uint64_t first, uint32_t count, bool by_dirty)
+{
+    uint64_t covered[BLOCKS_PER_CHUNK / 64] = {0};
+    const uint64_t end = first + count;
+
+    ASSERT(count <= BLOCKS_PER_CHUNK);
+    for (const struct flight *f = i->flights ? *flights_near(i, first) : NULL; f && count; f = f->near_next) {
+        if (f->ino == i && !f->w.zero)
+            count -= cover(covered, first, end, f->first, f->w.count);
+    }
+    for (unsigned at = by_dirty ? ext_index(i, first) : i->n_ext; at < i->n_ext && i->ext[at]->first < end; at++) {
+        if (i->ext[at]->dirty && i->ext[at]->buf)
+            count -= cover(covered, first, end, i->ext[at]->first, i->ext[at]->count);
+    }
+    return count;
+}
+
 static void account(struct tc_client *c, const struct extent *e, int sign)
 {
     uint64_t bytes = e->buf ? (uint64_t)e->count * BLOCK_SIZE : 0;
 
     if (e->dirty) {
         e->ino->dirty_blocks += sign > 0 ? e->count : -(uint64_t)e->count;
-        if (e->buf)
+        if (e->buf) {
+            const uint64_t alone = blocks_uncovered(e->ino, e->first, e->count, false);
+
             e->ino->dirty_data += sign > 0 ? e->count : -(uint64_t)e->count;
+            e->ino->unacked_data += sign > 0 ? alone : -alone;
+        }
         c->dirty_bytes += sign > 0 ? bytes : -bytes;
     } else {
         c->clean_bytes += sign > 0 ? bytes : -bytes;

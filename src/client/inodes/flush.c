@@ -46,7 +46,10 @@ static void flight_unlink(struct inode *i, struct flight *f)
 
     DL_DELETE2(*near, f, near_prev, near_next);
     DL_DELETE(i->flights, f);
-    i->flight_data -= f->w.zero ? 0 : f->w.count;
+    if (!f->w.zero) {
+        i->flight_data -= f->w.count;
+        i->unacked_data -= blocks_uncovered(i, f->first, f->w.count, true);
+    }
 }
 
 /* Flights that the closed engine will not answer. */
@@ -352,9 +355,12 @@ static void flight_launch(struct tc_client *c, struct inode *i, struct extent *e
     free(e);
     f->stamp = takeover_write_stamp(c);
     inode_pin(i);
+    if (!f->w.zero) { /* No other extent has these blocks. */
+        i->flight_data += f->w.count;
+        i->unacked_data += blocks_uncovered(i, f->first, f->w.count, false);
+    }
     DL_APPEND2(*near, f, near_prev, near_next);
     DL_APPEND(i->flights, f);
-    i->flight_data += f->w.zero ? 0 : f->w.count;
     i->n_flights++;
     c->n_flights++;
     c->flight_bytes += bytes;
@@ -442,6 +448,7 @@ bool flush_all(struct tc_client *c, struct inode *i)
         i->dirty_blocks -= e->count;
         if (e->buf) {
             i->dirty_data -= e->count;
+            i->unacked_data -= blocks_uncovered(i, e->first, e->count, false);
             c->dirty_bytes -= (uint64_t)e->count * BLOCK_SIZE;
         }
         flight_launch(c, i, e);

@@ -225,8 +225,8 @@ void inode_attr(const struct inode *i, struct attr *ret)
         else
             ret->blocks -= MIN(ret->blocks, (uint64_t)-i->x->rec->new_blocks);
     }
-    ret->blocks += i->dirty_data + i->flight_data;
-    /* Blocks that are overwritten count twice while they are dirty, and for good if a storage node had missed the first write. */
+    ret->blocks += i->unacked_data;
+    /* Blocks that are overwritten count twice until acknowledged, and for good if a storage node had missed the first write. */
     if (S_ISREG(ret->mode))
         ret->blocks = MIN(ret->blocks, (ret->size + BLOCK_SIZE - 1) / BLOCK_SIZE);
 }

@@ -342,6 +342,7 @@ struct inode {
     unsigned n_ext, cap_ext;
     uint64_t dirty_blocks, dirty_data; /* the latter without zero marks */
     uint64_t flight_data;              /* the blocks of the flights, without zero marks */
+    uint64_t unacked_data;             /* the blocks of dirty_data and flight_data, each counted once */
     uint64_t dirty_since;
     bool flush_wanted; /* could not be launched; tried again when what stood in the way is gone */
     struct inode *dirty_prev, *dirty_next; /* c->dirty_list; dirty_prev is NULL if it is not listed */
@@ -767,6 +768,8 @@ void dirty_init(struct tc_client *c);
 void dirty_fini(struct tc_client *c);
 /* A list, oldest first, that includes every flight of @i in the chunk of @block. It may also have those of other chunks and inodes. */
 struct flight **flights_near(const struct inode *i, uint64_t block);
+/* Counts the blocks of a range in one chunk for which no flight has data, nor, if @by_dirty, any dirty extent. */
+uint32_t blocks_uncovered(const struct inode *i, uint64_t first, uint32_t count, bool by_dirty);
 void flights_drop(struct inode *i); /* the engine is closed */
 /* @error is told once, unless another is still to be told. @for_good: every later read and write fails. */
 void file_fails(struct tc_file *f, int error, bool for_good);
