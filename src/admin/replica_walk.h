@@ -90,6 +90,7 @@ struct replica_walk {
     struct storage_query d; /* The walk replaces it if the cluster map is outdated. */
     struct status_pool pool; /* for the results of its consumer */
     struct file_storage storage;
+    uint64_t patient_until; /* It asks again about silent holders until then; 0 before it has met one. */
     bool hidden[DATA_CHUNK_BLOCKS]; /* the blocks of the chunk that an upper layer has */
 };
 

@@ -9,6 +9,8 @@
 #define SMALL_BYTES (UINT64_C(64) << 10) /* Less than this gets no stripe (PROTOCOL 23.7). */
 #define CODED_BYTES (4 * SMALL_BYTES)    /* Less than this would only be copied. */
 #define RECENT_STRIPES 256U              /* among which those of the current span are looked for */
+#define SILENCE_NS (3 * NS_PER_S)        /* Another node needs up to a second each to reconnect and to repeat its probe. */
+#define ASK_AGAIN_MS 200
 
 STATUS_DEFINE(fragment_view, FRAGMENT_VIEW)
 STATUS_DEFINE(stripe_view, STRIPE_VIEW)
@@ -29,6 +31,47 @@ static int ask(struct replica_walk *c, const struct chunk_replicas *k, struct ch
         while (stripe_scan_retry(c->d.f, r, &tries));
     }
     return r;
+}
+
+static bool is_down(const struct storage_query *d, uint32_t node)
+{
+    for (uint32_t i = 0; i < d->map->n_stores; i++) {
+        if (d->map->stores[i].node == node && storage_query_is_down(d, d->map->stores[i].store))
+            return true;
+    }
+    return false;
+}
+
+static bool may_be_transient(const struct storage_query *d, const struct chunk_stripes_res *res)
+{
+    STATUS_FOREACH(st, res->stripes) {
+        STATUS_FOREACH(x, st->fragments) {
+            if (x->health == FRAGMENT_IS_SILENT && !is_down(d, x->node))
+                return true;
+        }
+    }
+    return memchr(res->health.p, STRIPE_IS_UNAVAILABLE, res->health.n) != NULL;
+}
+
+/*
+ * The node that answers may not have noticed yet that a holder is back, so a silence counts only if it lasts. A walk waits for that only
+ * once, because a real outage would otherwise delay every chunk. Returns whether there is an answer.
+ */
+static bool ask_for_stripes(struct replica_walk *c, const struct chunk_replicas *k, struct chunk_stripes_req *req,
+                            struct chunk_stripes_res *out)
+{
+    struct fiber *f = c->d.f;
+
+    for (const size_t mark = fiber_mark(f);; fiber_release(f, mark)) {
+        if (ask(c, k, req, out) < 0 || out->health.n != DATA_CHUNK_BLOCKS)
+            return false;
+        if (!may_be_transient(&c->d, out))
+            return true;
+        if (!c->patient_until)
+            c->patient_until = env_now(f->env) + SILENCE_NS;
+        if (env_now(f->env) >= c->patient_until || fiber_sleep_ms(f, ASK_AGAIN_MS) < 0)
+            return true;
+    }
 }
 
 static void take_versions(const struct replica_version *v, const struct chunk_replicas *k, struct chunk_stubs *out)
@@ -89,7 +132,7 @@ static void find_stripes(struct replica_walk *c, struct chunk_replicas *k)
 
     for (; c->data && req.verified.n < MIN(all->n, (size_t)RECENT_STRIPES); req.verified.n++)
         verified[req.verified.n] = all->items[all->n - 1 - req.verified.n].id;
-    answered = ask(c, k, &req, &res) == 0 && res.health.n == DATA_CHUNK_BLOCKS;
+    answered = ask_for_stripes(c, k, &req, &res);
     for (uint32_t b = 0; b < DATA_CHUNK_BLOCKS; b++) {
         if (!k->stubs->stub[b] || k->stubs->replicated[b])
             continue;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What `tercet damaged` and `tercet class resume` find out about stripes (PROTOCOL 23.12). Nodes 1 to 3 have the replicas. */
+/* What `tercet damaged`, `verify` and `class resume` find out about stripes (PROTOCOL 23.12). Nodes 1 to 3 have the replicas. */
 #include "admin/damaged.h"
 #include "meta/fsm/fsm.h"
 #include "sim/stripes.h"
@@ -159,11 +159,56 @@ START_TEST(a_replica_that_fails_to_answer_vouches_for_nothing)
 }
 END_TEST
 
+static int count_bad_fragments(struct fiber *f, void *arg)
+{
+    static struct verify v;
+    const struct data_file file = data_file_of(ino, (uint64_t)BLOCKS * BLOCK_SIZE);
+    struct tool_members servers = {0};
+
+    tool_members_add(&servers, 0, scene.c->members[0].endpoint);
+    verify_init(&v, &file);
+    ck_assert(storage_query_open(f, &servers, &v.c.d));
+    while (replica_walk_next(&v.c))
+        ;
+    ck_assert_uint_eq(v.c.storage.stripes.n, 1);
+    *(uint64_t *)arg = v.c.storage.bad_fragments;
+    replica_walk_fini(&v.c);
+    tool_members_fini(&servers);
+    return 0;
+}
+
+static uint64_t bad_fragments(void)
+{
+    static uint64_t count;
+
+    OK(fiber_start(&commands, count_bad_fragments, &count));
+    AWAIT(!commands.n);
+    return count;
+}
+
+/* The node that asks the holders still remembers the silence, and the next copy of its probe is not due yet. */
+START_TEST(a_holder_that_has_just_returned_is_not_unavailable)
+{
+    struct trap *listings, *probes;
+
+    start();
+    listings = trap_set((struct trap){.type = MSG_FRAGMENT_LIST, .to = holder(1), .drop = true});
+    probes = trap_set((struct trap){.type = MSG_MAP_GET, .to = holder(1), .drop = true});
+    ck_assert_uint_eq(bad_fragments(), 1);
+    ck_assert_uint_eq(bad_fragments(), 1);
+    ck_assert_uint_gt(probes->caught, 0);
+    trap_stop(listings);
+    trap_stop(probes);
+    ck_assert_uint_eq(bad_fragments(), 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {a_narrow_stripe_is_judged_by_its_own_positions, resuming_deletes_the_stripes_that_no_replica_knows,
                                   an_older_version_does_not_vouch_for_a_stripe, a_snapshot_does_not_vouch_for_a_later_stripe,
-                                  overwritten_and_retained_blocks_are_known, a_replica_that_fails_to_answer_vouches_for_nothing};
+                                  overwritten_and_retained_blocks_are_known, a_replica_that_fails_to_answer_vouches_for_nothing,
+                                  a_holder_that_has_just_returned_is_not_unavailable};
 
     return cases_run("audit", tests, ARRAY_SIZE(tests));
 }
