@@ -270,6 +270,10 @@ static void refuse_impossible(const struct run_options *o)
     if (b->restores && (b->swarm || b->keys ||
                         (b->faults & ~(uint32_t)(FAULT_ALL | FAULT_MOVE | FAULT_CUT | FAULT_REPLICAS | FAULT_CLASSES))))
         command_line_refuse("--restores works only with the faults all, move, cut, replicas and classes, without --swarm or --keys");
+    if (b->n_store && b->n_store < b->n) /* Without any, the metadata can still be simulated. */
+        command_line_refuse("--stores=%u is too few for the replication factor of %u", b->n_store, b->n);
+    if (!b->n_client && (b->n_store || b->swarm))
+        command_line_refuse("the final checks need a client, so --clients=0 works only with --stores=0 and without --swarm");
     if (clients * (actors + 2) + 1 > ACTORS_MAX)
         command_line_refuse("%u clients with %u actors each are too many", clients, actors);
 }

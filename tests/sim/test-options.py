@@ -43,8 +43,9 @@ CONTRADICTIONS = [
     'sim --faults=none --strike=2', 'sim --swarm --faults=none --cut=2', 'sim --swarm --faults=replicas --hurt=2',
     'sim --faults=replicas,rot', 'sim --clones --work=names', 'sim --relaxed --work=scans', 'sim --actors=2 --work=scans',
     'sim --swarm --work=none --lockers', 'sim --swarm --actors=20', 'sim --metas=0', 'sim --time=0', 'sim --runs=0', 'sim --strike=0',
-    'sim --stores=2 --faults=classes', 'sim --stores=0 --faults=move', 'sim --clients=0 --faults=evict', 'sim --clients=0 --kernel',
-    'sim --clients=0 --work=names', 'sim-custody --faults=rot --without=full', 'sim-life --time=7', 'sim-owners --time=0',
+    'sim --stores=0 --faults=classes', 'sim --stores=0 --faults=move',
+    *(f'sim --stores=0 --clients=0 {option}' for option in ('--faults=evict', '--kernel', '--work=names')),
+    'sim-custody --faults=rot --without=full', 'sim-life --time=7', 'sim-owners --time=0',
     *(f'sim --restores {option}' for option in '--swarm --keys --work=names --lockers --clones --relaxed --quota --backups'.split())]
 
 
@@ -105,6 +106,14 @@ class Options(unittest.TestCase):
     def test_options_without_effect_are_refused(self):
         for command in CONTRADICTIONS:
             self.assert_refused(command)
+
+    def test_sizes_that_cannot_work_are_refused(self):
+        for size in '--stores=1', '--stores=2', '--clients=0':
+            self.assert_refused(f'{PLAIN} {size}')
+        for size in '--stores=1', '--stores=2', '--clients=0', '--stores=0 --clients=0':
+            self.assert_refused(f'sim --swarm --time=1 --faults=none {size}')
+        for size in '--stores=3', '--stores=0 --work=names', '--stores=0 --clients=0':
+            self.assertEqual(run(f'sim --time=1 --faults=none {size}').status, 0, size)
 
     def test_settings(self):
         for option, name in SETTINGS.items():
