@@ -20,7 +20,7 @@ int main(void)
           "In every value, ${NAME} stands for an environment variable, which must be set in each program that needs the value,\n"
           "unless a default is given as ${NAME:\\-DEFAULT}. Write $${ for a literal ${.\n"
           "If name, root or s3_public_dir cannot be expanded, it is used as written, with a warning. So is a zone in which the node is\n"
-          "already registered.\n"
+          "already registered. This is for existing clusters: \\-\\-check\\-config fails, and tercet format refuses such a name.\n"
           "If a disk's path depends on a variable of the daemon's unit, order that unit after the mount with RequiresMountsFor=.\n"
           "Run any Tercet program with\n.B \\-\\-check\\-config\nto validate the file.\n"
           ".PP\n"

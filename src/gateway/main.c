@@ -512,6 +512,10 @@ static int check(const struct cli *cli)
         return CLI_OK; /* the common part reports it */
     if (take_options(cli, c, &status))
         status = check_settings(cli, &c->gateway, &local);
+    if (status == CLI_OK && config_literal(c, "gateway")) {
+        (void)cli_failed(cli, "%s", config_literal(c, "gateway"));
+        status = CLI_CONFIG;
+    }
     if (status == CLI_OK && c->gateway.users)
         status = check_users(cli, c->gateway.users);
     if (status == CLI_OK && c->gateway.tls_cert && os_env_new(NULL, &env) == 0 &&

@@ -295,7 +295,9 @@ START_TEST(literal_values)
     ck_assert_str_eq(c->cluster.name, meant);
     ck_assert_str_eq(c->gateway.root, meant);
     ck_assert_str_eq(c->gateway.s3_public_dir, meant);
-    ck_assert_uint_eq(c->n_unresolved, 0);
+    ck_assert_ptr_null(config_unresolved(c, "gateway", 0, NULL));
+    ck_assert((config_literal(c, "cluster") != NULL) == (strcmp(written, meant) == 0));
+    ck_assert((config_literal(c, "gateway") != NULL) == (strcmp(written, meant) == 0));
     ck_assert((c->notes && strstr(c->notes, "used as written")) == (strcmp(written, meant) == 0));
     ck_assert(config_name_is(c, written, strlen(written)) && config_name_is(c, meant, strlen(meant)) && !config_name_is(c, "/", 1));
     config_free(c);

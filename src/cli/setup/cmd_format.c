@@ -246,6 +246,8 @@ static int format_cluster(struct context *c, uint32_t plaintext)
 
     if (status != 0)
         return status;
+    if (!begun && config_literal(c->members.config, "cluster")) /* The name is permanent. */
+        return cli_fail(c->cli, FAIL_CONFIG, "%s. Nothing was changed", config_literal(c->members.config, "cluster"));
     randombytes_buf(cluster, sizeof cluster);
     randombytes_buf(key, sizeof key);
     if (begun)

@@ -358,6 +358,11 @@ bool cli_config(struct cli *c, struct config **ret_config, int *ret_status)
             *ret_status = CLI_CONFIG;
         return false;
     }
+    if (c->check_config && config_literal(*ret_config, "cluster")) {
+        *ret_status = cli_fail(c, FAIL_CONFIG, "%s", config_literal(*ret_config, "cluster"));
+        *ret_config = config_free(*ret_config);
+        return false;
+    }
     if (!cli_key(c, *ret_config, ret_status)) {
         *ret_config = config_free(*ret_config);
         return false;

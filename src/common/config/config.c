@@ -280,7 +280,8 @@ static void add_unresolved(struct parser *p, const struct config_setting *s, uin
     struct config *c = p->config;
 
     c->unresolved = tc_realloc(c->unresolved, (c->n_unresolved + 1) * sizeof *c->unresolved);
-    c->unresolved[c->n_unresolved++] = (struct config_unresolved){s, id, tc_asprintf("%s:%" PRIu32 ": %s", p->path, p->line, why)};
+    c->unresolved[c->n_unresolved++] = (struct config_unresolved){s, id, tc_asprintf("%s:%" PRIu32 ": %s", p->path, p->line, why),
+                                                                  may_be_literal(s)};
 }
 
 /* Returns @value with its variables expanded, which the caller frees. Returns NULL after recording an error or an unresolved value. */
@@ -298,6 +299,10 @@ static char *expand_value(struct parser *p, const struct config_setting *s, void
         return expanded;
     if (may_be_literal(s)) {
         note(p, "%s=%s: %s, so the value is used as written. If that is intended, write $${ instead of ${", s->key, value, why);
+        error = tc_asprintf("%s=%s: %s; set the variable, give it a default as in ${NAME:-DEFAULT}, or write $${ for a literal ${",
+                            s->key, value, why);
+        add_unresolved(p, s, 0, error);
+        free(error);
         return tc_strdup(value);
     }
     error = tc_asprintf("%s=%s: %s; each ${NAME} must be an environment variable that is set, or have a default as in ${NAME:-DEFAULT}",
@@ -716,7 +721,16 @@ static bool is_unresolved(const struct config_unresolved *u, const char *section
 const char *config_unresolved(const struct config *c, const char *section, uint32_t id, const char *key)
 {
     for (uint32_t i = 0; i < c->n_unresolved; i++) {
-        if (is_unresolved(&c->unresolved[i], section, id, key))
+        if (!c->unresolved[i].literal && is_unresolved(&c->unresolved[i], section, id, key))
+            return c->unresolved[i].error;
+    }
+    return NULL;
+}
+
+const char *config_literal(const struct config *c, const char *section)
+{
+    for (uint32_t i = 0; i < c->n_unresolved; i++) {
+        if (c->unresolved[i].literal && is_unresolved(&c->unresolved[i], section, 0, NULL))
             return c->unresolved[i].error;
     }
     return NULL;

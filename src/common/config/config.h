@@ -79,6 +79,7 @@ struct config_unresolved {
     const struct config_setting *setting;
     uint32_t id; /* of the section, or 0 */
     char *error; /* names the file, the line and the variable */
+    bool literal; /* As an exception, an existing cluster may use it. This can also be the cluster's name. */
 };
 
 struct config {
@@ -123,6 +124,11 @@ const struct config_node *config_storage(const struct config *c, uint32_t id);
  * "meta" or "storage" with an @id, or "gateway" with 0. Returns the error if @key, or any key if that is NULL, lacks a variable.
  */
 const char *config_unresolved(const struct config *c, const char *section, uint32_t id, const char *key);
+/*
+ * Likewise for the cluster's name, in "cluster", and the gateway's directories, which are used as written if they cannot be expanded. That
+ * is only for existing clusters, so `tercet format` and --check-config report this error.
+ */
+const char *config_literal(const struct config *c, const char *section);
 /* Declares that an unresolved value may be used as written. */
 void config_mark_resolved(struct config *c, const char *section, uint32_t id, const char *key);
 

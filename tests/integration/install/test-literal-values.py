@@ -17,10 +17,10 @@ suite.declare('ram')
 NAME, ZONE, ROOT = 'a${TC_NAME}', 'rack${TC_RACK}', '/b${TC_ROOT}'
 
 
-def refused(c: Cluster, daemon: str, text: str, words: str) -> None:
+def refused(c: Cluster, daemon: str, text: str, words: str, option: str = '--id=1', status: int = 78) -> None:
     write(c.dir + '/other.conf', text)
-    done = subprocess.run([program(daemon), '--config=%s/other.conf' % c.dir, '--id=1'], capture_output=True, text=True, timeout=60)
-    assert done.returncode == 78 and words in done.stderr, done
+    done = subprocess.run([program(daemon), '--config=%s/other.conf' % c.dir, option], capture_output=True, text=True, timeout=60)
+    assert done.returncode == status and words in done.stderr, done
 
 
 def serves(c: Cluster) -> None:
@@ -29,6 +29,7 @@ def serves(c: Cluster) -> None:
     wait_until('the file below the root', lambda: gateway.request('GET', '/files/file')[::2] == (200, b'kept'), 60)
     assert c.status_of('meta-1')['name'] == NAME
     assert [node['zone'] for node in json.loads(c.tercet('node', 'list', '--json').stdout)['nodes']] == [ZONE]
+    c.tercet('format', '--if-needed')
     for name in gateway.name, 'storage-1', 'meta-1':
         c.daemons[name].stop()
     del c.daemons[gateway.name]
@@ -39,6 +40,13 @@ def main() -> None:
     with Cluster(1, 1, 'zone=%s\n[gateway]\nroot=%s\n' % (ZONE, ROOT), 'n=1\nw=1\nr=1\npg_count=16') as c:
         literal = read(c.conf).replace('name=test', 'name = "%s"' % NAME)
         write(c.conf, literal.replace('${', '$${'))
+        c.start(format=False)
+        refused(c, 'tercet', literal, 'variable TC_NAME is not set; set the variable', 'format', 1)
+        assert not c.status_of('meta-1')['formatted']
+        print('ok: a new cluster does not get a name that cannot be expanded')
+
+        for name in 'storage-1', 'meta-1':
+            c.daemons[name].stop()
         mount = c.start().mount()
         os.mkdir(mount.path + ROOT)
         write(mount.path + ROOT + '/file', 'kept')
@@ -59,6 +67,12 @@ def main() -> None:
         refused(c, 'tercet-meta', literal.replace('TC_NAME', 'TC_OTHER'), 'belongs to cluster')
         refused(c, 'tercet-storage', literal.replace('TC_RACK', 'TC_OTHER'), 'variable TC_OTHER is not set')
         print('ok: an unset variable neither renames the cluster nor moves a node to another zone')
+
+        escaped = literal.replace('${', '$${')
+        refused(c, 'tercet-meta', escaped.replace('$${TC_NAME', '${TC_NAME'), 'write $${', '--check-config', 1)
+        for line in 'root=' + ROOT, 'root=/${TC_ROOT', 's3_public_dir=' + ROOT:
+            refused(c, 'tercet-gateway', escaped.replace('root=/b$${TC_ROOT}', line), 'write $${', '--check-config')
+        print('ok: --check-config fails for a value that cannot be expanded')
 
 
 if __name__ == '__main__':
