@@ -295,6 +295,11 @@ class Drill(WithSsh, Lan):
             client.take_key(m1.sh('tercet key add c%d 2>/dev/null' % i))
             client.sh('tercet mount m1 ' + MOUNT)
 
+        # The daemons add the later servers to their configuration files after a few seconds, and a drill may save or rely on those.
+        def members(i):
+            return self['m%d' % i].sh(r"grep '^\[meta\.' /etc/tercet/tercet.conf | sort || true")
+        wait_until('every server lists all metadata servers', lambda: len({members(i) for i in range(1, servers + 1)}) == 1, 120, 0.5)
+
     def new_disk(self, size='256M'):
         self.n_disks += 1
         path = '%s/%d' % (self.pool, self.n_disks)
