@@ -10,6 +10,7 @@
 #include "storage/repair/ino_check.h"
 #include "storage/repair/look.h"
 #include "storage/stripes/holders.h"
+#include "storage/stripes/reader.h"
 
 #define PAGE_NS NS_PER_S
 
@@ -158,7 +159,7 @@ static int match_group(struct inquiry *q, struct holder_group *g, struct block_v
     int r = 0;
 
     for (struct holder *h = g->of; h < g->of + g->n; h++)
-        h->status = is_among(q->req.down, h->store) || look_would_wait(q->s, h->store) ? -TC_E_UNREACHABLE : 0;
+        h->status = is_among(q->req.down, h->store) || reader_confirm_silence(q->f, q->s, h->store) ? -TC_E_UNREACHABLE : 0;
     while (r == 0 && page.more) {
         r = holders_list(g, &cursor, true, &page);
         for (uint32_t i = 0; r == 0 && i < page.n; i++) {

@@ -3,6 +3,7 @@
  * Decides which holders a reader waits for. Decoding reads k ranges instead of one, so hedging on latency alone would overwhelm disks that
  * are merely busy. A probe, which a live node answers from memory, tells those from a dead or frozen node. Only reads cause probes.
  */
+#include "storage/repair/look.h"
 #include "storage/stripes/reader_int.h"
 
 #define PROBE_EVERY_NS (200 * NS_PER_MS)
@@ -86,6 +87,17 @@ bool reader_avoids(struct storage_server *s, uint64_t store)
     struct watched_node *n = store == s->id.store ? NULL : node_of(s, store);
 
     return n && (!map_store_there(s->map, store) || is_silent(n, PROBE_EVERY_NS) || env_now(s->env) < n->slow_until);
+}
+
+bool reader_confirm_silence(struct fiber *f, struct storage_server *s, uint64_t store)
+{
+    while (look_would_wait(s, store)) {
+        const uint64_t quiet_since = node_of(s, store)->quiet_since, now = env_now(s->env);
+
+        if ((quiet_since && now >= quiet_since + PROBE_NS) || fiber_sleep_until(f, now + READER_TICK_NS) < 0)
+            return true;
+    }
+    return false;
 }
 
 struct rpc_answer *reader_ask(struct fiber *f, struct storage_server *s, struct rpc_batch *batch, uint64_t store, uint16_t type,
