@@ -251,6 +251,8 @@ static void refuse_ineffective(const struct run_options *o, const struct sim_opt
     require(options, "change", faults & FAULT_MEMBERS, "without the fault members");
     require(options, "move", faults & (FAULT_MOVE | FAULT_NODES | FAULT_MOUNTS), "without one of the faults move, nodes and mounts");
     require(options, "cut", faults & FAULT_CUT, "without the fault cut");
+    if (!b->n_store && b->swarm)
+        command_line_refuse("the swarm draws work and faults that need storage nodes, so it does not work with --stores=0");
     if (!b->n_client && (b->faults & (FAULT_CUT | FAULT_HOST | FAULT_EVICT)))
         command_line_refuse("the faults cut, host and evict need clients");
     if (!b->n_store && (b->faults & (FAULT_MOVE | FAULT_ROT | FAULT_NODES | FAULT_MOUNTS | FAULT_REPLICAS | FAULT_HOST)))

@@ -110,7 +110,7 @@ class Options(unittest.TestCase):
     def test_sizes_that_cannot_work_are_refused(self):
         for size in '--stores=1', '--stores=2', '--clients=0':
             self.assert_refused(f'{PLAIN} {size}')
-        for size in '--stores=1', '--stores=2', '--clients=0', '--stores=0 --clients=0':
+        for size in '--stores=0', '--stores=1', '--stores=2', '--clients=0', '--stores=0 --clients=0':
             self.assert_refused(f'sim --swarm --time=1 --faults=none {size}')
         for size in '--stores=3', '--stores=0 --work=names', '--stores=0 --clients=0':
             self.assertEqual(run(f'sim --time=1 --faults=none {size}').status, 0, size)
